@@ -118,6 +118,64 @@ struct status name_parse(const char *what, const char *text, size_t size, struct
     return status_ok();
 }
 
+static bool is_name(const char *text, size_t size)
+{
+    for (size_t i = 0; i < size; i++) {
+        if (!name_char(text[i], i == 0)) {
+            return false;
+        }
+    }
+    return size > 0;
+}
+
+struct status qname_parse(const char *what, const char *text, size_t size, struct name *out,
+                          struct errmsg *msg)
+{
+    const char *slash = size > 0 && size <= NAME_BYTES_MAX ? memchr(text, '/', size) : NULL;
+    if (slash == NULL) {
+        return name_parse(what, text, size, out, msg);
+    }
+    size_t head = (size_t)(slash - text);
+    char quoted[80];
+    if (!is_name(text, head) || !is_name(slash + 1, size - head - 1)) {
+        quote(text, size, quoted, sizeof quoted);
+        return status_fail(msg, STATUS_INVALID,
+                           "%s \"%s\" is not NAME or NAMESPACE/NAME: each may hold only a-z, 0-9, "
+                           "'.', '_' and '-', and starts with a letter or digit",
+                           what, quoted);
+    }
+    if (head == strlen(NAMESPACE_DEFAULT) && memcmp(text, NAMESPACE_DEFAULT, head) == 0) {
+        quote(text, size, quoted, sizeof quoted);
+        return status_fail(msg, STATUS_INVALID, "%s \"%s\" is written without \"%s/\"", what,
+                           quoted, NAMESPACE_DEFAULT);
+    }
+    struct name parsed = {{0}};
+    memcpy(parsed.text, text, size);
+    *out = parsed;
+    return status_ok();
+}
+
+void qname_namespace(const char *qname, struct name *out)
+{
+    const char *slash = strchr(qname, '/');
+    struct name space = {{0}};
+    if (slash == NULL) {
+        memcpy(space.text, NAMESPACE_DEFAULT, sizeof NAMESPACE_DEFAULT);
+    } else if (slash - qname <= NAME_BYTES_MAX) {
+        memcpy(space.text, qname, (size_t)(slash - qname));
+    }
+    *out = space;
+}
+
+const char *qname_strip_default(const char *text)
+{
+    static const char head[] = NAMESPACE_DEFAULT "/";
+    size_t size = sizeof head - 1;
+    bool plain =
+        strncmp(text, head, size) == 0 && text[size] != '\0' && strchr(text + size, '/') == NULL;
+    return plain ? text + size : text;
+}
+
 void digest_format(const struct digest *d, char out[DIGEST_STRING_BYTES])
 {
     hex_format(bytes_of(d->v, sizeof d->v), out);

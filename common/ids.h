@@ -61,6 +61,19 @@ enum { INVOCATION_PREFIX = 'v', INSTANCE_PREFIX = 'i' };
 NODISCARD struct status name_parse(const char *what, const char *text, size_t size,
                                    struct name *out, struct errmsg *msg);
 
+/* The name of a function or secret is qualified: NAME in the namespace "default", else NS/NAME, at
+ * most NAME_BYTES_MAX in all. It has one spelling: default/NAME is neither stored nor sent. */
+#define NAMESPACE_DEFAULT "default"
+
+/* As name_parse, for a qualified name. INVALID for default/NAME. */
+NODISCARD struct status qname_parse(const char *what, const char *text, size_t size,
+                                    struct name *out, struct errmsg *msg);
+/* What stands before the first '/', else "default". Safe on any text: a namespace that is too long
+ * gives the empty name, which no namespace has. */
+void qname_namespace(const char *qname, struct name *out);
+/* What people typed, without a leading "default/" before a plain name. Points into text. */
+const char *qname_strip_default(const char *text);
+
 void digest_format(const struct digest *d, char out[DIGEST_STRING_BYTES]);
 NODISCARD struct status digest_parse(const char *text, struct digest *out, struct errmsg *msg);
 int digest_compare(const struct digest *a, const struct digest *b);
