@@ -1,0 +1,204 @@
+/* An HTTP server on a libuv loop: HTTP/2 and HTTP/1.1 over TLS 1.3, chosen by ALPN, and plain
+ * HTTP/1.1 for loopback. It knows no routes. The library is skep_http.
+ *
+ *     http_server_new -> http_server_certificate_put -> http_server_listen -> http_server_stop
+ *
+ * A request:
+ *
+ *     on_head -> on_request -> http_respond
+ *                           -> http_stream_begin -> http_stream_write* -> http_stream_end
+ *
+ * The owner has a request from on_head on, and may answer from then on: inside a callback, or in a
+ * later turn of the loop. An answer before on_request refuses the body, and on_request does not
+ * come. Exactly one of three things ends the owner's use: http_respond, http_stream_end, or on_gone.
+ *
+ * No callback comes from inside a function of this header, and none of the answering functions
+ * fails: what goes wrong costs the client its request. What a turn of the loop writes to one
+ * connection leaves in one system call. The process must ignore SIGPIPE.
+ *
+ * Thread: the loop's. */
+#ifndef COMMON_HTTP_HTTP_H
+#define COMMON_HTTP_HTTP_H
+
+#include "common/buffer.h"
+
+#include <uv.h>
+
+enum {
+    HTTP_HEAD_BYTES_MAX = 16 << 10, /* a request's line and headers; more: 431, or 414 */
+    HTTP_HEADERS_MAX = 100,         /* of a request; more: 431 */
+    HTTP_ANSWER_HEADERS_MAX = 24,   /* of an answer, with those of http_config */
+    HTTP_STREAMS_MAX = 128,         /* requests at once on a connection of HTTP/2 */
+    HTTP_LISTENERS_MAX = 8,
+    HTTP_STREAM_QUEUE_BYTES = 64 << 10, /* the usual cap of a streamed answer */
+    HTTP_ADDRESS_BYTES = 56,
+};
+
+/* A field that is 0 takes the default that stands beside it. */
+struct http_limits {
+    size_t body_bytes_max;    /* 16 MiB: one request's; more: 413 */
+    size_t bodies_bytes_max;  /* 256 MiB: of all requests together; more: 503 */
+    size_t answers_bytes_max; /* 256 MiB: wait for clients; more: who has the most is let go */
+    unsigned connections_max; /* 10,000; one more takes the place of the longest idle one */
+    unsigned half_open_max;   /* 1,024 without a first whole head; one more ends the oldest */
+    unsigned head_ms;         /* 10 s for the handshake, and as long for a head; then 408 */
+    unsigned idle_ms;         /* 75 s between requests */
+    unsigned rate_ms;         /* 10 s, in each of which a body or an answer must move ... */
+    unsigned rate_bytes;      /* ... 10 KiB; else 408, or the client is let go */
+    unsigned stop_ms;         /* 20 s that http_server_stop waits for requests */
+};
+
+/* Names are in lower case, in both directions. Values have no control characters but tabs. */
+struct http_header {
+    const char *name;
+    const char *value;
+};
+
+/* The texts live as long as the request. */
+struct http_request {
+    const char *method; /* "GET"; the library leaves out the body of an answer to "HEAD" */
+    const char *path;   /* begins with '/'; visible ASCII, not percent-decoded, without the query */
+    const char *query;  /* behind the '?', not decoded; "" when there is none */
+    const char *host;   /* Host or :authority, as sent; "" only in HTTP/1.0 */
+    const char *address; /* the client's: "192.0.2.1:51234", "[2001:db8::1]:51234" */
+    const struct http_header *headers;
+    size_t headers_count;
+    unsigned version;      /* 1 or 2 */
+    bool secure;           /* it came over TLS */
+    int64_t length;        /* of the body, as announced; -1: not known before its end */
+    struct bytes body;     /* whole, from on_request until the answer or http_body_drop */
+    size_t body_bytes_max; /* on_head may lower it for this request */
+    void *data;            /* the owner's; NULL at first */
+};
+
+/* The value of the first header of that name (in lower case), or NULL. */
+const char *http_header_find(const struct http_request *r, const char *name);
+
+/* Frees the body before the answer, which leaves room for other requests' bodies. */
+void http_body_drop(struct http_request *r);
+
+/* Everything is copied, and may be borrowed from the request. The library adds date, content-length
+ * and what frames the answer. A header whose value has a control character is left out. */
+struct http_answer {
+    unsigned status;  /* 200 to 599 */
+    const char *type; /* content-type; may be NULL */
+    const struct http_header *headers;
+    size_t headers_count;
+    struct bytes body;
+};
+
+/* The whole answer. The request is not the owner's any more. */
+void http_respond(struct http_request *r, const struct http_answer *answer);
+
+/* An answer whose end is not known: the head, and answer->body as its first piece. A client for
+ * which more than queue_bytes_max of earlier turns still wait when more is written is let go: writes
+ * are dropped, and on_gone follows. With the type "text/event-stream" the library writes a comment
+ * into a silence of 15 s, so each write must be whole events. For "HEAD", on_gone follows at once. */
+void http_stream_begin(struct http_request *r, const struct http_answer *answer,
+                       size_t queue_bytes_max);
+void http_stream_write(struct http_request *r, struct bytes piece);
+/* What is queued is still sent. The request is not the owner's any more. */
+void http_stream_end(struct http_request *r);
+
+/* Appends one server-sent event, to be written to any number of streams. id and name are one line
+ * each, or NULL; data may have many lines. NOMEM; unchanged then. */
+NODISCARD struct status http_event_format(struct buffer *out, const char *id, const char *name,
+                                          struct bytes data);
+
+/* "Not Found"; "" for a status without a name. */
+const char *http_status_text(unsigned status);
+
+/* Why the library itself refuses a request or ends a connection: the name, and a metric's label. */
+#define HTTP_CAUSES(X)                                                                             \
+    X(MALFORMED, "malformed") /* 400, 417, 501, 505 */                                             \
+    X(HEAD_SIZE, "head_size") /* 414, 431 */                                                       \
+    X(BODY_SIZE, "body_size") /* 413 */                                                            \
+    X(SLOW, "slow")           /* 408, or a handshake that does not end */                          \
+    X(MEMORY, "memory")       /* 503 */                                                            \
+    X(TLS, "tls")             /* no answer from here on */                                         \
+    X(CROWD, "crowd")         /* connections_max, half_open_max */                                 \
+    X(NOT_READING, "not_reading")
+
+enum http_cause {
+#define HTTP_CAUSE_ROW(name, label) HTTP_CAUSE_##name,
+    HTTP_CAUSES(HTTP_CAUSE_ROW)
+#undef HTTP_CAUSE_ROW
+        HTTP_CAUSE_MAX_
+};
+
+const char *http_cause_name(enum http_cause cause);
+
+struct http_refusal {
+    enum http_cause cause;
+    unsigned status;  /* of the answer */
+    const char *text; /* one line of ASCII that names the cause, without quotes or backslashes */
+};
+
+struct http_config {
+    struct http_limits limits;
+    const struct http_header *headers; /* of every answer; borrowed for the server's life */
+    size_t headers_count;
+    void *data; /* the first argument of the callbacks */
+
+    /* The head is there and no body is gathered yet: the place to refuse. Else the library answers
+     * "Expect: 100-continue" and gathers the body. May be NULL. */
+    void (*on_head)(void *data, struct http_request *r);
+    /* The body is whole, or there is none. */
+    void (*on_request)(void *data, struct http_request *r);
+    /* The request ends without the owner: the client left or was let go, the library refused the
+     * body, or the server stops. r may be read, but not answered, until this returns. May be NULL
+     * for an owner that answers inside the callbacks and keeps nothing in r->data. */
+    void (*on_gone)(void *data, struct http_request *r);
+    /* Appends the body of an answer that the library makes, and returns its content-type, a
+     * constant. NULL, as the function or as its result: the line as text/plain. */
+    const char *(*refusal_format)(void *data, const struct http_refusal *refusal,
+                                  struct buffer *body);
+};
+
+struct http_stats {
+    /* Since the start. */
+    uint64_t connections_total;
+    uint64_t requests_total[2]; /* whole heads, by version - 1 */
+    uint64_t answers_total[4];  /* 2xx, 3xx, 4xx, 5xx, the library's own among them */
+    uint64_t gone_total;        /* requests that ended without the owner */
+    uint64_t refusals_total[HTTP_CAUSE_MAX_];
+    uint64_t received_bytes_total, sent_bytes_total; /* on the wire */
+    /* At this moment. */
+    uint64_t connections, half_open;
+    uint64_t requests, streams; /* that the owner has; the streamed answers among them */
+    uint64_t bodies_bytes, answers_bytes;
+};
+
+struct http_server;
+
+/* config is copied. NOMEM. */
+NODISCARD struct status http_server_new(uv_loop_t *loop, const struct http_config *config,
+                                        struct http_server **out);
+
+/* The certificate (its chain behind it) and its key for connections from now on; those that are
+ * open stay. Any certificate will do: it needs no identity of Skep. Clients are asked for none.
+ * INVALID with the reason; the one before stays then. */
+NODISCARD struct status http_server_certificate_put(struct http_server *s, const char *chain_pem,
+                                                    const char *key_pem, struct errmsg *msg);
+
+enum http_transport {
+    HTTP_TLS,   /* needs a certificate first */
+    HTTP_PLAIN, /* HTTP/1.1; INVALID unless the address is of loopback */
+};
+
+/* address: "HOST:PORT" or "[IPV6]:PORT"; a name is resolved here, which blocks. Port 0 takes a free
+ * one; *port, which may be NULL, receives it. INVALID, LIMIT, or what the system says. */
+NODISCARD struct status http_server_listen(struct http_server *s, const char *address,
+                                           enum http_transport transport, uint16_t *port,
+                                           struct errmsg *msg);
+
+/* Borrowed for the server's life, and always up to date. */
+const struct http_stats *http_server_stats(const struct http_server *s);
+
+/* Closes the listeners and idle connections, says GOAWAY, and ends streamed answers (on_gone).
+ * Requests that have begun are read and answered as ever, for at most stop_ms; then they are gone.
+ * done, which may be NULL, comes from the loop with config.data, and the server is freed behind it.
+ * It is the only way to free a server. A second call ends the wait. */
+void http_server_stop(struct http_server *s, void (*done)(void *data));
+
+#endif
