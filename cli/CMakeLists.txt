@@ -1,5 +1,6 @@
 skep_program(skep
   SOURCES
+    api_token.c
     backup_file.c
     client.c
     client_load.c

@@ -57,6 +57,8 @@ enum exit_code cli_exit_code(enum status_code code);
 /* The contexts' file: $SKEP_CONTEXTS, else $XDG_CONFIG_HOME/skep/contexts.yaml, else
  * ~/.config/skep/contexts.yaml. */
 NODISCARD struct status contexts_path(char *out, size_t out_size, struct errmsg *msg);
+/* Makes the folders above a file, 0700; what fails shows when the file is written. */
+void parents_make(const char *path);
 /* Reads it, in place of what *out has, which is NULL at first; a file that is not there gives an
  * empty list. */
 NODISCARD struct status contexts_load(struct context_config **out, struct errmsg *msg);

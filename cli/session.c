@@ -53,8 +53,7 @@ struct status contexts_load(struct context_config **out, struct errmsg *msg)
     return context_config_load(path, out, msg);
 }
 
-/* Makes the folders of the path, 0700. */
-static void make_parents(const char *path)
+void parents_make(const char *path)
 {
     char folder[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(folder, sizeof folder, "%s", path);
@@ -69,7 +68,7 @@ struct status contexts_save(const struct context_config *c, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
     TRY(contexts_path(path, sizeof path, msg));
-    make_parents(path);
+    parents_make(path);
     return context_config_save(c, path, msg);
 }
 

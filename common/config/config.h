@@ -128,6 +128,16 @@ struct config_backup {
     char *credentials; /* a file; NULL for folders only */
 };
 
+/* Who may do what in a cluster that is founded with this configuration. All zeros: no section. */
+enum { CONFIG_ROOTS_MAX = 8 };
+enum config_access_mode { CONFIG_ACCESS_OFF, CONFIG_ACCESS_REPORT, CONFIG_ACCESS_ENFORCE };
+struct config_access {
+    enum config_access_mode mode;
+    struct name roots[CONFIG_ROOTS_MAX]; /* users who get the role root */
+    size_t roots_count;
+    bool inherit; /* a person who joins without a grant gets the roles of the token's maker */
+};
+
 struct config_peer {
     struct name id;
     char *address;
@@ -158,6 +168,7 @@ struct scheduler_config {
     uint64_t payload_bytes_max; /* of the payload store */
     struct config_seal seal;
     struct config_backup backup;
+    struct config_access access;
     struct config_log log;
 };
 

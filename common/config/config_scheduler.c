@@ -32,6 +32,12 @@ struct raw_backup {
     char *every, *keep, *payloads, *to, *endpoint, *endpoint_ca, *region, *credentials;
 };
 
+struct raw_access {
+    char *mode, *inherit;
+    char **root;
+    uint32_t root_count;
+};
+
 struct raw_scheduler {
     char *cluster, *id, *listen, *advertise, *data, *ca, *cert, *key, *ca_key;
     struct raw_peer *peers;
@@ -40,6 +46,7 @@ struct raw_scheduler {
     struct raw_limits limits;
     struct raw_seal seal;
     struct raw_backup backup;
+    struct raw_access access;
     struct raw_log log;
 };
 
@@ -87,6 +94,17 @@ static const cyaml_schema_field_t backup_fields[] = {
     CYAML_FIELD_END,
 };
 
+static const cyaml_schema_value_t root_schema = {
+    CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 0, YAMLDOC_BYTES_MAX)};
+
+static const cyaml_schema_field_t access_fields[] = {
+    YAMLDOC_TEXT("mode", struct raw_access, mode),
+    CYAML_FIELD_SEQUENCE("root", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw_access, root,
+                         &root_schema, 1, CONFIG_ROOTS_MAX),
+    YAMLDOC_TEXT("inherit", struct raw_access, inherit),
+    CYAML_FIELD_END,
+};
+
 static const cyaml_schema_field_t scheduler_fields[] = {
     YAMLDOC_REQUIRED_TEXT("cluster", struct raw_scheduler, cluster),
     YAMLDOC_REQUIRED_TEXT("id", struct raw_scheduler, id),
@@ -103,6 +121,7 @@ static const cyaml_schema_field_t scheduler_fields[] = {
     YAMLDOC_PART("limits", struct raw_scheduler, limits, scheduler_limits_fields),
     YAMLDOC_PART("seal", struct raw_scheduler, seal, seal_fields),
     YAMLDOC_PART("backup", struct raw_scheduler, backup, backup_fields),
+    YAMLDOC_PART("access", struct raw_scheduler, access, access_fields),
     YAMLDOC_PART("log", struct raw_scheduler, log, config_log_fields),
     CYAML_FIELD_END,
 };
@@ -236,6 +255,50 @@ static struct status backup_take(const struct yamldoc *d, const struct raw_sched
     return status_ok();
 }
 
+static struct status root_take(const struct yamldoc *d, const char *text, struct config_access *a,
+                               struct errmsg *msg)
+{
+    static const char token[] = "token.";
+    char path[YAMLDOC_PATH_BYTES];
+    struct name *root = &a->roots[a->roots_count];
+    (void)snprintf(path, sizeof path, "access.root[%zu]", a->roots_count);
+    TRY(yamldoc_blame(d, path, name_parse("the name", text, strlen(text), root, msg), msg));
+    if (strncmp(text, token, sizeof token - 1) == 0) {
+        return yamldoc_fail(d, path, STATUS_INVALID, msg, "%s names a token, not a person", text);
+    }
+    for (size_t i = 0; i < a->roots_count; i++) {
+        if (strcmp(a->roots[i].text, text) == 0) {
+            return yamldoc_fail(d, path, STATUS_INVALID, msg, "%s is given twice", text);
+        }
+    }
+    a->roots_count++;
+    return status_ok();
+}
+
+/* A section that names no mode would protect nothing, and one without a root lock everybody out. */
+static struct status access_take(const struct yamldoc *d, const struct raw_access *raw,
+                                 struct config_access *a, struct errmsg *msg)
+{
+    static const char *const modes[] = {"off", "report", "enforce", NULL};
+    static const char *const words[] = {"no", "yes", NULL};
+    unsigned mode = CONFIG_ACCESS_OFF, inherit = 0;
+    TRY(config_word_take(d, "access.mode", modes, raw->mode, &mode, msg));
+    TRY(config_word_take(d, "access.inherit", words, raw->inherit, &inherit, msg));
+    a->mode = (enum config_access_mode)mode;
+    a->inherit = inherit == 1;
+    for (uint32_t i = 0; i < raw->root_count; i++) {
+        TRY(root_take(d, raw->root[i], a, msg));
+    }
+    if (raw->mode == NULL && (raw->root_count > 0 || raw->inherit != NULL)) {
+        return yamldoc_fail(d, "access", STATUS_INVALID, msg, "needs mode: off, report or enforce");
+    }
+    if (a->mode != CONFIG_ACCESS_OFF && a->roots_count == 0) {
+        return yamldoc_fail(d, "access", STATUS_INVALID, msg,
+                            "needs root, the users who give others their roles, as [alice]");
+    }
+    return status_ok();
+}
+
 static struct status scheduler_fill(const struct yamldoc *d, struct raw_scheduler *raw,
                                     struct scheduler_config *c, struct errmsg *msg)
 {
@@ -258,6 +321,7 @@ static struct status scheduler_fill(const struct yamldoc *d, struct raw_schedule
         return yamldoc_fail(d, "seal", STATUS_INVALID, msg, "needs cluster_key");
     }
     TRY(backup_take(d, raw, c, msg));
+    TRY(access_take(d, &raw->access, &c->access, msg));
     if (c->advertise == NULL) {
         struct status s = address_check(c->listen, 1, msg);
         if (!status_is_ok(s)) {
