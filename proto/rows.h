@@ -219,8 +219,13 @@
 /* All its chunks have been uploaded. */
 #define FIELDS_image_put(F, L, M) M(image_spec, spec)
 /* pages: 0 asks for all rows. Else the rows are dealt out to so many pages by their first value,
- * and page, from 0, is asked for: a row that is there all the while is on exactly one. */
-#define FIELDS_query(F, L, M) F(STR, what) F(STR, name) F(U32, page) F(U32, pages)
+ * and page, from 0, is asked for: a row that is there all the while is on exactly one.
+ * Of lists of invocations, since version 5: at most limit (0: as many as may be) of that state
+ * (empty: any) behind the id after (empty: from the first), the oldest or the newest first. */
+#define FIELDS_query(F, L, M)                                                                      \
+    F(STR, what)                                                                                   \
+    F(STR, name)                                                                                   \
+    F(U32, page) F(U32, pages) F(STR, after) F(STR, state) F(U32, limit) F(BOOL, newest)
 /* pages: with LIMIT, in how many the answer can be asked for; 0: in none. */
 #define FIELDS_records(F, L, M)                                                                    \
     F(U32, code) F(STR, message) F(STR, leader) L(record, rows) F(U32, pages)
@@ -460,8 +465,10 @@
 /* ---- Replicated commands ---- */
 #define FIELDS_command_deploy(F, L, M)                                                             \
     M(function_spec, spec) F(DIGEST, revision) F(U64, check_index)
-#define FIELDS_command_function_delete(F, L, M) F(STR, name)
-#define FIELDS_command_function_rollback(F, L, M) F(STR, name) F(DIGEST, revision)
+/* check_index, in both: only when the function was last changed by that index; 0: in any case. */
+#define FIELDS_command_function_delete(F, L, M) F(STR, name) F(U64, check_index)
+#define FIELDS_command_function_rollback(F, L, M)                                                  \
+    F(STR, name) F(DIGEST, revision) F(U64, check_index)
 #define FIELDS_command_node_admit(F, L, M) F(STR, name)
 #define FIELDS_command_node_set(F, L, M) F(STR, name) F(U32, mode) F(STR, reason)
 #define FIELDS_command_node_remove(F, L, M) F(STR, name)

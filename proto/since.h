@@ -68,6 +68,8 @@
     F(STR, command_restore, hold, 3, "a restore that holds the work")                              \
     L(state, given, 3, "a name given anew")                                                        \
     F(STR, command_token_use, family, 3, "a name given anew")                                      \
+    F(U64, command_function_delete, check_index, 5, "If-Match")                                    \
+    F(U64, command_function_rollback, check_index, 5, "If-Match")                                  \
     F(U64, function_spec, stop_grace_ms, 3, "stop_grace")                                          \
     F(BOOL, command_finish, final, 3, "a failure for good")                                        \
     F(U32, function_spec, rate_rest, 3, "a limits.rate finer than thousandths a second")           \

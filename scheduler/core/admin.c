@@ -22,14 +22,25 @@ struct pending {
 typedef struct status (*admin_make)(const struct core *c, const struct admin *a,
                                     struct command *out, struct errmsg *msg);
 
+/* The argument if_index; 0 without it. */
+static struct status if_index_take(const struct admin *a, uint64_t *out, struct errmsg *msg)
+{
+    const char *text = arg_find(a, "if_index");
+    *out = 0;
+    return text[0] == '\0' ||
+                   (status_is_ok(unit_parse(UNIT_COUNT, text, strlen(text), out, NULL)) &&
+                    *out != 0)
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "if_index: not an index of the log");
+}
+
 static struct status make_function_delete(const struct core *c, const struct admin *a,
                                           struct command *out, struct errmsg *msg)
 {
     (void)c;
-    (void)msg;
     out->type = COMMAND_FUNCTION_DELETE;
     out->command_function_delete.name = a->name;
-    return status_ok();
+    return if_index_take(a, &out->command_function_delete.check_index, msg);
 }
 
 /* revision: a digest or a unique prefix of one; empty: the one before the current one. */
@@ -71,7 +82,7 @@ static struct status make_function_rollback(const struct core *c, const struct a
     out->type = COMMAND_FUNCTION_ROLLBACK;
     out->command_function_rollback =
         (struct command_function_rollback){.name = a->name, .revision = found->id};
-    return status_ok();
+    return if_index_take(a, &out->command_function_rollback.check_index, msg);
 }
 
 /* name: NAME, or NAME@sha256:DIGEST. */

@@ -49,34 +49,62 @@ static void job_row(const struct core *c, struct table *t, const struct job *j)
     arena_close(&a);
 }
 
-/* At most JOB_ROWS_MAX of them, oldest first. */
-static void job_rows(const struct core *c, struct table *t, const char *function, int only)
+static struct job *job_step(const struct job *j, bool newest)
 {
-    size_t rows = 0;
-    for (struct job *j = c->catalog.jobs.jobs; j != NULL && rows < JOB_ROWS_MAX; j = j->hh.next) {
-        bool wanted = (function[0] == '\0' || strcmp(function, j->function->name) == 0) &&
-                      (only == 0 || j->state == only);
-        if (wanted) {
-            job_row(c, t, j);
-            rows++;
+    return newest ? j->hh.prev : j->hh.next;
+}
+
+/* Where a list begins. Ids rise with their time, so one that has left still marks a place. */
+static struct status job_first(const struct core *c, const struct query *q, const struct job **out,
+                               struct errmsg *msg)
+{
+    const struct job *j = c->catalog.jobs.jobs;
+    if (j != NULL && q->newest) {
+        j = ELMT_FROM_HH(j->hh.tbl, j->hh.tbl->tail);
+    }
+    if (q->after != NULL && q->after[0] != '\0') {
+        struct id128 id;
+        TRY(status_prefix(msg, id_parse(q->after, INVOCATION_PREFIX, &id, msg), "after"));
+        const struct job *known = jobs_find(&c->catalog.jobs, id);
+        j = known != NULL ? job_step(known, q->newest) : j;
+        while (known == NULL && j != NULL && (id_compare(j->id, id) > 0) == q->newest) {
+            j = job_step(j, q->newest);
         }
     }
+    *out = j;
+    return status_ok();
+}
+
+/* At most JOB_ROWS_MAX of them, and one more for who asks for it to see that a page is not the
+ * last. state: "" for any. */
+static struct status job_rows(const struct core *c, const struct query *q, const char *state,
+                              struct table *t, struct errmsg *msg)
+{
+    const struct job *j = NULL;
+    TRY(function_name_check(c, q->name, msg));
+    TRY(job_first(c, q, &j, msg));
+    size_t left = q->limit == 0 || q->limit > JOB_ROWS_MAX + 1 ? JOB_ROWS_MAX : q->limit;
+    for (; j != NULL && left > 0; j = job_step(j, q->newest)) {
+        bool wanted = (q->name[0] == '\0' || strcmp(q->name, j->function->name) == 0) &&
+                      (state[0] == '\0' || strcmp(state, query_job_state(j)) == 0);
+        if (wanted) {
+            job_row(c, t, j);
+            left--;
+        }
+    }
+    return status_ok();
 }
 
 struct status ask_invocations(const struct core *c, const struct query *q, struct table *t,
                               struct errmsg *msg)
 {
-    TRY(function_name_check(c, q->name, msg));
-    job_rows(c, t, q->name, 0);
-    return status_ok();
+    return job_rows(c, q, q->state == NULL ? "" : q->state, t, msg);
 }
 
 struct status ask_dead(const struct core *c, const struct query *q, struct table *t,
                        struct errmsg *msg)
 {
-    TRY(function_name_check(c, q->name, msg));
-    job_rows(c, t, q->name, INVOCATION_DEAD);
-    return status_ok();
+    return job_rows(c, q, "dead", t, msg);
 }
 
 static void job_shown(const struct core *c, struct table *t, const struct job *j)

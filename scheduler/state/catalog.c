@@ -223,11 +223,23 @@ static struct status function_or_fail(const struct catalog *c, const char *name,
                         : status_fail(msg, STATUS_NOT_FOUND, "no function is named %.80s", name);
 }
 
+/* check_index 0 demands nothing. */
+static struct status index_check(const struct catalog_function *f, uint64_t check_index,
+                                 struct errmsg *msg)
+{
+    return check_index == 0 || check_index == f->index
+               ? status_ok()
+               : status_fail(msg, STATUS_CONFLICT,
+                             "function %s was changed at index %" PRIu64 ", not at %" PRIu64,
+                             f->name, f->index, check_index);
+}
+
 static struct status apply_function_delete(struct catalog *c, const struct command *cmd,
                                            struct errmsg *msg)
 {
     struct catalog_function *f;
     TRY(function_or_fail(c, cmd->command_function_delete.name, &f, msg));
+    TRY(index_check(f, cmd->command_function_delete.check_index, msg));
     const struct job_function *jobs = jobs_function_find(&c->jobs, f->name);
     if (jobs != NULL && jobs->queued > 0) {
         return status_fail(msg, STATUS_CONFLICT,
@@ -246,6 +258,7 @@ static struct status apply_function_rollback(struct catalog *c, const struct com
     const struct command_function_rollback *r = &cmd->command_function_rollback;
     struct catalog_function *f;
     TRY(function_or_fail(c, r->name, &f, msg));
+    TRY(index_check(f, r->check_index, msg));
     struct catalog_revision *to = catalog_revision_find(f, &r->revision);
     if (to == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND,
