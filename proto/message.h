@@ -91,6 +91,9 @@ enum invocation_state {
     INVOCATION_CANCELED = 4,
 };
 
+/* In state.access_mode. UNSET: nobody has chosen one, which counts as OFF. */
+enum access_mode { ACCESS_UNSET = 0, ACCESS_OFF = 1, ACCESS_REPORT = 2, ACCESS_ENFORCE = 3 };
+
 /* Modes of a node, in command_node_set.mode. */
 enum node_mode { NODE_MODE_NORMAL = 0, NODE_MODE_CORDONED = 1, NODE_MODE_DRAINING = 2 };
 

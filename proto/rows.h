@@ -249,6 +249,13 @@
     L(log_mark, marks)
 #define FIELDS_metrics_query(F, L, M) F(STR, target)
 #define FIELDS_metrics_text(F, L, M) F(U32, code) F(STR, message) F(STR, leader) F(BYTES, text)
+/* From skep-web: an encoded message of a person, with the token that he has shown. The answers are
+ * those of that message. Since version 5, like the next two. */
+#define FIELDS_forward(F, L, M) F(STR, credential) F(BYTES, message)
+/* Ends the sender's call, outcome_query or logs of that request number. Nothing is answered. */
+#define FIELDS_call_cancel(F, L, M) F(U64, call)
+/* To a user, beside the answers: what mode enforce would refuse. */
+#define FIELDS_notice(F, L, M) F(STR, text)
 
 /* ---- Joining and renewal ---- */
 #define FIELDS_join(F, L, M) F(STR, role) F(STR, name) F(STR, csr) F(STR, address)
@@ -472,7 +479,9 @@
 #define FIELDS_command_node_admit(F, L, M) F(STR, name)
 #define FIELDS_command_node_set(F, L, M) F(STR, name) F(U32, mode) F(STR, reason)
 #define FIELDS_command_node_remove(F, L, M) F(STR, name)
-#define FIELDS_command_token_create(F, L, M) F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms)
+/* grant: ROLE@SCOPE, which the person who joins is given; empty: nothing. */
+#define FIELDS_command_token_create(F, L, M)                                                       \
+    F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, grant)
 /* family: of the joiner's certificate, whose others are revoked; empty: none of them is. */
 #define FIELDS_command_token_use(F, L, M) F(STR, id) F(STR, role) F(STR, name) F(STR, family)
 #define FIELDS_command_revoke(F, L, M) F(STR, what) F(STR, reason)
@@ -542,7 +551,44 @@
 /* From here on the log and the files may hold what that version brought (since.h). */
 #define FIELDS_command_cluster_version(F, L, M) F(U32, version)
 
+/* Access. Each is judged again when it is applied, by what its `by` may do then. */
+#define FIELDS_command_namespace_put(F, L, M) F(STR, name) F(STR, owner)
+#define FIELDS_command_namespace_end(F, L, M) F(STR, name)
+#define FIELDS_command_role_put(F, L, M) F(STR, name) L(text, may)
+#define FIELDS_command_role_end(F, L, M) F(STR, name)
+/* for_ms 0: no end. */
+#define FIELDS_command_binding_put(F, L, M)                                                        \
+    F(STR, user) F(STR, role) F(STR, scope) F(U64, for_ms) F(STR, reason)
+#define FIELDS_command_binding_end(F, L, M) F(U64, id)
+/* change: enum user_change of access.h. */
+#define FIELDS_command_user_put(F, L, M) F(STR, name) F(U32, change)
+/* mode: enum access_mode of access.h. */
+#define FIELDS_command_access_mode(F, L, M) F(U32, mode) F(BOOL, force)
+/* What the configuration of a new cluster says. */
+#define FIELDS_command_access_found(F, L, M) F(U32, mode) L(text, roots) F(BOOL, inherit)
+#define FIELDS_command_access_emergency(F, L, M) F(STR, reason)
+#define FIELDS_command_api_token_put(F, L, M)                                                      \
+    F(STR, name) F(DIGEST, hash) F(STR, role) F(STR, scope) F(U64, for_ms)
+#define FIELDS_command_api_token_end(F, L, M) F(STR, name)
+#define FIELDS_command_access_used(F, L, M) L(state_use, uses)
+
 /* ---- The state machine's snapshot ---- */
+/* Access (scheduler/state/access.h). */
+#define FIELDS_state_namespace(F, L, M) F(STR, name) F(U64, time_ms)
+#define FIELDS_state_role(F, L, M) F(STR, name) L(text, may)
+/* id: the index of the command that made it. until_ms 0: no end. */
+#define FIELDS_state_binding(F, L, M)                                                              \
+    F(U64, id)                                                                                     \
+    F(STR, user) F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(STR, reason)             \
+        F(U64, time_ms)
+#define FIELDS_state_user(F, L, M)                                                                 \
+    F(STR, name) F(BOOL, emergency) F(BOOL, suspended) F(U64, seen_ms)
+#define FIELDS_state_api_token(F, L, M)                                                            \
+    F(STR, name)                                                                                   \
+    F(DIGEST, hash) F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(U64, time_ms)         \
+        F(U64, used_ms)
+/* A user has made use of a permission. Without one: he was there. */
+#define FIELDS_state_use(F, L, M) F(STR, user) F(STR, scope) F(STR, permission) F(U64, time_ms)
 #define FIELDS_state_image(F, L, M) M(image_spec, spec) F(U64, index) F(U64, time_ms)
 #define FIELDS_state_revision(F, L, M)                                                             \
     F(DIGEST, revision) M(function_spec, spec) F(U64, index) F(U64, time_ms)
@@ -550,7 +596,7 @@
     F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions)
 #define FIELDS_state_node(F, L, M) F(STR, name) F(U32, mode) F(U64, index) F(STR, reason)
 #define FIELDS_state_token(F, L, M)                                                                \
-    F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by)
+    F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by) F(STR, grant)
 #define FIELDS_state_revoked(F, L, M) F(STR, what) F(STR, reason) F(U64, time_ms)
 /* A durable invocation. In a snapshot these follow the state, one frame each. A repeated key is
  * compared by input_tag; by key_check when the invocation is older than the tag. gone_ms: when all
@@ -611,7 +657,10 @@
     F(U64, collect_before_ms)                                                                      \
     F(U32, cluster_version)                                                                        \
     F(BYTES, input_secret)                                                                         \
-    L(pair, given)
+    L(pair, given)                                                                                 \
+    F(U32, access_mode) F(BOOL, access_inherit) L(state_namespace, namespaces)                     \
+        L(state_role, roles) L(state_binding, bindings) L(state_user, users)                       \
+            L(state_api_token, api_tokens) L(state_use, uses)
 
 /* Nested types first, in an order in which each is complete before it is used. Names in snake and
  * camel case. */
@@ -634,6 +683,12 @@
     P(agent_secret, AgentSecret)                                                                   \
     P(snapshot_report, SnapshotReport)                                                             \
     P(snapshot_inventory, SnapshotInventory)                                                       \
+    P(state_namespace, StateNamespace)                                                             \
+    P(state_role, StateRole)                                                                       \
+    P(state_binding, StateBinding)                                                                 \
+    P(state_user, StateUser)                                                                       \
+    P(state_api_token, StateApiToken)                                                              \
+    P(state_use, StateUse)                                                                         \
     P(state_revision, StateRevision)                                                               \
     P(state_job, StateJob)                                                                         \
     P(state_schedule, StateSchedule)                                                               \
@@ -697,7 +752,10 @@
     X(snapshot_data, SnapshotData, SNAPSHOT_DATA)                                                  \
     X(image_get, ImageGet, IMAGE_GET)                                                              \
     X(image_data, ImageData, IMAGE_DATA)                                                           \
-    X(ca_key, CaKey, CA_KEY)
+    X(ca_key, CaKey, CA_KEY)                                                                       \
+    X(forward, Forward, FORWARD)                                                                   \
+    X(call_cancel, CallCancel, CALL_CANCEL)                                                        \
+    X(notice, Notice, NOTICE)
 
 /* Replicated commands: names in snake, camel and upper case. */
 #define COMMANDS(X)                                                                                \
@@ -724,6 +782,19 @@
     X(command_image_put, CommandImagePut, COMMAND_IMAGE_PUT)                                       \
     X(command_image_delete, CommandImageDelete, COMMAND_IMAGE_DELETE)                              \
     X(command_image_gc, CommandImageGc, COMMAND_IMAGE_GC)                                          \
-    X(command_cluster_version, CommandClusterVersion, COMMAND_CLUSTER_VERSION)
+    X(command_cluster_version, CommandClusterVersion, COMMAND_CLUSTER_VERSION)                     \
+    X(command_namespace_put, CommandNamespacePut, COMMAND_NAMESPACE_PUT)                           \
+    X(command_namespace_end, CommandNamespaceEnd, COMMAND_NAMESPACE_END)                           \
+    X(command_role_put, CommandRolePut, COMMAND_ROLE_PUT)                                          \
+    X(command_role_end, CommandRoleEnd, COMMAND_ROLE_END)                                          \
+    X(command_binding_put, CommandBindingPut, COMMAND_BINDING_PUT)                                 \
+    X(command_binding_end, CommandBindingEnd, COMMAND_BINDING_END)                                 \
+    X(command_user_put, CommandUserPut, COMMAND_USER_PUT)                                          \
+    X(command_access_mode, CommandAccessMode, COMMAND_ACCESS_MODE)                                 \
+    X(command_access_found, CommandAccessFound, COMMAND_ACCESS_FOUND)                              \
+    X(command_access_emergency, CommandAccessEmergency, COMMAND_ACCESS_EMERGENCY)                  \
+    X(command_api_token_put, CommandApiTokenPut, COMMAND_API_TOKEN_PUT)                            \
+    X(command_api_token_end, CommandApiTokenEnd, COMMAND_API_TOKEN_END)                            \
+    X(command_access_used, CommandAccessUsed, COMMAND_ACCESS_USED)
 
 #endif

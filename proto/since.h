@@ -33,6 +33,12 @@
     A(state_token, 5)                                                                              \
     A(state_revoked, 3)                                                                            \
     A(state_image, 3)                                                                              \
+    N(state_namespace, 2, 5, "a namespace")                                                        \
+    N(state_role, 2, 5, "access control")                                                          \
+    N(state_binding, 8, 5, "access control")                                                       \
+    N(state_user, 4, 5, "access control")                                                          \
+    N(state_api_token, 8, 5, "a token")                                                            \
+    N(state_use, 4, 5, "access control")                                                           \
     A(state, 15)                                                                                   \
     A(command_deploy, 3)                                                                           \
     A(command_function_delete, 1)                                                                  \
@@ -57,10 +63,34 @@
     A(command_image_put, 1)                                                                        \
     A(command_image_delete, 1)                                                                     \
     A(command_image_gc, 1)                                                                         \
+    N(command_namespace_put, 2, 5, "a namespace")                                                  \
+    N(command_namespace_end, 1, 5, "a namespace")                                                  \
+    N(command_role_put, 2, 5, "access control")                                                    \
+    N(command_role_end, 1, 5, "access control")                                                    \
+    N(command_binding_put, 5, 5, "access control")                                                 \
+    N(command_binding_end, 1, 5, "access control")                                                 \
+    N(command_user_put, 2, 5, "access control")                                                    \
+    N(command_access_mode, 2, 5, "access control")                                                 \
+    N(command_access_found, 3, 5, "access control")                                                \
+    N(command_access_emergency, 1, 5, "access control")                                            \
+    N(command_api_token_put, 5, 5, "a token")                                                      \
+    N(command_api_token_end, 1, 5, "a token")                                                      \
+    N(command_access_used, 1, 5, "access control")                                                 \
     N(command_cluster_version, 1, 2, "a change of the cluster's version")
 
 #define SINCE_FIELDS(F, L)                                                                         \
     F(U32, state, cluster_version, 2, "the cluster's version")                                     \
+    F(U32, state, access_mode, 5, "access control")                                                \
+    F(BOOL, state, access_inherit, 5, "access control")                                            \
+    L(state, namespaces, 5, "access control")                                                      \
+    L(state, roles, 5, "access control")                                                           \
+    L(state, bindings, 5, "access control")                                                        \
+    L(state, users, 5, "access control")                                                           \
+    L(state, api_tokens, 5, "access control")                                                      \
+    L(state, uses, 5, "access control")                                                            \
+    F(STR, state_token, by, 5, "access control")                                                   \
+    F(STR, state_token, grant, 5, "access control")                                                \
+    F(STR, command_token_create, grant, 5, "access control")                                       \
     F(BYTES, state, input_secret, 3, "a keyed comparison of inputs")                               \
     F(BYTES, command_spawn, input_secret, 3, "a keyed comparison of inputs")                       \
     F(BYTES, state_job, input_tag, 3, "a keyed comparison of inputs")                              \

@@ -8,7 +8,7 @@ enum { SCHEME_BYTES = sizeof scheme - 1 };
 
 static const char *const role_names[ROLE_COUNT_] = {
     [ROLE_NONE] = "none", [ROLE_SCHEDULER] = "scheduler", [ROLE_AGENT] = "agent",
-    [ROLE_USER] = "user", [ROLE_JOIN] = "join",
+    [ROLE_USER] = "user", [ROLE_JOIN] = "join",           [ROLE_WEB] = "web",
 };
 
 const char *role_name(enum role role)
@@ -32,7 +32,7 @@ struct status role_parse(const char *text, enum role *out, struct errmsg *msg)
     enum role found = role_find(text, strlen(text));
     if (found == ROLE_NONE) {
         return status_fail(msg, STATUS_INVALID,
-                           "role \"%.20s\" is none of scheduler, agent, user, join", text);
+                           "role \"%.20s\" is none of scheduler, agent, user, join, web", text);
     }
     *out = found;
     return status_ok();

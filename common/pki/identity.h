@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum role { ROLE_NONE, ROLE_SCHEDULER, ROLE_AGENT, ROLE_USER, ROLE_JOIN, ROLE_COUNT_ };
+enum role { ROLE_NONE, ROLE_SCHEDULER, ROLE_AGENT, ROLE_USER, ROLE_JOIN, ROLE_WEB, ROLE_COUNT_ };
 
 enum { SERIAL_STRING_BYTES = 41, IDENTITY_URI_BYTES = 2 * (NAME_BYTES_MAX + 1) + 32 };
 
@@ -31,7 +31,7 @@ bool serial_has_family(const char *serial);
 /* Whether the serial belongs to the family of those SERIAL_FAMILY_DIGITS digits. */
 bool serial_is_of(const char *serial, const char *family);
 
-/* "scheduler", "agent", "user", "join". */
+/* "scheduler", "agent", "user", "join", "web". */
 const char *role_name(enum role role);
 NODISCARD struct status role_parse(const char *text, enum role *out, struct errmsg *msg);
 

@@ -42,6 +42,11 @@ enum {
 struct session {
     uint64_t handle;
     struct link *link;
+    struct identity who; /* who asks: the link's peer, or the token that skep-web has forwarded */
+    struct session *carrier; /* of a token: skep-web's session, whose link it shares; else NULL */
+    struct session *carried; /* of skep-web: its tokens' sessions, by their hashes */
+    struct digest token;
+    UT_hash_handle by_token;
     struct outbound *outbound; /* when this scheduler dialled it */
     bool hello;
     struct version_range speaks;                /* the versions of its hello */
@@ -82,9 +87,10 @@ struct relay {
     uint64_t client, request;
     uint64_t target;
     bool logs;
-    bool search; /* for an ended instance: many agents are asked */
-    bool found;  /* an agent had it */
-    bool last;   /* of a function of which no instance runs: its last one */
+    bool search;          /* for an ended instance: many agents are asked */
+    bool found;           /* an agent had it */
+    bool last;            /* of a function of which no instance runs: its last one */
+    struct name function; /* whose log it is; empty: not known */
     UT_hash_handle hh;
 };
 
@@ -203,6 +209,8 @@ NODISCARD struct status core_env_propose(struct server *s, uint64_t ticket, enum
 /* What links call, without their data: the server. */
 const struct link_events *sessions_events(void);
 struct session *session_find(const struct server *s, uint64_t handle);
+/* Tells everybody that the session is gone, and frees it. */
+void session_free(struct server *s, struct session *p);
 /* Encodes a message and queues it. A failure closes the session, which could not follow any
  * more. */
 void session_send(struct server *s, struct session *to, const struct message *m);
@@ -233,6 +241,16 @@ const char *outsiders_way(const struct server *s);
 
 /* requests.c: hands on one message of a session that has said hello. */
 void requests_receive(struct server *s, struct session *from, const struct message *m);
+
+/* The same for one that needs no more judging. */
+void requests_admitted(void *server, uint64_t handle, const struct message *m);
+
+/* forwards.c: what skep-web says for the holders of tokens. */
+void forwards_receive(struct server *s, struct session *from, const struct message *m);
+/* Ends the sessions that a session carries. */
+void forwards_close(struct server *s, struct session *carrier);
+/* Ends the sessions of tokens that are no more. */
+void forwards_prune(struct server *s);
 
 /* deploys.c */
 void deploys_receive(struct server *s, struct session *from, const struct message *m);
@@ -276,6 +294,10 @@ void metrics_receive(struct server *s, struct session *from, const struct messag
 /* Hands an answer on to the client who asked. False when no relay waits for it. */
 bool relays_answer(struct server *s, struct session *from, const struct message *m);
 void relays_session_closed(struct server *s, uint64_t handle);
+/* Stops following logs for that request of the client. */
+void relays_cancel(struct server *s, uint64_t client, uint64_t request);
+/* Ends the logs whose readers have lost the right to them. */
+void relays_tick(struct server *s);
 
 /* members.c */
 struct status members_open(struct server *s, struct errmsg *msg);

@@ -102,6 +102,7 @@ static void on_open(void *data, struct link *l)
     }
     p->handle = ++s->handle_last;
     p->link = l;
+    p->who = *link_peer(l);
     link_set_data(l, p);
     HASH_ADD(hh, s->sessions, handle, sizeof p->handle, p);
     /* The first frame must be short: what outsiders need follows. */

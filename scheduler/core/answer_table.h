@@ -11,7 +11,7 @@
 /* Values of pair.value_kind: how JSON writes the value. */
 enum { VALUE_TEXT = 0, VALUE_NUMBER = 1, VALUE_BOOL = 2 };
 /* Limits of a row, and of a whole answer, which must fit in a link's frame. */
-enum { FIELDS_MAX = 64, TABLE_BYTES_MAX = 5 << 20 };
+enum { FIELDS_MAX = 80, TABLE_BYTES_MAX = 5 << 20 };
 
 /* All zeros is an empty table; everything lies in the arena, which the owner closes. */
 struct table {

@@ -56,6 +56,19 @@ struct core_env {
     /* Returns the reason why propose answers LIMIT, for people; may return NULL, and may be
      * NULL. */
     const char *(*refusal)(void *data);
+    /* Takes a message that core_admit has held back, as if that had returned true. This one alone
+     * may call back into the core. */
+    void (*admitted)(void *data, uint64_t peer, const struct message *m);
+};
+
+enum { CORE_ROOTS_MAX = 8 };
+
+/* How a new cluster begins. It counts while the cluster has neither a mode nor functions. */
+struct core_access {
+    uint32_t mode; /* enum access_mode; ACCESS_UNSET: the configuration says nothing */
+    struct name roots[CORE_ROOTS_MAX];
+    size_t roots_count;
+    bool inherit; /* as in struct access */
 };
 
 struct core_config {
@@ -64,6 +77,7 @@ struct core_config {
      * while reports go on coming; 0: 1000 */
     uint32_t settle_ms;
     uint32_t calls_max; /* held at once; 0: CORE_CALLS_MAX */
+    struct core_access access;
 };
 
 enum {
@@ -143,7 +157,25 @@ struct core_upgrade {
 };
 void core_upgrade(const struct core *c, struct core_time now, struct core_upgrade *out);
 
-/* Handles a decoded message that the peer's role may send. */
+/* Opens a peer for whoever has shown that token; core_peer_close closes it. */
+void core_token_open(struct core *c, uint64_t peer, const struct identity *who,
+                     const struct digest *hash);
+/* Judges a message of a user, before anybody acts on it (gate.h). True: go on. False: it was
+ * answered, or comes back through core_env.admitted. */
+bool core_admit(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
+/* The function whose log a selector means; empty when it is not known. */
+struct name core_logs_function(const struct core *c, const char *selector);
+/* Whether the peer may go on reading that function's log. DENIED, with the reason. */
+NODISCARD struct status core_may_follow(struct core *c, struct core_time now, uint64_t peer,
+                                        const char *function, struct errmsg *msg);
+/* The mode in force: enum access_mode. */
+uint32_t core_access_mode(const struct core *c);
+/* Calls fn for each permission, with how often it was refused, and would have been by enforce. */
+void core_refusals(const struct core *c,
+                   void (*fn)(void *data, const char *permission, uint64_t denied, uint64_t would),
+                   void *data);
+
+/* Handles a decoded message that the peer's role may send, and core_admit has let in. */
 void core_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
 
 /* Ends the durable invocation of this attempt, which was not sent: no scheduler has its input. r is

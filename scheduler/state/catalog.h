@@ -12,6 +12,7 @@
 #include "common/pki/identity.h"
 #include "common/status.h"
 #include "proto/message.h"
+#include "scheduler/state/access.h"
 #include "scheduler/state/images.h"
 #include "scheduler/state/jobs.h"
 #include "scheduler/state/keys.h"
@@ -71,6 +72,8 @@ struct catalog_token {
     char name[NAME_BYTES_MAX + 1];
     uint64_t expires_ms;
     char used_by[CATALOG_TEXT_BYTES_MAX]; /* empty: not used */
+    char by[NAME_BYTES_MAX + 1];          /* its maker; empty before ACCESS_VERSION */
+    char grant[CATALOG_TEXT_BYTES_MAX];   /* ROLE@SCOPE for who joins; may be empty */
     UT_hash_handle hh;
 };
 
@@ -108,6 +111,7 @@ struct catalog {
     struct job_table jobs;
     struct key_table keys;
     struct image_table images;
+    struct access access;
 };
 
 /* All zeros is a valid empty catalog. */

@@ -1,0 +1,38 @@
+/* The gate: every message of a user is judged here before any receiver sees it (core_admit), by its
+ * row of access_rows.h and the replicated rights of who asks.
+ *
+ *     the row -> the object, from what is stored -> the asker's rights there -> the audit log -> on
+ *
+ * A read of others' data waits for its audit record, and is judged once more. What is refused is
+ * answered here. Outside of mode enforce people are let through and only counted; tokens and
+ * suspensions hold in every mode. A follower never refuses, since its state may be behind: it names
+ * the leader. */
+#ifndef SCHEDULER_CORE_GATE_H
+#define SCHEDULER_CORE_GATE_H
+
+#include "scheduler/core/parts.h"
+
+struct peer;
+
+/* Whether people are refused what no binding allows. */
+bool gate_enforces(const struct core *c);
+/* Whether the peer is held to its rights: a token, or anybody in mode enforce. */
+bool gate_holds(const struct core *c, const struct peer *p);
+/* What the peer's bindings or token allow there now, whatever the mode is. */
+uint32_t gate_rights(const struct core *c, const struct peer *p, const struct access_scope *scope);
+
+/* Whether the user whose message is being handled has one of those rights there, or needs none.
+ * True outside of a user's message. */
+bool gate_may(const struct core *c, uint32_t rights, const struct access_scope *scope);
+/* The same: whether he may learn of the function or secret of that name. */
+bool gate_sees(const struct core *c, const char *name);
+/* Whether the peer may learn how the invocation ended. What he may not is unknown to him. */
+bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j);
+
+/* Goes on with a request that was held: judges it again, then hands it to core_env.admitted. */
+void gate_resume(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
+/* Answers in the type that the message's answers have. */
+void gate_refuse(struct core *c, uint64_t peer, const struct message *m, enum status_code code,
+                 const char *text);
+
+#endif

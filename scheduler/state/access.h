@@ -1,0 +1,237 @@
+/* Who may do what, as replicated: namespaces, roles, bindings, users, tokens of programs, and which
+ * permissions people have used. docs/access.md is the manual.
+ *
+ * A **scope** is the cluster, a namespace, or a function. A **binding** gives a person a role in a
+ * scope and all that lies in it. A token carries one role and one scope itself. Nothing denies: the
+ * rights of a person are the union of his bindings, found by three lookups however many there are.
+ *
+ * Thread: the core's. */
+#ifndef SCHEDULER_STATE_ACCESS_H
+#define SCHEDULER_STATE_ACCESS_H
+
+#include "common/arena.h"
+#include "common/hash.h"
+#include "common/status.h"
+#include "proto/message.h"
+
+struct catalog;
+
+/* The state stores the names. Those before CLUSTER_READ can be had in a namespace or a function. */
+#define PERMISSIONS(P)                                                                             \
+    P(FUNCTION_READ, "function.read")                                                              \
+    P(FUNCTION_CALL, "function.call")                                                              \
+    P(INVOCATION_SPAWN, "invocation.spawn")                                                        \
+    P(INVOCATION_CHANGE, "invocation.change")                                                      \
+    P(FUNCTION_DEPLOY, "function.deploy")                                                          \
+    P(LOG_READ, "log.read")                                                                        \
+    P(PAYLOAD_READ, "payload.read")                                                                \
+    P(SECRET_WRITE, "secret.write")                                                                \
+    P(ACCESS_READ, "access.read")                                                                  \
+    P(ACCESS_GRANT, "access.grant")                                                                \
+    P(PLACEMENT_PRIORITY, "placement.priority")                                                    \
+    P(CLUSTER_READ, "cluster.read")                                                                \
+    P(METRICS_READ, "metrics.read")                                                                \
+    P(NODE_CHANGE, "node.change")                                                                  \
+    P(MEMBER_CHANGE, "member.change")                                                              \
+    P(IMAGE_CHANGE, "image.change")                                                                \
+    P(SETTING_CHANGE, "setting.change")                                                            \
+    P(ACCESS_CHANGE, "access.change")                                                              \
+    P(AUDIT_READ, "audit.read")                                                                    \
+    P(MEMBER_JOIN, "member.join")                                                                  \
+    P(KEY_CHANGE, "key.change")                                                                    \
+    P(BACKUP_READ, "backup.read")                                                                  \
+    P(BACKUP_RESTORE, "backup.restore")
+
+enum permission {
+#define PERMISSION_ENUM(upper, name) PERMISSION_##upper,
+    PERMISSIONS(PERMISSION_ENUM)
+#undef PERMISSION_ENUM
+        PERMISSION_COUNT_
+};
+
+/* Rights are a set of permissions, a bit each. */
+#define MAY(upper) (UINT32_C(1) << PERMISSION_##upper)
+#define RIGHTS_ALL (MAY(COUNT_) - 1)
+#define RIGHTS_OF_NAMESPACES (MAY(CLUSTER_READ) - 1)
+/* A token that leaks must leave nothing behind once it is ended. */
+#define RIGHTS_OF_TOKENS                                                                           \
+    (RIGHTS_ALL & ~(MAY(ACCESS_GRANT) | MAY(ACCESS_CHANGE) | MAY(MEMBER_JOIN) | MAY(KEY_CHANGE) |  \
+                    MAY(BACKUP_READ) | MAY(BACKUP_RESTORE)))
+
+/* The user that a token is: this, and its name. No person can be bound by such a name. */
+#define ACCESS_TOKEN_PREFIX "token."
+
+enum {
+    ACCESS_VERSION = 5, /* of the cluster */
+    ACCESS_NAMESPACES_MAX = 10000,
+    ACCESS_ROLES_MAX = 256,
+    ACCESS_BINDINGS_MAX = 50000,
+    ACCESS_USERS_MAX = 50000,
+    ACCESS_TOKENS_MAX = 10000,
+    ACCESS_USES_MAX = 20000,
+    ACCESS_REASON_BYTES = 128,
+    ACCESS_SCOPE_BYTES = NAME_BYTES_MAX + sizeof "default/",
+    ACCESS_RIGHTS_TEXT_BYTES = 400,
+    ACCESS_KEEPERS_MIN = 2,
+    ACCESS_EMERGENCY_MS = 3600 * 1000,
+    ACCESS_QUIET_MS = 7 * 24 * 3600 * 1000, /* without a use that enforce would refuse */
+};
+#define ACCESS_FOR_MS_MAX (UINT64_C(3650) * 24 * 3600 * 1000)
+#define ACCESS_USES_KEPT_MS (UINT64_C(90) * 24 * 3600 * 1000)
+
+/* In command_user_put.change. */
+enum user_change { USER_EMERGENCY = 1, USER_ORDINARY = 2, USER_SUSPEND = 3, USER_RESUME = 4 };
+
+/* "cluster", "NAMESPACE" or "NAMESPACE/FUNCTION", also in the namespace default. */
+struct access_scope {
+    char text[ACCESS_SCOPE_BYTES];
+};
+
+struct access_role {
+    char name[NAME_BYTES_MAX + 1];
+    uint32_t rights;
+    UT_hash_handle hh;
+};
+
+struct access_namespace {
+    char name[NAME_BYTES_MAX + 1];
+    uint64_t time_ms;
+    UT_hash_handle hh;
+};
+
+struct access_binding {
+    uint64_t id;
+    struct access_user *user;
+    const struct access_role *role;
+    struct access_scope scope;
+    uint64_t until_ms; /* 0: no end */
+    uint64_t time_ms;
+    char by[NAME_BYTES_MAX + 1];
+    char reason[ACCESS_REASON_BYTES];
+    struct access_binding *prev, *next;                 /* of its holding */
+    struct access_binding *cluster_prev, *cluster_next; /* of access.of_cluster */
+    UT_hash_handle hh;
+};
+
+/* The bindings of one user in one scope. */
+struct access_holding {
+    struct access_scope scope;
+    struct access_binding *bindings;
+    UT_hash_handle hh;
+};
+
+/* Kept while he has a binding or one of the two marks. */
+struct access_user {
+    char name[NAME_BYTES_MAX + 1];
+    bool emergency, suspended;
+    uint64_t seen_ms; /* of an emergency user: his last request, to the day */
+    struct access_holding *holdings;
+    UT_hash_handle hh;
+};
+
+struct access_token {
+    char user[NAME_BYTES_MAX + 1]; /* with ACCESS_TOKEN_PREFIX */
+    struct digest hash;
+    const struct access_role *role;
+    struct access_scope scope;
+    uint64_t until_ms, time_ms, used_ms;
+    char by[NAME_BYTES_MAX + 1];
+    UT_hash_handle hh, by_hash;
+};
+
+/* All bytes of it are the key: unused ones are zero. */
+struct access_use_key {
+    char user[NAME_BYTES_MAX + 1];
+    struct access_scope scope; /* the cluster or a namespace */
+    uint32_t permission;       /* PERMISSION_COUNT_: none, he was there */
+};
+
+struct access_use {
+    struct access_use_key key;
+    uint64_t time_ms;
+    UT_hash_handle hh;
+};
+
+/* All zeros is empty: mode off, and the namespace default alone. */
+struct access {
+    uint32_t mode; /* enum access_mode */
+    bool inherit;  /* who joins without a grant gets the roles of the join token's maker */
+    struct access_namespace *namespaces;
+    struct access_role *roles; /* beside those built in */
+    struct access_user *users;
+    struct access_binding *bindings;
+    struct access_binding *of_cluster; /* those whose scope is the cluster */
+    struct access_token *tokens, *tokens_by_hash;
+    struct access_use *uses;
+};
+
+/* ---- Words ---- */
+
+const char *permission_name(enum permission p);
+/* INVALID, naming the nearest one. */
+NODISCARD struct status permission_parse(const char *text, enum permission *out,
+                                         struct errmsg *msg);
+/* "function.read,function.call" */
+void rights_text(uint32_t rights, char out[ACCESS_RIGHTS_TEXT_BYTES]);
+const char *access_mode_name(uint32_t mode);
+
+extern const struct access_scope access_cluster;
+/* INVALID, LIMIT. Whether the namespace exists is not asked. */
+NODISCARD struct status access_scope_parse(const char *text, struct access_scope *out,
+                                           struct errmsg *msg);
+/* The scope of a function or secret. Any text is taken: what is no name lies in no scope but the cluster. */
+struct access_scope access_scope_of(const char *name);
+/* The namespace of a function's scope; any other scope itself. */
+struct access_scope access_scope_namespace(const struct access_scope *s);
+bool access_scope_is_cluster(const struct access_scope *s);
+bool access_scope_holds(const struct access_scope *outer, const struct access_scope *inner);
+
+/* ---- Finding; what is returned is good until the next command ---- */
+
+bool access_has_namespace(const struct access *a, const char *name);
+/* The roles that are built in, the weakest first; NULL behind the last. */
+const struct access_role *access_role_built_in(size_t i);
+const struct access_role *access_role_find(const struct access *a, const char *name);
+struct access_user *access_user_find(const struct access *a, const char *name);
+struct access_token *access_token_find(const struct access *a, const char *user);
+/* NULL too for one whose time is over. */
+const struct access_token *access_token_shown(const struct access *a, const struct digest *hash,
+                                              uint64_t now_ms);
+struct access_use_key access_use_key(const char *user, const struct access_scope *scope,
+                                     uint32_t permission);
+struct access_use *access_use_find(const struct access *a, const struct access_use_key *key);
+
+/* ---- Rights, whatever the mode is. A suspended user has none. ---- */
+
+bool access_binding_live(const struct access_binding *b, uint64_t at_ms);
+/* What a role gives in a scope: permissions of the cluster only in the cluster. */
+uint32_t access_role_rights(const struct access_role *r, const struct access_scope *scope);
+/* u may be NULL. */
+uint32_t access_rights(const struct access_user *u, const struct access_scope *scope,
+                       uint64_t at_ms);
+/* Whether he has one of those rights in any scope. */
+bool access_somewhere(const struct access_user *u, uint32_t rights, uint64_t at_ms);
+/* k may be NULL. scope NULL: in its own. */
+uint32_t access_token_rights(const struct access_token *k, const struct access_scope *scope,
+                             uint64_t at_ms);
+/* DENIED: says that the user lacks the first of those rights there (NULL: anywhere), and who can
+ * grant it. The text does not depend on whether the scope exists. */
+struct status access_refusal(const struct access *a, const char *user, uint32_t rights,
+                             const struct access_scope *scope, uint64_t now_ms, struct errmsg *msg);
+/* How many people can always change access: roots without an end and emergency users, unless they
+ * are suspended or revoked. */
+uint32_t access_keepers(const struct catalog *c);
+
+/* ---- Snapshot ---- */
+
+void access_close(struct access *a);
+/* Borrows from a. NOMEM. */
+NODISCARD struct status access_export(const struct access *a, struct arena *arena,
+                                      struct state *out);
+/* Into an empty one. INVALID, CORRUPT, LIMIT; a must be closed then. */
+NODISCARD struct status access_import(struct access *a, const struct state *s, struct errmsg *msg);
+/* Takes the namespaces of a backup, and nothing else: who may do what is the new cluster's. */
+void access_adopt(struct access *a, const struct state *s);
+uint64_t access_digest(uint64_t h, const struct access *a);
+
+#endif
