@@ -32,6 +32,8 @@ struct options {
     long long check_index; /* -1: not given */
     int watch, times;
     char *sort, *since;
+    char *in, *lasting, *owner, *may, *grant, *url;
+    int save, apply, days;
 };
 
 struct syntax;

@@ -113,6 +113,8 @@ static const struct option_row option_rows[] = {
     {"times", 0, 'f', offsetof(struct options, times), "with the time in front of each line", NULL},
     {"tail", 0, 'i', offsetof(struct options, tail), "at most the last BYTES of each instance",
      "BYTES"},
+    {"in", 0, 's', offsetof(struct options, in),
+     "where: cluster, NAMESPACE or NAMESPACE/FUNCTION; of a deploy: the namespace", "SCOPE"},
     {"check-index", 0, 'i', offsetof(struct options, check_index),
      "only if the function is still at this index; 0: only if there is none yet", "N"},
 };
@@ -126,7 +128,7 @@ static const struct verb_row verbs[] = {
      "run a whole cluster on this machine"},
     {"run", NULL, verb_run_folder, 1, 2, "DIR [-]", "data file timeout watch idle",
      "try the function in DIR on a cluster of your own, started when needed"},
-    {"deploy", NULL, verb_deploy, 1, 1, "DIR", "context output plan check-index at-once",
+    {"deploy", NULL, verb_deploy, 1, 1, "DIR", "context output in plan check-index at-once",
      "make the code in DIR a revision of its function"},
     {"call", NULL, verb_call, 1, 2, "NAME [-]", "context output data file timeout time",
      "call a function and print its result"},
@@ -332,6 +334,28 @@ static void options_table(const struct verb_row *verb, struct options *o, struct
     memcpy(out + count, help, sizeof help);
 }
 
+static void strip_default(char *name)
+{
+    const char *plain = qname_strip_default(name);
+    memmove(name, plain, strlen(plain) + 1);
+}
+
+/* People may write default/NAME; the cluster knows it as NAME alone. */
+static void names_strip(const struct verb_row *verb, struct cli *cli)
+{
+    static const char *const nouns[] = {"bench",  "call",     "dead",     "function",
+                                        "logs",   "ps",       "schedule", "invocation",
+                                        "secret", "snapshot", "spawn",    "why"};
+    for (size_t i = 0; i < sizeof nouns / sizeof nouns[0] && cli->argc > 0; i++) {
+        if (strcmp(verb->noun, nouns[i]) == 0) {
+            strip_default(cli->args[0]);
+        }
+    }
+    if (cli->options.function != NULL) {
+        strip_default(cli->options.function);
+    }
+}
+
 static int parse_args(const struct verb_row *verb, poptContext context,
                       const struct help_wish *wish, struct cli *cli)
 {
@@ -354,6 +378,7 @@ static int parse_args(const struct verb_row *verb, poptContext context,
         syntax_name(verb, name);
         return cli_usage("usage: skep %s %s; see --help", name, verb->args);
     }
+    names_strip(verb, cli);
     const char *output = cli->options.output;
     if (output != NULL && strcmp(output, "json") != 0 && strcmp(output, "table") != 0) {
         return cli_usage("-o %.40s: not table or json", output);

@@ -47,6 +47,20 @@ static struct text *texts_of(struct arena *a, char *const *from, size_t count)
     return out;
 }
 
+/* The manifest names them without the namespace, which is the function's. */
+static struct text *anti_affinity_of(struct arena *a, const struct manifest *m)
+{
+    struct text *out = texts_of(a, m->anti_affinity, m->anti_affinity_count);
+    const char *slash = strchr(m->name.text, '/');
+    for (size_t i = 0; slash != NULL && i < m->anti_affinity_count; i++) {
+        char *name = mem_must(arena_alloc(a, 2 * sizeof m->name));
+        (void)snprintf(name, 2 * sizeof m->name, "%.*s/%s", (int)(slash - m->name.text),
+                       m->name.text, m->anti_affinity[i]);
+        out[i].text = name;
+    }
+    return out;
+}
+
 static struct schedule_spec *schedules_of(struct arena *a, const struct manifest *m)
 {
     struct schedule_spec *out = mem_must(arena_zalloc(a, m->schedules_count, sizeof *out));
@@ -95,7 +109,7 @@ static struct function_spec spec_of(struct deployment *d)
         .prefer = pairs_of(&d->arena, m->prefer, m->prefer_count),
         .prefer_count = m->prefer_count,
         .spread = m->spread == NULL ? "" : m->spread,
-        .anti_affinity = texts_of(&d->arena, m->anti_affinity, m->anti_affinity_count),
+        .anti_affinity = anti_affinity_of(&d->arena, m),
         .anti_affinity_count = m->anti_affinity_count,
         .priority = m->priority == MANIFEST_PRIORITY_DEFAULT ? 0 : m->priority,
         .retries_max = m->retries_max,
@@ -394,6 +408,26 @@ static bool has_secrets(const struct manifest *m)
     return found;
 }
 
+/* --in gives a plain name its namespace. It overrules no manifest that names another. */
+static struct status name_move(struct name *name, const char *to, struct errmsg *msg)
+{
+    struct name space, own;
+    char text[2 * sizeof *name];
+    TRY(name_parse("--in: the namespace", to, strlen(to), &space, msg));
+    qname_namespace(name->text, &own);
+    if (strcmp(own.text, space.text) == 0) {
+        return status_ok();
+    }
+    if (strchr(name->text, '/') != NULL) {
+        return status_fail(msg, STATUS_INVALID, "--in %s: " MANIFEST_FILE " names the function %s",
+                           to, name->text);
+    }
+    int size = snprintf(text, sizeof text, "%s/%s", space.text, name->text);
+    return status_is_ok(qname_parse("--in: the function's name", text, (size_t)size, name, msg))
+               ? status_ok()
+               : status_of(STATUS_INVALID);
+}
+
 static struct status prepare(struct deployment *d, const char *folder, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
@@ -405,6 +439,9 @@ static struct status prepare(struct deployment *d, const char *folder, struct er
     if (!status_is_ok(s)) {
         /* A value beyond its limits is as wrong as any other. */
         return s.code == STATUS_LIMIT ? status_of(STATUS_INVALID) : s;
+    }
+    if (d->cli->options.in != NULL) {
+        TRY(name_move(&d->manifest.name, d->cli->options.in, msg));
     }
     TRY(entry_check(&d->manifest, folder, msg));
     const char *without = has_secrets(&d->manifest) ? MANIFEST_FILE : NULL;

@@ -347,6 +347,12 @@ static int deploy_and_call(const struct run *r)
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
+    if (strchr(manifest.name.text, '/') != NULL) {
+        /* It may be there already; where it is not, the deploy says so. */
+        struct name space;
+        qname_namespace(manifest.name.text, &space);
+        (void)run_skep(r, (const char *[]){"namespace", "create", space.text, NULL}, NOWHERE);
+    }
     struct printed printed;
     printed_init(&printed, r->cli, manifest.name.text);
     int code = run_skep(r, (const char *[]){"deploy", r->folder, NULL}, STDERR_FILENO);

@@ -9,6 +9,8 @@
 #include <assert.h>
 #include <string.h>
 
+enum { NAMESPACES_SINCE = 5 };
+
 static void note(struct need *n, uint32_t version, const char *what)
 {
     if (version > n->version) {
@@ -47,6 +49,17 @@ enum part {
     SINCE_TYPES(SINCE_PART_A, SINCE_PART_N)
 };
 
+/* An earlier build refuses a function's name with a namespace. */
+static inline void need_name(enum part part, const void *m, struct need *n)
+{
+    const char *name = part == PART_function_spec ? ((const struct function_spec *)m)->name
+                       : part == PART_state_job   ? ((const struct state_job *)m)->function
+                                                  : NULL;
+    if (name != NULL && strchr(name, '/') != NULL) {
+        note(n, NAMESPACES_SINCE, "a function in a namespace");
+    }
+}
+
 /* THIS is the walker's own type. */
 #define SINCE_COUNT_F(kind, type, field, since, name) +((int)PART_##type == (int)THIS)
 #define SINCE_COUNT_L(type, field, since, name) +((int)PART_##type == (int)THIS)
@@ -77,8 +90,8 @@ enum part {
                           (fields)SINCE_FIELDS(SINCE_COUNT_F, SINCE_COUNT_L),                      \
                       "a field was added: give it a row in SINCE_FIELDS (proto/since.h)");         \
         static_assert((since) <= VERSION_LATEST, "raise VERSION_LATEST");                          \
-        (void)m;                                                                                   \
         note(n, since, name);                                                                      \
+        need_name(PART_##type, m, n);                                                              \
         SINCE_FIELDS(SINCE_NOTE_F, SINCE_NOTE_L)                                                   \
         FIELDS_##type(ROW_WALK_F, ROW_WALK_L, ROW_WALK_M)                                          \
     }
@@ -96,6 +109,9 @@ static void need_setting(const struct command_setting *m, struct need *n)
         note(n, since, name);                                                                      \
     }
     SINCE_SETTINGS(SETTING_NOTE)
+    if (IS_SET_STR(m->value) && strncmp(m->key, "namespace.", strlen("namespace.")) == 0) {
+        note(n, NAMESPACES_SINCE, "a limit of a namespace");
+    }
 }
 
 struct need command_need(const struct command *c)

@@ -123,7 +123,7 @@ static struct status meta_of_texts(const struct meta_texts *t, struct instance_m
     TRY(id_parse(t->instance, INSTANCE_PREFIX, &m.instance, msg));
     TRY(digest_parse(t->revision, &m.revision, msg));
     TRY(t->image == NULL ? status_ok() : digest_parse(t->image, &m.image, msg));
-    TRY(name_parse("function", t->function, strlen(t->function), &m.function, msg));
+    TRY(qname_parse("function", t->function, strlen(t->function), &m.function, msg));
     if (t->concurrency < 1 || t->concurrency > ATTEMPT_FILE_SLOTS_MAX || t->cpu_millis < 0 ||
         t->cpu_millis > INT32_MAX || t->memory_bytes < 0 || t->timeout_ms < 0 || t->uid < 0 ||
         t->uid > UINT32_MAX || t->gpu_share_millis < 0 ||

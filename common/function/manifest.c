@@ -670,8 +670,8 @@ struct status manifest_check(const struct manifest *m, char key[MANIFEST_KEY_BYT
     CHECK((size_t)m->runtime < RUNTIME_COUNT_);
     struct name name;
     key_set(key, "name");
-    TRY(name_parse("the function's name", m->name.text, strnlen(m->name.text, sizeof m->name.text),
-                   &name, msg));
+    TRY(qname_parse("the function's name", m->name.text, strnlen(m->name.text, sizeof m->name.text),
+                    &name, msg));
     key_set(key, "handler");
     TRY(handler_check(m, msg));
     key_set(key, "command");

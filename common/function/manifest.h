@@ -71,8 +71,9 @@ struct manifest {
     size_t require_count;
     struct text_pair *prefer; /* labels; nodes with more of them come first */
     size_t prefer_count;
-    char *spread;         /* a label's key, or MANIFEST_SPREAD_NODE; NULL: none */
-    char **anti_affinity; /* functions that it shares no node with, sorted */
+    char *spread; /* a label's key, or MANIFEST_SPREAD_NODE; NULL: none */
+    char *
+        *anti_affinity; /* functions of its namespace that it shares no node with: plain, sorted */
     size_t anti_affinity_count;
     uint32_t priority;
     /* what it may reach, as canonical texts of common/function/egress_rule.h; none: nothing */

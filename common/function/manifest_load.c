@@ -462,6 +462,16 @@ static int by_text(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
+/* The name without its namespace. NULL: that is another than the function's. */
+static const char *name_beside(const struct name *function, const char *other)
+{
+    struct name own, named;
+    const char *slash = strchr(other, '/');
+    qname_namespace(function->text, &own);
+    qname_namespace(other, &named);
+    return slash == NULL ? other : strcmp(own.text, named.text) == 0 ? slash + 1 : NULL;
+}
+
 /* The names are sorted, so that their order makes no other revision. */
 static struct status anti_affinity_take(const struct yamldoc *d, struct manifest *m,
                                         struct errmsg *msg)
@@ -480,12 +490,17 @@ static struct status anti_affinity_take(const struct yamldoc *d, struct manifest
         return status_of(STATUS_NOMEM);
     }
     for (const struct yamlnode *c = n->first; c != NULL; c = c->next) {
+        char at[YAMLDOC_PATH_BYTES];
+        (void)snprintf(at, sizeof at, "%s[%u]", path, c->index);
         if (c->kind != YAMLNODE_SCALAR) {
-            char at[YAMLDOC_PATH_BYTES];
-            (void)snprintf(at, sizeof at, "%s[%u]", path, c->index);
             return yamldoc_fail(d, at, STATUS_INVALID, msg, "must be a function's name");
         }
-        m->anti_affinity[m->anti_affinity_count] = mem_strdup(c->text);
+        const char *name = name_beside(&m->name, c->text);
+        if (name == NULL) {
+            return yamldoc_fail(d, at, STATUS_INVALID, msg,
+                                "must be a function of the same namespace");
+        }
+        m->anti_affinity[m->anti_affinity_count] = mem_strdup(name);
         if (m->anti_affinity[m->anti_affinity_count] == NULL) {
             return status_of(STATUS_NOMEM);
         }
@@ -590,8 +605,8 @@ static struct status runtime_take(const struct yamldoc *d, const struct raw_mani
 static struct status manifest_fill(const struct yamldoc *d, const struct raw_manifest *raw,
                                    struct manifest *m, struct errmsg *msg)
 {
-    struct status s =
-        name_parse("the function's name", raw->name, strlen(raw->name), &m->name, msg);
+    const char *name = qname_strip_default(raw->name);
+    struct status s = qname_parse("the function's name", name, strlen(name), &m->name, msg);
     if (!status_is_ok(s)) {
         return yamldoc_blame(d, "name", s, msg);
     }

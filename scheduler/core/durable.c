@@ -33,11 +33,19 @@ enum {
 
 /* ---- What the state machine tells ---- */
 
+static void running_more(struct job *j)
+{
+    j->function->running++;
+    j->function->space->running++;
+    j->tenant->running++;
+}
+
 static void running_less(struct job *j)
 {
     CHECK(j->function->running > 0);
     CHECK(j->tenant->running > 0);
     j->function->running--;
+    j->function->space->running--;
     j->tenant->running--;
 }
 
@@ -187,6 +195,9 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
             if (j->tenant->jobs == 1) {
                 tenant_limits(c, j->tenant);
             }
+            if (j->function->jobs == 1) {
+                tenants_namespace_limits(c, j->function->space);
+            }
         }
         return j;
     case COMMAND_FINISH:
@@ -214,17 +225,27 @@ static bool may_start(const struct core *c, const struct function_state *f)
     return f->jobs != NULL && f->current != NULL && f->jobs->waiting > 0 && durable_hold(c) == NULL;
 }
 
+/* What is left of a limit; max 0: there is none. */
+static uint64_t room_of(uint32_t running, uint32_t max)
+{
+    return max == 0 ? UINT64_MAX : running < max ? max - running : 0;
+}
+
+/* How many more may run, by the limits of the function and of its namespace. */
+static uint64_t running_room(const struct function_state *f)
+{
+    uint64_t own = room_of(f->jobs->running, f->current->spec.running_max);
+    uint64_t shared = room_of(f->jobs->space->running, f->jobs->space->running_max);
+    return own < shared ? own : shared;
+}
+
 uint32_t durable_demand(const struct core *c, const struct function_state *f)
 {
     if (f->free != NULL || !may_start(c, f)) {
         return 0; /* With a free slot it is a limit that they wait for. */
     }
-    uint64_t waiting = f->jobs->waiting;
-    uint32_t max = f->current->spec.running_max;
-    if (max > 0) {
-        uint32_t room = f->jobs->running < max ? max - f->jobs->running : 0;
-        waiting = waiting < room ? waiting : room;
-    }
+    uint64_t room = running_room(f);
+    uint64_t waiting = f->jobs->waiting < room ? f->jobs->waiting : room;
     return waiting < CORE_INSTANCES_MAX ? (uint32_t)waiting : CORE_INSTANCES_MAX;
 }
 
@@ -253,7 +274,7 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
         return false;
     }
     const struct function_spec *spec = &f->current->spec;
-    if (spec->running_max > 0 && f->jobs->running >= spec->running_max) {
+    if (running_room(f) == 0) {
         return false;
     }
     /* A larger payload lies outside the log, and is sent when there is room for it. */
@@ -272,8 +293,7 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
     jobs_content(&c->catalog.jobs, j, &a, &content);
     if (!too_old(c, now, f, j, &content)) {
         c->stats.attempts_durable++;
-        f->jobs->running++;
-        j->tenant->running++;
+        running_more(j);
         run_job(c, now, j, &content, i, 0, c->term);
     } else {
         bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
@@ -295,8 +315,7 @@ bool durable_adopt(struct core *c, struct core_time now, struct instance *i,
     struct state_job content;
     jobs_content(&c->catalog.jobs, j, &a, &content);
     jobs_take(&c->catalog.jobs, j);
-    j->function->running++;
-    j->tenant->running++;
+    running_more(j);
     run_job(c, now, j, &content, i, r->attempt, r->attempt_term);
     arena_close(&a);
     return true;

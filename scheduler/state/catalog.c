@@ -204,7 +204,7 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
                                CATALOG_FUNCTIONS_MAX);
         }
         struct name name;
-        TRY(name_parse("function name", d->spec->name, strlen(d->spec->name), &name, msg));
+        TRY(qname_parse("function name", d->spec->name, strlen(d->spec->name), &name, msg));
         f = mem_must(mem_zalloc(1, sizeof *f));
         memcpy(f->name, name.text, sizeof f->name);
         HASH_ADD_STR(c->functions, name, f);
@@ -618,7 +618,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     i = 0;
     EXPORT_BEGIN(schedules, jobs.schedules)
     for (struct job_schedule *s = c->jobs.schedules; s != NULL; s = s->hh.next) {
-        const char *slash = strchr(s->key, '/');
+        const char *slash = strrchr(s->key, '/'); /* The function's name may have one. */
         out->schedules[i].function = arena_text(a, s->key, (size_t)(slash - s->key));
         out->schedules[i].name = slash + 1;
         out->schedules[i++].fired_ms = s->fired_ms;
@@ -635,7 +635,7 @@ static struct status import_function(struct catalog *c, const struct state_funct
                                      struct errmsg *msg)
 {
     struct name name;
-    TRY(name_parse("function name", from->name, strlen(from->name), &name, msg));
+    TRY(qname_parse("function name", from->name, strlen(from->name), &name, msg));
     struct catalog_function *f = mem_must(mem_zalloc(1, sizeof *f));
     memcpy(f->name, name.text, sizeof f->name);
     f->current = from->current;
@@ -725,7 +725,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     struct name name;
     for (size_t i = 0; i < s->schedules_count; i++) {
         const struct state_schedule *k = &s->schedules[i];
-        TRY(name_parse("schedule's function", k->function, strlen(k->function), &name, msg));
+        TRY(qname_parse("schedule's function", k->function, strlen(k->function), &name, msg));
         TRY(name_parse("schedule", k->name, strlen(k->name), &name, msg));
         jobs_fired(&c->jobs, k->function, k->name, k->fired_ms);
     }

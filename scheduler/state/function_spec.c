@@ -228,11 +228,19 @@ static struct status check_anti_affinity(const struct function_spec *s, struct e
         return status_fail(msg, STATUS_LIMIT, "%s: %zu entries, at most %d are allowed", field,
                            s->anti_affinity_count, MANIFEST_ANTI_AFFINITY_MAX);
     }
+    struct name own;
+    qname_namespace(s->name, &own);
     for (size_t i = 0; i < s->anti_affinity_count; i++) {
         const char *text = s->anti_affinity[i].text;
         struct name name;
-        TRY(status_prefix(msg, name_parse("function name", text, strlen(text), &name, msg), "%s",
+        TRY(status_prefix(msg, qname_parse("function name", text, strlen(text), &name, msg), "%s",
                           field));
+        /* It keeps the other function away too, which a stranger must not do. */
+        qname_namespace(text, &name);
+        if (strcmp(name.text, own.text) != 0) {
+            return status_fail(msg, STATUS_INVALID, "%s: %s is not in the namespace %s", field,
+                               text, own.text);
+        }
         for (size_t k = 0; k < i; k++) {
             if (strcmp(s->anti_affinity[k].text, text) == 0) {
                 return status_fail(msg, STATUS_INVALID, "%s: %s is there twice", field, text);
@@ -258,7 +266,7 @@ static struct status check_placement(const struct function_spec *s, struct errms
 struct status function_spec_check(const struct function_spec *s, struct errmsg *msg)
 {
     struct name name;
-    TRY(name_parse("function name", s->name, strlen(s->name), &name, msg));
+    TRY(qname_parse("function name", s->name, strlen(s->name), &name, msg));
     TRY(check_code(s, msg));
     TRY(check_range("resources.cpu", s->cpu_millis, 1, SPEC_CPU_MILLIS_MAX, msg));
     TRY(check_range("resources.memory", s->memory_bytes, SPEC_MEMORY_BYTES_MIN,

@@ -52,12 +52,44 @@ struct job_function *jobs_function_find(const struct job_table *t, const char *n
     return f;
 }
 
+struct job_namespace *jobs_namespace_find(const struct job_table *t, const char *function)
+{
+    struct name name;
+    struct job_namespace *n;
+    qname_namespace(function, &name);
+    HASH_FIND_STR(t->namespaces, name.text, n);
+    return n;
+}
+
+static struct job_namespace *namespace_enter(struct job_table *t, const char *function)
+{
+    struct job_namespace *n = jobs_namespace_find(t, function);
+    if (n == NULL) {
+        n = mem_must(mem_zalloc(1, sizeof *n));
+        qname_namespace(function, &n->name);
+        HASH_ADD_STR(t->namespaces, name.text, n);
+    }
+    n->functions++;
+    return n;
+}
+
+static void function_free(struct job_table *t, struct job_function *f)
+{
+    if (--f->space->functions == 0) {
+        HASH_DEL(t->namespaces, f->space);
+        mem_free(f->space);
+    }
+    HASH_DEL(t->functions, f);
+    mem_free(f);
+}
+
 struct job_function *jobs_function_get(struct job_table *t, const char *name)
 {
     struct job_function *f = jobs_function_find(t, name);
     if (f == NULL) {
         f = mem_must(mem_zalloc(1, sizeof *f));
         (void)snprintf(f->name, sizeof f->name, "%s", name);
+        f->space = namespace_enter(t, name);
         HASH_ADD_STR(t->functions, name, f);
     }
     return f;
@@ -68,8 +100,7 @@ void jobs_function_release(struct job_table *t, struct job_function *f)
     if (f->jobs > 0 || f->state != NULL) {
         return;
     }
-    HASH_DEL(t->functions, f);
-    mem_free(f);
+    function_free(t, f);
 }
 
 struct job_tenant *jobs_tenant_find(const struct job_table *t, const char *name)
@@ -300,6 +331,7 @@ static void count(struct job *j, bool in)
     uint64_t one = in ? 1 : UINT64_MAX;
     if (j->state == INVOCATION_QUEUED) {
         j->function->queued += one;
+        j->function->space->queued += one;
         j->tenant->queued += one;
     }
     if (j->state == INVOCATION_DEAD) {
@@ -396,8 +428,7 @@ void jobs_close(struct job_table *t)
     jobs_clear(t);
     struct job_function *f, *next_function;
     HASH_ITER(hh, t->functions, f, next_function) {
-        HASH_DEL(t->functions, f);
-        mem_free(f);
+        function_free(t, f);
     }
     struct job_schedule *s, *next_schedule;
     HASH_ITER(hh, t->schedules, s, next_schedule) {
@@ -576,7 +607,8 @@ void jobs_schedules_keep(struct job_table *t, const char *function,
     size_t size = strlen(function);
     struct job_schedule *s, *next;
     HASH_ITER(hh, t->schedules, s, next) {
-        bool own = strncmp(s->key, function, size) == 0 && s->key[size] == '/';
+        /* The schedule a/b/c is of the function a/b, not of a. */
+        bool own = strncmp(s->key, function, size) == 0 && strrchr(s->key, '/') == s->key + size;
         if (own && !names_schedule(spec, s->key + size + 1)) {
             HASH_DEL(t->schedules, s);
             mem_free(s);

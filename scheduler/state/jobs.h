@@ -56,6 +56,16 @@ struct job_tenant {
     UT_hash_handle hh;
 };
 
+/* The sums of the functions of one namespace. */
+struct job_namespace {
+    struct name name;
+    uint64_t functions, queued;
+    /* Of the leader. */
+    uint32_t running, running_max;
+    uint64_t queued_max;
+    UT_hash_handle hh;
+};
+
 struct job;
 struct function_state;
 
@@ -70,6 +80,7 @@ struct job_lane {
 struct job_function {
     char name[NAME_BYTES_MAX + 1];
     uint64_t jobs, queued, waiting, dead; /* all; QUEUED; in lanes; DEAD */
+    struct job_namespace *space;
     struct job_lane *lanes[SPAWN_PRIORITY_MAX + 1];
     /* Of the leader. */
     uint32_t running;
@@ -146,6 +157,7 @@ struct job_table {
     struct job_wakes wakes;
     struct job_function *functions;
     struct job_tenant *tenants;
+    struct job_namespace *namespaces;
     struct job_key *keys;
     struct job_payload *payloads;
     struct job_schedule *schedules;
@@ -206,6 +218,8 @@ struct job_function *jobs_function_find(const struct job_table *t, const char *n
 struct job_function *jobs_function_get(struct job_table *t, const char *name);
 /* Frees the function's entry when nothing needs it any more. */
 void jobs_function_release(struct job_table *t, struct job_function *f);
+/* That of a function's name; NULL while the table has no function there. */
+struct job_namespace *jobs_namespace_find(const struct job_table *t, const char *function);
 struct job_tenant *jobs_tenant_find(const struct job_table *t, const char *name);
 
 /* For the leader. */

@@ -16,7 +16,7 @@ static struct status spawn_check(const struct job_table *t, const struct command
     if (spec == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %.80s", s->function);
     }
-    TRY(name_parse("function", s->function, strlen(s->function), &name, msg));
+    TRY(qname_parse("function", s->function, strlen(s->function), &name, msg));
     TRY(name_parse("tenant", s->tenant, strlen(s->tenant), &name, msg));
     if (id_is_zero(s->invocation) || jobs_find(t, s->invocation) != NULL) {
         return status_fail(msg, STATUS_CONFLICT, "the invocation's id is in use");

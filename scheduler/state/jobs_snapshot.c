@@ -197,7 +197,7 @@ static struct status content_check(const struct job_table *t, const struct state
         return status_fail(msg, STATUS_CORRUPT, "an invocation in the snapshot is out of range");
     }
     struct name name;
-    TRY(name_parse("invocation's function", s->function, strlen(s->function), &name, msg));
+    TRY(qname_parse("invocation's function", s->function, strlen(s->function), &name, msg));
     TRY(name_parse("invocation's tenant", s->tenant, strlen(s->tenant), &name, msg));
     return strlen(s->key) <= SPAWN_KEY_BYTES_MAX
                ? status_ok()

@@ -11,7 +11,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define TENANT "tenant."
+#define ANY ".NAME."
+#define NAMESPACE_ANY "namespace.NAME."
 #define TENANT_ANY "tenant.NAME."
 
 static struct status duration_check(const char *value, struct errmsg *msg)
@@ -92,6 +93,8 @@ static const struct {
     {"cluster.finalize_after", duration_check, UNIT_DURATION},
     {"isolation.interval", duration_check, UNIT_DURATION},
     {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT},
+    {NAMESPACE_ANY "queued", count_check, UNIT_COUNT},
+    {NAMESPACE_ANY "running", count_check, UNIT_COUNT},
     {POLICY_SETTING, policy_check, UNIT_COUNT},
     {"schedulers.dead_after", duration_check, UNIT_DURATION},
     {TENANT_ANY "isolation", isolation_value_check, UNIT_COUNT},
@@ -103,23 +106,25 @@ static const struct {
 };
 enum { SETTINGS = sizeof settings / sizeof settings[0] };
 
-/* Is the key that of the row, with a tenant's name for NAME? Names may have dots. */
+/* Is the key that of the row, with any name for NAME? Names may have dots. */
 static bool matches(const char *row, const char *key)
 {
-    if (strncmp(row, TENANT_ANY, strlen(TENANT_ANY)) != 0) {
+    const char *any = strstr(row, ANY);
+    if (any == NULL) {
         return strcmp(row, key) == 0;
     }
+    const size_t head = (size_t)(any - row) + 1;
     const char *last = strrchr(key, '.');
-    struct name tenant;
-    return strncmp(key, TENANT, strlen(TENANT)) == 0 && last >= key + strlen(TENANT) &&
-           strcmp(last + 1, row + strlen(TENANT_ANY)) == 0 &&
-           status_is_ok(name_parse("the name", key + strlen(TENANT),
-                                   (size_t)(last - key) - strlen(TENANT), &tenant, NULL));
+    struct name name;
+    return strncmp(key, row, head) == 0 && last >= key + head &&
+           strcmp(last + 1, any + strlen(ANY)) == 0 &&
+           status_is_ok(
+               name_parse("the name", key + head, (size_t)(last - key) - head, &name, NULL));
 }
 
 static struct status unknown(const char *key, struct errmsg *msg)
 {
-    char all[320] = "", quoted[QUOTE_STRING_BYTES];
+    char all[ERRMSG_BYTES_MAX] = "", quoted[QUOTE_STRING_BYTES];
     for (size_t i = 0, used = 0; i < SETTINGS; i++) {
         used += (size_t)snprintf(all + used, sizeof all - used, "%s%s", i == 0 ? "" : ", ",
                                  settings[i].key);

@@ -86,11 +86,12 @@ static struct status info_put(struct buffer *out, const struct snapshot_info *i,
     return status_ok();
 }
 
+/* Of a function or a node. */
 static bool name_read(struct reader *r, struct name *out)
 {
     struct bytes text = reader_blob(r, NAME_BYTES_MAX);
     return !r->failed &&
-           status_is_ok(name_parse("name", (const char *)text.data, text.size, out, NULL));
+           status_is_ok(qname_parse("name", (const char *)text.data, text.size, out, NULL));
 }
 
 static struct status info_read(struct reader *r, struct snapshot_info *out, struct errmsg *msg)

@@ -27,7 +27,7 @@ MANIFESTS = {
     "huge": ("name: f\nruntime: python\nhandler: main.py:handle\nscaling: {max: 99999}\n", r"skep\.yaml:4: scaling\.max: .*out of range"),
     "order": ("name: f\nruntime: python\nhandler: main.py:handle\nscaling: {min: 3, max: 2}\n", r"skep\.yaml:4: scaling\.min: "),
     "timeout": ("name: f\nruntime: python\nhandler: main.py:handle\ntimeout: soon\n", r"skep\.yaml:4: timeout: "),
-    "slash": ("name: a/b\nruntime: python\nhandler: main.py:handle\n", r"skep\.yaml:1: name: "),
+    "slash": ("name: a/b/c\nruntime: python\nhandler: main.py:handle\n", r"skep\.yaml:1: name: "),
     "long-name": (f"name: {'n' * 300}\nruntime: python\nhandler: main.py:handle\n", r"skep\.yaml:1: name: "),
     "reserved": ("name: f\nruntime: python\nhandler: main.py:handle\nenv: {SKEP_X: y}\n", r"skep\.yaml:4: env\.SKEP_X: "),
     "not-yaml": ("name: [f\n", r"skep\.yaml:\d+: "),

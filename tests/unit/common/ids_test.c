@@ -204,6 +204,49 @@ static void what_is_no_digest_is_refused(void **state)
     }
 }
 
+static void a_qualified_name_has_one_spelling(void **state)
+{
+    (void)state;
+    static const char *const right[] = {"a", "default", "a/b", "team-a/default", "defaults/x"};
+    static const char *const wrong[] = {"",     "/",   "a/",   "/b",  "a/b/c", "a//b",
+                                        "../b", "a/.", "a/..", "A/b", "a/b\n", "default/x"};
+    struct name name;
+    for (size_t i = 0; i < sizeof right / sizeof right[0]; i++) {
+        assert_int_equal(qname_parse("f", right[i], strlen(right[i]), &name, NULL).code, STATUS_OK);
+        assert_string_equal(name.text, right[i]);
+    }
+    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+        struct errmsg msg = {""};
+        assert_int_equal(qname_parse("secret", wrong[i], strlen(wrong[i]), &name, &msg).code,
+                         STATUS_INVALID);
+        assert_non_null(strstr(msg.text, "secret"));
+    }
+    char text[NAME_BYTES_MAX + 1];
+    memset(text, 'a', sizeof text);
+    text[30] = '/';
+    assert_int_equal(qname_parse("f", text, NAME_BYTES_MAX, &name, NULL).code, STATUS_OK);
+    assert_int_equal(qname_parse("f", text, sizeof text, &name, NULL).code, STATUS_LIMIT);
+    assert_string_equal(qname_strip_default("default/x"), "x");
+    assert_string_equal(qname_strip_default("default/"), "default/");
+    assert_string_equal(qname_strip_default("default/a/x"), "default/a/x");
+    assert_string_equal(qname_strip_default("defaults/x"), "defaults/x");
+}
+
+static void any_text_has_a_namespace(void **state)
+{
+    (void)state;
+    struct name name;
+    qname_namespace("x", &name);
+    assert_string_equal(name.text, "default");
+    qname_namespace("team-a/x", &name);
+    assert_string_equal(name.text, "team-a");
+    char text[NAME_BYTES_MAX + 4] = "";
+    memset(text, 'a', sizeof text - 1);
+    text[NAME_BYTES_MAX + 1] = '/';
+    qname_namespace(text, &name);
+    assert_string_equal(name.text, "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -219,6 +262,8 @@ int main(void)
         cmocka_unit_test(nul_and_line_end_in_a_name_are_escaped_in_the_message),
         cmocka_unit_test(digests_survive_the_round_trip),
         cmocka_unit_test(what_is_no_digest_is_refused),
+        cmocka_unit_test(a_qualified_name_has_one_spelling),
+        cmocka_unit_test(any_text_has_a_namespace),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -496,6 +496,25 @@ static void out_of_memory_in_put_changes_nothing(void **state)
     }
 }
 
+static void access_is_off_without_its_section(void **state)
+{
+    (void)state;
+    struct scheduler_config *c = scheduler_of(scheduler);
+    assert_int_equal(c->access.mode, CONFIG_ACCESS_OFF);
+    assert_int_equal(c->access.roots_count, 0);
+    assert_false(c->access.inherit);
+    scheduler_config_close(c);
+    char text[sizeof scheduler + 80];
+    (void)snprintf(text, sizeof text, "%saccess: {mode: enforce, root: [%s], inherit: yes}\n",
+                   scheduler, "a, b, c, d, e, f, g, h");
+    c = scheduler_of(text);
+    assert_int_equal(c->access.mode, CONFIG_ACCESS_ENFORCE);
+    assert_int_equal(c->access.roots_count, CONFIG_ROOTS_MAX);
+    assert_string_equal(c->access.roots[CONFIG_ROOTS_MAX - 1].text, "h");
+    assert_true(c->access.inherit);
+    scheduler_config_close(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -517,6 +536,7 @@ int main(void)
         cmocka_unit_test(a_removed_context_is_no_longer_current),
         cmocka_unit_test(contexts_have_a_limit),
         cmocka_unit_test(out_of_memory_in_put_changes_nothing),
+        cmocka_unit_test(access_is_off_without_its_section),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

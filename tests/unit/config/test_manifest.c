@@ -647,6 +647,16 @@ static void a_pair_is_put_once(void **state)
     text_pairs_close(pairs, count);
 }
 
+static void a_name_may_have_a_namespace(void **state)
+{
+    (void)state;
+#define NAMED(name, others)                                                                        \
+    "name: " name "\nruntime: c\nhandler: f\nplacement: {anti_affinity: [" others "]}\n"
+    assert_true(canonical_equal(NAMED("default/f", "default/g"), NAMED("f", "g")));
+    assert_true(canonical_equal(NAMED("a/f", "a/g"), NAMED("a/f", "g")));
+    assert_false(canonical_equal(NAMED("a/f", "g"), NAMED("f", "g")));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -682,6 +692,7 @@ int main(void)
         cmocka_unit_test(the_canonical_text_is_golden),
         cmocka_unit_test(a_manifest_from_a_peer_is_checked_without_yaml),
         cmocka_unit_test(a_pair_is_put_once),
+        cmocka_unit_test(a_name_may_have_a_namespace),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

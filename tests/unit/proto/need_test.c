@@ -129,6 +129,21 @@ static void a_state_does_not_hold_more_than_its_version_has(void **state)
     arena_close(&a);
 }
 
+static void a_namespace_needs_version_5(void **state)
+{
+    (void)state;
+    struct function_spec f = {.name = "a/f"};
+    const struct command deploy = {.type = COMMAND_DEPLOY, .command_deploy = {.spec = &f}};
+    assert_int_equal(function_spec_need(&f).version, 5);
+    assert_string_equal(command_need(&deploy).what, "a function in a namespace");
+    assert_int_equal(state_job_need(&(struct state_job){.function = "a/f"}).version, 5);
+    struct command limit = {.type = COMMAND_SETTING,
+                            .command_setting = {.key = "namespace.a.queued", .value = "1"}};
+    assert_int_equal(command_need(&limit).version, 5);
+    limit.command_setting.value = "";
+    assert_int_equal(command_need(&limit).version, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -139,6 +154,7 @@ int main(void)
         cmocka_unit_test(a_name_given_anew_needs_version_3),
         cmocka_unit_test(a_command_of_a_later_version_is_not_read),
         cmocka_unit_test(a_state_does_not_hold_more_than_its_version_has),
+        cmocka_unit_test(a_namespace_needs_version_5),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -565,6 +565,32 @@ static void a_tenant_runs_and_queues_no_more_than_its_settings(void **state)
     expect(w, "a1 invoke v3.1 i1 b\na1 ack v2.1\n");
 }
 
+static void a_namespace_runs_and_queues_no_more_than_its_settings(void **state)
+{
+    struct world *w = *state;
+    w->spec.concurrency = 2;
+    warm_with(w, 0);
+    world_deploy(w, "g", 2);
+    user_admin(w, 1, "setting.set", "namespace.default.running", "value", "1");
+    user_admin(w, 2, "setting.set", "namespace.default.queued", "value", "3");
+    forget_lines(w);
+    struct spawn other = payload("c");
+    other.function = "g";
+    spawn(w, 7, "a");
+    spawn(w, 8, "b");
+    user_spawn(w, 2, 9, &other);
+    user_spawn(w, 2, 10, &other);
+    world_run(w, 200); /* No instance starts for what may not run. */
+    expect(w, "a1 invoke v2.1 i1 a\nu1 spawn_reply 7 OK v2\nu1 spawn_reply 8 OK v3\n"
+              "u2 spawn_reply 9 OK v4\nu2 spawn_reply 10 LIMIT 3 invocations are queued in "
+              "default, as many as namespace.default.queued allows; try again\n");
+    agent_durable_result(w, 1, 2, 1, 1, STATUS_OK, "");
+    expect(w, "a1 invoke v3.1 i1 b\na1 ack v2.1\n");
+    agent_durable_result(w, 1, 3, 1, 1, STATUS_OK, "");
+    world_run(w, 200);
+    expect(w, "a1 ack v3.1\na1 start i2 g\n");
+}
+
 static void a_full_queue_still_knows_what_it_took(void **state)
 {
     struct world *w = warm(state);
@@ -862,6 +888,7 @@ int main(void)
         LED(tenants_take_turns),
         LED(a_function_runs_no_more_than_its_limit),
         LED(a_tenant_runs_and_queues_no_more_than_its_settings),
+        LED(a_namespace_runs_and_queues_no_more_than_its_settings),
         LED(a_full_queue_still_knows_what_it_took),
         LED(a_removed_setting_gives_way_to_the_default),
         LED(a_rate_spreads_the_starts),

@@ -415,6 +415,13 @@ static void the_keys_of_placement_have_bounds(void **state)
     expect(&s, STATUS_INVALID, "placement.spread");
     others[1].text = "n0";
     expect(&full, STATUS_INVALID, "placement.anti_affinity: n0 is there twice");
+    others[1].text = "b/n1";
+    expect(&full, STATUS_INVALID, "placement.anti_affinity: b/n1 is not in the namespace default");
+    s = full;
+    s.name = "b/f";
+    s.anti_affinity = &others[1];
+    s.anti_affinity_count = 1;
+    expect(&s, STATUS_OK, "");
     others[1].text = "No name";
     expect(&full, STATUS_INVALID, "placement.anti_affinity");
     labels[1].key = "n0";
