@@ -61,6 +61,8 @@ static bool copy_bytes(struct arena *a, struct bytes from, struct bytes *to)
 ROW_COPIER(text)
 ROW_COPIER(pair)
 ROW_COPIER(schedule_spec)
+ROW_COPIER(secret_use)
+ROW_COPIER(secret_value)
 #define ROW_COPY_DIGEST(name) to->name = from->name;
 #define ROW_COPY_ID(name) to->name = from->name;
 ROW_COPIER(function_spec)

@@ -64,7 +64,8 @@
     L(pair, prefer)                                                                                \
     F(STR, spread)                                                                                 \
     L(text, anti_affinity)                                                                         \
-    F(U32, priority)
+    F(U32, priority)                                                                               \
+    L(secret_use, secrets)
 #define FIELDS_text(F, L, M) F(STR, text)
 /* A root file system for cells: an erofs image, its SHA-256 and size. lists: SHA-256 digests of
  * chunks that hold, one behind the other, the digests of the image's chunks. env (KEY=VALUE),
@@ -175,6 +176,12 @@
     F(STR, zone_rule)                                                                              \
     F(STR, overlap)
 
+/* A secret that a function names, of its own namespace. version 0: the newest. env: the variable
+ * that holds it; empty: it is a file. */
+#define FIELDS_secret_use(F, L, M) F(STR, name) F(U32, version) F(STR, env)
+/* What an instance gets for a secret_use. */
+#define FIELDS_secret_value(F, L, M) F(STR, name) F(STR, env) F(BYTES, value)
+
 /* ---- Any peer ---- */
 /* From a scheduler to a scheduler, and said again when it changes:
  * outside_index: where the log has the members, when the receiver is none of them; 0: it is one.
@@ -218,6 +225,8 @@
 #define FIELDS_deploy(F, L, M) M(function_spec, spec) F(U64, check_index)
 /* All its chunks have been uploaded. */
 #define FIELDS_image_put(F, L, M) M(image_spec, spec)
+/* The next version of a secret. The reply's message is its number. */
+#define FIELDS_secret_put(F, L, M) F(STR, name) F(BYTES, value)
 /* pages: 0 asks for all rows. Else the rows are dealt out to so many pages by their first value,
  * and page, from 0, is asked for: a row that is there all the while is on exactly one.
  * Of lists of invocations, since version 5: at most limit (0: as many as may be) of that state
@@ -282,7 +291,9 @@
     F(DIGEST, revision)                                                                            \
     M(function_spec, spec)                                                                         \
     F(BYTES, image_lists)                                                                          \
-    F(U64, image_bytes) L(text, gpus) L(pair, sources) L(pair, image_sources) L(text, image_env)
+    F(U64, image_bytes)                                                                            \
+    L(text, gpus) L(pair, sources) L(pair, image_sources) L(text, image_env)                       \
+        L(secret_value, secrets)
 #define FIELDS_stop(F, L, M) F(ID, instance) F(BOOL, kill) F(STR, reason)
 #define FIELDS_invoke(F, L, M)                                                                     \
     F(ID, invocation)                                                                              \
@@ -308,7 +319,13 @@
 #define FIELDS_agent_secret(F, L, M) F(STR, id) F(BYTES, key)
 #define FIELDS_agent_secrets(F, L, M) L(agent_secret, secrets)
 
+/* All secrets of a running instance, as they are at that index of the log. */
+#define FIELDS_secrets_update(F, L, M) F(ID, instance) F(U64, index) L(secret_value, secrets)
+
 /* ---- Agent to schedulers ---- */
+/* Answers a secrets_update. outdated: the instance cannot have one of the values while it runs. */
+#define FIELDS_secrets_held(F, L, M) F(ID, instance) F(U64, index) F(BOOL, outdated)
+
 /* What came of it. code: OK when the canary answered, else why it did not, with message; results
  * are empty then. time_ms 0: of the round that this leader has asked for; else of the last one that
  * another asked for, and when it ended. */
@@ -542,6 +559,9 @@
 #define FIELDS_command_restore(F, L, M)                                                            \
     F(ID, restore) F(U64, offset) F(U64, total) F(BYTES, data) F(STR, hold)
 
+#define FIELDS_command_secret_put(F, L, M) F(STR, name) F(BYTES, value)
+#define FIELDS_command_secret_delete(F, L, M) F(STR, name)
+
 #define FIELDS_command_image_put(F, L, M) M(image_spec, spec)
 /* name: NAME, all versions of it, or NAME@sha256:DIGEST. */
 #define FIELDS_command_image_delete(F, L, M) F(STR, name)
@@ -579,14 +599,14 @@
 /* id: the index of the command that made it. until_ms 0: no end. */
 #define FIELDS_state_binding(F, L, M)                                                              \
     F(U64, id)                                                                                     \
-    F(STR, user) F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(STR, reason)             \
-        F(U64, time_ms)
+    F(STR, user)                                                                                   \
+    F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(STR, reason) F(U64, time_ms)
 #define FIELDS_state_user(F, L, M)                                                                 \
     F(STR, name) F(BOOL, emergency) F(BOOL, suspended) F(U64, seen_ms)
 #define FIELDS_state_api_token(F, L, M)                                                            \
     F(STR, name)                                                                                   \
-    F(DIGEST, hash) F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(U64, time_ms)         \
-        F(U64, used_ms)
+    F(DIGEST, hash)                                                                                \
+    F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(U64, time_ms) F(U64, used_ms)
 /* A user has made use of a permission. Without one: he was there. */
 #define FIELDS_state_use(F, L, M) F(STR, user) F(STR, scope) F(STR, permission) F(U64, time_ms)
 #define FIELDS_state_image(F, L, M) M(image_spec, spec) F(U64, index) F(U64, time_ms)
@@ -633,6 +653,10 @@
     F(U64, patience_ms)                                                                            \
     F(BYTES, input_tag)                                                                            \
     F(U64, gone_ms)
+#define FIELDS_state_secret_version(F, L, M)                                                       \
+    F(U32, version) F(BYTES, value) F(U64, index) F(U64, time_ms) F(STR, by)
+/* versions: the oldest first. */
+#define FIELDS_state_secret(F, L, M) F(STR, name) L(state_secret_version, versions)
 #define FIELDS_state_schedule(F, L, M) F(STR, function) F(STR, name) F(U64, fired_ms)
 #define FIELDS_state_key(F, L, M)                                                                  \
     F(U32, key) F(BYTES, wrapped) F(STR, wrapped_by) F(U64, time_ms) F(U64, index)
@@ -658,9 +682,10 @@
     F(U32, cluster_version)                                                                        \
     F(BYTES, input_secret)                                                                         \
     L(pair, given)                                                                                 \
-    F(U32, access_mode) F(BOOL, access_inherit) L(state_namespace, namespaces)                     \
-        L(state_role, roles) L(state_binding, bindings) L(state_user, users)                       \
-            L(state_api_token, api_tokens) L(state_use, uses)
+    F(U32, access_mode)                                                                            \
+    F(BOOL, access_inherit) L(state_namespace, namespaces) L(state_role, roles)                    \
+        L(state_binding, bindings) L(state_user, users) L(state_api_token, api_tokens)             \
+            L(state_use, uses) L(state_secret, secrets)
 
 /* Nested types first, in an order in which each is complete before it is used. Names in snake and
  * camel case. */
@@ -669,6 +694,8 @@
     P(record, Record)                                                                              \
     P(text, Text)                                                                                  \
     P(schedule_spec, ScheduleSpec)                                                                 \
+    P(secret_use, SecretUse)                                                                       \
+    P(secret_value, SecretValue)                                                                   \
     P(function_spec, FunctionSpec)                                                                 \
     P(image_spec, ImageSpec)                                                                       \
     P(start_phase, StartPhase)                                                                     \
@@ -693,6 +720,8 @@
     P(state_job, StateJob)                                                                         \
     P(state_schedule, StateSchedule)                                                               \
     P(state_key, StateKey)                                                                         \
+    P(state_secret_version, StateSecretVersion)                                                    \
+    P(state_secret, StateSecret)                                                                   \
     P(state_function, StateFunction)                                                               \
     P(state_node, StateNode)                                                                       \
     P(state_token, StateToken)                                                                     \
@@ -755,7 +784,10 @@
     X(ca_key, CaKey, CA_KEY)                                                                       \
     X(forward, Forward, FORWARD)                                                                   \
     X(call_cancel, CallCancel, CALL_CANCEL)                                                        \
-    X(notice, Notice, NOTICE)
+    X(notice, Notice, NOTICE)                                                                      \
+    X(secret_put, SecretPut, SECRET_PUT)                                                           \
+    X(secrets_update, SecretsUpdate, SECRETS_UPDATE)                                               \
+    X(secrets_held, SecretsHeld, SECRETS_HELD)
 
 /* Replicated commands: names in snake, camel and upper case. */
 #define COMMANDS(X)                                                                                \
@@ -795,6 +827,8 @@
     X(command_access_emergency, CommandAccessEmergency, COMMAND_ACCESS_EMERGENCY)                  \
     X(command_api_token_put, CommandApiTokenPut, COMMAND_API_TOKEN_PUT)                            \
     X(command_api_token_end, CommandApiTokenEnd, COMMAND_API_TOKEN_END)                            \
-    X(command_access_used, CommandAccessUsed, COMMAND_ACCESS_USED)
+    X(command_access_used, CommandAccessUsed, COMMAND_ACCESS_USED)                                 \
+    X(command_secret_put, CommandSecretPut, COMMAND_SECRET_PUT)                                    \
+    X(command_secret_delete, CommandSecretDelete, COMMAND_SECRET_DELETE)
 
 #endif

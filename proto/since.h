@@ -22,12 +22,15 @@
     A(pair, 3)                                                                                     \
     A(text, 1)                                                                                     \
     A(schedule_spec, 4)                                                                            \
+    N(secret_use, 3, 5, "secrets")                                                                 \
     A(function_spec, 38)                                                                           \
     A(image_spec, 7)                                                                               \
     A(state_revision, 4)                                                                           \
     A(state_job, 29)                                                                               \
     A(state_schedule, 3)                                                                           \
     A(state_key, 5)                                                                                \
+    N(state_secret_version, 5, 5, "secrets")                                                       \
+    N(state_secret, 2, 5, "secrets")                                                               \
     A(state_function, 4)                                                                           \
     A(state_node, 4)                                                                               \
     A(state_token, 5)                                                                              \
@@ -60,6 +63,8 @@
     A(command_expire, 1)                                                                           \
     A(command_key_put, 4)                                                                          \
     A(command_restore, 4)                                                                          \
+    N(command_secret_put, 2, 5, "a secret")                                                        \
+    N(command_secret_delete, 1, 5, "a secret")                                                     \
     A(command_image_put, 1)                                                                        \
     A(command_image_delete, 1)                                                                     \
     A(command_image_gc, 1)                                                                         \
@@ -108,6 +113,8 @@
     F(STR, function_spec, spread, 4, "placement.spread")                                           \
     L(function_spec, anti_affinity, 4, "placement.anti_affinity")                                  \
     F(U32, function_spec, priority, 4, "placement.priority")                                       \
+    L(function_spec, secrets, 5, "secrets")                                                        \
+    L(state, secrets, 5, "secrets")                                                                \
     F(STR, schedule_spec, timezone, 3, "a schedule's timezone")                                    \
     F(STR, schedule_spec, zone_rule, 3, "a schedule's timezone")                                   \
     F(STR, schedule_spec, overlap, 3, "a schedule's overlap")

@@ -42,6 +42,13 @@ struct manifest_schedule {
     enum overlap overlap;
 };
 
+/* A secret of the function's namespace, and how its instances get it. */
+struct manifest_secret {
+    struct name name;
+    uint32_t version;                         /* 0: the newest */
+    char env[MANIFEST_ENV_KEY_BYTES_MAX + 1]; /* the variable; empty: it is a file */
+};
+
 /* Everything inside is heap (mem_alloc) and belongs to the manifest. env, require and prefer are
  * sorted by key; keys differ. */
 struct manifest {
@@ -100,6 +107,8 @@ struct manifest {
     enum snapshot_kind snapshot;
     struct manifest_schedule *schedules; /* in the order of the file */
     size_t schedules_count;
+    struct manifest_secret *secrets; /* in the order of the file */
+    size_t secrets_count;
 };
 
 /* All defaults, no name, no handler. Infallible. */

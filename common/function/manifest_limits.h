@@ -21,6 +21,9 @@ enum {
     MANIFEST_LABEL_BYTES_MAX = 63, /* key and value of a label, each */
     MANIFEST_EGRESS_MAX = 32,      /* rules */
     MANIFEST_SCHEDULES_MAX = 16,
+    MANIFEST_SECRETS_MAX = 16,
+    SECRET_BYTES_MAX = 32 << 10,         /* of a secret's value */
+    SECRET_VARIABLE_BYTES_MAX = 8 << 10, /* of one that a function gets as a variable */
     MANIFEST_SCHEDULE_PAYLOAD_BYTES_MAX = 16 << 10,
     MANIFEST_KEY_BYTES = 192, /* room for the dotted path of a key and its NUL */
 };

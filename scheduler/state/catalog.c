@@ -809,6 +809,7 @@ static uint64_t fnv_text(uint64_t h, const char *text)
 ROW_DIGESTER(text)
 ROW_DIGESTER(pair)
 ROW_DIGESTER(schedule_spec)
+ROW_DIGESTER(secret_use)
 #define ROW_DIGEST_DIGEST(name) h = hash_fnv1a(h, &m->name, sizeof m->name);
 ROW_DIGESTER(function_spec)
 ROW_DIGESTER(image_spec)

@@ -16,6 +16,7 @@
 #include "scheduler/state/images.h"
 #include "scheduler/state/jobs.h"
 #include "scheduler/state/keys.h"
+#include "scheduler/state/secrets.h"
 
 enum {
     CATALOG_FUNCTIONS_MAX = 10000,
@@ -111,6 +112,7 @@ struct catalog {
     struct job_table jobs;
     struct key_table keys;
     struct image_table images;
+    struct secret_table secrets;
     struct access access;
 };
 
