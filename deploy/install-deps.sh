@@ -5,6 +5,7 @@
 #   deploy/install-deps.sh --gvisor    also runsc, for functions with isolation: gvisor
 #   deploy/install-deps.sh --bench     also the systems and runtimes that tests/bench works with
 #   deploy/install-deps.sh --examples  also the languages and programs of docs/languages.md
+#   deploy/install-deps.sh --packages  also to make Debian packages
 #   deploy/install-deps.sh --run       no more than programs that were built elsewhere need
 # With --list it installs nothing and prints the packages' names, one a line.
 set -euo pipefail
@@ -18,7 +19,7 @@ fail() {
 }
 
 usage() {
-    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--list]"
+    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--packages] [--list]"
 }
 
 with_build=true
@@ -26,6 +27,7 @@ with_dev=false
 with_gvisor=false
 with_bench=false
 with_examples=false
+with_packaging=false
 only_list=false
 for option in "$@"; do
     case "$option" in
@@ -34,6 +36,7 @@ for option in "$@"; do
     --gvisor) with_gvisor=true ;;
     --bench) with_bench=true ;;
     --examples) with_examples=true ;;
+    --packages) with_packaging=true ;;
     --list) only_list=true ;;
     -h | --help)
         usage
@@ -87,7 +90,9 @@ build_packages=(
     python3 python3-pil openssl iproute2 erofs-utils
     "${raft_packages[@]}"
 )
+packaging_packages=(debhelper git)
 dev_packages=(
+    "${packaging_packages[@]}"
     clang llvm libclang-rt-dev shellcheck flake8 procps ccache
     softhsm2 libengine-pkcs11-openssl
     nftables faketime
@@ -111,6 +116,7 @@ packages=("${run_packages[@]}")
 ! $with_gvisor || packages+=("${gvisor_packages[@]}")
 ! $with_bench || packages+=("${bench_packages[@]}")
 ! $with_examples || packages+=("${examples_packages[@]}")
+! $with_packaging || packages+=("${packaging_packages[@]}")
 if $only_list; then
     printf '%s\n' "${packages[@]}" | sort -u
     exit 0

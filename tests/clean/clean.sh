@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Skep on machines that nobody prepared: the smallest Debian 12 and 13, where `skep dev` and functions must answer.
 #
-#     tests/clean/clean.sh run       the programs of build/release, installed, with the packages of `install-deps.sh --run` alone
+#     tests/clean/clean.sh run       the programs of build/release, installed, with the packages of `install-deps.sh --run` alone;
+#                                    then their Debian packages (packages.sh)
 #     tests/clean/clean.sh build     deploy/quickstart.sh from a fresh clone: packages, build, cluster, first answer
 #
 # CCACHE_DIR=FOLDER lets the build take from there what ccache has; the clean machine gets that one package more.
@@ -32,10 +33,16 @@ answers='
     skep dev stop
     test -z "$(find /sys/fs/cgroup -path "*/skep/*" -print -quit)"
 '
+after=
 case "${1:-}" in
 run)
     DESTDIR=$folder/root cmake --install build/release >/dev/null
+    deploy/build-packages.sh --no-build "$folder/root/packages" >/dev/null
+    cp tests/clean/packages.sh "$folder/root/packages"
     options=(--run)
+    after='
+        rm -r /usr/local/{bin,include,lib,share}/* /upper
+        /packages/packages.sh'
     # shellcheck disable=SC2016
     command='
         skep dev --detach
@@ -68,7 +75,7 @@ esac
 
 read -ra suites <<<"${SUITES:-bookworm trixie}"
 for suite in "${suites[@]}"; do
-    tests/clean/root.sh "${options[@]}" "$suite" "$folder/root" bash -euo pipefail -c "$command$answers" >"$folder/$suite" 2>&1 &
+    tests/clean/root.sh "${options[@]}" "$suite" "$folder/root" bash -euo pipefail -c "$command$answers$after" >"$folder/$suite" 2>&1 &
     children+=($!)
 done
 failed=0

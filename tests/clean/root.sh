@@ -4,13 +4,15 @@
 #
 #     tests/clean/root.sh [--run] [--network] [--share PATH] bookworm|trixie FOLDER COMMAND [ARGUMENT...]
 #
-# The files in FOLDER are copied into the root first. --run: with the packages of `deploy/install-deps.sh --run`. --network: the machine's network
-# instead of loopback alone. --share: a folder of the machine that is there, too. Packages come from where this machine's apt gets its own. Roots are kept in /var/cache/skep-roots.
+# The files in FOLDER are copied into the root first. --run: with the packages of `deploy/install-deps.sh --run`, curl, and the program by which
+# packages make users. --network: the machine's network instead of loopback alone. --share: a folder of the machine that is there, too. Packages come from
+# where this machine's apt gets its own. Roots are kept in /var/cache/skep-roots.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=deploy/debian_sources.sh
 . deploy/debian_sources.sh
 cache=/var/cache/skep-roots
+beside_run=(curl systemd-standalone-sysusers)
 root=/mnt # in a mount namespace of its own; each machine has the folder
 
 own=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
@@ -58,7 +60,8 @@ add_packages() {
     cp -L /etc/resolv.conf /etc/hosts "$root/etc"
     mount -t proc proc "$root/proc"
     mount --bind /dev "$root/dev"
-    chroot "$root" env -i "${environment[@]}" sh -ec 'apt-get -q update; apt-get -y -q install --no-install-recommends "$@"; apt-get clean' - "${packages[@]}"
+    chroot "$root" env -i "${environment[@]}" sh -ec 'apt-get -q update; apt-get -y -q install --no-install-recommends "$@"; apt-get clean' - \
+        "${packages[@]}" "${beside_run[@]}"
     umount "$root/dev" "$root/proc"
     # Each use gets the machine's configuration anew; passwords are not kept.
     rm -rf "$root"/etc/apt/{auth.conf*,apt.conf.d/90machine,sources.list} "$root"/var/lib/apt/lists/*
@@ -205,7 +208,7 @@ mkdir -p "$cache"
 kept "$suite" ""
 archive=$cache/$suite.tar
 if $with_run; then
-    list=$(sed -n '/^run_packages=/,/^)/p' deploy/install-deps.sh | sha256sum | cut -c1-12)
+    list=$({ sed -n '/^run_packages=/,/^)/p' deploy/install-deps.sh && echo "${beside_run[@]}"; } | sha256sum | cut -c1-12)
     kept "$suite-$list" "$archive"
     archive=$cache/$suite-$list.tar
 fi
