@@ -292,8 +292,8 @@
     M(function_spec, spec)                                                                         \
     F(BYTES, image_lists)                                                                          \
     F(U64, image_bytes)                                                                            \
-    L(text, gpus) L(pair, sources) L(pair, image_sources) L(text, image_env)                       \
-        L(secret_value, secrets)
+    L(text, gpus)                                                                                  \
+    L(pair, sources) L(pair, image_sources) L(text, image_env) L(secret_value, secrets)
 #define FIELDS_stop(F, L, M) F(ID, instance) F(BOOL, kill) F(STR, reason)
 #define FIELDS_invoke(F, L, M)                                                                     \
     F(ID, invocation)                                                                              \
@@ -481,7 +481,25 @@
     F(BOOL, end)                                                                                   \
     F(STR, hold) /* of a restore, as in command_restore */
 
+/* A piece of the audit log. from: the number of the first record that is wanted; 0 begins a reading,
+ * at the oldest piece that has a record of since_ms or later. */
+#define FIELDS_audit_get(F, L, M) F(U64, from) F(U64, since_ms)
+/* lines: whole records (common/audit/audit_line.h). head: the signed head, with the last piece of a
+ * reading. Also the answer to audit_fetch. */
+#define FIELDS_audit_data(F, L, M)                                                                 \
+    F(U32, code) F(STR, message) F(STR, leader) F(BYTES, lines) F(STR, head)
+/* What becomes a record of the audit log. count: how often it happened. */
+#define FIELDS_audit_entry(F, L, M)                                                                \
+    F(STR, who)                                                                                    \
+    F(STR, serial) F(STR, address) F(STR, action) F(STR, object) F(STR, detail) F(U32, code)       \
+        F(U64, count)
+
 /* ---- Scheduler to scheduler ---- */
+/* Asks for the newest segment of the audit log that ends with that record or before it. */
+#define FIELDS_audit_fetch(F, L, M) F(U64, last)
+/* To the leader. stored: the sender's files have the state's segments up to that record. counts:
+ * what the sender has counted, and cannot commit. */
+#define FIELDS_audit_have(F, L, M) F(U64, stored) L(audit_entry, counts)
 #define FIELDS_raft(F, L, M) F(BYTES, data)
 /* Without a key: a member that is to have the CA's key asks for it. Since version 2. */
 #define FIELDS_ca_key(F, L, M) F(STR, key)
@@ -561,6 +579,11 @@
 
 #define FIELDS_command_secret_put(F, L, M) F(STR, name) F(BYTES, value)
 #define FIELDS_command_secret_delete(F, L, M) F(STR, name)
+
+/* entries become records. cut: the open segment is closed. stored: a majority has the segments up to
+ * that record in files. first: older records are given up. 0: no change. */
+#define FIELDS_command_audit(F, L, M)                                                              \
+    L(audit_entry, entries) F(BOOL, cut) F(U64, stored) F(U64, first)
 
 #define FIELDS_command_image_put(F, L, M) M(image_spec, spec)
 /* name: NAME, all versions of it, or NAME@sha256:DIGEST. */
@@ -657,6 +680,11 @@
     F(U32, version) F(BYTES, value) F(U64, index) F(U64, time_ms) F(STR, by)
 /* versions: the oldest first. */
 #define FIELDS_state_secret(F, L, M) F(STR, name) L(state_secret_version, versions)
+/* Records of the audit log that are not in the files of a majority yet. */
+#define FIELDS_state_audit_segment(F, L, M) F(BYTES, lines) F(BOOL, closed)
+/* number and head: of the newest record. first: the oldest that is kept. */
+#define FIELDS_state_audit(F, L, M)                                                                \
+    F(U64, number) F(DIGEST, head) F(U64, first) L(state_audit_segment, segments)
 #define FIELDS_state_schedule(F, L, M) F(STR, function) F(STR, name) F(U64, fired_ms)
 #define FIELDS_state_key(F, L, M)                                                                  \
     F(U32, key) F(BYTES, wrapped) F(STR, wrapped_by) F(U64, time_ms) F(U64, index)
@@ -683,9 +711,10 @@
     F(BYTES, input_secret)                                                                         \
     L(pair, given)                                                                                 \
     F(U32, access_mode)                                                                            \
-    F(BOOL, access_inherit) L(state_namespace, namespaces) L(state_role, roles)                    \
-        L(state_binding, bindings) L(state_user, users) L(state_api_token, api_tokens)             \
-            L(state_use, uses) L(state_secret, secrets)
+    F(BOOL, access_inherit)                                                                        \
+    L(state_namespace, namespaces) L(state_role, roles) L(state_binding, bindings)                 \
+        L(state_user, users) L(state_api_token, api_tokens) L(state_use, uses)                     \
+            L(state_secret, secrets) L(state_audit, audit)
 
 /* Nested types first, in an order in which each is complete before it is used. Names in snake and
  * camel case. */
@@ -716,6 +745,9 @@
     P(state_user, StateUser)                                                                       \
     P(state_api_token, StateApiToken)                                                              \
     P(state_use, StateUse)                                                                         \
+    P(audit_entry, AuditEntry)                                                                     \
+    P(state_audit_segment, StateAuditSegment)                                                      \
+    P(state_audit, StateAudit)                                                                     \
     P(state_revision, StateRevision)                                                               \
     P(state_job, StateJob)                                                                         \
     P(state_schedule, StateSchedule)                                                               \
@@ -787,7 +819,11 @@
     X(notice, Notice, NOTICE)                                                                      \
     X(secret_put, SecretPut, SECRET_PUT)                                                           \
     X(secrets_update, SecretsUpdate, SECRETS_UPDATE)                                               \
-    X(secrets_held, SecretsHeld, SECRETS_HELD)
+    X(secrets_held, SecretsHeld, SECRETS_HELD)                                                     \
+    X(audit_get, AuditGet, AUDIT_GET)                                                              \
+    X(audit_data, AuditData, AUDIT_DATA)                                                           \
+    X(audit_fetch, AuditFetch, AUDIT_FETCH)                                                        \
+    X(audit_have, AuditHave, AUDIT_HAVE)
 
 /* Replicated commands: names in snake, camel and upper case. */
 #define COMMANDS(X)                                                                                \
@@ -829,6 +865,7 @@
     X(command_api_token_end, CommandApiTokenEnd, COMMAND_API_TOKEN_END)                            \
     X(command_access_used, CommandAccessUsed, COMMAND_ACCESS_USED)                                 \
     X(command_secret_put, CommandSecretPut, COMMAND_SECRET_PUT)                                    \
-    X(command_secret_delete, CommandSecretDelete, COMMAND_SECRET_DELETE)
+    X(command_secret_delete, CommandSecretDelete, COMMAND_SECRET_DELETE)                           \
+    X(command_audit, CommandAudit, COMMAND_AUDIT)
 
 #endif

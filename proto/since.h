@@ -25,6 +25,9 @@
     N(secret_use, 3, 5, "secrets")                                                                 \
     A(function_spec, 38)                                                                           \
     A(image_spec, 7)                                                                               \
+    N(audit_entry, 8, 5, "the audit log")                                                          \
+    N(state_audit_segment, 2, 5, "the audit log")                                                  \
+    N(state_audit, 4, 5, "the audit log")                                                          \
     A(state_revision, 4)                                                                           \
     A(state_job, 29)                                                                               \
     A(state_schedule, 3)                                                                           \
@@ -81,6 +84,7 @@
     N(command_api_token_put, 5, 5, "a token")                                                      \
     N(command_api_token_end, 1, 5, "a token")                                                      \
     N(command_access_used, 1, 5, "access control")                                                 \
+    N(command_audit, 4, 5, "the audit log")                                                        \
     N(command_cluster_version, 1, 2, "a change of the cluster's version")
 
 #define SINCE_FIELDS(F, L)                                                                         \
@@ -102,6 +106,7 @@
     F(U64, state_job, gone_ms, 3, "an end of what is kept")                                        \
     F(STR, command_restore, hold, 3, "a restore that holds the work")                              \
     L(state, given, 3, "a name given anew")                                                        \
+    L(state, audit, 5, "the audit log")                                                            \
     F(STR, command_token_use, family, 3, "a name given anew")                                      \
     F(U64, command_function_delete, check_index, 5, "If-Match")                                    \
     F(U64, command_function_rollback, check_index, 5, "If-Match")                                  \

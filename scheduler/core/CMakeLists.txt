@@ -6,6 +6,7 @@ skep_library(scheduler_core
     alerts.c
     answer_table.c
     attempts.c
+    audit.c
     calls.c
     clock.c
     core.c

@@ -53,6 +53,9 @@ struct core_env {
     /* Reports how long a start took, from the decision to READY (phase ""), or how long a phase of
      * it took. May be NULL. */
     void (*start_took)(void *data, const char *origin, const char *phase, uint64_t us);
+    /* Returns where the peer connects from, for the audit log; good until the next call. May be
+     * NULL. */
+    const char *(*address)(void *data, uint64_t peer);
     /* Returns the reason why propose answers LIMIT, for people; may return NULL, and may be
      * NULL. */
     const char *(*refusal)(void *data);

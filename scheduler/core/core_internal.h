@@ -4,6 +4,7 @@
 #define SCHEDULER_CORE_CORE_INTERNAL_H
 
 #include "scheduler/core/alerts.h"
+#include "scheduler/core/audit.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/effort.h"
 #include "scheduler/core/journal.h"
@@ -45,6 +46,7 @@ struct core {
     struct restore restore;
     struct upgrade upgrade;
     struct alerts alerts;
+    struct audit audit;
     struct core_stats stats;
     bool leader;
     uint64_t term;

@@ -1,6 +1,8 @@
 # The replicated state. Pure, and free of whatever only a leader has.
 skep_library(scheduler_state
   SOURCES
+    audit_chain.c
+    audit_rows.c
     catalog.c
     catalog_access.c
     function_spec.c
@@ -12,4 +14,4 @@ skep_library(scheduler_state
     jobs_tag.c
     keys.c
     settings.c
-  LINK skep_digest skep_function skep_identity skep_proto skep_message skep_common)
+  LINK skep_audit_line skep_digest skep_function skep_identity skep_proto skep_message skep_common)

@@ -105,6 +105,7 @@ void catalog_close(struct catalog *c)
     REMOVE_ALL(c->schedulers, catalog_setting);
     jobs_close(&c->jobs);
     keys_close(&c->keys);
+    audit_chain_close(&c->audit);
     images_close(&c->images);
     *c = (struct catalog){.jobs = c->jobs}; /* Which keeps who is told of changes. */
 }
@@ -515,6 +516,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_PURGE] = apply_purge,
         [COMMAND_EXPIRE] = apply_expire,
         [COMMAND_KEY_PUT] = apply_key_put,
+        [COMMAND_AUDIT] = audit_chain_apply,
         [COMMAND_IMAGE_PUT] = apply_image_put,
         [COMMAND_IMAGE_DELETE] = apply_image_delete,
         [COMMAND_IMAGE_GC] = apply_image_gc,
@@ -626,6 +628,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     out->jobs_count = HASH_COUNT(c->jobs.jobs);
     out->jobs_late = c->jobs.late;
     TRY(keys_export(&c->keys, a, out));
+    TRY(audit_chain_export(&c->audit, a, out));
     TRY(images_export(&c->images, a, out));
     TRY(export_texts(c->settings, a, &out->settings, &out->settings_count));
     return export_texts(c->schedulers, a, &out->schedulers, &out->schedulers_count);
@@ -732,6 +735,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     c->jobs.late = s->jobs_late;
     TRY(status_prefix(msg, jobs_secret_take(&c->jobs, s->input_secret), "secret of inputs"));
     TRY(keys_import(&c->keys, s, msg));
+    TRY(audit_chain_import(&c->audit, s, msg));
     TRY(images_import(&c->images, s, msg));
     for (size_t i = 0; i < s->schedulers_count; i++) {
         const struct pair *p = &s->schedulers[i];
@@ -880,6 +884,7 @@ uint64_t catalog_digest(const struct catalog *c)
     }
     const uint64_t collects[] = {c->images.collect_index, c->images.collect_before_ms};
     h = hash_fnv1a(h, collects, sizeof collects);
+    h = audit_chain_digest(&c->audit, h);
     h = hash_fnv1a(h, &c->keys.count, sizeof c->keys.count);
     for (size_t i = 0; i < c->keys.count; i++) {
         const struct data_key *k = &c->keys.items[i];

@@ -13,6 +13,7 @@
 #include "common/status.h"
 #include "proto/message.h"
 #include "scheduler/state/access.h"
+#include "scheduler/state/audit_chain.h"
 #include "scheduler/state/images.h"
 #include "scheduler/state/jobs.h"
 #include "scheduler/state/keys.h"
@@ -111,6 +112,7 @@ struct catalog {
     struct catalog_setting *schedulers;
     struct job_table jobs;
     struct key_table keys;
+    struct audit_chain audit;
     struct image_table images;
     struct secret_table secrets;
     struct access access;

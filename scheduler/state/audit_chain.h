@@ -1,0 +1,55 @@
+/* The audit log as replicated state: the number and the head of its newest record, and the records
+ * that are not in the files of a majority yet, in segments:
+ *
+ *     open -> closed (full, or by command_audit.cut) -> gone (by command_audit.stored)
+ *
+ * So no state snapshot and no truncation of Raft's log loses a record. Only when the segments have
+ * more than AUDIT_HELD_BYTES_MAX is the oldest given up before it is stored.
+ *
+ * Thread: the core's. */
+#ifndef SCHEDULER_STATE_AUDIT_CHAIN_H
+#define SCHEDULER_STATE_AUDIT_CHAIN_H
+
+#include "common/arena.h"
+#include "common/audit/audit_line.h"
+#include "proto/message.h"
+
+struct catalog;
+
+enum {
+    AUDIT_VERSION = 5, /* of the cluster, from which on there are records */
+    AUDIT_HELD_BYTES_MAX = 32 << 20,
+};
+
+struct audit_segment {
+    struct audit_span span;
+    struct buffer lines;
+    bool closed;
+    struct audit_segment *prev, *next;
+};
+
+/* All zeros is a valid empty chain. */
+struct audit_chain {
+    uint64_t number; /* 0: there is no record yet */
+    struct digest head;
+    uint64_t first;                 /* the oldest record that is kept */
+    struct audit_segment *segments; /* oldest first; the last ends with `number` */
+    uint64_t bytes;                 /* of their lines */
+};
+
+void audit_chain_close(struct audit_chain *a);
+/* Adds a record, with the catalog's index and time; nothing below AUDIT_VERSION. */
+void audit_chain_add(struct catalog *c, const struct audit_entry *e);
+/* Applies a command_audit. INVALID for a `first` beyond the newest record. */
+struct status audit_chain_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
+/* audit_rows.c: records an applied command, as its row says. */
+void audit_chain_applied(struct catalog *c, const struct command *cmd, enum status_code outcome);
+
+/* As catalog_export, catalog_import and catalog_digest. */
+NODISCARD struct status audit_chain_export(const struct audit_chain *a, struct arena *arena,
+                                           struct state *s);
+NODISCARD struct status audit_chain_import(struct audit_chain *a, const struct state *s,
+                                           struct errmsg *msg);
+uint64_t audit_chain_digest(const struct audit_chain *a, uint64_t hash);
+
+#endif

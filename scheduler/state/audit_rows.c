@@ -1,0 +1,185 @@
+/* How each command is recorded in the audit log. A command without a row does not compile.
+ *
+ * Records have names, ids and numbers: no payload, secret or token, and no digest of one. What a
+ * row writes goes into the head, which replicas compare, so a released row changes only with the
+ * cluster's version. */
+#include "scheduler/state/audit_chain.h"
+
+#include "common/hex.h"
+#include "scheduler/state/access.h"
+#include "scheduler/state/catalog.h"
+#include "scheduler/state/settings.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+struct told {
+    const char *action; /* NULL: no record */
+    const char *object;
+    char detail[AUDIT_TEXT_BYTES_MAX + 1];
+    char id[2 * DIGEST_BYTES + 1]; /* room for an object or a detail that is no text */
+};
+
+static void tell(struct told *t, const char *action, const char *object)
+{
+    t->action = action;
+    t->object = object;
+}
+
+/* Adds KEY=VALUE, unless the value is empty. What does not fit is cut. */
+static void with(struct told *t, const char *key, const char *value)
+{
+    size_t used = strlen(t->detail);
+    if (value != NULL && value[0] != '\0') {
+        (void)snprintf(t->detail + used, sizeof t->detail - used, "%s%s=%s", used == 0 ? "" : " ",
+                       key, value);
+    }
+}
+
+static const char *number(struct told *t, uint64_t value)
+{
+    (void)snprintf(t->id, sizeof t->id, "%" PRIu64, value);
+    return t->id;
+}
+
+static void with_number(struct told *t, const char *key, uint64_t value)
+{
+    char text[24];
+    (void)snprintf(text, sizeof text, "%" PRIu64, value);
+    with(t, key, value == 0 ? "" : text);
+}
+
+static const char *digest(struct told *t, const struct digest *d)
+{
+    hex_format(bytes_of(d->v, DIGEST_BYTES), t->id);
+    return t->id;
+}
+
+static const char *id(struct told *t, struct id128 value)
+{
+    id_format(value, INVOCATION_PREFIX, t->id);
+    return t->id;
+}
+
+static void with_all(struct told *t, const char *key, const struct text *values, size_t count)
+{
+    char all[sizeof t->detail] = "";
+    for (size_t i = 0, used = 0; i < count && used < sizeof all; i++) {
+        used += (size_t)snprintf(all + used, sizeof all - used, "%s%s", i == 0 ? "" : ",",
+                                 values[i].text);
+    }
+    with(t, key, all);
+}
+
+static const char *node_action(uint32_t mode)
+{
+    return mode == NODE_MODE_DRAINING   ? "node.drain"
+           : mode == NODE_MODE_CORDONED ? "node.cordon"
+                                        : "node.uncordon";
+}
+
+static const char *user_action(uint32_t change)
+{
+    return change == USER_SUSPEND    ? "user.suspend"
+           : change == USER_RESUME   ? "user.resume"
+           : change == USER_ORDINARY ? "user.ordinary"
+                                     : "user.emergency";
+}
+
+static const char *mode_name(uint32_t mode)
+{
+    return mode == ACCESS_ENFORCE ? "enforce" : mode == ACCESS_REPORT ? "report" : "off";
+}
+
+/* A row: m is the command's body. */
+#define ROW(type, ...)                                                                             \
+    static void row_##type(struct told *t, const struct type *m)                                   \
+    {                                                                                              \
+        (void)t;                                                                                   \
+        (void)m;                                                                                   \
+        __VA_ARGS__;                                                                               \
+    }
+#define NO_RECORD (void)0
+
+/* clang-format off */
+ROW(command_deploy, tell(t, "function.deploy", m->spec->name),
+    with(t, "revision", digest(t, &m->revision)))
+ROW(command_function_delete, tell(t, "function.delete", m->name))
+ROW(command_function_rollback, tell(t, "function.rollback", m->name),
+    with(t, "revision", digest(t, &m->revision)))
+ROW(command_node_admit, tell(t, "node.admit", m->name))
+ROW(command_node_set, tell(t, node_action(m->mode), m->name))
+ROW(command_node_remove, tell(t, "node.remove", m->name))
+ROW(command_token_create, tell(t, "token.create", m->name), with(t, "role", m->role),
+    with(t, "grant", m->grant), with_number(t, "expires_ms", m->expires_ms))
+ROW(command_token_use, tell(t, "token.use", m->name), with(t, "role", m->role))
+ROW(command_revoke, tell(t, "ca.revoke", m->what))
+ROW(command_setting, tell(t, m->value[0] == '\0' ? "setting.remove" : "setting.set", m->key),
+    with(t, "value", strcmp(m->key, HOLD_SETTING) == 0 ? "" : m->value))
+ROW(command_scheduler_put, tell(t, "scheduler.put", m->name), with(t, "address", m->address))
+ROW(command_scheduler_remove, tell(t, "scheduler.remove", m->name))
+ROW(command_spawn, NO_RECORD) /* counted by the leader */
+ROW(command_finish, NO_RECORD)
+ROW(command_expire, NO_RECORD)
+ROW(command_invocation_cancel, tell(t, "invocation.cancel", id(t, m->invocation)))
+ROW(command_redrive, tell(t, "dead.redrive", id(t, m->invocation)))
+ROW(command_purge, tell(t, "dead.purge", id(t, m->invocation)))
+ROW(command_key_put, tell(t, m->rewrap ? "key.rewrap" : "key.rotate", number(t, m->key)))
+ROW(command_restore, /* by its last piece */
+    tell(t, m->total > 0 && m->offset + m->data.size == m->total ? "backup.restore" : NULL,
+         id(t, m->restore)),
+    with_number(t, "bytes", m->total))
+ROW(command_image_put, tell(t, "image.put", m->spec->name),
+    with(t, "digest", digest(t, &m->spec->digest)))
+ROW(command_image_delete, tell(t, "image.delete", m->name))
+ROW(command_image_gc, tell(t, "image.gc", ""))
+ROW(command_cluster_version, tell(t, "cluster.finalize", number(t, m->version)))
+ROW(command_audit, NO_RECORD) /* Its entries are the records. */
+ROW(command_namespace_put, tell(t, "namespace.create", m->name), with(t, "owner", m->owner))
+ROW(command_namespace_end, tell(t, "namespace.delete", m->name))
+ROW(command_role_put, tell(t, "role.put", m->name), with_all(t, "may", m->may, m->may_count))
+ROW(command_role_end, tell(t, "role.delete", m->name))
+ROW(command_binding_put, tell(t, "access.grant", m->user), with(t, "role", m->role),
+    with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms), with(t, "reason", m->reason))
+ROW(command_binding_end, tell(t, "access.end", number(t, m->id)))
+ROW(command_user_put, tell(t, user_action(m->change), m->name))
+ROW(command_access_mode, tell(t, "access.mode", mode_name(m->mode)),
+    with(t, "force", m->force ? "yes" : ""))
+ROW(command_access_found, tell(t, "access.found", mode_name(m->mode)),
+    with_all(t, "root", m->roots, m->roots_count))
+ROW(command_access_emergency, tell(t, "access.emergency", ""), with(t, "reason", m->reason))
+ROW(command_api_token_put, tell(t, "api_token.create", m->name), with(t, "role", m->role),
+    with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms))
+ROW(command_api_token_end, tell(t, "api_token.end", m->name))
+ROW(command_access_used, NO_RECORD) /* The uses have records or counts of their own. */
+ROW(command_secret_put, tell(t, "secret.set", m->name))
+ROW(command_secret_delete, tell(t, "secret.delete", m->name))
+/* clang-format on */
+
+void audit_chain_applied(struct catalog *c, const struct command *cmd, enum status_code outcome)
+{
+    if (catalog_cluster_version(c) < AUDIT_VERSION) {
+        return;
+    }
+    struct told t = {.action = NULL};
+    switch (cmd->type) {
+#define ROW_CASE(type, camel, upper)                                                               \
+    case upper:                                                                                    \
+        row_##type(&t, &cmd->type);                                                                \
+        break;
+        COMMANDS(ROW_CASE)
+#undef ROW_CASE
+    case COMMAND_NONE:
+    case COMMAND_TYPE_COUNT_:
+        break;
+    }
+    if (t.action != NULL) {
+        audit_chain_add(c, &(struct audit_entry){.who = cmd->by,
+                                                 .action = t.action,
+                                                 .object = t.object,
+                                                 .detail = t.detail,
+                                                 .code = outcome,
+                                                 .count = 1});
+    }
+}
