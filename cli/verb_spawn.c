@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/dates.h"
 #include "common/mem.h"
+#include "common/retention.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -73,9 +74,9 @@ static void tell_kept(const struct spawn *s)
 {
     uint64_t now_ms = clock_unix_ms(clock_real());
     uint64_t wait_ms = s->at_ms > now_ms ? s->at_ms - now_ms : s->delay_ms;
-    if (s->ttl_ms > 0 && wait_ms + s->ttl_ms > SPAWN_KEPT_MS_MAX) {
+    if (s->ttl_ms > 0 && wait_ms + s->ttl_ms > retention_of(0).kept_ms) {
         (void)fprintf(stderr, "skep: the outcome is kept for less than --ttl: all that belongs to "
-                              "an invocation goes 7 days after its spawn\n");
+                              "an invocation goes 7 days after its spawn, at the latest\n");
     }
 }
 

@@ -20,6 +20,7 @@ skep_library(skep_common
     parts.c
     process_stat.c
     readable.c
+    retention.c
     status.c
     units.c
     utf8.c

@@ -281,7 +281,9 @@
 #define FIELDS_renew(F, L, M) F(STR, csr)
 
 /* ---- Leader to agent; the envelope's term fences them ---- */
-#define FIELDS_lead(F, L, M) F(STR, leader) F(U32, lease_ms) L(pair, schedulers) L(text, revoked)
+/* retention_ms: the setting retention.payloads; 0: it is not set. */
+#define FIELDS_lead(F, L, M)                                                                       \
+    F(STR, leader) F(U32, lease_ms) L(pair, schedulers) L(text, revoked) F(U64, retention_ms)
 /* image_lists, image_bytes: of the image that spec names; empty without. gpus: the uuids of the
  * devices that the instance gets, spec's gpu_count of them. sources: other nodes that have a memory
  * snapshot of the revision, and their addresses; none when the node has one itself. image_sources:
@@ -390,6 +392,16 @@
     F(U64, output_bytes)                                                                           \
     F(BOOL, final)
 
+/* ---- Retention: the leader asks agents and schedulers ---- */
+/* now_ms: the cluster's time. needle: what the cluster's markers begin with; empty: it has none. marker: a new one, for agents to keep as they keep logs; empty: none. */
+#define FIELDS_retention_check(F, L, M)                                                            \
+    F(U64, round) F(U64, now_ms) F(U64, limit_ms) F(STR, needle) F(STR, marker)
+/* What a daemon has of one kind: count things, the oldest of which is age_ms old and may be limit_ms old. marker: where one lies that must be gone; empty: nowhere. error: why not all could be looked at. */
+#define FIELDS_retention_finding(F, L, M)                                                          \
+    F(STR, kind)                                                                                   \
+    F(U64, count) F(STR, oldest) F(U64, age_ms) F(U64, limit_ms) F(STR, marker) F(STR, error)
+#define FIELDS_retention_report(F, L, M) F(U64, round) L(retention_finding, findings)
+
 /* ---- Agent to agent ---- */
 /* A piece of a memory snapshot, sealed as it lies on the disk. name: of its key. count: so many
  * chunks from number first on; 0: the manifest, from byte first on. */
@@ -491,8 +503,8 @@
 /* What becomes a record of the audit log. count: how often it happened. */
 #define FIELDS_audit_entry(F, L, M)                                                                \
     F(STR, who)                                                                                    \
-    F(STR, serial) F(STR, address) F(STR, action) F(STR, object) F(STR, detail) F(U32, code)       \
-        F(U64, count)
+    F(STR, serial)                                                                                 \
+    F(STR, address) F(STR, action) F(STR, object) F(STR, detail) F(U32, code) F(U64, count)
 
 /* ---- Scheduler to scheduler ---- */
 /* Asks for the newest segment of the audit log that ends with that record or before it. */
@@ -564,8 +576,8 @@
 
 #define FIELDS_command_purge(F, L, M) F(ID, invocation)
 
-/* Ends what is due at the command's time, at most `max` invocations. */
-#define FIELDS_command_expire(F, L, M) F(U32, max)
+/* Ends what is due at the command's time, at most `max` invocations. cut: ids, one behind the other, of invocations whose times are first cut to what retention.payloads allows. */
+#define FIELDS_command_expire(F, L, M) F(U32, max) F(BYTES, cut)
 
 /* A data key, wrapped by the cluster key; it seals from here on. rewrap: it is a known key, wrapped
  * by another cluster key. */
@@ -712,9 +724,10 @@
     L(pair, given)                                                                                 \
     F(U32, access_mode)                                                                            \
     F(BOOL, access_inherit)                                                                        \
-    L(state_namespace, namespaces) L(state_role, roles) L(state_binding, bindings)                 \
-        L(state_user, users) L(state_api_token, api_tokens) L(state_use, uses)                     \
-            L(state_secret, secrets) L(state_audit, audit)
+    L(state_namespace, namespaces)                                                                 \
+    L(state_role, roles) L(state_binding, bindings) L(state_user, users)                           \
+        L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets)                 \
+            L(state_audit, audit)
 
 /* Nested types first, in an order in which each is complete before it is used. Names in snake and
  * camel case. */
@@ -748,6 +761,7 @@
     P(audit_entry, AuditEntry)                                                                     \
     P(state_audit_segment, StateAuditSegment)                                                      \
     P(state_audit, StateAudit)                                                                     \
+    P(retention_finding, RetentionFinding)                                                         \
     P(state_revision, StateRevision)                                                               \
     P(state_job, StateJob)                                                                         \
     P(state_schedule, StateSchedule)                                                               \
@@ -823,7 +837,9 @@
     X(audit_get, AuditGet, AUDIT_GET)                                                              \
     X(audit_data, AuditData, AUDIT_DATA)                                                           \
     X(audit_fetch, AuditFetch, AUDIT_FETCH)                                                        \
-    X(audit_have, AuditHave, AUDIT_HAVE)
+    X(audit_have, AuditHave, AUDIT_HAVE)                                                           \
+    X(retention_check, RetentionCheck, RETENTION_CHECK)                                            \
+    X(retention_report, RetentionReport, RETENTION_REPORT)
 
 /* Replicated commands: names in snake, camel and upper case. */
 #define COMMANDS(X)                                                                                \

@@ -128,7 +128,7 @@ static struct status write_state(struct making *m, struct backup_writer *w)
 {
     struct parts parts = {0};
     struct status s =
-        m->idle ? core_pin_encode_idle(m->pin, &parts) : core_pin_encode(m->pin, &parts);
+        m->idle ? core_pin_encode_idle(m->pin, &parts) : core_pin_encode_work(m->pin, &parts);
     atomic_store(&m->encoded, true);
     offload_wake(&m->offload);
     if (!status_is_ok(s)) {
@@ -386,7 +386,7 @@ static struct status prepare(struct making *m, struct errmsg *msg)
                            "another one");
     }
     if (!m->idle) {
-        core_payloads(s->core, name_payload, m);
+        core_payloads_of_work(s->core, name_payload, m);
     }
     if (m->cert_pem == NULL || m->key_pem == NULL || !status_is_ok(listed) ||
         !status_is_ok(m->status)) {

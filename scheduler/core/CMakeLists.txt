@@ -40,6 +40,7 @@ skep_library(scheduler_core
     query_why.c
     reports.c
     restore.c
+    retention_watch.c
     room.c
     room_plan.c
     rounds.c

@@ -14,6 +14,7 @@
 /* In the order in which they are listed: the gravest first. */
 enum alert_kind {
     ALERT_ISOLATION_BREACH,
+    ALERT_KEPT_TOO_LONG,
     ALERT_SCHEDULER_AWAY,
     ALERT_LEADER_FULL,
     ALERT_CLOCK_APART,

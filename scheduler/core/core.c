@@ -302,7 +302,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
 {
     struct errmsg local = {.text = ""};
     c->applying = now;
-    uint64_t before_ms = c->catalog.time_ms;
+    uint64_t before_ms = c->catalog.time_ms, retention_ms = c->catalog.jobs.retention_ms;
     struct status s = catalog_apply(&c->catalog, index, cmd, &local);
     if (c->catalog.time_ms > before_ms) {
         clock_seen(c, now);
@@ -338,7 +338,8 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     if (j != NULL) {
         dispatch_job(c, now, j);
     }
-    if (c->leader && changes_what_agents_know(c, cmd->type)) {
+    if (c->leader &&
+        (changes_what_agents_know(c, cmd->type) || c->catalog.jobs.retention_ms != retention_ms)) {
         nodes_lead(c);
     }
     return s;
@@ -521,6 +522,8 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     c->settle_until_us = now.mono_us + (uint64_t)c->config.settle_ms * 1000;
     c->settle_last_us = now.mono_us + (uint64_t)c->config.settle_ms * 1000 * SETTLE_TIMES_MAX;
     tenants_limits(c);
+    retention_watch_again(c);
+    core_retention_found(c, 0, "");
     function_states_sync(c, now);
     for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
         trial_begin(c, now, f);
@@ -538,6 +541,7 @@ void core_tick(struct core *c, struct core_time now)
     alerts_tick(c, now);
     dispatch_expire(c, now);
     durable_tick(c, now);
+    retention_watch_tick(c, now);
     rounds_tick(c, now);
 }
 
@@ -572,7 +576,7 @@ struct core_stats core_stats(const struct core *c)
         s.queued += f->queued;
     }
     s.running = HASH_COUNT(c->attempts) - s.queued;
-    s.jobs = HASH_COUNT(c->catalog.jobs.jobs);
+    s.jobs = jobs_count(&c->catalog.jobs);
     s.jobs_late = c->catalog.jobs.late;
     s.work_held = durable_hold(c) != NULL;
     s.jobs_bytes = c->catalog.jobs.bytes;

@@ -231,6 +231,8 @@ void core_submit(struct core *c, struct core_time now, const struct command *cmd
 struct core_pin;
 struct core_pin *core_pin(struct core *c);
 NODISCARD struct status core_pin_encode(const struct core_pin *p, struct parts *out);
+/* Likewise, for a backup: without markers. */
+NODISCARD struct status core_pin_encode_work(const struct core_pin *p, struct parts *out);
 /* Likewise, as if there were no invocation. */
 NODISCARD struct status core_pin_encode_idle(const struct core_pin *p, struct parts *out);
 void core_unpin(struct core *c, struct core_pin *p);
@@ -241,6 +243,9 @@ NODISCARD struct status core_restore(struct core *c, struct core_time now, struc
 /* Calls fn for each payload outside the log that the state names; fn must not change the core. */
 void core_payloads(const struct core *c, void (*fn)(void *data, const struct digest *payload),
                    void *data);
+/* The same, for a backup: without those of markers. */
+void core_payloads_of_work(const struct core *c,
+                           void (*fn)(void *data, const struct digest *payload), void *data);
 bool core_payload_named(const struct core *c, const struct digest *payload);
 /* Whether that durable invocation's function has data_class phi, so that its payloads stay outside
  * the log whatever their size. */

@@ -11,6 +11,7 @@
 #include "scheduler/core/parts.h"
 #include "scheduler/core/pending_shares.h"
 #include "scheduler/core/restore.h"
+#include "scheduler/core/retention_watch.h"
 #include "scheduler/core/room.h"
 #include "scheduler/core/upgrade.h"
 
@@ -44,6 +45,7 @@ struct core {
     struct core_config config;
     struct catalog catalog;
     struct restore restore;
+    struct retention_watch retention;
     struct upgrade upgrade;
     struct alerts alerts;
     struct audit audit;

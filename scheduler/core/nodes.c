@@ -58,6 +58,7 @@ static struct message lead_make(const struct core *c, struct arena *a)
     struct message m = {.type = MESSAGE_LEAD, .term = c->term};
     m.lead.leader = c->leader_name;
     m.lead.lease_ms = c->config.lease_ms;
+    m.lead.retention_ms = c->catalog.jobs.retention_ms;
     m.lead.schedulers = mem_must(arena_zalloc(a, schedulers, sizeof(struct pair)));
     m.lead.revoked = mem_must(arena_zalloc(a, revoked, sizeof(struct text)));
     struct catalog_setting *self;

@@ -87,7 +87,7 @@ static struct status job_rows(const struct core *c, const struct query *q, const
     for (; j != NULL && left > 0; j = job_step(j, q->newest)) {
         bool wanted = (q->name[0] == '\0' || strcmp(q->name, j->function->name) == 0) &&
                       (state[0] == '\0' || strcmp(state, query_job_state(j)) == 0);
-        if (wanted) {
+        if (wanted && !j->marker) {
             job_row(c, t, j);
             left--;
         }
@@ -137,7 +137,7 @@ struct status ask_invocation(const struct core *c, const struct query *q, struct
         for (struct job *j = c->catalog.jobs.jobs; j != NULL && rows < 10; j = j->hh.next) {
             char text[ID_STRING_BYTES];
             id_format(j->id, INVOCATION_PREFIX, text);
-            if (strncmp(text, q->name, size) == 0) {
+            if (!j->marker && strncmp(text, q->name, size) == 0) {
                 job_shown(c, t, j);
                 rows++;
             }
@@ -193,7 +193,8 @@ struct status ask_tenants(const struct core *c, const struct query *q, struct ta
 {
     (void)msg;
     for (struct job_tenant *n = c->catalog.jobs.tenants; n != NULL; n = n->hh.next) {
-        if (q->name[0] != '\0' && strcmp(q->name, n->name) != 0) {
+        if ((q->name[0] != '\0' && strcmp(q->name, n->name) != 0) ||
+            strcmp(n->name, JOB_MARKER_NAME) == 0) {
             continue;
         }
         row_begin(t);

@@ -248,6 +248,7 @@ static struct status finish(struct core *c, struct core_time now, const char *ho
     CHECK(s.code != STATUS_NOMEM); /* A replica that cannot follow must stop. */
     if (status_is_ok(s)) {
         tenants_limits(c);
+        retention_watch_again(c);
         function_states_sync(c, now);
         /* Nobody has deployed them here: as for a new leader, what was there before has served. */
         for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
@@ -274,7 +275,8 @@ static struct status piece_check(const struct core *c, const struct command_rest
         return status_fail(msg, STATUS_CONFLICT,
                            "this cluster has %u functions and %u durable invocations; a backup is "
                            "restored into an empty cluster only",
-                           HASH_COUNT(c->catalog.functions), HASH_COUNT(c->catalog.jobs.jobs));
+                           HASH_COUNT(c->catalog.functions),
+                           (unsigned)jobs_count(&c->catalog.jobs));
     }
     if (p->total > RESTORE_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT,

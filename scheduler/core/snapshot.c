@@ -50,24 +50,41 @@ struct status core_pin_encode(const struct core_pin *p, struct parts *out)
     return restore_pin_encode(p->restore, out);
 }
 
-struct status core_pin_encode_idle(const struct core_pin *p, struct parts *out)
+/* The first frame of a backup, which holds no markers; idle: nor any other invocation. */
+static struct status head_encode(const struct core_pin *p, bool idle, struct parts *out)
 {
     struct arena a = {.bytes_max = SIZE_MAX / 2};
     struct errmsg msg = {.text = ""};
-    struct buffer idle = {0};
+    struct buffer head = {0};
     struct state state;
     struct status s = state_decode(bytes_of(p->catalog.data, p->catalog.size), &a, &state, &msg);
     if (status_is_ok(s)) {
-        state.jobs_count = 0;
-        state.input_secret = (struct bytes){0}; /* the first spawn brings another one */
-        s = state_encode(&state, &idle);
+        state.jobs_count = idle ? 0 : state.jobs_count - jobs_pin_markers(p->jobs);
+        if (idle) {
+            state.input_secret = (struct bytes){0}; /* the first spawn brings another one */
+        }
+        s = state_encode(&state, &head);
     }
     if (status_is_ok(s)) {
-        s = parts_put_blob(out, bytes_of(idle.data, idle.size));
+        s = parts_put_blob(out, bytes_of(head.data, head.size));
     }
-    buffer_close(&idle);
+    buffer_close(&head);
     arena_close(&a);
     return s;
+}
+
+struct status core_pin_encode_work(const struct core_pin *p, struct parts *out)
+{
+    if (jobs_pin_markers(p->jobs) == 0) {
+        return core_pin_encode(p, out);
+    }
+    TRY(head_encode(p, false, out));
+    return jobs_pin_encode_work(p->jobs, out);
+}
+
+struct status core_pin_encode_idle(const struct core_pin *p, struct parts *out)
+{
+    return head_encode(p, true, out);
 }
 
 void core_unpin(struct core *c, struct core_pin *p)
@@ -130,6 +147,16 @@ void core_payloads(const struct core *c, void (*fn)(void *data, const struct dig
 {
     for (const struct job_payload *p = c->catalog.jobs.payloads; p != NULL; p = p->hh.next) {
         fn(data, &p->digest);
+    }
+}
+
+void core_payloads_of_work(const struct core *c,
+                           void (*fn)(void *data, const struct digest *payload), void *data)
+{
+    for (const struct job_payload *p = c->catalog.jobs.payloads; p != NULL; p = p->hh.next) {
+        if (!p->marker) {
+            fn(data, &p->digest);
+        }
     }
 }
 

@@ -49,6 +49,27 @@ static void spawn_done(void *data, struct status s, const char *message, uint64_
     mem_free(p);
 }
 
+/* How long after its spawn an invocation must have ended. */
+static uint64_t life_ms(const struct core *c)
+{
+    const struct retention r = core_retention(c);
+    return core_cluster_version(c) < RETENTION_VERSION ? SPAWN_KEPT_MS_MAX - SPAWN_END_MS
+                                                       : r.kept_ms - r.end_ms;
+}
+
+static struct status wait_check(const struct core *c, uint64_t wait_ms, struct errmsg *msg)
+{
+    char limit[UNIT_STRING_BYTES], life[UNIT_STRING_BYTES];
+    if (wait_ms < life_ms(c)) {
+        return status_ok();
+    }
+    unit_format(UNIT_DURATION, core_retention(c).limit_ms, limit);
+    unit_format(UNIT_DURATION, life_ms(c), life);
+    return status_fail(msg, STATUS_INVALID,
+                       "delay and at must be less than %s from now: " RETENTION_SETTING " is %s",
+                       life, limit);
+}
+
 /* What the user asked for, in range; times become absolute. */
 static struct status spawn_command(struct core *c, struct core_time now, const struct spawn *m,
                                    const char *tenant, struct command_spawn *out,
@@ -82,6 +103,7 @@ static struct status spawn_command(struct core *c, struct core_time now, const s
     uint64_t not_before = m->delay_ms == 0 ? 0 : wall_ms + m->delay_ms;
     not_before = at_ms > not_before ? at_ms : not_before;
     uint64_t from = not_before > wall_ms ? not_before : wall_ms;
+    TRY(wait_check(c, from - wall_ms, msg));
     if (m->deadline_ms != 0 && wall_ms + m->deadline_ms <= from) {
         char deadline[UNIT_STRING_BYTES], start[UNIT_STRING_BYTES];
         unit_format(UNIT_DURATION, m->deadline_ms, deadline);
@@ -93,7 +115,7 @@ static struct status spawn_command(struct core *c, struct core_time now, const s
     }
     uint64_t ttl = m->ttl_ms == 0 ? SPAWN_TTL_MS_DEFAULT : m->ttl_ms;
     uint64_t deadline = m->deadline_ms != 0 ? wall_ms + m->deadline_ms : from + ttl;
-    uint64_t last = cluster_ms + SPAWN_KEPT_MS_MAX - SPAWN_END_MS;
+    uint64_t last = cluster_ms + life_ms(c);
     if (from >= last) {
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "the leader's clock is days ahead of the cluster's time; the nodes are "

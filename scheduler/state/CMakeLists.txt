@@ -10,6 +10,7 @@ skep_library(scheduler_state
     isolation_policy.c
     jobs.c
     jobs_apply.c
+    jobs_retention.c
     jobs_snapshot.c
     jobs_tag.c
     keys.c

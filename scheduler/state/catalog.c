@@ -1,6 +1,7 @@
 #include "scheduler/state/catalog_internal.h"
 
 #include "scheduler/state/function_spec.h"
+#include "scheduler/state/settings.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,7 +11,7 @@
 
 bool catalog_is_empty(const struct catalog *c)
 {
-    return HASH_COUNT(c->functions) == 0 && HASH_COUNT(c->jobs.jobs) == 0;
+    return HASH_COUNT(c->functions) == 0 && jobs_count(&c->jobs) == 0;
 }
 
 struct catalog_function *catalog_function_find(const struct catalog *c, const char *name)
@@ -370,9 +371,13 @@ struct status catalog_setting_put(struct catalog *c, const char *key, const char
 {
     if (value[0] == '\0') {
         (void)texts_remove(&c->settings, key);
-        return status_ok();
+    } else {
+        TRY(texts_put(&c->settings, CATALOG_SETTINGS_MAX, "setting", key, value, msg));
     }
-    return texts_put(&c->settings, CATALOG_SETTINGS_MAX, "setting", key, value, msg);
+    if (strcmp(key, RETENTION_SETTING) == 0) {
+        c->jobs.retention_ms = setting_duration_ms(value);
+    }
+    return status_ok();
 }
 
 static struct status apply_setting(struct catalog *c, const struct command *cmd, struct errmsg *msg)

@@ -372,6 +372,9 @@ struct job *job_new(struct job_table *t, const struct state_job *s, uint64_t now
     }
     jobs_payload_ref(t, &s->payload_ref);
     jobs_payload_ref(t, &s->output_ref);
+    if (job_is_marker(t, s->function)) {
+        job_marker_add(t, j, &s->payload_ref);
+    }
     count(j, true);
     RB_INSERT(job_ends, &t->ends, j);
     HASH_ADD(hh, t->jobs, id, sizeof j->id, j);
@@ -398,6 +401,9 @@ void job_free(struct job_table *t, struct job *j)
     if (j->key != NULL) {
         HASH_DEL(t->keys, j->key);
         mem_free(j->key);
+    }
+    if (j->marker) {
+        job_marker_remove(t, j);
     }
     HASH_DEL(t->jobs, j);
     slot_release(t, j->slot);

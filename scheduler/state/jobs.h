@@ -20,6 +20,7 @@
 
 #include "common/hash.h"
 #include "common/parts.h"
+#include "common/retention.h"
 #include "common/status.h"
 #include "proto/message.h"
 
@@ -32,7 +33,11 @@ enum {
     JOB_MESSAGE_BYTES_MAX = 4096,
     JOB_POISON_DEFAULT = 3,
     JOB_EXPIRE_MAX = 1000, /* of one command_expire */
+    JOB_MARKERS_MAX = 16,
 };
+/* Function and tenant of markers (common/retention.h), and a name that nobody can have. A marker is
+ * a job that is DONE from its spawn on. No list shows it, and no backup holds it. */
+#define JOB_MARKER_NAME ".marker"
 #define JOBS_BYTES_MAX (UINT64_C(8) << 30) /* of all frames */
 
 struct job_frame {
@@ -107,6 +112,7 @@ struct job_key {
 struct job_payload {
     struct digest digest;
     uint64_t refs;
+    bool marker; /* a marker's */
     UT_hash_handle hh;
 };
 
@@ -123,6 +129,7 @@ struct job {
     uint8_t priority;
     bool delayed; /* in the tree of those that wait for their time */
     bool busy;    /* an attempt runs, or its end is being committed */
+    bool marker;
     struct job_function *function;
     struct job_tenant *tenant;
     struct job_key *key;
@@ -166,7 +173,10 @@ struct job_table {
     uint32_t *slots_free;
     uint32_t slots_free_count, slots_free_capacity;
     uint64_t bytes, late, sum;
-    uint32_t cluster_version; /* the catalog's; frames hold nothing later */
+    uint32_t cluster_version;             /* the catalog's; frames hold nothing later */
+    uint64_t retention_ms;                /* the catalog's setting; 0: it has none */
+    struct job *markers[JOB_MARKERS_MAX]; /* in no order */
+    uint32_t markers_count;
     uint8_t secret[JOB_SECRET_BYTES];
     bool has_secret;
     bool pinned;
@@ -222,6 +232,21 @@ void jobs_function_release(struct job_table *t, struct job_function *f);
 struct job_namespace *jobs_namespace_find(const struct job_table *t, const char *function);
 struct job_tenant *jobs_tenant_find(const struct job_table *t, const char *name);
 
+/* ---- How long they stay ---- */
+/* The times that follow from the setting retention.payloads. */
+struct retention jobs_retention(const struct job_table *t);
+/* When the state forgets a job that was spawned then, at the latest. Before RETENTION_VERSION jobs
+ * may stay longer. */
+uint64_t jobs_gone_ms(const struct job_table *t, uint64_t created_ms);
+/* Whether the job's times were set under a longer limit than there is: command_expire cuts them. */
+bool jobs_outlives(const struct job_table *t, const struct job *j, uint64_t now_ms);
+/* How many there are, without markers. */
+uint64_t jobs_count(const struct job_table *t);
+/* Finds the job that was spawned first, no marker; NULL: there is none. Looks at all. */
+const struct job *jobs_oldest(const struct job_table *t);
+/* What this cluster's markers begin with, which no user can know; empty before its first spawn. */
+void jobs_marker_needle(const struct job_table *t, char out[MARKER_NEEDLE_BYTES]);
+
 /* For the leader. */
 /* Moves delayed jobs whose time has come into their lanes, at most max; returns how many. */
 size_t jobs_wake(struct job_table *t, uint64_t now_ms, size_t max);
@@ -243,6 +268,9 @@ void bucket_give(struct job_bucket *b, uint64_t rate_nano);
 struct job_pin *jobs_pin(struct job_table *t);
 /* Any thread: appends one frame (u32 size | bytes) a job. */
 NODISCARD struct status jobs_pin_encode(const struct job_pin *p, struct parts *out);
+/* The same without the markers, of which there are jobs_pin_markers. */
+NODISCARD struct status jobs_pin_encode_work(const struct job_pin *p, struct parts *out);
+uint32_t jobs_pin_markers(const struct job_pin *p);
 void jobs_unpin(struct job_table *t, struct job_pin *p);
 /* Frees up to max frames that no pin reads. */
 void jobs_collect(struct job_table *t, size_t max);

@@ -2,12 +2,66 @@
  * function's specification and the replicated part of the table, nothing else. */
 #include "scheduler/state/jobs_internal.h"
 
+#include <endian.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 /* Since which version of the cluster SPAWN_KEPT_MS_MAX holds. */
 enum { KEPT_VERSION = 3 };
+
+/* ---- How long they stay ---- */
+
+static bool has_sweep(const struct job_table *t)
+{
+    return t->cluster_version >= RETENTION_VERSION;
+}
+
+/* For how long a job's end can be read, at the least. */
+static uint64_t last_ms(const struct job_table *t)
+{
+    return has_sweep(t) ? jobs_retention(t).end_ms : SPAWN_END_MS;
+}
+
+/* By the limit of its spawn or by today's, whichever is shorter; 0: it has none. */
+static uint64_t gone_ms(const struct job_table *t, const struct state_job *s)
+{
+    uint64_t today_ms = jobs_gone_ms(t, s->created_ms);
+    return has_sweep(t) && (s->gone_ms == 0 || today_ms < s->gone_ms) ? today_ms : s->gone_ms;
+}
+
+static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms < b_ms ? a_ms : b_ms;
+}
+
+/* ---- Spawning ---- */
+
+static struct status marker_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
+                                  const struct command_spawn *s, struct errmsg *msg)
+{
+    if (t->markers_count == JOB_MARKERS_MAX || id_is_zero(s->invocation) ||
+        jobs_find(t, s->invocation) != NULL || s->payload.size >= MARKER_TEXT_BYTES) {
+        return status_fail(msg, STATUS_LIMIT, "there is no room for the marker");
+    }
+    const struct state_job job = {.invocation = s->invocation,
+                                  .function = JOB_MARKER_NAME,
+                                  .tenant = JOB_MARKER_NAME,
+                                  .key = "",
+                                  .payload = s->payload,
+                                  .payload_ref = s->payload_ref,
+                                  .payload_bytes = s->payload_bytes,
+                                  .priority = SPAWN_PRIORITY_DEFAULT,
+                                  .ttl_ms = s->ttl_ms,
+                                  .index = index,
+                                  .created_ms = time_ms,
+                                  .state = INVOCATION_DONE,
+                                  .ended_ms = time_ms,
+                                  .expires_ms = jobs_gone_ms(t, time_ms),
+                                  .gone_ms = jobs_gone_ms(t, time_ms)};
+    slot_put(t, job_new(t, &job, time_ms)->slot, &job);
+    return status_ok();
+}
 
 static struct status spawn_check(const struct job_table *t, const struct command_spawn *s,
                                  const struct function_spec *spec, struct errmsg *msg)
@@ -56,6 +110,9 @@ struct status jobs_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
                          struct errmsg *msg)
 {
     TRY(jobs_secret_take(t, s->input_secret));
+    if (job_is_marker(t, s->function)) {
+        return marker_spawn(t, index, time_ms, s, msg);
+    }
     const struct job *before = jobs_spawned_before(t, s);
     if (before != NULL) {
         return job_tag_fits(t, &before->key->tag, s)
@@ -88,6 +145,10 @@ struct status jobs_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
         .patience_ms = s->deadline_at_ms > from_ms ? s->deadline_at_ms - from_ms : 1,
         .state = INVOCATION_QUEUED,
         .gone_ms = t->cluster_version < KEPT_VERSION ? 0 : time_ms + SPAWN_KEPT_MS_MAX};
+    if (has_sweep(t)) {
+        job.gone_ms = jobs_gone_ms(t, time_ms);
+        job.deadline_at_ms = earlier(job.deadline_at_ms, job.gone_ms - last_ms(t));
+    }
     /* Without a key nobody reads it. But members of version 2 write it all the same, and the sizes
      * of jobs must be the same everywhere: JOBS_BYTES_MAX counts them. */
     struct job_tag tag;
@@ -146,13 +207,11 @@ static void drop_input(struct change *c)
 
 /* When an invocation goes that ends now. One that ends late, after an outage or a jump of the
  * clock, can still be read for a while. */
-static uint64_t expires_ms(const struct state_job *s, uint64_t time_ms)
+static uint64_t expires_ms(const struct job_table *t, const struct state_job *s, uint64_t time_ms)
 {
-    uint64_t wanted = time_ms + s->ttl_ms;
-    uint64_t least = time_ms + (s->ttl_ms < SPAWN_END_MS ? s->ttl_ms : SPAWN_END_MS);
-    return s->gone_ms == 0 || wanted < s->gone_ms ? wanted
-           : s->gone_ms > least                   ? s->gone_ms
-                                                  : least;
+    uint64_t wanted = time_ms + s->ttl_ms, gone = gone_ms(t, s);
+    uint64_t least = time_ms + earlier(s->ttl_ms, last_ms(t));
+    return gone == 0 || wanted < gone ? wanted : gone > least ? gone : least;
 }
 
 /* Its end. Dead letters keep their input, so that they can be tried again. */
@@ -168,7 +227,7 @@ static void end(struct change *c, uint64_t time_ms, enum invocation_state state,
     s->ended_ms = time_ms;
     struct job *j = c->job;
     struct job_table *t = c->table;
-    s->expires_ms = expires_ms(s, time_ms);
+    s->expires_ms = expires_ms(t, s, time_ms);
     uint64_t end_ms = s->expires_ms;
     change_end(c, state, end_ms);
     j->busy = false;
@@ -306,6 +365,26 @@ struct status jobs_cancel(struct job_table *t, uint64_t time_ms,
     return status_ok();
 }
 
+/* Before RETENTION_VERSION each redrive gave an hour, so that one after the other kept an input for
+ * ever. */
+static struct status redrive_until(const struct job_table *t, const struct job *j, uint64_t time_ms,
+                                   uint64_t *out, struct errmsg *msg)
+{
+    struct arena a = {0};
+    struct state_job s;
+    jobs_content(t, j, &a, &s);
+    uint64_t gone = gone_ms(t, &s), last = last_ms(t);
+    arena_close(&a);
+    if (has_sweep(t) && time_ms + last >= gone) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "the invocation's time is over (" RETENTION_SETTING "); spawn it anew");
+    }
+    *out = gone == 0                                   ? UINT64_MAX
+           : has_sweep(t) || gone > time_ms + 2 * last ? gone - last
+                                                       : time_ms + last;
+    return status_ok();
+}
+
 struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct command_redrive *r,
                            const struct function_spec *spec, struct errmsg *msg)
 {
@@ -317,16 +396,15 @@ struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct c
     if (spec == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND, "function %s was deleted", j->function->name);
     }
+    uint64_t until_ms;
+    TRY(redrive_until(t, j, time_ms, &until_ms, msg));
     struct change c = change_begin(t, j);
     struct state_job *s = &c.content;
     uint64_t end_ms = time_ms + (s->patience_ms == 0 ? s->ttl_ms : s->patience_ms);
-    uint64_t last_ms = s->gone_ms == 0                           ? UINT64_MAX
-                       : s->gone_ms > time_ms + 2 * SPAWN_END_MS ? s->gone_ms - SPAWN_END_MS
-                                                                 : time_ms + SPAWN_END_MS;
     s->crashes = 0;
     s->failures = 0;
     s->not_before_ms = time_ms; /* What limits.queue_age counts from. */
-    s->deadline_at_ms = end_ms < last_ms ? end_ms : last_ms;
+    s->deadline_at_ms = earlier(end_ms, until_ms);
     s->ended_ms = 0;
     s->expires_ms = 0;
     uint64_t deadline_ms = s->deadline_at_ms;
@@ -347,8 +425,41 @@ struct status jobs_purge(struct job_table *t, const struct command_purge *p, str
     return status_ok();
 }
 
+/* By when the job must end or be forgotten, under today's limit. */
+static uint64_t end_allowed_ms(const struct job_table *t, const struct job *j)
+{
+    return jobs_gone_ms(t, j->created_ms) - (j->state == INVOCATION_QUEUED ? last_ms(t) : 0);
+}
+
+bool jobs_outlives(const struct job_table *t, const struct job *j, uint64_t now_ms)
+{
+    return has_sweep(t) && j->end_ms > end_allowed_ms(t, j) && j->end_ms > now_ms + last_ms(t);
+}
+
+static void cut(struct job_table *t, struct job *j, uint64_t time_ms)
+{
+    uint64_t end_ms = end_allowed_ms(t, j);
+    struct change c = change_begin(t, j);
+    *(j->state == INVOCATION_QUEUED ? &c.content.deadline_at_ms : &c.content.expires_ms) = end_ms;
+    change_end(&c, j->state, end_ms);
+    job_file(t, j, time_ms, false);
+}
+
+static void cut_all(struct job_table *t, uint64_t time_ms, struct bytes ids)
+{
+    uint64_t words[2];
+    for (size_t i = 0; i < JOB_EXPIRE_MAX && (i + 1) * sizeof words <= ids.size; i++) {
+        memcpy(words, ids.data + i * sizeof words, sizeof words);
+        struct job *j = jobs_find(t, (struct id128){be64toh(words[0]), be64toh(words[1])});
+        if (j != NULL && jobs_outlives(t, j, time_ms)) {
+            cut(t, j, time_ms);
+        }
+    }
+}
+
 struct status jobs_expire(struct job_table *t, uint64_t time_ms, const struct command_expire *e)
 {
+    cut_all(t, time_ms, e->cut);
     uint32_t max = e->max < JOB_EXPIRE_MAX ? e->max : JOB_EXPIRE_MAX;
     struct job *j;
     for (uint32_t i = 0; i < max && (j = jobs_first_end(t)) != NULL && j->end_ms <= time_ms; i++) {

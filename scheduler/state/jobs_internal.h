@@ -33,6 +33,12 @@ struct job *jobs_first_end(struct job_table *t);
 void jobs_payload_ref(struct job_table *t, const struct digest *d);
 void jobs_payload_unref(struct job_table *t, const struct digest *d);
 
+/* jobs_retention.c */
+bool job_is_marker(const struct job_table *t, const char *function);
+/* Notes a new job as a marker; there must be room for one. */
+void job_marker_add(struct job_table *t, struct job *j, const struct digest *payload);
+void job_marker_remove(struct job_table *t, const struct job *j);
+
 enum { REASON_TEXT = 320 };
 
 /* jobs_snapshot.c: frames by slot. */

@@ -13,6 +13,8 @@ struct job_page {
 struct job_pin {
     struct job_page **pages;
     uint32_t count;
+    uint32_t markers[JOB_MARKERS_MAX]; /* their slots */
+    uint32_t markers_count;
 };
 
 static void frame_retire(struct job_table *t, struct job_frame *f)
@@ -145,7 +147,11 @@ struct job_pin *jobs_pin(struct job_table *t)
         mem_free(pages);
         return NULL;
     }
-    *p = (struct job_pin){pages, t->pages_count};
+    *p = (struct job_pin){
+        .pages = pages, .count = t->pages_count, .markers_count = t->markers_count};
+    for (uint32_t i = 0; i < t->markers_count; i++) {
+        p->markers[i] = t->markers[i]->slot;
+    }
     for (uint32_t i = 0; i < p->count; i++) {
         pages[i]->holders++;
     }
@@ -153,18 +159,42 @@ struct job_pin *jobs_pin(struct job_table *t)
     return p;
 }
 
-struct status jobs_pin_encode(const struct job_pin *p, struct parts *out)
+static bool is_markers(const struct job_pin *p, uint32_t slot)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < p->markers_count; i++) {
+        found = found || p->markers[i] == slot;
+    }
+    return found;
+}
+
+static struct status pin_encode(const struct job_pin *p, bool markers, struct parts *out)
 {
     for (uint32_t i = 0; i < p->count; i++) {
         for (uint32_t k = 0; k < JOB_PAGE_SLOTS; k++) {
             const struct job_frame *f = p->pages[i]->frames[k];
-            if (f == NULL) {
+            if (f == NULL || (!markers && is_markers(p, i * JOB_PAGE_SLOTS + k))) {
                 continue;
             }
             TRY(parts_put_blob(out, bytes_of(f->bytes, f->size)));
         }
     }
     return status_ok();
+}
+
+struct status jobs_pin_encode(const struct job_pin *p, struct parts *out)
+{
+    return pin_encode(p, true, out);
+}
+
+struct status jobs_pin_encode_work(const struct job_pin *p, struct parts *out)
+{
+    return pin_encode(p, false, out);
+}
+
+uint32_t jobs_pin_markers(const struct job_pin *p)
+{
+    return p->markers_count;
 }
 
 void jobs_unpin(struct job_table *t, struct job_pin *p)
@@ -195,6 +225,12 @@ static struct status content_check(const struct job_table *t, const struct state
                 s->priority >= 1 && s->priority <= SPAWN_PRIORITY_MAX && !id_is_zero(s->invocation);
     if (!fits) {
         return status_fail(msg, STATUS_CORRUPT, "an invocation in the snapshot is out of range");
+    }
+    if (job_is_marker(t, s->function)) {
+        return t->markers_count < JOB_MARKERS_MAX && s->state == INVOCATION_DONE &&
+                       s->key[0] == '\0' && strcmp(s->tenant, JOB_MARKER_NAME) == 0
+                   ? status_ok()
+                   : status_fail(msg, STATUS_CORRUPT, "a marker in the snapshot is out of range");
     }
     struct name name;
     TRY(qname_parse("invocation's function", s->function, strlen(s->function), &name, msg));

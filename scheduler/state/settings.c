@@ -4,6 +4,7 @@
 #include "common/dates.h"
 #include "common/function/manifest.h"
 #include "common/ids.h"
+#include "common/retention.h"
 #include "common/units.h"
 #include "common/utf8.h"
 #include "scheduler/state/isolation_policy.h"
@@ -19,6 +20,15 @@ static struct status duration_check(const char *value, struct errmsg *msg)
 {
     uint64_t ms;
     return unit_parse(UNIT_DURATION, value, strlen(value), &ms, msg);
+}
+
+static struct status retention_check(const char *value, struct errmsg *msg)
+{
+    uint64_t ms;
+    TRY(unit_parse(UNIT_DURATION, value, strlen(value), &ms, msg));
+    return ms >= RETENTION_MS_MIN && ms <= RETENTION_MS_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "%s is not between 10s and 168h, 7 days", value);
 }
 
 static struct status date_check(const char *value, struct errmsg *msg)
@@ -96,6 +106,7 @@ static const struct {
     {NAMESPACE_ANY "queued", count_check, UNIT_COUNT},
     {NAMESPACE_ANY "running", count_check, UNIT_COUNT},
     {POLICY_SETTING, policy_check, UNIT_COUNT},
+    {RETENTION_SETTING, retention_check, UNIT_DURATION},
     {"schedulers.dead_after", duration_check, UNIT_DURATION},
     {TENANT_ANY "isolation", isolation_value_check, UNIT_COUNT},
     {TENANT_ANY "queued", count_check, UNIT_COUNT},
@@ -181,6 +192,12 @@ const char *setting_written(const char *key, const char *value, char out[UNIT_ST
         }
     }
     return value;
+}
+
+uint64_t setting_duration_ms(const char *value)
+{
+    uint64_t ms;
+    return status_is_ok(unit_parse(UNIT_DURATION, value, strlen(value), &ms, NULL)) ? ms : 0;
 }
 
 double setting_number(const char *value)

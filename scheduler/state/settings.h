@@ -23,6 +23,8 @@ NODISCARD struct status setting_check(const char *key, const char *value, struct
  * texts as they are. */
 const char *setting_written(const char *key, const char *value, char out[UNIT_STRING_BYTES]);
 
+/* Reads a duration; 0 for any other text. */
+uint64_t setting_duration_ms(const char *value);
 /* Reads a tenant's number, or a rate a second; 0 for any other text. */
 double setting_number(const char *value);
 

@@ -112,7 +112,7 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
                        "no setting is named \"%s\"; there are backup.since, "
                        "cluster.finalize_after, isolation.interval, "
                        "isolation.required, namespace.NAME.queued, namespace.NAME.running, "
-                       "placement.policy, schedulers.dead_after, "
+                       "placement.policy, retention.payloads, schedulers.dead_after, "
                        "tenant.NAME.isolation, "
                        "tenant.NAME.queued, tenant.NAME.rate, tenant.NAME.running, "
                        "tenant.NAME.weight, work.hold",
