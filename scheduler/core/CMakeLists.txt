@@ -55,5 +55,6 @@ skep_library(scheduler_core
     trials.c
     unstored.c
     upgrade.c
+    usage.c
     wheel.c
   LINK scheduler_state scheduler_placement skep_function skep_identity skep_proto skep_message skep_common)

@@ -35,6 +35,13 @@ static void refuse(struct core *c, uint64_t peer, const struct message *m, enum 
     c->env.send(c->env.data, peer, &answer);
 }
 
+static void refuse_for_limit(struct core *c, struct core_time now, uint64_t peer,
+                             const struct message *m, struct function_state *f, const char *text)
+{
+    usage_ended(c, now, f, &(struct usage_end){.code = STATUS_LIMIT, .refused = true});
+    refuse(c, peer, m, STATUS_LIMIT, text);
+}
+
 static void leave_queue(struct attempt *a)
 {
     DL_DELETE(a->function->queue, a);
@@ -68,7 +75,9 @@ static void count_end(struct core *c, enum status_code code)
 static void call_end(struct core *c, struct core_time now, struct attempt *a,
                      const struct call_reply *reply)
 {
-    count_end(c, (enum status_code)reply->code);
+    const struct usage_end end = {.code = (enum status_code)reply->code, .since_us = a->arrived_us};
+    count_end(c, end.code);
+    usage_ended(c, now, a->function, &end);
     struct message answer = {
         .type = MESSAGE_CALL_REPLY, .request = a->request, .call_reply = *reply};
     answer.call_reply.invocation = a->id;
@@ -156,12 +165,13 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
         return;
     }
     if (m->call.payload.size > PAYLOAD_BYTES_MAX) {
-        refuse(c, peer, m, STATUS_LIMIT, "the payload is larger than 4 MiB");
+        refuse_for_limit(c, now, peer, m, f, "the payload is larger than 4 MiB");
         return;
     }
     if (HASH_COUNT(c->attempts) >= c->config.calls_max ||
         c->payload_bytes + m->call.payload.size > c->payload_bytes_max) {
-        refuse(c, peer, m, STATUS_LIMIT, "the scheduler holds as many calls as it may; try again");
+        refuse_for_limit(c, now, peer, m, f,
+                         "the scheduler holds as many calls as it may; try again");
         return;
     }
     struct instance *at_once =
@@ -171,12 +181,12 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
         (void)snprintf(text, sizeof text,
                        "%u calls of %s wait, as many as scaling.queue allows; try again", f->queued,
                        f->name);
-        refuse(c, peer, m, STATUS_LIMIT, text);
+        refuse_for_limit(c, now, peer, m, f, text);
         return;
     }
     struct attempt *a = call_new(c, now, peer, m, f);
     if (a == NULL) {
-        refuse(c, peer, m, STATUS_LIMIT, "the scheduler is out of memory; try again");
+        refuse_for_limit(c, now, peer, m, f, "the scheduler is out of memory; try again");
         return;
     }
     if (at_once != NULL) {

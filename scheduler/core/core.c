@@ -543,6 +543,7 @@ void core_tick(struct core *c, struct core_time now)
     durable_tick(c, now);
     retention_watch_tick(c, now);
     rounds_tick(c, now);
+    usage_tick(c, now);
 }
 
 /* ---- State in and out ---- */

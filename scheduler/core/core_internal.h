@@ -14,6 +14,7 @@
 #include "scheduler/core/retention_watch.h"
 #include "scheduler/core/room.h"
 #include "scheduler/core/upgrade.h"
+#include "scheduler/core/usage.h"
 
 struct peer {
     uint64_t handle;
@@ -50,6 +51,7 @@ struct core {
     struct alerts alerts;
     struct audit audit;
     struct core_stats stats;
+    struct usages usages;
     bool leader;
     uint64_t term;
     uint64_t settle_until_us, settle_last_us; /* the second bounds the first */

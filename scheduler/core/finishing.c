@@ -124,6 +124,8 @@ void durable_ended(struct core *c, struct core_time now, struct attempt *a, cons
         journal_failure(c, now, a, r, node);
         c->stats.attempts_lost += code == STATUS_UNKNOWN;
     }
+    usage_ended(c, now, a->function,
+                &(struct usage_end){.code = code, .since_us = a->sent_us, .durable = true});
     durable_leave(c, a);
     if (j->state == INVOCATION_QUEUED) {
         CHECK(j->busy);

@@ -104,6 +104,7 @@ static void function_state_free(struct core *c, struct function_state *f)
 {
     CHECK(f->instances == NULL && f->queue == NULL);
     room_forget(c, f);
+    usage_forget(c, f);
     function_rest(c, f);
     if (f->jobs != NULL) {
         f->jobs->state = NULL;

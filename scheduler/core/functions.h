@@ -63,6 +63,7 @@ struct function_state {
     struct trial trial;
     struct room_claim room;
     struct obstacles obstacles;
+    struct usage *usage;   /* NULL: it was not used */
     uint64_t pending_us;   /* since when no node has room for an instance; 0: not so */
     bool pending_for_good; /* no node that is in use could have room */
     char pending_why[REASON_BYTES_MAX];

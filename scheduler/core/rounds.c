@@ -84,6 +84,7 @@ static void functions_serve(struct core *c, struct core_time now)
         if (f->pending_us == 0) {
             room_forget(c, f);
         }
+        usage_look(c, now, f);
         if (rounds_may_rest(f)) {
             function_rest(c, f);
         }

@@ -67,6 +67,7 @@ static void start(struct core *c, struct core_time now, struct function_state *f
     i->concurrency = spec->concurrency;
     instance_changed(c, i);
     c->stats.cold_starts++;
+    usage_started(c, now, f);
     if (choice->avoided && f->side->refused > 0) {
         /* It is tried again: the others that refused have their turn. */
         start_avoid(c, i, now.mono_us + REFUSED_AVOID_US);

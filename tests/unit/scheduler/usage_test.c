@@ -1,0 +1,164 @@
+/* What the leader counts of each function: totals, their limit, and the last 15 minutes. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "scheduler/core/core_internal.h"
+#include "scheduler/core/functions.h"
+#include "tests/unit/scheduler/durable_kit.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define LED(f) cmocka_unit_test_setup_teardown(f, world_setup_led, world_teardown)
+
+enum { STEP_MS = USAGE_STEP_US / 1000, WINDOW_MS = USAGE_STEPS * STEP_MS };
+
+static struct usage_row rows[USAGE_NAMED_MAX + 1];
+
+static const struct usage_row *row_of(const struct world *w, const char *name)
+{
+    unsigned count = usage_rows(w->core, rows);
+    for (unsigned i = 0; i < count; i++) {
+        if (strcmp(rows[i].function, name) == 0) {
+            return &rows[i];
+        }
+    }
+    return NULL;
+}
+
+static void end_one(struct world *w, const char *name, enum status_code code, uint64_t took_us)
+{
+    const struct usage_end end = {.code = code, .since_us = w->now.mono_us - took_us};
+    usage_ended(w->core, w->now, function_state_find(w->core, name), &end);
+}
+
+static void a_function_that_is_not_used_costs_nothing(void **state)
+{
+    struct world *w = *state;
+    world_tick(w, 100);
+    assert_null(function_state_find(w->core, "f")->usage);
+    assert_int_equal(usage_rows(w->core, rows), 0);
+}
+
+static void calls_are_counted_by_their_end_and_timed_from_their_arrival(void **state)
+{
+    struct world *w = *state;
+    user_call(w, 1, 1, "f", "a", 0);
+    user_call(w, 1, 2, "f", "b", 0);
+    user_call(w, 1, 3, "f", "over the queue", 0);
+    assert_int_equal(row_of(w, "f")->calls_queued, 2);
+    world_tick(w, 100);
+    agent_ready(w, 1, 1);
+    agent_result(w, 1, 1, 1, 1, STATUS_OK, "");
+    world_tick(w, 1);
+    agent_result(w, 1, 2, 1, 1, STATUS_FAILED, "no");
+    const struct usage_row *r = row_of(w, "f");
+    const uint64_t calls[USAGE_OUTCOMES] = {[USAGE_OK] = 1, [USAGE_FAILED] = 1, [USAGE_LIMIT] = 1};
+    const uint64_t durations[USAGE_BOUNDS + 1] = {[7] = 1, [8] = 1}; /* 100 ms is a bound */
+    assert_memory_equal(r->totals.calls, calls, sizeof calls);
+    assert_memory_equal(r->totals.durations, durations, sizeof durations);
+    assert_int_equal(r->totals.duration_us, 201000);
+    assert_int_equal(r->totals.cold_starts, core_stats(w->core).cold_starts);
+    assert_int_equal(r->instances, core_stats(w->core).instances);
+    assert_int_equal(r->calls_queued, 0);
+}
+
+static void durable_attempts_are_counted_apart(void **state)
+{
+    struct world *w = *state;
+    w->alive[1] = true;
+    world_run(w, 1500);
+    have_warm(w);
+    spawn(w, 2, "a");
+    agent_durable_result(w, 1, 2, 1, 1, STATUS_FAILED, "no");
+    const struct usage_row *r = row_of(w, "f");
+    assert_int_equal(r->totals.attempts[USAGE_FAILED], 1);
+    assert_int_equal(r->totals.calls[USAGE_FAILED], 0);
+}
+
+static void those_beyond_the_limit_are_added_up_until_a_place_is_free(void **state)
+{
+    struct world *w = *state;
+    for (unsigned i = 0; i < USAGE_NAMED_MAX + 2; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "g%u", i);
+        world_deploy(w, name, 1);
+        end_one(w, name, STATUS_OK, 1);
+        assert_true((row_of(w, USAGE_OTHERS) != NULL) == (i >= USAGE_NAMED_MAX));
+    }
+    assert_int_equal(usage_rows(w->core, rows), USAGE_NAMED_MAX + 1);
+    assert_int_equal(row_of(w, USAGE_OTHERS)->totals.calls[USAGE_OK], 2);
+    world_tick(w, WINDOW_MS);
+    while (w->core->usages.active != NULL) {
+        world_tick(w, 0);
+    }
+    assert_int_equal(row_of(w, "g0")->totals.calls[USAGE_OK], 1);
+    assert_null(function_state_find(w->core, "g501")->usage);
+    end_one(w, "g501", STATUS_OK, 1);
+    assert_int_equal(row_of(w, "g501")->totals.calls[USAGE_OK], 1);
+    assert_null(row_of(w, "g0"));
+    assert_int_equal(row_of(w, USAGE_OTHERS)->totals.calls[USAGE_OK], 2);
+}
+
+static void a_quiet_function_keeps_its_totals_and_no_steps(void **state)
+{
+    struct world *w = *state;
+    const struct function_state *f = function_state_find(w->core, "f");
+    end_one(w, "f", STATUS_OK, 1);
+    world_tick(w, WINDOW_MS - STEP_MS);
+    assert_non_null(f->usage->steps);
+    world_tick(w, STEP_MS);
+    assert_null(f->usage->steps);
+    end_one(w, "f", STATUS_OK, 1);
+    assert_int_equal(row_of(w, "f")->totals.calls[USAGE_OK], 2);
+}
+
+static void a_follower_has_none(void **state)
+{
+    struct world *w = warm(state);
+    user_call(w, 1, 2, "f", "runs", 0);
+    world_follow(w, "");
+    assert_int_equal(usage_rows(w->core, rows), 0);
+}
+
+static void without_memory_nothing_is_counted(void **state)
+{
+    struct world *w = *state;
+    for (unsigned delay = 0; delay < 2; delay++) {
+        mem_fault(delay, 1);
+        end_one(w, "f", STATUS_OK, 1);
+        assert_int_equal(mem_fault_clear(), 1);
+        assert_null(row_of(w, "f"));
+    }
+}
+
+static void percentiles_are_a_sixteenth_off_at_most(void **state)
+{
+    (void)state;
+    for (uint64_t us = 1; us <= UINT32_MAX; us += us / 7 + 1) {
+        struct usage_spread s = {0};
+        usage_spread_add(&s, us, 99);
+        usage_spread_add(&s, UINT64_MAX, 1);
+        assert_in_range(usage_spread_percentile(&s, 99), us - us / 16, us + us / 16);
+        assert_true(usage_spread_percentile(&s, 100) > UINT32_MAX / 16 * 15);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        LED(a_function_that_is_not_used_costs_nothing),
+        LED(calls_are_counted_by_their_end_and_timed_from_their_arrival),
+        LED(durable_attempts_are_counted_apart),
+        LED(those_beyond_the_limit_are_added_up_until_a_place_is_free),
+        LED(a_quiet_function_keeps_its_totals_and_no_steps),
+        LED(a_follower_has_none),
+        LED(without_memory_nothing_is_counted),
+        cmocka_unit_test(percentiles_are_a_sixteenth_off_at_most),
+    };
+    return cmocka_run_group_tests_name("usage", tests, NULL, NULL);
+}
