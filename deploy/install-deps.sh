@@ -61,11 +61,13 @@ case "$(os_field ID) $(os_field VERSION_ID)" in
 "debian 12")
     t64=
     raft_packages=(libraft-dev)
+    prometheus_packages=(prometheus)
     release_dev_packages=(clang-tidy-14 clang-format-14 libpython3.11-testsuite)
     ;;
 "debian 13")
     t64=t64
     raft_packages=()
+    prometheus_packages=(prometheus promtool)
     release_dev_packages=(libpython3.13-testsuite)
     ;;
 *)
@@ -98,6 +100,7 @@ dev_packages=(
     nftables faketime
     runsc
     python3-numpy busybox git sqlite3 zsh fish
+    chromium chromium-driver fonts-inter
     qemu-system-x86 kmod e2fsprogs systemd debootstrap
     "${release_dev_packages[@]}"
 )
@@ -200,4 +203,24 @@ unpack_kernel() {
 if $with_dev && [ ! -d "$kernel" ]; then
     need_root "Debian's kernel for tests/vm"
     unpack_kernel
+fi
+
+# A test has Prometheus scrape a cluster. Its package is unpacked, not installed, which would start it as a service.
+prometheus=/var/cache/skep-prometheus
+unpack_prometheus() {
+    local package folder=$prometheus.new
+    refresh
+    echo "install-deps: unpacking ${prometheus_packages[*]} into $prometheus"
+    "${as_root[@]}" rm -rf "$folder"
+    "${as_root[@]}" mkdir -p "$folder"
+    (cd "$folder" && apt -o APT::Sandbox::User=root download "${prometheus_packages[@]}")
+    for package in "$folder"/*.deb; do
+        "${as_root[@]}" dpkg-deb -x "$package" "$folder"
+    done
+    "${as_root[@]}" rm -f "$folder"/*.deb
+    "${as_root[@]}" mv "$folder" "$prometheus"
+}
+if $with_dev && [ ! -d "$prometheus" ]; then
+    need_root "Debian's Prometheus for a test"
+    unpack_prometheus
 fi

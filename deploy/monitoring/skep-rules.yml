@@ -1,0 +1,102 @@
+# Alert rules for the job `skep` of prometheus.yml. `page` should wake somebody; `ticket` can wait for the morning.
+groups:
+  - name: skep-cluster
+    rules:
+      - alert: SkepDoesNotAnswer
+        expr: up{job="skep"} == 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} gives no metrics: the cluster has no leader, skep-web is away, or the token has ended"
+          command: skep cluster status
+      - alert: SkepDaemonDown
+        expr: skep_daemon_up == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.daemon }} does not answer the leader"
+          command: skep alerts
+      - alert: SkepMetricsLeftOut
+        expr: skep_daemons_left_out > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The metrics of {{ $value }} daemons do not fit: scrape /metrics?part=1/N and the further parts"
+          command: skep node list
+      # Without `daemon`, so that a change of the leader neither ends nor repeats an alert.
+      - alert: SkepNeedsYouNow
+        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|scheduler_away|leader_full|clock_apart|start_fails"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} of the kind {{ $labels.kind }}"
+          command: skep alerts
+      - alert: SkepNeedsYou
+        expr: max without (daemon, role) (skep_alert{kind!~"isolation_breach|scheduler_away|leader_full|clock_apart|start_fails"}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} of the kind {{ $labels.kind }}"
+          command: skep alerts
+      - alert: SkepCertificateExpires
+        expr: skep_certificate_expiry_time_seconds - time() < 86400
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "The certificate of {{ $labels.daemon }} expires in {{ $value | humanizeDuration }}"
+          command: skep cluster status
+      - alert: SkepPayloadsMissing
+        expr: skep_payloads_missing > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.daemon }} lacks {{ $value }} payloads of durable invocations"
+          command: "skep metrics {{ $labels.daemon }}"
+      - alert: SkepBackupsFail
+        expr: sum without (daemon, role) (increase(skep_backup_store_failures_total[1h])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: Scheduled backups failed in the last hour
+          command: skep backup list
+
+  - name: skep-functions
+    rules:
+      - alert: SkepFunctionFails
+        expr: >
+          sum without (daemon, role, outcome) (rate(skep_function_calls_total{outcome!="ok"}[5m]))
+          / sum without (daemon, role, outcome) (rate(skep_function_calls_total[5m])) > 0.05
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.function }} fail"
+          command: "skep logs {{ $labels.function }}"
+      - alert: SkepCallsWait
+        expr: max without (daemon, role) (skep_function_calls_queued) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} calls of {{ $labels.function }} wait for an instance"
+          command: "skep why {{ $labels.function }}"
+
+  - name: skep-nodes
+    rules:
+      - alert: SkepEgressRulesChanged
+        expr: increase(skep_agent_egress_restores_total[1h]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Somebody else changed the network rules of cells on {{ $labels.daemon }}"
+          command: "skep node show {{ $labels.daemon }}"
+      - alert: SkepDiskAlmostFull
+        expr: skep_node_disk_free_bytes < 1024 * 1024 * 1024
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.daemon }} has {{ $value | humanize1024 }}B free for its data"
+          command: "skep node show {{ $labels.daemon }}"
+      - alert: SkepGpuGone
+        expr: skep_gpu_devices < max_over_time(skep_gpu_devices[1h])
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.daemon }} finds fewer GPUs than within the last hour"
+          command: "skep node show {{ $labels.daemon }}"
