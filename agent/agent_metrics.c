@@ -373,6 +373,11 @@ static double read_gauge(void *data)
 }
 
 /* Of the machine's sample these are 32 bits wide. */
+static double read_cores(void *data)
+{
+    return read_gauge(data) / 1000;
+}
+
 static double read_milli(void *data)
 {
     return (double)*(const uint32_t *)data / 1000;
@@ -383,6 +388,11 @@ static const struct metric_def load_def = {"skep_node_load1", "Load average of o
 static const struct metric_def cpu_def = {"skep_node_cpu_used", "Processors busy.", 1, NULL, 0};
 static const struct metric_def psi_def = {
     "skep_node_pressure_ratio", "Share of the last 10 s in which somebody waited.", 1, NULL, 0};
+
+static const struct metric_def promised_def = {"skep_agent_cpu_promised_cores",
+                                               "CPU promised to instances.", 1, NULL, 0};
+static const struct metric_def capacity_def = {"skep_agent_cpu_capacity_cores",
+                                               "CPU for instances.", 1, NULL, 0};
 
 static const uint64_t startup_bounds[] = {1000,    2000,    5000,     10000,   20000,
                                           50000,   100000,  200000,   500000,  1000000,
@@ -428,6 +438,10 @@ struct status agent_metrics_open(struct agent_metrics **out)
         return status;
     }
     rows_register(s);
+    metrics_gauge_callback(s->metrics, &promised_def, METRIC_NO_LABELS, read_cores,
+                           &s->counts.core.cpu_millis_used);
+    metrics_gauge_callback(s->metrics, &capacity_def, METRIC_NO_LABELS, read_cores,
+                           &s->counts.cpu_millis);
     struct machine_sample *m = &s->counts.machine;
     metrics_gauge_callback(s->metrics, &load_def, METRIC_NO_LABELS, read_milli, &m->load1_milli);
     metrics_gauge_callback(s->metrics, &cpu_def, METRIC_NO_LABELS, read_milli, &m->cpu_used_millis);

@@ -30,7 +30,7 @@ struct options {
     int each, wait, priority, stale, time, unseen, hold, no_hold, at_once, now, force;
     char *config, *idle;
     long long check_index; /* -1: not given */
-    int watch, times;
+    int watch, times, all;
     char *sort, *since;
     char *in, *lasting, *owner, *may, *grant, *url;
     int save, apply, days;

@@ -1,6 +1,7 @@
 /* Verbs that ask one question or send one action. */
 #include "cli/cli.h"
 #include "cli/start_wait.h"
+#include "common/metrics.h"
 
 #include "common/mem.h"
 #include "common/readable.h"
@@ -185,8 +186,10 @@ int verb_metrics(struct cli *cli)
     }
     struct arena a = {0};
     struct message answer;
+    char all[NAME_BYTES_MAX + 1];
+    (void)snprintf(all, sizeof all, METRICS_TARGET_ALL "%s", first_arg(cli));
     const struct message m = {.type = MESSAGE_METRICS_QUERY,
-                              .metrics_query = {.target = first_arg(cli)}};
+                              .metrics_query = {.target = cli->options.all ? all : first_arg(cli)}};
     if (cli_ask(cli, c, &m, CLIENT_CONNECT_MS, &a, &answer, &code) &&
         answer.type == MESSAGE_METRICS_TEXT) {
         (void)fwrite(answer.metrics_text.text.data, 1, answer.metrics_text.text.size, stdout);

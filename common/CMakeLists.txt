@@ -15,6 +15,7 @@ skep_library(skep_common
     mem.c
     memory_limit.c
     metrics.c
+    metrics_merge.c
     metrics_text.c
     nearest.c
     parts.c

@@ -140,6 +140,10 @@ size_t metrics_series_count(const struct metrics *m);
  * likewise. NOMEM; the buffer's content is unchanged then. */
 NODISCARD struct status metrics_print(const struct metrics *m, struct buffer *out);
 
+/* The target of a metrics_query that means all daemons; no name can begin so. A part may follow, as
+ * in "*2/8". */
+#define METRICS_TARGET_ALL "*"
+
 /* The Content-Type of that text. */
 #define METRICS_CONTENT_TYPE "text/plain; version=0.0.4; charset=utf-8"
 

@@ -6,6 +6,8 @@ skep_library(scheduler_api
     ca_key.c
     core_env.c
     deploys.c
+    function_metrics.c
+    gathers.c
     image_chunks.c
     joins.c
     member_versions.c

@@ -172,6 +172,14 @@ static struct session *metrics_target(struct server *s, const char *name)
 void metrics_receive(struct server *s, struct session *from, const struct message *m)
 {
     const char *target = m->metrics_query.target;
+    if (target[0] == METRICS_TARGET_ALL[0]) {
+        struct errmsg msg = {.text = ""};
+        struct status started = gathers_start(s, from, m, &msg);
+        if (!status_is_ok(started)) {
+            metrics_failure(s, from, m->request, started.code, msg.text);
+        }
+        return;
+    }
     if (target[0] == '\0' || strcmp(target, s->config->id.text) == 0) {
         metrics_own(s, from, m->request);
         return;
@@ -242,7 +250,7 @@ bool relays_answer(struct server *s, struct session *from, const struct message 
     struct relay *r;
     HASH_FIND(hh, s->relays, &m->request, sizeof m->request, r);
     if (r == NULL || r->target != from->handle) {
-        return false;
+        return gathers_answer(s, from, m);
     }
     if (swallow(s, r, m)) {
         relay_free(s, r);

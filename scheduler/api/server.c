@@ -55,6 +55,7 @@ static void on_maintenance(uv_timer_t *timer)
     seals_tick(s);
     deploys_tick(s, now.mono_us);
     backups_tick(s, now.mono_us);
+    gathers_tick(s, now.mono_us);
     chunks_pull(s);
     chunks_collect(s);
     if (now.mono_us - s->renewed_check_us > (uint64_t)RENEW_CHECK_MS * 1000) {

@@ -163,6 +163,7 @@ struct server {
     struct heard heard[HEARD_MAX];
     size_t heard_next;
     struct relay *relays;
+    struct gather *gathers;
     struct deploy_job *deploys;
     struct arena decode; /* reset for each message */
     struct buffer encode;
@@ -299,6 +300,18 @@ void relays_session_closed(struct server *s, uint64_t handle);
 void relays_cancel(struct server *s, uint64_t client, uint64_t request);
 /* Ends the logs whose readers have lost the right to them. */
 void relays_tick(struct server *s);
+
+/* gathers.c: answers a metrics_query whose target begins with METRICS_TARGET_ALL, unless this call
+ * fails: INVALID, NOT_LEADER, LIMIT. */
+NODISCARD struct status gathers_start(struct server *s, struct session *from,
+                                      const struct message *m, struct errmsg *msg);
+/* False when no gather waits for this answer. */
+bool gathers_answer(struct server *s, struct session *from, const struct message *m);
+void gathers_session_closed(struct server *s, uint64_t handle);
+void gathers_tick(struct server *s, uint64_t now_us);
+
+/* function_metrics.c: appends the families by function. NOMEM; what was appended stays. */
+NODISCARD struct status function_metrics_print(const struct core *c, struct buffer *out);
 
 /* members.c */
 struct status members_open(struct server *s, struct errmsg *msg);

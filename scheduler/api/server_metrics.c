@@ -29,6 +29,7 @@ struct stat_row {
 #define INVOCATIONS                                                                                \
     {"skep_durable_ended_total", "Durable invocations by how they ended.", 1, NULL, 0}, "outcome"
 #define COUNTER(name, help) {name, help, 1, NULL, 0}, NULL, NULL
+#define SECONDS(name, help, parts) {name, help, parts, NULL, 0}, NULL, NULL
 
 static const struct stat_row rows[] = {
     {COUNTER("skep_calls_received_total", "Calls taken."), CORE(calls), false},
@@ -144,6 +145,8 @@ static const struct stat_row rows[] = {
      true},
     {COUNTER("skep_backup_stored_microseconds", "How long the last one stored took."),
      BACKUPS(stored_us), true},
+    {SECONDS("skep_backup_stored_duration_seconds", "How long the last one stored took.", 1000000),
+     BACKUPS(stored_us), true},
     {COUNTER("skep_isolation_rounds_total", "Rounds of isolation checks that were answered."),
      CORE(isolation_rounds), false},
     {COUNTER("skep_isolation_not_run_total", "Rounds of isolation checks that could not run."),
@@ -166,6 +169,9 @@ static const struct stat_row rows[] = {
     {COUNTER("skep_raft_snapshot_bytes", "The size of the last snapshot that was made here."),
      REPLICA(snapshot_bytes), true},
     {COUNTER("skep_raft_snapshot_milliseconds", "How long the last one took, to the disk."),
+     REPLICA(snapshot_ms), true},
+    {SECONDS("skep_raft_snapshot_duration_seconds", "How long the last one took, to the disk.",
+             1000),
      REPLICA(snapshot_ms), true},
     {COUNTER("skep_raft_dropped_total", "Raft messages of other schedulers that were not taken."),
      SERVER(raft_dropped), false},
@@ -217,7 +223,8 @@ static uint64_t read_row(void *data)
 
 static double read_gauge(void *data)
 {
-    return (double)read_row(data);
+    const struct stat_handle *h = data;
+    return (double)read_row(data) / (double)h->row->def.divisor;
 }
 
 static double read_leader(void *data)
@@ -313,5 +320,6 @@ struct status server_metrics_print(struct server *s, struct buffer *out)
     core_alerts(s->core, server_now(s), alerts_set, s);
     s->own_metrics->core = core_stats(s->core);
     s->own_metrics->links = link_hub_stats(s->hub);
-    return metrics_print(s->metrics, out);
+    TRY(metrics_print(s->metrics, out));
+    return function_metrics_print(s->core, out);
 }

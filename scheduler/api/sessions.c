@@ -224,6 +224,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
            LOG_STR("code", status_name(why.code)), LOG_STR("why", reason));
     members_disconnected(s, p);
     relays_session_closed(s, p->handle);
+    gathers_session_closed(s, p->handle);
     backups_session_closed(s, p->handle);
     core_peer_close(s->core, server_now(s), p->handle);
     HASH_DEL(s->sessions, p);

@@ -168,7 +168,7 @@ def findings():
                                                       "scheduler/state/settings.c"))))
     yield from check_commands(read("docs/cli.md"), read("cli/main.c"))
     page = read("docs/metrics.md")
-    yield from check_metrics(page, "Schedulers", [read("scheduler/api/server_metrics.c")])
+    yield from check_metrics(page, "Schedulers", [read(f"scheduler/api/{name}.c") for name in ("server_metrics", "function_metrics", "gathers")])
     yield from check_metrics(page, "Agents", [read("agent/agent_metrics.c"), read("agent/gpu/gpu_metrics.c")])
     paths = glob.glob("*.md", root_dir=ROOT) + glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True)
     pages = {path: read(path) for path in paths}
