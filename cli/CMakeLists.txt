@@ -8,6 +8,7 @@ skep_program(skep
     dev.c
     dev_config.c
     dev_folder.c
+    dev_users.c
     dev_walls.c
     health.c
     lines.c
@@ -23,6 +24,7 @@ skep_program(skep
     start_wait.c
     survey.c
     syntax.c
+    verb_access.c
     verb_backup.c
     verb_bench.c
     verb_ca.c
@@ -41,6 +43,7 @@ skep_program(skep
     verb_run.c
     verb_snapshot.c
     verb_spawn.c
+    verb_token.c
     verbs.c
   LINK skep_image skep_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     PkgConfig::jansson)

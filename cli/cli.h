@@ -76,6 +76,9 @@ void cli_tell_waiting(struct client *c, uint64_t waited_ms, uint64_t *told_ms);
  * success. */
 bool cli_ask(struct cli *cli, struct client *c, const struct message *m, uint32_t timeout_ms,
              struct arena *a, struct message *answer, int *code);
+/* Has the connection follow to the leader, by a question that needs no permission; uploads would go
+ * astray otherwise. False: a failure was printed, with *code set. */
+bool cli_leader_find(struct client *c, uint32_t timeout_ms, int *code);
 /* Uploads, then asks for what needs the upload. A new leader may lack what the last one was given:
  * then it gets it too. Otherwise as cli_ask. */
 bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *data,
@@ -128,6 +131,8 @@ const char *record_value(const struct record *r, const char *key);
 void output_safe(FILE *to, struct bytes text);
 /* The same on one line: newlines and tabs become spaces, so that no text passes for another row. */
 void output_text(FILE *to, const char *text);
+/* Before a secret is printed: where standard output is a file, it becomes its owner's alone. */
+void output_keep_private(void);
 /* Reads a whole file, or standard input for "-", up to max bytes. */
 NODISCARD struct status input_read(const char *path, size_t max, struct buffer *out,
                                    struct errmsg *msg);
@@ -139,6 +144,9 @@ bool payload_forgotten(const struct cli *cli, int *code);
 /* text NULL: otherwise. */
 NODISCARD struct status duration_of(const char *what, const char *text, uint64_t otherwise_ms,
                                     uint64_t *ms, struct errmsg *msg);
+/* --for of a binding or token. INVALID for 0, which would mean no end. */
+NODISCARD struct status lasting_of(const char *text, uint64_t otherwise_ms, uint64_t *ms,
+                                   struct errmsg *msg);
 /* --timeout of a call or an attempt: at most 24 h. text NULL: 0. */
 NODISCARD struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg);
 
@@ -200,6 +208,29 @@ int verb_ca_token(struct cli *cli);
 int verb_ca_revoke(struct cli *cli);
 int verb_ca_list(struct cli *cli);
 int verb_ca_renew(struct cli *cli);
+int verb_namespace_create(struct cli *cli);
+int verb_namespace_list(struct cli *cli);
+int verb_namespace_show(struct cli *cli);
+int verb_namespace_delete(struct cli *cli);
+int verb_role_list(struct cli *cli);
+int verb_role_put(struct cli *cli);
+int verb_role_delete(struct cli *cli);
+int verb_access_grant(struct cli *cli);
+int verb_access_end(struct cli *cli);
+int verb_access_list(struct cli *cli);
+int verb_access_who(struct cli *cli);
+int verb_access_can(struct cli *cli);
+int verb_access_mode(struct cli *cli);
+int verb_access_adopt(struct cli *cli);
+int verb_access_emergency(struct cli *cli);
+int verb_user_list(struct cli *cli);
+int verb_user_suspend(struct cli *cli);
+int verb_user_resume(struct cli *cli);
+int verb_user_emergency(struct cli *cli);
+int verb_token_create(struct cli *cli);
+int verb_token_list(struct cli *cli);
+int verb_token_end(struct cli *cli);
+int verb_whoami(struct cli *cli);
 int verb_join(struct cli *cli);
 int verb_key_create(struct cli *cli);
 int verb_key_list(struct cli *cli);

@@ -4,6 +4,7 @@
 #include "cli/client_internal.h"
 
 #include "common/check.h"
+#include "common/hash.h"
 #include "common/mem.h"
 #include "common/net/link.h"
 #include "common/net/tls.h"
@@ -348,6 +349,26 @@ static void on_hello(struct client *c, struct server_slot *s, const struct messa
     }
 }
 
+/* What the leader says beside its answers, once however many requests it is said of. */
+static void on_notice(struct client *c, const char *text)
+{
+    uint64_t digest = hash_fnv1a(HASH_FNV1A, text, strlen(text));
+    for (size_t i = 0; i < c->notices_count; i++) {
+        if (c->notices[i] == digest) {
+            return;
+        }
+    }
+    if (c->notices_count == NOTICES_MAX) {
+        return;
+    }
+    c->notices[c->notices_count++] = digest;
+    (void)fputs("skep: ", stderr);
+    for (; *text != '\0'; text++) {
+        (void)fputc(*text >= ' ' && *text <= '~' ? *text : '?', stderr);
+    }
+    (void)fputc('\n', stderr);
+}
+
 static void on_message(void *data, struct link *l, struct bytes payload)
 {
     struct client *c = data;
@@ -361,6 +382,8 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     }
     if (m.type == MESSAGE_HELLO) {
         on_hello(c, s, &m);
+    } else if (m.type == MESSAGE_NOTICE) {
+        on_notice(c, m.notice.text);
     } else {
         on_answer(c, s, &m);
     }

@@ -5,7 +5,8 @@
  * the request goes there. A request whose connection is lost before its answer is UNKNOWN, unless
  * it may be sent again: it only reads, or puts what its digest names, or it is a spawn with an
  * idempotency key. Such a spawn is also sent again, until the time is up, when the answer is a
- * passing one: LIMIT with a time to come back, UNAVAILABLE, UNKNOWN.
+ * passing one: LIMIT with a time to come back, UNAVAILABLE, UNKNOWN. A notice of the leader goes to
+ * standard error.
  *
  * Thread: one, blocking; it runs its own loop inside the calls. */
 #ifndef CLI_CLIENT_H

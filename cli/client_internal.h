@@ -30,6 +30,8 @@ struct ask {
     bool answered;         /* it was sent once, and whoever got it could not do it */
 };
 
+enum { NOTICES_MAX = 16 };
+
 struct client {
     uv_loop_t loop;
     uv_timer_t timer;
@@ -47,6 +49,8 @@ struct client {
     char failed[ERRMSG_BYTES_MAX]; /* why the last dial failed */
     bool was_ready;                /* somebody answered hello once */
     bool hub_closed, timer_closed;
+    uint64_t notices[NOTICES_MAX]; /* hashes of those that were printed */
+    size_t notices_count;
     /* One exchange at a time, or one load. */
     struct ask single;
     uint64_t retry_at_us;

@@ -13,11 +13,13 @@
 
 #include "common/cleanup.h"
 #include "common/process_stat.h"
+#include "scheduler/state/access.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -265,6 +267,15 @@ static struct status check_signals(struct errmsg *msg)
     return sigisemptyset(&pending) ? status_ok() : status_fail(msg, STATUS_CANCELED, "interrupted");
 }
 
+/* Has the cluster the version that it can have, and the roles of its configuration? */
+static bool is_founded(const struct record *r)
+{
+    const char *version = record_value(r, "cluster_version");
+    return strcmp(version, record_value(r, "cluster_version_possible")) == 0 &&
+           (strtoul(version, NULL, 10) < ACCESS_VERSION ||
+            strcmp(record_value(r, "access_mode"), "off") != 0);
+}
+
 /* Two of three schedulers make nodes ready, but a new cluster has its version only once the third
  * is there; until then it refuses the keys that later versions brought. A cluster from an earlier
  * build waits for `skep cluster finalize`, so the wait is short. */
@@ -278,8 +289,7 @@ static void wait_version(struct client *c)
         struct errmsg ignored = {.text = ""};
         waits = status_is_ok(client_ask(c, &m, 2000, &a, &answer, &ignored)) &&
                 answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0 &&
-                strcmp(record_value(&answer.records.rows[0], "cluster_version"),
-                       record_value(&answer.records.rows[0], "cluster_version_possible")) != 0;
+                !is_founded(&answer.records.rows[0]);
         arena_close(&a);
         if (waits) {
             wait_a_little();

@@ -132,7 +132,8 @@ static struct status scheduler_write(const struct dev *d, const struct daemon *k
         s = put_identity(d, k->name, &text);
     }
     if (status_is_ok(s)) {
-        s = buffer_printf(&text, "peers:\n");
+        s = buffer_printf(&text, "access: {mode: enforce, root: [%s], inherit: yes}\npeers:\n",
+                          DEV_NAME);
     }
     for (int i = 0; i < d->schedulers && status_is_ok(s); i++) {
         s = buffer_printf(&text, "  - {id: %s, address: \"127.0.0.1:%d\"}\n", d->daemons[i].name,

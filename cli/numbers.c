@@ -20,6 +20,7 @@ static const struct number {
     {offsetof(struct options, concurrency), "--concurrency", 1, INT_MAX},
     {offsetof(struct options, payload), "--payload", 0, INT_MAX},
     {offsetof(struct options, tail), "--tail", 1, INT_MAX},
+    {offsetof(struct options, days), "--days", 1, 90},
     {offsetof(struct options, check_index), "--check-index", 0, INT64_MAX},
 };
 

@@ -13,6 +13,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum {
@@ -351,6 +352,19 @@ int output_done(const struct cli *cli, struct pair *fields, size_t count, const 
     return size >= 0 ? CLI_DONE : CLI_FAILED;
 }
 
+/* A token lets its reader in. The shell made the file of "> FILE", and others may often read it. */
+void output_keep_private(void)
+{
+    const int fd = STDOUT_FILENO;
+    struct stat st;
+    const mode_t others = S_IRWXG | S_IRWXO;
+    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && (st.st_mode & others) != 0 &&
+        fchmod(fd, st.st_mode & ~others & 07777) != 0) {
+        (void)fprintf(stderr, "skep: others can read the file that the token goes to: %s\n",
+                      strerror(errno));
+    }
+}
+
 /* ---- Failing ---- */
 
 enum exit_code cli_exit_code(enum status_code code)
@@ -434,6 +448,13 @@ struct status duration_of(const char *what, const char *text, uint64_t otherwise
     }
     struct status s = unit_parse(UNIT_DURATION, text, strlen(text), ms, msg);
     return status_is_ok(s) ? s : status_prefix(msg, status_of(STATUS_INVALID), "%s", what);
+}
+
+struct status lasting_of(const char *text, uint64_t otherwise_ms, uint64_t *ms, struct errmsg *msg)
+{
+    TRY(duration_of("--for", text, otherwise_ms, ms, msg));
+    return text == NULL || *ms > 0 ? status_ok()
+                                   : status_fail(msg, STATUS_INVALID, "--for: 0 is no time");
 }
 
 struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg)

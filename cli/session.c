@@ -160,6 +160,19 @@ bool cli_ask(struct cli *cli, struct client *c, const struct message *m, uint32_
     return true;
 }
 
+bool cli_leader_find(struct client *c, uint32_t timeout_ms, int *code)
+{
+    struct arena a = {0};
+    struct message answer;
+    struct errmsg msg = {.text = ""};
+    /* What it answers does not count: a leader of an earlier version knows no such question. */
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
+    struct status s = client_ask(c, &m, timeout_ms, &a, &answer, &msg);
+    arena_close(&a);
+    *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);
+    return status_is_ok(s);
+}
+
 bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *data,
                 const struct message *m, uint32_t timeout_ms, struct arena *a,
                 struct message *answer, int *code)

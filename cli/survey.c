@@ -93,7 +93,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     } else if (m.type == MESSAGE_HELLO) {
         send_message(l,
                      &(struct message){.type = MESSAGE_QUERY, .request = 1, .query = *a->question});
-    } else {
+    } else if (m.type != MESSAGE_NOTICE) {
         from->answered = m.type == MESSAGE_RECORDS;
         from->records = m.records;
         over(a, from);

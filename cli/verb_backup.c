@@ -177,17 +177,6 @@ static int finish(struct cli *cli, int fd, const char *temporary, const char *pa
     return status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
 }
 
-/* Making one takes its time; that there is no leader should not. */
-static bool leader_find(struct cli *cli, struct client *c, int *code)
-{
-    struct arena a = {0};
-    struct message answer;
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "functions", .name = ""}};
-    bool found = cli_ask(cli, c, &m, CLIENT_CONNECT_MS, &a, &answer, code);
-    arena_close(&a);
-    return found;
-}
-
 int verb_backup_create(struct cli *cli)
 {
     const char *path = cli->args[0];
@@ -201,7 +190,8 @@ int verb_backup_create(struct cli *cli)
     }
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL || (cli->options.stale == 0 && !leader_find(cli, c, &code))) {
+    /* Making one takes its time; that there is no leader should not. */
+    if (c == NULL || (cli->options.stale == 0 && !cli_leader_find(c, CLIENT_CONNECT_MS, &code))) {
         client_close(c);
         return code;
     }

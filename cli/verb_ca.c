@@ -1,6 +1,7 @@
 /* Certificates: the authority of a new cluster, certificates without a cluster, tokens, joining,
  * renewal. */
 #include "cli/cli.h"
+#include "cli/dev_users.h"
 #include "cli/renewal.h"
 
 #include "common/mem.h"
@@ -158,6 +159,7 @@ int verb_ca_issue(struct cli *cli)
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
+    dev_users_admit(o->dir, &id);
     struct pair made[] = {{.key = "role", .value = cli->args[0]},
                           {.key = "name", .value = cli->args[1]},
                           {.key = "dir", .value = o->out}};
@@ -166,18 +168,6 @@ int verb_ca_issue(struct cli *cli)
 }
 
 /* ---- On a cluster ---- */
-
-/* A token lets its reader in. The shell made the file of "> FILE", and others may often read it. */
-static void keep_private(int fd)
-{
-    struct stat st;
-    const mode_t others = S_IRWXG | S_IRWXO;
-    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && (st.st_mode & others) != 0 &&
-        fchmod(fd, st.st_mode & ~others & 07777) != 0) {
-        (void)fprintf(stderr, "skep: others can read the file that the token goes to: %s\n",
-                      strerror(errno));
-    }
-}
 
 int verb_ca_token(struct cli *cli)
 {
@@ -191,13 +181,14 @@ int verb_ca_token(struct cli *cli)
         return cli_usage(
             "--role scheduler, agent or user is required: what the token's holder may become");
     }
-    keep_private(STDOUT_FILENO);
+    output_keep_private();
     char seconds[24];
     (void)snprintf(seconds, sizeof seconds, "%llu", (unsigned long long)(valid_ms / 1000));
     struct pair args[] = {{.key = "role", .value = cli->options.role},
-                          {.key = "valid_s", .value = seconds}};
+                          {.key = "valid_s", .value = seconds},
+                          {.key = "grant", .value = cli->options.grant}};
     return cli_admin(cli, "token.create", cli->options.name == NULL ? "" : cli->options.name, args,
-                     2, "");
+                     cli->options.grant == NULL ? 2 : 3, "");
 }
 
 int verb_ca_revoke(struct cli *cli)

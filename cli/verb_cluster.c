@@ -24,6 +24,19 @@ static void print_version(const struct record *r)
     (void)putchar('\n');
 }
 
+/* A scheduler may be too old to tell. */
+static void print_access(const struct record *r)
+{
+    const char *mode = record_value(r, "access_mode");
+    if (strcmp(mode, "off") == 0) {
+        (void)puts("access: off, every user may do everything; see skep access adopt");
+    } else if (strcmp(mode, "report") == 0) {
+        (void)puts("access: report, every user may do everything and is told what no role allows");
+    } else if (strcmp(mode, "enforce") == 0) {
+        (void)puts("access: enforce");
+    }
+}
+
 static void print_hold(const struct record *r)
 {
     const char *why = record_value(r, "work_hold");
@@ -92,6 +105,7 @@ static int print_status(struct cli *cli, const struct health *h)
     int code = output_records(stdout, cli->json, &h->rows, columns);
     if (!cli->json && h->rows.rows_count > 0) {
         print_version(&h->rows.rows[0]);
+        print_access(&h->rows.rows[0]);
         print_hold(&h->rows.rows[0]);
         (void)printf("%s: ", health_name(h->state));
         output_text(stdout, h->why);

@@ -206,13 +206,14 @@ static bool upload(void *data, int *code)
     return ok;
 }
 
-/* The leader's place is learnt from a question that only it answers; uploads would go astray
- * otherwise. */
+/* A plan needs the function as it is; a deploy needs only the leader, and no right to read. */
 static bool find_leader(struct deployment *d, struct arena *a, struct message *answer, int *code)
 {
     const struct message ask = {.type = MESSAGE_QUERY,
                                 .query = {.what = "functions", .name = d->manifest.name.text}};
-    return cli_ask(d->cli, d->client, &ask, CLIENT_REQUEST_MS, a, answer, code);
+    return d->cli->options.plan != 0
+               ? cli_ask(d->cli, d->client, &ask, CLIENT_REQUEST_MS, a, answer, code)
+               : cli_leader_find(d->client, CLIENT_REQUEST_MS, code);
 }
 
 /* The function's row, which earlier schedulers send among all; NULL: there is none yet. */
@@ -305,7 +306,7 @@ static int send_deploy(struct deployment *d)
 {
     int code = CLI_DONE;
     struct arena a = {0};
-    struct message answer;
+    struct message answer = {.type = MESSAGE_NONE};
     struct function_spec spec = spec_of(d);
     if (!find_leader(d, &a, &answer, &code)) {
         arena_close(&a);

@@ -125,18 +125,6 @@ static void report(const struct import *im)
     }
 }
 
-/* The leader's place is learnt from a question that only it answers; uploads would go astray
- * otherwise. */
-static bool find_leader(struct import *im, int *code)
-{
-    struct arena a = {0};
-    struct message answer;
-    const struct message ask = {.type = MESSAGE_QUERY, .query = {.what = "images", .name = ""}};
-    bool ok = cli_ask(im->cli, im->client, &ask, CLIENT_REQUEST_MS, &a, &answer, code);
-    arena_close(&a);
-    return ok;
-}
-
 static int send_image(struct import *im)
 {
     int code = CLI_DONE;
@@ -147,7 +135,7 @@ static int send_image(struct import *im)
     for (size_t i = 0; i < c->entrypoint_count; i++) {
         im->entrypoint[i].text = c->entrypoint[i];
     }
-    if (!find_leader(im, &code)) {
+    if (!cli_leader_find(im->client, CLIENT_REQUEST_MS, &code)) {
         return code;
     }
     struct image_spec spec = {

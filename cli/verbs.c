@@ -5,6 +5,7 @@
 
 #include "common/mem.h"
 #include "common/readable.h"
+#include "scheduler/state/catalog.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -274,16 +275,20 @@ int verb_node_uncordon(struct cli *cli)
     return cli_admin(cli, "node.uncordon", first_arg(cli), NULL, 0, "uncordoned");
 }
 
-/* Prints why not, and sets *code. */
-static bool node_is_known(struct cli *cli, int *code)
+/* Prints why not, and sets *code. *revokes: the cluster does that with a removal. */
+static bool node_is_known(struct cli *cli, bool *revokes, int *code)
 {
     struct client *c = cli_connect(cli, code);
     if (c == NULL) {
         return false;
     }
     struct arena a = {0};
-    struct records node;
-    bool known = cli_records(cli, c, "node", first_arg(cli), &a, &node, code);
+    struct records r;
+    bool known = cli_records(cli, c, "node", first_arg(cli), &a, &r, code) &&
+                 cli_records(cli, c, "cluster", "", &a, &r, code);
+    *revokes =
+        known && r.rows_count > 0 &&
+        strtoul(record_value(&r.rows[0], "cluster_version"), NULL, 10) >= CATALOG_VERSION_NAMES;
     arena_close(&a);
     client_close(c);
     return known;
@@ -295,14 +300,17 @@ int verb_node_remove(struct cli *cli)
         return CLI_USAGE;
     }
     int code = CLI_DONE;
-    if (!node_is_known(cli, &code)) {
+    bool revokes = false;
+    if (!node_is_known(cli, &revokes, &code)) {
         return code; /* A revocation cannot be taken back: none for a name that was mistyped. */
     }
-    /* Schedulers of a cluster version below 3 do not revoke by themselves. */
-    char what[CONFIG_ADDRESS_BYTES_MAX];
-    (void)snprintf(what, sizeof what, "agent/%s", first_arg(cli));
-    struct pair reason = {.key = "reason", .value = "node removed"};
-    code = cli_admin(cli, "ca.revoke", what, &reason, 1, cli->json ? NULL : "revoked");
+    /* Only where it is needed: who may remove nodes need not be allowed to revoke. */
+    if (!revokes) {
+        char what[CONFIG_ADDRESS_BYTES_MAX];
+        (void)snprintf(what, sizeof what, "agent/%s", first_arg(cli));
+        struct pair reason = {.key = "reason", .value = "node removed"};
+        code = cli_admin(cli, "ca.revoke", what, &reason, 1, cli->json ? NULL : "revoked");
+    }
     return code == CLI_DONE ? cli_admin(cli, "node.remove", first_arg(cli), NULL, 0, "removed")
                             : code;
 }

@@ -73,6 +73,20 @@ struct status server_make_folder(const char *folder, struct errmsg *msg)
     return status_ok();
 }
 
+static struct core_access access_of(const struct config_access *from)
+{
+    static const uint32_t modes[] = {[CONFIG_ACCESS_OFF] = ACCESS_OFF,
+                                     [CONFIG_ACCESS_REPORT] = ACCESS_REPORT,
+                                     [CONFIG_ACCESS_ENFORCE] = ACCESS_ENFORCE};
+    /* Without a root there is no section, or one that says what holds without it. */
+    struct core_access to = {.mode = from->roots_count == 0 ? ACCESS_UNSET : modes[from->mode],
+                             .roots_count = from->roots_count,
+                             .inherit = from->inherit};
+    _Static_assert(sizeof to.roots == sizeof from->roots, "both hold as many roots");
+    memcpy(to.roots, from->roots, sizeof to.roots);
+    return to;
+}
+
 static struct status open_parts(struct server *s, struct errmsg *msg)
 {
     TRY(ca_key_open(s, msg)); /* First: it may have to renew the certificate. */
@@ -80,7 +94,7 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     TRY(server_make_folder(s->config->data, msg));
     struct core_env env = *core_env_table();
     env.data = s;
-    const struct core_config core_config = {0};
+    const struct core_config core_config = {.access = access_of(&s->config->access)};
     s->core = core_new(&env, &core_config);
     s->revocations = revocations_new();
     if (s->core == NULL || s->revocations == NULL) {

@@ -9,8 +9,8 @@
 void tenant_limits(const struct core *c, struct job_tenant *n);
 void tenants_namespace_limits(const struct core *c, struct job_namespace *n);
 void tenants_limits(struct core *c);
-/* LIMIT when as many of the spawn's tenant or namespace are queued as may be. What was accepted before needs no
- * more room. */
+/* LIMIT when as many of the spawn's tenant or namespace are queued as may be. What was accepted
+ * before needs no more room. */
 NODISCARD struct status tenant_has_room(const struct core *c, const struct command_spawn *s,
                                         struct errmsg *msg);
 
