@@ -56,18 +56,22 @@ os_field() {
     sed -n "s/^$1=\"\{0,1\}\([^\"]*\)\"\{0,1\}\$/\1/p" "$os_release"
 }
 
-# Where the releases differ: the libraries' names, what the compiler's and Python's packages are called, and libraft.
+# Where the releases differ: the libraries' names, what the compiler's and Python's packages are called, libraft and llhttp.
 case "$(os_field ID) $(os_field VERSION_ID)" in
 "debian 12")
     t64=
     raft_packages=(libraft-dev)
     prometheus_packages=(prometheus)
+    llhttp_run_packages=()
+    llhttp_packages=()
     release_dev_packages=(clang-tidy-14 clang-format-14 libpython3.11-testsuite)
     ;;
 "debian 13")
     t64=t64
     raft_packages=()
     prometheus_packages=(prometheus promtool)
+    llhttp_run_packages=(libllhttp9.2)
+    llhttp_packages=(libllhttp-dev)
     release_dev_packages=(libpython3.13-testsuite)
     ;;
 *)
@@ -81,13 +85,14 @@ esac
 run_packages=(
     "libuv1$t64" libnng1 "libssl3$t64" libprotobuf-c1 libcyaml1 libyaml-0-2 libjansson4 libpopt0
     libzstd1 liblz4-1 "libarchive13$t64" "libcurl4$t64" libnftables1 libmnl0
+    libnghttp2-14 "${llhttp_run_packages[@]}"
     python3 erofs-utils ca-certificates
 )
 build_packages=(
     gcc libc6-dev make cmake ninja-build pkg-config protobuf-c-compiler
     libuv1-dev libnng-dev libssl-dev liblz4-dev libprotobuf-c-dev libcyaml-dev libyaml-dev libcmocka-dev
     libseccomp-dev libcap-dev libarchive-dev libjansson-dev uthash-dev libbsd-dev libpopt-dev
-    libzstd-dev libcurl4-openssl-dev
+    libzstd-dev libcurl4-openssl-dev libnghttp2-dev "${llhttp_packages[@]}"
     libnftables-dev libmnl-dev nettle-dev tzdata valgrind
     python3 python3-pil openssl iproute2 erofs-utils
     "${raft_packages[@]}"
@@ -180,6 +185,24 @@ unpack_raft() {
 if $with_build && [ "${#raft_packages[@]}" -eq 0 ] && [ ! -d "$raft" ]; then
     need_root "Debian 12's libraft-dev"
     unpack_raft
+fi
+
+# Debian 12 has llhttp only as sources, in a package that depends on Node.js: it is unpacked, not installed.
+llhttp=/var/cache/skep-llhttp
+unpack_llhttp() {
+    local folder=$llhttp.new
+    refresh
+    echo "install-deps: unpacking node-llhttp into $llhttp"
+    "${as_root[@]}" rm -rf "$folder"
+    "${as_root[@]}" mkdir -p "$folder"
+    (cd "$folder" && apt -o APT::Sandbox::User=root download node-llhttp)
+    "${as_root[@]}" dpkg-deb -x "$folder"/node-llhttp_*.deb "$folder"
+    "${as_root[@]}" rm -rf "$folder"/*.deb "$folder"/usr/share/nodejs
+    "${as_root[@]}" mv "$folder" "$llhttp"
+}
+if $with_build && [ "${#llhttp_packages[@]}" -eq 0 ] && [ ! -d "$llhttp" ]; then
+    need_root "the sources of llhttp"
+    unpack_llhttp
 fi
 
 # tests/vm runs Debian's own kernel. Its package is unpacked there, not installed: this machine goes on to start as before.

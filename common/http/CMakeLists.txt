@@ -1,0 +1,30 @@
+pkg_check_modules(libnghttp2 REQUIRED IMPORTED_TARGET libnghttp2)
+
+# Debian 13 has llhttp as a library. Debian 12 has only its sources, in a package that depends on Node.js: they are compiled from
+# a folder in which that package is unpacked, or from the system where it is installed.
+set(SKEP_LLHTTP "/var/cache/skep-llhttp" CACHE PATH "Folder with an unpacked node-llhttp, for a system without libllhttp")
+pkg_check_modules(libllhttp QUIET IMPORTED_TARGET libllhttp)
+if(libllhttp_FOUND)
+  add_library(llhttp ALIAS PkgConfig::libllhttp)
+else()
+  find_path(llhttp_share llhttp/llhttp.c PATHS ${SKEP_LLHTTP}/usr/share /usr/share NO_DEFAULT_PATH NO_CACHE)
+  if(NOT llhttp_share)
+    message(FATAL_ERROR "no libllhttp, and no sources of it in ${SKEP_LLHTTP}/usr: run deploy/install-deps.sh, or give -DSKEP_LLHTTP=FOLDER")
+  endif()
+  add_library(llhttp STATIC ${llhttp_share}/llhttp/api.c ${llhttp_share}/llhttp/http.c ${llhttp_share}/llhttp/llhttp.c)
+  target_include_directories(llhttp SYSTEM PUBLIC ${llhttp_share}/include/llhttp)
+  target_compile_definitions(llhttp PUBLIC LLHTTP_STRICT_MODE=1)
+  target_link_libraries(llhttp PRIVATE project_options)
+endif()
+
+skep_library(skep_http
+  SOURCES
+    conn.c
+    context.c
+    exchange.c
+    h1.c
+    h2.c
+    server.c
+    session.c
+    words.c
+  LINK skep_common skep_net PkgConfig::libuv PkgConfig::openssl PkgConfig::libnghttp2 llhttp)

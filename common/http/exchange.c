@@ -1,0 +1,426 @@
+/* A request from its head to the end of its answer: what both versions of HTTP have in common. */
+#include "common/http/session.h"
+
+#include "common/check.h"
+#include "common/mem.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+#include <utlist.h>
+
+enum { REFUSAL_TEXT_BYTES = 160 };
+
+static struct http_exchange *exchange_of(struct http_request *r)
+{
+    return (struct http_exchange *)r;
+}
+
+struct http_exchange *http_exchange_new(struct http_session *s, size_t headers_count,
+                                        size_t text_bytes)
+{
+    struct http_exchange *x =
+        mem_alloc(sizeof *x + headers_count * sizeof x->headers[0] + text_bytes);
+    if (x == NULL) {
+        s->broken = true;
+        return NULL;
+    }
+    *x = (struct http_exchange){
+        .request = {.method = "",
+                    .path = "",
+                    .query = "",
+                    .address = s->address,
+                    .headers = x->headers,
+                    .version = s->protocol->version,
+                    .secure = s->secure,
+                    .length = -1,
+                    .body_bytes_max = s->shared->config.limits.body_bytes_max},
+        .session = s,
+        .rate_ms = s->shared->now_ms,
+        .text = (char *)(x->headers + headers_count),
+    };
+    DL_APPEND(s->exchanges, x);
+    return x;
+}
+
+void http_exchange_free(struct http_exchange *x)
+{
+    struct http_session *s = x->session;
+    http_exchange_gone(x);
+    http_body_drop(&x->request);
+    s->pending_bytes -= x->pending.size;
+    buffer_close(&x->pending);
+    DL_DELETE(s->exchanges, x);
+    if (x->request.path[0] != '\0') { /* What was no request keeps no connection open. */
+        s->quiet_ms = s->shared->now_ms;
+    }
+    mem_free(x);
+}
+
+const char *http_header_find(const struct http_request *r, const char *name)
+{
+    for (size_t i = 0; i < r->headers_count; i++) {
+        if (r->headers[i].name[0] == name[0] && strcmp(r->headers[i].name, name) == 0) {
+            return r->headers[i].value;
+        }
+    }
+    return NULL;
+}
+
+void http_body_drop(struct http_request *r)
+{
+    struct http_exchange *x = exchange_of(r);
+    CHECK(x->whole || x->answered || !x->owned || x->body.size == 0);
+    x->session->shared->stats.bodies_bytes -= x->body.size;
+    buffer_close(&x->body);
+    r->body = bytes_of(NULL, 0);
+}
+
+static void release(struct http_exchange *x)
+{
+    struct http_stats *stats = &x->session->shared->stats;
+    CHECK(x->owned);
+    x->owned = false;
+    stats->requests--;
+    stats->streams -= x->streamed;
+}
+
+void http_exchange_gone(struct http_exchange *x)
+{
+    struct http_shared *shared = x->session->shared;
+    if (x->owned) {
+        release(x);
+        shared->stats.gone_total++;
+        if (shared->config.on_gone != NULL) {
+            shared->config.on_gone(shared->config.data, &x->request);
+        }
+    }
+}
+
+/* --- the answer --- */
+
+static const char *date_now(struct http_shared *shared)
+{
+    time_t now = time(NULL);
+    struct tm parts;
+    if (now != shared->date_s && gmtime_r(&now, &parts) != NULL) {
+        shared->date_s = now;
+        (void)strftime(shared->date, sizeof shared->date, "%a, %d %b %Y %H:%M:%S GMT", &parts);
+    }
+    return shared->date;
+}
+
+/* Writes from the end of the room. */
+static const char *decimal(size_t number, char *room_end)
+{
+    char *at = room_end;
+    *--at = '\0';
+    do {
+        *--at = (char)('0' + number % 10);
+        number /= 10;
+    } while (number > 0);
+    return at;
+}
+
+static bool has_control(const char *value)
+{
+    for (const unsigned char *c = (const unsigned char *)value; *c != '\0'; c++) {
+        if ((*c < ' ' && *c != '\t') || *c == 0x7f) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool answer_has(const struct http_answer *answer, const char *name)
+{
+    for (size_t i = 0; i < answer->headers_count; i++) {
+        if (strcmp(answer->headers[i].name, name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool status_has_body(unsigned status)
+{
+    return status != 204 && status != 304;
+}
+
+static void head_fill(struct http_head *head, const struct http_exchange *x,
+                      const struct http_answer *answer)
+{
+    struct http_shared *shared = x->session->shared;
+    const struct http_config *config = &shared->config;
+    CHECK(answer->status >= 200 && answer->status <= 599);
+    CHECK(answer->headers_count + config->headers_count <= HTTP_ANSWER_HEADERS_MAX);
+    struct http_header *field = head->fields;
+    *field++ = (struct http_header){"date", date_now(shared)};
+    if (answer->type != NULL && !has_control(answer->type)) {
+        *field++ = (struct http_header){"content-type", answer->type};
+    }
+    if (!x->streamed && status_has_body(answer->status)) {
+        *field++ = (struct http_header){
+            "content-length", decimal(answer->body.size, head->length + sizeof head->length)};
+    }
+    for (size_t i = 0; i < config->headers_count; i++) {
+        if (!answer_has(answer, config->headers[i].name)) {
+            *field++ = config->headers[i];
+        }
+    }
+    for (size_t i = 0; i < answer->headers_count; i++) {
+        if (!has_control(answer->headers[i].value)) {
+            *field++ = answer->headers[i];
+        }
+    }
+    head->status = answer->status;
+    head->count = (size_t)(field - head->fields);
+}
+
+/* x->streamed is set before. With x->ended the protocol knows that nothing follows `body`. */
+static void answer_write(struct http_exchange *x, const struct http_answer *answer, bool refusal)
+{
+    struct http_session *s = x->session;
+    const struct http_request *r = &x->request;
+    struct http_head head;
+    head_fill(&head, x, answer);
+    bool bodyless = !status_has_body(answer->status) || strcmp(r->method, "HEAD") == 0;
+    CHECK(!x->answered);
+    x->answered = true;
+    x->ended = bodyless || !x->streamed;
+    x->discard = !x->whole && !refusal && !x->expects && r->length >= 0 &&
+                 (uint64_t)r->length - x->received <= HTTP_DISCARD_BYTES_MAX;
+    s->shared->stats.answers_total[answer->status / 100 - 2]++;
+    s->protocol->answer(x, &head, bodyless || x->streamed ? bytes_of(NULL, 0) : answer->body);
+    s->shared->wake(s);
+}
+
+void http_respond(struct http_request *r, const struct http_answer *answer)
+{
+    struct http_exchange *x = exchange_of(r);
+    release(x);
+    if (!x->aborted) {
+        answer_write(x, answer, false);
+    }
+    http_body_drop(r);
+}
+
+static void ended_note(struct http_exchange *x)
+{
+    x->session->gone_due |= x->owned;
+    x->session->shared->wake(x->session);
+}
+
+void http_exchange_end(struct http_exchange *x)
+{
+    if (!x->ended) {
+        x->ended = true;
+        x->session->protocol->end(x);
+    }
+    ended_note(x);
+}
+
+void http_exchange_abort(struct http_exchange *x)
+{
+    if (!x->aborted) {
+        x->aborted = x->answered = x->ended = true;
+        x->discard = false;
+        x->session->protocol->abort(x);
+    }
+    ended_note(x);
+}
+
+void http_stream_begin(struct http_request *r, const struct http_answer *answer,
+                       size_t queue_bytes_max)
+{
+    static const char events[] = "text/event-stream";
+    struct http_exchange *x = exchange_of(r);
+    struct http_session *s = x->session;
+    CHECK(x->owned && !x->streamed);
+    x->streamed = true;
+    x->events = answer->type != NULL && strncmp(answer->type, events, sizeof events - 1) == 0;
+    x->queue_bytes_max = queue_bytes_max != 0 ? queue_bytes_max : HTTP_STREAM_QUEUE_BYTES;
+    x->turn = s->turn;
+    x->written_ms = s->shared->now_ms;
+    s->shared->stats.streams++;
+    if (!x->aborted) {
+        answer_write(x, answer, false);
+    }
+    http_stream_write(r, answer->body);
+    http_body_drop(r);
+    if (x->ended || s->stopping) {
+        http_exchange_end(x);
+    }
+}
+
+void http_stream_write(struct http_request *r, struct bytes piece)
+{
+    struct http_exchange *x = exchange_of(r);
+    struct http_session *s = x->session;
+    CHECK(x->owned && x->streamed);
+    if (x->ended || piece.size == 0) {
+        return;
+    }
+    if (x->turn != s->turn && s->protocol->queued(x) > x->queue_bytes_max) {
+        s->shared->stats.refusals_total[HTTP_CAUSE_NOT_READING]++;
+        http_exchange_abort(x);
+        return;
+    }
+    x->turn = s->turn;
+    x->written_ms = s->shared->now_ms;
+    s->protocol->write(x, piece);
+    s->shared->wake(s);
+}
+
+void http_stream_end(struct http_request *r)
+{
+    struct http_exchange *x = exchange_of(r);
+    CHECK(x->streamed);
+    release(x);
+    http_exchange_end(x);
+}
+
+static void refusal_answer(struct http_exchange *x, const struct http_refusal *refusal)
+{
+    static const struct http_header retry = {"retry-after", "1"};
+    const struct http_config *config = &x->session->shared->config;
+    struct buffer body = {0};
+    struct http_answer answer = {
+        .status = refusal->status, .headers = &retry, .headers_count = refusal->status == 503};
+    if (config->refusal_format != NULL) {
+        answer.type = config->refusal_format(config->data, refusal, &body);
+    }
+    if (answer.type == NULL) {
+        answer.type = "text/plain";
+        body.size = 0;
+        if (!status_is_ok(buffer_printf(&body, "%s\n", refusal->text))) {
+            answer.type = NULL;
+        }
+    }
+    answer.body = bytes_of(body.data, body.size);
+    answer_write(x, &answer, true);
+    buffer_close(&body);
+}
+
+void http_exchange_refuse(struct http_exchange *x, enum http_cause cause, unsigned status,
+                          const char *format, ...)
+{
+    char text[REFUSAL_TEXT_BYTES];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    x->session->shared->stats.refusals_total[cause]++;
+    http_exchange_gone(x);
+    if (x->answered) {
+        http_exchange_abort(x);
+    } else {
+        refusal_answer(x, &(struct http_refusal){cause, status, text});
+    }
+    http_body_drop(&x->request);
+}
+
+/* --- the request --- */
+
+/* What is wrong with the head, or NULL. */
+static const char *head_fault(const struct http_request *r, const char *target)
+{
+    if (target[0] != '/') {
+        return "the request's target does not begin with a slash";
+    }
+    for (const unsigned char *c = (const unsigned char *)target; *c != '\0'; c++) {
+        if (*c <= ' ' || *c >= 0x7f || *c == '#') {
+            return "the request's target has a character that must be percent-encoded";
+        }
+    }
+    if (r->host == NULL) {
+        return "the request has no Host header";
+    }
+    for (size_t i = 0; i < r->headers_count; i++) {
+        const struct http_header *h = &r->headers[i];
+        if (h->value != r->host && h->name[0] == 'h' && strcmp(h->name, "host") == 0 &&
+            (r->version == 1 || strcasecmp(h->value, r->host) != 0)) {
+            return "the request names more than one host";
+        }
+    }
+    return NULL;
+}
+
+/* Is there room for a body of `total` bytes, of which `more` are not counted yet? Refuses if not. */
+static bool body_fits(struct http_exchange *x, uint64_t total, uint64_t more)
+{
+    const struct http_shared *shared = x->session->shared;
+    if (total > x->request.body_bytes_max) {
+        http_exchange_refuse(x, HTTP_CAUSE_BODY_SIZE, 413, "the body has more than %zu bytes",
+                             x->request.body_bytes_max);
+    } else if (shared->stats.bodies_bytes + more > shared->config.limits.bodies_bytes_max) {
+        http_exchange_refuse(x, HTTP_CAUSE_MEMORY, 503,
+                             "the bodies of all requests together would have more than %zu bytes",
+                             shared->config.limits.bodies_bytes_max);
+    }
+    return !x->answered;
+}
+
+void http_exchange_begin(struct http_exchange *x, char *target)
+{
+    struct http_shared *shared = x->session->shared;
+    struct http_request *r = &x->request;
+    const char *fault = head_fault(r, target);
+    const char *expect = http_header_find(r, "expect");
+    if (fault != NULL) {
+        http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400, "%s", fault);
+        return;
+    }
+    if (expect != NULL && strcasecmp(expect, "100-continue") != 0) {
+        http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 417, "Expect can only be 100-continue");
+        return;
+    }
+    char *mark = strchr(target, '?');
+    if (mark != NULL) {
+        *mark = '\0';
+        r->query = mark + 1;
+    }
+    r->path = target;
+    x->expects = expect != NULL && !x->whole;
+    x->owned = x->session->served = true;
+    shared->stats.requests++;
+    shared->stats.requests_total[r->version - 1]++;
+    if (shared->config.on_head != NULL) {
+        shared->config.on_head(shared->config.data, r);
+    }
+    if (x->answered) {
+        return;
+    }
+    if (x->whole) {
+        http_exchange_finish(x);
+    } else if ((r->length < 0 || body_fits(x, (uint64_t)r->length, (uint64_t)r->length)) &&
+               x->expects) {
+        x->expects = false;
+        x->session->protocol->proceed(x);
+    }
+}
+
+void http_exchange_body(struct http_exchange *x, struct bytes piece)
+{
+    x->received += piece.size;
+    if (x->answered || !body_fits(x, x->received, piece.size)) {
+        return;
+    }
+    /* The memory grows with what comes, not with what is announced: announcing costs nothing. */
+    if (status_is_ok(buffer_append(&x->body, piece.data, piece.size))) {
+        x->session->shared->stats.bodies_bytes += piece.size;
+    } else {
+        http_exchange_refuse(x, HTTP_CAUSE_MEMORY, 503, "the server has no memory for the body");
+    }
+}
+
+void http_exchange_finish(struct http_exchange *x)
+{
+    const struct http_config *config = &x->session->shared->config;
+    x->whole = true;
+    if (!x->answered) {
+        x->request.body = bytes_of(x->body.data, x->body.size);
+        config->on_request(config->data, &x->request);
+    }
+}

@@ -1,0 +1,518 @@
+/* HTTP/2 by nghttp2: an exchange lives from the end of its head until nghttp2 closes its stream.
+ *
+ * nghttp2 judges the frames and what RFC 9113 calls malformed, and answers by RST_STREAM or GOAWAY.
+ * Windows open by themselves: the limits of bodies bound the memory. */
+#include "common/http/session.h"
+
+#include "common/mem.h"
+
+#include <endian.h>
+#include <nghttp2/nghttp2.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    STREAM_WINDOW_BYTES = 256 << 10,
+    CONNECTION_WINDOW_BYTES = 1 << 20,
+    ACKS_QUEUED_MAX = 100,    /* for PING and SETTINGS; one more ends the connection */
+    FRAMES_QUEUED_MAX = 1024, /* no more is read then */
+};
+
+enum pseudo { PSEUDO_METHOD, PSEUDO_PATH, PSEUDO_AUTHORITY, PSEUDO_MAX_ };
+
+/* The head that is arriving: a connection has one at a time. */
+struct gathered {
+    int32_t id;                 /* of its stream; 0: there is none */
+    size_t pseudo[PSEUDO_MAX_]; /* where the value lies in `text`, plus 1; 0: missing */
+    size_t headers_at, count;   /* the others follow from there on, name and value in turn */
+    size_t bytes;               /* as HTTP/1.1 would count */
+    bool invalid;
+};
+
+struct h2 {
+    nghttp2_session *nghttp2;
+    struct gathered head;
+    struct buffer text;
+    struct buffer cookie; /* clients split the header; the owner gets it whole */
+};
+
+static nghttp2_session *nghttp2_of(const struct http_session *s)
+{
+    return ((const struct h2 *)s->state)->nghttp2;
+}
+
+static void submitted(struct http_session *s, int rv)
+{
+    s->broken |= rv != 0;
+}
+
+/* The last frame of a connection with which nghttp2 cannot go on. */
+static void goaway_put(struct http_session *s, enum http_cause cause, uint32_t code,
+                       const char *text)
+{
+    size_t size = strlen(text);
+    uint8_t header[9] = {0, 0, (uint8_t)(8 + size), NGHTTP2_GOAWAY};
+    uint32_t words[] = {htobe32((uint32_t)nghttp2_session_get_last_proc_stream_id(nghttp2_of(s))),
+                        htobe32(code)};
+    http_session_put(s, header, sizeof header);
+    http_session_put(s, words, sizeof words);
+    http_session_put(s, text, size);
+    s->shared->stats.refusals_total[cause]++;
+    s->over = true;
+}
+
+/* --- the head --- */
+
+static bool is_request(const nghttp2_frame *frame)
+{
+    return frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST;
+}
+
+static void head_forget(struct http_session *s)
+{
+    struct h2 *h = s->state;
+    h->head = (struct gathered){0};
+    http_buffer_clear(&h->text);
+    http_buffer_clear(&h->cookie);
+    s->head_ms = -1;
+}
+
+static int on_begin_headers(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *data)
+{
+    struct http_session *s = data;
+    struct h2 *h = s->state;
+    (void)nghttp2;
+    if (is_request(frame)) {
+        head_forget(s);
+        h->head.id = frame->hd.stream_id;
+        s->head_ms = s->shared->now_ms;
+    }
+    return 0;
+}
+
+/* nghttp2 ends names and values with NUL, lets none have one inside, and the pseudo-headers come
+ * first. */
+static struct status header_keep(struct h2 *h, struct bytes name, struct bytes value)
+{
+    static const char *const pseudo_names[] = {":method", ":path", ":authority"};
+    const char *text = (const char *)name.data;
+    if (text[0] == ':') {
+        for (size_t i = 0; i < PSEUDO_MAX_; i++) {
+            if (text[1] == pseudo_names[i][1] && strcmp(text, pseudo_names[i]) == 0) {
+                h->head.pseudo[i] = h->text.size + 1;
+                TRY(buffer_append(&h->text, value.data, value.size + 1));
+            }
+        }
+        h->head.headers_at = h->text.size;
+        return status_ok();
+    }
+    if (name.size == 6 && strcmp(text, "cookie") == 0) {
+        TRY(buffer_append(&h->cookie, "; ", h->cookie.size > 0 ? 2 : 0));
+        return buffer_append(&h->cookie, value.data, value.size);
+    }
+    h->head.count++;
+    TRY(buffer_append(&h->text, name.data, name.size + 1));
+    return buffer_append(&h->text, value.data, value.size + 1);
+}
+
+static int on_header(nghttp2_session *nghttp2, const nghttp2_frame *frame, nghttp2_rcbuf *name,
+                     nghttp2_rcbuf *value, uint8_t flags, void *data)
+{
+    struct h2 *h = ((struct http_session *)data)->state;
+    (void)nghttp2;
+    (void)flags;
+    if (!is_request(frame)) { /* Trailers are ignored. */
+        return 0;
+    }
+    nghttp2_vec n = nghttp2_rcbuf_get_buf(name), v = nghttp2_rcbuf_get_buf(value);
+    h->head.bytes += n.len + v.len + 4;
+    if (h->head.bytes > HTTP_HEAD_BYTES_MAX ||
+        status_is_ok(header_keep(h, bytes_of(n.base, n.len), bytes_of(v.base, v.len)))) {
+        return 0;
+    }
+    return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+}
+
+static int on_invalid_header(nghttp2_session *nghttp2, const nghttp2_frame *frame,
+                             nghttp2_rcbuf *name, nghttp2_rcbuf *value, uint8_t flags, void *data)
+{
+    struct h2 *h = ((struct http_session *)data)->state;
+    (void)nghttp2;
+    (void)name;
+    (void)value;
+    (void)flags;
+    h->head.invalid |= is_request(frame);
+    return 0;
+}
+
+static void headers_copy(const struct h2 *h, struct http_exchange *x)
+{
+    struct http_request *r = &x->request;
+    memcpy(x->text, h->text.data, h->text.size);
+    const char *at = x->text + h->head.headers_at;
+    for (; r->headers_count < h->head.count; r->headers_count++) {
+        struct http_header *header = &x->headers[r->headers_count];
+        header->name = at;
+        header->value = at + strlen(at) + 1;
+        at = header->value + strlen(header->value) + 1;
+    }
+    if (h->cookie.size > 0) {
+        char *cookie = x->text + h->text.size;
+        *(char *)mempcpy(cookie, h->cookie.data, h->cookie.size) = '\0';
+        x->headers[r->headers_count++] = (struct http_header){"cookie", cookie};
+    }
+}
+
+static char *pseudo_find(const struct gathered *head, const struct http_exchange *x,
+                         enum pseudo which)
+{
+    return head->pseudo[which] == 0 ? NULL : x->text + head->pseudo[which] - 1;
+}
+
+static void head_judge(const struct gathered *head, struct http_exchange *x)
+{
+    struct http_request *r = &x->request;
+    const char *method = pseudo_find(head, x, PSEUDO_METHOD);
+    char *target = pseudo_find(head, x, PSEUDO_PATH);
+    r->method = method != NULL ? method : "";
+    if (head->bytes > HTTP_HEAD_BYTES_MAX) {
+        http_exchange_refuse(x, HTTP_CAUSE_HEAD_SIZE, 431,
+                             "the request's headers have more than %d KiB",
+                             HTTP_HEAD_BYTES_MAX >> 10);
+    } else if (r->headers_count > HTTP_HEADERS_MAX) {
+        http_exchange_refuse(x, HTTP_CAUSE_HEAD_SIZE, 431, "the request has more than %d headers",
+                             HTTP_HEADERS_MAX);
+    } else if (head->invalid) {
+        http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400,
+                             "a header has a character that is not allowed, such as CR or LF");
+    } else if (target == NULL) {
+        http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400, "the request has no :path");
+    } else {
+        /* nghttp2 has checked the number, and holds the body against it. */
+        const char *length = x->whole ? "0" : http_header_find(r, "content-length");
+        r->length = length != NULL ? strtoll(length, NULL, 10) : -1;
+        r->host = pseudo_find(head, x, PSEUDO_AUTHORITY);
+        r->host = r->host != NULL ? r->host : http_header_find(r, "host");
+        http_exchange_begin(x, target);
+    }
+}
+
+static void head_take(struct http_session *s, bool whole)
+{
+    struct h2 *h = s->state;
+    struct gathered head = h->head;
+    struct http_exchange *x =
+        http_exchange_new(s, head.count + 1, h->text.size + h->cookie.size + 1);
+    if (x == NULL) {
+        return;
+    }
+    if (h->text.size > 0) {
+        headers_copy(h, x);
+    }
+    head_forget(s);
+    x->id = head.id;
+    x->whole = whole;
+    submitted(s, nghttp2_session_set_stream_user_data(h->nghttp2, x->id, x));
+    head_judge(&head, x);
+}
+
+/* --- the other frames --- */
+
+static bool ends_stream(const nghttp2_frame *frame)
+{
+    return (frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) &&
+           (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
+}
+
+static int on_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *data)
+{
+    struct http_session *s = data;
+    const struct h2 *h = s->state;
+    if (is_request(frame) && h->head.id == frame->hd.stream_id) {
+        head_take(s, ends_stream(frame));
+    } else if (ends_stream(frame)) {
+        struct http_exchange *x =
+            nghttp2_session_get_stream_user_data(nghttp2, frame->hd.stream_id);
+        if (x != NULL && !x->whole) {
+            http_exchange_finish(x);
+        }
+    }
+    return s->broken ? NGHTTP2_ERR_CALLBACK_FAILURE : 0;
+}
+
+static int on_invalid_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, int error,
+                            void *data)
+{
+    struct http_session *s = data;
+    (void)nghttp2;
+    (void)frame;
+    (void)error;
+    s->shared->stats.refusals_total[HTTP_CAUSE_MALFORMED]++;
+    return 0;
+}
+
+static int on_data(nghttp2_session *nghttp2, uint8_t flags, int32_t id, const uint8_t *piece,
+                   size_t size, void *data)
+{
+    struct http_exchange *x = nghttp2_session_get_stream_user_data(nghttp2, id);
+    (void)flags;
+    (void)data;
+    if (x != NULL) {
+        http_exchange_body(x, bytes_of(piece, size));
+    }
+    return 0;
+}
+
+static int on_frame_sent(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *data)
+{
+    const struct http_session *s = data;
+    struct http_exchange *x =
+        ends_stream(frame) ? nghttp2_session_get_stream_user_data(nghttp2, frame->hd.stream_id)
+                           : NULL;
+    if (x != NULL) {
+        x->sent = true;
+        x->written_ms = s->shared->now_ms;
+    }
+    return 0;
+}
+
+static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t error, void *data)
+{
+    struct http_session *s = data;
+    const struct h2 *h = s->state;
+    struct http_exchange *x = nghttp2_session_get_stream_user_data(nghttp2, id);
+    (void)error;
+    if (x != NULL) {
+        (void)nghttp2_session_set_stream_user_data(nghttp2, id, NULL);
+        http_exchange_free(x);
+    } else if (h->head.id == id) {
+        head_forget(s);
+    }
+    return 0;
+}
+
+/* --- the connection --- */
+
+static void h2_pump(struct http_session *s)
+{
+    nghttp2_session *nghttp2 = nghttp2_of(s);
+    while (!s->broken && s->out.size + s->unsent < HTTP_UNSENT_BYTES_MAX) {
+        const uint8_t *frame;
+        ssize_t size = nghttp2_session_mem_send(nghttp2, &frame);
+        if (size <= 0) {
+            s->broken |= size < 0;
+            s->over = !nghttp2_session_want_read(nghttp2) && !nghttp2_session_want_write(nghttp2);
+            return;
+        }
+        http_session_put(s, frame, (size_t)size);
+    }
+}
+
+static void h2_feed(struct http_session *s, struct bytes plain)
+{
+    const struct h2 *h = s->state;
+    ssize_t rv = nghttp2_session_mem_recv(h->nghttp2, plain.data, plain.size);
+    if (rv < 0 && !s->broken) {
+        goaway_put(s, h->head.id != 0 ? HTTP_CAUSE_HEAD_SIZE : HTTP_CAUSE_MALFORMED,
+                   rv == NGHTTP2_ERR_BAD_CLIENT_MAGIC ? NGHTTP2_PROTOCOL_ERROR
+                                                      : NGHTTP2_ENHANCE_YOUR_CALM,
+                   nghttp2_strerror((int)rv));
+    }
+}
+
+static bool h2_wants_input(const struct http_session *s)
+{
+    return nghttp2_session_get_outbound_queue_size(nghttp2_of(s)) < FRAMES_QUEUED_MAX;
+}
+
+static void h2_head_late(struct http_session *s)
+{
+    goaway_put(s, HTTP_CAUSE_SLOW, NGHTTP2_ENHANCE_YOUR_CALM, "a head comes too slowly");
+}
+
+/* Not nghttp2_session_terminate_session, which cuts what runs. */
+static void h2_stop(struct http_session *s)
+{
+    nghttp2_session *nghttp2 = nghttp2_of(s);
+    submitted(s, nghttp2_submit_goaway(nghttp2, 0, nghttp2_session_get_last_proc_stream_id(nghttp2),
+                                       NGHTTP2_NO_ERROR, NULL, 0));
+}
+
+static nghttp2_session *nghttp2_new(struct http_session *s)
+{
+    nghttp2_session_callbacks *callbacks = NULL;
+    nghttp2_option *option = NULL;
+    nghttp2_session *made = NULL;
+    if (nghttp2_session_callbacks_new(&callbacks) == 0 && nghttp2_option_new(&option) == 0) {
+        nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, on_begin_headers);
+        nghttp2_session_callbacks_set_on_header_callback2(callbacks, on_header);
+        nghttp2_session_callbacks_set_on_invalid_header_callback2(callbacks, on_invalid_header);
+        nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
+        nghttp2_session_callbacks_set_on_invalid_frame_recv_callback(callbacks, on_invalid_frame);
+        nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
+        nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
+        nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_close);
+        nghttp2_option_set_max_outbound_ack(option, ACKS_QUEUED_MAX);
+        nghttp2_option_set_no_closed_streams(option, 1);
+        if (nghttp2_session_server_new2(&made, callbacks, s, option) != 0) {
+            made = NULL;
+        }
+    }
+    nghttp2_option_del(option);
+    nghttp2_session_callbacks_del(callbacks);
+    return made;
+}
+
+static bool h2_open(struct http_session *s)
+{
+    static const nghttp2_settings_entry settings[] = {
+        {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, HTTP_STREAMS_MAX},
+        {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW_BYTES},
+        {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
+    };
+    struct h2 *h = s->state = mem_zalloc(1, sizeof *h);
+    if (h == NULL || (h->nghttp2 = nghttp2_new(s)) == NULL) {
+        return false;
+    }
+    submitted(
+        s, nghttp2_submit_settings(h->nghttp2, 0, settings, sizeof settings / sizeof settings[0]));
+    submitted(s, nghttp2_session_set_local_window_size(h->nghttp2, 0, 0, CONNECTION_WINDOW_BYTES));
+    h2_pump(s); /* SETTINGS goes before whatever goaway_put writes. */
+    return !s->broken;
+}
+
+static void h2_close(struct http_session *s)
+{
+    struct h2 *h = s->state;
+    if (h != NULL) {
+        nghttp2_session_del(h->nghttp2);
+        buffer_close(&h->text);
+        buffer_close(&h->cookie);
+        mem_free(h);
+    }
+}
+
+/* --- the answer --- */
+
+static nghttp2_nv field_of(const char *name, const char *value)
+{
+    return (nghttp2_nv){(uint8_t *)name, (uint8_t *)value, strlen(name), strlen(value), 0};
+}
+
+static size_t h2_queued(const struct http_exchange *x)
+{
+    return x->pending.size - x->pending_at;
+}
+
+/* Gives up what is framed, once that costs less than framing it did. */
+static void pending_trim(struct http_exchange *x)
+{
+    if (x->pending_at >= h2_queued(x)) {
+        x->session->pending_bytes -= x->pending_at;
+        buffer_consume(&x->pending, x->pending_at);
+        x->pending_at = 0;
+        if (x->pending.size == 0) {
+            http_buffer_clear(&x->pending);
+        }
+    }
+}
+
+static ssize_t on_data_wanted(nghttp2_session *nghttp2, int32_t id, uint8_t *out, size_t room,
+                              uint32_t *flags, nghttp2_data_source *source, void *data)
+{
+    struct http_exchange *x = nghttp2_session_get_stream_user_data(nghttp2, id);
+    (void)source;
+    (void)data;
+    if (x == NULL || x->aborted || (h2_queued(x) == 0 && !x->ended)) {
+        return NGHTTP2_ERR_DEFERRED;
+    }
+    size_t size = h2_queued(x) < room ? h2_queued(x) : room;
+    if (size > 0) {
+        memcpy(out, x->pending.data + x->pending_at, size);
+        x->pending_at += size;
+    }
+    if (h2_queued(x) == 0 || !x->ended) {
+        pending_trim(x);
+    }
+    if (h2_queued(x) == 0 && x->ended) {
+        *flags |= NGHTTP2_DATA_FLAG_EOF;
+    }
+    return (ssize_t)size;
+}
+
+static void pending_put(struct http_exchange *x, struct bytes piece)
+{
+    if (status_is_ok(buffer_append(&x->pending, piece.data, piece.size))) {
+        x->session->pending_bytes += piece.size;
+    } else {
+        http_exchange_abort(x);
+    }
+}
+
+static void h2_proceed(struct http_exchange *x)
+{
+    nghttp2_nv status = field_of(":status", "100");
+    submitted(x->session,
+              nghttp2_submit_headers(nghttp2_of(x->session), 0, x->id, NULL, &status, 1, NULL));
+}
+
+static void h2_answer(struct http_exchange *x, const struct http_head *head, struct bytes body)
+{
+    static const nghttp2_data_provider provider = {.read_callback = on_data_wanted};
+    char status[] = {(char)('0' + head->status / 100), (char)('0' + head->status / 10 % 10),
+                     (char)('0' + head->status % 10), '\0'};
+    nghttp2_nv fields[HTTP_FIELDS_MAX + 1];
+    fields[0] = field_of(":status", status);
+    for (size_t i = 0; i < head->count; i++) {
+        fields[i + 1] = field_of(head->fields[i].name, head->fields[i].value);
+    }
+    pending_put(x, body);
+    if (!x->aborted && !x->session->over) {
+        submitted(x->session,
+                  nghttp2_submit_response(nghttp2_of(x->session), x->id, fields, head->count + 1,
+                                          x->ended && body.size == 0 ? NULL : &provider));
+    }
+}
+
+/* nghttp2 refuses when it did not wait for data, which is as good. */
+static void h2_resume(struct http_exchange *x)
+{
+    if (!x->session->over) {
+        x->session->broken |=
+            nghttp2_session_resume_data(nghttp2_of(x->session), x->id) == NGHTTP2_ERR_NOMEM;
+    }
+}
+
+static void h2_write(struct http_exchange *x, struct bytes piece)
+{
+    pending_put(x, piece);
+    h2_resume(x);
+}
+
+static void h2_abort(struct http_exchange *x)
+{
+    x->pending_at = x->pending.size;
+    pending_trim(x);
+    if (!x->session->over) {
+        submitted(x->session,
+                  nghttp2_submit_rst_stream(nghttp2_of(x->session), 0, x->id,
+                                            x->sent ? NGHTTP2_NO_ERROR : NGHTTP2_CANCEL));
+    }
+}
+
+const struct http_protocol http_h2 = {
+    .version = 2,
+    .open = h2_open,
+    .close = h2_close,
+    .feed = h2_feed,
+    .pump = h2_pump,
+    .wants_input = h2_wants_input,
+    .head_late = h2_head_late,
+    .stop = h2_stop,
+    .proceed = h2_proceed,
+    .answer = h2_answer,
+    .write = h2_write,
+    .end = h2_resume,
+    .abort = h2_abort,
+    .queued = h2_queued,
+};

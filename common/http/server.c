@@ -1,0 +1,399 @@
+/* The listeners, the turn in which connections are served, and the limits of all together. */
+#include "common/http/server_internal.h"
+
+#include "common/check.h"
+#include "common/mem.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <netdb.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+#include <utlist.h>
+
+enum {
+    TICK_MS_MAX = 250,
+    HANDSHAKES_PER_TURN = 4,
+    HALF_OPEN_SAFE_MS = 1000,  /* so long a half-open connection gives its place to no other */
+    DESCRIPTORS_SPARED = 64,   /* of the process's limit, for all that is no client */
+    NOT_SENT_BYTES = 64 << 10, /* the kernel takes no more ahead of the client's window */
+    HOST_BYTES = 256,
+};
+
+/* --- the queues --- */
+
+static void queue_count(struct http_server *s, enum http_queue queue, int change)
+{
+    if (queue == HTTP_QUEUE_ALL) {
+        s->shared.stats.connections += (uint64_t)change;
+    } else if (queue == HTTP_QUEUE_HALF_OPEN) {
+        s->shared.stats.half_open += (uint64_t)change;
+    }
+}
+
+void http_queue_put(struct http_conn *c, enum http_queue queue)
+{
+    if (c->queues[queue].prev == NULL) {
+        DL_APPEND2(c->server->queues[queue], c, queues[queue].prev, queues[queue].next);
+        queue_count(c->server, queue, 1);
+    }
+}
+
+void http_queue_drop(struct http_conn *c, enum http_queue queue)
+{
+    if (c->queues[queue].prev != NULL) {
+        DL_DELETE2(c->server->queues[queue], c, queues[queue].prev, queues[queue].next);
+        c->queues[queue].prev = NULL;
+        queue_count(c->server, queue, -1);
+    }
+}
+
+/* `visit` may close the connection that it is given, and no other. */
+static void each(struct http_server *s, void (*visit)(struct http_conn *c))
+{
+    for (struct http_conn *c = s->queues[HTTP_QUEUE_ALL], *next; c != NULL; c = next) {
+        next = c->queues[HTTP_QUEUE_ALL].next;
+        visit(c);
+    }
+}
+
+/* --- admission --- */
+
+/* A crowd of honest clients does not push itself out: newcomers wait in the kernel's backlog while
+ * all half-open connections are young, or wait for us. */
+static bool half_open_make_room(struct http_server *s)
+{
+    if (s->shared.stats.half_open < s->shared.config.limits.half_open_max) {
+        return true;
+    }
+    for (struct http_conn *c = s->queues[HTTP_QUEUE_HALF_OPEN]; c != NULL;
+         c = c->queues[HTTP_QUEUE_HALF_OPEN].next) {
+        if (s->shared.now_ms - c->state_ms > HALF_OPEN_SAFE_MS && !c->session.served &&
+            c->queues[HTTP_QUEUE_GREETING].prev == NULL) {
+            http_conn_refuse(c, HTTP_CAUSE_CROWD, "too many connections without a request");
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The newcomer is one of them, so there is one. */
+static struct http_conn *longest_idle(struct http_server *s, struct http_conn *newcomer)
+{
+    struct http_conn *found = newcomer;
+    for (struct http_conn *c = s->queues[HTTP_QUEUE_ALL]; c != newcomer;
+         c = c->queues[HTTP_QUEUE_ALL].next) {
+        bool idle = c->session.exchanges == NULL && c->session.out.size == 0 && c->held == 0;
+        if (idle && (found == newcomer || c->active_ms < found->active_ms)) {
+            found = c;
+        }
+    }
+    return found;
+}
+
+static void on_tick(uv_timer_t *timer);
+
+static void ticker_start(struct http_server *s)
+{
+    if (!uv_is_active((uv_handle_t *)&s->ticker)) {
+        CHECK(uv_timer_start(&s->ticker, on_tick, s->tick_ms, s->tick_ms) == 0);
+    }
+}
+
+/* libuv accepts no further client until this one is taken. */
+static void admit(struct http_listener *li)
+{
+    struct http_server *s = li->server;
+    if (!li->waiting || s->state != HTTP_SERVER_RUNNING) {
+        return;
+    }
+    ticker_start(s);
+    struct http_conn *c = half_open_make_room(s) ? http_conn_accept(li) : NULL;
+    if (c != NULL && s->shared.stats.connections > s->shared.config.limits.connections_max) {
+        http_conn_refuse(longest_idle(s, c), HTTP_CAUSE_CROWD, "too many connections");
+    }
+}
+
+static void on_client(uv_stream_t *stream, int error)
+{
+    struct http_listener *li = stream->data;
+    if (error == 0) {
+        li->waiting = true;
+        admit(li);
+    }
+}
+
+/* --- the turn --- */
+
+static void answers_bound(struct http_server *s)
+{
+    while (s->shared.stats.answers_bytes > s->shared.config.limits.answers_bytes_max) {
+        struct http_conn *most = s->queues[HTTP_QUEUE_ALL];
+        for (struct http_conn *c = most; c != NULL; c = c->queues[HTTP_QUEUE_ALL].next) {
+            most = c->held > most->held ? c : most;
+        }
+        http_conn_refuse(most, HTTP_CAUSE_MEMORY, "the most of too many answers wait for it");
+    }
+}
+
+static void flush_all(struct http_server *s)
+{
+    while (s->queues[HTTP_QUEUE_DUE] != NULL) {
+        http_conn_flush(s->queues[HTTP_QUEUE_DUE]);
+        answers_bound(s);
+    }
+}
+
+void http_server_handle_closed(struct http_server *s)
+{
+    if (--s->handles == 0) {
+        if (s->done != NULL) {
+            s->done(s->shared.config.data);
+        }
+        SSL_CTX_free(s->context);
+        mem_free(s);
+    }
+}
+
+static void on_own_closed(uv_handle_t *handle)
+{
+    http_server_handle_closed(handle->data);
+}
+
+static void on_listener_closed(uv_handle_t *handle)
+{
+    struct http_listener *li = handle->data;
+    struct http_server *s = li->server;
+    mem_free(li);
+    http_server_handle_closed(s);
+}
+
+static void stop_step(struct http_server *s)
+{
+    if (s->state == HTTP_SERVER_STOP_ASKED) {
+        s->state = HTTP_SERVER_STOPPING;
+        while (s->listeners_count > 0) {
+            uv_close((uv_handle_t *)&s->listeners[--s->listeners_count]->tcp, on_listener_closed);
+        }
+        each(s, http_conn_stop);
+        flush_all(s);
+    }
+    if (s->shared.now_ms >= s->stop_ms) {
+        each(s, http_conn_close);
+    }
+    if (s->queues[HTTP_QUEUE_ALL] == NULL) {
+        s->state = HTTP_SERVER_CLOSING;
+        uv_close((uv_handle_t *)&s->turn, on_own_closed);
+        uv_close((uv_handle_t *)&s->ticker, on_own_closed);
+    }
+}
+
+/* Handshakes come behind the answers, and few at a time: each takes as long as many requests. */
+static void on_turn(uv_idle_t *turn)
+{
+    struct http_server *s = turn->data;
+    flush_all(s);
+    for (unsigned i = 0; i < HANDSHAKES_PER_TURN && s->queues[HTTP_QUEUE_GREETING] != NULL; i++) {
+        http_conn_greet(s->queues[HTTP_QUEUE_GREETING]);
+        flush_all(s);
+    }
+    for (size_t i = 0; i < s->listeners_count; i++) {
+        admit(s->listeners[i]);
+    }
+    if (s->state != HTTP_SERVER_RUNNING) {
+        stop_step(s);
+    }
+    if (s->queues[HTTP_QUEUE_DUE] == NULL && s->queues[HTTP_QUEUE_GREETING] == NULL) {
+        (void)uv_idle_stop(turn);
+    }
+}
+
+void http_server_wake(struct http_server *s)
+{
+    if (s->state != HTTP_SERVER_CLOSING) {
+        (void)uv_idle_start(&s->turn, on_turn);
+    }
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    struct http_server *s = timer->data;
+    bool needed = s->queues[HTTP_QUEUE_ALL] != NULL;
+    for (size_t i = 0; i < s->listeners_count; i++) {
+        needed |= s->listeners[i]->waiting;
+    }
+    if (!needed) {
+        (void)uv_timer_stop(timer);
+    }
+    s->shared.now_ms += s->tick_ms;
+    each(s, http_conn_tick);
+    http_server_wake(s);
+}
+
+/* --- the server --- */
+
+static unsigned at_most(unsigned value, uint64_t most)
+{
+    return value <= most ? value : most > 0 ? (unsigned)most : 1;
+}
+
+struct status http_server_new(uv_loop_t *loop, const struct http_config *config,
+                              struct http_server **out)
+{
+    CHECK(config->on_request != NULL && config->headers_count < HTTP_ANSWER_HEADERS_MAX);
+    struct http_server *s = mem_zalloc(1, sizeof *s);
+    if (s == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    http_shared_init(&s->shared, config, http_conn_wake);
+    struct http_limits *limits = &s->shared.config.limits;
+    struct rlimit files;
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur > 2 * DESCRIPTORS_SPARED) {
+        limits->connections_max =
+            at_most(limits->connections_max, files.rlim_cur - DESCRIPTORS_SPARED);
+    }
+    s->tick_ms = at_most(at_most(TICK_MS_MAX, limits->head_ms / 4), limits->rate_ms / 4);
+    s->loop = loop;
+    CHECK(uv_idle_init(loop, &s->turn) == 0 && uv_timer_init(loop, &s->ticker) == 0);
+    s->turn.data = s->ticker.data = s;
+    s->handles = 2;
+    *out = s;
+    return status_ok();
+}
+
+struct status http_server_certificate_put(struct http_server *s, const char *chain_pem,
+                                          const char *key_pem, struct errmsg *msg)
+{
+    SSL_CTX *context = NULL;
+    TRY(http_context_new(chain_pem, key_pem, &context, msg));
+    SSL_CTX_free(s->context); /* Each connection has a reference of its own. */
+    s->context = context;
+    return status_ok();
+}
+
+const struct http_stats *http_server_stats(const struct http_server *s)
+{
+    return &s->shared.stats;
+}
+
+void http_server_stop(struct http_server *s, void (*done)(void *data))
+{
+    if (s->state == HTTP_SERVER_RUNNING) {
+        s->state = HTTP_SERVER_STOP_ASKED;
+        s->stop_ms = s->shared.now_ms + s->shared.config.limits.stop_ms;
+        s->done = done;
+    } else {
+        s->stop_ms = s->shared.now_ms;
+    }
+    http_server_wake(s);
+}
+
+/* --- listening --- */
+
+static struct status address_resolve(const char *address, struct addrinfo **out, struct errmsg *msg)
+{
+    const char *colon = strrchr(address, ':');
+    size_t digits = colon == NULL ? 0 : strspn(colon + 1, "0123456789");
+    if (digits == 0 || colon[1 + digits] != '\0' || strtoul(colon + 1, NULL, 10) > UINT16_MAX) {
+        return status_fail(msg, STATUS_INVALID, "the address has no port from 0 to 65535");
+    }
+    int size = (int)(colon - address);
+    bool bracketed = size >= 2 && address[0] == '[' && colon[-1] == ']';
+    char host[HOST_BYTES];
+    if (size == 0 || size >= HOST_BYTES) {
+        return status_fail(msg, STATUS_INVALID, "the address has no host of 1 to 255 bytes");
+    }
+    (void)snprintf(host, sizeof host, "%.*s", size - 2 * bracketed, address + bracketed);
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
+    int rv = getaddrinfo(host, colon + 1, &hints, out);
+    return rv == 0 ? status_ok() : status_fail(msg, STATUS_INVALID, "%s", gai_strerror(rv));
+}
+
+union socket_address {
+    struct sockaddr any;
+    struct sockaddr_in v4;
+    struct sockaddr_in6 v6;
+};
+
+static bool is_loopback(const union socket_address *a)
+{
+    return a->any.sa_family == AF_INET6 ? IN6_IS_ADDR_LOOPBACK(&a->v6.sin6_addr)
+                                        : ntohl(a->v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+}
+
+/* Accepted sockets inherit the options. With TCP_NOTSENT_LOWAT a client that does not read is
+ * noticed after some 100 KiB instead of megabytes, and a fast one keeps its large window. */
+static struct status socket_listen(union socket_address *a, socklen_t size, int *out,
+                                   struct errmsg *msg)
+{
+    int on = 1, not_sent = NOT_SENT_BYTES;
+    int fd = socket(a->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
+        setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) != 0 ||
+        bind(fd, &a->any, size) != 0 || listen(fd, INT_MAX) != 0 ||
+        getsockname(fd, &a->any, &size) != 0) {
+        int error = errno;
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+        return status_fail(msg, status_from_errno(error), "%s", strerror(error));
+    }
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &not_sent, sizeof not_sent);
+    *out = fd;
+    return status_ok();
+}
+
+static struct status listener_add(struct http_server *s, const char *address, bool secure,
+                                  uint16_t *port, struct errmsg *msg)
+{
+    if (s->listeners_count == HTTP_LISTENERS_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "more than %d listeners", HTTP_LISTENERS_MAX);
+    }
+    if (secure && s->context == NULL) {
+        return status_fail(msg, STATUS_INVALID, "there is no certificate");
+    }
+    struct addrinfo *found = NULL;
+    TRY(address_resolve(address, &found, msg));
+    union socket_address a = {0};
+    socklen_t size = found->ai_addrlen;
+    CHECK(size <= sizeof a);
+    memcpy(&a, found->ai_addr, size);
+    freeaddrinfo(found);
+    if (!secure && !is_loopback(&a)) {
+        return status_fail(msg, STATUS_INVALID, "HTTP without TLS is for loopback only");
+    }
+    int fd = -1;
+    TRY(socket_listen(&a, size, &fd, msg));
+    struct http_listener *li = mem_zalloc(1, sizeof *li);
+    if (li == NULL) {
+        (void)close(fd);
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    li->server = s;
+    li->secure = secure;
+    CHECK(uv_tcp_init(s->loop, &li->tcp) == 0 && uv_tcp_open(&li->tcp, fd) == 0);
+    li->tcp.data = li;
+    s->handles++;
+    int rv = uv_listen((uv_stream_t *)&li->tcp, INT_MAX, on_client);
+    if (rv != 0) {
+        uv_close((uv_handle_t *)&li->tcp, on_listener_closed);
+        return status_fail(msg, status_from_errno(-rv), "%s", uv_strerror(rv));
+    }
+    s->listeners[s->listeners_count++] = li;
+    if (port != NULL) {
+        *port = ntohs(a.any.sa_family == AF_INET6 ? a.v6.sin6_port : a.v4.sin_port);
+    }
+    return status_ok();
+}
+
+struct status http_server_listen(struct http_server *s, const char *address,
+                                 enum http_transport transport, uint16_t *port, struct errmsg *msg)
+{
+    CHECK(s->state == HTTP_SERVER_RUNNING);
+    struct status status = listener_add(s, address, transport == HTTP_TLS, port, msg);
+    return status_is_ok(status) ? status : status_prefix(msg, status, "listen on %.300s", address);
+}
