@@ -1,6 +1,10 @@
 # The replicated state. Pure, and free of whatever only a leader has.
 skep_library(scheduler_state
   SOURCES
+    access.c
+    access_apply.c
+    access_snapshot.c
+    access_words.c
     audit_chain.c
     audit_rows.c
     catalog.c

@@ -61,6 +61,9 @@ enum permission {
 /* The user that a token is: this, and its name. No person can be bound by such a name. */
 #define ACCESS_TOKEN_PREFIX "token."
 
+/* The maker of the binding that an emergency gives: no person's name. */
+#define ACCESS_BY_EMERGENCY "(emergency)"
+
 enum {
     ACCESS_VERSION = 5, /* of the cluster */
     ACCESS_NAMESPACES_MAX = 10000,
@@ -77,7 +80,6 @@ enum {
     ACCESS_QUIET_MS = 7 * 24 * 3600 * 1000, /* without a use that enforce would refuse */
 };
 #define ACCESS_FOR_MS_MAX (UINT64_C(3650) * 24 * 3600 * 1000)
-#define ACCESS_USES_KEPT_MS (UINT64_C(90) * 24 * 3600 * 1000)
 
 /* In command_user_put.change. */
 enum user_change { USER_EMERGENCY = 1, USER_ORDINARY = 2, USER_SUSPEND = 3, USER_RESUME = 4 };
@@ -124,7 +126,7 @@ struct access_holding {
 struct access_user {
     char name[NAME_BYTES_MAX + 1];
     bool emergency, suspended;
-    uint64_t seen_ms; /* of an emergency user: his last request, to the day */
+    uint64_t seen_ms; /* of an emergency user: his last request, to the minute */
     struct access_holding *holdings;
     UT_hash_handle hh;
 };
@@ -142,7 +144,7 @@ struct access_token {
 /* All bytes of it are the key: unused ones are zero. */
 struct access_use_key {
     char user[NAME_BYTES_MAX + 1];
-    struct access_scope scope; /* the cluster or a namespace */
+    struct access_scope scope; /* the cluster or a namespace; empty: somewhere */
     uint32_t permission;       /* PERMISSION_COUNT_: none, he was there */
 };
 
@@ -214,6 +216,8 @@ bool access_somewhere(const struct access_user *u, uint32_t rights, uint64_t at_
 /* k may be NULL. scope NULL: in its own. */
 uint32_t access_token_rights(const struct access_token *k, const struct access_scope *scope,
                              uint64_t at_ms);
+/* Whether the user's bindings allow what he has used. */
+bool access_use_allowed(const struct access *a, const struct access_use *use, uint64_t at_ms);
 /* DENIED: says that the user lacks the first of those rights there (NULL: anywhere), and who can
  * grant it. The text does not depend on whether the scope exists. */
 struct status access_refusal(const struct access *a, const char *user, uint32_t rights,

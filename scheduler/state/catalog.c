@@ -1,5 +1,6 @@
 #include "scheduler/state/catalog_internal.h"
 
+#include "scheduler/state/access_internal.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/settings.h"
 
@@ -96,6 +97,7 @@ static void function_remove(struct catalog *c, struct catalog_function *f)
 
 void catalog_close(struct catalog *c)
 {
+    access_close(&c->access);
     while (c->functions != NULL) {
         function_remove(c, c->functions);
     }
@@ -194,6 +196,13 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
         return status_fail(msg, STATUS_CONFLICT,
                            "function %s was changed at index %" PRIu64 ", not at %" PRIu64,
                            d->spec->name, index_now, d->check_index);
+    }
+    struct name space;
+    qname_namespace(d->spec->name, &space);
+    if (!access_has_namespace(&c->access, space.text)) {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "no namespace is named %s; a root makes it: skep namespace create %s",
+                           space.text, space.text);
     }
     TRY(image_is_here(c, d->spec->image, msg));
     if (f == NULL || catalog_revision_find(f, &d->revision) == NULL) {
@@ -526,6 +535,19 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_IMAGE_DELETE] = apply_image_delete,
         [COMMAND_IMAGE_GC] = apply_image_gc,
         [COMMAND_CLUSTER_VERSION] = apply_cluster_version,
+        [COMMAND_NAMESPACE_PUT] = access_apply,
+        [COMMAND_NAMESPACE_END] = access_apply,
+        [COMMAND_ROLE_PUT] = access_apply,
+        [COMMAND_ROLE_END] = access_apply,
+        [COMMAND_BINDING_PUT] = access_apply,
+        [COMMAND_BINDING_END] = access_apply,
+        [COMMAND_USER_PUT] = access_apply,
+        [COMMAND_ACCESS_MODE] = access_apply,
+        [COMMAND_ACCESS_FOUND] = access_apply,
+        [COMMAND_ACCESS_EMERGENCY] = access_apply,
+        [COMMAND_API_TOKEN_PUT] = access_apply,
+        [COMMAND_API_TOKEN_END] = access_apply,
+        [COMMAND_ACCESS_USED] = access_apply,
     };
     CHECK(index > c->index);
     CHECK(cmd->type > COMMAND_NONE);
@@ -609,7 +631,9 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
                                                 .role = t->role,
                                                 .name = t->name,
                                                 .expires_ms = t->expires_ms,
-                                                .used_by = t->used_by};
+                                                .used_by = t->used_by,
+                                                .by = t->by,
+                                                .grant = t->grant};
     }
     i = 0;
     EXPORT_BEGIN(given, revoked)
@@ -634,6 +658,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     out->jobs_late = c->jobs.late;
     TRY(keys_export(&c->keys, a, out));
     TRY(audit_chain_export(&c->audit, a, out));
+    TRY(access_export(&c->access, a, out));
     TRY(images_export(&c->images, a, out));
     TRY(export_texts(c->settings, a, &out->settings, &out->settings_count));
     return export_texts(c->schedulers, a, &out->schedulers, &out->schedulers_count);
@@ -684,6 +709,8 @@ static struct status import_token(struct catalog *c, const struct state_token *f
     TRY(catalog_take_text("token role", from->role, t.role, sizeof t.role, msg));
     TRY(catalog_take_text("token name", from->name, t.name, sizeof t.name, msg));
     TRY(catalog_take_text("token used by", from->used_by, t.used_by, sizeof t.used_by, msg));
+    TRY(catalog_take_text("token's maker", from->by, t.by, sizeof t.by, msg));
+    TRY(catalog_take_text("token's grant", from->grant, t.grant, sizeof t.grant, msg));
     struct catalog_token *kept = mem_must(mem_dup(&t, sizeof t));
     HASH_ADD_STR(c->tokens, id, kept);
     return status_ok();
@@ -742,6 +769,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     TRY(keys_import(&c->keys, s, msg));
     TRY(audit_chain_import(&c->audit, s, msg));
     TRY(images_import(&c->images, s, msg));
+    TRY(access_import(&c->access, s, msg));
     for (size_t i = 0; i < s->schedulers_count; i++) {
         const struct pair *p = &s->schedulers[i];
         TRY(texts_put(&c->schedulers, CATALOG_SCHEDULERS_MAX, "scheduler", p->key, p->value, msg));
@@ -768,6 +796,7 @@ struct status catalog_import(struct catalog *c, const struct state *s, struct er
 void catalog_adopt(struct catalog *c, const struct state *s)
 {
     CHECK(HASH_COUNT(c->functions) == 0);
+    access_adopt(&c->access, s);
     struct status images = images_import(&c->images, s, NULL);
     CHECK(status_is_ok(images) || images.code == STATUS_LIMIT);
     for (size_t i = 0; i < s->functions_count; i++) {
@@ -869,7 +898,7 @@ uint64_t catalog_digest(const struct catalog *c)
     h = fnv_count(h, HASH_COUNT(c->tokens));
     for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
         h = fnv_text(fnv_text(fnv_text(h, t->id), t->role), t->name);
-        h = fnv_text(h, t->used_by);
+        h = fnv_text(fnv_text(fnv_text(h, t->used_by), t->by), t->grant);
         h = hash_fnv1a(h, &t->expires_ms, sizeof t->expires_ms);
     }
     h = fnv_count(h, HASH_COUNT(c->revoked));
@@ -890,6 +919,7 @@ uint64_t catalog_digest(const struct catalog *c)
     const uint64_t collects[] = {c->images.collect_index, c->images.collect_before_ms};
     h = hash_fnv1a(h, collects, sizeof collects);
     h = audit_chain_digest(&c->audit, h);
+    h = access_digest(h, &c->access);
     h = hash_fnv1a(h, &c->keys.count, sizeof c->keys.count);
     for (size_t i = 0; i < c->keys.count; i++) {
         const struct data_key *k = &c->keys.items[i];

@@ -1,4 +1,5 @@
 /* Whose certificates the cluster takes: join tokens, revocations, and names that change hands. */
+#include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
 
 #include <inttypes.h>
@@ -116,6 +117,7 @@ static struct status revoked_put(struct catalog *c, const char *what, const char
 
 struct status catalog_apply_revoke(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
+    TRY(access_revoke_check(c, cmd, msg));
     return revoked_put(c, cmd->command_revoke.what, cmd->command_revoke.reason, "", msg);
 }
 
@@ -178,6 +180,12 @@ struct status catalog_apply_token_create(struct catalog *c, const struct command
     TRY(catalog_take_text("token id", create->id, t.id, sizeof t.id, msg));
     TRY(catalog_take_text("token role", create->role, t.role, sizeof t.role, msg));
     TRY(catalog_take_text("token name", create->name, t.name, sizeof t.name, msg));
+    TRY(access_invite_check(c, cmd, msg));
+    if (catalog_cluster_version(c) >= ACCESS_VERSION) {
+        TRY(catalog_take_text("token's maker", access_actor(cmd), t.by, sizeof t.by, msg));
+        TRY(catalog_take_text("grant", create->grant == NULL ? "" : create->grant, t.grant,
+                              sizeof t.grant, msg));
+    }
     struct catalog_token *kept = mem_must(mem_dup(&t, sizeof t));
     HASH_ADD_STR(c->tokens, id, kept);
     return status_ok();
@@ -228,7 +236,9 @@ struct status catalog_apply_token_use(struct catalog *c, const struct command *c
     }
     char used_by[sizeof t->used_by];
     TRY(catalog_take_text("joiner's name", use->name, used_by, sizeof used_by, msg));
+    TRY(access_welcome_check(c, t, use->name, msg));
     TRY(name_give(c, use, msg));
+    access_welcome(c, t, use->name);
     memcpy(t->used_by, used_by, sizeof used_by);
     return status_ok();
 }

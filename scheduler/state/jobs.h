@@ -216,6 +216,8 @@ void jobs_fired(struct job_table *t, const char *function, const char *schedule,
 uint64_t jobs_last_fired(const struct job_table *t, const char *function, const char *schedule);
 
 struct job *jobs_find(const struct job_table *t, struct id128 id);
+/* NOT_FOUND, as a command about an invocation that is not there is answered. */
+struct status jobs_unknown(struct id128 id, struct errmsg *msg);
 /* Takes the secret that inputs are compared under, unless there is one: the first counts. Empty is
  * none; CORRUPT. */
 NODISCARD struct status jobs_secret_take(struct job_table *t, struct bytes secret);

@@ -301,17 +301,19 @@ static void failed(struct change *c, uint64_t time_ms, const struct command_fini
     }
 }
 
+struct status jobs_unknown(struct id128 id, struct errmsg *msg)
+{
+    char text[ID_STRING_BYTES];
+    id_format(id, INVOCATION_PREFIX, text);
+    return status_fail(msg, STATUS_NOT_FOUND,
+                       "no durable invocation %s is known (any more: see ttl)", text);
+}
+
 static struct status find(struct job_table *t, struct id128 id, struct job **out,
                           struct errmsg *msg)
 {
     *out = jobs_find(t, id);
-    if (*out == NULL) {
-        char text[ID_STRING_BYTES];
-        id_format(id, INVOCATION_PREFIX, text);
-        return status_fail(msg, STATUS_NOT_FOUND,
-                           "no durable invocation %s is known (any more: see ttl)", text);
-    }
-    return status_ok();
+    return *out != NULL ? status_ok() : jobs_unknown(id, msg);
 }
 
 struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct command_finish *f,

@@ -1,0 +1,412 @@
+/* The tables of access, and the rights that follow from them. */
+#include "scheduler/state/access_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { GRANTORS_LOOKED_AT = 64, GRANTORS_NAMED = 3 };
+
+/* ---- Finding ---- */
+
+bool access_has_namespace(const struct access *a, const char *name)
+{
+    const struct access_namespace *n;
+    HASH_FIND_STR(a->namespaces, name, n);
+    return n != NULL || strcmp(name, "default") == 0;
+}
+
+const struct access_role *access_role_find(const struct access *a, const char *name)
+{
+    const struct access_role *r;
+    for (size_t i = 0; (r = access_role_built_in(i)) != NULL; i++) {
+        if (strcmp(r->name, name) == 0) {
+            return r;
+        }
+    }
+    HASH_FIND_STR(a->roles, name, r);
+    return r;
+}
+
+struct access_user *access_user_find(const struct access *a, const char *name)
+{
+    struct access_user *u;
+    HASH_FIND_STR(a->users, name, u);
+    return u;
+}
+
+struct access_token *access_token_find(const struct access *a, const char *user)
+{
+    struct access_token *k;
+    HASH_FIND_STR(a->tokens, user, k);
+    return k;
+}
+
+const struct access_token *access_token_shown(const struct access *a, const struct digest *hash,
+                                              uint64_t now_ms)
+{
+    const struct access_token *k;
+    HASH_FIND(by_hash, a->tokens_by_hash, hash, sizeof *hash, k);
+    return k != NULL && now_ms < k->until_ms ? k : NULL;
+}
+
+struct access_use_key access_use_key(const char *user, const struct access_scope *scope,
+                                     uint32_t permission)
+{
+    _Static_assert(sizeof(struct access_use_key) ==
+                       NAME_BYTES_MAX + 1 + ACCESS_SCOPE_BYTES + sizeof permission,
+                   "a key has no padding");
+    struct access_use_key key = {.scope = access_scope_namespace(scope), .permission = permission};
+    memcpy(key.user, user, strnlen(user, NAME_BYTES_MAX));
+    return key;
+}
+
+struct access_use *access_use_find(const struct access *a, const struct access_use_key *key)
+{
+    struct access_use *u;
+    HASH_FIND(hh, a->uses, key, sizeof *key, u);
+    return u;
+}
+
+static struct access_holding *holding_find(const struct access_user *u, const char *scope,
+                                           size_t size)
+{
+    struct access_holding *h;
+    HASH_FIND(hh, u->holdings, scope, size, h);
+    return h;
+}
+
+/* ---- Changing ---- */
+
+struct access_user *access_user_put(struct access *a, const char *name)
+{
+    struct access_user *u = access_user_find(a, name);
+    if (u == NULL) {
+        u = mem_must(mem_zalloc(1, sizeof *u));
+        (void)snprintf(u->name, sizeof u->name, "%s", name);
+        HASH_ADD_STR(a->users, name, u);
+    }
+    return u;
+}
+
+void access_user_tidy(struct access *a, struct access_user *u)
+{
+    if (u->holdings == NULL && !u->emergency && !u->suspended) {
+        HASH_DEL(a->users, u);
+        mem_free(u);
+    }
+}
+
+void access_binding_put(struct access *a, const struct access_binding *like)
+{
+    struct access_binding *b = mem_must(mem_dup(like, sizeof *like));
+    struct access_holding *h = holding_find(b->user, b->scope.text, strlen(b->scope.text));
+    if (h == NULL) {
+        h = mem_must(mem_zalloc(1, sizeof *h));
+        h->scope = b->scope;
+        HASH_ADD_STR(b->user->holdings, scope.text, h);
+    }
+    DL_APPEND(h->bindings, b);
+    if (access_scope_is_cluster(&b->scope)) {
+        DL_APPEND2(a->of_cluster, b, cluster_prev, cluster_next);
+    }
+    HASH_ADD(hh, a->bindings, id, sizeof b->id, b);
+}
+
+void access_binding_free(struct access *a, struct access_binding *b)
+{
+    struct access_holding *h = holding_find(b->user, b->scope.text, strlen(b->scope.text));
+    CHECK(h != NULL);
+    DL_DELETE(h->bindings, b);
+    if (h->bindings == NULL) {
+        HASH_DEL(b->user->holdings, h);
+        mem_free(h);
+    }
+    if (access_scope_is_cluster(&b->scope)) {
+        DL_DELETE2(a->of_cluster, b, cluster_prev, cluster_next);
+    }
+    HASH_DEL(a->bindings, b);
+    mem_free(b);
+}
+
+void access_token_put(struct access *a, const struct access_token *like)
+{
+    struct access_token *k = mem_must(mem_dup(like, sizeof *like));
+    HASH_ADD_STR(a->tokens, user, k);
+    HASH_ADD(by_hash, a->tokens_by_hash, hash, sizeof k->hash, k);
+}
+
+void access_token_free(struct access *a, struct access_token *k)
+{
+    CHECK(a->tokens_by_hash != NULL);
+    HASH_DELETE(by_hash, a->tokens_by_hash, k);
+    HASH_DEL(a->tokens, k);
+    mem_free(k);
+}
+
+void access_namespace_put(struct access *a, const char *name, uint64_t time_ms)
+{
+    struct access_namespace *n = mem_must(mem_zalloc(1, sizeof *n));
+    (void)snprintf(n->name, sizeof n->name, "%s", name);
+    n->time_ms = time_ms;
+    HASH_ADD_STR(a->namespaces, name, n);
+}
+
+void access_role_put(struct access *a, const char *name, uint32_t rights)
+{
+    struct access_role *r;
+    HASH_FIND_STR(a->roles, name, r);
+    if (r == NULL) {
+        r = mem_must(mem_zalloc(1, sizeof *r));
+        (void)snprintf(r->name, sizeof r->name, "%s", name);
+        HASH_ADD_STR(a->roles, name, r);
+    }
+    r->rights = rights;
+}
+
+/* The table is in the order of the last uses. */
+void access_use_put(struct access *a, const struct access_use_key *key, uint64_t time_ms)
+{
+    struct access_use *u = access_use_find(a, key);
+    if (u == NULL && HASH_COUNT(a->uses) >= ACCESS_USES_MAX) {
+        u = a->uses;
+    }
+    if (u != NULL) {
+        HASH_DEL(a->uses, u);
+    } else {
+        u = mem_must(mem_alloc(sizeof *u));
+    }
+    *u = (struct access_use){.key = *key, .time_ms = time_ms};
+    HASH_ADD(hh, a->uses, key, sizeof u->key, u);
+}
+
+#define TABLE_FREE(type, table)                                                                    \
+    do {                                                                                           \
+        type *item = table;                                                                        \
+        HASH_CLEAR(hh, table);                                                                     \
+        while (item != NULL) {                                                                     \
+            type *next = item->hh.next;                                                            \
+            mem_free(item);                                                                        \
+            item = next;                                                                           \
+        }                                                                                          \
+    } while (0)
+
+void access_close(struct access *a)
+{
+    for (struct access_user *u = a->users; u != NULL; u = u->hh.next) {
+        TABLE_FREE(struct access_holding, u->holdings);
+    }
+    HASH_CLEAR(by_hash, a->tokens_by_hash);
+    TABLE_FREE(struct access_token, a->tokens);
+    TABLE_FREE(struct access_binding, a->bindings);
+    TABLE_FREE(struct access_user, a->users);
+    TABLE_FREE(struct access_role, a->roles);
+    TABLE_FREE(struct access_namespace, a->namespaces);
+    TABLE_FREE(struct access_use, a->uses);
+    *a = (struct access){0};
+}
+
+struct status access_rights_parse(const struct text *may, size_t count, uint32_t *out,
+                                  struct errmsg *msg)
+{
+    uint32_t rights = 0;
+    for (size_t i = 0; i < count; i++) {
+        enum permission p = PERMISSION_COUNT_;
+        TRY(permission_parse(may[i].text, &p, msg));
+        rights |= UINT32_C(1) << p;
+    }
+    *out = rights;
+    return status_ok();
+}
+
+struct status access_use_parse(const struct state_use *use, struct access_use_key *out,
+                               struct errmsg *msg)
+{
+    struct name user;
+    struct access_scope scope = {.text = ""};
+    enum permission p = PERMISSION_COUNT_;
+    TRY(name_parse("user", use->user, strlen(use->user), &user, msg));
+    if (use->scope[0] != '\0') {
+        TRY(access_scope_parse(use->scope, &scope, msg));
+    }
+    if (use->permission[0] != '\0') {
+        TRY(permission_parse(use->permission, &p, msg));
+    }
+    *out = access_use_key(user.text, &scope, p);
+    return status_ok();
+}
+
+/* ---- Rights ---- */
+
+bool access_binding_live(const struct access_binding *b, uint64_t at_ms)
+{
+    return b->until_ms == 0 || at_ms < b->until_ms;
+}
+
+uint32_t access_role_rights(const struct access_role *r, const struct access_scope *scope)
+{
+    return access_scope_is_cluster(scope) ? r->rights : r->rights & RIGHTS_OF_NAMESPACES;
+}
+
+static uint32_t holding_rights(const struct access_holding *h, uint64_t at_ms)
+{
+    uint32_t rights = 0;
+    for (const struct access_binding *b = h == NULL ? NULL : h->bindings; b != NULL; b = b->next) {
+        rights |= access_binding_live(b, at_ms) ? access_role_rights(b->role, &b->scope) : 0;
+    }
+    return rights;
+}
+
+uint32_t access_rights(const struct access_user *u, const struct access_scope *scope,
+                       uint64_t at_ms)
+{
+    if (u == NULL || u->suspended) {
+        return 0;
+    }
+    size_t space = strcspn(scope->text, "/"), whole = strlen(scope->text);
+    uint32_t rights =
+        holding_rights(holding_find(u, access_cluster.text, strlen(access_cluster.text)), at_ms);
+    rights |= holding_rights(holding_find(u, scope->text, space), at_ms);
+    return whole == space ? rights
+                          : rights | holding_rights(holding_find(u, scope->text, whole), at_ms);
+}
+
+bool access_somewhere(const struct access_user *u, uint32_t rights, uint64_t at_ms)
+{
+    const struct access_holding *h = u == NULL || u->suspended ? NULL : u->holdings;
+    while (h != NULL && (holding_rights(h, at_ms) & rights) == 0) {
+        h = h->hh.next;
+    }
+    return h != NULL;
+}
+
+bool access_use_allowed(const struct access *a, const struct access_use *use, uint64_t at_ms)
+{
+    const struct access_user *u = access_user_find(a, use->key.user);
+    uint32_t right = UINT32_C(1) << use->key.permission;
+    return use->key.scope.text[0] == '\0' ? access_somewhere(u, right, at_ms)
+                                          : (access_rights(u, &use->key.scope, at_ms) & right) != 0;
+}
+
+uint32_t access_token_rights(const struct access_token *k, const struct access_scope *scope,
+                             uint64_t at_ms)
+{
+    bool holds =
+        k != NULL && at_ms < k->until_ms && (scope == NULL || access_scope_holds(&k->scope, scope));
+    return holds ? access_role_rights(k->role, &k->scope) & RIGHTS_OF_TOKENS : 0;
+}
+
+/* "alice or bob": some who can grant those rights in the whole cluster. */
+static void grantors_text(const struct access *a, uint32_t rights, uint64_t now_ms, char *out,
+                          size_t size)
+{
+    const struct access_user *named[GRANTORS_NAMED] = {NULL};
+    size_t count = 0, used = 0;
+    rights |= MAY(ACCESS_GRANT);
+    (void)snprintf(out, size, "a root");
+    const struct access_binding *b = a->of_cluster;
+    for (int i = 0; b != NULL && i < GRANTORS_LOOKED_AT && count < GRANTORS_NAMED && used < size;
+         i++, b = b->cluster_next) {
+        if (b->user != named[0] && b->user != named[1] &&
+            (access_rights(b->user, &access_cluster, now_ms) & rights) == rights) {
+            used += (size_t)snprintf(out + used, size - used, "%s%s", count == 0 ? "" : " or ",
+                                     b->user->name);
+            named[count++] = b->user;
+        }
+    }
+}
+
+/* Owners are not named: that would tell which namespaces exist. */
+struct status access_refusal(const struct access *a, const char *user, uint32_t rights,
+                             const struct access_scope *scope, uint64_t now_ms, struct errmsg *msg)
+{
+    CHECK(rights != 0);
+    const enum permission p = (enum permission)__builtin_ctz(rights);
+    const uint32_t lacking = UINT32_C(1) << p;
+    const struct access_user *u = access_user_find(a, user);
+    const struct access_token *k = access_token_find(a, user);
+    const struct access_role *role = access_role_built_in(0);
+    for (size_t i = 1; (role->rights & lacking) == 0; i++) {
+        role = access_role_built_in(i);
+    }
+    bool spaced =
+        (lacking & RIGHTS_OF_NAMESPACES) != 0 && (scope == NULL || !access_scope_is_cluster(scope));
+    const struct access_scope space = !spaced         ? access_cluster
+                                      : scope != NULL ? access_scope_namespace(scope)
+                                                      : (struct access_scope){.text = "NAMESPACE"};
+    char who[2 * NAME_BYTES_MAX];
+    grantors_text(a, u != NULL && u->suspended ? MAY(ACCESS_CHANGE) : lacking, now_ms, who,
+                  sizeof who);
+    if (u != NULL && u->suspended) {
+        return status_fail(msg, STATUS_DENIED,
+                           "%s is suspended; %s can end that: skep user resume %s", user, who,
+                           user);
+    }
+    if (k != NULL && (lacking & RIGHTS_OF_TOKENS) == 0) {
+        return status_fail(msg, STATUS_DENIED, "no token has %s; it takes a person, such as %s",
+                           permission_name(p), who);
+    }
+    if (k != NULL) {
+        return status_fail(
+            msg, STATUS_DENIED,
+            "token %s, %s in %s, lacks %s%s%s; %s can make another: skep token create",
+            user + strlen(ACCESS_TOKEN_PREFIX), k->role->name, k->scope.text, permission_name(p),
+            scope == NULL ? "" : " in ", scope == NULL ? "" : space.text, who);
+    }
+    return status_fail(
+        msg, STATUS_DENIED, "%s lacks %s%s%s; %s%s can grant it: skep access grant %s %s --in %s",
+        user, permission_name(p), scope == NULL ? "" : " in ", scope == NULL ? "" : space.text,
+        spaced && p != PERMISSION_PLACEMENT_PRIORITY ? "an owner of the namespace or " : "", who,
+        user, role->name, space.text);
+}
+
+/* ---- Who can always change access ---- */
+
+static bool is_keeper(const struct catalog *c, const struct access_user *u,
+                      const struct access_loss *loss)
+{
+    const struct access_holding *h =
+        holding_find(u, access_cluster.text, strlen(access_cluster.text));
+    bool keeps = u->emergency && u != loss->emergency;
+    for (const struct access_binding *b = h == NULL ? NULL : h->bindings; b != NULL; b = b->next) {
+        keeps =
+            keeps || (b != loss->binding && b->until_ms == 0 && strcmp(b->role->name, "root") == 0);
+    }
+    if (!keeps || u->suspended || u == loss->user) {
+        return false;
+    }
+    const struct catalog_revoked *r = catalog_revoked_find(c, role_name(ROLE_USER), u->name);
+    return r == NULL || r->kept[0] != '\0';
+}
+
+static uint32_t keepers_without(const struct catalog *c, const struct access_loss *loss,
+                                uint32_t enough)
+{
+    uint32_t count = 0;
+    for (const struct access_user *u = c->access.users; u != NULL && count < enough;
+         u = u->hh.next) {
+        count += is_keeper(c, u, loss);
+    }
+    return count;
+}
+
+uint32_t access_keepers(const struct catalog *c)
+{
+    return keepers_without(c, &(struct access_loss){0}, UINT32_MAX);
+}
+
+struct status access_keepers_check(const struct catalog *c, const struct access_loss *loss,
+                                   struct errmsg *msg)
+{
+    const struct access_user *u = loss->binding != NULL ? loss->binding->user
+                                  : loss->user != NULL  ? loss->user
+                                                        : loss->emergency;
+    if (c->access.mode != ACCESS_ENFORCE || u == NULL ||
+        !is_keeper(c, u, &(struct access_loss){0}) || is_keeper(c, u, loss) ||
+        keepers_without(c, loss, ACCESS_KEEPERS_MIN) == ACCESS_KEEPERS_MIN) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_CONFLICT,
+                       "without %s, fewer than %d people could always change access; first make "
+                       "another root (skep access grant NAME root --in cluster) or emergency user",
+                       u->name, ACCESS_KEEPERS_MIN);
+}

@@ -1,0 +1,800 @@
+/* The commands of access. Each is judged here, by what its actor may do at its place in the log: a
+ * right that ended while the command was on its way gives nothing. In mode enforce, nobody gives
+ * what he does not have, or for longer than he has it. */
+#include "scheduler/state/access_internal.h"
+#include "scheduler/state/catalog_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+const char *access_actor(const struct command *cmd)
+{
+    static const char prefix[] = "user/";
+    return cmd->by != NULL && strncmp(cmd->by, prefix, sizeof prefix - 1) == 0
+               ? cmd->by + sizeof prefix - 1
+               : "";
+}
+
+/* ---- Judging ---- */
+
+static struct status has_all(const struct catalog *c, const char *actor, uint32_t rights,
+                             const struct access_scope *scope, struct errmsg *msg)
+{
+    const struct access_user *u = access_user_find(&c->access, actor);
+    bool held = c->access.mode == ACCESS_ENFORCE || (u != NULL && u->suspended);
+    uint32_t lacking = held ? rights & ~access_rights(u, scope, c->time_ms) : 0;
+    return lacking == 0 ? status_ok()
+                        : access_refusal(&c->access, actor, lacking, scope, c->time_ms, msg);
+}
+
+/* An emergency user is root for an hour so that he can make lasting ones. */
+static struct status may_give(const struct catalog *c, const char *actor, uint32_t rights,
+                              const struct access_scope *scope, uint64_t until_ms,
+                              struct errmsg *msg)
+{
+    TRY(has_all(c, actor, MAY(ACCESS_GRANT), scope, msg));
+    TRY(status_prefix(msg, has_all(c, actor, rights, scope, msg), "one gives only what one has"));
+    const struct access_user *u = access_user_find(&c->access, actor);
+    if (c->access.mode != ACCESS_ENFORCE ||
+        (u->emergency && access_rights(u, scope, c->time_ms) == RIGHTS_ALL)) {
+        return status_ok();
+    }
+    uint32_t ending = (rights | MAY(ACCESS_GRANT)) & ~access_rights(u, scope, until_ms - 1);
+    return ending == 0
+               ? status_ok()
+               : status_fail(msg, STATUS_DENIED,
+                             "%s's own %s in %s ends sooner; give it for a shorter time with --for",
+                             actor, permission_name((enum permission)__builtin_ctz(ending)),
+                             scope->text);
+}
+
+static struct status person_check(const char *name, struct errmsg *msg)
+{
+    struct name parsed;
+    TRY(name_parse("user name", name, strlen(name), &parsed, msg));
+    if (strncmp(name, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0) {
+        return status_fail(msg, STATUS_INVALID,
+                           "%s: names that begin with " ACCESS_TOKEN_PREFIX
+                           " are those of tokens; see skep token",
+                           name);
+    }
+    return status_ok();
+}
+
+/* A role in a scope, both of which exist. */
+struct gift {
+    const struct access_role *role;
+    struct access_scope scope;
+    uint64_t for_ms;   /* 0: no end */
+    uint64_t until_ms; /* the same */
+};
+
+static struct status gift_judge(const struct catalog *c, const char *actor, const char *role,
+                                const char *scope, struct gift *g, struct errmsg *msg)
+{
+    TRY(access_scope_parse(scope, &g->scope, msg));
+    g->role = access_role_find(&c->access, role);
+    if (g->role == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no role is named %.80s; see skep role list",
+                           role);
+    }
+    if (g->for_ms > ACCESS_FOR_MS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "--for: ten years at most");
+    }
+    g->until_ms = g->for_ms == 0 ? 0 : c->time_ms + g->for_ms;
+    uint32_t rights = access_role_rights(g->role, &g->scope);
+    TRY(may_give(c, actor, rights, &g->scope, g->until_ms, msg));
+    const struct access_scope space = access_scope_namespace(&g->scope);
+    if (access_scope_is_cluster(&space)) {
+        return status_ok();
+    }
+    if (!access_has_namespace(&c->access, space.text)) {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "no namespace is named %s; see skep namespace list", space.text);
+    }
+    return rights != 0
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "role %s gives nothing in a namespace; use --in cluster", role);
+}
+
+/* ---- Bindings ---- */
+
+static void binding_end(struct access *a, struct access_binding *b)
+{
+    struct access_user *u = b->user;
+    access_binding_free(a, b);
+    access_user_tidy(a, u);
+}
+
+/* Those whose time is over go when their place is needed. */
+static struct status bindings_make_room(struct catalog *c, size_t count, struct errmsg *msg)
+{
+    struct access *a = &c->access;
+    if (HASH_COUNT(a->bindings) + count > ACCESS_BINDINGS_MAX ||
+        HASH_COUNT(a->users) >= ACCESS_USERS_MAX) {
+        struct access_binding *b, *next;
+        HASH_ITER(hh, a->bindings, b, next) {
+            if (!access_binding_live(b, c->time_ms)) {
+                binding_end(a, b);
+            }
+        }
+    }
+    if (HASH_COUNT(a->bindings) + count > ACCESS_BINDINGS_MAX ||
+        HASH_COUNT(a->users) >= ACCESS_USERS_MAX) {
+        return status_fail(
+            msg, STATUS_LIMIT,
+            "there are %u bindings of %u users, the most there may be; see skep access end",
+            HASH_COUNT(a->bindings), HASH_COUNT(a->users));
+    }
+    return status_ok();
+}
+
+/* An id is the index of its command, or the next free number: one command may make several. */
+static uint64_t binding_id(const struct catalog *c)
+{
+    for (uint64_t id = c->index;; id += UINT64_C(1000000000000)) {
+        const struct access_binding *taken;
+        HASH_FIND(hh, c->access.bindings, &id, sizeof id, taken);
+        if (taken == NULL) {
+            return id;
+        }
+    }
+}
+
+/* The binding that it repeats goes, unless that lasts longer. An until_ms less one wraps around, so that "no end" is the latest. */
+static void binding_make(struct catalog *c, const char *user, const struct gift *g,
+                         const char *actor, const char *reason)
+{
+    struct access_binding like = {.id = binding_id(c),
+                                  .user = access_user_put(&c->access, user),
+                                  .role = g->role,
+                                  .scope = g->scope,
+                                  .until_ms = g->until_ms,
+                                  .time_ms = c->time_ms};
+    (void)snprintf(like.by, sizeof like.by, "%s", actor);
+    (void)snprintf(like.reason, sizeof like.reason, "%s", reason);
+    struct access_holding *h;
+    HASH_FIND_STR(like.user->holdings, g->scope.text, h);
+    for (struct access_binding *b = h == NULL ? NULL : h->bindings, *next; b != NULL; b = next) {
+        next = b->next;
+        bool outlasted = b->role == g->role && b->until_ms - 1 <= g->until_ms - 1;
+        if (outlasted || !access_binding_live(b, c->time_ms)) {
+            access_binding_free(&c->access, b);
+        }
+    }
+    access_binding_put(&c->access, &like);
+}
+
+static struct status reason_check(const char *reason, struct errmsg *msg)
+{
+    char kept[ACCESS_REASON_BYTES];
+    return catalog_take_text("reason", reason, kept, sizeof kept, msg);
+}
+
+/* A shorter binding beside a longer one would only seem to bound the right. */
+static struct status repeat_check(const struct catalog *c, const char *user, const struct gift *g,
+                                  struct errmsg *msg)
+{
+    const struct access_user *u = access_user_find(&c->access, user);
+    const struct access_holding *h = NULL;
+    if (u != NULL) {
+        HASH_FIND_STR(u->holdings, g->scope.text, h);
+    }
+    for (const struct access_binding *b = h == NULL ? NULL : h->bindings; b != NULL; b = b->next) {
+        if (b->role == g->role && b->until_ms - 1 > g->until_ms - 1) {
+            return status_fail(msg, STATUS_EXISTS,
+                               "%s is %s in %s for longer already: first skep access end %" PRIu64,
+                               user, g->role->name, g->scope.text, b->id);
+        }
+    }
+    return status_ok();
+}
+
+static struct status apply_binding_put(struct catalog *c, const struct command *cmd,
+                                       struct errmsg *msg)
+{
+    const struct command_binding_put *put = &cmd->command_binding_put;
+    struct gift g = {.for_ms = put->for_ms};
+    TRY(person_check(put->user, msg));
+    TRY(reason_check(put->reason, msg));
+    TRY(gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
+    TRY(repeat_check(c, put->user, &g, msg));
+    TRY(bindings_make_room(c, 1, msg));
+    binding_make(c, put->user, &g, access_actor(cmd), put->reason);
+    return status_ok();
+}
+
+/* What the actor may neither read nor end is not there for him. */
+static bool is_hidden(const struct catalog *c, const char *actor, const struct access_scope *scope)
+{
+    uint32_t rights = access_rights(access_user_find(&c->access, actor), scope, c->time_ms);
+    return c->access.mode == ACCESS_ENFORCE &&
+           (rights & (MAY(ACCESS_READ) | MAY(ACCESS_GRANT))) == 0;
+}
+
+static struct status apply_binding_end(struct catalog *c, const struct command *cmd,
+                                       struct errmsg *msg)
+{
+    const uint64_t id = cmd->command_binding_end.id;
+    struct access_binding *b;
+    HASH_FIND(hh, c->access.bindings, &id, sizeof id, b);
+    if (b == NULL || is_hidden(c, access_actor(cmd), &b->scope)) {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "no binding has the id %" PRIu64 "; see skep access list", id);
+    }
+    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &b->scope, msg));
+    TRY(access_keepers_check(c, &(struct access_loss){.binding = b}, msg));
+    binding_end(&c->access, b);
+    return status_ok();
+}
+
+static struct status apply_emergency(struct catalog *c, const struct command *cmd,
+                                     struct errmsg *msg)
+{
+    const char *actor = access_actor(cmd), *reason = cmd->command_access_emergency.reason;
+    const struct access_user *u = access_user_find(&c->access, actor);
+    if (u == NULL || !u->emergency || u->suspended) {
+        return status_fail(msg, STATUS_DENIED,
+                           "%s is no emergency user; a root makes one: skep user emergency NAME",
+                           actor);
+    }
+    if (reason[0] == '\0') {
+        return status_fail(msg, STATUS_INVALID, "an emergency needs a --reason");
+    }
+    TRY(reason_check(reason, msg));
+    /* Beyond the limit if need be: an emergency user has one such binding at most. */
+    const struct gift g = {.role = access_role_find(&c->access, "root"),
+                           .scope = access_cluster,
+                           .until_ms = c->time_ms + ACCESS_EMERGENCY_MS};
+    binding_make(c, actor, &g, ACCESS_BY_EMERGENCY, reason);
+    return status_ok();
+}
+
+/* ---- Namespaces ---- */
+
+static struct status apply_namespace_put(struct catalog *c, const struct command *cmd,
+                                         struct errmsg *msg)
+{
+    const struct command_namespace_put *put = &cmd->command_namespace_put;
+    const char *actor = access_actor(cmd);
+    struct gift g = {.role = access_role_find(&c->access, "owner")};
+    struct name name;
+    TRY(has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, msg));
+    TRY(name_parse("namespace", put->name, strlen(put->name), &name, msg));
+    TRY(access_scope_parse(name.text, &g.scope, msg));
+    if (access_scope_is_cluster(&g.scope) || strlen(name.text) + 2 > NAME_BYTES_MAX) {
+        return status_fail(msg, STATUS_INVALID, "no namespace can be named %s", name.text);
+    }
+    if (access_has_namespace(&c->access, name.text)) {
+        return status_fail(msg, STATUS_EXISTS, "there is a namespace %s", name.text);
+    }
+    if (HASH_COUNT(c->access.namespaces) >= ACCESS_NAMESPACES_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "there are %d namespaces, the most there may be",
+                           ACCESS_NAMESPACES_MAX);
+    }
+    const char *owner = put->owner[0] != '\0' ? put->owner : actor;
+    TRY(person_check(owner, msg));
+    TRY(may_give(c, actor, access_role_rights(g.role, &g.scope), &g.scope, 0, msg));
+    TRY(bindings_make_room(c, 1, msg));
+    access_namespace_put(&c->access, name.text, c->time_ms);
+    binding_make(c, owner, &g, actor, "");
+    return status_ok();
+}
+
+/* Whoever gets the name next must find nothing in it. */
+static struct status namespace_is_empty(const struct catalog *c, const struct access_scope *space,
+                                        struct errmsg *msg)
+{
+    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+        const struct access_scope at = access_scope_of(f->name);
+        if (access_scope_holds(space, &at)) {
+            return status_fail(msg, STATUS_CONFLICT, "namespace %s has functions: delete %s first",
+                               space->text, f->name);
+        }
+    }
+    for (const struct job_function *f = c->jobs.functions; f != NULL; f = f->hh.next) {
+        const struct access_scope at = access_scope_of(f->name);
+        if (access_scope_holds(space, &at)) {
+            return status_fail(msg, STATUS_CONFLICT,
+                               "namespace %s has invocations of %s, which leave after their ttl",
+                               space->text, f->name);
+        }
+    }
+    return status_ok();
+}
+
+static struct status apply_namespace_end(struct catalog *c, const struct command *cmd,
+                                         struct errmsg *msg)
+{
+    struct access *a = &c->access;
+    const char *name = cmd->command_namespace_end.name;
+    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
+    struct access_namespace *n;
+    HASH_FIND_STR(a->namespaces, name, n);
+    if (n == NULL) {
+        return access_has_namespace(a, name)
+                   ? status_fail(msg, STATUS_INVALID, "the namespace default is always there")
+                   : status_fail(msg, STATUS_NOT_FOUND,
+                                 "no namespace is named %.80s; see skep namespace list", name);
+    }
+    struct access_scope space;
+    TRY(access_scope_parse(name, &space, msg));
+    TRY(namespace_is_empty(c, &space, msg));
+    struct access_binding *b, *next_binding;
+    HASH_ITER(hh, a->bindings, b, next_binding) {
+        if (access_scope_holds(&space, &b->scope)) {
+            binding_end(a, b);
+        }
+    }
+    struct access_token *k, *next_token;
+    HASH_ITER(hh, a->tokens, k, next_token) {
+        if (access_scope_holds(&space, &k->scope)) {
+            access_token_free(a, k);
+        }
+    }
+    HASH_DEL(a->namespaces, n);
+    mem_free(n);
+    return status_ok();
+}
+
+/* ---- Roles ---- */
+
+static struct status role_own(const struct catalog *c, const char *name, struct access_role **out,
+                              struct errmsg *msg)
+{
+    HASH_FIND_STR(c->access.roles, name, *out);
+    return *out == NULL && access_role_find(&c->access, name) != NULL
+               ? status_fail(msg, STATUS_INVALID,
+                             "role %s is built in and stays as it is; take another name", name)
+               : status_ok();
+}
+
+/* Whoever is bound to the role gets what is added to it. */
+static struct status apply_role_put(struct catalog *c, const struct command *cmd,
+                                    struct errmsg *msg)
+{
+    const struct command_role_put *put = &cmd->command_role_put;
+    struct access_role *r;
+    struct name name;
+    uint32_t rights = 0;
+    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
+    TRY(name_parse("role", put->name, strlen(put->name), &name, msg));
+    TRY(role_own(c, name.text, &r, msg));
+    TRY(access_rights_parse(put->may, put->may_count, &rights, msg));
+    if (rights == 0) {
+        return status_fail(msg, STATUS_INVALID, "a role needs a permission: --may function.read");
+    }
+    TRY(may_give(c, access_actor(cmd), rights & ~(r == NULL ? 0 : r->rights), &access_cluster, 0,
+                 msg));
+    if (r == NULL && HASH_COUNT(c->access.roles) >= ACCESS_ROLES_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "there are %d roles, the most there may be",
+                           ACCESS_ROLES_MAX);
+    }
+    access_role_put(&c->access, name.text, rights);
+    return status_ok();
+}
+
+static struct status role_is_unused(const struct catalog *c, const struct access_role *r,
+                                    struct errmsg *msg)
+{
+    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        if (b->role == r && access_binding_live(b, c->time_ms)) {
+            return status_fail(msg, STATUS_CONFLICT,
+                               "%s has role %s: first skep access end %" PRIu64, b->user->name,
+                               r->name, b->id);
+        }
+    }
+    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+        if (k->role == r) {
+            return status_fail(msg, STATUS_CONFLICT, "a token has role %s: first skep token end %s",
+                               r->name, k->user + strlen(ACCESS_TOKEN_PREFIX));
+        }
+    }
+    return status_ok();
+}
+
+static struct status apply_role_end(struct catalog *c, const struct command *cmd,
+                                    struct errmsg *msg)
+{
+    struct access_role *r;
+    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
+    TRY(role_own(c, cmd->command_role_end.name, &r, msg));
+    if (r == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no role is named %.80s; see skep role list",
+                           cmd->command_role_end.name);
+    }
+    TRY(role_is_unused(c, r, msg));
+    struct access_binding *b, *next;
+    HASH_ITER(hh, c->access.bindings, b, next) {
+        if (b->role == r) {
+            binding_end(&c->access, b);
+        }
+    }
+    HASH_DEL(c->access.roles, r);
+    mem_free(r);
+    return status_ok();
+}
+
+/* ---- Users ---- */
+
+static struct status user_change_check(const struct catalog *c, const struct command *cmd,
+                                       const struct access_user *u, struct errmsg *msg)
+{
+    const char *actor = access_actor(cmd), *name = cmd->command_user_put.name;
+    switch (cmd->command_user_put.change) {
+    case USER_EMERGENCY:
+        return may_give(c, actor, RIGHTS_ALL, &access_cluster, 0, msg);
+    case USER_ORDINARY:
+        return u != NULL && u->emergency
+                   ? access_keepers_check(c, &(struct access_loss){.emergency = u}, msg)
+                   : status_fail(msg, STATUS_NOT_FOUND, "%s is no emergency user", name);
+    case USER_SUSPEND:
+        return strcmp(actor, name) != 0
+                   ? access_keepers_check(c, &(struct access_loss){.user = u}, msg)
+                   : status_fail(msg, STATUS_INVALID, "nobody suspends himself");
+    case USER_RESUME:
+        return u != NULL && u->suspended
+                   ? status_ok()
+                   : status_fail(msg, STATUS_NOT_FOUND, "%s is not suspended", name);
+    default:
+        return status_fail(msg, STATUS_INVALID, "no such change of a user");
+    }
+}
+
+static struct status apply_user_put(struct catalog *c, const struct command *cmd,
+                                    struct errmsg *msg)
+{
+    const struct command_user_put *put = &cmd->command_user_put;
+    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
+    TRY(person_check(put->name, msg));
+    struct access_user *u = access_user_find(&c->access, put->name);
+    TRY(user_change_check(c, cmd, u, msg));
+    if (u == NULL) {
+        TRY(bindings_make_room(c, 0, msg));
+        u = access_user_put(&c->access, put->name);
+    }
+    if (put->change == USER_EMERGENCY || put->change == USER_ORDINARY) {
+        u->emergency = put->change == USER_EMERGENCY;
+    } else {
+        u->suspended = put->change == USER_SUSPEND;
+    }
+    access_user_tidy(&c->access, u);
+    return status_ok();
+}
+
+/* ---- The mode ---- */
+
+static struct status emergency_users_check(const struct catalog *c, struct errmsg *msg)
+{
+    unsigned count = 0;
+    for (const struct access_user *u = c->access.users; u != NULL; u = u->hh.next) {
+        count += u->emergency && u->seen_ms != 0 && !u->suspended;
+    }
+    if (count >= ACCESS_KEEPERS_MIN && access_keepers(c) >= ACCESS_KEEPERS_MIN) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_CONFLICT,
+                       "enforce needs %d emergency users who have shown that their certificates "
+                       "work, and there are %u: skep user emergency NAME, then skep whoami as each",
+                       ACCESS_KEEPERS_MIN, count);
+}
+
+static struct status owners_check(const struct catalog *c, struct errmsg *msg)
+{
+    struct access owned = {0};
+    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        if (strcmp(b->role->name, "owner") == 0 && access_binding_live(b, c->time_ms) &&
+            !b->user->suspended && strchr(b->scope.text, '/') == NULL) {
+            access_user_put(&owned, b->scope.text);
+        }
+    }
+    const char *lacking = access_user_find(&owned, "default") == NULL ? "default" : NULL;
+    for (const struct access_namespace *n = c->access.namespaces; n != NULL && lacking == NULL;
+         n = n->hh.next) {
+        lacking = access_user_find(&owned, n->name) == NULL ? n->name : NULL;
+    }
+    access_close(&owned);
+    return lacking == NULL ? status_ok()
+                           : status_fail(msg, STATUS_CONFLICT,
+                                         "enforce needs an owner of each namespace: skep access "
+                                         "grant NAME owner --in %s",
+                                         lacking);
+}
+
+static struct status uses_check(const struct catalog *c, struct errmsg *msg)
+{
+    for (const struct access_use *u = c->access.uses; u != NULL; u = u->hh.next) {
+        if (u->time_ms + ACCESS_QUIET_MS > c->time_ms &&
+            !access_use_allowed(&c->access, u, c->time_ms)) {
+            return status_fail(msg, STATUS_CONFLICT,
+                               "%s has used %s in %s within 7 days, which enforce would refuse: "
+                               "see skep access adopt, or give --force",
+                               u->key.user, permission_name((enum permission)u->key.permission),
+                               u->key.scope.text[0] == '\0' ? "some namespace" : u->key.scope.text);
+        }
+    }
+    return status_ok();
+}
+
+static struct status apply_mode(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    const struct command_access_mode *set = &cmd->command_access_mode;
+    const struct access_user *u = access_user_find(&c->access, access_actor(cmd));
+    bool enforced = c->access.mode == ACCESS_ENFORCE;
+    TRY(has_all(c, access_actor(cmd), RIGHTS_ALL, &access_cluster, msg));
+    if (set->mode < ACCESS_OFF || set->mode > ACCESS_ENFORCE) {
+        return status_fail(msg, STATUS_INVALID, "the mode is off, report or enforce");
+    }
+    if (enforced && set->mode != ACCESS_ENFORCE && !u->emergency) {
+        return status_fail(msg, STATUS_DENIED,
+                           "only an emergency user leaves mode enforce; see skep user list");
+    }
+    if (!enforced && set->mode == ACCESS_ENFORCE) {
+        TRY(emergency_users_check(c, msg));
+        TRY(owners_check(c, msg));
+        TRY(set->force ? status_ok() : uses_check(c, msg));
+    }
+    c->access.mode = set->mode;
+    return status_ok();
+}
+
+static struct status apply_found(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    const struct command_access_found *found = &cmd->command_access_found;
+    if (c->access.mode != ACCESS_UNSET) {
+        return status_fail(msg, STATUS_EXISTS, "the cluster has a mode of access already");
+    }
+    if (found->mode < ACCESS_OFF || found->mode > ACCESS_ENFORCE ||
+        (found->mode == ACCESS_ENFORCE && found->roots_count == 0)) {
+        return status_fail(msg, STATUS_INVALID, "access: needs a mode, and for enforce a root");
+    }
+    for (size_t i = 0; i < found->roots_count; i++) {
+        TRY(person_check(found->roots[i].text, msg));
+    }
+    TRY(bindings_make_room(c, found->roots_count, msg));
+    const struct gift g = {.role = access_role_find(&c->access, "root"), .scope = access_cluster};
+    for (size_t i = 0; i < found->roots_count; i++) {
+        binding_make(c, found->roots[i].text, &g, "", "named in scheduler.yaml");
+    }
+    c->access.mode = found->mode;
+    c->access.inherit = found->inherit;
+    return status_ok();
+}
+
+/* ---- Tokens ---- */
+
+static struct status token_user(const char *name, char out[NAME_BYTES_MAX + 1], struct errmsg *msg)
+{
+    struct name parsed;
+    TRY(name_parse("token name", name, strlen(name), &parsed, msg));
+    int size = snprintf(out, NAME_BYTES_MAX + 1, ACCESS_TOKEN_PREFIX "%s", name);
+    return size <= NAME_BYTES_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT, "token name %s is longer than %zu bytes", name,
+                             NAME_BYTES_MAX - strlen(ACCESS_TOKEN_PREFIX));
+}
+
+static struct status tokens_make_room(struct catalog *c, struct errmsg *msg)
+{
+    struct access_token *k, *next;
+    if (HASH_COUNT(c->access.tokens) < ACCESS_TOKENS_MAX) {
+        return status_ok();
+    }
+    HASH_ITER(hh, c->access.tokens, k, next) {
+        if (k->until_ms <= c->time_ms) {
+            access_token_free(&c->access, k);
+        }
+    }
+    return HASH_COUNT(c->access.tokens) < ACCESS_TOKENS_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "there are %d tokens, the most there may be; see skep token end",
+                             ACCESS_TOKENS_MAX);
+}
+
+static struct status apply_token_put(struct catalog *c, const struct command *cmd,
+                                     struct errmsg *msg)
+{
+    const struct command_api_token_put *put = &cmd->command_api_token_put;
+    struct access_token like = {.hash = put->hash, .time_ms = c->time_ms};
+    struct gift g = {.for_ms = put->for_ms};
+    TRY(token_user(put->name, like.user, msg));
+    if (put->for_ms == 0 || digest_is_zero(&put->hash)) {
+        return status_fail(msg, STATUS_INVALID, "a token needs a hash and an end: --for 720h");
+    }
+    TRY(gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
+    struct access_token *known = access_token_find(&c->access, like.user);
+    if (known != NULL && known->until_ms > c->time_ms) {
+        return status_fail(msg, STATUS_EXISTS,
+                           "there is a token %s: take another name, or first skep token end %s",
+                           put->name, put->name);
+    }
+    if (access_token_shown(&c->access, &put->hash, 0) != NULL) {
+        return status_fail(msg, STATUS_EXISTS, "another token has that hash");
+    }
+    if (known != NULL) {
+        access_token_free(&c->access, known);
+    }
+    TRY(tokens_make_room(c, msg));
+    like.role = g.role;
+    like.scope = g.scope;
+    like.until_ms = g.until_ms;
+    (void)snprintf(like.by, sizeof like.by, "%s", access_actor(cmd));
+    access_token_put(&c->access, &like);
+    return status_ok();
+}
+
+static struct status apply_token_end(struct catalog *c, const struct command *cmd,
+                                     struct errmsg *msg)
+{
+    char user[NAME_BYTES_MAX + 1];
+    TRY(token_user(cmd->command_api_token_end.name, user, msg));
+    struct access_token *k = access_token_find(&c->access, user);
+    if (k == NULL || is_hidden(c, access_actor(cmd), &k->scope)) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no token is named %s; see skep token list",
+                           cmd->command_api_token_end.name);
+    }
+    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &k->scope, msg));
+    access_token_free(&c->access, k);
+    return status_ok();
+}
+
+static struct status apply_used(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    for (size_t i = 0; i < cmd->command_access_used.uses_count; i++) {
+        const struct state_use *use = &cmd->command_access_used.uses[i];
+        struct access_use_key key;
+        if (!status_is_ok(access_use_parse(use, &key, NULL))) {
+            continue;
+        }
+        struct access_token *k = access_token_find(&c->access, key.user);
+        struct access_user *u = access_user_find(&c->access, key.user);
+        if (key.permission != PERMISSION_COUNT_) {
+            access_use_put(&c->access, &key, use->time_ms);
+        } else if (k != NULL && use->time_ms >= k->time_ms) {
+            k->used_ms = use->time_ms;
+        } else if (u != NULL) {
+            u->seen_ms = use->time_ms;
+        }
+    }
+    (void)msg;
+    return status_ok();
+}
+
+struct status access_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    static struct status (*const appliers[COMMAND_TYPE_COUNT_])(
+        struct catalog *, const struct command *, struct errmsg *) = {
+        [COMMAND_NAMESPACE_PUT] = apply_namespace_put,
+        [COMMAND_NAMESPACE_END] = apply_namespace_end,
+        [COMMAND_ROLE_PUT] = apply_role_put,
+        [COMMAND_ROLE_END] = apply_role_end,
+        [COMMAND_BINDING_PUT] = apply_binding_put,
+        [COMMAND_BINDING_END] = apply_binding_end,
+        [COMMAND_USER_PUT] = apply_user_put,
+        [COMMAND_ACCESS_MODE] = apply_mode,
+        [COMMAND_ACCESS_FOUND] = apply_found,
+        [COMMAND_ACCESS_EMERGENCY] = apply_emergency,
+        [COMMAND_API_TOKEN_PUT] = apply_token_put,
+        [COMMAND_API_TOKEN_END] = apply_token_end,
+        [COMMAND_ACCESS_USED] = apply_used,
+    };
+    CHECK(appliers[cmd->type] != NULL);
+    return appliers[cmd->type](c, cmd, msg);
+}
+
+/* ---- Certificates of people: who makes one can be that person ---- */
+
+static struct status grant_judge(const struct catalog *c, const char *actor, const char *grant,
+                                 struct gift *g, struct errmsg *msg)
+{
+    const char *at = strchr(grant, '@');
+    struct name role;
+    if (at == NULL) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--grant %.80s: write ROLE@SCOPE, as developer@default", grant);
+    }
+    TRY(name_parse("--grant: role", grant, (size_t)(at - grant), &role, msg));
+    return gift_judge(c, actor, role.text, at + 1, g, msg);
+}
+
+static struct status may_be(const struct catalog *c, const char *actor, const char *name,
+                            struct errmsg *msg)
+{
+    const struct access_user *u = access_user_find(&c->access, name);
+    if (u == NULL || strcmp(actor, name) == 0) {
+        return status_ok();
+    }
+    if (u->emergency) {
+        return may_give(c, actor, RIGHTS_ALL, &access_cluster, 0, msg);
+    }
+    /* In the order of the ids: that of a user's holdings differs after a snapshot. */
+    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        if (b->user == u && access_binding_live(b, c->time_ms)) {
+            TRY(may_give(c, actor, access_role_rights(b->role, &b->scope), &b->scope, b->until_ms,
+                         msg));
+        }
+    }
+    return status_ok();
+}
+
+struct status access_invite_check(const struct catalog *c, const struct command *cmd,
+                                  struct errmsg *msg)
+{
+    const struct command_token_create *create = &cmd->command_token_create;
+    const char *actor = access_actor(cmd);
+    bool grants = create->grant != NULL && create->grant[0] != '\0';
+    if (strcmp(create->role, role_name(ROLE_USER)) != 0) {
+        return grants ? status_fail(msg, STATUS_INVALID, "--grant is for --role user")
+                      : status_ok();
+    }
+    struct gift g = {0};
+    TRY(has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, msg));
+    TRY(status_prefix(msg, may_be(c, actor, create->name, msg), "a certificate for %.63s",
+                      create->name));
+    return grants ? grant_judge(c, actor, create->grant, &g, msg) : status_ok();
+}
+
+static size_t inherited_count(const struct catalog *c, const struct catalog_token *t)
+{
+    size_t count = 0;
+    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        count += strcmp(b->user->name, t->by) == 0;
+    }
+    return count;
+}
+
+struct status access_welcome_check(struct catalog *c, const struct catalog_token *t,
+                                   const char *name, struct errmsg *msg)
+{
+    if (strcmp(t->role, role_name(ROLE_USER)) != 0 ||
+        (c->access.mode == ACCESS_UNSET && t->grant[0] == '\0')) {
+        return status_ok();
+    }
+    struct gift g = {0};
+    TRY(person_check(name, msg));
+    TRY(status_prefix(msg, has_all(c, t->by, MAY(ACCESS_CHANGE), &access_cluster, msg),
+                      "the join token's maker"));
+    TRY(status_prefix(msg, may_be(c, t->by, name, msg),
+                      "%s was granted more than the join token's maker can give", name));
+    if (t->grant[0] != '\0') {
+        TRY(status_prefix(msg, grant_judge(c, t->by, t->grant, &g, msg), "the join token's grant"));
+        return bindings_make_room(c, 1, msg);
+    }
+    return c->access.inherit ? bindings_make_room(c, inherited_count(c, t), msg) : status_ok();
+}
+
+void access_welcome(struct catalog *c, const struct catalog_token *t, const char *name)
+{
+    static const char reason[] = "joined with a token";
+    struct gift g = {0};
+    if (strcmp(t->role, role_name(ROLE_USER)) != 0) {
+        return;
+    }
+    if (t->grant[0] != '\0') {
+        CHECK(status_is_ok(grant_judge(c, t->by, t->grant, &g, NULL)));
+        binding_make(c, name, &g, t->by, reason);
+        return;
+    }
+    if (!c->access.inherit || access_user_find(&c->access, name) != NULL) {
+        return;
+    }
+    /* The new ones come behind, and are not the maker's. */
+    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        if (strcmp(b->user->name, t->by) == 0 && access_binding_live(b, c->time_ms)) {
+            g = (struct gift){.role = b->role, .scope = b->scope, .until_ms = b->until_ms};
+            binding_make(c, name, &g, t->by, reason);
+        }
+    }
+}
+
+struct status access_revoke_check(const struct catalog *c, const struct command *cmd,
+                                  struct errmsg *msg)
+{
+    const struct command named = {.by = cmd->command_revoke.what};
+    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
+    return access_keepers_check(
+        c, &(struct access_loss){.user = access_user_find(&c->access, access_actor(&named))}, msg);
+}

@@ -1,0 +1,225 @@
+/* Access in the state's snapshot, and in its digest. */
+#include "scheduler/state/access_internal.h"
+#include "scheduler/state/catalog_internal.h"
+
+#include <string.h>
+
+#define EXPORT_BEGIN(field, table)                                                                 \
+    out->field = arena_zalloc(arena, HASH_COUNT(a->table), sizeof out->field[0]);                  \
+    if (out->field == NULL) {                                                                      \
+        return status_of(STATUS_NOMEM);                                                            \
+    }
+
+static struct status export_role(const struct access_role *r, struct arena *arena,
+                                 struct state_role *out)
+{
+    *out = (struct state_role){.name = r->name,
+                               .may = arena_zalloc(arena, PERMISSION_COUNT_, sizeof out->may[0])};
+    for (unsigned p = 0; p < PERMISSION_COUNT_ && out->may != NULL; p++) {
+        if ((r->rights >> p & 1) != 0) {
+            out->may[out->may_count++].text = permission_name((enum permission)p);
+        }
+    }
+    return status_of(out->may == NULL ? STATUS_NOMEM : STATUS_OK);
+}
+
+struct status access_export(const struct access *a, struct arena *arena, struct state *out)
+{
+    out->access_mode = a->mode;
+    out->access_inherit = a->inherit;
+    EXPORT_BEGIN(namespaces, namespaces)
+    for (const struct access_namespace *n = a->namespaces; n != NULL; n = n->hh.next) {
+        out->namespaces[out->namespaces_count++] =
+            (struct state_namespace){.name = n->name, .time_ms = n->time_ms};
+    }
+    EXPORT_BEGIN(roles, roles)
+    for (const struct access_role *r = a->roles; r != NULL; r = r->hh.next) {
+        TRY(export_role(r, arena, &out->roles[out->roles_count++]));
+    }
+    EXPORT_BEGIN(users, users)
+    for (const struct access_user *u = a->users; u != NULL; u = u->hh.next) {
+        out->users[out->users_count++] = (struct state_user){.name = u->name,
+                                                             .emergency = u->emergency,
+                                                             .suspended = u->suspended,
+                                                             .seen_ms = u->seen_ms};
+    }
+    EXPORT_BEGIN(bindings, bindings)
+    for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
+        out->bindings[out->bindings_count++] = (struct state_binding){.id = b->id,
+                                                                      .user = b->user->name,
+                                                                      .role = b->role->name,
+                                                                      .scope = b->scope.text,
+                                                                      .until_ms = b->until_ms,
+                                                                      .by = b->by,
+                                                                      .reason = b->reason,
+                                                                      .time_ms = b->time_ms};
+    }
+    EXPORT_BEGIN(api_tokens, tokens)
+    for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
+        out->api_tokens[out->api_tokens_count++] = (struct state_api_token){.name = k->user,
+                                                                            .hash = k->hash,
+                                                                            .role = k->role->name,
+                                                                            .scope = k->scope.text,
+                                                                            .until_ms = k->until_ms,
+                                                                            .by = k->by,
+                                                                            .time_ms = k->time_ms,
+                                                                            .used_ms = k->used_ms};
+    }
+    EXPORT_BEGIN(uses, uses)
+    for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
+        out->uses[out->uses_count++] =
+            (struct state_use){.user = u->key.user,
+                               .scope = u->key.scope.text,
+                               .permission = permission_name((enum permission)u->key.permission),
+                               .time_ms = u->time_ms};
+    }
+    return status_ok();
+}
+
+/* ---- Import ---- */
+
+static struct status name_is_new(const char *what, const char *text, bool known, struct errmsg *msg)
+{
+    struct name name;
+    TRY(name_parse(what, text, strlen(text), &name, msg));
+    return known ? status_fail(msg, STATUS_CORRUPT, "%s %s is there twice", what, text)
+                 : status_ok();
+}
+
+static struct status import_binding(struct access *a, const struct state_binding *from,
+                                    struct errmsg *msg)
+{
+    struct access_binding b = {.id = from->id,
+                               .user = access_user_find(a, from->user),
+                               .role = access_role_find(a, from->role),
+                               .until_ms = from->until_ms,
+                               .time_ms = from->time_ms};
+    const struct access_binding *twin;
+    HASH_FIND(hh, a->bindings, &b.id, sizeof b.id, twin);
+    if (b.user == NULL || b.role == NULL || twin != NULL) {
+        return status_fail(msg, STATUS_CORRUPT,
+                           "a binding of %.80s lacks its user or role, or is there twice",
+                           from->user);
+    }
+    TRY(access_scope_parse(from->scope, &b.scope, msg));
+    TRY(catalog_take_text("binding's maker", from->by, b.by, sizeof b.by, msg));
+    TRY(catalog_take_text("binding's reason", from->reason, b.reason, sizeof b.reason, msg));
+    access_binding_put(a, &b);
+    return status_ok();
+}
+
+static struct status import_token(struct access *a, const struct state_api_token *from,
+                                  struct errmsg *msg)
+{
+    struct access_token k = {.hash = from->hash,
+                             .role = access_role_find(a, from->role),
+                             .until_ms = from->until_ms,
+                             .time_ms = from->time_ms,
+                             .used_ms = from->used_ms};
+    TRY(name_is_new("token", from->name, access_token_find(a, from->name) != NULL, msg));
+    if (k.role == NULL ||
+        strncmp(from->name, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) != 0) {
+        return status_fail(msg, STATUS_CORRUPT, "%s is no token, or lacks its role", from->name);
+    }
+    TRY(catalog_take_text("token", from->name, k.user, sizeof k.user, msg));
+    TRY(access_scope_parse(from->scope, &k.scope, msg));
+    TRY(catalog_take_text("token's maker", from->by, k.by, sizeof k.by, msg));
+    access_token_put(a, &k);
+    return status_ok();
+}
+
+struct status access_import(struct access *a, const struct state *s, struct errmsg *msg)
+{
+    if (s->access_mode > ACCESS_ENFORCE) {
+        return status_fail(msg, STATUS_CORRUPT, "there is no mode of access %u", s->access_mode);
+    }
+    a->mode = s->access_mode;
+    a->inherit = s->access_inherit;
+    for (size_t i = 0; i < s->namespaces_count; i++) {
+        const struct state_namespace *n = &s->namespaces[i];
+        TRY(name_is_new(
+            "namespace", n->name,
+            access_has_namespace(a, n->name) || strcmp(n->name, access_cluster.text) == 0, msg));
+        access_namespace_put(a, n->name, n->time_ms);
+    }
+    for (size_t i = 0; i < s->roles_count; i++) {
+        const struct state_role *r = &s->roles[i];
+        uint32_t rights = 0;
+        TRY(name_is_new("role", r->name, access_role_find(a, r->name) != NULL, msg));
+        TRY(access_rights_parse(r->may, r->may_count, &rights, msg));
+        access_role_put(a, r->name, rights);
+    }
+    for (size_t i = 0; i < s->users_count; i++) {
+        const struct state_user *from = &s->users[i];
+        TRY(name_is_new("user", from->name, access_user_find(a, from->name) != NULL, msg));
+        struct access_user *u = access_user_put(a, from->name);
+        u->emergency = from->emergency;
+        u->suspended = from->suspended;
+        u->seen_ms = from->seen_ms;
+    }
+    for (size_t i = 0; i < s->bindings_count; i++) {
+        TRY(import_binding(a, &s->bindings[i], msg));
+    }
+    for (size_t i = 0; i < s->api_tokens_count; i++) {
+        TRY(import_token(a, &s->api_tokens[i], msg));
+    }
+    for (size_t i = 0; i < s->uses_count; i++) {
+        struct access_use_key key;
+        TRY(access_use_parse(&s->uses[i], &key, msg));
+        if (key.permission == PERMISSION_COUNT_) {
+            return status_fail(msg, STATUS_CORRUPT, "a use of %s has no permission", key.user);
+        }
+        access_use_put(a, &key, s->uses[i].time_ms);
+    }
+    return status_ok();
+}
+
+void access_adopt(struct access *a, const struct state *s)
+{
+    for (size_t i = 0; i < s->namespaces_count; i++) {
+        if (!access_has_namespace(a, s->namespaces[i].name)) {
+            access_namespace_put(a, s->namespaces[i].name, s->namespaces[i].time_ms);
+        }
+    }
+}
+
+/* ---- Digest ---- */
+
+static uint64_t texts(uint64_t h, const char *one, const char *two, const char *three)
+{
+    h = hash_fnv1a(h, one, strlen(one) + 1);
+    return hash_fnv1a(hash_fnv1a(h, two, strlen(two) + 1), three, strlen(three) + 1);
+}
+
+static uint64_t numbers(uint64_t h, uint64_t one, uint64_t two, uint64_t three)
+{
+    const uint64_t all[] = {one, two, three};
+    return hash_fnv1a(h, all, sizeof all);
+}
+
+uint64_t access_digest(uint64_t h, const struct access *a)
+{
+    h = numbers(h, a->mode, a->inherit, HASH_COUNT(a->namespaces));
+    h = numbers(h, HASH_COUNT(a->roles), HASH_COUNT(a->users), HASH_COUNT(a->bindings));
+    for (const struct access_namespace *n = a->namespaces; n != NULL; n = n->hh.next) {
+        h = numbers(texts(h, n->name, "", ""), n->time_ms, 0, 0);
+    }
+    for (const struct access_role *r = a->roles; r != NULL; r = r->hh.next) {
+        h = numbers(texts(h, r->name, "", ""), r->rights, 0, 0);
+    }
+    for (const struct access_user *u = a->users; u != NULL; u = u->hh.next) {
+        h = numbers(texts(h, u->name, "", ""), u->emergency, u->suspended, u->seen_ms);
+    }
+    for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
+        h = texts(texts(h, b->user->name, b->role->name, b->scope.text), b->by, b->reason, "");
+        h = numbers(h, b->id, b->until_ms, b->time_ms);
+    }
+    for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
+        h = texts(texts(h, k->user, k->role->name, k->scope.text), k->by, "", "");
+        h = numbers(hash_fnv1a(h, &k->hash, sizeof k->hash), k->until_ms, k->time_ms, k->used_ms);
+    }
+    for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
+        h = numbers(hash_fnv1a(h, &u->key, sizeof u->key), u->time_ms, 0, 0);
+    }
+    return h;
+}
