@@ -314,6 +314,20 @@ static bool decode(struct scheduler *s, struct bytes payload, struct message *m)
     return status_is_ok(decoded);
 }
 
+static void env_admitted(void *data, uint64_t handle, const struct message *admitted)
+{
+    struct scheduler *s = data;
+    struct message m = *admitted;
+    if (tamper_receive(s, &handle, &m) ||
+        (s->store != NULL && store_receive(s->store, handle, &m))) {
+        return;
+    }
+    core_receive(s->core, scheduler_time(s), handle, &m);
+    if (world_bug(s->world, SIMULATION_BUG_DOUBLE_MESSAGE, 10)) {
+        core_receive(s->core, scheduler_time(s), handle, &m);
+    }
+}
+
 static void on_message(void *data, uint64_t handle, struct endpoint *peer, struct bytes payload)
 {
     struct scheduler *s = data;
@@ -328,13 +342,8 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     if (m.type == MESSAGE_RESULT && m.result.code == STATUS_LIMIT) {
         world_fail(s->world, "%s has sent %s a call for a slot that is taken", s->name, peer->name);
     }
-    if (tamper_receive(s, &handle, &m) ||
-        (s->store != NULL && store_receive(s->store, handle, &m))) {
-        return;
-    }
-    core_receive(s->core, scheduler_time(s), handle, &m);
-    if (world_bug(s->world, SIMULATION_BUG_DOUBLE_MESSAGE, 10)) {
-        core_receive(s->core, scheduler_time(s), handle, &m);
+    if (peer->role != ROLE_USER || core_admit(s->core, scheduler_time(s), handle, &m)) {
+        env_admitted(s, handle, &m);
     }
 }
 
@@ -387,7 +396,8 @@ void scheduler_start(struct scheduler *s)
                                  .send = env_send,
                                  .propose = env_propose,
                                  .random = env_random,
-                                 .payload_dropped = env_dropped};
+                                 .payload_dropped = env_dropped,
+                                 .admitted = env_admitted};
     const struct core_config core_config = {0};
     s->core = mem_must(core_new(&env, &core_config));
     s->clock_offset_us = world_below(w, 1000 * SECOND_US);

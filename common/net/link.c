@@ -175,7 +175,8 @@ static bool tls_begin(struct link *l)
         link_end(l, status_of(STATUS_NOMEM), "out of memory");
         return false;
     }
-    if (l->dialled && (hub->own.role == ROLE_USER || hub->own.role == ROLE_SCHEDULER)) {
+    if (l->dialled && (hub->own.role == ROLE_USER || hub->own.role == ROLE_WEB ||
+                       hub->own.role == ROLE_SCHEDULER)) {
         /* Without the name it takes its turn like others. */
         (void)SSL_set_tlsext_host_name(l->tls.ssl, TLS_NAME_URGENT);
     }

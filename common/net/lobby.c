@@ -206,7 +206,8 @@ bool lobby_member(struct link *l, char text[LINK_REASON_BYTES])
 {
     size_t max = l->hub->limits.connections_max;
     size_t reserve = max / RESERVE_PART < RESERVE_MIN ? RESERVE_MIN : max / RESERVE_PART;
-    bool reserved = l->peer.role == ROLE_USER || l->peer.role == ROLE_SCHEDULER;
+    bool reserved =
+        l->peer.role == ROLE_USER || l->peer.role == ROLE_WEB || l->peer.role == ROLE_SCHEDULER;
     if (l->hub->lobby.members < max + (reserved ? reserve : 0)) {
         l->hub->lobby.members++;
         l->place.member = true;

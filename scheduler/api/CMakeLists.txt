@@ -6,6 +6,7 @@ skep_library(scheduler_api
     ca_key.c
     core_env.c
     deploys.c
+    forwards.c
     function_metrics.c
     gathers.c
     image_chunks.c

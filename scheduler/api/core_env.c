@@ -93,7 +93,8 @@ const struct core_env *core_env_table(void)
                                         .payload_dropped = payload_adapter_dropped,
                                         .isolation_failed = server_metrics_isolation_failed,
                                         .start_took = server_metrics_start_took,
-                                        .refusal = core_refusal};
+                                        .refusal = core_refusal,
+                                        .admitted = requests_admitted};
     return &env;
 }
 

@@ -97,7 +97,7 @@ static struct status join_identity(struct server *s, const struct join *j, struc
     *out = (struct identity){.cluster = s->own.cluster};
     TRY(pki_serial_draw(out->serial, msg));
     TRY(role_parse(j->role, &out->role, msg));
-    if (out->role != ROLE_AGENT && out->role != ROLE_SCHEDULER && out->role != ROLE_USER) {
+    if (out->role == ROLE_JOIN) {
         return status_fail(msg, STATUS_INVALID, "join.role: nobody joins as %s", j->role);
     }
     return name_parse("join.name", j->name, strlen(j->name), &out->name, msg);
@@ -341,6 +341,7 @@ void token_create(struct server *s, struct session *from, const struct message *
                                 .command_token_create = {.id = id,
                                                          .role = arg_find(&m->admin, "role"),
                                                          .name = m->admin.name,
-                                                         .expires_ms = expires_ms}};
+                                                         .expires_ms = expires_ms,
+                                                         .grant = arg_find(&m->admin, "grant")}};
     core_submit(s->core, now, &cmd, on_token_created, job);
 }

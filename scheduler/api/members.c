@@ -5,6 +5,7 @@
 #include "scheduler/api/backups.h"
 #include "scheduler/api/members_policy.h"
 #include "scheduler/api/server_internal.h"
+#include "scheduler/core/access_rows.h"
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/state/settings.h"
 
@@ -594,14 +595,14 @@ static struct status check_change(struct server *s, const struct message *m, str
     if (!core_is_leader(s->core)) {
         return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
     }
-    bool transfer = strcmp(m->admin.action, "cluster.transfer") == 0;
+    bool transfer = action_of(&m->admin) == ACTION_CLUSTER_TRANSFER;
     if (!(transfer && m->admin.name[0] == '\0')) {
         struct name name;
         TRY(name_parse("scheduler name", m->admin.name, strlen(m->admin.name), &name, msg));
     }
     struct catalog_setting *known;
     HASH_FIND_STR(core_catalog(s->core)->schedulers, m->admin.name, known);
-    if (strcmp(m->admin.action, "cluster.add") == 0) {
+    if (action_of(&m->admin) == ACTION_CLUSTER_ADD) {
         TRY(versions_check_known(s, m->admin.name, msg));
         TRY(address_check(arg_find(&m->admin, "address"), 1, msg));
         return check_add(s, m->admin.name, arg_find(&m->admin, "address"), msg);
@@ -615,14 +616,14 @@ static struct status check_change(struct server *s, const struct message *m, str
 
 bool members_admin(struct server *s, struct session *from, const struct message *m)
 {
-    if (strcmp(m->admin.action, "token.create") == 0) {
+    if (action_of(&m->admin) == ACTION_TOKEN_CREATE) {
         token_create(s, from, m);
         return true;
     }
-    bool add = strcmp(m->admin.action, "cluster.add") == 0,
-         remove = strcmp(m->admin.action, "cluster.remove") == 0,
-         promote = strcmp(m->admin.action, "cluster.promote") == 0;
-    if (!add && !remove && !promote && strcmp(m->admin.action, "cluster.transfer") != 0) {
+    bool add = action_of(&m->admin) == ACTION_CLUSTER_ADD,
+         remove = action_of(&m->admin) == ACTION_CLUSTER_REMOVE,
+         promote = action_of(&m->admin) == ACTION_CLUSTER_PROMOTE;
+    if (!add && !remove && !promote && action_of(&m->admin) != ACTION_CLUSTER_TRANSFER) {
         return false;
     }
     struct errmsg msg = {.text = ""};

@@ -19,7 +19,7 @@ static void protocol_text(const struct version_range *r, char out[VERSION_TEXT_B
     }
 }
 
-enum { ROW_FIELDS = 15 };
+enum { ROW_FIELDS = 16 };
 
 /* What all rows have in common, as text. */
 struct shared {
@@ -82,6 +82,7 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"cluster_version", all->version, 1},
         {"cluster_version_possible", all->possible, 1},
         {"cluster_version_why", all->upgrade.why, 0},
+        {"access_mode", access_mode_name(core_access_mode(s->core)), 0},
         {"work_hold", all->hold, 0},
         {"answered", truth(self), 2}};
     memcpy(out->fields, fields, sizeof fields);

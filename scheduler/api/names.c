@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "common/nearest.h"
 #include "scheduler/api/server_internal.h"
+#include "scheduler/core/access_rows.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -28,6 +29,11 @@ static bool each_durable(const struct catalog *c, enum role role, name_visit vis
             }
         }
     } else if (role == ROLE_USER) {
+        for (const struct access_user *u = c->access.users; u != NULL; u = u->hh.next) {
+            if (visit(arg, u->name)) {
+                return true;
+            }
+        }
         for (const struct job_tenant *n = c->jobs.tenants; n != NULL; n = n->hh.next) {
             if (visit(arg, n->name)) {
                 return true;
@@ -42,7 +48,7 @@ static bool each(const struct server *s, enum role role, name_visit visit, void 
 {
     const struct catalog *c = core_catalog(s->core);
     for (const struct session *p = s->sessions; p != NULL; p = p->hh.next) {
-        if (link_peer(p->link)->role == role && visit(arg, link_peer(p->link)->name.text)) {
+        if (p->who.role == role && visit(arg, p->who.name.text)) {
             return true;
         }
     }
@@ -129,7 +135,7 @@ static void on_revoked(void *data, struct status status, const char *message, ui
 bool names_admin(struct server *s, struct session *from, const struct message *m)
 {
     const char *what = m->admin.name, *slash = strchr(what, '/');
-    if (strcmp(m->admin.action, "ca.revoke") != 0 || what[0] == '\0' || !core_is_leader(s->core)) {
+    if (action_of(&m->admin) != ACTION_CA_REVOKE || what[0] == '\0' || !core_is_leader(s->core)) {
         return false;
     }
     struct errmsg msg = {.text = ""};

@@ -247,8 +247,7 @@ static bool restores(const struct server *s, const struct message *m)
 
 void payload_adapter_receive(struct server *s, struct session *from, const struct message *m)
 {
-    if (m->type == MESSAGE_PAYLOAD_PUT && link_peer(from->link)->role == ROLE_USER &&
-        !restores(s, m)) {
+    if (m->type == MESSAGE_PAYLOAD_PUT && from->who.role == ROLE_USER && !restores(s, m)) {
         session_reply(s, from, m->request, STATUS_DENIED,
                       "payloads are put only into an empty cluster, to restore a backup");
         return;

@@ -73,6 +73,7 @@ static bool follow_instance(struct server *s, struct session *from, const struct
     if (r == NULL) {
         return false;
     }
+    r->function = core_logs_function(s->core, m->logs.selector);
     const struct message ask = {
         .type = MESSAGE_LOGS,
         .request = r->id,
@@ -86,6 +87,7 @@ static bool follow_instance(struct server *s, struct session *from, const struct
 static size_t search_ended(struct server *s, struct session *from, const struct message *m,
                            struct id128 instance, bool last)
 {
+    const struct name function = core_logs_function(s->core, m->logs.selector);
     size_t asked = 0;
     for (struct session *p = s->sessions; p != NULL; p = p->hh.next) {
         if (!p->hello || link_dialled(p->link) || link_peer(p->link)->role != ROLE_AGENT) {
@@ -95,6 +97,7 @@ static size_t search_ended(struct server *s, struct session *from, const struct 
         if (r == NULL) {
             break;
         }
+        r->function = function;
         r->search = true;
         r->last = last;
         const struct message ask = {
@@ -309,5 +312,34 @@ void relays_session_closed(struct server *s, uint64_t handle)
         } else if (r->target == handle) {
             target_lost(s, r);
         }
+    }
+}
+
+void relays_cancel(struct server *s, uint64_t client, uint64_t request)
+{
+    struct relay *r, *next;
+    HASH_ITER(hh, s->relays, r, next) {
+        if (r->logs && r->client == client && r->request == request) {
+            stop_following(s, r);
+            relay_free(s, r);
+        }
+    }
+}
+
+void relays_tick(struct server *s)
+{
+    struct relay *r, *next;
+    HASH_ITER(hh, s->relays, r, next) {
+        struct errmsg msg = {.text = ""};
+        if (!r->logs || status_is_ok(core_may_follow(s->core, server_now(s), r->client,
+                                                     r->function.text, &msg))) {
+            continue;
+        }
+        struct session *client = is_last(r) ? session_find(s, r->client) : NULL;
+        if (client != NULL) {
+            log_failure(s, client, r->request, STATUS_DENIED, msg.text);
+        }
+        stop_following(s, r);
+        relay_free(s, r);
     }
 }

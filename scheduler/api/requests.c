@@ -5,6 +5,7 @@
 #include "scheduler/api/payload_adapter.h"
 #include "scheduler/api/seals.h"
 #include "scheduler/api/server_internal.h"
+#include "scheduler/core/access_rows.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -47,13 +48,13 @@ static void timeout_query(struct server *s, struct session *from, const struct m
 
 static void on_query(struct server *s, struct session *from, const struct message *m)
 {
-    if (strcmp(m->query.what, "cluster") == 0) {
+    if (question_of(&m->query) == QUESTION_CLUSTER) {
         members_status(s, from, m);
-    } else if (strcmp(m->query.what, "timeout") == 0) {
+    } else if (question_of(&m->query) == QUESTION_TIMEOUT) {
         timeout_query(s, from, m);
-    } else if (strcmp(m->query.what, "keys") == 0) {
+    } else if (question_of(&m->query) == QUESTION_KEYS) {
         seals_query(s, from, m);
-    } else if (strcmp(m->query.what, "backups") == 0) {
+    } else if (question_of(&m->query) == QUESTION_BACKUPS) {
         backups_query(s, from, m);
     } else {
         to_core(s, from, m);
@@ -107,13 +108,21 @@ static void on_reply(struct server *s, struct session *from, const struct messag
 
 typedef void (*receive)(struct server *s, struct session *from, const struct message *m);
 
-void requests_receive(struct server *s, struct session *from, const struct message *m)
+static void on_cancel(struct server *s, struct session *from, const struct message *m)
+{
+    relays_cancel(s, from->handle, m->call_cancel.call);
+    to_core(s, from, m);
+}
+
+static void route(struct server *s, struct session *from, const struct message *m)
 {
     static const receive receivers[MESSAGE_TYPE_COUNT_] = {
         [MESSAGE_REPLY] = on_reply,
         [MESSAGE_SPAWN] = payload_adapter_receive,
         [MESSAGE_OUTCOME_QUERY] = to_core,
         [MESSAGE_CALL] = to_core,
+        [MESSAGE_CALL_CANCEL] = on_cancel,
+        [MESSAGE_FORWARD] = forwards_receive,
         [MESSAGE_CHUNK_QUERY] = chunks_receive,
         [MESSAGE_CHUNK_MISSING] = chunks_receive,
         [MESSAGE_CHUNK_PUT] = chunks_receive,
@@ -150,4 +159,19 @@ void requests_receive(struct server *s, struct session *from, const struct messa
         return;
     }
     fn(s, from, m);
+}
+
+void requests_receive(struct server *s, struct session *from, const struct message *m)
+{
+    if (from->who.role != ROLE_USER || core_admit(s->core, server_now(s), from->handle, m)) {
+        route(s, from, m);
+    }
+}
+
+void requests_admitted(void *server, uint64_t handle, const struct message *m)
+{
+    struct session *from = session_find(server, handle);
+    if (from != NULL) {
+        route(server, from, m);
+    }
 }

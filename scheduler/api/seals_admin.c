@@ -3,6 +3,7 @@
 #include "scheduler/api/seals_internal.h"
 
 #include "common/mem.h"
+#include "scheduler/core/access_rows.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -137,9 +138,9 @@ static void rewrap(struct server *s, struct key_job *j, const char *by)
 
 bool seals_admin(struct server *s, struct session *from, const struct message *m)
 {
-    bool rotates = strcmp(m->admin.action, "key.rotate") == 0;
+    bool rotates = action_of(&m->admin) == ACTION_KEY_ROTATE;
     char by[2 * NAME_BYTES_MAX];
-    if (!rotates && strcmp(m->admin.action, "key.rewrap") != 0) {
+    if (!rotates && action_of(&m->admin) != ACTION_KEY_REWRAP) {
         return false;
     }
     if (!core_is_leader(s->core)) {

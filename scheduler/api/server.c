@@ -56,6 +56,8 @@ static void on_maintenance(uv_timer_t *timer)
     deploys_tick(s, now.mono_us);
     backups_tick(s, now.mono_us);
     gathers_tick(s, now.mono_us);
+    relays_tick(s);
+    forwards_prune(s);
     chunks_pull(s);
     chunks_collect(s);
     if (now.mono_us - s->renewed_check_us > (uint64_t)RENEW_CHECK_MS * 1000) {

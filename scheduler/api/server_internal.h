@@ -32,6 +32,7 @@ enum {
     CERTIFICATE_VALID_S = 7 * 24 * 3600,
     RENEW_CHECK_MS = 60 * 1000,
     MAINTENANCE_MS = 250,
+    FORWARDS_PRUNE_MS = 10000,
     RECORD_MS = 5000,     /* until the leader looks again whether the catalog has all schedulers */
     RANDOM_POOL = 256,    /* numbers drawn at once */
     PULL_CHUNKS_MAX = 16, /* asked for at once from another scheduler */
@@ -46,6 +47,7 @@ struct session {
     struct session *carrier; /* of a token: skep-web's session, whose link it shares; else NULL */
     struct session *carried; /* of skep-web: its tokens' sessions, by their hashes */
     struct digest token;
+    bool ended; /* its token was gone at the last look */
     UT_hash_handle by_token;
     struct outbound *outbound; /* when this scheduler dialled it */
     bool hello;
@@ -183,7 +185,8 @@ struct server {
     bool stopping, closing;
     unsigned timers_closed;
     uint16_t port;
-    uint64_t refused_role, refused_hello, refused_malformed;
+    uint64_t refused_role, refused_hello, refused_malformed, refused_credential;
+    uint64_t prune_us;     /* when forwards_prune looks next */
     uint64_t raft_dropped; /* messages of other schedulers that the replica did not take */
     void (*on_stopped)(void *data);
     void (*on_fatal)(void *data, const char *why);

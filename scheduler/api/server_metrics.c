@@ -79,6 +79,11 @@ static const struct stat_row rows[] = {
      false},
     {{"skep_messages_refused_total", "Messages refused, by reason.", 1, NULL, 0},
      "reason",
+     "token",
+     SERVER(refused_credential),
+     false},
+    {{"skep_messages_refused_total", "Messages refused, by reason.", 1, NULL, 0},
+     "reason",
      "hello",
      SERVER(refused_hello),
      false},
@@ -233,6 +238,29 @@ static double read_leader(void *data)
     return core_is_leader(s->core) ? 1 : 0;
 }
 
+static uint64_t read_count(void *count)
+{
+    return *(const uint64_t *)count;
+}
+
+static void access_open(struct server *s)
+{
+    static const struct metric_def denied = {
+        "skep_access_denied_total", "Requests that were refused for lack of that permission.", 1,
+        NULL, 0};
+    static const struct metric_def would = {
+        "skep_access_would_deny_total",
+        "Requests that mode enforce would have refused for lack of that permission.", 1, NULL, 0};
+    struct core_stats *stats = &s->own_metrics->core;
+    for (unsigned p = 0; p < PERMISSION_COUNT_; p++) {
+        const struct metric_labels labels =
+            METRIC_LABELS({"permission", permission_name((enum permission)p)});
+        metrics_counter_callback(s->metrics, &denied, labels, read_count, &stats->access_denied[p]);
+        metrics_counter_callback(s->metrics, &would, labels, read_count,
+                                 &stats->access_would_deny[p]);
+    }
+}
+
 struct status server_metrics_open(struct server *s, struct errmsg *msg)
 {
     static const struct metric_def leader = {"skep_raft_leader", "1 on the leader.", 1, NULL, 0};
@@ -252,6 +280,7 @@ struct status server_metrics_open(struct server *s, struct errmsg *msg)
             metrics_counter_callback(s->metrics, &rows[i].def, labels, read_row, h);
         }
     }
+    access_open(s);
     metrics_gauge_callback(s->metrics, &leader, METRIC_NO_LABELS, read_leader, s);
     return status_ok();
 }

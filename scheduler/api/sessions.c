@@ -74,7 +74,7 @@ void session_records_fail(struct server *s, struct session *to, uint64_t request
 
 void session_who(const struct session *p, char out[2 * NAME_BYTES_MAX])
 {
-    const struct identity *who = link_peer(p->link);
+    const struct identity *who = &p->who;
     (void)snprintf(out, 2 * NAME_BYTES_MAX, "%s/%s", role_name(who->role), who->name.text);
 }
 
@@ -173,7 +173,8 @@ static void take_hello(struct server *s, struct session *p, const struct message
             close_older(s, p);
         }
         core_peer_open(s->core, server_now(s), p->handle, who);
-        core_agent_speaks(s->core, p->handle, p->speaks.max);
+        (who->role == ROLE_AGENT ? core_agent_speaks : core_user_speaks)(s->core, p->handle,
+                                                                         p->speaks.max);
     }
 }
 
@@ -212,6 +213,21 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     }
 }
 
+void session_free(struct server *s, struct session *p)
+{
+    forwards_close(s, p);
+    if (p->carrier != NULL) {
+        HASH_DELETE(by_token, p->carrier->carried, p);
+    }
+    members_disconnected(s, p);
+    relays_session_closed(s, p->handle);
+    gathers_session_closed(s, p->handle);
+    backups_session_closed(s, p->handle);
+    core_peer_close(s->core, server_now(s), p->handle);
+    HASH_DEL(s->sessions, p);
+    mem_free(p);
+}
+
 static void on_close(void *data, struct link *l, struct status why, const char *reason)
 {
     struct server *s = data;
@@ -222,13 +238,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
     LOG_AT(level_of(link_peer(l)->role), "disconnected", LOG_STR("peer", link_address(l)),
            LOG_STR("role", role_name(link_peer(l)->role)), LOG_STR("name", link_peer(l)->name.text),
            LOG_STR("code", status_name(why.code)), LOG_STR("why", reason));
-    members_disconnected(s, p);
-    relays_session_closed(s, p->handle);
-    gathers_session_closed(s, p->handle);
-    backups_session_closed(s, p->handle);
-    core_peer_close(s->core, server_now(s), p->handle);
-    HASH_DEL(s->sessions, p);
-    mem_free(p);
+    session_free(s, p);
 }
 
 static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)

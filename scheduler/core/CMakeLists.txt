@@ -1,7 +1,10 @@
 # The leader's decisions. Pure: links the structs, their codec and common, nothing that does I/O.
 skep_library(scheduler_core
   SOURCES
+    access_notes.c
+    access_rows.c
     admin.c
+    admin_access.c
     alert_checks.c
     alerts.c
     answer_table.c
@@ -17,6 +20,7 @@ skep_library(scheduler_core
     finishing.c
     function_names.c
     functions.c
+    gate.c
     handover.c
     instance_watch.c
     instances.c
@@ -32,6 +36,7 @@ skep_library(scheduler_core
     outcomes.c
     pending_shares.c
     query.c
+    query_access.c
     query_functions.c
     query_jobs.c
     query_nodes.c

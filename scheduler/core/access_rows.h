@@ -143,6 +143,27 @@ enum action {
         ACTION_COUNT_
 };
 
+enum access_object {
+    OBJECT_CLUSTER,
+    OBJECT_SOMEWHERE,
+    OBJECT_NAMED,
+    OBJECT_SPEC,
+    OBJECT_INVOCATION,
+    OBJECT_OWN,
+    OBJECT_LOGS,
+    OBJECT_JOINER
+};
+enum access_audit { AUDITED_NONE, AUDITED_APPLIED, AUDITED_NOTED, AUDITED_COUNTED, AUDITED_READ };
+
+struct access_row {
+    const char *name;
+    uint32_t rights; /* one of them is needed */
+    enum access_object object;
+    enum access_audit audit;
+};
+
+/* The row of a user's message, or of its question or action; NULL: there is none. */
+const struct access_row *access_row_of(const struct message *m);
 /* NONE for a name without a row. */
 enum question question_of(const struct query *q);
 enum action action_of(const struct admin *a);

@@ -1,4 +1,6 @@
 /* What operators change: each action is a row of a table and becomes one replicated command. */
+#include "scheduler/core/access_rows.h"
+#include "scheduler/core/admin_access.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/function_names.h"
@@ -275,23 +277,21 @@ static void many_start(struct core *c, struct core_time now, const struct peer *
     }
 }
 
-static const struct {
-    const char *action;
-    admin_make make;
-} actions[] = {
-    {"function.delete", make_function_delete},
-    {"function.rollback", make_function_rollback},
-    {"image.delete", make_image_delete},
-    {"image.gc", make_image_gc},
-    {"node.cordon", make_node_cordon},
-    {"node.uncordon", make_node_uncordon},
-    {"node.drain", make_node_drain},
-    {"node.remove", make_node_remove},
-    {"ca.revoke", make_revoke},
-    {"setting.set", make_setting},
-    {"invocation.cancel", make_cancel},
-    {"dead.redrive", make_redrive},
-    {"dead.purge", make_purge},
+/* Those of access are made by admin_access.c. */
+static const admin_make actions[ACTION_COUNT_] = {
+    [ACTION_FUNCTION_DELETE] = make_function_delete,
+    [ACTION_FUNCTION_ROLLBACK] = make_function_rollback,
+    [ACTION_IMAGE_DELETE] = make_image_delete,
+    [ACTION_IMAGE_GC] = make_image_gc,
+    [ACTION_NODE_CORDON] = make_node_cordon,
+    [ACTION_NODE_UNCORDON] = make_node_uncordon,
+    [ACTION_NODE_DRAIN] = make_node_drain,
+    [ACTION_NODE_REMOVE] = make_node_remove,
+    [ACTION_CA_REVOKE] = make_revoke,
+    [ACTION_SETTING_SET] = make_setting,
+    [ACTION_INVOCATION_CANCEL] = make_cancel,
+    [ACTION_DEAD_REDRIVE] = make_redrive,
+    [ACTION_DEAD_PURGE] = make_purge,
 };
 
 static void on_done(void *data, struct status s, const char *message, uint64_t index)
@@ -320,21 +320,59 @@ static void isolation_asked(struct core *c, uint64_t peer, const struct message 
     send_reply(c, peer, m->request, s.code, msg.text);
 }
 
+static void command_asked(struct core *c, struct core_time now, const struct peer *p,
+                          const struct message *m, struct arena *arena)
+{
+    const enum action action = action_of(&m->admin);
+    struct command cmd = {.by = p->by};
+    struct errmsg msg = {.text = ""};
+    struct status s = actions[action] != NULL ? actions[action](c, &m->admin, &cmd, &msg)
+                                              : admin_access_make(&m->admin, arena, &cmd, &msg);
+    char amount[UNIT_STRING_BYTES];
+    if (status_is_ok(s) && cmd.type == COMMAND_SETTING) {
+        struct command_setting *set = &cmd.command_setting;
+        set->value = setting_written(set->key, set->value, amount);
+    }
+    if (status_is_ok(s) && action == ACTION_NODE_DRAIN) {
+        s = drain_ask(c, now, &m->admin, &msg);
+    }
+    bool durable = cmd.type == COMMAND_INVOCATION_CANCEL || cmd.type == COMMAND_REDRIVE ||
+                   cmd.type == COMMAND_PURGE;
+    const char *function = arg_find(&m->admin, "function");
+    bool many = durable && m->admin.name[0] == '\0' && function[0] != '\0';
+    s = many ? function_name_check(c, function, &msg) : s;
+    if (!status_is_ok(s)) {
+        send_reply(c, p->handle, m->request, s.code, msg.text);
+        return;
+    }
+    if (many) {
+        many_start(c, now, p, m, p->by, cmd.type);
+        return;
+    }
+    struct pending *pending = mem_must(mem_zalloc(1, sizeof *pending));
+    *pending = (struct pending){c, p->handle, m->request};
+    if (durable) {
+        core_submit_work(c, now, &cmd, p->who.name.text, on_done, pending);
+    } else {
+        core_submit(c, now, &cmd, on_done, pending);
+    }
+}
+
 void admin_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     if (!c->leader) {
         send_not_leader(c, peer, m);
         return;
     }
-    if (strcmp(m->admin.action, "isolation.run") == 0) {
+    if (action_of(&m->admin) == ACTION_ISOLATION_RUN) {
         isolation_asked(c, peer, m);
         return;
     }
-    if (strcmp(m->admin.action, "alert.take") == 0) {
+    if (action_of(&m->admin) == ACTION_ALERT_TAKE) {
         alerts_take(c, now, peer, m);
         return;
     }
-    if (strcmp(m->admin.action, "cluster.finalize") == 0) {
+    if (action_of(&m->admin) == ACTION_CLUSTER_FINALIZE) {
         upgrade_finalize(c, now, peer, m);
         return;
     }
@@ -342,49 +380,9 @@ void admin_receive(struct core *c, struct core_time now, uint64_t peer, const st
         return;
     }
     const struct peer *p = peer_find(c, peer);
-    for (size_t i = 0; i < sizeof actions / sizeof actions[0] && p != NULL; i++) {
-        if (strcmp(actions[i].action, m->admin.action) != 0) {
-            continue;
-        }
-        char by[2 * NAME_BYTES_MAX];
-        (void)snprintf(by, sizeof by, "%s/%s", role_name(p->who.role), p->who.name.text);
-        struct command cmd = {.by = by};
-        struct errmsg msg = {.text = ""};
-        struct status s = actions[i].make(c, &m->admin, &cmd, &msg);
-        char amount[UNIT_STRING_BYTES];
-        if (status_is_ok(s) && cmd.type == COMMAND_SETTING) {
-            struct command_setting *set = &cmd.command_setting;
-            set->value = setting_written(set->key, set->value, amount);
-        }
-        if (status_is_ok(s) && strcmp(m->admin.action, "node.drain") == 0) {
-            s = drain_ask(c, now, &m->admin, &msg);
-        }
-        bool durable = cmd.type == COMMAND_INVOCATION_CANCEL || cmd.type == COMMAND_REDRIVE ||
-                       cmd.type == COMMAND_PURGE;
-        const char *function = arg_find(&m->admin, "function");
-        if (durable && m->admin.name[0] == '\0' && function[0] != '\0') {
-            s = function_name_check(c, function, &msg);
-            if (!status_is_ok(s)) {
-                send_reply(c, peer, m->request, s.code, msg.text);
-                return;
-            }
-            many_start(c, now, p, m, by, cmd.type);
-            return;
-        }
-        if (!status_is_ok(s)) {
-            send_reply(c, peer, m->request, s.code, msg.text);
-            return;
-        }
-        struct pending *pending = mem_must(mem_zalloc(1, sizeof *pending));
-        *pending = (struct pending){c, peer, m->request};
-        if (durable) {
-            core_submit_work(c, now, &cmd, p->who.name.text, on_done, pending);
-        } else {
-            core_submit(c, now, &cmd, on_done, pending);
-        }
-        return;
+    if (p != NULL) {
+        struct arena arena = {0};
+        command_asked(c, now, p, m, &arena);
+        arena_close(&arena);
     }
-    char text[REASON_BYTES_MAX];
-    (void)snprintf(text, sizeof text, "no such action: %.60s", m->admin.action);
-    send_reply(c, peer, m->request, STATUS_INVALID, text);
 }

@@ -57,6 +57,20 @@ static void check_clock(struct core *c, struct core_time now)
     }
 }
 
+static void check_emergencies(struct core *c, struct core_time now)
+{
+    for (const struct access_binding *b = c->catalog.access.of_cluster; b != NULL;
+         b = b->cluster_next) {
+        const struct alert_found found = {.kind = ALERT_EMERGENCY,
+                                          .object = b->user->name,
+                                          .command = "skep access list",
+                                          .options = ""};
+        if (b->until_ms > core_wall_ms(c, now) && strcmp(b->by, ACCESS_BY_EMERGENCY) == 0) {
+            alert_raise(c, now, &found, "has made himself root for an hour: %s", b->reason);
+        }
+    }
+}
+
 void alert_check_cluster(struct core *c, struct core_time now)
 {
     const char *hold = durable_hold(c);
@@ -73,6 +87,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
                     "durable work has taken its part of the leader's memory: "
                     "spawns are refused");
     }
+    check_emergencies(c, now);
     check_members(c, now);
     check_clock(c, now);
     retention_watch_alert(c, now);

@@ -272,12 +272,11 @@ void calls_fail_queue(struct core *c, struct core_time now, struct function_stat
     f->pending_us = 0;
 }
 
-void calls_forget_peer(struct core *c, struct core_time now, uint64_t peer)
+void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request)
 {
-    (void)now;
     struct attempt *a, *next;
     HASH_ITER(hh, c->attempts, a, next) {
-        if (a->peer != peer || a->job != NULL) {
+        if (a->peer != peer || a->job != NULL || (request != 0 && a->request != request)) {
             continue;
         }
         if (a->state == ATTEMPT_QUEUED) {

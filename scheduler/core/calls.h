@@ -24,6 +24,7 @@ void calls_lost(struct core *c, struct core_time now, struct attempt *a);
 void calls_fail_queue(struct core *c, struct core_time now, struct function_state *f,
                       enum status_code code, const char *message);
 /* The peer is gone: nobody waits for its calls any more. */
-void calls_forget_peer(struct core *c, struct core_time now, uint64_t peer);
+/* Ends the peer's call of that request without an answer; 0: all his calls. */
+void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request);
 
 #endif

@@ -1,4 +1,5 @@
 #include "scheduler/core/attempts.h"
+#include "scheduler/core/audit.h"
 #include "scheduler/core/calls.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/core_internal.h"
@@ -90,6 +91,7 @@ void core_free(struct core *c)
         mem_free(p);
     }
     alerts_clear(c);
+    access_notes_close(&c->access_notes);
     restore_close(&c->restore);
     catalog_close(&c->catalog);
     mem_free(c);
@@ -117,39 +119,9 @@ void send_reply(struct core *c, uint64_t peer, uint64_t request, enum status_cod
     c->env.send(c->env.data, peer, &m);
 }
 
-/* Each question with an answer of its own kind is told in that kind where the leader is. */
 void send_not_leader(struct core *c, uint64_t peer, const struct message *m)
 {
-    static const char text[] = "this scheduler is not the leader";
-    struct message answer = {.request = m->request};
-    const char *leader = c->leader ? "" : c->leader_address;
-    switch (m->type) {
-    case MESSAGE_CALL:
-        answer.type = MESSAGE_CALL_REPLY;
-        answer.call_reply =
-            (struct call_reply){.code = STATUS_NOT_LEADER, .message = text, .leader = leader};
-        break;
-    case MESSAGE_SPAWN:
-        answer.type = MESSAGE_SPAWN_REPLY;
-        answer.spawn_reply =
-            (struct spawn_reply){.code = STATUS_NOT_LEADER, .message = text, .leader = leader};
-        break;
-    case MESSAGE_OUTCOME_QUERY:
-        answer.type = MESSAGE_OUTCOME;
-        answer.outcome =
-            (struct outcome){.code = STATUS_NOT_LEADER, .message = text, .leader = leader};
-        break;
-    case MESSAGE_QUERY:
-        answer.type = MESSAGE_RECORDS;
-        answer.records =
-            (struct records){.code = STATUS_NOT_LEADER, .message = text, .leader = leader};
-        break;
-    default:
-        answer.type = MESSAGE_REPLY;
-        answer.reply = (struct reply){.code = STATUS_NOT_LEADER, .message = text, .leader = leader};
-        break;
-    }
-    c->env.send(c->env.data, peer, &answer);
+    gate_refuse(c, peer, m, STATUS_NOT_LEADER, "this scheduler is not the leader");
 }
 
 struct id128 core_new_id(struct core *c, struct core_time now)
@@ -167,10 +139,32 @@ void core_peer_open(struct core *c, struct core_time now, uint64_t peer, const s
     struct peer *p = mem_must(mem_zalloc(1, sizeof *p));
     p->handle = peer;
     p->who = *who;
+    (void)snprintf(p->by, sizeof p->by, "%s/%s", role_name(who->role), who->name.text);
     HASH_ADD(hh, c->peers, handle, sizeof p->handle, p);
     if (who->role == ROLE_AGENT) {
         nodes_peer_open(c, now, peer, who->name.text);
     }
+}
+
+void core_token_open(struct core *c, uint64_t peer, const struct identity *who,
+                     const struct digest *hash)
+{
+    CHECK(who->role == ROLE_USER);
+    core_peer_open(c, c->gate.now, peer, who);
+    struct peer *p = peer_find(c, peer);
+    p->by_token = true;
+    p->token = *hash;
+}
+
+void core_user_speaks(struct core *c, uint64_t peer, uint32_t version_max)
+{
+    peer_find(c, peer)->notices = version_max >= ACCESS_VERSION;
+}
+
+bool core_peer_waits(const struct core *c, uint64_t peer)
+{
+    const struct peer *p = peer_find(c, peer);
+    return p != NULL && p->calls > 0;
 }
 
 void core_peer_close(struct core *c, struct core_time now, uint64_t peer)
@@ -184,8 +178,8 @@ void core_peer_close(struct core *c, struct core_time now, uint64_t peer)
         snapshot_orders_forget_peer(c, peer);
     }
     if (p->calls > 0) {
-        outcomes_forget_peer(c, peer);
-        calls_forget_peer(c, now, peer);
+        outcomes_forget_peer(c, peer, 0);
+        calls_forget_peer(c, peer, 0);
     }
     HASH_DEL(c->peers, p);
     mem_free(p);
@@ -209,9 +203,21 @@ static void take_result(struct core *c, struct core_time now, uint64_t peer, con
     dispatch_result(c, now, peer, &kept);
 }
 
-void core_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+static void take_cancel(struct core *c, uint64_t peer, uint64_t request)
+{
+    if (request != 0) {
+        audit_forget(c, peer, request);
+        outcomes_forget_peer(c, peer, request);
+        calls_forget_peer(c, peer, request);
+    }
+}
+
+static void route(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     switch (m->type) {
+    case MESSAGE_CALL_CANCEL:
+        take_cancel(c, peer, m->call_cancel.call);
+        break;
     case MESSAGE_CALL:
         calls_receive(c, now, peer, m);
         break;
@@ -258,6 +264,15 @@ void core_receive(struct core *c, struct core_time now, uint64_t peer, const str
     }
 }
 
+void core_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    const struct peer *p = peer_find(c, peer);
+    c->gate.now = now;
+    c->gate.asker = p != NULL && p->who.role == ROLE_USER ? p : NULL;
+    route(c, now, peer, m);
+    c->gate.asker = NULL;
+}
+
 /* ---- Commands ---- */
 
 /* The function that the command changes; NULL: it is of another kind. */
@@ -302,6 +317,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
 {
     struct errmsg local = {.text = ""};
     c->applying = now;
+    c->gate.now = now;
     uint64_t before_ms = c->catalog.time_ms, retention_ms = c->catalog.jobs.retention_ms;
     struct status s = catalog_apply(&c->catalog, index, cmd, &local);
     if (c->catalog.time_ms > before_ms) {
@@ -452,6 +468,7 @@ void core_proposed(struct core *c, struct core_time now, uint64_t ticket, struct
                    uint64_t index)
 {
     c->applying = now;
+    c->gate.now = now;
     struct proposal *p;
     HASH_FIND(hh, c->proposals, &ticket, sizeof ticket, p);
     if (p == NULL) {
@@ -538,6 +555,7 @@ void core_tick(struct core *c, struct core_time now)
         return;
     }
     clock_tick(c, now);
+    access_notes_tick(c, now);
     alerts_tick(c, now);
     dispatch_expire(c, now);
     durable_tick(c, now);

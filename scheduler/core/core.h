@@ -122,6 +122,7 @@ struct core_stats {
     /* nodes with a breach in their last round */
     uint64_t isolation_nodes_breached;
     uint64_t cluster_version, cluster_version_possible; /* as in core_upgrade */
+    uint64_t access_denied[32], access_would_deny[32];  /* by enum permission */
 };
 
 /* Makes the core. env and config are copied. NULL when out of memory. */
@@ -163,6 +164,10 @@ void core_upgrade(const struct core *c, struct core_time now, struct core_upgrad
 /* Opens a peer for whoever has shown that token; core_peer_close closes it. */
 void core_token_open(struct core *c, uint64_t peer, const struct identity *who,
                      const struct digest *hash);
+/* What a user has said in his hello: without it, he gets no notices. */
+void core_user_speaks(struct core *c, uint64_t peer, uint32_t version_max);
+/* Whether the peer waits for a call or an outcome. */
+bool core_peer_waits(const struct core *c, uint64_t peer);
 /* Judges a message of a user, before anybody acts on it (gate.h). True: go on. False: it was
  * answered, or comes back through core_env.admitted. */
 bool core_admit(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
@@ -173,10 +178,6 @@ NODISCARD struct status core_may_follow(struct core *c, struct core_time now, ui
                                         const char *function, struct errmsg *msg);
 /* The mode in force: enum access_mode. */
 uint32_t core_access_mode(const struct core *c);
-/* Calls fn for each permission, with how often it was refused, and would have been by enforce. */
-void core_refusals(const struct core *c,
-                   void (*fn)(void *data, const char *permission, uint64_t denied, uint64_t would),
-                   void *data);
 
 /* Handles a decoded message that the peer's role may send, and core_admit has let in. */
 void core_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);

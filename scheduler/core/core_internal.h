@@ -3,10 +3,12 @@
 #ifndef SCHEDULER_CORE_CORE_INTERNAL_H
 #define SCHEDULER_CORE_CORE_INTERNAL_H
 
+#include "scheduler/core/access_notes.h"
 #include "scheduler/core/alerts.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/effort.h"
+#include "scheduler/core/gate.h"
 #include "scheduler/core/journal.h"
 #include "scheduler/core/parts.h"
 #include "scheduler/core/pending_shares.h"
@@ -19,8 +21,20 @@
 struct peer {
     uint64_t handle;
     struct identity who;
-    uint32_t calls; /* held for this peer */
+    char by[2 * NAME_BYTES_MAX]; /* role/name */
+    uint32_t calls;              /* held for this peer */
+    bool by_token;               /* he has shown the one of this hash, and no certificate */
+    struct digest token;
+    bool notices;  /* he reads them */
+    uint32_t told; /* the rights that notices have named */
     UT_hash_handle hh;
+};
+
+enum { INSTANCE_PASTS_MAX = 1024 };
+
+struct instance_past {
+    struct id128 id;
+    char function[NAME_BYTES_MAX + 1];
 };
 
 struct proposal {
@@ -49,6 +63,8 @@ struct core {
     struct retention_watch retention;
     struct upgrade upgrade;
     struct alerts alerts;
+    struct gate gate;
+    struct access_notes access_notes;
     struct audit audit;
     struct core_stats stats;
     struct usages usages;
@@ -68,6 +84,8 @@ struct core {
     struct instance *instances;
     struct instance *idle; /* of SHELF_IDLE */
     struct wheel watches;
+    struct instance_past pasts[INSTANCE_PASTS_MAX]; /* a ring of those that ended last */
+    uint64_t pasts_count;
     struct function_state *functions;
     struct function_state *awake;
     uint32_t awake_count;

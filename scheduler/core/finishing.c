@@ -111,8 +111,9 @@ static void journal_failure(struct core *c, struct core_time now, const struct a
 {
     char id[ID_STRING_BYTES];
     id_format(a->id, INVOCATION_PREFIX, id);
-    journal_add(c, now, id, "attempt %u of %s on %s ended with %s: %.100s", a->attempt,
-                a->function->name, node, status_name((enum status_code)r->code), r->message);
+    journal_of(c, now, ABOUT(.function = a->function->name, .subject = id, .quotes = true),
+               "attempt %u of %s on %s ended with %s: %.100s", a->attempt, a->function->name, node,
+               status_name((enum status_code)r->code), r->message);
 }
 
 void durable_ended(struct core *c, struct core_time now, struct attempt *a, const struct result *r,

@@ -34,7 +34,9 @@ struct status function_unknown(const struct core *c, const char *name, const cha
     unsigned count = 0;
     for (const struct catalog_function *f = c->catalog.functions;
          f != NULL && count < NAMES_COMPARED_MAX; f = f->hh.next, count++) {
-        nearest_offer(&n, f->name);
+        if (gate_sees(c, f->name)) {
+            nearest_offer(&n, f->name);
+        }
     }
     if (n.name[0] == '\0') {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %.80s%s", name, otherwise);

@@ -14,12 +14,14 @@
 
 struct peer;
 
+/* All zeros is a valid one. */
+struct gate {
+    struct core_time now;     /* of the event that is being handled */
+    const struct peer *asker; /* the user whose message is; NULL: none is */
+};
+
 /* Whether people are refused what no binding allows. */
 bool gate_enforces(const struct core *c);
-/* Whether the peer is held to its rights: a token, or anybody in mode enforce. */
-bool gate_holds(const struct core *c, const struct peer *p);
-/* What the peer's bindings or token allow there now, whatever the mode is. */
-uint32_t gate_rights(const struct core *c, const struct peer *p, const struct access_scope *scope);
 
 /* Whether the user whose message is being handled has one of those rights there, or needs none.
  * True outside of a user's message. */
@@ -28,6 +30,9 @@ bool gate_may(const struct core *c, uint32_t rights, const struct access_scope *
 bool gate_sees(const struct core *c, const char *name);
 /* Whether the peer may learn how the invocation ended. What he may not is unknown to him. */
 bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j);
+/* Whether the user whose message is being handled may read its key and its error, in which its
+ * input may show. */
+bool gate_reads_error(const struct core *c, const struct job *j);
 
 /* Goes on with a request that was held: judges it again, then hands it to core_env.admitted. */
 void gate_resume(struct core *c, struct core_time now, uint64_t peer, const struct message *m);

@@ -249,7 +249,7 @@ bool handover_yield(struct core *c, struct core_time now, struct function_state 
     }
     yields->evicting = true;
     instance_changed(c, yields);
-    journal_add(c, now, f->name, "an instance on %s gives way to the new revision",
-                yields->node->name);
+    journal_of(c, now, ABOUT(.function = f->name),
+               "an instance on %s gives way to the new revision", yields->node->name);
     return true;
 }

@@ -254,7 +254,8 @@ void instance_retire(struct core *c, struct core_time now, struct instance *i, c
     i->node->stopping++;
     room_node_changed(c, i->node);
     instance_changed(c, i);
-    journal_add(c, now, i->function->name, "stop an instance on %s: %s", i->node->name, reason);
+    journal_of(c, now, ABOUT(.function = i->function->name), "stop an instance on %s: %s",
+               i->node->name, reason);
     instance_send_stop(c, i->node->peer, i->id, false, reason);
 }
 
@@ -274,7 +275,8 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     if (wanted) {
         char text[ID_STRING_BYTES];
         id_format(i->id, INSTANCE_PREFIX, text);
-        journal_add(c, now, f->name, "instance %s on %s ended: %s", text, i->node->name, message);
+        journal_of(c, now, ABOUT(.function = f->name, .quotes = true),
+                   "instance %s on %s ended: %s", text, i->node->name, message);
     }
     enum status_code lost = i->forced ? STATUS_UNKNOWN : code == STATUS_OK ? STATUS_CRASHED : code;
     dispatch_fail_instance(c, now, i, lost, message);
@@ -283,6 +285,9 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     if (began || i->gpu_millis % 1000 != 0) { /* Others may have used a shared device before. */
         node_gpus_doubt(c, now, i);
     }
+    struct instance_past *past = &c->pasts[c->pasts_count++ % INSTANCE_PASTS_MAX];
+    past->id = i->id;
+    memcpy(past->function, f->name, sizeof past->function);
     if (began) {
         f->ended = i->id; /* One that was refused has said nothing. */
     }
@@ -356,4 +361,15 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         dispatch(c, now, i->function);
         i->just_ready = false;
     }
+}
+
+const char *instance_function_name(const struct core *c, struct id128 id)
+{
+    const struct instance *i = instance_find(c, id);
+    for (size_t k = 0; i == NULL && k < INSTANCE_PASTS_MAX; k++) {
+        if (id_compare(c->pasts[k].id, id) == 0) {
+            return c->pasts[k].function;
+        }
+    }
+    return i == NULL ? "" : i->function->name;
 }

@@ -102,5 +102,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
                      const struct instance_report *r, enum status_code code);
 /* Forgets all instances; nothing runs on them. */
 void instances_clear(struct core *c);
+/* The function of an instance that runs, or is one of the last that ended; "" of any other. */
+const char *instance_function_name(const struct core *c, struct id128 id);
 
 #endif

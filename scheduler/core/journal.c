@@ -26,14 +26,10 @@ static struct journal_entry *journal_find(struct journal *j, struct core_time no
     return NULL;
 }
 
-void journal_add(struct core *c, struct core_time now, const char *subject, const char *format, ...)
+static void entry_put(struct core *c, struct core_time now, const char *subject,
+                      const struct journal_about *about, const char *text)
 {
     struct journal *j = &c->journal;
-    char text[REASON_BYTES_MAX];
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(text, sizeof text, format, args);
-    va_end(args);
     size_t size = strlen(text);
     uint32_t hash =
         (uint32_t)hash_fnv1a(hash_fnv1a(HASH_FNV1A, subject, strlen(subject)), text, size);
@@ -45,9 +41,40 @@ void journal_add(struct core *c, struct core_time now, const char *subject, cons
         e->first_ms = now.unix_ms;
         e->times = 0;
         (void)snprintf(e->subject, sizeof e->subject, "%s", subject);
+        (void)snprintf(e->function, sizeof e->function, "%s", about->function);
+        e->quotes = about->quotes;
         memcpy(e->text, text, size + 1);
     }
     e->unix_ms = now.unix_ms;
     e->times++;
     e->order = ++j->order;
+}
+
+void journal_add(struct core *c, struct core_time now, const char *subject, const char *format, ...)
+{
+    char text[REASON_BYTES_MAX];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    entry_put(c, now, subject, &(struct journal_about){.function = ""}, text);
+}
+
+void journal_of(struct core *c, struct core_time now, struct journal_about about,
+                const char *format, ...)
+{
+    char text[REASON_BYTES_MAX];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    entry_put(c, now, about.subject != NULL ? about.subject : about.function, &about, text);
+}
+
+const char *journal_other(const char *function, const char *other)
+{
+    struct name own, his;
+    qname_namespace(function, &own);
+    qname_namespace(other, &his);
+    return strcmp(own.text, his.text) == 0 ? other : "a function of another namespace";
 }

@@ -11,6 +11,8 @@ struct journal_entry {
     uint64_t order;                   /* the last event has the highest */
     char subject[NAME_BYTES_MAX + 1]; /* function or node name, or an id */
     char text[REASON_BYTES_MAX];
+    char function[NAME_BYTES_MAX + 1]; /* whose readers may see it; empty: those of the cluster */
+    bool quotes;
 };
 
 struct journal {
@@ -19,7 +21,19 @@ struct journal {
     uint64_t count, order;
 };
 
-/* An event that repeats is one entry, which counts. */
+struct journal_about {
+    const char *function;
+    const char *subject; /* NULL: the function */
+    bool quotes;         /* behind the first ": " stand the function's own words, as in its log */
+};
+#define ABOUT(...) ((struct journal_about){__VA_ARGS__})
+
+/* An event of a function, which must name no function of another namespace. */
+void journal_of(struct core *c, struct core_time now, struct journal_about about,
+                const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* What an event of the function calls the other one. */
+const char *journal_other(const char *function, const char *other);
+/* An event of a node or of the cluster. An event that repeats is one entry, which counts. */
 void journal_add(struct core *c, struct core_time now, const char *subject, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 

@@ -178,6 +178,7 @@ void obstacles_note(struct core *c, struct core_time now, struct function_state 
                        HASH_COUNT(c->nodes));
     }
     if (news && o->known) {
-        journal_add(c, now, f->name, "no node fits an instance: %s", f->pending_why);
+        journal_of(c, now, ABOUT(.function = f->name), "no node fits an instance: %s",
+                   f->pending_why);
     }
 }

@@ -10,8 +10,28 @@
 
 enum { READINGS_MAX = 65536 };
 
+static const char unknown_text[] =
+    "no such durable invocation is known (any more: results leave after their ttl)";
+
+static void outcome_fail(struct core *c, uint64_t peer, uint64_t request, enum status_code code,
+                         const char *text)
+{
+    const struct message m = {
+        .type = MESSAGE_OUTCOME,
+        .request = request,
+        .outcome = {.code = code,
+                    .message = text,
+                    .leader = code == STATUS_NOT_LEADER ? c->leader_address : ""}};
+    c->env.send(c->env.data, peer, &m);
+}
+
+/* The right may have ended while the peer waited. */
 static void outcome_send(struct core *c, uint64_t peer, uint64_t request, const struct job *j)
 {
+    if (!gate_reads_outcome(c, peer, j)) {
+        outcome_fail(c, peer, request, STATUS_NOT_FOUND, unknown_text);
+        return;
+    }
     struct arena a = {0};
     struct state_job s;
     char held[REASON_BYTES_MAX] = "";
@@ -47,18 +67,6 @@ static void outcome_send(struct core *c, uint64_t peer, uint64_t request, const 
     arena_close(&a);
 }
 
-static void outcome_fail(struct core *c, uint64_t peer, uint64_t request, enum status_code code,
-                         const char *text)
-{
-    const struct message m = {
-        .type = MESSAGE_OUTCOME,
-        .request = request,
-        .outcome = {.code = code,
-                    .message = text,
-                    .leader = code == STATUS_NOT_LEADER ? c->leader_address : ""}};
-    c->env.send(c->env.data, peer, &m);
-}
-
 static void waiter_free(struct core *c, struct waiter *w)
 {
     wheel_remove(&w->deadline);
@@ -71,9 +79,6 @@ static void waiter_free(struct core *c, struct waiter *w)
     }
     mem_free(w);
 }
-
-static const char unknown_text[] =
-    "no such durable invocation is known (any more: results leave after their ttl)";
 
 /* ---- Reading the present: a leader that was cut off or stood still may have been replaced without
  * knowing, and its state is of the past then. So "not there" and "not yet" are said only after a
@@ -151,6 +156,7 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
         outcome_fail(c, peer, m->request, STATUS_NOT_FOUND, unknown_text);
         return;
     }
+    j = j != NULL && gate_reads_outcome(c, peer, j) ? j : NULL;
     if (j != NULL && (j->state == INVOCATION_DONE || j->state == INVOCATION_CANCELED)) {
         outcome_send(c, peer, m->request, j); /* An end that stays: true whoever leads. */
         return;
@@ -190,12 +196,12 @@ void outcomes_expire(struct core *c, struct core_time now)
     }
 }
 
-void outcomes_forget_peer(struct core *c, uint64_t peer)
+void outcomes_forget_peer(struct core *c, uint64_t peer, uint64_t request)
 {
     struct waiter *w, *next;
     DL_FOREACH_SAFE2(c->waiters, w, next, all_next)
     {
-        if (w->peer == peer) {
+        if (w->peer == peer && (request == 0 || w->request == request)) {
             waiter_free(c, w);
         }
     }

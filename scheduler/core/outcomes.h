@@ -25,7 +25,7 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
 void outcomes_tell(struct core *c, struct job *j, enum job_change change);
 /* Answers those whose wait is over. */
 void outcomes_expire(struct core *c, struct core_time now);
-void outcomes_forget_peer(struct core *c, uint64_t peer);
+void outcomes_forget_peer(struct core *c, uint64_t peer, uint64_t request);
 void outcomes_role_lost(struct core *c);
 
 #endif

@@ -1,5 +1,6 @@
 /* What people ask: each question is a row of a table and is answered with records, which the
  * command line prints as a table or JSON. */
+#include "scheduler/core/access_rows.h"
 #include "scheduler/core/alerts.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
@@ -23,7 +24,10 @@ static void image_row(const struct core *c, struct table *t, const struct catalo
     put(t, "name", VALUE_TEXT, i->spec.name);
     put(t, "digest", VALUE_TEXT, hex);
     put_number(t, "bytes", i->spec.bytes);
-    put(t, "used_by", VALUE_TEXT, user == NULL ? "" : user);
+    put(t, "used_by", VALUE_TEXT,
+        user == NULL         ? ""
+        : gate_sees(c, user) ? user
+                             : "another namespace");
     put_number(t, "created_ms", i->time_ms);
     put_number(t, "index", i->index);
 }
@@ -73,7 +77,8 @@ static struct status ask_instances(const struct core *c, const struct query *q, 
     static const char *const states[] = {"", "starting", "ready", "stopping", "ended"};
     TRY(function_name_check(c, q->name, msg));
     for (struct instance *i = c->instances; i != NULL; i = i->hh.next) {
-        if (q->name[0] != '\0' && strcmp(q->name, i->function->name) != 0) {
+        if (q->name[0] == '\0' ? !gate_sees(c, i->function->name)
+                               : strcmp(q->name, i->function->name) != 0) {
             continue;
         }
         row_begin(t);
@@ -139,35 +144,43 @@ static struct status ask_settings(const struct core *c, const struct query *q, s
     return status_ok();
 }
 
-static const struct {
-    const char *what;
-    struct status (*ask)(const struct core *c, const struct query *q, struct table *t,
-                         struct errmsg *msg);
-} questions[] = {
-    {"functions", ask_functions},
-    {"images", ask_images},
-    {"image", ask_image},
-    {"function", ask_function},
-    {"history", ask_history},
-    {"nodes", ask_nodes},
-    {"node", ask_node},
-    {"drain", ask_drain},
-    {"gpus", ask_gpus},
-    {"isolation", ask_isolation},
-    {"isolation_checks", ask_isolation_checks},
-    {"instances", ask_instances},
-    {"snapshots", ask_snapshots},
-    {"snapshot", ask_snapshot},
-    {"snapshot_why", ask_snapshot_why},
-    {"tokens", ask_tokens},
-    {"revoked", ask_revoked},
-    {"why", ask_why},
-    {"invocations", ask_invocations},
-    {"invocation", ask_invocation},
-    {"dead", ask_dead},
-    {"schedules", ask_schedules},
-    {"tenants", ask_tenants},
-    {"settings", ask_settings},
+static struct status (*const questions[QUESTION_COUNT_])(const struct core *c,
+                                                         const struct query *q, struct table *t,
+                                                         struct errmsg *msg) = {
+    [QUESTION_FUNCTIONS] = ask_functions,
+    [QUESTION_IMAGES] = ask_images,
+    [QUESTION_IMAGE] = ask_image,
+    [QUESTION_FUNCTION] = ask_function,
+    [QUESTION_HISTORY] = ask_history,
+    [QUESTION_NODES] = ask_nodes,
+    [QUESTION_NODE] = ask_node,
+    [QUESTION_DRAIN] = ask_drain,
+    [QUESTION_GPUS] = ask_gpus,
+    [QUESTION_ISOLATION] = ask_isolation,
+    [QUESTION_ISOLATION_CHECKS] = ask_isolation_checks,
+    [QUESTION_INSTANCES] = ask_instances,
+    [QUESTION_SNAPSHOTS] = ask_snapshots,
+    [QUESTION_SNAPSHOT] = ask_snapshot,
+    [QUESTION_SNAPSHOT_WHY] = ask_snapshot_why,
+    [QUESTION_TOKENS] = ask_tokens,
+    [QUESTION_REVOKED] = ask_revoked,
+    [QUESTION_WHY] = ask_why,
+    [QUESTION_INVOCATIONS] = ask_invocations,
+    [QUESTION_INVOCATION] = ask_invocation,
+    [QUESTION_DEAD] = ask_dead,
+    [QUESTION_SCHEDULES] = ask_schedules,
+    [QUESTION_TENANTS] = ask_tenants,
+    [QUESTION_SETTINGS] = ask_settings,
+    [QUESTION_WHOAMI] = ask_whoami,
+    [QUESTION_NAMESPACES] = ask_namespaces,
+    [QUESTION_NAMESPACE] = ask_namespaces,
+    [QUESTION_ROLES] = ask_roles,
+    [QUESTION_BINDINGS] = ask_bindings,
+    [QUESTION_ACCESS_WHO] = ask_access_who,
+    [QUESTION_ACCESS_CAN] = ask_access_can,
+    [QUESTION_ACCESS_ADOPT] = ask_access_adopt,
+    [QUESTION_USERS] = ask_users,
+    [QUESTION_API_TOKENS] = ask_api_tokens,
 };
 
 void query_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
@@ -179,13 +192,11 @@ void query_receive(struct core *c, struct core_time now, uint64_t peer, const st
     struct table t = {.now = now, .page = m->query.page, .pages = m->query.pages};
     struct errmsg msg = {.text = ""};
     struct status s = status_fail(&msg, STATUS_INVALID, "no such question: %.60s", m->query.what);
-    for (size_t i = 0; i < sizeof questions / sizeof questions[0]; i++) {
-        if (strcmp(questions[i].what, m->query.what) == 0) {
-            s = questions[i].ask(c, &m->query, &t, &msg);
-            break;
-        }
+    const enum question asked = question_of(&m->query);
+    if (questions[asked] != NULL) {
+        s = questions[asked](c, &m->query, &t, &msg);
     }
-    if (strcmp(m->query.what, "alerts") == 0) { /* The one question that changes what is kept. */
+    if (asked == QUESTION_ALERTS) { /* The one question that changes what is kept. */
         alerts_list(c, &t);
         s = status_ok();
     }

@@ -70,7 +70,9 @@ struct status ask_functions(const struct core *c, const struct query *q, struct 
         return status_ok();
     }
     for (struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
-        function_row(c, t, f);
+        if (gate_sees(c, f->name)) {
+            function_row(c, t, f);
+        }
     }
     return status_ok();
 }

@@ -10,6 +10,26 @@
 NODISCARD struct status find_function(const struct core *c, const char *name,
                                       const struct catalog_function **out, struct errmsg *msg);
 
+/* query_access.c */
+struct status ask_whoami(const struct core *c, const struct query *q, struct table *t,
+                         struct errmsg *msg);
+struct status ask_namespaces(const struct core *c, const struct query *q, struct table *t,
+                             struct errmsg *msg);
+struct status ask_roles(const struct core *c, const struct query *q, struct table *t,
+                        struct errmsg *msg);
+struct status ask_bindings(const struct core *c, const struct query *q, struct table *t,
+                           struct errmsg *msg);
+struct status ask_access_who(const struct core *c, const struct query *q, struct table *t,
+                             struct errmsg *msg);
+struct status ask_access_can(const struct core *c, const struct query *q, struct table *t,
+                             struct errmsg *msg);
+struct status ask_access_adopt(const struct core *c, const struct query *q, struct table *t,
+                               struct errmsg *msg);
+struct status ask_users(const struct core *c, const struct query *q, struct table *t,
+                        struct errmsg *msg);
+struct status ask_api_tokens(const struct core *c, const struct query *q, struct table *t,
+                             struct errmsg *msg);
+
 /* query_functions.c: all functions, one with its manifest, and its revisions. */
 struct status ask_functions(const struct core *c, const struct query *q, struct table *t,
                             struct errmsg *msg);

@@ -36,8 +36,9 @@ static void job_row(const struct core *c, struct table *t, const struct job *j)
     put_number(t, "attempts", j->attempt > s.attempts ? j->attempt : s.attempts);
     put_number(t, "crashes", s.crashes);
     put(t, "code", VALUE_TEXT, status_name(status_from_wire(s.code)));
-    put(t, "message", VALUE_TEXT, s.message);
-    put(t, "key", VALUE_TEXT, s.key);
+    bool reads = gate_reads_error(c, j);
+    put(t, "message", VALUE_TEXT, reads ? s.message : "");
+    put(t, "key", VALUE_TEXT, reads ? s.key : "");
     put(t, "node", VALUE_TEXT, j->running != NULL ? j->running->instance->node->name : s.node);
     put_number(t, "payload_bytes", s.payload_bytes);
     put_number(t, "output_bytes", s.output_bytes);
@@ -85,7 +86,8 @@ static struct status job_rows(const struct core *c, const struct query *q, const
     TRY(job_first(c, q, &j, msg));
     size_t left = q->limit == 0 || q->limit > JOB_ROWS_MAX + 1 ? JOB_ROWS_MAX : q->limit;
     for (; j != NULL && left > 0; j = job_step(j, q->newest)) {
-        bool wanted = (q->name[0] == '\0' || strcmp(q->name, j->function->name) == 0) &&
+        bool wanted = (q->name[0] == '\0' ? gate_sees(c, j->function->name)
+                                          : strcmp(q->name, j->function->name) == 0) &&
                       (state[0] == '\0' || strcmp(state, query_job_state(j)) == 0);
         if (wanted && !j->marker) {
             job_row(c, t, j);
@@ -129,7 +131,7 @@ struct status ask_invocation(const struct core *c, const struct query *q, struct
     struct errmsg ignored = {.text = ""};
     if (status_is_ok(id_parse(q->name, INVOCATION_PREFIX, &id, &ignored))) {
         const struct job *j = jobs_find(&c->catalog.jobs, id);
-        if (j != NULL) {
+        if (j != NULL && gate_sees(c, j->function->name)) {
             job_shown(c, t, j);
         }
     } else {
@@ -137,7 +139,8 @@ struct status ask_invocation(const struct core *c, const struct query *q, struct
         for (struct job *j = c->catalog.jobs.jobs; j != NULL && rows < 10; j = j->hh.next) {
             char text[ID_STRING_BYTES];
             id_format(j->id, INVOCATION_PREFIX, text);
-            if (!j->marker && strncmp(text, q->name, size) == 0) {
+            if (!j->marker && strncmp(text, q->name, size) == 0 &&
+                gate_sees(c, j->function->name)) {
                 job_shown(c, t, j);
                 rows++;
             }
@@ -157,7 +160,7 @@ struct status ask_schedules(const struct core *c, const struct query *q, struct 
     for (struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
         const struct function_spec *s = &catalog_current(f)->spec;
         for (size_t i = 0; i < s->schedules_count; i++) {
-            if (q->name[0] != '\0' && strcmp(q->name, f->name) != 0) {
+            if (q->name[0] == '\0' ? !gate_sees(c, f->name) : strcmp(q->name, f->name) != 0) {
                 continue;
             }
             const struct schedule_spec *k = &s->schedules[i];

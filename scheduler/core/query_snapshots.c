@@ -63,7 +63,8 @@ static void snapshot_rows(const struct core *c, struct table *t, const char *fun
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         for (size_t k = 0; k < n->snapshots.snapshots_count; k++) {
             const struct snapshot_report *s = &n->snapshots.snapshots[k];
-            if (function[0] == '\0' || strcmp(function, s->function) == 0) {
+            if (function[0] == '\0' ? gate_sees(c, s->function)
+                                    : strcmp(function, s->function) == 0) {
                 snapshot_row(c, t, n, s);
                 if (keys) {
                     put_key(t, s);

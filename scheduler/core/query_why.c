@@ -137,7 +137,8 @@ static bool subject_is_known(const struct core *c, const char *name)
 {
     struct id128 id;
     struct errmsg ignored = {.text = ""};
-    bool known = strcmp(name, "cluster") == 0 || function_is_known(c, name) ||
+    bool known = strcmp(name, "cluster") == 0 ||
+                 (function_is_known(c, name) && gate_sees(c, name)) ||
                  catalog_node_find(&c->catalog, name) != NULL ||
                  status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, &ignored)) ||
                  status_is_ok(id_parse(name, INSTANCE_PREFIX, &id, &ignored));
@@ -148,21 +149,60 @@ static bool subject_is_known(const struct core *c, const char *name)
     return known;
 }
 
+/* Whether the asker may learn of what the name means now. The journal has its own readers. */
+static bool subject_shows(const struct core *c, const char *name)
+{
+    struct id128 id;
+    if (status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, NULL))) {
+        const struct job *j = jobs_find(&c->catalog.jobs, id);
+        return j == NULL || gate_sees(c, j->function->name);
+    }
+    if (status_is_ok(id_parse(name, INSTANCE_PREFIX, &id, NULL))) {
+        const struct instance *i = instance_find(c, id);
+        return i == NULL || gate_sees(c, i->function->name);
+    }
+    return name[0] == '\0' || gate_sees(c, name);
+}
+
+/* What the asker may read of an entry. False: nothing. */
+static bool entry_text(const struct core *c, const struct journal_entry *e,
+                       char out[REASON_BYTES_MAX])
+{
+    const struct access_scope scope = access_scope_of(e->function);
+    if (e->function[0] == '\0' ? !gate_may(c, MAY(CLUSTER_READ), &access_cluster)
+                               : !gate_sees(c, e->function)) {
+        return false;
+    }
+    memcpy(out, e->text, sizeof e->text);
+    char *quote = e->quotes ? strstr(out, ": ") : NULL;
+    if (quote != NULL && !gate_may(c, MAY(LOG_READ) | MAY(PAYLOAD_READ), &scope)) {
+        *quote = '\0';
+    }
+    return true;
+}
+
 /* The journal, the last event at the end, and behind it what keeps an instance from a place; name
  * filters by subject. */
 struct status ask_why(const struct core *c, const struct query *q, struct table *t,
                       struct errmsg *msg)
 {
-    why_held(c, q->name, t);
-    why_invocation(c, q->name, t);
-    why_instance(c, q->name, t);
-    why_draining(c, q->name, t);
+    bool shows = subject_shows(c, q->name), all = gate_may(c, MAY(CLUSTER_READ), &access_cluster);
+    if (shows) {
+        why_held(c, q->name, t);
+        why_invocation(c, q->name, t);
+        why_instance(c, q->name, t);
+    }
+    if (all) {
+        why_draining(c, q->name, t);
+    }
+    char text[REASON_BYTES_MAX];
     const struct journal_entry *found[CORE_JOURNAL_MAX];
     size_t count = 0;
     for (size_t k = 0; k < CORE_JOURNAL_MAX; k++) {
         const struct journal_entry *e = &c->journal.entries[k];
-        if (e->times > 0 && (q->name[0] == '\0' || strcmp(e->subject, q->name) == 0 ||
-                             strstr(e->text, q->name) != NULL)) {
+        if (e->times > 0 && entry_text(c, e, text) &&
+            (q->name[0] == '\0' || strcmp(e->subject, q->name) == 0 ||
+             strstr(text, q->name) != NULL)) {
             found[count++] = e;
         }
     }
@@ -171,11 +211,11 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         row_begin(t);
         put_number(t, "time_ms", found[k]->unix_ms);
         put(t, "subject", VALUE_TEXT, found[k]->subject);
-        put(t, "decision", VALUE_TEXT, found[k]->text);
+        put(t, "decision", VALUE_TEXT, entry_text(c, found[k], text) ? text : "");
         put_number(t, "times", found[k]->times);
         put_number(t, "first_ms", found[k]->first_ms);
     }
-    why_no_place(c, function_waiting(c, q->name), q->name, t);
+    why_no_place(c, shows ? function_waiting(c, q->name) : NULL, q->name, t);
     return t->count > 0 || q->name[0] == '\0' || subject_is_known(c, q->name)
                ? status_ok()
                : function_unknown(c, q->name, SEE_FUNCTION_LIST, msg);

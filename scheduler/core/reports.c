@@ -89,7 +89,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     if (current && i->state == INSTANCE_READY) {
         node_image_add(c, n, &f->current->spec);
     }
-    journal_add(c, now, f->name, "adopted an instance on %s", n->name);
+    journal_of(c, now, ABOUT(.function = f->name), "adopted an instance on %s", n->name);
 }
 
 /* Marks the node's instances that the report names, so that each list is gone through once. */

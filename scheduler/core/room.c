@@ -172,7 +172,7 @@ void room_preempt(struct core *c, struct core_time now, struct instance *i)
     }
     char text[REASON_BYTES_MAX];
     (void)snprintf(text, sizeof text, "to make room for %s, which has a higher priority",
-                   i->gives_way_to->name);
+                   journal_other(i->function->name, i->gives_way_to->name));
     if (i->inflight == 0) {
         instance_retire(c, now, i, text);
         return;
@@ -280,7 +280,8 @@ static void give_way(struct search *s, const struct victim *v)
     victim_add(s->now, s->function, i);
     if (v->loss == LOSS_SPARE) {
         char text[REASON_BYTES_MAX];
-        (void)snprintf(text, sizeof text, "to make room for %s", f->name);
+        (void)snprintf(text, sizeof text, "to make room for %s",
+                       journal_other(i->function->name, f->name));
         instance_retire(s->core, s->now, i, text);
         return;
     }
@@ -288,10 +289,10 @@ static void give_way(struct search *s, const struct victim *v)
     i->preempted = true;
     instance_changed(s->core, i);
     if (v->loss == LOSS_CALLS) {
-        journal_add(s->core, s->now, i->function->name,
-                    "an instance on %s gives way to %s, which has a higher priority, once its "
-                    "calls have ended",
-                    i->node->name, f->name);
+        journal_of(s->core, s->now, ABOUT(.function = i->function->name),
+                   "an instance on %s gives way to %s, which has a higher priority, once its "
+                   "calls have ended",
+                   i->node->name, journal_other(i->function->name, f->name));
     }
     room_preempt(s->core, s->now, i);
 }
@@ -486,9 +487,9 @@ static bool evict(struct search *s)
     victim_add(s->now, f, victim);
     victim->evicting = true;
     instance_changed(c, victim);
-    journal_add(c, s->now, victim->function->name,
-                "an instance on %s gives way to %s, which has less than its share",
-                victim->node->name, f->name);
+    journal_of(c, s->now, ABOUT(.function = victim->function->name),
+               "an instance on %s gives way to %s, which has less than its share",
+               victim->node->name, journal_other(victim->function->name, f->name));
     return true;
 }
 

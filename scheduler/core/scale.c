@@ -74,9 +74,10 @@ static void start(struct core *c, struct core_time now, struct function_state *f
     }
     room_taken(f, n);
     start_send(c, i, gpus);
-    journal_add(c, now, f->name, "start an instance on %s%s: %u queued, %u starting, %u ready",
-                n->name, choice->snapshot ? ", which holds its memory snapshot" : "",
-                function_demand(c, f), f->side->starting, f->side->ready);
+    journal_of(c, now, ABOUT(.function = f->name),
+               "start an instance on %s%s: %u queued, %u starting, %u ready", n->name,
+               choice->snapshot ? ", which holds its memory snapshot" : "", function_demand(c, f),
+               f->side->starting, f->side->ready);
 }
 
 enum place { PLACE_FOUND, PLACE_RESERVED, PLACE_NONE };

@@ -8,6 +8,7 @@
  * All of it is soft, and nothing is sent again: an operator can. */
 #include "scheduler/core/snapshot_orders.h"
 
+#include "scheduler/core/access_rows.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/journal.h"
@@ -130,31 +131,27 @@ static void order_all(struct core *c, struct core_time now, const struct asked *
             } else if (c->snapshot_orders_open >= ORDERS_MAX) {
                 round_count(c, round, n->name, STATUS_LIMIT, "too many orders are on their way");
             } else {
-                journal_add(c, now, a->function, "%s its memory snapshot on %s: an operator asked",
-                            a->action, n->name);
+                journal_of(c, now, ABOUT(.function = a->function),
+                           "%s its memory snapshot on %s: an operator asked", a->action, n->name);
                 order_send(c, now, n, &s->revision, a->action, round);
             }
         }
     }
 }
 
-static const char *action_of(const char *admin)
+/* The order that an action gives; NULL: none. */
+static const char *order_of(const struct admin *a)
 {
-    static const char *const actions[] = {"delete", "verify", "renew"};
-    static const char prefix[] = "snapshot.";
-    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
-        if (strncmp(admin, prefix, sizeof prefix - 1) == 0 &&
-            strcmp(admin + sizeof prefix - 1, actions[i]) == 0) {
-            return actions[i];
-        }
-    }
-    return NULL;
+    static const char *const orders[ACTION_COUNT_] = {[ACTION_SNAPSHOT_DELETE] = "delete",
+                                                      [ACTION_SNAPSHOT_VERIFY] = "verify",
+                                                      [ACTION_SNAPSHOT_RENEW] = "renew"};
+    return orders[action_of(a)];
 }
 
 bool snapshot_orders_admin(struct core *c, struct core_time now, uint64_t peer,
                            const struct message *m, const char *node)
 {
-    const struct asked a = {action_of(m->admin.action), m->admin.name, node};
+    const struct asked a = {order_of(&m->admin), m->admin.name, node};
     if (a.action == NULL) {
         return false;
     }

@@ -180,15 +180,15 @@ static void on_back(void *data, struct status s, const char *message, uint64_t i
     digest_format(&w->from, from);
     digest_format(&w->to, to);
     if (f != NULL && status_is_ok(s)) {
-        journal_add(c, c->applying, w->function,
-                    "back to revision %.*s, which served before: %.*s did not start: %s", SHOWN, to,
-                    SHOWN, from, f->trial.words);
+        journal_of(c, c->applying, ABOUT(.function = w->function),
+                   "back to revision %.*s, which served before: %.*s did not start: %s", SHOWN, to,
+                   SHOWN, from, f->trial.words);
     } else if (f != NULL) {
         bool again = s.code == STATUS_LIMIT || s.code == STATUS_UNKNOWN;
         f->trial.undoing = false;
         f->trial.stays = !again;
-        journal_add(c, c->applying, w->function, "cannot go back to revision %.*s: %s", SHOWN, to,
-                    message);
+        journal_of(c, c->applying, ABOUT(.function = w->function),
+                   "cannot go back to revision %.*s: %s", SHOWN, to, message);
     }
     mem_free(w);
 }

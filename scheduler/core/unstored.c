@@ -80,9 +80,9 @@ void core_output_waits(struct core *c, struct core_time now, uint64_t peer, cons
         if (why[0] != '\0') {
             char id[ID_STRING_BYTES];
             id_format(a->id, INVOCATION_PREFIX, id);
-            journal_add(c, now, id,
-                        "attempt %u of %s is over; its output waits to be stored: %.150s",
-                        a->attempt, a->function->name, why);
+            journal_of(c, now, ABOUT(.function = a->function->name, .subject = id),
+                       "attempt %u of %s is over; its output waits to be stored: %.150s",
+                       a->attempt, a->function->name, why);
         }
         durable_leave(c, a);
     }

@@ -1,0 +1,515 @@
+#include "scheduler/core/gate.h"
+
+#include "scheduler/core/access_notes.h"
+#include "scheduler/core/access_rows.h"
+#include "scheduler/core/audit.h"
+#include "scheduler/core/core_internal.h"
+#include "scheduler/core/instances.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* ---- Who asks ---- */
+
+uint32_t core_access_mode(const struct core *c)
+{
+    return access_founding(c) ? c->config.access.mode : c->catalog.access.mode;
+}
+
+bool gate_enforces(const struct core *c)
+{
+    return core_access_mode(c) == ACCESS_ENFORCE;
+}
+
+/* A peer as the state knows him at one moment. */
+struct asker {
+    const struct access_user *user;
+    const struct access_token *token;
+    bool founder; /* a root of the configuration, before the state has them */
+    bool held;    /* to his rights */
+    uint64_t now_ms;
+};
+
+static struct asker asker_of(const struct core *c, const struct peer *p)
+{
+    struct asker k = {.now_ms = core_wall_ms(c, c->gate.now), .held = true};
+    if (p->by_token) {
+        k.token = access_token_shown(&c->catalog.access, &p->token, k.now_ms);
+        return k;
+    }
+    k.user = access_user_find(&c->catalog.access, p->who.name.text);
+    k.held = gate_enforces(c) || (k.user != NULL && k.user->suspended);
+    for (size_t i = 0; i < c->config.access.roots_count && access_founding(c); i++) {
+        k.founder = k.founder || strcmp(c->config.access.roots[i].text, p->who.name.text) == 0;
+    }
+    return k;
+}
+
+static uint32_t rights_in(const struct asker *k, const struct access_scope *scope)
+{
+    return k->founder         ? RIGHTS_ALL
+           : k->token != NULL ? access_token_rights(k->token, scope, k->now_ms)
+                              : access_rights(k->user, scope, k->now_ms);
+}
+
+static bool has_somewhere(const struct asker *k, uint32_t rights)
+{
+    bool emergency =
+        rights == RIGHTS_ALL && k->user != NULL && k->user->emergency && !k->user->suspended;
+    return k->founder || emergency ||
+           (access_token_rights(k->token, NULL, k->now_ms) & rights) != 0 ||
+           access_somewhere(k->user, rights, k->now_ms);
+}
+
+bool gate_may(const struct core *c, uint32_t rights, const struct access_scope *scope)
+{
+    if (c->gate.asker == NULL) {
+        return true;
+    }
+    const struct asker k = asker_of(c, c->gate.asker);
+    return !k.held || (rights_in(&k, scope) & rights) != 0;
+}
+
+/* Nodes, alerts and metrics name every function, so cluster.read does. */
+bool gate_sees(const struct core *c, const char *name)
+{
+    const struct access_scope scope = access_scope_of(name);
+    return gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &scope);
+}
+
+static bool is_own(const struct peer *p, const struct job *j)
+{
+    return strcmp(j->tenant->name, p->who.name.text) == 0;
+}
+
+bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL) {
+        return false;
+    }
+    const struct asker k = asker_of(c, p);
+    const struct access_scope scope = access_scope_of(j->function->name);
+    return !k.held || (rights_in(&k, &scope) &
+                       (MAY(PAYLOAD_READ) | (is_own(p, j) ? MAY(INVOCATION_SPAWN) : 0))) != 0;
+}
+
+bool gate_reads_error(const struct core *c, const struct job *j)
+{
+    const struct access_scope scope = access_scope_of(j->function->name);
+    return gate_may(c, MAY(PAYLOAD_READ) | MAY(LOG_READ), &scope) || is_own(c->gate.asker, j);
+}
+
+/* ---- What a request needs ---- */
+
+enum { DEMANDS_MAX = 3 };
+
+/* One of those rights, in the scope or anywhere. */
+struct demand {
+    uint32_t rights;
+    bool somewhere;
+    struct access_scope scope;
+};
+
+struct request {
+    const struct access_row *row;
+    struct demand demands[DEMANDS_MAX];
+    size_t count;
+    const char *object;    /* for the audit log */
+    struct name named;     /* room for it */
+    const struct job *job; /* that it is about; NULL: none, or none that is there */
+    bool own;
+};
+
+static void demand(struct request *r, uint32_t rights, const struct access_scope *scope)
+{
+    CHECK(r->count < DEMANDS_MAX);
+    struct demand *d = &r->demands[r->count++];
+    *d = (struct demand){.rights = rights, .somewhere = scope == NULL};
+    if (scope != NULL) {
+        d->scope = *scope;
+    }
+}
+
+static void demand_named(struct request *r, uint32_t rights, const char *name)
+{
+    const struct access_scope scope = access_scope_of(name);
+    demand(r, rights, &scope);
+    r->object = name;
+}
+
+static const char *name_in(const struct message *m)
+{
+    switch (m->type) {
+    case MESSAGE_CALL:
+        return m->call.function;
+    case MESSAGE_SPAWN:
+        return m->spawn.function;
+    case MESSAGE_QUERY:
+        return m->query.name;
+    case MESSAGE_ADMIN:
+        return m->admin.name;
+    case MESSAGE_SECRET_PUT:
+        return m->secret_put.name;
+    default:
+        CHECK(!"a row says NAMED of a message without a name");
+        return "";
+    }
+}
+
+/* A function can take room from other namespaces, and can read the secrets that it names. */
+static void demand_spec(struct request *r, const struct function_spec *spec)
+{
+    demand_named(r, r->row->rights, spec->name);
+    const struct access_scope space = access_scope_namespace(&r->demands[0].scope);
+    bool pushes = spec->priority > MANIFEST_PRIORITY_DEFAULT;
+    for (size_t i = 0; i < spec->anti_affinity_count; i++) {
+        const struct access_scope other = access_scope_of(spec->anti_affinity[i].text);
+        pushes = pushes || !access_scope_holds(&space, &other);
+    }
+    if (pushes) {
+        demand(r, MAY(PLACEMENT_PRIORITY), &r->demands[0].scope);
+    }
+    if (spec->secrets_count > 0) {
+        demand(r, MAY(SECRET_WRITE), &space);
+    }
+}
+
+static void demand_invocation(const struct core *c, const struct peer *p, const struct message *m,
+                              struct request *r)
+{
+    uint32_t rights = r->row->rights,
+             own = r->row->object == OBJECT_OWN ? MAY(INVOCATION_SPAWN) : 0;
+    struct id128 id = {0};
+    if (m->type == MESSAGE_OUTCOME_QUERY) {
+        id = m->outcome_query.invocation;
+    } else if (m->admin.name[0] == '\0') {
+        demand_named(r, rights, arg_find(&m->admin, "function"));
+        return;
+    } else if (!status_is_ok(id_parse(m->admin.name, INVOCATION_PREFIX, &id, NULL))) {
+        id = (struct id128){0};
+    }
+    demand(r, rights | own, NULL);
+    r->job = jobs_find(&c->catalog.jobs, id);
+    if (r->job != NULL) {
+        r->own = own != 0 && is_own(p, r->job);
+        demand_named(r, rights | (r->own ? own : 0), r->job->function->name);
+    }
+}
+
+struct name core_logs_function(const struct core *c, const char *selector)
+{
+    struct name function = {.text = ""};
+    struct id128 id;
+    if (status_is_ok(id_parse(selector, INSTANCE_PREFIX, &id, NULL))) {
+        selector = instance_function_name(c, id);
+    }
+    if (strlen(selector) <= NAME_BYTES_MAX) {
+        memcpy(function.text, selector, strlen(selector));
+    }
+    return function;
+}
+
+/* An instance that the leader does not know may be anybody's, and one of another namespace must
+ * look the same. */
+static void demand_logs(const struct core *c, const struct asker *k, const char *selector,
+                        struct request *r)
+{
+    r->named = core_logs_function(c, selector);
+    const struct access_scope scope = access_scope_of(r->named.text);
+    bool by_id = strcmp(selector, r->named.text) != 0;
+    bool hidden = r->named.text[0] == '\0' || (by_id && k->held && rights_in(k, &scope) == 0);
+    demand(r, r->row->rights, hidden ? &access_cluster : &scope);
+    r->object = r->named.text[0] == '\0' ? selector : r->named.text;
+}
+
+static uint32_t joiner_rights(const char *role)
+{
+    enum role parsed = ROLE_NONE;
+    (void)status_is_ok(role_parse(role, &parsed, NULL));
+    return parsed == ROLE_AGENT  ? MAY(NODE_CHANGE)
+           : parsed == ROLE_USER ? MAY(ACCESS_CHANGE)
+           : parsed == ROLE_WEB  ? MAY(MEMBER_CHANGE)
+                                 : MAY(MEMBER_JOIN);
+}
+
+static void request_fill(const struct core *c, const struct peer *p, const struct asker *k,
+                         const struct message *m, struct request *r)
+{
+    uint32_t rights = r->row->rights;
+    r->object = m->type == MESSAGE_ADMIN ? m->admin.name : "";
+    switch (r->row->object) {
+    case OBJECT_CLUSTER:
+        demand(r, rights, &access_cluster);
+        break;
+    case OBJECT_SOMEWHERE:
+        demand(r, rights, NULL);
+        break;
+    case OBJECT_NAMED:
+        if (m->type == MESSAGE_QUERY && m->query.name[0] == '\0') {
+            demand(r, rights, NULL);
+        } else {
+            demand_named(r, rights, name_in(m));
+        }
+        break;
+    case OBJECT_SPEC:
+        demand_spec(r, m->deploy.spec);
+        break;
+    case OBJECT_INVOCATION:
+    case OBJECT_OWN:
+        demand_invocation(c, p, m, r);
+        break;
+    case OBJECT_LOGS:
+        demand_logs(c, k, m->logs.selector, r);
+        break;
+    case OBJECT_JOINER:
+        demand(r, joiner_rights(arg_find(&m->admin, "role")), &access_cluster);
+        break;
+    }
+}
+
+/* ---- Answers ---- */
+
+#define REFUSAL(upper, member)                                                                     \
+    answer.type = MESSAGE_##upper;                                                                 \
+    answer.member = (struct member)                                                                \
+    {                                                                                              \
+        .code = code, .message = text, .leader = leader                                            \
+    }
+
+void gate_refuse(struct core *c, uint64_t peer, const struct message *m, enum status_code code,
+                 const char *text)
+{
+    const char *leader = code == STATUS_NOT_LEADER && !c->leader ? c->leader_address : "";
+    struct message answer = {.request = m->request};
+    switch (m->type) {
+    case MESSAGE_CALL:
+        REFUSAL(CALL_REPLY, call_reply);
+        break;
+    case MESSAGE_SPAWN:
+        REFUSAL(SPAWN_REPLY, spawn_reply);
+        break;
+    case MESSAGE_OUTCOME_QUERY:
+        REFUSAL(OUTCOME, outcome);
+        break;
+    case MESSAGE_QUERY:
+        REFUSAL(RECORDS, records);
+        break;
+    case MESSAGE_LOGS:
+        REFUSAL(LOG_DATA, log_data);
+        answer.log_data.end = true;
+        break;
+    case MESSAGE_METRICS_QUERY:
+        REFUSAL(METRICS_TEXT, metrics_text);
+        break;
+    case MESSAGE_RENEW:
+        REFUSAL(JOIN_REPLY, join_reply);
+        break;
+    case MESSAGE_BACKUP_GET:
+        REFUSAL(BACKUP_DATA, backup_data);
+        break;
+    case MESSAGE_AUDIT_GET:
+        REFUSAL(AUDIT_DATA, audit_data);
+        break;
+    default:
+        REFUSAL(REPLY, reply);
+        break;
+    }
+    c->env.send(c->env.data, peer, &answer);
+}
+
+/* ---- Judging ---- */
+
+/* The one that a refusal names: of an invocation, the permission for everybody's. */
+static uint32_t right_named(const struct request *r, const struct demand *d)
+{
+    uint32_t rights =
+        (d->rights & r->row->rights) != 0 && !r->own ? d->rights & r->row->rights : d->rights;
+    return UINT32_C(1) << __builtin_ctz(rights);
+}
+
+static const struct demand *demand_unmet(const struct asker *k, const struct request *r)
+{
+    for (size_t i = 0; i < r->count && r->row->rights != 0; i++) {
+        const struct demand *d = &r->demands[i];
+        if (d->somewhere ? !has_somewhere(k, d->rights)
+                         : (rights_in(k, &d->scope) & d->rights) == 0) {
+            return d;
+        }
+    }
+    return NULL;
+}
+
+static void refusal_text(const struct core *c, const struct peer *p, const struct request *r,
+                         const struct demand *d, struct errmsg *msg)
+{
+    (void)access_refusal(&c->catalog.access, p->who.name.text, right_named(r, d),
+                         d->somewhere ? NULL : &d->scope, core_wall_ms(c, c->gate.now), msg);
+}
+
+/* Outside of mode enforce. A peer is told once of each permission. */
+static void would_refuse(struct core *c, struct peer *p, const struct asker *k,
+                         const struct request *r)
+{
+    for (size_t i = 0; i < r->count; i++) {
+        const struct request one = {.row = r->row, .demands = {r->demands[i]}, .count = 1};
+        const struct demand *d = demand_unmet(k, &one);
+        /* What is uploaded, or asked of an invocation that is there, has a demand that says more. */
+        if (d == NULL ||
+            (d->somewhere &&
+             (r->job != NULL || (d->rights != RIGHTS_ALL && (d->rights & (d->rights - 1)) != 0)))) {
+            continue;
+        }
+        uint32_t right = right_named(r, d);
+        unsigned permission = (unsigned)__builtin_ctz(right);
+        c->stats.access_would_deny[permission]++;
+        access_note(c, p->who.name.text, &d->scope, permission, k->now_ms);
+        if (core_access_mode(c) == ACCESS_REPORT && p->notices && (p->told & right) == 0) {
+            struct errmsg msg = {.text = ""};
+            refusal_text(c, p, r, d, &msg);
+            (void)status_prefix(&msg, status_of(STATUS_DENIED), "mode enforce will refuse this");
+            p->told |= right;
+            c->env.send(c->env.data, p->handle,
+                        &(struct message){.type = MESSAGE_NOTICE, .notice = {.text = msg.text}});
+        }
+    }
+}
+
+/* An invocation where the asker has no right at all is answered as one that is not there. Returns
+ * true when the receiver does so. */
+static bool refuse(struct core *c, const struct peer *p, const struct asker *k,
+                   const struct message *m, const struct request *r)
+{
+    const struct demand *d = demand_unmet(k, r);
+    bool hidden = r->job != NULL && !d->somewhere && rights_in(k, &d->scope) == 0;
+    struct errmsg msg = {.text = ""};
+    c->stats.access_denied[__builtin_ctz(right_named(r, d))]++;
+    audit_count(c, p->by, r->row->name, r->object, STATUS_DENIED);
+    if (hidden && m->type == MESSAGE_OUTCOME_QUERY) {
+        return true;
+    }
+    if (hidden) {
+        gate_refuse(c, p->handle, m, jobs_unknown(r->job->id, &msg).code, msg.text);
+    } else {
+        refusal_text(c, p, r, d, &msg);
+        gate_refuse(c, p->handle, m, STATUS_DENIED, msg.text);
+    }
+    return false;
+}
+
+/* Returns whether the request may go on at once. */
+static bool audited(struct core *c, const struct peer *p, const struct message *m,
+                    const struct request *r)
+{
+    bool unknown = m->type == MESSAGE_OUTCOME_QUERY && r->job == NULL;
+    bool again = m->type == MESSAGE_BACKUP_GET &&
+                 m->backup_get.offset != 0; /* It goes on with what offset 0 has begun. */
+    if (r->row->audit == AUDITED_COUNTED || (r->row->audit == AUDITED_READ && r->own)) {
+        audit_count(c, p->by, r->row->name, r->object, STATUS_OK);
+    } else if (r->row->audit == AUDITED_NOTED) {
+        audit_note(c, c->gate.now, p->by, r->row->name, r->object, STATUS_OK);
+    } else if (r->row->audit == AUDITED_READ && !unknown && !again) {
+        char id[ID_STRING_BYTES], object[NAME_BYTES_MAX + 1 + ID_STRING_BYTES];
+        if (r->job != NULL) {
+            id_format(r->job->id, INVOCATION_PREFIX, id);
+            (void)snprintf(object, sizeof object, "%s %s", r->job->function->name, id);
+        }
+        return audit_read(c, c->gate.now, p->handle, m, r->row->name,
+                          r->job != NULL ? object : r->object);
+    }
+    return true;
+}
+
+/* What a follower answers itself; for the rest its receivers name the leader. */
+static bool followers_answer(const struct message *m)
+{
+    return m->type != MESSAGE_CALL && m->type != MESSAGE_SPAWN &&
+           m->type != MESSAGE_OUTCOME_QUERY && m->type != MESSAGE_LOGS &&
+           m->type != MESSAGE_DEPLOY &&
+           (m->type != MESSAGE_BACKUP_GET || m->backup_get.stale || m->backup_get.offset != 0);
+}
+
+/* Until a new cluster has its roots, only what brings the cluster together is done. */
+static bool waits_for_founding(const struct core *c, const struct request *r)
+{
+    const uint32_t early = MAY(FUNCTION_READ) | MAY(CLUSTER_READ) | MAY(METRICS_READ) |
+                           MAY(NODE_CHANGE) | MAY(MEMBER_CHANGE) | MAY(MEMBER_JOIN);
+    return access_founding(c) && r->row->rights != 0 && (r->demands[0].rights & early) == 0;
+}
+
+static bool judge(struct core *c, uint64_t peer, const struct message *m, bool recorded)
+{
+    struct peer *p = peer_find(c, peer);
+    if (p == NULL) {
+        return false;
+    }
+    struct request r = {.row = access_row_of(m)};
+    if (r.row == NULL) {
+        char text[REASON_BYTES_MAX];
+        (void)snprintf(text, sizeof text, "no such %s: %.60s",
+                       m->type == MESSAGE_QUERY   ? "question"
+                       : m->type == MESSAGE_ADMIN ? "action"
+                                                  : "request",
+                       m->type == MESSAGE_QUERY   ? m->query.what
+                       : m->type == MESSAGE_ADMIN ? m->admin.action
+                                                  : message_type_name(m->type));
+        gate_refuse(c, peer, m, STATUS_INVALID, text);
+        return false;
+    }
+    const struct asker k = asker_of(c, p);
+    request_fill(c, p, &k, m, &r);
+    bool lacks = demand_unmet(&k, &r) != NULL;
+    if (!c->leader && ((lacks && k.held) || !followers_answer(m))) {
+        send_not_leader(c, peer, m);
+        return false;
+    }
+    if (c->leader && waits_for_founding(c, &r)) {
+        gate_refuse(c, peer, m, STATUS_NOT_LEADER,
+                    "the cluster is being founded, for which all its schedulers must meet once");
+        return false;
+    }
+    if (k.token != NULL || (k.user != NULL && k.user->emergency)) {
+        access_note_seen(c, k.token, k.user, k.now_ms);
+    }
+    if (lacks && k.held) {
+        return refuse(c, p, &k, m, &r);
+    }
+    if (lacks && !recorded) {
+        would_refuse(c, p, &k, &r);
+    }
+    return recorded || (!c->leader && r.row->audit != AUDITED_READ) || audited(c, p, m, &r);
+}
+
+bool core_admit(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    c->gate.now = now;
+    return judge(c, peer, m, false);
+}
+
+void gate_resume(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    c->gate.now = now;
+    if (judge(c, peer, m, true)) {
+        c->env.admitted(c->env.data, peer, m);
+    }
+}
+
+struct status core_may_follow(struct core *c, struct core_time now, uint64_t peer,
+                              const char *function, struct errmsg *msg)
+{
+    const struct peer *p = peer_find(c, peer);
+    const struct access_scope scope =
+        function[0] == '\0' ? access_cluster : access_scope_of(function);
+    c->gate.now = now;
+    if (p == NULL) {
+        return status_fail(msg, STATUS_DENIED, "the reader is gone");
+    }
+    const struct asker k = asker_of(c, p);
+    if (p->by_token && k.token == NULL) {
+        return status_fail(msg, STATUS_DENIED, "the token has ended");
+    }
+    return !k.held || (rights_in(&k, &scope) & MAY(LOG_READ)) != 0
+               ? status_ok()
+               : access_refusal(&c->catalog.access, p->who.name.text, MAY(LOG_READ), &scope,
+                                k.now_ms, msg);
+}
