@@ -25,6 +25,7 @@ skep_program(skep
     survey.c
     syntax.c
     verb_access.c
+    verb_audit.c
     verb_backup.c
     verb_bench.c
     verb_ca.c
@@ -45,7 +46,7 @@ skep_program(skep
     verb_spawn.c
     verb_token.c
     verbs.c
-  LINK skep_image skep_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
+  LINK skep_image skep_audit skep_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     PkgConfig::jansson)
 
 # Man pages, and what shells complete its words by, come from the program's own tables of verbs and options.

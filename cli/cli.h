@@ -31,7 +31,7 @@ struct options {
     char *config, *idle;
     long long check_index; /* -1: not given */
     int watch, times, all;
-    char *sort, *since;
+    char *sort, *since, *user, *object, *to;
     char *in, *lasting, *owner, *may, *grant, *url;
     int save, apply, days;
 };
@@ -150,6 +150,12 @@ NODISCARD struct status lasting_of(const char *text, uint64_t otherwise_ms, uint
 /* --timeout of a call or an attempt: at most 24 h. text NULL: 0. */
 NODISCARD struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg);
 
+/* --since: a time from now back, as 10m, or a date. text NULL: *out stays. */
+NODISCARD struct status since_parse(const char *text, uint64_t *out, struct errmsg *msg);
+/* The CA that backups and audit logs are signed under: --ca FILE, or the context's. The caller frees
+ * it with mem_free. */
+NODISCARD struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg);
+
 /* Verbs, by file. */
 int verb_call(struct cli *cli);
 int verb_spawn(struct cli *cli);
@@ -244,6 +250,9 @@ int verb_run_folder(struct cli *cli);
 int verb_dev(struct cli *cli);
 int verb_dev_status(struct cli *cli);
 int verb_dev_stop(struct cli *cli);
+int verb_audit_list(struct cli *cli);
+int verb_audit_export(struct cli *cli);
+int verb_audit_verify(struct cli *cli);
 int verb_backup_create(struct cli *cli);
 int verb_backup_verify(struct cli *cli);
 int verb_backup_restore(struct cli *cli);

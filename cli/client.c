@@ -46,6 +46,7 @@ struct status client_answer_status(const struct message *answer, const char **me
         ANSWER_CASE(SPAWN_REPLY, spawn_reply)
         ANSWER_CASE(OUTCOME, outcome)
         ANSWER_CASE(BACKUP_DATA, backup_data)
+        ANSWER_CASE(AUDIT_DATA, audit_data)
 #undef ANSWER_CASE
     default:
         break;
@@ -61,7 +62,7 @@ static bool only_reads(const struct message *m)
     return m->type == MESSAGE_QUERY || m->type == MESSAGE_METRICS_QUERY ||
            m->type == MESSAGE_LOGS || m->type == MESSAGE_CHUNK_QUERY ||
            m->type == MESSAGE_CHUNK_PUT || m->type == MESSAGE_PAYLOAD_PUT ||
-           m->type == MESSAGE_OUTCOME_QUERY;
+           m->type == MESSAGE_AUDIT_GET || m->type == MESSAGE_OUTCOME_QUERY;
 }
 
 /* Does sending it twice do no more than sending it once? */

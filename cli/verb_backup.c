@@ -19,8 +19,7 @@ enum { MAKE_MS = 30 * 60 * 1000, TRIES_MAX = 3 };
 
 /* ---- The CA that a backup must be signed under ---- */
 
-/* --ca FILE, or the context's. */
-static struct status ca_read(struct cli *cli, char **pem, struct errmsg *msg)
+struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg)
 {
     if (cli->options.ca != NULL) {
         return pki_read(cli->options.ca, false, pem, msg);
@@ -118,7 +117,7 @@ static struct status check_new(struct cli *cli, const char *path, struct backup_
                                struct errmsg *msg)
 {
     char *ca = NULL;
-    TRY(ca_read(cli, &ca, msg));
+    TRY(signer_ca_read(cli, &ca, msg));
     struct status s = backup_file_open(f, path, NULL, msg);
     if (status_is_ok(s)) {
         s = backup_file_check(f, ca, msg);
@@ -272,7 +271,7 @@ bool backup_examine(struct cli *cli, const char *path, struct backup_file *f, in
 {
     struct errmsg msg = {.text = ""};
     char *ca = NULL;
-    struct status s = ca_read(cli, &ca, &msg);
+    struct status s = signer_ca_read(cli, &ca, &msg);
     if (status_is_ok(s)) {
         s = backup_file_open(f, path, cli->options.cluster_key, &msg);
     }

@@ -200,8 +200,7 @@ static void view_end(struct log_view *l)
     }
 }
 
-/* A time from now back, as 10m, or a date. */
-static struct status since_parse(const char *text, uint64_t *out, struct errmsg *msg)
+struct status since_parse(const char *text, uint64_t *out, struct errmsg *msg)
 {
     uint64_t ago_ms = 0, now_ms = clock_unix_ms(clock_real());
     if (text == NULL) {

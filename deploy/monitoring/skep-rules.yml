@@ -25,14 +25,14 @@ groups:
           command: skep node list
       # Without `daemon`, so that a change of the leader neither ends nor repeats an alert.
       - alert: SkepNeedsYouNow
-        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|scheduler_away|leader_full|clock_apart|start_fails"}) > 0
+        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|scheduler_away|leader_full|audit_unwritten|clock_apart|start_fails"}) > 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} of the kind {{ $labels.kind }}"
           command: skep alerts
       - alert: SkepNeedsYou
-        expr: max without (daemon, role) (skep_alert{kind!~"isolation_breach|scheduler_away|leader_full|clock_apart|start_fails"}) > 0
+        expr: max without (daemon, role) (skep_alert{kind!~"isolation_breach|scheduler_away|leader_full|audit_unwritten|clock_apart|start_fails"}) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:

@@ -1,5 +1,9 @@
 skep_library(scheduler_api
   SOURCES
+    audit_files.c
+    audit_leader.c
+    audit_readers.c
+    audit_shelf.c
     backup_make.c
     backup_schedule.c
     backups.c
@@ -29,6 +33,6 @@ skep_library(scheduler_api
     server.c
     server_metrics.c
     sessions.c
-  LINK scheduler_core scheduler_payloads scheduler_replica scheduler_backup skep_backup skep_proto skep_net skep_pki skep_seal skep_store
+  LINK scheduler_core scheduler_payloads scheduler_replica scheduler_backup skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
     skep_config skep_common
     PkgConfig::libuv PkgConfig::openssl)

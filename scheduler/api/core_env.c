@@ -67,6 +67,12 @@ static struct status core_propose(void *data, uint64_t ticket, const struct comm
     return status;
 }
 
+static const char *core_address(void *data, uint64_t peer)
+{
+    const struct session *p = session_find(data, peer);
+    return p == NULL ? "" : link_address(p->link);
+}
+
 static const char *core_refusal(void *data)
 {
     struct server *s = data;
@@ -94,7 +100,8 @@ const struct core_env *core_env_table(void)
                                         .isolation_failed = server_metrics_isolation_failed,
                                         .start_took = server_metrics_start_took,
                                         .refusal = core_refusal,
-                                        .admitted = requests_admitted};
+                                        .admitted = requests_admitted,
+                                        .address = core_address};
     return &env;
 }
 

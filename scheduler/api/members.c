@@ -2,6 +2,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/units.h"
+#include "scheduler/api/audit_files.h"
 #include "scheduler/api/backups.h"
 #include "scheduler/api/members_policy.h"
 #include "scheduler/api/server_internal.h"
@@ -480,14 +481,14 @@ static void remove_now(struct change_job *job)
     }
 }
 
-/* Who is removed may be the last to have a payload: this scheduler fetches what it lacks first. One
+/* Who is removed may be the last to have a payload or audit records: this scheduler fetches what it lacks first. One
  * that is not connected gives nothing any more. */
 static void remove_member(struct change_job *job)
 {
     struct server *s = job->server;
     uint64_t id = member_id_of(job->name);
     if (id != member_id_of(s->config->id.text) && members_is_connected(s, id) &&
-        payloads_fetching(s->payloads)) {
+        (payloads_fetching(s->payloads) || audit_files_fetching(s))) {
         job->until_us = server_now(s).mono_us + (uint64_t)REMOVAL_WAITS_MS * 1000;
         DL_APPEND(s->removals, job);
     } else {
@@ -500,7 +501,8 @@ static void removals_step(struct server *s)
     if (s->removals == NULL) {
         return;
     }
-    bool leads = core_is_leader(s->core), fetching = payloads_fetching(s->payloads);
+    bool leads = core_is_leader(s->core), payloads = payloads_fetching(s->payloads);
+    bool fetching = payloads || audit_files_fetching(s);
     uint64_t now_us = server_now(s).mono_us;
     struct change_job *job, *next;
     DL_FOREACH_SAFE(s->removals, job, next) {
@@ -514,9 +516,10 @@ static void removals_step(struct server *s)
         } else if (fetching) {
             char text[ERRMSG_BYTES_MAX];
             (void)snprintf(text, sizeof text,
-                           "%s may be the last to have a payload that the leader still fetches; "
-                           "try again when its skep_payloads_missing is 0",
-                           job->name);
+                           "%s may be the last to have %s that the leader still fetches; "
+                           "try again when its %s is 0",
+                           job->name, payloads ? "a payload" : "audit records",
+                           payloads ? "skep_payloads_missing" : "skep_audit_records_missing");
             change_done(job, status_of(STATUS_UNAVAILABLE), text);
         } else {
             remove_now(job);

@@ -1,6 +1,7 @@
 /* Where each message goes: to the core, or to the part of the front end that does what needs keys,
  * files or other machines. */
 #include "common/log.h"
+#include "scheduler/api/audit_files.h"
 #include "scheduler/api/backups.h"
 #include "scheduler/api/payload_adapter.h"
 #include "scheduler/api/seals.h"
@@ -151,6 +152,10 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_CA_KEY] = ca_key_receive,
         [MESSAGE_BACKUP_GET] = backups_receive,
         [MESSAGE_BACKUP_DATA] = backups_receive,
+        [MESSAGE_AUDIT_GET] = audit_files_receive,
+        [MESSAGE_AUDIT_DATA] = audit_files_receive,
+        [MESSAGE_AUDIT_FETCH] = audit_files_receive,
+        [MESSAGE_AUDIT_HAVE] = audit_files_receive,
     };
     receive fn = receivers[m->type];
     if (fn == NULL) {

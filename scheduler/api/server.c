@@ -5,11 +5,13 @@
 #include "common/mem.h"
 #include "common/memory_limit.h"
 #include "common/pki/pki.h"
+#include "scheduler/api/audit_files.h"
 #include "scheduler/api/backups.h"
 #include "scheduler/api/image_chunks.h"
 #include "scheduler/api/payload_adapter.h"
 #include "scheduler/api/seals.h"
 #include "scheduler/api/server_internal.h"
+#include "scheduler/core/audit.h"
 #include "scheduler/payloads/payloads.h"
 
 #include <errno.h>
@@ -55,6 +57,7 @@ static void on_maintenance(uv_timer_t *timer)
     seals_tick(s);
     deploys_tick(s, now.mono_us);
     backups_tick(s, now.mono_us);
+    audit_files_tick(s);
     gathers_tick(s, now.mono_us);
     relays_tick(s);
     forwards_prune(s);
@@ -107,6 +110,7 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     TRY(seals_open(s, msg));
     TRY(chunk_store_open(&s->chunks, folder, s->config->chunk_bytes_max, msg));
     TRY(backups_open(s, msg));
+    TRY(audit_files_open(s, msg));
     TRY(server_metrics_open(s, msg));
     const struct tls_identity own = {
         .ca_pem = s->ca_pem, .cert_pem = s->cert_pem, .key_pem = s->key_pem};
@@ -166,6 +170,7 @@ static void server_free(struct server *s)
     backups_close(s);
     members_close(s);
     core_free(s->core);
+    audit_files_close(s);
     seals_close(s);
     digests_close(&s->collection.named);
     chunk_store_close(s->chunks);
@@ -263,6 +268,11 @@ static void close_replica(struct server *s)
     replica_close(s->replica, on_replica_closed, s);
 }
 
+static void stop_audit(struct server *s)
+{
+    audit_files_stop(s, close_replica);
+}
+
 static void on_hub_closed(void *data)
 {
     struct server *s = data;
@@ -271,7 +281,7 @@ static void on_hub_closed(void *data)
         HASH_DEL(s->sessions, p);
         mem_free(p);
     }
-    backups_stop(s, close_replica);
+    backups_stop(s, stop_audit);
 }
 
 static void close_now(struct server *s)
@@ -297,6 +307,7 @@ void server_stop(struct server *s)
     s->stopping = true;
     (void)uv_timer_stop(&s->tick);
     (void)uv_timer_stop(&s->maintenance);
+    audit_flush(s->core, server_now(s));
     if (replica_status(s->replica).leader && members_majority(s) > 1) {
         replica_transfer(s->replica, 0, on_handed_over, s);
     } else {

@@ -178,6 +178,7 @@ struct server {
     struct server_metrics *own_metrics;
     struct seals *seals; /* NULL: nothing on disk is sealed */
     struct backups *backups;
+    struct audit_files *audit;
     struct surveys *surveys;
     struct making *makings; /* backups that are being made */
     uint64_t random[RANDOM_POOL];

@@ -1,12 +1,21 @@
 /* What a scheduler counts, for Prometheus: callbacks that read the counters where they are kept. */
 #include "common/log.h"
+#include "scheduler/api/audit_files.h"
 #include "scheduler/api/backups_internal.h"
 #include "scheduler/api/server_internal.h"
 #include "scheduler/payloads/payloads.h"
 
 #include <string.h>
 
-enum { SOURCE_CORE, SOURCE_LINK, SOURCE_REPLICA, SOURCE_SERVER, SOURCE_BACKUPS, SOURCE_PAYLOADS };
+enum {
+    SOURCE_CORE,
+    SOURCE_LINK,
+    SOURCE_REPLICA,
+    SOURCE_SERVER,
+    SOURCE_BACKUPS,
+    SOURCE_PAYLOADS,
+    SOURCE_AUDIT
+};
 
 /* One number and where it lives. */
 struct stat_row {
@@ -23,6 +32,7 @@ struct stat_row {
 #define BACKUPS(field) SOURCE_BACKUPS, offsetof(struct backups, field)
 #define SERVER(field) SOURCE_SERVER, offsetof(struct server, field)
 #define PAYLOADS(field) SOURCE_PAYLOADS, offsetof(struct payloads_stats, field)
+#define AUDIT(field) SOURCE_AUDIT, offsetof(struct audit_files_stats, field)
 #define CALLS {"skep_calls_total", "Calls by how they ended.", 1, NULL, 0}, "outcome"
 #define LINKS_REFUSED                                                                              \
     {"skep_link_refused_total", "Connections refused, by reason.", 1, NULL, 0}, "reason"
@@ -152,6 +162,27 @@ static const struct stat_row rows[] = {
      BACKUPS(stored_us), true},
     {SECONDS("skep_backup_stored_duration_seconds", "How long the last one stored took.", 1000000),
      BACKUPS(stored_us), true},
+    {COUNTER("skep_audit_records", "The number of the newest record of the audit log."),
+     AUDIT(records), true},
+    {COUNTER("skep_audit_unstored_bytes", "Bytes of records that no majority has in files yet."),
+     AUDIT(unstored_bytes), true},
+    {COUNTER("skep_audit_records_missing", "Records that are kept and that this disk lacks."),
+     AUDIT(missing), true},
+    {COUNTER("skep_audit_files", "Files of the audit log on this disk."), AUDIT(files), true},
+    {COUNTER("skep_audit_unwritable", "1 while the audit log counts as not written."),
+     AUDIT(unwritable), true},
+    {COUNTER("skep_audit_reads_refused_total", "Reads refused because they could not be recorded."),
+     AUDIT(reads_refused), false},
+    {COUNTER("skep_audit_files_fetched_total",
+             "Files of the audit log fetched from other schedulers."),
+     AUDIT(fetched), false},
+    {COUNTER("skep_audit_files_damaged_total", "Files of the audit log found damaged or gone."),
+     AUDIT(damaged), false},
+    {COUNTER("skep_audit_signed_time_seconds",
+             "When this scheduler last signed and stored the head (Unix)."),
+     AUDIT(signed_at_s), true},
+    {COUNTER("skep_audit_head_failures_total", "Signed heads that could not be stored."),
+     AUDIT(head_failures), false},
     {COUNTER("skep_isolation_rounds_total", "Rounds of isolation checks that were answered."),
      CORE(isolation_rounds), false},
     {COUNTER("skep_isolation_not_run_total", "Rounds of isolation checks that could not run."),
@@ -218,6 +249,10 @@ static uint64_t read_row(void *data)
     }
     if (h->row->source == SOURCE_PAYLOADS) {
         struct payloads_stats stats = payloads_stats(s->payloads);
+        return at(&stats, h->row->offset);
+    }
+    if (h->row->source == SOURCE_AUDIT) {
+        struct audit_files_stats stats = audit_files_stats(s);
         return at(&stats, h->row->offset);
     }
     if (h->row->source == SOURCE_BACKUPS) {

@@ -43,6 +43,7 @@
     A(RENEW, "renew", ANYBODY, CLUSTER, NONE)                                                      \
     A(PAYLOAD_PUT, "payload_put", BACKUP_RESTORE, CLUSTER, NONE)                                   \
     A(BACKUP_GET, "backup_get", BACKUP_READ, CLUSTER, READ)                                        \
+    A(AUDIT_GET, "audit_get", AUDIT_READ, CLUSTER, READ)                                           \
     A(BACKUP_DATA, "backup_data", BACKUP_RESTORE, CLUSTER, APPLIED)
 
 #define QUESTIONS(A)                                                                               \

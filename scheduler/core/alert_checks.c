@@ -88,6 +88,11 @@ void alert_check_cluster(struct core *c, struct core_time now)
                     "spawns are refused");
     }
     check_emergencies(c, now);
+    const struct alert_found unwritten = {
+        .kind = ALERT_AUDIT_UNWRITTEN, .object = CLUSTER, .command = "skep metrics"};
+    if (audit_trouble(c) != NULL) {
+        alert_raise(c, now, &unwritten, "the audit log cannot be written: %s", audit_trouble(c));
+    }
     check_members(c, now);
     check_clock(c, now);
     retention_watch_alert(c, now);

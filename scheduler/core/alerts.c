@@ -28,6 +28,7 @@ static const struct {
     [ALERT_EMERGENCY] = {"emergency", 0},
     [ALERT_SCHEDULER_AWAY] = {"scheduler_away", 30},
     [ALERT_LEADER_FULL] = {"leader_full", 0},
+    [ALERT_AUDIT_UNWRITTEN] = {"audit_unwritten", 0},
     [ALERT_CLOCK_APART] = {"clock_apart", 0},
     [ALERT_NODE_LOST] = {"node_lost", 0},
     [ALERT_START_FAILS] = {"start_fails", 0},

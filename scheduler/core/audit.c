@@ -14,7 +14,7 @@ enum { TEXT_BYTES = AUDIT_TEXT_BYTES_MAX + 1, KEY_BYTES = 1 + 3 * TEXT_BYTES };
 /* key: the code in one byte, then who, action and object, each with its NUL. */
 struct audit_sum {
     uint64_t count;
-    uint32_t objects; /* of a refusal's sum with the object "*": how many have sums of their own */
+    uint32_t objects; /* of a sum with the object "*": how many have sums of their own */
     UT_hash_handle hh;
     char key[];
 };
@@ -62,10 +62,13 @@ static struct audit_sum *sum_of(struct audit *a, const struct audit_entry *e, si
     return s;
 }
 
-/* Whoever is refused chooses the object, so he gets a few sums only. */
-static struct audit_sum *sum_make(struct audit *a, const struct audit_entry *e)
+/* Who is refused, or names what is no function, can name anything: he gets a few sums only. */
+static struct audit_sum *sum_make(struct core *c, const struct audit_entry *e)
 {
-    struct audit_sum *s = e->code == STATUS_OK ? sum_of(a, e, AUDIT_COUNTS_MAX) : NULL;
+    struct audit *a = &c->audit;
+    bool few = e->code != STATUS_OK ||
+               catalog_function_find(&c->catalog, e->object == NULL ? "" : e->object) == NULL;
+    struct audit_sum *s = !few ? sum_of(a, e, AUDIT_COUNTS_MAX) : NULL;
     if (s != NULL) {
         return s;
     }
@@ -76,17 +79,17 @@ static struct audit_sum *sum_make(struct audit *a, const struct audit_entry *e)
         wider.who = "*";
         return sum_of(a, &wider, (size_t)3 * AUDIT_COUNTS_MAX);
     }
-    if (e->code != STATUS_OK && any->objects < AUDIT_REFUSED_OBJECTS_MAX) {
+    if (few && any->objects < AUDIT_REFUSED_OBJECTS_MAX) {
         any->objects++;
         s = sum_of(a, e, AUDIT_COUNTS_MAX);
     }
     return s == NULL ? any : s;
 }
 
-static void sum_add(struct audit *a, const struct audit_entry *e)
+static void sum_add(struct core *c, const struct audit_entry *e)
 {
-    struct audit_sum *s = sum_of(a, e, 0);
-    s = s == NULL ? sum_make(a, e) : s;
+    struct audit_sum *s = sum_of(&c->audit, e, 0);
+    s = s == NULL ? sum_make(c, e) : s;
     if (s != NULL) {
         s->count += e->count;
     }
@@ -113,7 +116,7 @@ void audit_count(struct core *c, const char *who, const char *action, const char
     if (recorded(c)) {
         const struct audit_entry e = {
             .who = who, .action = action, .object = object, .code = code, .count = 1};
-        sum_add(&c->audit, &e);
+        sum_add(c, &e);
     }
 }
 
@@ -125,14 +128,14 @@ void audit_applied(struct core *c, const struct command *cmd, enum status_code o
     } else if (c->leader && (spawn->schedule == NULL || spawn->schedule[0] == '\0')) {
         char who[sizeof "user/" + TEXT_BYTES] = "user/";
         (void)text_put(who + strlen("user/"), spawn->tenant);
-        audit_count(c, who, "invocation.spawn", spawn->function, outcome);
+        audit_count(c, who, "spawn", spawn->function, outcome);
     }
 }
 
 void audit_counts_add(struct core *c, const struct audit_entry *counts, size_t count)
 {
     for (size_t i = 0; recorded(c) && i < count; i++) {
-        sum_add(&c->audit, &counts[i]);
+        sum_add(c, &counts[i]);
     }
 }
 
@@ -239,7 +242,7 @@ static void item_end(struct core *c, struct audit_item *item, const char *why)
     bool refused = waits && why != NULL && needs_record(c, &m);
     if (why != NULL) {
         item->entry.code = refused ? STATUS_UNAVAILABLE : item->entry.code;
-        sum_add(&c->audit, &item->entry);
+        sum_add(c, &item->entry);
     }
     if (refused) {
         refuse(c, item->peer, &m, why);
@@ -323,7 +326,7 @@ static void queue(struct core *c, const struct audit_entry *e)
 {
     if (!c->leader || c->catalog.audit.bytes > AUDIT_UNSTORED_BYTES_MAX ||
         item_add(&c->audit, e, AUDIT_QUEUED_MAX) == NULL) {
-        sum_add(&c->audit, e);
+        sum_add(c, e);
     }
 }
 
@@ -334,9 +337,7 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
     if (!recorded(c) || p == NULL) {
         return p != NULL || !gate_enforces(c);
     }
-    char who[TEXT_BYTES];
-    (void)snprintf(who, sizeof who, "%s/%s", role_name(p->who.role), p->who.name.text);
-    struct audit_entry e = {.who = who,
+    struct audit_entry e = {.who = p->by,
                             .serial = p->who.serial,
                             .address =
                                 c->env.address == NULL ? "" : c->env.address(c->env.data, peer),
@@ -344,7 +345,7 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
                             .object = object,
                             .count = 1};
     if (m->type == MESSAGE_AUDIT_GET && m->audit_get.from != 0) {
-        sum_add(&c->audit, &e);
+        sum_add(c, &e);
         return true;
     }
     if (m->type != MESSAGE_AUDIT_GET && !gate_enforces(c)) {
@@ -362,7 +363,7 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
     bool refused = needs_record(c, m);
     e.code = refused ? STATUS_UNAVAILABLE : STATUS_OK;
     if (c->leader) { /* A follower gives nothing. */
-        sum_add(&c->audit, &e);
+        sum_add(c, &e);
     }
     if (refused) {
         refuse(c, peer, m, trouble == NULL ? "too many records wait; try again" : trouble);

@@ -71,6 +71,7 @@ void core_free(struct core *c)
     if (c == NULL) {
         return;
     }
+    audit_close(&c->audit);
     struct proposal *o, *next;
     HASH_ITER(hh, c->proposals, o, next) {
         struct proposal done = *o;
@@ -177,6 +178,7 @@ void core_peer_close(struct core *c, struct core_time now, uint64_t peer)
         nodes_peer_close(c, now, peer);
         snapshot_orders_forget_peer(c, peer);
     }
+    audit_forget(c, peer, 0);
     if (p->calls > 0) {
         outcomes_forget_peer(c, peer, 0);
         calls_forget_peer(c, peer, 0);
@@ -329,6 +331,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     } else {
         restore_check(c);
     }
+    audit_applied(c, cmd, s.code);
     struct applied *o = &c->outcomes[index % OUTCOMES_MAX];
     *o = (struct applied){.index = index, .code = s.code};
     (void)snprintf(o->message, sizeof o->message, "%.*s", REASON_BYTES_MAX - 1, local.text);
@@ -551,6 +554,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
 
 void core_tick(struct core *c, struct core_time now)
 {
+    audit_tick(c, now);
     if (!c->leader) {
         return;
     }

@@ -31,6 +31,25 @@ static struct status retention_check(const char *value, struct errmsg *msg)
                : status_fail(msg, STATUS_INVALID, "%s is not between 10s and 168h, 7 days", value);
 }
 
+/* Whoever may change settings must not be able to erase what he did lately. */
+static struct status audit_keep_check(const char *value, struct errmsg *msg)
+{
+    uint64_t ms;
+    TRY(unit_parse(UNIT_DURATION, value, strlen(value), &ms, msg));
+    return ms >= AUDIT_KEEP_MS_MIN
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "%s is less than 720h", value);
+}
+
+static struct status audit_sign_check(const char *value, struct errmsg *msg)
+{
+    uint64_t ms;
+    TRY(unit_parse(UNIT_DURATION, value, strlen(value), &ms, msg));
+    return ms >= AUDIT_SIGN_MS_MIN && ms <= AUDIT_SIGN_MS_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "%s is not between 1s and 24h", value);
+}
+
 static struct status date_check(const char *value, struct errmsg *msg)
 {
     uint64_t unix_ms;
@@ -99,6 +118,8 @@ static const struct {
     struct status (*check)(const char *value, struct errmsg *msg);
     enum unit unit;
 } settings[] = {
+    {AUDIT_KEEP_SETTING, audit_keep_check, UNIT_DURATION},
+    {AUDIT_SIGN_SETTING, audit_sign_check, UNIT_DURATION},
     {"backup.since", date_check, UNIT_COUNT},
     {"cluster.finalize_after", duration_check, UNIT_DURATION},
     {"isolation.interval", duration_check, UNIT_DURATION},

@@ -15,6 +15,17 @@ enum { HOLD_BYTES_MAX = 120 };
 /* How nodes with GPUs are filled: room (the default), fgd or best-fit. */
 #define POLICY_SETTING "placement.policy"
 
+/* How long records of the audit log are kept, and how often its head is signed. */
+#define AUDIT_KEEP_SETTING "audit.keep"
+#define AUDIT_KEEP_MS (UINT64_C(9600) * 3600 * 1000)
+#define AUDIT_KEEP_MS_MIN (UINT64_C(720) * 3600 * 1000)
+#define AUDIT_SIGN_SETTING "audit.sign_every"
+enum {
+    AUDIT_SIGN_MS = 3600 * 1000,
+    AUDIT_SIGN_MS_MIN = 1000,
+    AUDIT_SIGN_MS_MAX = 24 * 3600 * 1000
+};
+
 /* Checks a setting before it is set. INVALID, with the list of keys, or with the key and its
  * values. An empty value removes a setting, whatever its key. */
 NODISCARD struct status setting_check(const char *key, const char *value, struct errmsg *msg);

@@ -111,8 +111,12 @@ class Saved(ClusterCase):
         self.fails(FAILED, "backup", "list", says="no scheduled backups are configured")
 
     def test_a_follower_gives_a_stale_one(self):
+        self.cluster.skep("access", "mode", "off")  # in mode enforce only a leader gives a backup
+        self.addCleanup(self.cluster.skep, "access", "mode", "enforce", "--force")
         follower = next(n for n in ("s1", "s2", "s3") if n != self.cluster.leader())
         env = self.cluster.context("follower", os.path.join(self.cluster.data, "user"), [follower])
+        index = self.cluster.metric("skep_raft_applied_index", self.cluster.leader())
+        wait_for(lambda: self.cluster.metric("skep_raft_applied_index", follower) >= index, "the follower knows the mode")
         answer = self.cluster.skep("backup", "create", self.path("stale"), "--stale", "-o", "json", env=env)
         self.assertEqual(json.loads(answer.stdout)["cluster"], "dev")
         said = self.cluster.rows("backup", "verify", self.path("stale"), "--cluster-key", self.key)[0]
@@ -165,6 +169,7 @@ class Leaderless(ClusterCase):
         cluster = self.cluster
         cluster.deploy_python("echo", ECHO)
         cluster.call("echo", '"x"')
+        cluster.skep("access", "mode", "off")  # in mode enforce only a leader gives a backup
         left = "s1"
         wait_for(lambda: cluster.metric("skep_raft_applied_index", left) >= cluster.metric("skep_raft_applied_index", cluster.leader()),
                  "s1 has applied everything")

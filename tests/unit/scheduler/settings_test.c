@@ -109,7 +109,8 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         char why[512];
         (void)snprintf(why, sizeof why,
-                       "no setting is named \"%s\"; there are backup.since, "
+                       "no setting is named \"%s\"; there are audit.keep, audit.sign_every, "
+                       "backup.since, "
                        "cluster.finalize_after, isolation.interval, "
                        "isolation.required, namespace.NAME.queued, namespace.NAME.running, "
                        "placement.policy, retention.payloads, schedulers.dead_after, "
