@@ -9,8 +9,8 @@
 #ifndef AGENT_LINK_RENEWAL_H
 #define AGENT_LINK_RENEWAL_H
 
-#include "agent/link/certificate.h"
 #include "agent/link/uplink.h"
+#include "common/join/certificate.h"
 
 enum { RENEWAL_RETRY_S = 60 };
 

@@ -1,4 +1,4 @@
-#include "agent/link/certificate.h"
+#include "common/join/certificate.h"
 
 #include "common/mem.h"
 #include "common/pki/pki.h"

@@ -1,12 +1,12 @@
-/* The agent's certificate: read at start, and replaced on the disk by each renewal (renewal.h),
+/* The certificate of an agent or skep-web: read at start, and replaced on the disk by each renewal,
  * which is due when two thirds of its life are over.
  *
- * Whenever the agent is killed, the disk holds one certificate and key that fit together
+ * Whenever the process is killed, the disk holds one certificate and key that fit together
  * (pki_pair_write).
  *
  * Thread: the loop's; reads and writes small files. */
-#ifndef AGENT_LINK_CERTIFICATE_H
-#define AGENT_LINK_CERTIFICATE_H
+#ifndef COMMON_JOIN_CERTIFICATE_H
+#define COMMON_JOIN_CERTIFICATE_H
 
 #include "common/config/config.h"
 #include "common/net/tls.h"
@@ -23,7 +23,7 @@ struct certificate {
 };
 
 /* Reads and checks the three files, and finishes an interrupted renewal. Errors of pki_read and
- * pki_check; DENIED for a certificate of another role, cluster or node than expected. */
+ * pki_check; DENIED for a certificate of another role, cluster or name than expected. */
 NODISCARD struct status certificate_open(struct certificate *c, const struct config_identity *files,
                                          const struct identity *expect, int64_t now_s,
                                          struct errmsg *msg);
