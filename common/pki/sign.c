@@ -6,6 +6,7 @@
 #include "common/pki/pki.h"
 #include "common/pki/x509.h"
 
+#include <arpa/inet.h>
 #include <openssl/err.h>
 #include <openssl/rand.h>
 #include <stdio.h>
@@ -150,25 +151,42 @@ static bool add_extension(X509 *cert, X509 *issuer, int nid, const char *value)
     return ok;
 }
 
-/* The identity as the one URI, built as a structure: no text of ours passes OpenSSL's configuration
- * parser. */
-static bool add_uri(X509 *cert, const char *uri)
+/* type: GEN_URI, GEN_DNS, or GEN_IPADD with the address as text. */
+static bool name_push(GENERAL_NAMES *names, int type, const char *text)
 {
-    GENERAL_NAMES *names = GENERAL_NAMES_new();
     GENERAL_NAME *name = GENERAL_NAME_new();
-    ASN1_IA5STRING *text = ASN1_IA5STRING_new();
-    bool ok = names != NULL && name != NULL && text != NULL && ASN1_STRING_set(text, uri, -1) == 1;
+    ASN1_STRING *value = type == GEN_IPADD ? a2i_IPADDRESS(text) : ASN1_IA5STRING_new();
+    bool ok = name != NULL && value != NULL &&
+              (type == GEN_IPADD || ASN1_STRING_set(value, text, -1) == 1);
     if (ok) {
-        GENERAL_NAME_set0_value(name, GEN_URI, text);
-        text = NULL;
+        GENERAL_NAME_set0_value(name, type, value);
+        value = NULL;
         ok = sk_GENERAL_NAME_push(names, name) > 0;
     }
-    if (ok) {
-        name = NULL;
-        ok = X509_add1_ext_i2d(cert, NID_subject_alt_name, names, 0, 0) == 1;
-    }
-    ASN1_IA5STRING_free(text);
-    GENERAL_NAME_free(name);
+    ASN1_STRING_free(value);
+    GENERAL_NAME_free(ok ? NULL : name);
+    return ok;
+}
+
+/* The name of a skep-web is the host that its clients ask for, so that whoever makes its token
+ * decides it, and skep-web cannot ask for another. */
+static bool hosts_push(GENERAL_NAMES *names, const char *host)
+{
+    struct in_addr address;
+    bool loopback = strcmp(host, "localhost") == 0 || strcmp(host, "127.0.0.1") == 0;
+    int type = inet_pton(AF_INET, host, &address) == 1 ? GEN_IPADD : GEN_DNS;
+    return (loopback || name_push(names, type, host)) && name_push(names, GEN_DNS, "localhost") &&
+           name_push(names, GEN_IPADD, "127.0.0.1") && name_push(names, GEN_IPADD, "::1");
+}
+
+/* The identity as the one URI, built as a structure: no text of ours passes OpenSSL's configuration
+ * parser. */
+static bool add_names(X509 *cert, const char *uri, const struct identity *id)
+{
+    GENERAL_NAMES *names = GENERAL_NAMES_new();
+    bool ok = names != NULL && name_push(names, GEN_URI, uri) &&
+              (id->role != ROLE_WEB || hosts_push(names, id->name.text)) &&
+              X509_add1_ext_i2d(cert, NID_subject_alt_name, names, 0, 0) == 1;
     GENERAL_NAMES_free(names);
     return ok;
 }
@@ -198,7 +216,7 @@ struct status ca_make(EVP_PKEY *key, const struct name *cluster, int64_t now_s, 
 
 static const char *extended_usage(enum role role)
 {
-    bool serves = role == ROLE_SCHEDULER || role == ROLE_AGENT;
+    bool serves = role == ROLE_SCHEDULER || role == ROLE_AGENT || role == ROLE_WEB;
     return serves ? "serverAuth,clientAuth" : "clientAuth";
 }
 
@@ -241,7 +259,7 @@ struct status signer_sign(const struct signer *s, EVP_PKEY *subject_key, const s
               add_extension(cert, s->cert, NID_ext_key_usage, extended_usage(id->role)) &&
               add_extension(cert, s->cert, NID_subject_key_identifier, "hash") &&
               add_extension(cert, s->cert, NID_authority_key_identifier, "keyid:always") &&
-              add_uri(cert, uri) && X509_sign(cert, s->key, EVP_sha256()) > 0;
+              add_names(cert, uri, id) && X509_sign(cert, s->key, EVP_sha256()) > 0;
     if (!ok) {
         return x509_fail(msg, STATUS_INTERNAL, "sign certificate");
     }
