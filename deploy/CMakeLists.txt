@@ -1,6 +1,6 @@
 # Units of systemd, sample configuration, the daemons' man pages and the manual.
 include(GNUInstallDirs)
-foreach(unit skep-scheduler skep-agent)
+foreach(unit skep-scheduler skep-agent skep-web)
   # A unit names its program by the full path, which is known only when installing: `cmake --install --prefix` may change it.
   install(CODE "
     set(CMAKE_INSTALL_FULL_BINDIR \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}\")

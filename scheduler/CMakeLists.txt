@@ -5,6 +5,7 @@ add_subdirectory(payloads)
 add_subdirectory(replica)
 add_subdirectory(backup)
 add_subdirectory(api)
+add_subdirectory(web)
 
 skep_program(skep-scheduler
   SOURCES join_scheduler.c main.c recover_scheduler.c

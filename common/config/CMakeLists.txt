@@ -1,4 +1,4 @@
-# scheduler.yaml, agent.yaml and contexts.yaml.
+# scheduler.yaml, agent.yaml, web.yaml and contexts.yaml.
 skep_library(skep_config
   SOURCES
     config_agent.c
@@ -9,4 +9,5 @@ skep_library(skep_config
     config_network.c
     config_scheduler.c
     config_values.c
+    config_web.c
   LINK skep_function skep_formats skep_seal skep_common)

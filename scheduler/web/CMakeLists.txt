@@ -1,0 +1,30 @@
+# skep-web links nothing of the scheduler: no Raft, no state, no payload store.
+skep_library(scheduler_web_json
+  SOURCES json_in.c json_out.c params.c
+  LINK skep_message skep_common)
+
+file(GLOB_RECURSE page CONFIGURE_DEPENDS page/*)
+add_custom_command(OUTPUT page_files.c
+  COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR}/page -D OUT=page_files.c -P ${CMAKE_CURRENT_SOURCE_DIR}/page_files.cmake
+  DEPENDS ${page} page_files.cmake VERBATIM)
+
+skep_program(skep-web
+  SOURCES
+    dashboard.c
+    errands.c
+    exchange.c
+    main.c
+    openapi.c
+    router.c
+    routes.c
+    serve_events.c
+    serve_logs.c
+    serve_outcomes.c
+    serve_own.c
+    serve_questions.c
+    serve_work.c
+    shapes.c
+    web.c
+    ${CMAKE_CURRENT_BINARY_DIR}/page_files.c
+  LINK scheduler_web_json skep_http skep_join skep_net skep_pki skep_proto skep_config skep_common PkgConfig::popt PkgConfig::libuv
+    PkgConfig::openssl)

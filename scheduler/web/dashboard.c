@@ -1,0 +1,112 @@
+#include "scheduler/web/dashboard.h"
+
+#include "common/cleanup.h"
+#include "common/hex.h"
+#include "common/mem.h"
+#include "common/pki/pki.h"
+#include "scheduler/web/exchange.h"
+#include "scheduler/web/web.h"
+
+#include <fcntl.h>
+#include <openssl/rand.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+struct dashboard {
+    const struct dashboard_options *options;
+    char token[TOKEN_STRING_BYTES];
+    char door[CONFIG_PATH_BYTES_MAX + 1]; /* a page that leads to the address; "": none */
+};
+
+static bool is_set(const char *variable)
+{
+    const char *value = getenv(variable);
+    return value != NULL && value[0] != '\0';
+}
+
+/* The arguments of a process are everybody's to read, so the browser gets the name of a file that
+ * is its owner's alone, and not the address. Where that fails the address is there to be copied. */
+static void browser_open(struct dashboard *d, const char *address)
+{
+    static const char ending[] = ".html";
+    (void)snprintf(d->door, sizeof d->door, "%s/skep-dashboard-XXXXXX%s",
+                   is_set("XDG_RUNTIME_DIR") ? getenv("XDG_RUNTIME_DIR") : "/tmp", ending);
+    AUTO_CLOSE int fd = mkostemps(d->door, sizeof ending - 1, O_CLOEXEC);
+    if (fd < 0) {
+        d->door[0] = '\0';
+        return;
+    }
+    (void)dprintf(fd, "<!doctype html><meta http-equiv=\"refresh\" content=\"0;url=%s\">\n", address);
+    char program[] = "xdg-open";
+    char *argv[] = {program, d->door, NULL};
+    posix_spawnattr_t attributes;
+    sigset_t all;
+    pid_t pid;
+    (void)sigfillset(&all);
+    (void)posix_spawnattr_init(&attributes);
+    /* Ctrl-C is not meant for the browser. */
+    (void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGDEF);
+    (void)posix_spawnattr_setsigdefault(&attributes, &all);
+    (void)signal(SIGCHLD, SIG_IGN);
+    (void)posix_spawnp(&pid, program, NULL, &attributes, argv, environ);
+    (void)posix_spawnattr_destroy(&attributes);
+}
+
+static struct status on_listening(void *data, uint16_t port, struct errmsg *msg)
+{
+    struct dashboard *d = data;
+    char address[sizeof "http://127.0.0.1:65535/#token=" + TOKEN_STRING_BYTES];
+    (void)snprintf(address, sizeof address, "http://127.0.0.1:%u/#token=%s", port, d->token);
+    if (puts(address) < 0 || fflush(stdout) != 0) {
+        return status_fail(msg, STATUS_IO, "the address cannot be printed");
+    }
+    (void)fputs("skep: whoever has this address acts as you, until Ctrl-C\n", stderr);
+    if (d->options->browser && (is_set("DISPLAY") || is_set("WAYLAND_DISPLAY"))) {
+        browser_open(d, address);
+    }
+    return status_ok();
+}
+
+static struct status context_serve(struct dashboard *d, const struct context *k, struct errmsg *msg)
+{
+    char listen[sizeof "127.0.0.1:65535"], *cert = NULL;
+    struct identity own;
+    TRY(pki_read(k->cert, false, &cert, msg));
+    struct status s = pki_identity_of(cert, &own, msg);
+    mem_free(cert);
+    TRY(status_prefix(msg, s, "%s", k->cert));
+    (void)snprintf(listen, sizeof listen, "127.0.0.1:%u", d->options->port);
+    const struct web_config config = {.cluster = own.cluster,
+                                      .name = own.name,
+                                      .schedulers = k->schedulers,
+                                      .schedulers_count = k->schedulers_count,
+                                      .identity = {.ca = k->ca, .cert = k->cert, .key = k->key},
+                                      .http_listen = listen};
+    const struct web_plan plan = {
+        .config = &config, .own_token = d->token, .listening = on_listening, .data = d};
+    return web_run(&plan, msg);
+}
+
+struct status dashboard_run(const struct dashboard_options *o, struct errmsg *msg)
+{
+    struct dashboard d = {.options = o, .token = TOKEN_PREFIX};
+    uint8_t random[TOKEN_DIGITS / 2];
+    if (RAND_bytes(random, sizeof random) != 1) {
+        return status_fail(msg, STATUS_IO, "the system gives no random bytes");
+    }
+    hex_format(bytes_of(random, sizeof random), d.token + strlen(TOKEN_PREFIX));
+    struct context_config *contexts = NULL;
+    const struct context *k = NULL;
+    TRY(context_config_load(o->contexts, &contexts, msg));
+    struct status s = context_find(contexts, o->context, &k, msg);
+    s = status_is_ok(s) ? context_serve(&d, k, msg) : s;
+    context_config_close(contexts);
+    if (d.door[0] != '\0') {
+        (void)unlink(d.door);
+    }
+    return s;
+}

@@ -1,0 +1,89 @@
+/* Connections to the schedulers, and the errands on them: an errand is a person's message on its
+ * way to the leader, and its answer on the way back.
+ *
+ *     waiting -> sent -> answered
+ *        ^        | NOT_LEADER; a lost connection, where sending it twice does no harm
+ *        +--------+
+ *
+ * An errand that finds no leader for ERRAND_PATIENCE_MS is answered with a `reply` that is made
+ * here: UNAVAILABLE when it is known not to have been done, else UNKNOWN. No callback comes from
+ * inside errand_start or errand_cancel; a callback may start and cancel any errand.
+ *
+ * Thread: the loop's. */
+#ifndef SCHEDULER_WEB_ERRANDS_H
+#define SCHEDULER_WEB_ERRANDS_H
+
+#include "common/hash.h"
+#include "common/net/tls.h"
+#include "proto/message.h"
+
+#include <uv.h>
+
+enum {
+    ERRAND_PATIENCE_MS = 10 * 1000,
+    ERRAND_ANSWER_MS = 30 * 1000, /* that a question or an action may take, beside its wait */
+    ERRANDS_MAX = 100000,
+    ERRANDS_BYTES_MAX = 256 << 20, /* of messages, which are kept until they are answered */
+};
+
+struct errands;
+struct errand_scheduler;
+
+/* Lies in its owner's memory; all zeros is one that is not under way. */
+struct errand {
+    /* Set by the owner. */
+    const char *credential; /* borrowed; NULL: the message is our own */
+    unsigned turn;          /* 0: to the leader; else to each scheduler in turn */
+    /* Once, but for logs: until log_data has `end`, or a message of another type comes. */
+    void (*answered)(struct errand *e, const struct message *answer);
+    void *data;
+
+    struct errands *errands; /* NULL: not under way */
+    uint64_t request;
+    enum message_type type;
+    struct buffer encoded;
+    struct errand_scheduler *to; /* NULL: it waits */
+    bool repeatable;
+    bool maybe; /* it may have been done */
+    unsigned hops;
+    uint32_t answer_ms; /* 0: the leader ends it */
+    uint64_t sent_ms;
+    uint64_t patience_end_ms;
+    const char *why; /* it was lost */
+    struct errand **list, *prev, *next;
+    UT_hash_handle hh;
+};
+
+/* Dials all addresses. Errors of link_hub_open. */
+NODISCARD struct status errands_open(struct errands **out, uv_loop_t *loop,
+                                     const struct tls_identity *own, char *const *addresses,
+                                     size_t count, struct errmsg *msg);
+/* No errand may be under way. The memory goes when the loop has run. */
+void errands_close(struct errands *all);
+/* For connections from now on. */
+NODISCARD struct status errands_renew(struct errands *all, const struct tls_identity *own,
+                                      struct errmsg *msg);
+/* NULL while a scheduler is connected; else why none is. */
+const char *errands_obstacle(const struct errands *all);
+
+/* The message is copied. LIMIT, NOMEM; nothing is answered then. */
+NODISCARD struct status errand_start(struct errands *all, struct errand *e, const struct message *m,
+                                     struct errmsg *msg);
+/* No answer comes any more, and the leader ends a call, a wait or a log. Safe on one that is not
+ * under way. */
+void errand_cancel(struct errand *e);
+
+/* What an answer of any type says of itself. The texts are the answer's. */
+struct verdict {
+    enum status_code code;
+    const char *text;
+    const char *leader;
+    uint32_t retry_after_ms;
+    bool stranger; /* the credential is unknown, or has ended */
+};
+/* expected: the type that a success has; one of another is INTERNAL. */
+struct verdict verdict_of(const struct message *answer, enum message_type expected);
+/* When to ask again: as the leader says, else in a second. */
+uint32_t verdict_retry_ms(const struct verdict *v);
+
+#endif

@@ -1,0 +1,253 @@
+#include "scheduler/web/exchange.h"
+
+#include "common/check.h"
+#include "common/mem.h"
+#include "common/units.h"
+
+#include <stdio.h>
+#include <string.h>
+
+struct exchange *exchange_new(struct front *f, struct http_request *r, const struct route *route)
+{
+    struct exchange *x = mem_zalloc(1, sizeof *x);
+    if (x != NULL) {
+        x->front = f;
+        x->http = r;
+        x->route = route;
+        x->errand.data = x;
+    }
+    return x;
+}
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+    mem_free(handle);
+}
+
+void exchange_free(struct exchange *x)
+{
+    errand_cancel(&x->errand);
+    if (x->part_close != NULL) {
+        x->part_close(x);
+    }
+    if (x->timer != NULL) {
+        uv_close((uv_handle_t *)x->timer, on_timer_closed);
+    }
+    json_out_close(&x->json);
+    arena_close(&x->arena);
+    mem_wipe(x->token, sizeof x->token);
+    mem_free(x);
+}
+
+const char *exchange_credential(const struct exchange *x)
+{
+    return x->front->own_token != NULL ? NULL : x->token;
+}
+
+void exchange_ask(struct exchange *x, const struct message *m,
+                  void (*answered)(struct errand *e, const struct message *answer))
+{
+    struct errmsg msg;
+    x->errand.credential = exchange_credential(x);
+    x->errand.answered = answered;
+    struct status s = errand_start(x->front->errands, &x->errand, m, &msg);
+    if (status_is_ok(s)) {
+        http_body_drop(x->http);
+    } else {
+        exchange_fail(x, s, msg.text);
+    }
+}
+
+void *exchange_part(struct exchange *x, size_t bytes, void (*close)(struct exchange *x))
+{
+    void *part = arena_zalloc(&x->arena, 1, bytes);
+    if (part == NULL) {
+        exchange_fail(x, status_of(STATUS_NOMEM), "");
+        return NULL;
+    }
+    x->part = part;
+    x->part_close = close;
+    return part;
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct exchange *x = timer->data;
+    x->due(x);
+}
+
+void exchange_after(struct exchange *x, uint64_t ms, void (*due)(struct exchange *x))
+{
+    if (x->timer == NULL) {
+        x->timer = mem_must(mem_alloc(sizeof *x->timer));
+        CHECK(uv_timer_init(x->front->loop, x->timer) == 0);
+        x->timer->data = x;
+    }
+    x->due = due;
+    CHECK(uv_timer_start(x->timer, on_timer, ms, 0) == 0);
+}
+
+/* ---- Bodies ---- */
+
+struct status exchange_body(struct exchange *x, const struct json_in **out, struct errmsg *msg)
+{
+    TRY(json_in_parse(x->http->body, &x->arena, out, msg));
+    http_body_drop(x->http);
+    return (*out)->kind == JSON_IN_OBJECT
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "the body is no JSON object");
+}
+
+struct status exchange_member_refuse(const struct json_in *member, const char *known,
+                                     struct errmsg *msg)
+{
+    char quoted[QUOTE_STRING_BYTES];
+    text_quote((const char *)member->key.data, member->key.size, quoted);
+    return status_fail(msg, STATUS_INVALID, "unexpected key \"%s\"; allowed, once each: %s", quoted,
+                       known);
+}
+
+struct status exchange_member_put(struct params *p, enum param which, const struct json_in *member,
+                                  struct errmsg *msg)
+{
+    if (param_rows[which].kind == PARAM_IS_NUMBER) {
+        return params_number_put(p, which,
+                                 member->kind == JSON_IN_WHOLE ? member->number : UINT64_MAX, msg);
+    }
+    return member->kind == JSON_IN_STRING
+               ? params_text_put(p, which, (const char *)member->text.data, member->text.size, msg)
+               : status_fail(msg, STATUS_INVALID, "%s: a text is expected", param_rows[which].name);
+}
+
+/* ---- Answers ---- */
+
+void exchange_respond(struct exchange *x, const struct http_answer *answer)
+{
+    http_respond(x->http, answer);
+    exchange_free(x);
+}
+
+void exchange_json(struct exchange *x, const struct http_header *headers, size_t count)
+{
+    if (x->json.failed) {
+        exchange_fail(x, status_of(STATUS_NOMEM), "");
+        return;
+    }
+    exchange_respond(x, &(struct http_answer){.status = x->route->status != 0 ? x->route->status : 200,
+                                              .type = "application/json",
+                                              .headers = headers,
+                                              .headers_count = count,
+                                              .body = json_out_bytes(&x->json)});
+}
+
+static unsigned problem_status(const struct problem *p)
+{
+    static const unsigned statuses[STATUS_CODE_MAX_] = {
+        [STATUS_INVALID] = 400,     [STATUS_DENIED] = 403,     [STATUS_NOT_FOUND] = 404,
+        [STATUS_EXISTS] = 409,      [STATUS_CONFLICT] = 409,   [STATUS_CANCELED] = 409,
+        [STATUS_LIMIT] = 429,       [STATUS_UNSUPPORTED] = 501, [STATUS_FAILED] = 502,
+        [STATUS_CRASHED] = 502,     [STATUS_UNAVAILABLE] = 503, [STATUS_TIMEOUT] = 504,
+        [STATUS_UNKNOWN] = 504,
+    };
+    unsigned status = p->status != 0        ? p->status
+                      : p->verdict.stranger ? 401
+                                            : statuses[p->verdict.code];
+    return status != 0 ? status : 500;
+}
+
+/* 0: asking again is of no use. */
+static uint32_t problem_retry_ms(const struct problem *p)
+{
+    unsigned status = problem_status(p);
+    return status == 429 || status == 503 ? verdict_retry_ms(&p->verdict) : 0;
+}
+
+void problem_write(struct json_out *o, const struct problem *p)
+{
+    const struct verdict *v = &p->verdict;
+    json_out_begin(o, NULL, '{');
+    json_out_text(o, "title", status_text(v->code));
+    json_out_number(o, "status", problem_status(p));
+    json_out_text(o, "code", status_name(v->code));
+    json_out_text(o, "detail", v->text[0] != '\0' ? v->text : status_text(v->code));
+    if (!id_is_zero(p->invocation)) {
+        json_out_id(o, "invocation", p->invocation, INVOCATION_PREFIX);
+    }
+    if (p->key != NULL) {
+        json_out_text(o, "key", p->key);
+    }
+    if (problem_retry_ms(p) != 0) {
+        json_out_number(o, "retry_after_ms", problem_retry_ms(p));
+    }
+    json_out_end(o, '}');
+}
+
+void problem_respond(struct http_request *r, const struct problem *p)
+{
+    struct json_out o = {0};
+    struct http_header header = {0};
+    char seconds[16];
+    if (problem_retry_ms(p) != 0) {
+        (void)snprintf(seconds, sizeof seconds, "%u", (problem_retry_ms(p) - 1) / 1000 + 1);
+        header = (struct http_header){"retry-after", seconds};
+    } else if (p->verdict.stranger) {
+        header = (struct http_header){"www-authenticate", "Bearer realm=\"skep\""};
+    } else if (p->allow != NULL) {
+        header = (struct http_header){"allow", p->allow};
+    }
+    problem_write(&o, p);
+    http_respond(r, &(struct http_answer){.status = problem_status(p),
+                                          .type = PROBLEM_TYPE,
+                                          .headers = &header,
+                                          .headers_count = header.name != NULL,
+                                          .body = bytes_of(o.text.data, o.failed ? 0 : o.text.size)});
+    json_out_close(&o);
+}
+
+void exchange_problem(struct exchange *x, const struct problem *p)
+{
+    problem_respond(x->http, p);
+    exchange_free(x);
+}
+
+void exchange_fail(struct exchange *x, struct status s, const char *text)
+{
+    exchange_problem(x, &(struct problem){.verdict = {.code = s.code, .text = text}});
+}
+
+bool exchange_expect(struct exchange *x, const struct message *answer, enum message_type type)
+{
+    const struct problem p = {.verdict = verdict_of(answer, type)};
+    if (p.verdict.code != STATUS_OK) {
+        exchange_problem(x, &p);
+    }
+    return p.verdict.code == STATUS_OK;
+}
+
+/* ---- Streams ---- */
+
+void exchange_stream_begin(struct exchange *x, size_t queue_bytes_max)
+{
+    /* nginx gathers what it passes on, unless it is told not to. */
+    static const struct http_header header = {"x-accel-buffering", "no"};
+    const struct http_answer answer = {
+        .status = 200, .type = "text/event-stream", .headers = &header, .headers_count = 1};
+    http_stream_begin(x->http, &answer, queue_bytes_max);
+}
+
+void exchange_stream_end(struct exchange *x, enum status_code code, const char *text)
+{
+    struct buffer event = {0};
+    json_out_reset(&x->json);
+    json_out_begin(&x->json, NULL, '{');
+    json_out_text(&x->json, "code", status_name(code));
+    json_out_text(&x->json, "message", text);
+    json_out_end(&x->json, '}');
+    if (!x->json.failed &&
+        status_is_ok(http_event_format(&event, NULL, "end", json_out_bytes(&x->json)))) {
+        http_stream_write(x->http, bytes_of(event.data, event.size));
+    }
+    buffer_close(&event);
+    http_stream_end(x->http);
+    exchange_free(x);
+}

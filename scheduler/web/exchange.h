@@ -1,0 +1,103 @@
+/* An exchange is one request of the API, from its head to its answer or its client's leaving.
+ * Whatever ends it also cancels what it has asked the leader for.
+ *
+ * Thread: the loop's. */
+#ifndef SCHEDULER_WEB_EXCHANGE_H
+#define SCHEDULER_WEB_EXCHANGE_H
+
+#include "common/http/http.h"
+#include "scheduler/web/errands.h"
+#include "scheduler/web/json_in.h"
+#include "scheduler/web/json_out.h"
+#include "scheduler/web/params.h"
+#include "scheduler/web/routes.h"
+
+#define TOKEN_PREFIX "skep_"
+enum {
+    TOKEN_DIGITS = 64,
+    TOKEN_STRING_BYTES = sizeof TOKEN_PREFIX + TOKEN_DIGITS,
+    EXCHANGE_JSON_BYTES_MAX = 8 << 20,
+    EXCHANGE_ITEMS_MAX = 256, /* of a request for many */
+};
+
+/* What all exchanges share. */
+struct front {
+    uv_loop_t *loop;
+    struct errands *errands;
+    struct http_server *http;
+    const char *name;
+    /* Of `skep dashboard`: the one token that is let in, to speak by our own certificate. NULL:
+     * each token goes to the leader. */
+    const char *own_token;
+    struct json_out openapi;
+    struct feed *feeds; /* serve_events.c */
+};
+
+struct exchange {
+    struct front *front;
+    struct http_request *http;
+    const struct route *route;
+    char token[TOKEN_STRING_BYTES];
+    struct name space; /* the namespace in the path; "": none */
+    struct name name;  /* what the path names, as the leader knows it; "": nothing */
+    struct id128 id;   /* where that is an id */
+    struct params params;
+    struct arena arena;
+    struct errand errand; /* its data is the exchange */
+    struct json_out json; /* the answer */
+    uv_timer_t *timer;
+    void (*due)(struct exchange *x);
+    /* What a route keeps besides; it lies in the arena. */
+    void *part;
+    void (*part_close)(struct exchange *x);
+};
+
+/* NULL when out of memory. */
+struct exchange *exchange_new(struct front *f, struct http_request *r, const struct route *route);
+/* For a request that is gone. Each function that answers frees the exchange itself. */
+void exchange_free(struct exchange *x);
+
+/* What the leader is shown for this person; NULL: our own certificate counts. */
+const char *exchange_credential(const struct exchange *x);
+/* Sends a message by the exchange's errand, or answers why not. */
+void exchange_ask(struct exchange *x, const struct message *m,
+                  void (*answered)(struct errand *e, const struct message *answer));
+/* Makes the part, all zeros. NULL: out of memory, which is answered. close may be NULL. */
+void *exchange_part(struct exchange *x, size_t bytes, void (*close)(struct exchange *x));
+/* Calls `due` once, unless the exchange ends or this is called again before. */
+void exchange_after(struct exchange *x, uint64_t ms, void (*due)(struct exchange *x));
+/* Reads the body as a JSON object, into the arena. */
+NODISCARD struct status exchange_body(struct exchange *x, const struct json_in **out,
+                                      struct errmsg *msg);
+/* INVALID for a member of an object that nobody expects, or not twice. */
+struct status exchange_member_refuse(const struct json_in *member, const char *known,
+                                     struct errmsg *msg);
+/* A member that is a parameter. */
+NODISCARD struct status exchange_member_put(struct params *p, enum param which,
+                                            const struct json_in *member, struct errmsg *msg);
+
+void exchange_respond(struct exchange *x, const struct http_answer *answer);
+/* Answers with x->json. */
+void exchange_json(struct exchange *x, const struct http_header *headers, size_t count);
+
+/* An error, as application/problem+json. */
+struct problem {
+    struct verdict verdict;
+    unsigned status;         /* 0: as the code says */
+    struct id128 invocation; /* zero: none */
+    const char *key;         /* of a spawn; may be NULL */
+    const char *allow;       /* the methods of the path, with 405 */
+};
+#define PROBLEM_TYPE "application/problem+json"
+void problem_write(struct json_out *o, const struct problem *p);
+void problem_respond(struct http_request *r, const struct problem *p);
+void exchange_problem(struct exchange *x, const struct problem *p);
+void exchange_fail(struct exchange *x, struct status s, const char *text);
+/* True when the answer is a success of that type. Else its failure is answered. */
+bool exchange_expect(struct exchange *x, const struct message *answer, enum message_type type);
+
+/* Streams of server-sent events. exchange_stream_end writes the event `end`. */
+void exchange_stream_begin(struct exchange *x, size_t queue_bytes_max);
+void exchange_stream_end(struct exchange *x, enum status_code code, const char *text);
+
+#endif

@@ -1,0 +1,320 @@
+#include "scheduler/web/json_in.h"
+
+#include "scheduler/web/json_out.h"
+
+#include <string.h>
+
+struct parser {
+    struct bytes text;
+    size_t at;
+    size_t values;
+    struct arena *arena;
+    struct errmsg *msg;
+};
+
+static struct status wrong(const struct parser *p, const char *what)
+{
+    return status_fail(p->msg, STATUS_INVALID, "JSON: %s at byte %zu%s", what, p->at,
+                       p->at >= p->text.size ? ", where it ends" : "");
+}
+
+/* -1 at the end. */
+static int peek(const struct parser *p)
+{
+    return p->at < p->text.size ? p->text.data[p->at] : -1;
+}
+
+static bool take(struct parser *p, const char *word)
+{
+    size_t size = strlen(word);
+    bool there = p->text.size - p->at >= size && memcmp(p->text.data + p->at, word, size) == 0;
+    p->at += there ? size : 0;
+    return there;
+}
+
+static void blanks_skip(struct parser *p)
+{
+    while (peek(p) == ' ' || peek(p) == '\t' || peek(p) == '\n' || peek(p) == '\r') {
+        p->at++;
+    }
+}
+
+/* ---- Numbers ---- */
+
+static size_t digits_skip(struct parser *p)
+{
+    size_t from = p->at;
+    while (peek(p) >= '0' && peek(p) <= '9') {
+        p->at++;
+    }
+    return p->at - from;
+}
+
+static struct status number_read(struct parser *p, struct json_in *v)
+{
+    bool whole = !take(p, "-");
+    size_t from = p->at, count = digits_skip(p);
+    if (count == 0 || (count > 1 && p->text.data[from] == '0')) {
+        p->at = from;
+        return wrong(p, "a value is expected");
+    }
+    for (size_t i = from; i < p->at && whole; i++) {
+        whole = !__builtin_mul_overflow(v->number, 10U, &v->number) &&
+                !__builtin_add_overflow(v->number, p->text.data[i] - '0', &v->number);
+    }
+    from = p->at;
+    if (take(p, ".") && digits_skip(p) == 0) {
+        return wrong(p, "a digit is expected");
+    }
+    if (take(p, "e") || take(p, "E")) {
+        p->at += peek(p) == '+' || peek(p) == '-';
+        if (digits_skip(p) == 0) {
+            return wrong(p, "a digit is expected");
+        }
+    }
+    v->kind = whole && p->at == from ? JSON_IN_WHOLE : JSON_IN_NUMBER;
+    return status_ok();
+}
+
+/* ---- Strings ---- */
+
+/* Four hexadecimal digits. */
+static bool unit_read(struct parser *p, uint32_t *out)
+{
+    *out = 0;
+    for (int i = 0; i < 4; i++, p->at++) {
+        int c = peek(p), letter = c | 0x20;
+        if (c >= '0' && c <= '9') {
+            *out = *out << 4 | (uint32_t)(c - '0');
+        } else if (letter >= 'a' && letter <= 'f') {
+            *out = *out << 4 | (uint32_t)(letter - 'a' + 10);
+        } else {
+            return false;
+        }
+    }
+    return true;
+}
+
+static size_t character_write(uint32_t c, uint8_t *to)
+{
+    static const uint8_t marks[] = {0, 0, 0xC0, 0xE0, 0xF0};
+    size_t size = c < 0x80 ? 1 : c < 0x800 ? 2 : c < 0x10000 ? 3 : 4;
+    for (size_t i = size - 1; i > 0; i--, c >>= 6) {
+        to[i] = (uint8_t)(0x80 | (c & 0x3F));
+    }
+    to[0] = (uint8_t)(marks[size] | c);
+    return size;
+}
+
+/* Behind a backslash. What it writes is shorter than what it reads. */
+static struct status escape_read(struct parser *p, uint8_t *to, size_t *size)
+{
+    static const char letters[] = "\"\\/bfnrt", meanings[] = "\"\\/\b\f\n\r\t";
+    const char *letter = peek(p) > 0 ? strchr(letters, peek(p)) : NULL;
+    if (letter != NULL) {
+        p->at++;
+        *to = (uint8_t)meanings[letter - letters];
+        *size = 1;
+        return status_ok();
+    }
+    uint32_t c, low;
+    if (!take(p, "u") || !unit_read(p, &c)) {
+        return wrong(p, "a wrong escape");
+    }
+    if (c >= 0xD800 && c < 0xE000) {
+        if (c >= 0xDC00 || !take(p, "\\u") || !unit_read(p, &low) || low < 0xDC00 ||
+            low >= 0xE000) {
+            return wrong(p, "half a surrogate pair");
+        }
+        c = 0x10000 + ((c - 0xD800) << 10) + (low - 0xDC00);
+    }
+    *size = character_write(c, to);
+    return status_ok();
+}
+
+/* Behind the opening quote. */
+static struct status string_read(struct parser *p, struct bytes *out)
+{
+    size_t end = p->at;
+    while (end < p->text.size && p->text.data[end] != '"') {
+        end += p->text.data[end] == '\\' ? 2 : 1;
+    }
+    if (end >= p->text.size) {
+        return wrong(p, "a string without an end begins");
+    }
+    uint8_t *text = arena_alloc(p->arena, end - p->at + 1);
+    if (text == NULL) {
+        return status_fail(p->msg, STATUS_NOMEM, "out of memory");
+    }
+    size_t used = 0;
+    for (size_t size = 0; p->at < end; used += size) {
+        if (peek(p) == '\\') {
+            p->at++;
+            TRY(escape_read(p, text + used, &size));
+            continue;
+        }
+        size = json_character_size(bytes_of(p->text.data + p->at, end - p->at));
+        if (size == 0 || peek(p) < ' ') {
+            return wrong(p, size == 0 ? "no UTF-8" : "a control character");
+        }
+        memcpy(text + used, p->text.data + p->at, size);
+        p->at += size;
+    }
+    p->at++;
+    text[used] = '\0';
+    *out = bytes_of(text, used);
+    return status_ok();
+}
+
+/* ---- Values ---- */
+
+static struct status key_read(struct parser *p, struct bytes *out)
+{
+    blanks_skip(p);
+    if (!take(p, "\"")) {
+        return wrong(p, "a key in quotes is expected");
+    }
+    TRY(string_read(p, out));
+    blanks_skip(p);
+    return take(p, ":") ? status_ok() : wrong(p, "':' is expected");
+}
+
+/* A whole value, but of a list or an object only the opening bracket. */
+static struct status value_read(struct parser *p, struct json_in *v)
+{
+    blanks_skip(p);
+    if (take(p, "\"")) {
+        v->kind = JSON_IN_STRING;
+        return string_read(p, &v->text);
+    }
+    static const struct {
+        const char *word;
+        enum json_in_kind kind;
+        uint64_t number;
+    } words[] = {{"{", JSON_IN_OBJECT, 0},
+                 {"[", JSON_IN_LIST, 0},
+                 {"true", JSON_IN_BOOL, 1},
+                 {"false", JSON_IN_BOOL, 0},
+                 {"null", JSON_IN_NULL, 0}};
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (take(p, words[i].word)) {
+            v->kind = words[i].kind;
+            v->number = words[i].number;
+            return status_ok();
+        }
+    }
+    return number_read(p, v);
+}
+
+/* A list or an object that is open, and where its next member goes. */
+struct level {
+    struct json_in *owner;
+    struct json_in **next;
+};
+
+static struct status member_read(struct parser *p, struct level *in, struct json_in **out)
+{
+    if (++p->values > JSON_IN_VALUES_MAX) {
+        return wrong(p, "too many values");
+    }
+    struct json_in *v = arena_zalloc(p->arena, 1, sizeof *v);
+    if (v == NULL) {
+        return status_fail(p->msg, STATUS_NOMEM, "out of memory");
+    }
+    *in->next = v;
+    in->next = &v->next;
+    in->owner->count++;
+    *out = v;
+    if (in->owner->kind == JSON_IN_OBJECT) {
+        TRY(key_read(p, &v->key));
+    }
+    return value_read(p, v);
+}
+
+/* Reads closing brackets, and the comma before the next member. */
+static struct status levels_close(struct parser *p, const struct level *levels, size_t *depth)
+{
+    for (; *depth > 0; --*depth) {
+        const struct json_in *owner = levels[*depth].owner;
+        bool list = owner->kind == JSON_IN_LIST;
+        blanks_skip(p);
+        if (!take(p, list ? "]" : "}")) {
+            return owner->count == 0 || take(p, ",")
+                       ? status_ok()
+                       : wrong(p, list ? "',' or ']' is expected" : "',' or '}' is expected");
+        }
+    }
+    return status_ok();
+}
+
+struct status json_in_parse(struct bytes text, struct arena *a, const struct json_in **out,
+                            struct errmsg *msg)
+{
+    struct parser p = {.text = text, .arena = a, .msg = msg};
+    struct json_in top = {.kind = JSON_IN_LIST};
+    struct level levels[JSON_IN_DEPTH_MAX + 1] = {{&top, &top.first}};
+    size_t depth = 0;
+    do {
+        struct json_in *v = &top;
+        TRY(member_read(&p, &levels[depth], &v));
+        if (v->kind == JSON_IN_LIST || v->kind == JSON_IN_OBJECT) {
+            if (depth == JSON_IN_DEPTH_MAX) {
+                return wrong(&p, "nested too deeply");
+            }
+            levels[++depth] = (struct level){v, &v->first};
+        }
+        TRY(levels_close(&p, levels, &depth));
+    } while (depth > 0);
+    blanks_skip(&p);
+    if (p.at < text.size) {
+        return wrong(&p, "something follows the value");
+    }
+    *out = top.first;
+    return status_ok();
+}
+
+bool json_in_is(const struct json_in *member, const char *key)
+{
+    return bytes_equal(member->key, bytes_of(key, strlen(key)));
+}
+
+/* -1: no digit. */
+static int base64_digit(uint8_t c)
+{
+    return c >= 'A' && c <= 'Z'   ? c - 'A'
+           : c >= 'a' && c <= 'z' ? c - 'a' + 26
+           : c >= '0' && c <= '9' ? c - '0' + 52
+           : c == '+'             ? 62
+           : c == '/'             ? 63
+                                  : -1;
+}
+
+struct status json_in_base64(const struct json_in *string, struct arena *a, struct bytes *out,
+                             struct errmsg *msg)
+{
+    struct bytes text = string->text;
+    if (text.size % 4 != 0) {
+        return status_fail(msg, STATUS_INVALID, "base64 comes in groups of four characters");
+    }
+    for (int i = 0; i < 2 && text.size > 0 && text.data[text.size - 1] == '='; i++) {
+        text.size--;
+    }
+    uint8_t *data = arena_alloc(a, text.size / 4 * 3 + 3);
+    if (data == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    size_t used = 0;
+    uint32_t bits = 0;
+    for (size_t at = 0; at < text.size; at++) {
+        int digit = base64_digit(text.data[at]);
+        if (digit < 0) {
+            return status_fail(msg, STATUS_INVALID, "no base64 at character %zu", at);
+        }
+        bits = (bits << 6 | (uint32_t)digit) & 0xFFFF;
+        if (at % 4 != 0) {
+            data[used++] = (uint8_t)(bits >> (6 - 2 * (at % 4)));
+        }
+    }
+    *out = bytes_of(data, used);
+    return status_ok();
+}

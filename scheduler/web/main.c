@@ -1,0 +1,204 @@
+/* skep-web: the HTTPS API and the dashboard. Its exit code is 0 after an orderly stop, 1 after a
+ * failure, 2 for wrong usage. */
+#include "common/descriptors.h"
+#include "common/folders.h"
+#include "common/join/join_config.h"
+#include "scheduler/web/dashboard.h"
+#include "scheduler/web/web.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <openssl/crypto.h>
+#include <popt.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+enum { EXIT_USAGE = 2 };
+
+struct options {
+    char *config;
+    char *token_file, *name, *data, *config_out;
+    char *contexts, *context;
+    int port, no_browser, version;
+};
+
+static int usage(const char *what)
+{
+    (void)fprintf(stderr,
+                  "skep-web: %s\n"
+                  "usage: skep-web --config FILE\n"
+                  "       skep-web join --token-file FILE --name HOST --data DIR --config-out FILE\n"
+                  "       skep-web dashboard --contexts FILE [--context NAME] [--port N] "
+                  "[--no-browser]\n",
+                  what);
+    return EXIT_USAGE;
+}
+
+static int exit_code(struct status s, const struct errmsg *msg)
+{
+    if (!status_is_ok(s)) {
+        (void)fprintf(stderr, "skep-web: %s\n", msg->text);
+    }
+    return status_is_ok(s) ? EXIT_SUCCESS : EXIT_FAILURE;
+}
+
+/* ---- Serving ---- */
+
+/* DATA/port tells whoever gave port 0 which one it has become. */
+static struct status on_listening(void *data, uint16_t port, struct errmsg *msg)
+{
+    const struct web_config *c = data;
+    char path[CONFIG_PATH_BYTES_MAX + 8], text[8];
+    (void)snprintf(path, sizeof path, "%s/port", c->data);
+    (void)snprintf(text, sizeof text, "%u\n", port);
+    TRY(folders_make(c->data, msg));
+    TRY(pki_write(path, false, text, msg));
+    LOG_INFO("started", LOG_STR("name", c->name.text), LOG_STR("cluster", c->cluster.text),
+             LOG_UINT("port", port), LOG_STR("version", SKEP_VERSION));
+    return status_ok();
+}
+
+static int main_run(const struct options *o)
+{
+    if (o->config == NULL) {
+        return usage("--config FILE is required");
+    }
+    struct web_config *config = NULL;
+    struct errmsg msg = {.text = ""};
+    struct status s = web_config_load(o->config, &config, &msg);
+    if (status_is_ok(s)) {
+        log_open("web", config->log.level, config->log.format, STDERR_FILENO);
+        descriptors_raise();
+        s = web_run(&(struct web_plan){.config = config, .listening = on_listening, .data = config},
+                    &msg);
+        web_config_close(config);
+    }
+    return exit_code(s, &msg);
+}
+
+static int main_dashboard(const struct options *o)
+{
+    if (o->contexts == NULL || o->port < 0 || o->port > UINT16_MAX) {
+        return usage("dashboard needs --contexts, and a port from 0 to 65535");
+    }
+    const struct dashboard_options options = {.contexts = o->contexts,
+                                              .context = o->context,
+                                              .port = (uint16_t)o->port,
+                                              .browser = o->no_browser == 0};
+    struct errmsg msg = {.text = ""};
+    log_open("web", LOG_LEVEL_WARN, LOG_FORMAT_KV, STDERR_FILENO);
+    return exit_code(dashboard_run(&options, &msg), &msg);
+}
+
+/* ---- Joining ---- */
+
+/* web.yaml says who it is and where the schedulers are by the keys of agent.yaml. */
+static struct status join_into(struct config_edit *e, const struct options *o,
+                               const struct pki_token *token, const char *data, struct errmsg *msg)
+{
+    const struct join_request request = {
+        .token = token, .role = ROLE_WEB, .name = o->name, .address = ""};
+    struct join_result result;
+    TRY(join_run(&request, &result, msg));
+    char folder[PATH_MAX + 8];
+    (void)snprintf(folder, sizeof folder, "%s/pki", data);
+    struct status s = join_result_write(&result, folder, msg);
+    s = status_is_ok(s) ? join_config_agent(e, data, &result, msg) : s;
+    s = status_is_ok(s) ? config_edit_write(e, msg) : s;
+    if (status_is_ok(s)) {
+        (void)printf("joined %s as web %s; configuration in %s\n", result.identity.cluster.text,
+                     o->name, o->config_out);
+        config_edit_tell(e);
+    }
+    join_result_close(&result);
+    return s;
+}
+
+/* All that can fail here comes before the token is used up. */
+static struct status join_with(const struct options *o, const struct pki_token *token,
+                               struct errmsg *msg)
+{
+    char data[PATH_MAX];
+    struct name name;
+    struct config_edit *edit = NULL;
+    TRY(name_parse("name", o->name, strlen(o->name), &name, msg));
+    TRY(folders_make(o->data, msg));
+    TRY(folders_make_above(o->config_out, msg));
+    if (realpath(o->data, data) == NULL) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", o->data, strerror(errno));
+    }
+    TRY(config_edit_open(&edit, o->config_out, msg));
+    struct status s = join_into(edit, o, token, data, msg);
+    config_edit_close(edit);
+    return s;
+}
+
+static int main_join(const struct options *o)
+{
+    if (o->token_file == NULL || o->name == NULL || o->data == NULL || o->config_out == NULL) {
+        return usage("join needs --token-file, --name, --data and --config-out");
+    }
+    struct errmsg msg = {.text = ""};
+    struct pki_token token;
+    log_open("web", LOG_LEVEL_ERROR, LOG_FORMAT_KV, STDERR_FILENO);
+    struct status s = join_token_read(o->token_file, &token, &msg);
+    if (status_is_ok(s)) {
+        s = join_with(o, &token, &msg);
+        pki_token_close(&token);
+    }
+    return exit_code(s, &msg);
+}
+
+static int dispatch(poptContext context, const struct options *o)
+{
+    if (o->version != 0) {
+        (void)puts("skep-web " SKEP_VERSION);
+        return EXIT_SUCCESS;
+    }
+    const char *verb = poptGetArg(context);
+    if (poptPeekArg(context) != NULL) {
+        return usage("too many arguments");
+    }
+    return verb == NULL                     ? main_run(o)
+           : strcmp(verb, "join") == 0      ? main_join(o)
+           : strcmp(verb, "dashboard") == 0 ? main_dashboard(o)
+                                            : usage("unknown verb");
+}
+
+int main(int argc, const char **argv)
+{
+    /* nng's threads may still be freeing connections when main returns: OpenSSL stays usable. */
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    /* Tokens and payloads are in memory: no core dumps, no ptrace by others of the same user. */
+    (void)prctl(PR_SET_DUMPABLE, 0);
+    (void)signal(SIGPIPE, SIG_IGN);
+    struct options o = {.config = NULL};
+    const struct poptOption table[] = {
+        {"config", 'c', POPT_ARG_STRING, &o.config, 0, "its configuration", "FILE"},
+        {"token-file", 0, POPT_ARG_STRING, &o.token_file, 0,
+         "join: the token; - reads it from standard input", "FILE"},
+        {"name", 0, POPT_ARG_STRING, &o.name, 0,
+         "join: its name, which is the host name or address that clients use", "HOST"},
+        {"data", 0, POPT_ARG_STRING, &o.data, 0, "join: the data folder", "DIR"},
+        {"config-out", 0, POPT_ARG_STRING, &o.config_out, 0,
+         "join: where the configuration is written", "FILE"},
+        {"contexts", 0, POPT_ARG_STRING, &o.contexts, 0, "dashboard: the file of contexts", "FILE"},
+        {"context", 0, POPT_ARG_STRING, &o.context, 0, "dashboard: another than the current one", "NAME"},
+        {"port", 0, POPT_ARG_INT, &o.port, 0, "dashboard: on 127.0.0.1; else a free one", "N"},
+        {"no-browser", 0, POPT_ARG_NONE, &o.no_browser, 0, "dashboard: only print the address", NULL},
+        {"version", 'V', POPT_ARG_NONE, &o.version, 0, "print the version", NULL},
+        POPT_AUTOHELP POPT_TABLEEND};
+    poptContext context = poptGetContext("skep-web", argc, argv, table, 0);
+    int parsed = poptGetNextOpt(context);
+    int code = parsed < -1 ? usage(poptStrerror(parsed)) : dispatch(context, &o);
+    (void)poptFreeContext(context);
+    char *const texts[] = {o.config, o.token_file, o.name, o.data, o.config_out, o.contexts, o.context};
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        free(texts[i]);
+    }
+    return code;
+}

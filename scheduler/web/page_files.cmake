@@ -1,0 +1,13 @@
+# cmake -D FOLDER=... -D OUT=... -P page_files.cmake: writes the C file that page_files.h declares.
+file(GLOB_RECURSE names RELATIVE ${FOLDER} ${FOLDER}/*)
+set(text "#include \"scheduler/web/page_files.h\"\n")
+set(rows "")
+set(number 0)
+foreach(name ${names})
+  file(READ ${FOLDER}/${name} digits HEX)
+  string(REGEX REPLACE "(..)" "0x\\1," bytes "${digits}")
+  string(APPEND text "static const uint8_t file_${number}[] = {${bytes}0};\n")
+  string(APPEND rows "    {\"${name}\", {file_${number}, sizeof file_${number} - 1}},\n")
+  math(EXPR number "${number} + 1")
+endforeach()
+file(WRITE ${OUT} "${text}const struct page_file page_files[] = {\n${rows}    {NULL, {NULL, 0}}};\n")

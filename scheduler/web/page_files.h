@@ -1,0 +1,16 @@
+/* The files of scheduler/web/page, which page_files.cmake puts into the program.
+ *
+ * Thread: any; constants. */
+#ifndef SCHEDULER_WEB_PAGE_FILES_H
+#define SCHEDULER_WEB_PAGE_FILES_H
+
+#include "common/buffer.h"
+
+struct page_file {
+    const char *name; /* "app.js"; NULL behind the last */
+    struct bytes content;
+};
+
+extern const struct page_file page_files[];
+
+#endif

@@ -1,0 +1,179 @@
+#include "scheduler/web/params.h"
+
+#include "common/units.h"
+#include "proto/message.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { DAY_MS = 24 * 3600 * 1000, WAIT_MS_MAX = 60 * 1000, TEXT_BYTES_MAX = 200 };
+#define EXACT_MAX ((UINT64_C(1) << 53) - 1) /* in the numbers of JavaScript */
+
+const struct param_row param_rows[PARAMS_COUNT] = {
+    [PARAM_LIMIT] = {"limit", PARAM_IS_NUMBER, 1, PARAM_LIMIT_MAX, "Rows at most; 200.", NULL},
+    [PARAM_AFTER] = {"after", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "The `next` of the page before.", NULL},
+    [PARAM_NEWEST] = {"newest", PARAM_IS_BOOL, 0, 1, "The newest first.", NULL},
+    [PARAM_STATE] = {"state", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "queued, delayed, running, ending, done, dead or canceled.", NULL},
+    [PARAM_FUNCTION] = {"function", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "NAME or NS/NAME.", NULL},
+    [PARAM_NODE] = {"node", PARAM_IS_TEXT, 0, NAME_BYTES_MAX, "A node's name.", NULL},
+    [PARAM_SUBJECT] = {"subject", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "A function, node, instance or invocation.", NULL},
+    [PARAM_TOPICS] = {"topics", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX, "With commas: functions, nodes, alerts, cluster, instances, invocations, why.", NULL},
+    [PARAM_REVISION] = {"revision", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES, "Its digest, or the beginning; else the one before the current.", NULL},
+    [PARAM_REASON] = {"reason", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "Why, for people.", NULL},
+    [PARAM_FOLLOW] = {"follow", PARAM_IS_BOOL, 0, 1, "Go on until the instances end.", NULL},
+    [PARAM_TAIL_BYTES] = {"tail_bytes", PARAM_IS_NUMBER, 0, EXACT_MAX, "How far back each log begins; 65536. 0: all that is held.", NULL},
+    [PARAM_WAIT_MS] = {"wait_ms", PARAM_IS_NUMBER, 0, WAIT_MS_MAX, "How long to wait for an end.", NULL},
+    [PARAM_TIMEOUT_MS] = {"timeout_ms", PARAM_IS_NUMBER, 1, DAY_MS, "Of a call, or of one attempt; else the function's own.", NULL},
+    [PARAM_PRIORITY] = {"priority", PARAM_IS_NUMBER, 1, SPAWN_PRIORITY_MAX, "9 is the most urgent; 5.", NULL},
+    [PARAM_DELAY_MS] = {"delay_ms", PARAM_IS_NUMBER, 0, SPAWN_DELAY_MS_MAX, "Not sooner than so long from now.", NULL},
+    [PARAM_AT_MS] = {"at_ms", PARAM_IS_NUMBER, 1, EXACT_MAX, "Not before this Unix time.", NULL},
+    [PARAM_DEADLINE_MS] = {"deadline_ms", PARAM_IS_NUMBER, 1, EXACT_MAX, "From now to the end of all attempts.", NULL},
+    [PARAM_TTL_MS] = {"ttl_ms", PARAM_IS_NUMBER, 1, SPAWN_TTL_MS_MAX, "How long the outcome is kept.", NULL},
+    [PARAM_KEY] = {"key", PARAM_IS_TEXT, 1, SPAWN_KEY_BYTES_MAX, "A second spawn with this key answers the first one's id.", "idempotency-key"},
+    [PARAM_IF_MATCH] = {"If-Match", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX, "The function's ETag: only if it has not changed since.", "if-match"},
+};
+
+static struct status given_note(struct params *p, enum param which, struct errmsg *msg)
+{
+    if ((p->given & 1U << which) != 0) {
+        return status_fail(msg, STATUS_INVALID, "%s is given twice", param_rows[which].name);
+    }
+    p->given |= 1U << which;
+    return status_ok();
+}
+
+static struct status number_refuse(const struct param_row *row, struct errmsg *msg)
+{
+    return status_fail(msg, STATUS_INVALID,
+                       "%s: a whole number from %" PRIu64 " to %" PRIu64 " is expected", row->name,
+                       row->min, row->max);
+}
+
+struct status params_number_put(struct params *p, enum param which, uint64_t value,
+                                struct errmsg *msg)
+{
+    if (value < param_rows[which].min || value > param_rows[which].max) {
+        return number_refuse(&param_rows[which], msg);
+    }
+    p->numbers[which] = value;
+    return given_note(p, which, msg);
+}
+
+struct status params_text_put(struct params *p, enum param which, const char *text, size_t size,
+                              struct errmsg *msg)
+{
+    const struct param_row *row = &param_rows[which];
+    if (size < row->min || size > row->max || strlen(text) != size) {
+        return status_fail(msg, STATUS_INVALID,
+                           "%s: a text of %" PRIu64 " to %" PRIu64 " bytes without NUL is expected",
+                           row->name, row->min, row->max);
+    }
+    p->texts[which] = text;
+    return given_note(p, which, msg);
+}
+
+enum param param_find(unsigned allowed, const char *name)
+{
+    unsigned i = 0;
+    while (i < PARAMS_COUNT && ((allowed & 1U << i) == 0 || strcmp(param_rows[i].name, name) != 0)) {
+        i++;
+    }
+    return (enum param)i;
+}
+
+/* In place; *size receives the new size. False for a '%' without two digits. */
+static bool percent_decode(char *text, size_t *size)
+{
+    char *to = text;
+    for (const char *at = text; *at != '\0'; at++) {
+        if (*at != '%') {
+            *to++ = *at == '+' ? ' ' : *at;
+            continue;
+        }
+        if (!isxdigit((unsigned char)at[1]) || !isxdigit((unsigned char)at[2])) {
+            return false;
+        }
+        *to++ = (char)strtoul((const char[]){at[1], at[2], '\0'}, NULL, 16);
+        at += 2;
+    }
+    *to = '\0';
+    *size = (size_t)(to - text);
+    return true;
+}
+
+static struct status value_put(struct params *p, enum param which, char *text, struct errmsg *msg)
+{
+    const struct param_row *row = &param_rows[which];
+    size_t size;
+    if (!percent_decode(text, &size)) {
+        return status_fail(msg, STATUS_INVALID, "%s: two digits must follow '%%'", row->name);
+    }
+    if (row->kind == PARAM_IS_TEXT) {
+        return params_text_put(p, which, text, size, msg);
+    }
+    if (row->kind == PARAM_IS_BOOL) {
+        bool yes = strcmp(text, "true") == 0;
+        return strlen(text) == size && (yes || strcmp(text, "false") == 0)
+                   ? params_number_put(p, which, yes, msg)
+                   : status_fail(msg, STATUS_INVALID, "%s: true or false is expected", row->name);
+    }
+    errno = 0;
+    uint64_t value = strtoull(text, NULL, 10);
+    return size == 0 || strspn(text, "0123456789") != size || errno != 0
+               ? number_refuse(row, msg)
+               : params_number_put(p, which, value, msg);
+}
+
+static struct status unknown_refuse(unsigned allowed, const char *name, struct errmsg *msg)
+{
+    char quoted[QUOTE_STRING_BYTES], known[ERRMSG_BYTES_MAX / 2] = "none";
+    size_t used = 0;
+    for (unsigned i = 0; i < PARAMS_COUNT && used < sizeof known; i++) {
+        if ((allowed & 1U << i) != 0) {
+            used += (size_t)snprintf(known + used, sizeof known - used, "%s%s",
+                                     used == 0 ? "" : ", ", param_rows[i].name);
+        }
+    }
+    text_quote(name, strlen(name), quoted);
+    return status_fail(msg, STATUS_INVALID, "unknown parameter \"%s\"; this path takes %s", quoted,
+                       known);
+}
+
+struct status params_read(struct params *p, unsigned allowed, const char *query, struct arena *a,
+                          struct errmsg *msg)
+{
+    if (query[0] == '\0') {
+        return status_ok();
+    }
+    for (unsigned i = 0; i < PARAMS_COUNT; i++) {
+        allowed &= param_rows[i].header != NULL ? ~(1U << i) : ~0U;
+    }
+    char *copy = arena_text(a, query, strlen(query)), *rest = NULL;
+    if (copy == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    for (char *name = strtok_r(copy, "&", &rest); name != NULL; name = strtok_r(NULL, "&", &rest)) {
+        char *value = name + strcspn(name, "=");
+        if (*value == '=') {
+            *value++ = '\0';
+        }
+        enum param which = param_find(allowed, name);
+        TRY(which == PARAMS_COUNT ? unknown_refuse(allowed, name, msg)
+                                  : value_put(p, which, value, msg));
+    }
+    return status_ok();
+}
+
+const char *params_text(const struct params *p, enum param which)
+{
+    return p->texts[which] != NULL ? p->texts[which] : "";
+}
+
+uint64_t params_number(const struct params *p, enum param which, uint64_t otherwise)
+{
+    return (p->given & 1U << which) != 0 ? p->numbers[which] : otherwise;
+}

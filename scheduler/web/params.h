@@ -1,0 +1,77 @@
+/* What a request says beside its path: parameters of the query, and two headers. One table says
+ * what each may be, for the reader, for the items of JSON bodies and for the OpenAPI document.
+ *
+ * Thread: any; no shared state. */
+#ifndef SCHEDULER_WEB_PARAMS_H
+#define SCHEDULER_WEB_PARAMS_H
+
+#include "common/arena.h"
+#include "common/status.h"
+
+#include <stdint.h>
+
+enum { PARAM_LIMIT_DEFAULT = 200, PARAM_LIMIT_MAX = 1000, PARAM_TAIL_BYTES_DEFAULT = 64 << 10 };
+
+enum param {
+    PARAM_LIMIT,
+    PARAM_AFTER,
+    PARAM_NEWEST,
+    PARAM_STATE,
+    PARAM_FUNCTION,
+    PARAM_NODE,
+    PARAM_SUBJECT,
+    PARAM_TOPICS,
+    PARAM_REVISION,
+    PARAM_REASON,
+    PARAM_FOLLOW,
+    PARAM_TAIL_BYTES,
+    PARAM_WAIT_MS,
+    PARAM_TIMEOUT_MS,
+    PARAM_PRIORITY,
+    PARAM_DELAY_MS,
+    PARAM_AT_MS,
+    PARAM_DEADLINE_MS,
+    PARAM_TTL_MS,
+    PARAM_KEY, /* headers from here on */
+    PARAM_IF_MATCH,
+    PARAMS_COUNT
+};
+#define PARAM_BIT(name) (1U << PARAM_##name)
+#define PARAMS_OF_SPAWN                                                                            \
+    (PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(PRIORITY) | PARAM_BIT(DELAY_MS) | PARAM_BIT(AT_MS) |        \
+     PARAM_BIT(DEADLINE_MS) | PARAM_BIT(TTL_MS) | PARAM_BIT(KEY))
+
+enum param_kind { PARAM_IS_TEXT, PARAM_IS_NUMBER, PARAM_IS_BOOL };
+
+struct param_row {
+    const char *name; /* in a query or a JSON body */
+    enum param_kind kind;
+    uint64_t min, max; /* of a text: its bytes */
+    const char *help;
+    const char *header; /* NULL: it stands in the query; else the header's name in lower case */
+};
+extern const struct param_row param_rows[PARAMS_COUNT];
+
+struct params {
+    unsigned given;
+    uint64_t numbers[PARAMS_COUNT]; /* 1 for true */
+    const char *texts[PARAMS_COUNT];
+};
+
+/* Each checks a value and keeps it; a text is borrowed. INVALID names the parameter. */
+NODISCARD struct status params_number_put(struct params *p, enum param which, uint64_t value,
+                                          struct errmsg *msg);
+NODISCARD struct status params_text_put(struct params *p, enum param which, const char *text,
+                                        size_t size, struct errmsg *msg);
+/* The one of that name among those whose bits are set; PARAMS_COUNT: none. */
+enum param param_find(unsigned allowed, const char *name);
+
+/* Reads the query of an address; texts lie in the arena. INVALID for a parameter that is not
+ * allowed, is given twice or is out of bounds; NOMEM. */
+NODISCARD struct status params_read(struct params *p, unsigned allowed, const char *query,
+                                    struct arena *a, struct errmsg *msg);
+/* "" and `otherwise` for what is not given. */
+const char *params_text(const struct params *p, enum param which);
+uint64_t params_number(const struct params *p, enum param which, uint64_t otherwise);
+
+#endif

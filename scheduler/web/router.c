@@ -1,0 +1,261 @@
+#include "scheduler/web/router.h"
+
+#include "common/units.h"
+#include "scheduler/web/serve.h"
+
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { STRAY_BODY_BYTES_MAX = 4096 }; /* are read, to tell their sender what is wrong */
+
+/* A path, as the table has it, and the parts that vary. */
+struct place {
+    const struct route *route;
+    struct bytes space, value;
+    const char *variable; /* "{function}...", in the route's path */
+    char allow[32];       /* the methods that the path has */
+};
+
+static bool begins(const char *text, const char *head)
+{
+    return strncmp(text, head, strlen(head)) == 0;
+}
+
+static bool path_fits(const char *pattern, const char *path, struct place *p)
+{
+    p->variable = NULL;
+    for (; *pattern != '\0'; pattern++) {
+        if (*pattern == '{') {
+            p->variable = pattern;
+            p->value = bytes_of(path, strcspn(path, "/"));
+            path += p->value.size;
+            pattern = strchr(pattern, '}');
+        } else if (*path++ != *pattern) {
+            return false;
+        }
+    }
+    return *path == '\0' && (p->variable == NULL || p->value.size > 0);
+}
+
+static void place_find(const struct http_request *r, struct place *p)
+{
+    const char *path = r->path, *method = strcmp(r->method, "HEAD") == 0 ? "GET" : r->method;
+    bool spaced = begins(path, ROUTE_NAMESPACES);
+    if (spaced) {
+        path += strlen(ROUTE_NAMESPACES);
+        p->space = bytes_of(path, strcspn(path, "/"));
+        path += p->space.size;
+    }
+    for (const struct route *k = routes; k < routes + routes_count && p->route == NULL; k++) {
+        if ((spaced && !begins(k->path, ROUTE_FUNCTIONS)) ||
+            !path_fits(k->path + (spaced ? strlen(ROUTE_ROOT) : 0), path, p)) {
+            continue;
+        }
+        size_t used = strlen(p->allow);
+        if (strcmp(k->method, method) == 0) {
+            p->route = k;
+        } else {
+            (void)snprintf(p->allow + used, sizeof p->allow - used, "%s%s", used == 0 ? "" : ", ",
+                           k->method);
+        }
+    }
+}
+
+static struct status function_take(struct exchange *x, struct bytes value, struct errmsg *msg)
+{
+    char text[2 * sizeof x->name.text];
+    TRY(name_parse("function", (const char *)value.data, value.size, &x->name, msg));
+    if (x->space.text[0] == '\0' || strcmp(x->space.text, NAMESPACE_DEFAULT) == 0) {
+        return status_ok();
+    }
+    (void)snprintf(text, sizeof text, "%s/%s", x->space.text, x->name.text);
+    return qname_parse("function", text, strlen(text), &x->name, msg);
+}
+
+static struct status names_take(struct exchange *x, const struct place *p, struct errmsg *msg)
+{
+    if (p->space.data != NULL) {
+        TRY(name_parse("namespace", (const char *)p->space.data, p->space.size, &x->space, msg));
+    }
+    if (p->variable == NULL) {
+        return status_ok();
+    }
+    if (begins(p->variable, "{function}")) {
+        return function_take(x, p->value, msg);
+    }
+    if (begins(p->variable, "{node}")) {
+        return name_parse("node", (const char *)p->value.data, p->value.size, &x->name, msg);
+    }
+    (void)snprintf(x->name.text, sizeof x->name.text, "%.*s", (int)p->value.size,
+                   (const char *)p->value.data);
+    return id_parse(x->name.text,
+                    begins(p->variable, "{instance}") ? INSTANCE_PREFIX : INVOCATION_PREFIX, &x->id,
+                    msg);
+}
+
+/* A header that promises something is refused where the promise is not kept. */
+static struct status headers_take(struct exchange *x, struct errmsg *msg)
+{
+    const struct http_request *r = x->http;
+    for (unsigned i = PARAM_KEY; i < PARAMS_COUNT; i++) {
+        const char *name = param_rows[i].header;
+        for (size_t k = 0; k < r->headers_count; k++) {
+            const char *value = r->headers[k].value;
+            if (strcmp(r->headers[k].name, name) != 0) {
+                continue;
+            }
+            if ((x->route->params & 1U << i) == 0) {
+                return status_fail(msg, STATUS_INVALID, "this path does not honour %s", name);
+            }
+            TRY(status_prefix(msg, params_text_put(&x->params, i, value, strlen(value), msg),
+                              "header %s", name));
+        }
+    }
+    return status_ok();
+}
+
+/* NULL: it has the form of one; else what is wrong. */
+static const char *token_take(struct exchange *x)
+{
+    static const char scheme[] = "Bearer ";
+    const char *text = http_header_find(x->http, "authorization"), *own = x->front->own_token;
+    if (text == NULL || strncasecmp(text, scheme, strlen(scheme)) != 0) {
+        return "the header Authorization: Bearer TOKEN is missing; skep token create makes a token";
+    }
+    text += strlen(scheme);
+    text += strspn(text, " ");
+    if (strlen(text) != TOKEN_STRING_BYTES - 1 || !begins(text, TOKEN_PREFIX) ||
+        strspn(text + strlen(TOKEN_PREFIX), "0123456789abcdef") != TOKEN_DIGITS) {
+        return "that is no token: one is " TOKEN_PREFIX " and 64 hexadecimal digits";
+    }
+    memcpy(x->token, text, TOKEN_STRING_BYTES);
+    return own == NULL || CRYPTO_memcmp(own, x->token, TOKEN_STRING_BYTES) == 0
+               ? NULL
+               : "that is not the token of this skep dashboard: open the address that it printed";
+}
+
+/* A page of another site can have its name resolved to loopback, but cannot change its Host. The
+ * port may be another, behind a tunnel. */
+static bool host_is_loopback(const char *host)
+{
+    static const char *const names[] = {"127.0.0.1", "localhost", "[::1]"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        const char *rest = begins(host, names[i]) ? host + strlen(names[i]) : "?";
+        if (*rest == '\0' || (*rest == ':' && rest[1 + strspn(rest + 1, "0123456789")] == '\0')) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void stray_answer(struct http_request *r, const struct place *p)
+{
+    bool reads = strcmp(r->method, "GET") == 0 || strcmp(r->method, "HEAD") == 0;
+    if (p->allow[0] == '\0' && reads && serve_page(r)) {
+        return;
+    }
+    char quoted[QUOTE_STRING_BYTES], text[ERRMSG_BYTES_MAX];
+    struct problem problem = {.verdict = {.code = STATUS_NOT_FOUND, .text = text}};
+    text_quote(r->path, strlen(r->path), quoted);
+    if (p->allow[0] == '\0') {
+        (void)snprintf(text, sizeof text, "no such path: %s; " ROUTE_ROOT "/openapi.json has all",
+                       quoted);
+    } else {
+        (void)snprintf(text, sizeof text, "%s takes %s", quoted, p->allow);
+        problem.verdict.code = STATUS_INVALID;
+        problem.status = 405;
+        problem.allow = p->allow;
+    }
+    problem_respond(r, &problem);
+}
+
+static struct status request_take(struct exchange *x, const struct place *p, struct errmsg *msg)
+{
+    TRY(names_take(x, p, msg));
+    TRY(headers_take(x, msg));
+    return params_read(&x->params, x->route->params, x->http->query, &x->arena, msg);
+}
+
+static void on_head(void *data, struct http_request *r)
+{
+    struct front *f = data;
+    if (f->own_token != NULL && !host_is_loopback(r->host)) {
+        problem_respond(r, &(struct problem){.verdict = {.code = STATUS_DENIED,
+                                                         .text = "Host: not a name of loopback"}});
+        return;
+    }
+    struct place p = {0};
+    place_find(r, &p);
+    if (p.route == NULL) {
+        stray_answer(r, &p);
+        return;
+    }
+    struct exchange *x = exchange_new(f, r, p.route);
+    if (x == NULL) {
+        problem_respond(r, &(struct problem){.verdict = {.code = STATUS_NOMEM, .text = ""}});
+        return;
+    }
+    const char *fault = p.route->open ? NULL : token_take(x);
+    if (fault != NULL) {
+        exchange_problem(x, &(struct problem){.verdict = {.code = STATUS_DENIED, .text = fault, .stranger = true}});
+        return;
+    }
+    struct errmsg msg;
+    struct status s = request_take(x, &p, &msg);
+    if (!status_is_ok(s)) {
+        exchange_fail(x, s.code == STATUS_LIMIT ? status_of(STATUS_INVALID) : s, msg.text);
+        return;
+    }
+    r->body_bytes_max = p.route->body == ROUTE_OBJECT  ? EXCHANGE_JSON_BYTES_MAX
+                        : p.route->body == ROUTE_BYTES ? PAYLOAD_BYTES_MAX
+                                                       : STRAY_BODY_BYTES_MAX;
+    r->data = x;
+}
+
+static void on_request(void *data, struct http_request *r)
+{
+    (void)data;
+    struct exchange *x = r->data;
+    if (x->route->body == ROUTE_NOTHING && r->body.size > 0) {
+        exchange_fail(x, status_of(STATUS_INVALID),
+                      "this path takes no body; parameters stand in the query");
+    } else {
+        x->route->serve(x);
+    }
+}
+
+static void on_gone(void *data, struct http_request *r)
+{
+    (void)data;
+    if (r->data != NULL) {
+        exchange_free(r->data);
+    }
+}
+
+static const char *refusal_format(void *data, const struct http_refusal *refusal,
+                                  struct buffer *body)
+{
+    (void)data;
+    struct json_out o = {0};
+    enum status_code code = refusal->status == 503 ? STATUS_UNAVAILABLE : STATUS_INVALID;
+    problem_write(&o, &(struct problem){.verdict = {.code = code, .text = refusal->text},
+                                        .status = refusal->status});
+    bool made = !o.failed && status_is_ok(buffer_append(body, o.text.data, o.text.size));
+    json_out_close(&o);
+    return made ? PROBLEM_TYPE : NULL;
+}
+
+struct http_config router_config(struct front *f)
+{
+    static const struct http_header headers[] = {{"cache-control", "no-store"},
+                                                 {"x-content-type-options", "nosniff"}};
+    return (struct http_config){.limits = {.body_bytes_max = EXCHANGE_JSON_BYTES_MAX},
+                                .headers = headers,
+                                .headers_count = sizeof headers / sizeof headers[0],
+                                .data = f,
+                                .on_head = on_head,
+                                .on_request = on_request,
+                                .on_gone = on_gone,
+                                .refusal_format = refusal_format};
+}

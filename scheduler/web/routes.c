@@ -1,0 +1,98 @@
+#include "scheduler/web/routes.h"
+
+#include "scheduler/web/params.h"
+#include "scheduler/web/serve.h"
+
+#define FUNCTION ROUTE_FUNCTIONS "/{function}"
+#define INVOCATION ROUTE_ROOT "/invocations/{invocation}"
+#define PAGED (PARAM_BIT(LIMIT) | PARAM_BIT(AFTER))
+#define OF_LOGS (PARAM_BIT(FOLLOW) | PARAM_BIT(TAIL_BYTES))
+
+/* clang-format off */
+#define ROUTE(method_, path_, id_, summary_, serve_, ...)                                          \
+    {.method = (method_), .path = (path_), .id = (id_), .summary = (summary_), .serve = (serve_),  \
+     __VA_ARGS__}
+#define ONE(shape_) .answer = ROUTE_OBJECT, .shape = SHAPE_##shape_
+#define LIST(shape_) .answer = ROUTE_LIST, .shape = SHAPE_##shape_
+#define EVENTS(shape_) .answer = ROUTE_EVENTS, .shape = SHAPE_##shape_
+#define BODY(shape_) .body = ROUTE_OBJECT, .body_shape = SHAPE_##shape_
+
+const struct route routes[] = {
+    ROUTE("POST", FUNCTION "/call", "call", "Call a function and wait for its output",
+          serve_call, .params = PARAM_BIT(TIMEOUT_MS), .body = ROUTE_BYTES, .answer = ROUTE_BYTES,
+          .headers = "Skep-Invocation Skep-Instance Skep-Node Skep-Cold Skep-Queue-Us Skep-Run-Us"),
+    ROUTE("POST", FUNCTION "/spawn", "spawn", "Make a durable invocation",
+          serve_spawn, .params = PARAMS_OF_SPAWN, .body = ROUTE_BYTES, ONE(SPAWNED), .status = 202,
+          .headers = "Location"),
+    ROUTE("POST", FUNCTION "/spawns", "spawnMany", "Make up to 256 durable invocations",
+          serve_spawns, BODY(SPAWNS), ONE(SPAWNS_ANSWER)),
+    ROUTE("POST", ROUTE_ROOT "/outcomes", "getOutcomes", "Wait for the first of many ends",
+          serve_outcomes, BODY(OUTCOMES), ONE(OUTCOMES_ANSWER)),
+
+    ROUTE("GET", ROUTE_FUNCTIONS, "listFunctions", "List functions",
+          serve_sorted, .what = "functions", .params = PAGED, LIST(FUNCTION)),
+    ROUTE("GET", FUNCTION, "getFunction", "Show a function",
+          serve_one, .what = "function", ONE(FUNCTION_WHOLE), .headers = "ETag"),
+    ROUTE("DELETE", FUNCTION, "deleteFunction", "Delete a function",
+          serve_action, .what = "function.delete", .params = PARAM_BIT(IF_MATCH), ONE(CHANGE)),
+    ROUTE("POST", FUNCTION "/rollback", "rollBack", "Go back to an earlier revision",
+          serve_action, .what = "function.rollback",
+          .params = PARAM_BIT(REVISION) | PARAM_BIT(IF_MATCH), ONE(CHANGE)),
+    ROUTE("GET", FUNCTION "/revisions", "listRevisions", "List a function's revisions",
+          serve_list, .what = "history", LIST(REVISION)),
+    ROUTE("GET", FUNCTION "/instances", "listInstancesOf", "List a function's instances",
+          serve_sorted, .what = "instances", .params = PAGED, LIST(INSTANCE)),
+    ROUTE("GET", FUNCTION "/logs", "getLogs", "Read the logs of a function's instances",
+          serve_logs, .params = OF_LOGS, EVENTS(LINE)),
+
+    ROUTE("GET", ROUTE_ROOT "/invocations", "listInvocations", "List durable invocations",
+          serve_invocations, .what = "invocations", LIST(INVOCATION),
+          .params = PAGED | PARAM_BIT(FUNCTION) | PARAM_BIT(STATE) | PARAM_BIT(NEWEST)),
+    ROUTE("GET", ROUTE_ROOT "/dead", "listDead", "List dead letters",
+          serve_invocations, .what = "dead", LIST(INVOCATION),
+          .params = PAGED | PARAM_BIT(FUNCTION) | PARAM_BIT(NEWEST)),
+    ROUTE("GET", INVOCATION, "getInvocation", "Show a durable invocation",
+          serve_one, .what = "invocation", ONE(INVOCATION)),
+    ROUTE("DELETE", INVOCATION, "cancel", "Cancel a durable invocation",
+          serve_action, .what = "invocation.cancel", .params = PARAM_BIT(REASON), ONE(CHANGE)),
+    ROUTE("GET", INVOCATION "/result", "getResult", "Read, or wait for, an outcome",
+          serve_result, .params = PARAM_BIT(WAIT_MS), ONE(OUTCOME)),
+    ROUTE("POST", INVOCATION "/redrive", "redrive", "Queue a dead letter again",
+          serve_action, .what = "dead.redrive", ONE(CHANGE)),
+
+    ROUTE("GET", ROUTE_ROOT "/instances", "listInstances", "List all instances",
+          serve_sorted, .what = "instances", .params = PAGED, LIST(INSTANCE)),
+    ROUTE("GET", ROUTE_ROOT "/instances/{instance}/logs", "getInstanceLog", "Read one's log",
+          serve_logs, .params = OF_LOGS, EVENTS(LINE)),
+    ROUTE("GET", ROUTE_ROOT "/nodes", "listNodes", "List nodes",
+          serve_sorted, .what = "nodes", .params = PAGED, LIST(NODE)),
+    ROUTE("GET", ROUTE_ROOT "/nodes/{node}", "getNode", "Show a node",
+          serve_one, .what = "node", ONE(NODE_WHOLE)),
+    ROUTE("GET", ROUTE_ROOT "/gpus", "listGpus", "List GPUs",
+          serve_list, .what = "gpus", .params = PARAM_BIT(NODE), LIST(GPU)),
+    ROUTE("GET", ROUTE_ROOT "/isolation", "listIsolation", "List nodes' last isolation checks",
+          serve_sorted, .what = "isolation", .params = PAGED, LIST(ISOLATION)),
+    ROUTE("GET", ROUTE_ROOT "/cluster", "listSchedulers", "List the schedulers",
+          serve_list, .what = "cluster", LIST(SCHEDULER)),
+    ROUTE("GET", ROUTE_ROOT "/cluster/backups", "listBackups", "List scheduled backups",
+          serve_list, .what = "backups", LIST(BACKUP)),
+    ROUTE("GET", ROUTE_ROOT "/why", "why", "List the leader's last decisions",
+          serve_list, .what = "why", .params = PARAM_BIT(SUBJECT) | PARAM_BIT(LIMIT), LIST(WHY)),
+    ROUTE("GET", ROUTE_ROOT "/alerts", "listAlerts", "List what is wrong now",
+          serve_list, .what = "alerts", LIST(ALERT)),
+    ROUTE("GET", ROUTE_ROOT "/recent", "listRecent", "List the numbers of the last 15 minutes",
+          serve_list, .what = "recent", .params = PARAM_BIT(FUNCTION), LIST(RECENT)),
+    ROUTE("GET", ROUTE_ROOT "/whoami", "whoami", "Show who asks, and with which roles",
+          serve_list, .what = "whoami", LIST(WHOAMI)),
+    ROUTE("GET", ROUTE_ROOT "/events", "getEvents", "Follow changes",
+          serve_events, .params = PARAM_BIT(TOPICS), EVENTS(EVENT)),
+
+    ROUTE("GET", "/metrics", "getMetrics", "Read the metrics of all daemons",
+          serve_metrics, .answer = ROUTE_TEXT),
+    ROUTE("GET", "/healthz", "getHealth", "Tell whether a scheduler is connected",
+          serve_health, ONE(HEALTH), .open = true),
+    ROUTE("GET", ROUTE_ROOT "/openapi.json", "getOpenapi", "Read this document",
+          serve_openapi, ONE(DOCUMENT), .open = true),
+};
+/* clang-format on */
+const size_t routes_count = sizeof routes / sizeof routes[0];

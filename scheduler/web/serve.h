@@ -1,0 +1,37 @@
+/* What serves the rows of routes.c. Each gets an exchange whose path, parameters and body have been
+ * read, and answers it, now or later.
+ *
+ * Thread: the loop's. */
+#ifndef SCHEDULER_WEB_SERVE_H
+#define SCHEDULER_WEB_SERVE_H
+
+#include "scheduler/web/exchange.h"
+
+/* serve_questions.c: a question's one row; its rows, the last ones where there is a limit; a page
+ * of them by their first field; a page of invocations, which the leader cuts; an action. */
+void serve_one(struct exchange *x);
+void serve_list(struct exchange *x);
+void serve_sorted(struct exchange *x);
+void serve_invocations(struct exchange *x);
+void serve_action(struct exchange *x);
+
+/* serve_work.c */
+void serve_call(struct exchange *x);
+void serve_spawn(struct exchange *x);
+void serve_spawns(struct exchange *x);
+
+/* serve_outcomes.c */
+void serve_result(struct exchange *x);
+void serve_outcomes(struct exchange *x);
+
+/* serve_logs.c, serve_events.c */
+void serve_logs(struct exchange *x);
+void serve_events(struct exchange *x);
+
+/* serve_own.c. serve_page has no route and no exchange; false: the page has no such file. */
+void serve_metrics(struct exchange *x);
+void serve_health(struct exchange *x);
+void serve_openapi(struct exchange *x);
+bool serve_page(struct http_request *r);
+
+#endif

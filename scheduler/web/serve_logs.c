@@ -1,0 +1,188 @@
+/* Logs as server-sent events, a line each. The stream begins with the first answer that is no
+ * refusal, so that a refusal has its own status; an instance that is silent sends none, and the
+ * stream begins when no refusal has come for a while. */
+#include "scheduler/web/serve.h"
+
+#include "common/dates.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    SOURCES_MAX = 16,          /* as many instances as the leader follows for one request */
+    LINE_BYTES_MAX = 64 << 10, /* the rest of a longer line is the next event */
+    QUEUE_BYTES_MAX = 16 << 20,
+    SILENCE_MS = 1000,
+};
+
+/* The line that an instance has begun. */
+struct source {
+    struct id128 instance;
+    struct name node;
+    uint64_t time_ms; /* of its first byte; 0: not known */
+    struct buffer line;
+};
+
+struct tail {
+    struct source sources[SOURCES_MAX];
+    size_t count;
+    bool begun;
+    struct buffer events;
+    enum status_code code; /* of the last instance that failed */
+    struct errmsg why;
+};
+
+static void event_add(struct exchange *x, const char *name)
+{
+    struct tail *t = x->part;
+    if (x->json.failed ||
+        !status_is_ok(http_event_format(&t->events, NULL, name, json_out_bytes(&x->json)))) {
+        t->code = status_fail(&t->why, STATUS_NOMEM, "lines were lost for want of memory").code;
+    }
+    json_out_reset(&x->json);
+}
+
+static void line_end(struct exchange *x, struct source *s)
+{
+    char date[DATE_STRING_BYTES], time[DATE_STRING_BYTES + 4];
+    json_out_begin(&x->json, NULL, '{');
+    if (s->time_ms == 0) {
+        json_out_null(&x->json, "time");
+    } else {
+        date_format(s->time_ms, date);
+        (void)snprintf(time, sizeof time, "%.19s.%03uZ", date, (unsigned)(s->time_ms % 1000));
+        json_out_text(&x->json, "time", time);
+    }
+    json_out_id(&x->json, "instance", s->instance, INSTANCE_PREFIX);
+    json_out_text(&x->json, "node", s->node.text);
+    json_out_string(&x->json, "text", bytes_of(s->line.data, s->line.size));
+    json_out_end(&x->json, '}');
+    event_add(x, "line");
+    s->line.size = 0;
+}
+
+static struct source *source_of(struct exchange *x, const struct log_data *d)
+{
+    struct tail *t = x->part;
+    for (size_t i = 0; i < t->count; i++) {
+        if (id_compare(t->sources[i].instance, d->instance) == 0) {
+            return &t->sources[i];
+        }
+    }
+    struct source *s = &t->sources[t->count < SOURCES_MAX ? t->count++ : SOURCES_MAX - 1];
+    if (s->line.size > 0) {
+        line_end(x, s);
+    }
+    s->instance = d->instance;
+    (void)snprintf(s->node.text, sizeof s->node.text, "%s", d->node);
+    return s;
+}
+
+static void lines_add(struct exchange *x, const struct log_data *d)
+{
+    struct source *s = source_of(x, d);
+    size_t mark = 0;
+    for (size_t at = 0; at < d->data.size;) {
+        const uint8_t *from = d->data.data + at, *end = memchr(from, '\n', d->data.size - at);
+        size_t size = end == NULL ? d->data.size - at : (size_t)(end - from);
+        size_t room = LINE_BYTES_MAX - s->line.size, taken = size < room ? size : room;
+        while (mark < d->marks_count && d->marks[mark].offset <= d->offset + at) {
+            mark++;
+        }
+        if (s->line.size == 0) {
+            s->time_ms = mark > 0 ? d->marks[mark - 1].time_ms : 0;
+        }
+        x->json.failed = x->json.failed || !status_is_ok(buffer_append(&s->line, from, taken));
+        at += taken + (taken == size && end != NULL);
+        if (taken < size || end != NULL) {
+            line_end(x, s);
+        }
+    }
+}
+
+static void tail_begin(struct exchange *x)
+{
+    struct tail *t = x->part;
+    if (!t->begun) {
+        t->begun = true;
+        exchange_stream_begin(x, QUEUE_BYTES_MAX);
+    }
+}
+
+static void on_silence(struct exchange *x)
+{
+    if (x->errand.to != NULL) {
+        tail_begin(x);
+    } else {
+        exchange_after(x, SILENCE_MS, on_silence);
+    }
+}
+
+static void data_add(struct exchange *x, const struct log_data *d)
+{
+    if (d->missed > 0) {
+        json_out_begin(&x->json, NULL, '{');
+        json_out_id(&x->json, "instance", d->instance, INSTANCE_PREFIX);
+        json_out_number(&x->json, "bytes", d->missed);
+        json_out_end(&x->json, '}');
+        event_add(x, "missed");
+    }
+    if (d->data.size > 0) {
+        lines_add(x, d);
+    }
+}
+
+static void on_log(struct errand *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    struct tail *t = x->part;
+    bool last = m->type != MESSAGE_LOG_DATA || m->log_data.end;
+    if (last && !t->begun && !exchange_expect(x, m, MESSAGE_LOG_DATA)) {
+        return;
+    }
+    struct verdict v = verdict_of(m, MESSAGE_LOG_DATA);
+    if (v.code != STATUS_OK) {
+        t->code = status_fail(&t->why, v.code, "%s", v.text).code;
+    }
+    tail_begin(x);
+    if (m->type == MESSAGE_LOG_DATA) {
+        data_add(x, &m->log_data);
+    }
+    for (size_t i = 0; i < t->count && last; i++) {
+        if (t->sources[i].line.size > 0) {
+            line_end(x, &t->sources[i]);
+        }
+    }
+    if (t->events.size > 0) {
+        http_stream_write(x->http, bytes_of(t->events.data, t->events.size));
+        buffer_close(&t->events);
+    }
+    if (last) {
+        exchange_stream_end(x, t->code, t->why.text);
+    }
+}
+
+static void tail_close(struct exchange *x)
+{
+    struct tail *t = x->part;
+    for (size_t i = 0; i < t->count; i++) {
+        buffer_close(&t->sources[i].line);
+    }
+    buffer_close(&t->events);
+}
+
+void serve_logs(struct exchange *x)
+{
+    const struct message m = {
+        .type = MESSAGE_LOGS,
+        .logs = {.selector = x->name.text,
+                 .follow = params_number(&x->params, PARAM_FOLLOW, 0) != 0,
+                 .tail_bytes = params_number(&x->params, PARAM_TAIL_BYTES, PARAM_TAIL_BYTES_DEFAULT)}};
+    if (exchange_part(x, sizeof(struct tail), tail_close) == NULL) {
+        return;
+    }
+    if (m.logs.follow) {
+        exchange_after(x, SILENCE_MS, on_silence);
+    }
+    exchange_ask(x, &m, on_log);
+}

@@ -1,0 +1,252 @@
+/* Outcomes of durable invocations: of one, and of the first of many that end. */
+#include "scheduler/web/serve.h"
+
+#include <string.h>
+
+enum {
+    GATHER_MS = 25,            /* from the first end, for others that end with it */
+    ANSWER_BYTES_MAX = 8 << 20 /* beyond them, outcomes stay pending */
+};
+
+/* An output that lies outside the log may be missing on a leader that is new. */
+static struct verdict outcome_verdict(const struct message *m)
+{
+    struct verdict v = verdict_of(m, MESSAGE_OUTCOME);
+    if (v.code == STATUS_OK && m->outcome.output.size == 0 && m->outcome.output_bytes > 0) {
+        v.code = STATUS_UNAVAILABLE;
+        v.text = "the output is not held where the question went; ask again";
+    }
+    return v;
+}
+
+static void outcome_write(struct json_out *o, const struct outcome *r)
+{
+    static const char *const states[] = {"unknown", "queued", "done", "dead", "canceled"};
+    json_out_begin(o, NULL, '{');
+    json_out_id(o, "invocation", r->invocation, INVOCATION_PREFIX);
+    json_out_text(o, "function", r->function);
+    json_out_text(o, "tenant", r->tenant);
+    json_out_text(o, "state", states[r->state <= INVOCATION_CANCELED ? r->state : 0]);
+    json_out_text(o, "code", status_name(status_from_wire(r->result_code)));
+    json_out_text(o, "message", r->result_message);
+    json_out_number(o, "attempts", r->attempts);
+    json_out_number(o, "crashes", r->crashes);
+    json_out_number(o, "priority", r->priority);
+    json_out_text(o, "key", r->key);
+    json_out_number(o, "created_ms", r->created_ms);
+    json_out_number(o, "not_before_ms", r->not_before_ms);
+    json_out_number(o, "deadline_at_ms", r->deadline_at_ms);
+    json_out_number(o, "ended_ms", r->ended_ms);
+    json_out_number(o, "expires_ms", r->expires_ms);
+    json_out_number(o, "run_us", r->run_us);
+    json_out_text(o, "node", r->node);
+    json_out_text(o, "held", r->held);
+    if (json_is_text(r->output)) {
+        json_out_string(o, "output", r->output);
+    } else {
+        json_out_null(o, "output");
+        json_out_base64(o, "output_base64", r->output);
+    }
+    json_out_number(o, "output_bytes", r->output.size);
+    json_out_end(o, '}');
+}
+
+/* ---- One ---- */
+
+static void on_result(struct errand *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    const struct problem p = {.verdict = outcome_verdict(m)};
+    if (p.verdict.code != STATUS_OK) {
+        exchange_problem(x, &p);
+        return;
+    }
+    outcome_write(&x->json, &m->outcome);
+    exchange_json(x, NULL, 0);
+}
+
+static struct message question_of(const struct exchange *x, struct id128 id)
+{
+    uint32_t wait_ms = (uint32_t)params_number(&x->params, PARAM_WAIT_MS, 0);
+    return (struct message){.type = MESSAGE_OUTCOME_QUERY,
+                            .outcome_query = {.invocation = id, .wait_ms = wait_ms}};
+}
+
+void serve_result(struct exchange *x)
+{
+    const struct message m = question_of(x, x->id);
+    exchange_ask(x, &m, on_result);
+}
+
+/* ---- Many: a question for each. Those that are open at the answer are canceled. ---- */
+
+struct wanted {
+    struct errand errand; /* its data is this */
+    struct exchange *exchange;
+    struct id128 id;
+    bool told;
+};
+
+struct gathering {
+    size_t count, open, told;
+    uint64_t until_ms;
+    struct json_out errors; /* members of that list; x->json has those of `items` */
+    struct verdict failure; /* the last one that may pass */
+    struct wanted wanted[];
+};
+
+static void gathering_answer(struct exchange *x)
+{
+    struct gathering *g = x->part;
+    json_out_end(&x->json, ']');
+    json_out_begin(&x->json, "errors", '[');
+    json_out_raw(&x->json, NULL, json_out_bytes(&g->errors));
+    json_out_end(&x->json, ']');
+    json_out_begin(&x->json, "pending", '[');
+    for (size_t i = 0; i < g->count; i++) {
+        if (!g->wanted[i].told) {
+            json_out_id(&x->json, NULL, g->wanted[i].id, INVOCATION_PREFIX);
+        }
+    }
+    json_out_end(&x->json, ']');
+    json_out_end(&x->json, '}');
+    x->json.failed = x->json.failed || g->errors.failed;
+    exchange_json(x, NULL, 0);
+}
+
+/* Work that is held is answered at once as not ended: its caller still waits as long as he said. */
+static void gathering_go_on(struct exchange *x)
+{
+    struct gathering *g = x->part;
+    uint64_t now_ms = uv_now(x->front->loop);
+    if (g->open > 0) {
+        return;
+    }
+    if (g->told == 0 && g->failure.code != STATUS_OK) {
+        exchange_problem(x, &(struct problem){.verdict = g->failure});
+    } else if (g->told == 0 && g->count > 0 && now_ms < g->until_ms) {
+        exchange_after(x, g->until_ms - now_ms, gathering_answer);
+    } else {
+        gathering_answer(x);
+    }
+}
+
+static void failure_keep(struct exchange *x, struct verdict v)
+{
+    struct gathering *g = x->part;
+    const char *text = arena_text(&x->arena, v.text, strlen(v.text));
+    g->failure = v;
+    g->failure.text = text != NULL ? text : "";
+}
+
+static void on_wanted(struct errand *e, const struct message *m)
+{
+    struct wanted *w = e->data;
+    struct exchange *x = w->exchange;
+    struct gathering *g = x->part;
+    struct verdict v = outcome_verdict(m);
+    g->open--;
+    if (v.stranger) {
+        exchange_problem(x, &(struct problem){.verdict = v});
+        return;
+    }
+    if (v.code == STATUS_UNAVAILABLE || v.code == STATUS_LIMIT) {
+        failure_keep(x, v);
+    } else if (v.code != STATUS_OK) {
+        json_out_begin(&g->errors, NULL, '{');
+        json_out_id(&g->errors, "invocation", w->id, INVOCATION_PREFIX);
+        json_out_text(&g->errors, "code", status_name(v.code));
+        json_out_text(&g->errors, "message", v.text);
+        json_out_end(&g->errors, '}');
+        w->told = true;
+    } else if (m->outcome.state != INVOCATION_QUEUED && x->json.text.size < ANSWER_BYTES_MAX) {
+        outcome_write(&x->json, &m->outcome);
+        w->told = true;
+    }
+    g->told += w->told;
+    if (w->told && g->told == 1 && params_number(&x->params, PARAM_WAIT_MS, 0) > 0) {
+        exchange_after(x, GATHER_MS, gathering_answer);
+    }
+    gathering_go_on(x);
+}
+
+static void gathering_close(struct exchange *x)
+{
+    struct gathering *g = x->part;
+    for (size_t i = 0; i < g->count; i++) {
+        errand_cancel(&g->wanted[i].errand);
+    }
+    json_out_close(&g->errors);
+}
+
+static struct status ids_find(struct exchange *x, const struct json_in **out, struct errmsg *msg)
+{
+    const struct json_in *body = NULL, *ids = NULL;
+    TRY(exchange_body(x, &body, msg));
+    for (const struct json_in *k = body->first; k != NULL; k = k->next) {
+        if (json_in_is(k, "wait_ms")) {
+            TRY(exchange_member_put(&x->params, PARAM_WAIT_MS, k, msg));
+        } else if (ids == NULL && json_in_is(k, "ids")) {
+            ids = k;
+        } else {
+            return exchange_member_refuse(k, "ids, wait_ms", msg);
+        }
+    }
+    if (ids == NULL || ids->kind != JSON_IN_LIST || ids->count > EXCHANGE_ITEMS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "ids: a list of at most %d is expected",
+                           EXCHANGE_ITEMS_MAX);
+    }
+    *out = ids;
+    return status_ok();
+}
+
+static struct status ids_read(struct gathering *g, const struct json_in *ids, struct errmsg *msg)
+{
+    for (const struct json_in *k = ids->first; k != NULL; k = k->next, g->count++) {
+        const char *text = (const char *)k->text.data;
+        struct status s = k->kind == JSON_IN_STRING && strlen(text) == k->text.size
+                              ? id_parse(text, INVOCATION_PREFIX, &g->wanted[g->count].id, msg)
+                              : status_fail(msg, STATUS_INVALID, "an id is expected");
+        TRY(status_prefix(msg, s, "ids[%zu]", g->count));
+    }
+    return status_ok();
+}
+
+static struct status questions_send(struct exchange *x, struct gathering *g, struct errmsg *msg)
+{
+    for (; g->open < g->count; g->open++) {
+        struct wanted *w = &g->wanted[g->open];
+        const struct message m = question_of(x, w->id);
+        w->exchange = x;
+        w->errand =
+            (struct errand){.credential = exchange_credential(x), .answered = on_wanted, .data = w};
+        TRY(errand_start(x->front->errands, &w->errand, &m, msg));
+    }
+    return status_ok();
+}
+
+void serve_outcomes(struct exchange *x)
+{
+    struct errmsg msg;
+    const struct json_in *ids = NULL;
+    struct status s = ids_find(x, &ids, &msg);
+    if (ids == NULL) {
+        exchange_fail(x, s, msg.text);
+        return;
+    }
+    struct gathering *g =
+        exchange_part(x, sizeof *g + ids->count * sizeof g->wanted[0], gathering_close);
+    if (g == NULL) {
+        return;
+    }
+    s = ids_read(g, ids, &msg);
+    s = status_is_ok(s) ? questions_send(x, g, &msg) : s;
+    if (!status_is_ok(s)) {
+        exchange_fail(x, s, msg.text);
+        return;
+    }
+    g->until_ms = uv_now(x->front->loop) + params_number(&x->params, PARAM_WAIT_MS, 0);
+    json_out_begin(&x->json, NULL, '{');
+    json_out_begin(&x->json, "items", '[');
+    gathering_go_on(x);
+}

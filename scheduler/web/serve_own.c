@@ -1,0 +1,143 @@
+/* What skep-web answers by itself: its health, the API's description, the page, and its own metrics
+ * behind the cluster's. */
+#include "scheduler/web/openapi.h"
+#include "scheduler/web/page_files.h"
+#include "scheduler/web/serve.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+void serve_health(struct exchange *x)
+{
+    if (errands_obstacle(x->front->errands) != NULL) { /* Strangers learn no addresses. */
+        exchange_fail(x, status_of(STATUS_UNAVAILABLE), "no scheduler is connected");
+        return;
+    }
+    json_out_begin(&x->json, NULL, '{');
+    json_out_text(&x->json, "code", status_name(STATUS_OK));
+    json_out_end(&x->json, '}');
+    exchange_json(x, NULL, 0);
+}
+
+void serve_openapi(struct exchange *x)
+{
+    struct json_out *document = &x->front->openapi;
+    if (document->text.size == 0 || document->failed) {
+        json_out_reset(document);
+        openapi_write(document);
+    }
+    x->json.failed = document->failed;
+    json_out_raw(&x->json, NULL, json_out_bytes(document));
+    exchange_json(x, NULL, 0);
+}
+
+/* ---- The page ---- */
+
+static const char *type_of(const char *name)
+{
+    static const struct {
+        const char *ending, *type;
+    } types[] = {{".html", "text/html; charset=utf-8"},
+                 {".js", "text/javascript; charset=utf-8"},
+                 {".css", "text/css; charset=utf-8"},
+                 {".svg", "image/svg+xml"}};
+    const char *ending = strrchr(name, '.');
+    for (size_t i = 0; i < sizeof types / sizeof types[0] && ending != NULL; i++) {
+        if (strcmp(types[i].ending, ending) == 0) {
+            return types[i].type;
+        }
+    }
+    return "application/octet-stream";
+}
+
+bool serve_page(struct http_request *r)
+{
+    static const struct http_header headers[] = {
+        {"content-security-policy",
+         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+         "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"},
+        {"cross-origin-opener-policy", "same-origin"},
+        {"referrer-policy", "no-referrer"}};
+    const char *name = r->path[1] == '\0' ? "index.html" : r->path + 1;
+    for (const struct page_file *f = page_files; f->name != NULL; f++) {
+        if (strcmp(f->name, name) == 0) {
+            http_respond(r, &(struct http_answer){.status = 200,
+                                                  .type = type_of(name),
+                                                  .headers = headers,
+                                                  .headers_count = sizeof headers / sizeof headers[0],
+                                                  .body = f->content});
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- Metrics ---- */
+
+struct own_metric {
+    const char *name, *help, *type;
+    const char *label; /* NULL: there is one value */
+    const char *const *words;
+    const uint64_t *values;
+    size_t count;
+};
+
+static struct status metric_print(const struct own_metric *m, const char *daemon,
+                                  struct buffer *out)
+{
+    TRY(buffer_printf(out, "# HELP %s %s\n# TYPE %s %s\n", m->name, m->help, m->name, m->type));
+    for (size_t i = 0; i < m->count; i++) {
+        TRY(buffer_printf(out, "%s{daemon=\"%s\"", m->name, daemon));
+        if (m->label != NULL) {
+            TRY(buffer_printf(out, ",%s=\"%s\"", m->label, m->words[i]));
+        }
+        TRY(buffer_printf(out, "} %" PRIu64 "\n", m->values[i]));
+    }
+    return status_ok();
+}
+
+static struct status metrics_print(const struct front *f, struct buffer *out)
+{
+    static const char *const classes[] = {"2xx", "3xx", "4xx", "5xx"};
+    const char *causes[HTTP_CAUSE_MAX_];
+    for (unsigned i = 0; i < HTTP_CAUSE_MAX_; i++) {
+        causes[i] = http_cause_name((enum http_cause)i);
+    }
+    const struct http_stats *s = http_server_stats(f->http);
+    const struct own_metric metrics[] = {
+        {"skep_web_answers_total", "Answers over HTTP, by the class of their status.", "counter", "status", classes, s->answers_total, sizeof classes / sizeof classes[0]},
+        {"skep_web_refusals_total", "Requests and connections that were refused before the API, by cause.", "counter", "cause", causes, s->refusals_total, HTTP_CAUSE_MAX_},
+        {"skep_web_connections", "Open connections of clients.", "gauge", NULL, NULL, &s->connections, 1},
+        {"skep_web_requests", "Requests that are being answered, streams among them.", "gauge", NULL, NULL, &s->requests, 1},
+        {"skep_web_streams", "Open streams of events and logs.", "gauge", NULL, NULL, &s->streams, 1},
+    };
+    for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
+        TRY(metric_print(&metrics[i], f->name, out));
+    }
+    return status_ok();
+}
+
+static void on_metrics(struct errand *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    if (!exchange_expect(x, m, MESSAGE_METRICS_TEXT)) {
+        return;
+    }
+    struct buffer text = {0};
+    struct status s = buffer_append(&text, m->metrics_text.text.data, m->metrics_text.text.size);
+    s = status_is_ok(s) ? metrics_print(x->front, &text) : s;
+    if (status_is_ok(s)) {
+        exchange_respond(x, &(struct http_answer){.status = 200,
+                                                  .type = "text/plain; version=0.0.4; charset=utf-8",
+                                                  .body = bytes_of(text.data, text.size)});
+    } else {
+        exchange_fail(x, s, "");
+    }
+    buffer_close(&text);
+}
+
+void serve_metrics(struct exchange *x)
+{
+    const struct message m = {.type = MESSAGE_METRICS_QUERY, .metrics_query = {.target = "all"}};
+    exchange_ask(x, &m, on_metrics);
+}

@@ -1,0 +1,322 @@
+/* Routes that are one question or one action. */
+#include "scheduler/web/serve.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* What the question is about: a route has at most one of these. */
+static const char *subject_of(const struct exchange *x)
+{
+    static const enum param subjects[] = {PARAM_FUNCTION, PARAM_NODE, PARAM_SUBJECT};
+    for (size_t i = 0; i < sizeof subjects / sizeof subjects[0]; i++) {
+        if (x->params.texts[subjects[i]] != NULL) {
+            return qname_strip_default(x->params.texts[subjects[i]]);
+        }
+    }
+    return x->name.text;
+}
+
+static struct message question_of(const struct exchange *x)
+{
+    return (struct message){.type = MESSAGE_QUERY,
+                            .query = {.what = x->route->what, .name = subject_of(x)}};
+}
+
+static size_t limit_of(const struct exchange *x)
+{
+    return params_number(&x->params, PARAM_LIMIT, PARAM_LIMIT_DEFAULT);
+}
+
+static const char *key_of(const struct record *r)
+{
+    return r->fields_count > 0 ? r->fields[0].value : "";
+}
+
+static void list_begin(struct exchange *x)
+{
+    json_out_begin(&x->json, NULL, '{');
+    json_out_begin(&x->json, "items", '[');
+}
+
+/* next: NULL on the last page. */
+static void list_answer(struct exchange *x, const char *next)
+{
+    json_out_end(&x->json, ']');
+    if (next != NULL) {
+        json_out_text(&x->json, "next", next);
+    } else {
+        json_out_null(&x->json, "next");
+    }
+    json_out_end(&x->json, '}');
+    exchange_json(x, NULL, 0);
+}
+
+/* ---- One row ---- */
+
+static void on_one(struct errand *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    if (!exchange_expect(x, m, MESSAGE_RECORDS)) {
+        return;
+    }
+    if (m->records.rows_count == 0) {
+        exchange_fail(x, status_of(STATUS_NOT_FOUND), "");
+        return;
+    }
+    const struct record *r = &m->records.rows[0];
+    char tag[32] = "";
+    for (size_t i = 0; i < r->fields_count && x->route->headers != NULL; i++) {
+        if (strcmp(r->fields[i].key, "index") == 0) {
+            (void)snprintf(tag, sizeof tag, "\"%.20s\"", r->fields[i].value);
+        }
+    }
+    json_out_record(&x->json, NULL, r);
+    exchange_json(x, &(struct http_header){"etag", tag}, tag[0] != '\0');
+}
+
+void serve_one(struct exchange *x)
+{
+    const struct message m = question_of(x);
+    exchange_ask(x, &m, on_one);
+}
+
+/* ---- Rows in the leader's order ---- */
+
+static void on_list(struct errand *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    if (!exchange_expect(x, m, MESSAGE_RECORDS)) {
+        return;
+    }
+    size_t count = m->records.rows_count;
+    bool cut = (x->route->params & PARAM_BIT(LIMIT)) != 0 && count > limit_of(x);
+    list_begin(x);
+    for (size_t i = cut ? count - limit_of(x) : 0; i < count; i++) {
+        json_out_record(&x->json, NULL, &m->records.rows[i]);
+    }
+    list_answer(x, NULL);
+}
+
+void serve_list(struct exchange *x)
+{
+    struct message m = question_of(x);
+    m.query.limit = (x->route->params & PARAM_BIT(LIMIT)) != 0 ? (uint32_t)limit_of(x) : 0;
+    exchange_ask(x, &m, on_list);
+}
+
+static void on_invocations(struct errand *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    if (!exchange_expect(x, m, MESSAGE_RECORDS)) {
+        return;
+    }
+    const struct records *r = &m->records;
+    size_t limit = limit_of(x);
+    list_begin(x);
+    for (size_t i = 0; i < r->rows_count && i < limit; i++) {
+        json_out_record(&x->json, NULL, &r->rows[i]);
+    }
+    list_answer(x, r->rows_count > limit ? key_of(&r->rows[limit - 1]) : NULL);
+}
+
+void serve_invocations(struct exchange *x)
+{
+    static const char *const states[] = {"",       "queued", "delayed", "running",
+                                         "ending", "done",   "dead",    "canceled"};
+    struct message m = question_of(x);
+    m.query.after = params_text(&x->params, PARAM_AFTER);
+    m.query.state = params_text(&x->params, PARAM_STATE);
+    m.query.newest = params_number(&x->params, PARAM_NEWEST, 0) != 0;
+    m.query.limit = (uint32_t)limit_of(x) + 1;
+    for (size_t i = 0; i < sizeof states / sizeof states[0]; i++) {
+        if (strcmp(states[i], m.query.state) == 0) {
+            exchange_ask(x, &m, on_invocations);
+            return;
+        }
+    }
+    exchange_fail(x, status_of(STATUS_INVALID),
+                  "state: one of queued, delayed, running, ending, done, dead, canceled");
+}
+
+/* ---- Rows by their first field. An answer that is larger than a message comes in parts, each of
+ * which has rows from everywhere: the first rows of all parts so far are kept. ---- */
+
+struct sorted_row {
+    const char *key;
+    const struct record *record; /* of the part at hand; NULL: it is written, as json */
+    struct bytes json;
+};
+
+struct sorted {
+    uint32_t part, parts;
+    struct sorted_row *rows;
+    size_t count;
+    struct arena arena; /* of the rows */
+};
+
+static int by_key(const void *a, const void *b)
+{
+    return strcmp(((const struct sorted_row *)a)->key, ((const struct sorted_row *)b)->key);
+}
+
+static bool is_wanted(const struct exchange *x, const char *key)
+{
+    struct name space;
+    if (x->space.text[0] != '\0' && x->name.text[0] == '\0') {
+        qname_namespace(key, &space);
+        if (strcmp(space.text, x->space.text) != 0) {
+            return false;
+        }
+    }
+    return strcmp(key, params_text(&x->params, PARAM_AFTER)) > 0;
+}
+
+/* Copies what the row borrows. */
+static bool row_keep(struct sorted_row *row, struct json_out *scratch, struct arena *a)
+{
+    if (row->record != NULL) {
+        json_out_reset(scratch);
+        json_out_record(scratch, NULL, row->record);
+        row->record = NULL;
+        row->json = json_out_bytes(scratch);
+    }
+    if (scratch->failed) {
+        return false;
+    }
+    row->key = arena_text(a, row->key, strlen(row->key));
+    row->json.data = (const uint8_t *)arena_text(a, (const char *)row->json.data, row->json.size);
+    return row->key != NULL && row->json.data != NULL;
+}
+
+/* Keeps one row more than the limit, to know that a page follows. */
+static bool rows_merge(struct exchange *x, const struct records *r)
+{
+    struct sorted *s = x->part;
+    struct arena fresh = {0};
+    struct sorted_row *rows = arena_zalloc(&fresh, s->count + r->rows_count + 1, sizeof *rows);
+    if (rows == NULL) {
+        return false;
+    }
+    size_t count = 0;
+    for (; count < s->count; count++) {
+        rows[count] = s->rows[count];
+    }
+    for (size_t i = 0; i < r->rows_count; i++) {
+        if (is_wanted(x, key_of(&r->rows[i]))) {
+            rows[count++] = (struct sorted_row){.key = key_of(&r->rows[i]), .record = &r->rows[i]};
+        }
+    }
+    qsort(rows, count, sizeof *rows, by_key);
+    count = count > limit_of(x) ? limit_of(x) + 1 : count;
+    bool kept = true;
+    for (size_t i = 0; i < count && kept; i++) {
+        kept = row_keep(&rows[i], &x->json, &fresh);
+    }
+    arena_close(&s->arena);
+    s->arena = fresh;
+    s->rows = rows;
+    s->count = count;
+    return kept;
+}
+
+static void on_sorted(struct errand *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    struct sorted *s = x->part;
+    if (m->type == MESSAGE_RECORDS && m->records.code == STATUS_LIMIT && s->parts == 0 &&
+        m->records.pages > 0) {
+        s->parts = m->records.pages;
+    } else if (!exchange_expect(x, m, MESSAGE_RECORDS)) {
+        return;
+    } else if (rows_merge(x, &m->records)) {
+        s->part++;
+    } else {
+        exchange_fail(x, status_of(STATUS_NOMEM), "");
+        return;
+    }
+    if (s->part < s->parts) {
+        struct message next = question_of(x);
+        next.query.page = s->part;
+        next.query.pages = s->parts;
+        exchange_ask(x, &next, on_sorted);
+        return;
+    }
+    size_t limit = limit_of(x);
+    json_out_reset(&x->json);
+    list_begin(x);
+    for (size_t i = 0; i < s->count && i < limit; i++) {
+        json_out_raw(&x->json, NULL, s->rows[i].json);
+    }
+    list_answer(x, s->count > limit ? s->rows[limit - 1].key : NULL);
+}
+
+static void sorted_close(struct exchange *x)
+{
+    arena_close(&((struct sorted *)x->part)->arena);
+}
+
+void serve_sorted(struct exchange *x)
+{
+    const struct message m = question_of(x);
+    if (exchange_part(x, sizeof(struct sorted), sorted_close) != NULL) {
+        exchange_ask(x, &m, on_sorted);
+    }
+}
+
+/* ---- Actions ---- */
+
+static void on_action(struct errand *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    struct problem p = {.verdict = verdict_of(m, MESSAGE_REPLY)};
+    if (p.verdict.code != STATUS_OK) {
+        /* The words of index_check in scheduler/state/catalog.c; a delete has other conflicts. */
+        bool stale = p.verdict.code == STATUS_CONFLICT &&
+                     strstr(p.verdict.text, " was changed at index ") != NULL;
+        p.status = stale ? 412 : 0;
+        exchange_problem(x, &p);
+        return;
+    }
+    json_out_begin(&x->json, NULL, '{');
+    json_out_number(&x->json, "index", m->reply.index);
+    json_out_end(&x->json, '}');
+    exchange_json(x, NULL, 0);
+}
+
+enum { INDEX_DIGITS_MAX = 19 };
+
+/* "*" demands that the function is there, as each action does. */
+static bool tag_read(const char *tag, char index[INDEX_DIGITS_MAX + 1])
+{
+    if (tag[0] == '\0' || strcmp(tag, "*") == 0) {
+        return true;
+    }
+    size_t digits = strspn(tag + 1, "0123456789");
+    (void)snprintf(index, INDEX_DIGITS_MAX + 1, "%.*s", (int)digits, tag + 1);
+    return tag[0] == '"' && digits > 0 && digits <= INDEX_DIGITS_MAX && tag[1] != '0' &&
+           strcmp(tag + 1 + digits, "\"") == 0;
+}
+
+void serve_action(struct exchange *x)
+{
+    char index[INDEX_DIGITS_MAX + 1] = "";
+    if (!tag_read(params_text(&x->params, PARAM_IF_MATCH), index)) {
+        exchange_fail(x, status_of(STATUS_INVALID),
+                      "If-Match: one ETag of the function is expected, with its quotes: \"17\"");
+        return;
+    }
+    const struct pair all[] = {
+        {.key = "revision", .value = params_text(&x->params, PARAM_REVISION)},
+        {.key = "reason", .value = params_text(&x->params, PARAM_REASON)},
+        {.key = "if_index", .value = index}};
+    struct pair args[sizeof all / sizeof all[0]];
+    struct message m = {.type = MESSAGE_ADMIN,
+                        .admin = {.action = x->route->what, .name = x->name.text, .args = args}};
+    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+        if (all[i].value[0] != '\0') {
+            args[m.admin.args_count++] = all[i];
+        }
+    }
+    exchange_ask(x, &m, on_action);
+}

@@ -1,0 +1,313 @@
+/* Calls and spawns. Every spawn has an idempotency key, the caller's or one that is made up here,
+ * so that it can be sent to the next leader when its answer is lost. */
+#include "scheduler/web/serve.h"
+
+#include "common/hex.h"
+
+#include <inttypes.h>
+#include <openssl/rand.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { KEY_RANDOM_BYTES = 16 };
+#define KEY_PREFIX "web-"
+
+/* ---- Calls ---- */
+
+static void on_call(struct errand *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    const struct call_reply *r = &m->call_reply;
+    struct problem p = {.verdict = verdict_of(m, MESSAGE_CALL_REPLY)};
+    if (p.verdict.code != STATUS_OK) {
+        p.invocation = m->type == MESSAGE_CALL_REPLY ? r->invocation : (struct id128){0};
+        exchange_problem(x, &p);
+        return;
+    }
+    char invocation[ID_STRING_BYTES], instance[ID_STRING_BYTES], queue_us[24], run_us[24];
+    id_format(r->invocation, INVOCATION_PREFIX, invocation);
+    id_format(r->instance, INSTANCE_PREFIX, instance);
+    (void)snprintf(queue_us, sizeof queue_us, "%" PRIu64, r->queue_us);
+    (void)snprintf(run_us, sizeof run_us, "%" PRIu64, r->run_us);
+    const struct http_header headers[] = {
+        {"skep-invocation", invocation}, {"skep-instance", instance},
+        {"skep-node", r->node},          {"skep-cold", r->cold ? "true" : "false"},
+        {"skep-queue-us", queue_us},     {"skep-run-us", run_us}};
+    exchange_respond(x, &(struct http_answer){.status = 200,
+                                              .type = "application/octet-stream",
+                                              .headers = headers,
+                                              .headers_count = sizeof headers / sizeof headers[0],
+                                              .body = r->output});
+}
+
+void serve_call(struct exchange *x)
+{
+    const struct message m = {
+        .type = MESSAGE_CALL,
+        .call = {.function = x->name.text,
+                 .payload = x->http->body,
+                 .timeout_ms = (uint32_t)params_number(&x->params, PARAM_TIMEOUT_MS, 0)}};
+    exchange_ask(x, &m, on_call);
+}
+
+/* ---- One spawn ---- */
+
+static struct status key_make(struct exchange *x, const char **out, struct errmsg *msg)
+{
+    uint8_t random[KEY_RANDOM_BYTES];
+    char *key = arena_alloc(&x->arena, sizeof KEY_PREFIX + 2 * sizeof random);
+    if (key == NULL || RAND_bytes(random, sizeof random) != 1) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    memcpy(key, KEY_PREFIX, sizeof KEY_PREFIX);
+    hex_format(bytes_of(random, sizeof random), key + strlen(KEY_PREFIX));
+    *out = key;
+    return status_ok();
+}
+
+/* Leaves the payload as it is. */
+static struct status spawn_fill(struct exchange *x, const struct params *p, struct spawn *s,
+                                struct errmsg *msg)
+{
+    if ((p->given & PARAM_BIT(DELAY_MS)) != 0 && (p->given & PARAM_BIT(AT_MS)) != 0) {
+        return status_fail(msg, STATUS_INVALID, "give one of delay_ms and at_ms");
+    }
+    s->function = x->name.text;
+    s->key = params_text(p, PARAM_KEY);
+    s->priority = (uint32_t)params_number(p, PARAM_PRIORITY, 0);
+    s->delay_ms = params_number(p, PARAM_DELAY_MS, 0);
+    s->at_ms = params_number(p, PARAM_AT_MS, 0);
+    s->deadline_ms = params_number(p, PARAM_DEADLINE_MS, 0);
+    s->ttl_ms = params_number(p, PARAM_TTL_MS, 0);
+    s->timeout_ms = (uint32_t)params_number(p, PARAM_TIMEOUT_MS, 0);
+    return s->key[0] != '\0' ? status_ok() : key_make(x, &s->key, msg);
+}
+
+static void on_spawn(struct errand *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    struct problem p = {.verdict = verdict_of(m, MESSAGE_SPAWN_REPLY)};
+    if (p.verdict.code != STATUS_OK) {
+        p.key = p.verdict.code == STATUS_UNKNOWN ? params_text(&x->params, PARAM_KEY) : NULL;
+        exchange_problem(x, &p);
+        return;
+    }
+    char id[ID_STRING_BYTES], location[sizeof ROUTE_ROOT "/invocations/" + ID_STRING_BYTES];
+    id_format(m->spawn_reply.invocation, INVOCATION_PREFIX, id);
+    (void)snprintf(location, sizeof location, ROUTE_ROOT "/invocations/%s", id);
+    json_out_begin(&x->json, NULL, '{');
+    json_out_text(&x->json, "invocation", id);
+    json_out_bool(&x->json, "existing", m->spawn_reply.existing && (x->params.given & PARAM_BIT(KEY)) != 0);
+    json_out_end(&x->json, '}');
+    exchange_json(x, &(struct http_header){"location", location}, 1);
+}
+
+void serve_spawn(struct exchange *x)
+{
+    struct errmsg msg;
+    struct message m = {.type = MESSAGE_SPAWN, .spawn = {.payload = x->http->body}};
+    struct status s = spawn_fill(x, &x->params, &m.spawn, &msg);
+    if (!status_is_ok(s)) {
+        exchange_fail(x, s, msg.text);
+        return;
+    }
+    x->params.texts[PARAM_KEY] = m.spawn.key;
+    exchange_ask(x, &m, on_spawn);
+}
+
+/* ---- Many: all are read before the first is sent, so that a wrong body makes none. ---- */
+
+struct item {
+    struct errand errand; /* its data is the item */
+    struct exchange *exchange;
+    struct spawn spawn;
+    struct verdict verdict;
+    struct id128 id;
+    bool keyed; /* by the caller: a key of ours exists only after our own first try */
+    bool existing;
+};
+
+struct batch {
+    size_t count, open;
+    struct item items[];
+};
+
+static struct status payload_take(struct exchange *x, const struct json_in *member,
+                                  struct bytes *out, struct errmsg *msg)
+{
+    if (member->kind != JSON_IN_STRING) {
+        return status_fail(msg, STATUS_INVALID, "%s: a text is expected",
+                           (const char *)member->key.data);
+    }
+    *out = member->text;
+    if (json_in_is(member, "payload_base64")) {
+        TRY(status_prefix(msg, json_in_base64(member, &x->arena, out, msg), "payload_base64"));
+    }
+    return out->size <= PAYLOAD_BYTES_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "the payload is larger than 4 MiB");
+}
+
+static struct status item_read(struct exchange *x, const struct json_in *item, struct item *out,
+                               struct errmsg *msg)
+{
+    if (item->kind != JSON_IN_OBJECT) {
+        return status_fail(msg, STATUS_INVALID, "an object is expected");
+    }
+    struct params p = {0};
+    bool has_payload = false;
+    for (const struct json_in *k = item->first; k != NULL; k = k->next) {
+        enum param which = param_find(PARAMS_OF_SPAWN, (const char *)k->key.data);
+        if (which != PARAMS_COUNT && json_in_is(k, param_rows[which].name)) {
+            TRY(exchange_member_put(&p, which, k, msg));
+        } else if (!has_payload && (json_in_is(k, "payload") || json_in_is(k, "payload_base64"))) {
+            has_payload = true;
+            TRY(payload_take(x, k, &out->spawn.payload, msg));
+        } else {
+            return exchange_member_refuse(k,
+                                          "payload or payload_base64, key, priority, delay_ms, "
+                                          "at_ms, deadline_ms, ttl_ms, timeout_ms",
+                                          msg);
+        }
+    }
+    out->keyed = (p.given & PARAM_BIT(KEY)) != 0;
+    return spawn_fill(x, &p, &out->spawn, msg);
+}
+
+static struct status items_find(struct exchange *x, const struct json_in **out, struct errmsg *msg)
+{
+    const struct json_in *body = NULL, *items = NULL;
+    TRY(exchange_body(x, &body, msg));
+    for (const struct json_in *k = body->first; k != NULL; k = k->next) {
+        if (items != NULL || !json_in_is(k, "items")) {
+            return exchange_member_refuse(k, "items", msg);
+        }
+        items = k;
+    }
+    if (items == NULL || items->kind != JSON_IN_LIST || items->count > EXCHANGE_ITEMS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "items: a list of at most %d is expected",
+                           EXCHANGE_ITEMS_MAX);
+    }
+    *out = items;
+    return status_ok();
+}
+
+static void item_write(struct json_out *o, const struct item *i)
+{
+    json_out_begin(o, NULL, '{');
+    json_out_text(o, "code", status_name(i->verdict.code));
+    if (i->verdict.code == STATUS_OK) {
+        json_out_id(o, "invocation", i->id, INVOCATION_PREFIX);
+        json_out_bool(o, "existing", i->existing);
+    } else {
+        json_out_text(o, "message", i->verdict.text);
+    }
+    if (i->verdict.code == STATUS_LIMIT) {
+        json_out_number(o, "retry_after_ms", verdict_retry_ms(&i->verdict));
+    }
+    if (i->verdict.code == STATUS_UNKNOWN) {
+        json_out_text(o, "key", i->spawn.key);
+    }
+    json_out_end(o, '}');
+}
+
+/* Where no item had a chance, the request has failed as a whole. */
+static bool batch_is_refused(const struct batch *b)
+{
+    enum status_code code = b->count > 0 ? b->items[0].verdict.code : STATUS_OK;
+    bool refused = code == STATUS_DENIED || code == STATUS_NOT_FOUND || code == STATUS_UNAVAILABLE;
+    for (size_t i = 1; i < b->count && refused; i++) {
+        refused = b->items[i].verdict.code == code;
+    }
+    return refused;
+}
+
+static void batch_answer(struct exchange *x)
+{
+    const struct batch *b = x->part;
+    if (batch_is_refused(b)) {
+        exchange_problem(x, &(struct problem){.verdict = b->items[0].verdict});
+        return;
+    }
+    json_out_begin(&x->json, NULL, '{');
+    json_out_begin(&x->json, "items", '[');
+    for (size_t i = 0; i < b->count; i++) {
+        item_write(&x->json, &b->items[i]);
+    }
+    json_out_end(&x->json, ']');
+    json_out_end(&x->json, '}');
+    exchange_json(x, NULL, 0);
+}
+
+static void item_judge(struct item *i, struct verdict v)
+{
+    const char *text = v.text[0] == '\0' ? NULL : arena_text(&i->exchange->arena, v.text, strlen(v.text));
+    i->verdict = v;
+    i->verdict.text = text != NULL ? text : status_text(v.code);
+}
+
+static void on_item(struct errand *e, const struct message *m)
+{
+    struct item *i = e->data;
+    struct batch *b = i->exchange->part;
+    item_judge(i, verdict_of(m, MESSAGE_SPAWN_REPLY));
+    if (i->verdict.code == STATUS_OK) {
+        i->id = m->spawn_reply.invocation;
+        i->existing = m->spawn_reply.existing && i->keyed;
+    }
+    if (--b->open == 0) {
+        batch_answer(i->exchange);
+    }
+}
+
+static void batch_send(struct exchange *x)
+{
+    struct batch *b = x->part;
+    for (struct item *i = b->items; i < b->items + b->count; i++) {
+        struct errmsg msg;
+        const struct message m = {.type = MESSAGE_SPAWN, .spawn = i->spawn};
+        i->exchange = x;
+        i->errand =
+            (struct errand){.credential = exchange_credential(x), .answered = on_item, .data = i};
+        struct status s = errand_start(x->front->errands, &i->errand, &m, &msg);
+        if (status_is_ok(s)) {
+            b->open++;
+        } else {
+            item_judge(i, (struct verdict){.code = s.code, .text = msg.text});
+        }
+    }
+    if (b->open == 0) {
+        batch_answer(x);
+    }
+}
+
+static void batch_close(struct exchange *x)
+{
+    struct batch *b = x->part;
+    for (size_t i = 0; i < b->count; i++) {
+        errand_cancel(&b->items[i].errand);
+    }
+}
+
+void serve_spawns(struct exchange *x)
+{
+    struct errmsg msg;
+    const struct json_in *items = NULL;
+    struct status s = items_find(x, &items, &msg);
+    if (items == NULL) {
+        exchange_fail(x, s, msg.text);
+        return;
+    }
+    struct batch *b = exchange_part(x, sizeof *b + items->count * sizeof b->items[0], batch_close);
+    if (b == NULL) {
+        return;
+    }
+    for (const struct json_in *k = items->first; k != NULL; k = k->next, b->count++) {
+        s = item_read(x, k, &b->items[b->count], &msg);
+        if (!status_is_ok(s)) {
+            exchange_fail(x, status_prefix(&msg, s, "items[%zu]", b->count), msg.text);
+            return;
+        }
+    }
+    batch_send(x);
+}

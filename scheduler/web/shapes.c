@@ -1,0 +1,102 @@
+#include "scheduler/web/shapes.h"
+
+#include "scheduler/web/params.h"
+
+#include <stddef.h>
+
+#define TEXTS .fields[SHAPE_IS_TEXT]
+#define NUMBERS .fields[SHAPE_IS_NUMBER]
+#define BOOLS .fields[SHAPE_IS_BOOL]
+
+/* clang-format off */
+const struct shape_row shape_rows[SHAPES_COUNT] = {
+    [SHAPE_PROBLEM] = {.name = "Problem",
+        TEXTS = "title code detail invocation? key?", NUMBERS = "status retry_after_ms?"},
+    [SHAPE_CHANGE] = {.name = "Change", NUMBERS = "index"},
+    [SHAPE_HEALTH] = {.name = "Health", TEXTS = "code"},
+    [SHAPE_DOCUMENT] = {.name = "Document", TEXTS = "openapi",
+        .fields[SHAPE_IS_OBJECT] = "info paths components",
+        .fields[SHAPE_IS_OBJECTS] = "servers security"},
+
+    [SHAPE_FUNCTION] = {.name = "Function",
+        TEXTS = "name runtime revision",
+        NUMBERS = "index instances ready starting queued durable_queued durable_running dead "
+                  "serving"},
+    [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
+        TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? handler rate "
+                "command env_names schedule_list isolation data_class snapshot egress image "
+                "gpu_model? require prefer spread anti_affinity secrets?",
+        NUMBERS = "failed_starts? cpu_millis memory_bytes tmp_bytes processes_max scale_min "
+                  "scale_max concurrency idle_ms queue_max timeout_ms startup_timeout_ms "
+                  "stop_grace_ms package_bytes retries_max retry_backoff_ms retry_factor_milli "
+                  "retry_cap_ms running_max rate_milli rate_burst durable_queue_max queue_age_ms "
+                  "poison_max schedules gpu_count gpu_memory_bytes? gpu_share_millis? priority"},
+    [SHAPE_REVISION] = {.name = "Revision",
+        TEXTS = "revision", NUMBERS = "index time_ms", BOOLS = "current"},
+    [SHAPE_INSTANCE] = {.name = "Instance",
+        TEXTS = "instance function node state revision origin origin_why",
+        NUMBERS = "running concurrency startup_us memory_bytes memory_peak_bytes cpu_us gpus"},
+
+    [SHAPE_INVOCATION] = {.name = "Invocation",
+        TEXTS = "invocation function tenant state code message key node held?",
+        NUMBERS = "priority attempts crashes payload_bytes output_bytes created_ms not_before_ms "
+                  "deadline_ms ended_ms expires_ms"},
+    [SHAPE_OUTCOME] = {.name = "Outcome",
+        TEXTS = "invocation function tenant state code message key node held output_base64?",
+        NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
+                  "expires_ms run_us output_bytes",
+        .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},
+    [SHAPE_SPAWNED] = {.name = "Spawned", TEXTS = "invocation", BOOLS = "existing"},
+    [SHAPE_SPAWN_ITEM] = {.name = "SpawnItem",
+        TEXTS = "payload? payload_base64?", .params = PARAMS_OF_SPAWN},
+    [SHAPE_SPAWN_ITEM_ANSWER] = {.name = "SpawnItemAnswer",
+        TEXTS = "code invocation? message? key?", NUMBERS = "retry_after_ms?", BOOLS = "existing?"},
+    [SHAPE_SPAWNS] = {.name = "Spawns", .lists = {{"items", SHAPE_SPAWN_ITEM}}},
+    [SHAPE_SPAWNS_ANSWER] = {.name = "SpawnsAnswer", .lists = {{"items", SHAPE_SPAWN_ITEM_ANSWER}}},
+    [SHAPE_OUTCOMES] = {.name = "Outcomes",
+        .fields[SHAPE_IS_TEXTS] = "ids", .params = PARAM_BIT(WAIT_MS)},
+    [SHAPE_OUTCOME_ERROR] = {.name = "OutcomeError", TEXTS = "invocation code message"},
+    [SHAPE_OUTCOMES_ANSWER] = {.name = "OutcomesAnswer", .fields[SHAPE_IS_TEXTS] = "pending",
+        .lists = {{"items", SHAPE_OUTCOME}, {"errors", SHAPE_OUTCOME_ERROR}}},
+
+    [SHAPE_NODE] = {.name = "Node",
+        TEXTS = "name state reason gpu_model",
+        NUMBERS = "instances cpu_millis cpu_reserved_millis cpu_used_millis memory_bytes "
+                  "memory_reserved_bytes memory_used_bytes instances_left instances_forced "
+                  "gpu_count",
+        BOOLS = "drained"},
+    [SHAPE_NODE_WHOLE] = {.name = "NodeWhole", .base = SHAPE_NODE,
+        TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
+                "gpu_cuda?",
+        NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes?",
+        BOOLS = "egress? images? gpu_shared?"},
+    [SHAPE_GPU] = {.name = "Gpu",
+        TEXTS = "node gpu uuid parent model mig_profile pci health why used_by dirty",
+        NUMBERS = "memory_bytes? memory_used_bytes? busy_percent? temperature_c? power_w? "
+                  "processes? ecc_uncorrected? rows_remapped? pages_retired? xid_count? xid? "
+                  "xid_time_ms? holders held_millis",
+        BOOLS = "mig simulated"},
+    [SHAPE_ISOLATION] = {.name = "Isolation",
+        TEXTS = "node isolation checks failed why node_state",
+        NUMBERS = "held breached not_applicable not_run time_ms round interval_ms"},
+    [SHAPE_SCHEDULER] = {.name = "Scheduler",
+        TEXTS = "name address role skep protocol cluster_version_why work_hold access_mode?",
+        NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible",
+        BOOLS = "leader connected answered"},
+    [SHAPE_BACKUP] = {.name = "Backup",
+        TEXTS = "name time payloads", NUMBERS = "time_ms index bytes"},
+    [SHAPE_WHY] = {.name = "Decision",
+        TEXTS = "subject decision kind? fits? checks? checks_lasting? nodes? node?",
+        NUMBERS = "time_ms times? first_ms? nodes_count? waiting_ms?"},
+    [SHAPE_ALERT] = {.name = "Alert",
+        TEXTS = "alert kind object text command taken_by", NUMBERS = "since_ms count taken_ms"},
+    [SHAPE_RECENT] = {.name = "Recent",
+        NUMBERS = "time_ms calls failures queued instances cold_starts p50_us p99_us"},
+    [SHAPE_WHOAMI] = {.name = "Whoami", TEXTS = "user kind state roles mode", NUMBERS = "seen_ms"},
+
+    [SHAPE_LINE] = {.name = "Line",
+        TEXTS = "instance node text", .fields[SHAPE_IS_TEXT_OR_NULL] = "time"},
+    [SHAPE_EVENT] = {.name = "Event", TEXTS = "code", BOOLS = "reset more",
+        .fields[SHAPE_IS_OBJECTS] = "put", .fields[SHAPE_IS_TEXTS] = "gone"},
+};
+/* clang-format on */

@@ -1,0 +1,70 @@
+/* The objects of the API, field by field, for the OpenAPI document. Most are rows of questions of
+ * scheduler/core; tests/integration/e2e/web_test.py fails over a field that is not described here.
+ *
+ * Thread: any; constants. */
+#ifndef SCHEDULER_WEB_SHAPES_H
+#define SCHEDULER_WEB_SHAPES_H
+
+enum shape {
+    SHAPE_NONE,
+    SHAPE_PROBLEM,
+    SHAPE_CHANGE,
+    SHAPE_HEALTH,
+    SHAPE_DOCUMENT,
+    SHAPE_FUNCTION,
+    SHAPE_FUNCTION_WHOLE,
+    SHAPE_REVISION,
+    SHAPE_INSTANCE,
+    SHAPE_INVOCATION,
+    SHAPE_OUTCOME,
+    SHAPE_SPAWNED,
+    SHAPE_SPAWN_ITEM,
+    SHAPE_SPAWN_ITEM_ANSWER,
+    SHAPE_SPAWNS,
+    SHAPE_SPAWNS_ANSWER,
+    SHAPE_OUTCOMES,
+    SHAPE_OUTCOME_ERROR,
+    SHAPE_OUTCOMES_ANSWER,
+    SHAPE_NODE,
+    SHAPE_NODE_WHOLE,
+    SHAPE_GPU,
+    SHAPE_ISOLATION,
+    SHAPE_SCHEDULER,
+    SHAPE_BACKUP,
+    SHAPE_WHY,
+    SHAPE_ALERT,
+    SHAPE_RECENT,
+    SHAPE_WHOAMI,
+    SHAPE_LINE,
+    SHAPE_EVENT,
+    SHAPES_COUNT
+};
+
+enum shape_type {
+    SHAPE_IS_TEXT,
+    SHAPE_IS_NUMBER,
+    SHAPE_IS_BOOL,
+    SHAPE_IS_TEXT_OR_NULL,
+    SHAPE_IS_OBJECT,
+    SHAPE_IS_TEXTS,
+    SHAPE_IS_OBJECTS,
+    SHAPE_TYPES_COUNT
+};
+
+enum { SHAPE_LISTS_MAX = 2 };
+
+struct shape_row {
+    const char *name;
+    enum shape base; /* whose fields it has too */
+    /* The names of the fields of each type, with blanks between; one that may be missing ends in
+     * '?'. May be NULL. */
+    const char *fields[SHAPE_TYPES_COUNT];
+    struct {
+        const char *name;
+        enum shape of;
+    } lists[SHAPE_LISTS_MAX];
+    unsigned params; /* bits of enum param: further fields, which may be missing */
+};
+extern const struct shape_row shape_rows[SHAPES_COUNT];
+
+#endif

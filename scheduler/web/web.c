@@ -1,0 +1,200 @@
+#include "scheduler/web/web.h"
+
+#include "common/check.h"
+#include "common/join/certificate.h"
+#include "common/log.h"
+#include "common/mem.h"
+#include "common/pki/pki.h"
+#include "scheduler/web/router.h"
+
+#include <signal.h>
+#include <time.h>
+
+enum {
+    SIGNALS = 3,
+    LOOK_MS = 1000, /* at the certificate's age, and at the schedulers */
+    RENEW_AGAIN_S = 60,
+    LONELY_LOOKS = 10, /* without a scheduler, between two warnings */
+};
+
+struct web {
+    struct front front; /* first: the server's callbacks get it */
+    const struct web_plan *plan;
+    struct certificate certificate;
+    uv_signal_t signals[SIGNALS];
+    uv_timer_t look;
+    unsigned lonely_looks;
+    struct errand renewal; /* its turn counts the schedulers that have not signed */
+    char *renewal_key;
+    int64_t renew_at_s;
+};
+
+static int64_t now_s(void)
+{
+    return (int64_t)time(NULL);
+}
+
+/* ---- Certificates ---- */
+
+/* What clients are shown: the files that the configuration names, else our own certificate. */
+static struct status shown_load(struct web *w, struct errmsg *msg)
+{
+    const struct web_config *c = w->plan->config;
+    if (c->http_certificate == NULL) {
+        return http_server_certificate_put(w->front.http, w->certificate.cert, w->certificate.key,
+                                           msg);
+    }
+    char *chain = NULL, *key = NULL;
+    struct status s = pki_read(c->http_certificate, false, &chain, msg);
+    s = status_is_ok(s) ? pki_read(c->http_key, true, &key, msg) : s;
+    s = status_is_ok(s) ? http_server_certificate_put(w->front.http, chain, key, msg) : s;
+    mem_free(chain);
+    pki_key_free(key);
+    return status_prefix(msg, s, "http.certificate, http.key");
+}
+
+static struct status renewal_take(struct web *w, const struct message *answer, struct errmsg *msg)
+{
+    char *key = w->renewal_key;
+    w->renewal_key = NULL;
+    TRY(certificate_answer(&w->certificate, answer, key, now_s(), msg));
+    const struct tls_identity own = certificate_tls(&w->certificate);
+    TRY(errands_renew(w->front.errands, &own, msg));
+    return w->plan->config->http_certificate == NULL ? shown_load(w, msg) : status_ok();
+}
+
+/* Not every scheduler can sign: after a refusal the next one is asked, each once without a pause. */
+static void on_renewed(struct errand *e, const struct message *answer)
+{
+    struct web *w = e->data;
+    struct errmsg msg = {.text = ""};
+    struct status s = renewal_take(w, answer, &msg);
+    int64_t expires_s = w->certificate.identity.not_after_s - now_s();
+    /* One of a minute is due from its first moment, since certificates are dated back. */
+    w->renew_at_s = now_s() + (expires_s > 0 && expires_s / 3 < RENEW_AGAIN_S ? expires_s / 3 : RENEW_AGAIN_S);
+    if (status_is_ok(s)) {
+        e->turn = 0;
+        LOG_INFO("certificate renewed", LOG_INT("expires_s", expires_s));
+    } else if (++e->turn % (w->plan->config->schedulers_count + 1) != 0) {
+        w->renew_at_s = 0;
+    } else {
+        LOG_ERROR("certificate not renewed", LOG_STR("why", msg.text),
+                  LOG_INT("expires_s", expires_s));
+    }
+}
+
+static void renewal_ask(struct web *w)
+{
+    char *csr = NULL;
+    struct errmsg msg = {.text = ""};
+    struct status s = pki_request_create(&csr, &w->renewal_key, &msg);
+    const struct message m = {.type = MESSAGE_RENEW, .renew = {.csr = csr}};
+    s = status_is_ok(s) ? errand_start(w->front.errands, &w->renewal, &m, &msg) : s;
+    mem_free(csr);
+    if (!status_is_ok(s)) {
+        pki_key_free(w->renewal_key);
+        w->renewal_key = NULL;
+        w->renew_at_s = now_s() + RENEW_AGAIN_S;
+        LOG_ERROR("certificate renewal cannot be asked for", LOG_STR("why", msg.text));
+    }
+}
+
+static void on_look(uv_timer_t *timer)
+{
+    struct web *w = timer->data;
+    const char *obstacle = errands_obstacle(w->front.errands);
+    w->lonely_looks = obstacle == NULL ? 0 : w->lonely_looks + 1;
+    if (w->lonely_looks % LONELY_LOOKS == LONELY_LOOKS - 1) {
+        LOG_WARN("no scheduler is connected", LOG_STR("why", obstacle));
+    }
+    if (obstacle == NULL && w->plan->own_token == NULL && w->renewal_key == NULL &&
+        now_s() >= w->renew_at_s && certificate_due(&w->certificate, now_s())) {
+        renewal_ask(w);
+    }
+}
+
+/* ---- Stopping ---- */
+
+static void on_stopped(void *data)
+{
+    struct web *w = data;
+    w->front.http = NULL;
+    errand_cancel(&w->renewal);
+    if (w->front.errands != NULL) {
+        errands_close(w->front.errands);
+    }
+    uv_close((uv_handle_t *)&w->look, NULL);
+    for (size_t i = 0; i < SIGNALS; i++) {
+        uv_close((uv_handle_t *)&w->signals[i], NULL);
+    }
+}
+
+static void on_signal(uv_signal_t *signal, int number)
+{
+    struct web *w = signal->data;
+    struct errmsg msg = {.text = ""};
+    if (number != SIGHUP || w->plan->own_token != NULL) {
+        LOG_INFO("stopping", LOG_INT("signal", number));
+        http_server_stop(w->front.http, on_stopped);
+    } else if (status_is_ok(shown_load(w, &msg))) {
+        LOG_INFO("certificate read again");
+    } else {
+        LOG_ERROR("certificate not read again; the one before stays", LOG_STR("why", msg.text));
+    }
+}
+
+/* ---- Starting ---- */
+
+static void handles_start(struct web *w)
+{
+    static const int numbers[SIGNALS] = {SIGTERM, SIGINT, SIGHUP};
+    for (size_t i = 0; i < SIGNALS; i++) {
+        CHECK(uv_signal_init(w->front.loop, &w->signals[i]) == 0);
+        w->signals[i].data = w;
+        CHECK(uv_signal_start(&w->signals[i], on_signal, numbers[i]) == 0);
+    }
+    CHECK(uv_timer_init(w->front.loop, &w->look) == 0);
+    w->look.data = w;
+}
+
+static struct status serving_start(struct web *w, struct errmsg *msg)
+{
+    const struct web_config *c = w->plan->config;
+    bool plain = w->plan->own_token != NULL;
+    const struct identity expect = {
+        .cluster = c->cluster, .role = plain ? ROLE_USER : ROLE_WEB, .name = c->name};
+    uint16_t port = 0;
+    TRY(certificate_open(&w->certificate, &c->identity, &expect, now_s(), msg));
+    if (!plain) {
+        TRY(shown_load(w, msg));
+    }
+    TRY(http_server_listen(w->front.http, c->http_listen, plain ? HTTP_PLAIN : HTTP_TLS, &port, msg));
+    const struct tls_identity own = certificate_tls(&w->certificate);
+    TRY(errands_open(&w->front.errands, w->front.loop, &own, c->schedulers, c->schedulers_count, msg));
+    CHECK(uv_timer_start(&w->look, on_look, LOOK_MS, LOOK_MS) == 0);
+    return w->plan->listening(w->plan->data, port, msg);
+}
+
+struct status web_run(const struct web_plan *plan, struct errmsg *msg)
+{
+    static uv_loop_t loop; /* Threads of the links may wake it until the very end. */
+    if (uv_loop_init(&loop) != 0) {
+        return status_fail(msg, STATUS_IO, "no event loop");
+    }
+    struct web w = {.front = {.loop = &loop, .name = plan->config->name.text, .own_token = plan->own_token},
+                    .plan = plan,
+                    .renewal = {.answered = on_renewed, .data = &w}};
+    const struct http_config http = router_config(&w.front);
+    TRY(status_prefix(msg, http_server_new(&loop, &http, &w.front.http), "HTTP server"));
+    handles_start(&w);
+    struct status s = serving_start(&w, msg);
+    if (!status_is_ok(s)) {
+        http_server_stop(w.front.http, on_stopped);
+    }
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    (void)uv_loop_close(&loop);
+    pki_key_free(w.renewal_key);
+    certificate_close(&w.certificate);
+    json_out_close(&w.front.openapi);
+    return s;
+}

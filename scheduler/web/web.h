@@ -1,0 +1,24 @@
+/* skep-web as a running process: the server, the connections to the schedulers, the renewal of its
+ * certificate, and signals. SIGTERM and SIGINT let requests end first, a second one does not wait;
+ * SIGHUP reads http.certificate and http.key again.
+ *
+ * Thread: one, which runs the loop until the end. */
+#ifndef SCHEDULER_WEB_WEB_H
+#define SCHEDULER_WEB_WEB_H
+
+#include "common/config/config_web.h"
+
+struct web_plan {
+    const struct web_config *config;
+    /* Of `skep dashboard`: the certificate is a person's and is left as it is, HTTP is plain, and
+     * this token alone is let in. NULL: the certificate has the role web. */
+    const char *own_token;
+    /* It listens, and has yet to serve its first request. A failure ends it. */
+    struct status (*listening)(void *data, uint16_t port, struct errmsg *msg);
+    void *data;
+};
+
+/* Returns after an orderly stop, or why it could not start. */
+NODISCARD struct status web_run(const struct web_plan *plan, struct errmsg *msg);
+
+#endif
