@@ -10,6 +10,7 @@ skep_program(skep
     dev_folder.c
     dev_users.c
     dev_walls.c
+    dev_web.c
     health.c
     lines.c
     main.c
@@ -31,6 +32,7 @@ skep_program(skep
     verb_ca.c
     verb_call.c
     verb_cluster.c
+    verb_dashboard.c
     verb_dead.c
     verb_deploy.c
     verb_drain.c

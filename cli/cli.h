@@ -31,7 +31,12 @@ struct options {
     char *config, *idle;
     long long check_index; /* -1: not given */
     int watch, times, all;
+<<<<<<< HEAD
     char *sort, *since, *user, *object, *to;
+=======
+    char *sort, *since;
+    int no_browser;
+>>>>>>> 83d3a361 (wip)
     char *in, *lasting, *owner, *may, *grant, *url;
     int save, apply, days;
 };
@@ -247,6 +252,7 @@ int verb_context_use(struct cli *cli);
 int verb_context_remove(struct cli *cli);
 int verb_bench_call(struct cli *cli);
 int verb_run_folder(struct cli *cli);
+int verb_dashboard(struct cli *cli);
 int verb_dev(struct cli *cli);
 int verb_dev_status(struct cli *cli);
 int verb_dev_stop(struct cli *cli);

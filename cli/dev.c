@@ -2,7 +2,7 @@
  * certificate and folder (cli/dev_folder.h).
  *
  * Start: walls -> certificates -> configurations -> processes -> wait until the leader sees all
- * nodes ready -> context. Whatever fails, all that was made until then goes again. Stop: agents'
+ * nodes ready -> context -> a token for skep-web. Whatever fails, all that was made until then goes again. Stop: agents'
  * instances, agents, schedulers, then the folder and the context; each process is asked first and
  * killed if it does not go.
  *
@@ -10,6 +10,7 @@
  * control groups, has those that stand, and is told what is weaker. */
 #include "cli/cli.h"
 #include "cli/dev_config.h"
+#include "cli/dev_web.h"
 
 #include "common/cleanup.h"
 #include "common/process_stat.h"
@@ -388,6 +389,10 @@ static bool stop_all(const struct dev *d)
     bool all = true;
     for (size_t i = d->count; i > 0; i--) {
         const struct daemon *k = &d->daemons[i - 1];
+        if (strcmp(k->kind, "web") == 0 && dev_alive(k)) {
+            (void)kill(k->pid, SIGINT); /* A second signal ends its wait for requests. */
+            process_end(k, SIGTERM);
+        }
         if (strcmp(k->kind, "agent") == 0) {
             process_end(k, SIGTERM);
             all = stop_instances(d, k) && all;
@@ -448,6 +453,7 @@ static struct status contexts_write(const struct context_config *c, struct errms
 
 static struct status clean_up(const struct dev *d, struct cli *cli, struct errmsg *msg)
 {
+    dev_web_forget(d);
     TRY(contexts_load(&cli->contexts, msg));
     struct context_config *c = cli->contexts;
     const struct context *own = context_own(d, c);
@@ -522,8 +528,40 @@ int verb_dev_status(struct cli *cli)
 
 /* ---- Starting ---- */
 
+static struct status web_wait(struct dev *d, struct daemon *k, struct errmsg *msg)
+{
+    for (uint64_t until = now_ms() + READY_MS; !dev_web_listens(d, k); wait_a_little()) {
+        TRY(check_alive(d, msg));
+        TRY(check_signals(msg));
+        if (now_ms() >= until) {
+            return status_fail(msg, STATUS_TIMEOUT, "skep-web did not listen within %d s", READY_MS / 1000);
+        }
+    }
+    TRY(dev_web_write(d, k, msg));
+    return dev_state_write(d, msg);
+}
+
+/* A cluster without a token is of use all the same. */
+static void web_tell(const struct dev *d, const struct cli *cli)
+{
+    struct errmsg msg = {.text = ""};
+    struct web_file file = {.url = ""};
+    const struct context *k = NULL;
+    if (!d->web) {
+        (void)puts("no HTTPS API: there is no skep-web beside skep");
+    } else if (status_is_ok(context_find(cli->contexts, d->context, &k, &msg)) &&
+               status_is_ok(dev_web_open(d, &d->daemons[d->count - 1], k, &file, &msg))) {
+        dev_web_print(&file);
+    } else {
+        (void)fprintf(stderr, "skep: no token for the HTTPS API was saved: %s\n", msg.text);
+    }
+}
+
 static struct status start_all(struct dev *d, struct cli *cli, struct errmsg *msg)
 {
+    char web[CONFIG_PATH_BYTES_MAX + 1];
+    (void)snprintf(web, sizeof web, "%s/skep-web", d->bin);
+    d->web = access(web, X_OK) == 0;
     TRY(dev_prepare(d, msg));
     for (size_t i = 0; i < d->count; i++) {
         TRY(daemon_start(d, &d->daemons[i], msg));
@@ -531,6 +569,9 @@ static struct status start_all(struct dev *d, struct cli *cli, struct errmsg *ms
     }
     TRY(context_make(d, cli, msg));
     TRY(wait_ready(d, cli, msg));
+    if (d->web) {
+        TRY(web_wait(d, &d->daemons[d->count - 1], msg));
+    }
     TRY(contexts_load(&cli->contexts, msg));
     TRY(context_make(d, cli, msg));
     return contexts_save(cli->contexts, msg);
@@ -750,6 +791,7 @@ int verb_dev(struct cli *cli)
     }
     (void)printf("%d scheduler%s and %d agent%s run; context %s is the current one\n", d.schedulers,
                  d.schedulers == 1 ? "" : "s", d.agents, d.agents == 1 ? "" : "s", d.context);
+    web_tell(&d, cli);
     (void)fflush(stdout);
     if (d.weaker[0] != '\0') {
         (void)fprintf(stderr, "skep: %s\n", d.weaker);

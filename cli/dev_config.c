@@ -163,6 +163,16 @@ static struct status put_cells(const struct dev *d, const struct daemon *k, stru
                          CONFIG_UID_FIRST_DEFAULT + others * CONFIG_UID_COUNT_DEFAULT);
 }
 
+/* Who an agent or a skep-web is, and where the schedulers are. */
+static struct status put_member(const struct dev *d, const struct daemon *k, struct buffer *out)
+{
+    TRY(buffer_printf(out, "cluster: %s\nname: %s\nschedulers:\n", DEV_NAME, k->name));
+    for (int i = 0; i < d->schedulers; i++) {
+        TRY(buffer_printf(out, "  - \"127.0.0.1:%d\"\n", d->daemons[i].port));
+    }
+    return put_identity(d, k->name, out);
+}
+
 static struct status agent_write(const struct dev *d, const struct daemon *k, struct errmsg *msg)
 {
     struct buffer text = {0};
@@ -172,14 +182,7 @@ static struct status agent_write(const struct dev *d, const struct daemon *k, st
     /* The machine's memory is shared out, a quarter kept for everything else; processors are given
      * to every agent. */
     uint64_t share_mib = memory / 4 * 3 / (uint64_t)d->agents >> 20;
-    struct status s =
-        buffer_printf(&text, "cluster: %s\nname: %s\nschedulers:\n", DEV_NAME, k->name);
-    for (int i = 0; i < d->schedulers && status_is_ok(s); i++) {
-        s = buffer_printf(&text, "  - \"127.0.0.1:%d\"\n", d->daemons[i].port);
-    }
-    if (status_is_ok(s)) {
-        s = put_identity(d, k->name, &text);
-    }
+    struct status s = put_member(d, k, &text);
     if (status_is_ok(s)) {
         s = buffer_printf(&text,
                           "capacity: {cpu: %d, memory: %" PRIu64 "Mi}\nlabels: {node: %s}\n"
@@ -204,6 +207,20 @@ static struct status agent_write(const struct dev *d, const struct daemon *k, st
     return s;
 }
 
+struct status dev_web_write(const struct dev *d, const struct daemon *k, struct errmsg *msg)
+{
+    struct buffer text = {0};
+    struct status s = put_member(d, k, &text);
+    if (status_is_ok(s)) {
+        s = buffer_printf(&text, "http: {listen: \"127.0.0.1:%d\"}\n%c", k->port, '\0');
+    }
+    if (status_is_ok(s)) {
+        s = write_in(d, k->name, "config.yaml", false, (const char *)text.data, msg);
+    }
+    buffer_close(&text);
+    return s;
+}
+
 static void name_daemons(struct dev *d)
 {
     for (int i = 0; i < d->schedulers + d->agents; i++) {
@@ -213,6 +230,9 @@ static void name_daemons(struct dev *d)
         (void)snprintf(k->name, sizeof k->name, "%c%d", scheduler ? 's' : 'n',
                        scheduler ? i + 1 : i - d->schedulers + 1);
     }
+    if (d->web) {
+        d->daemons[d->count++] = (struct daemon){.kind = "web", .name = "w1"};
+    }
 }
 
 static struct status prepare_daemons(struct dev *d, const char *ca, const char *ca_key,
@@ -221,7 +241,9 @@ static struct status prepare_daemons(struct dev *d, const char *ca, const char *
     for (size_t i = 0; i < d->count; i++) {
         struct daemon *k = &d->daemons[i];
         bool scheduler = (int)i < d->schedulers;
-        TRY(issue(d, ca, ca_key, scheduler ? ROLE_SCHEDULER : ROLE_AGENT, k->name, k->name, msg));
+        enum role role = ROLE_NONE;
+        TRY(role_parse(k->kind, &role, msg));
+        TRY(issue(d, ca, ca_key, role, k->name, k->name, msg));
         char folder[CONFIG_PATH_BYTES_MAX + 1];
         dev_path(d, k->name, "data", folder);
         TRY(dev_make_folder(folder, msg));
@@ -231,7 +253,7 @@ static struct status prepare_daemons(struct dev *d, const char *ca, const char *
     }
     for (size_t i = 0; i < d->count; i++) {
         const struct daemon *k = &d->daemons[i];
-        TRY((int)i < d->schedulers ? scheduler_write(d, k, msg) : agent_write(d, k, msg));
+        TRY((int)i < d->schedulers ? scheduler_write(d, k, msg) : strcmp(k->kind, "agent") == 0 ? agent_write(d, k, msg) : dev_web_write(d, k, msg));
     }
     return issue(d, ca, ca_key, ROLE_USER, "dev", "user", msg);
 }

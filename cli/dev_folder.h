@@ -19,14 +19,14 @@
 enum {
     DEV_SCHEDULERS_MAX = CONFIG_SCHEDULERS_MAX,
     DEV_AGENTS_MAX = 64,
-    DEV_DAEMONS_MAX = DEV_SCHEDULERS_MAX + DEV_AGENTS_MAX,
+    DEV_DAEMONS_MAX = DEV_SCHEDULERS_MAX + DEV_AGENTS_MAX + 1,
 };
 
 /* Of the cluster, of its user, and of its context unless another cluster has that. */
 #define DEV_NAME "dev"
 
 struct daemon {
-    char kind[16]; /* scheduler or agent */
+    char kind[16]; /* scheduler, agent or web */
     char name[16];
     pid_t pid;
     uint64_t started; /* ticks */
@@ -39,6 +39,7 @@ struct dev {
     struct daemon daemons[DEV_DAEMONS_MAX];
     size_t count;
     int schedulers, agents;
+    bool web; /* a skep-web is its last daemon */
     int gpus;                          /* simulated ones of every agent */
     wall_set walls_not_needed;         /* of every agent */
     char weaker[DEV_WALLS_TEXT_BYTES]; /* what it is told about them */

@@ -1,0 +1,23 @@
+/* The skep-web of a development cluster: its port, its token, and web.json for the client
+ * libraries. A web.json of a cluster that is no development cluster waits as web.json.former until
+ * `skep dev stop`.
+ *
+ * Thread: one. */
+#ifndef CLI_DEV_WEB_H
+#define CLI_DEV_WEB_H
+
+#include "cli/api_token.h"
+#include "cli/dev_folder.h"
+
+/* Has it said which port it took? Then that is the daemon's. */
+bool dev_web_listens(const struct dev *d, struct daemon *k);
+/* Makes the token "dev", which may do everything, and writes web.json. */
+NODISCARD struct status dev_web_open(const struct dev *d, const struct daemon *k,
+                                     const struct context *context, struct web_file *out,
+                                     struct errmsg *msg);
+/* A curl line, and the page's address. */
+void dev_web_print(const struct web_file *f);
+/* Removes web.json if it leads to this cluster, and puts the former one back. */
+void dev_web_forget(const struct dev *d);
+
+#endif
