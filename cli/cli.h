@@ -31,12 +31,8 @@ struct options {
     char *config, *idle;
     long long check_index; /* -1: not given */
     int watch, times, all;
-<<<<<<< HEAD
     char *sort, *since, *user, *object, *to;
-=======
-    char *sort, *since;
     int no_browser;
->>>>>>> 83d3a361 (wip)
     char *in, *lasting, *owner, *may, *grant, *url;
     int save, apply, days;
 };
