@@ -1,0 +1,7 @@
+foreach(version h1 h2)
+  skep_fuzz(http_${version}_fuzz
+    SOURCES session_fuzz.c
+    LINK skep_http
+    CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/http_${version}_fuzz)
+  target_compile_definitions(http_${version}_fuzz PRIVATE PROTOCOL=http_${version})
+endforeach()
