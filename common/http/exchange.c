@@ -20,8 +20,9 @@ static struct http_exchange *exchange_of(struct http_request *r)
 struct http_exchange *http_exchange_new(struct http_session *s, size_t headers_count,
                                         size_t text_bytes)
 {
-    struct http_exchange *x =
-        mem_alloc(sizeof *x + headers_count * sizeof x->headers[0] + text_bytes);
+    size_t bytes =
+        sizeof(struct http_exchange) + headers_count * sizeof(struct http_header) + text_bytes;
+    struct http_exchange *x = mem_alloc(bytes);
     if (x == NULL) {
         s->broken = true;
         return NULL;
@@ -38,9 +39,12 @@ struct http_exchange *http_exchange_new(struct http_session *s, size_t headers_c
                     .body_bytes_max = s->shared->config.limits.body_bytes_max},
         .session = s,
         .rate_ms = s->shared->now_ms,
+        .bytes = bytes,
         .text = (char *)(x->headers + headers_count),
     };
     DL_APPEND(s->exchanges, x);
+    s->heads_bytes += bytes;
+    s->shared->stats.heads_bytes += bytes;
     return x;
 }
 
@@ -52,6 +56,8 @@ void http_exchange_free(struct http_exchange *x)
     s->pending_bytes -= x->pending.size;
     buffer_close(&x->pending);
     DL_DELETE(s->exchanges, x);
+    s->heads_bytes -= x->bytes;
+    s->shared->stats.heads_bytes -= x->bytes;
     if (x->request.path[0] != '\0') { /* What was no request keeps no connection open. */
         s->quiet_ms = s->shared->now_ms;
     }
@@ -68,11 +74,20 @@ const char *http_header_find(const struct http_request *r, const char *name)
     return NULL;
 }
 
+static void upload_end(struct http_exchange *x)
+{
+    if (x->older != NULL) {
+        DL_DELETE2(x->session->shared->uploads, x, older, younger);
+        x->older = NULL;
+    }
+}
+
 void http_body_drop(struct http_request *r)
 {
     struct http_exchange *x = exchange_of(r);
     CHECK(x->whole || x->answered || !x->owned || x->body.size == 0);
     x->session->shared->stats.bodies_bytes -= x->body.size;
+    upload_end(x);
     buffer_close(&x->body);
     r->body = bytes_of(NULL, 0);
 }
@@ -347,17 +362,21 @@ static const char *head_fault(const struct http_request *r, const char *target)
     return NULL;
 }
 
-/* Is there room for a body of `total` bytes, of which `more` are not counted yet? Refuses if not. */
+/* Is there room for a body of `total` bytes, `more` of them not counted yet? Refuses if not. */
 static bool body_fits(struct http_exchange *x, uint64_t total, uint64_t more)
 {
     const struct http_shared *shared = x->session->shared;
+    const struct http_limits *limits = &shared->config.limits;
     if (total > x->request.body_bytes_max) {
         http_exchange_refuse(x, HTTP_CAUSE_BODY_SIZE, 413, "the body has more than %zu bytes",
                              x->request.body_bytes_max);
-    } else if (shared->stats.bodies_bytes + more > shared->config.limits.bodies_bytes_max) {
-        http_exchange_refuse(x, HTTP_CAUSE_MEMORY, 503,
+    }
+    while (!x->answered && shared->stats.bodies_bytes + more > limits->bodies_bytes_max) {
+        struct http_exchange *oldest = shared->uploads;
+        bool old = oldest != NULL && shared->now_ms - oldest->upload_ms > limits->rate_ms;
+        http_exchange_refuse(old ? oldest : x, HTTP_CAUSE_MEMORY, 503,
                              "the bodies of all requests together would have more than %zu bytes",
-                             shared->config.limits.bodies_bytes_max);
+                             limits->bodies_bytes_max);
     }
     return !x->answered;
 }
@@ -403,13 +422,18 @@ void http_exchange_begin(struct http_exchange *x, char *target)
 
 void http_exchange_body(struct http_exchange *x, struct bytes piece)
 {
+    struct http_shared *shared = x->session->shared;
     x->received += piece.size;
     if (x->answered || !body_fits(x, x->received, piece.size)) {
         return;
     }
     /* The memory grows with what comes, not with what is announced: announcing costs nothing. */
     if (status_is_ok(buffer_append(&x->body, piece.data, piece.size))) {
-        x->session->shared->stats.bodies_bytes += piece.size;
+        shared->stats.bodies_bytes += piece.size;
+        if (x->older == NULL) {
+            x->upload_ms = shared->now_ms;
+            DL_APPEND2(shared->uploads, x, older, younger);
+        }
     } else {
         http_exchange_refuse(x, HTTP_CAUSE_MEMORY, 503, "the server has no memory for the body");
     }
@@ -419,6 +443,7 @@ void http_exchange_finish(struct http_exchange *x)
 {
     const struct http_config *config = &x->session->shared->config;
     x->whole = true;
+    upload_end(x);
     if (!x->answered) {
         x->request.body = bytes_of(x->body.data, x->body.size);
         config->on_request(config->data, &x->request);

@@ -269,6 +269,11 @@ static void head_take(struct h1 *h, struct bytes head)
         parser_refuse(h, x, "head");
         return;
     }
+    if (x->request.headers_count != h->headers_max) { /* Both must have seen the same lines. */
+        h->last = true;
+        http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400, "a line of the head is no header");
+        return;
+    }
     head_cut(h, x);
     x->whole = error == HPE_PAUSED;
     x->request.method = llhttp_method_name((llhttp_method_t)h->parser.method);

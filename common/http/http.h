@@ -10,7 +10,8 @@
  *
  * The owner has a request from on_head on, and may answer from then on: inside a callback, or in a
  * later turn of the loop. An answer before on_request refuses the body, and on_request does not
- * come. Exactly one of three things ends the owner's use: http_respond, http_stream_end, or on_gone.
+ * come. Exactly one of three things ends the owner's use: http_respond, http_stream_end, or
+ * on_gone.
  *
  * No callback comes from inside a function of this header, and none of the answering functions
  * fails: what goes wrong costs the client its request. What a turn of the loop writes to one
@@ -34,11 +35,14 @@ enum {
     HTTP_ADDRESS_BYTES = 56,
 };
 
-/* A field that is 0 takes the default that stands beside it. */
+/* A field that is 0 takes the default that stands beside it. Where bodies_bytes_max is reached,
+ * uploads that have taken longer than rate_ms get the 503 first: slow clients cannot hold the
+ * memory. */
 struct http_limits {
     size_t body_bytes_max;    /* 16 MiB: one request's; more: 413 */
     size_t bodies_bytes_max;  /* 256 MiB: of all requests together; more: 503 */
     size_t answers_bytes_max; /* 256 MiB: wait for clients; more: who has the most is let go */
+    size_t heads_bytes_max;   /* 128 MiB: the heads of all open requests; more: the same */
     unsigned connections_max; /* 10,000; one more takes the place of the longest idle one */
     unsigned half_open_max;   /* 1,024 without a first whole head; one more ends the oldest */
     unsigned head_ms;         /* 10 s for the handshake, and as long for a head; then 408 */
@@ -78,7 +82,8 @@ const char *http_header_find(const struct http_request *r, const char *name);
 void http_body_drop(struct http_request *r);
 
 /* Everything is copied, and may be borrowed from the request. The library adds date, content-length
- * and what frames the answer. A header whose value has a control character is left out. */
+ * and what frames the answer. A header replaces that of http_config with its name; one whose value
+ * has a control character is left out. */
 struct http_answer {
     unsigned status;  /* 200 to 599 */
     const char *type; /* content-type; may be NULL */
@@ -91,9 +96,10 @@ struct http_answer {
 void http_respond(struct http_request *r, const struct http_answer *answer);
 
 /* An answer whose end is not known: the head, and answer->body as its first piece. A client for
- * which more than queue_bytes_max of earlier turns still wait when more is written is let go: writes
- * are dropped, and on_gone follows. With the type "text/event-stream" the library writes a comment
- * into a silence of 15 s, so each write must be whole events. For "HEAD", on_gone follows at once. */
+ * which more than queue_bytes_max (0: the usual cap) of earlier turns still wait when more is
+ * written is let go: writes are dropped, and on_gone follows. With the type "text/event-stream" the
+ * library writes a comment into a silence of 15 s, so each write must be whole events. For "HEAD",
+ * on_gone follows at once. */
 void http_stream_begin(struct http_request *r, const struct http_answer *answer,
                        size_t queue_bytes_max);
 void http_stream_write(struct http_request *r, struct bytes piece);
@@ -110,11 +116,11 @@ const char *http_status_text(unsigned status);
 
 /* Why the library itself refuses a request or ends a connection: the name, and a metric's label. */
 #define HTTP_CAUSES(X)                                                                             \
-    X(MALFORMED, "malformed") /* 400, 417, 501, 505 */                                             \
+    X(MALFORMED, "malformed") /* 400, 417 */                                                       \
     X(HEAD_SIZE, "head_size") /* 414, 431 */                                                       \
     X(BODY_SIZE, "body_size") /* 413 */                                                            \
     X(SLOW, "slow")           /* 408, or a handshake that does not end */                          \
-    X(MEMORY, "memory")       /* 503 */                                                            \
+    X(MEMORY, "memory")       /* 503, or who holds the most is let go */                           \
     X(TLS, "tls")             /* no answer from here on */                                         \
     X(CROWD, "crowd")         /* connections_max, half_open_max */                                 \
     X(NOT_READING, "not_reading")
@@ -166,7 +172,7 @@ struct http_stats {
     /* At this moment. */
     uint64_t connections, half_open;
     uint64_t requests, streams; /* that the owner has; the streamed answers among them */
-    uint64_t bodies_bytes, answers_bytes;
+    uint64_t bodies_bytes, answers_bytes, heads_bytes;
 };
 
 struct http_server;

@@ -129,14 +129,33 @@ static void on_client(uv_stream_t *stream, int error)
 
 /* --- the turn --- */
 
-static void answers_bound(struct http_server *s)
+static size_t answers_of(const struct http_conn *c)
 {
-    while (s->shared.stats.answers_bytes > s->shared.config.limits.answers_bytes_max) {
-        struct http_conn *most = s->queues[HTTP_QUEUE_ALL];
-        for (struct http_conn *c = most; c != NULL; c = c->queues[HTTP_QUEUE_ALL].next) {
-            most = c->held > most->held ? c : most;
-        }
-        http_conn_refuse(most, HTTP_CAUSE_MEMORY, "the most of too many answers wait for it");
+    return c->held;
+}
+
+static size_t heads_of(const struct http_conn *c)
+{
+    return c->session.heads_bytes;
+}
+
+static void largest_refuse(struct http_server *s, size_t (*bytes_held)(const struct http_conn *c))
+{
+    struct http_conn *largest = s->queues[HTTP_QUEUE_ALL];
+    for (struct http_conn *c = largest; c != NULL; c = c->queues[HTTP_QUEUE_ALL].next) {
+        largest = bytes_held(c) > bytes_held(largest) ? c : largest;
+    }
+    http_conn_refuse(largest, HTTP_CAUSE_MEMORY, "memory is short, and it holds the most");
+}
+
+static void memory_bound(struct http_server *s)
+{
+    const struct http_limits *limits = &s->shared.config.limits;
+    while (s->shared.stats.answers_bytes > limits->answers_bytes_max) {
+        largest_refuse(s, answers_of);
+    }
+    while (s->shared.stats.heads_bytes > limits->heads_bytes_max) {
+        largest_refuse(s, heads_of);
     }
 }
 
@@ -144,7 +163,7 @@ static void flush_all(struct http_server *s)
 {
     while (s->queues[HTTP_QUEUE_DUE] != NULL) {
         http_conn_flush(s->queues[HTTP_QUEUE_DUE]);
-        answers_bound(s);
+        memory_bound(s);
     }
 }
 

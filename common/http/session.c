@@ -11,6 +11,7 @@ void http_shared_init(struct http_shared *shared, const struct http_config *conf
     DEFAULT(body_bytes_max, 16 << 20);
     DEFAULT(bodies_bytes_max, 256 << 20);
     DEFAULT(answers_bytes_max, 256 << 20);
+    DEFAULT(heads_bytes_max, 128 << 20);
     DEFAULT(connections_max, 10000);
     DEFAULT(half_open_max, 1024);
     DEFAULT(head_ms, 10 * 1000);

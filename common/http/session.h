@@ -4,8 +4,8 @@
  *     http_session_open -> (feed | tick | stop -> pump -> send `out`)* -> http_session_close
  *
  * The owner's callbacks come from feed, pump, tick and close. What the owner answers calls
- * shared->wake, which asks for a pump. Only those four functions free an exchange, and never while a
- * callback runs.
+ * shared->wake, which asks for a pump. Only those four functions free an exchange, and never while
+ * a callback runs.
  *
  * Thread: the loop's. */
 #ifndef COMMON_HTTP_SESSION_H
@@ -33,6 +33,7 @@ struct http_shared {
     struct http_stats stats;
     int64_t now_ms;
     void (*wake)(struct http_session *s);
+    struct http_exchange *uploads; /* that hold a part of a body, the oldest first */
     time_t date_s;
     char date[32];
 };
@@ -47,11 +48,13 @@ struct http_exchange {
     struct http_request request; /* first: the owner's pointer is the exchange's */
     struct http_session *session;
     struct http_exchange *prev, *next;
-    bool owned;    /* the owner has it */
-    bool whole;    /* the request has ended */
-    bool answered; /* the answer's head is written */
-    bool ended;    /* nothing more is written */
-    bool aborted;  /* ended, and the client is told that the answer is not whole */
+    struct http_exchange *older, *younger; /* among the uploads; older is NULL outside */
+    int64_t upload_ms;                     /* since when */
+    bool owned;                            /* the owner has it */
+    bool whole;                            /* the request has ended */
+    bool answered;                         /* the answer's head is written */
+    bool ended;                            /* nothing more is written */
+    bool aborted; /* ended, and the client is told that the answer is not whole */
     bool streamed, events;
     bool expects; /* the client waits for "100 Continue" */
     bool discard; /* answered, and the rest of the body is read all the same */
@@ -65,6 +68,7 @@ struct http_exchange {
     bool sent;                   /* HTTP/2: the answer's end is framed, at written_ms */
     struct buffer pending;       /* HTTP/2: the answer's body, until it is framed ... */
     size_t pending_at;           /* ... as it is up to here */
+    size_t bytes;                /* of this allocation */
     char *text;                  /* behind the headers, for all texts of the request */
     struct http_header headers[];
 };
@@ -109,6 +113,7 @@ struct http_session {
     struct buffer out;    /* for the wire; the connection takes it */
     size_t unsent;        /* the connection says: taken, and not with the kernel yet */
     size_t pending_bytes; /* of all exchanges */
+    size_t heads_bytes;   /* their own memory */
     uint64_t turn;        /* counts pumps */
     int64_t quiet_ms;     /* since when there is no exchange */
     int64_t head_ms;      /* since when a head is incomplete; -1: none is */

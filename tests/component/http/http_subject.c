@@ -218,7 +218,7 @@ static void on_stopped(void *data)
     const struct http_stats *s = http_server_stats(server);
     CHECK(held.count == 0 && streams.count == 0);
     CHECK((s->connections | s->half_open | s->requests | s->streams | s->bodies_bytes |
-           s->answers_bytes) == 0);
+           s->answers_bytes | s->heads_bytes) == 0);
     uv_close((uv_handle_t *)&terminate, NULL);
 }
 
@@ -235,7 +235,8 @@ static bool limit_read(struct http_limits *l, const char *text)
     return READ(body_bytes_max, "%zu") || READ(bodies_bytes_max, "%zu") ||
            READ(answers_bytes_max, "%zu") || READ(connections_max, "%u") ||
            READ(half_open_max, "%u") || READ(head_ms, "%u") || READ(idle_ms, "%u") ||
-           READ(rate_ms, "%u") || READ(rate_bytes, "%u") || READ(stop_ms, "%u");
+           READ(heads_bytes_max, "%zu") || READ(rate_ms, "%u") || READ(rate_bytes, "%u") ||
+           READ(stop_ms, "%u");
 #undef READ
 }
 

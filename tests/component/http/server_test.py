@@ -312,13 +312,15 @@ class BadRequests(Case):
 
 class Limits(Case):
     def test_slow_heads_get_408_and_silent_clients_are_closed(self) -> None:
-        self.serve(head_ms=1500)
-        slow, silent, no_handshake, two = self.h1(), self.h1(), H1(self.dial(self.tls_port)), self.h2()
-        self.addCleanup(no_handshake.close)
-        slow.send(head("GET", "/hello") + b"GET /hello HTTP/1.1\r\nHo")
+        self.serve(head_ms=2000)
+        two = self.h2()
         two.send(wire.head_frames(1, "GET", "/hello")[:-3])
+        slow = self.h1()
+        slow.send(head("GET", "/hello") + b"GET /hello HTTP/1.1\r\nHo")
+        silent, no_handshake = self.h1(), H1(self.dial(self.tls_port))
+        self.addCleanup(no_handshake.close)
         self.assertEqual(slow.answer().status, 200)
-        self.assert_refused(slow.answer(), 408, "not whole after 1500 ms")
+        self.assert_refused(slow.answer(), 408, "not whole after 2000 ms")
         self.assertIn(b"too slowly", two.farewell()[2])
         self.assertEqual([client.rest() for client in (slow, silent, no_handshake, two)], [b""] * 4)
 
@@ -335,7 +337,6 @@ class Limits(Case):
         one, two = self.h1(), self.h2()
         one.send(head("POST", "/echo", "Content-Length: 1000") + bytes(150))
         stream = two.begin("POST", "/echo", end=False)
-        two.upload(stream, bytes(150), end=False)
         for answer in (one.answer(), two.answer(stream)):
             self.assert_refused(answer, 408, "less than 100 bytes in 200 ms")
         self.reaches(slow=2, gone=2, bodies_bytes=0)
@@ -385,6 +386,15 @@ class Limits(Case):
         other.begin("GET", "/zeros?1")
         self.reaches(answers_bytes=1001, memory=1)
 
+    def test_who_has_most_of_the_open_heads_goes(self) -> None:
+        self.serve(heads_bytes_max=100_000)
+        most, other = self.h2(), self.h2()
+        for client in [most] * 6 + [other] * 3:
+            client.begin("GET", "/hold", [("a", "b" * 10_000)])
+        self.reaches(requests=9, memory=0)
+        other.begin("GET", "/hold", [("a", "b" * 10_000)])
+        self.reaches(requests=4, memory=1)
+
     def test_the_oldest_half_open_connection_makes_room(self) -> None:
         self.serve(half_open_max=2)
         oldest, younger = self.h1(), self.h1()
@@ -430,7 +440,7 @@ class Transport(Case):
         old.maximum_version = ssl.TLSVersion.TLSv1_2
         with self.assertRaisesRegex(ssl.SSLError, "alert protocol version"):
             self.dial(self.tls_port, old)
-        with self.assertRaisesRegex(ssl.SSLError, "no application protocol|reason.1120|unknown error"):
+        with self.assertRaisesRegex(ssl.SSLError, "no application protocol"):
             self.dial(self.tls_port, trusting(PEM, "imap"))
         self.assertEqual(self.h1(trusting(PEM)).ask("/hello").status, 200)
         self.reaches(tls=2)

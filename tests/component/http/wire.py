@@ -1,5 +1,6 @@
 """Clients of HTTP/1.1 and HTTP/2 that send exactly the bytes that a test gives them, right or wrong."""
 
+import abc
 import ctypes
 import dataclasses
 import socket
@@ -29,7 +30,7 @@ def head(method: str, path: str, *lines: str) -> bytes:
     return "\r\n".join((f"{method} {path} HTTP/1.1", "Host: test", *lines, "", "")).encode("latin-1")
 
 
-class Client:
+class Client(abc.ABC):
     def __init__(self, sock: socket.socket) -> None:
         self.sock = sock
         self.file = sock.makefile("rb")
@@ -44,6 +45,10 @@ class Client:
     def rest(self) -> bytes:
         """All until the server closes."""
         return self.file.read()
+
+    @abc.abstractmethod
+    def ask(self, path: str, body: bytes | None = None) -> Answer:
+        """A good GET, or with a body a POST."""
 
 
 class H1(Client):
@@ -158,7 +163,7 @@ class H2(Client):
         elif kind == GOAWAY:
             self.goaway = (int.from_bytes(payload[:4], "big"), int.from_bytes(payload[4:8], "big"), payload[8:])
         elif kind == SETTINGS and not flags & ACK:
-            self.first_window = dict(struct.iter_unpack(">HI", payload))[INITIAL_WINDOW_SIZE]
+            self.first_window = next(value for key, value in struct.iter_unpack(">HI", payload) if key == INITIAL_WINDOW_SIZE)
             self.send(frame(SETTINGS, ACK, 0))
 
     def begin(self, method: str, path: str, fields: Fields = (), end: bool = True) -> int:

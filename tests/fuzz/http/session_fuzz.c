@@ -1,9 +1,9 @@
-/* A client's bytes into a session of PROTOCOL, behind two bytes that seed what else happens: how the
- * bytes are cut, when the owner answers, time, a full wire, a stop, a failing allocation. The second
- * character of a request's path says what the owner does with it.
+/* A client's bytes into a session of PROTOCOL, behind two bytes that seed what else happens: how
+ * the bytes are cut, when the owner answers, time, a full wire, a stop, a failing allocation. The
+ * second character of a request's path says what the owner does with it.
  *
- * What must hold: the owner sees only what http.h promises, each request leaves it exactly once, the
- * counters return to 0, and in HTTP/1.1 the cuts do not change which requests are read. */
+ * What must hold: the owner sees only what http.h promises, each request leaves it exactly once,
+ * the counters return to 0, and in HTTP/1.1 the cuts do not change which requests are read. */
 #include "common/check.h"
 #include "common/http/session.h"
 #include "common/mem.h"
@@ -191,7 +191,8 @@ static uint64_t play(struct bytes in, uint32_t seed, bool calm, uint32_t cut_max
     http_session_close(&w->session);
     (void)mem_fault_clear();
     const struct http_stats *stats = &w->shared.stats;
-    CHECK(w->held_count == 0 && w->session.pending_bytes == 0);
+    CHECK(w->held_count == 0 && w->session.pending_bytes == 0 && stats->heads_bytes == 0);
+    CHECK(w->shared.uploads == NULL);
     CHECK(stats->requests == 0 && stats->streams == 0 && stats->bodies_bytes == 0);
     return w->digest;
 }

@@ -1,0 +1,172 @@
+/* What takes minutes on a socket, with a session's own time: rates, silences, and the text of
+ * events. tests/component/http has the rest. */
+#include "common/http/session.h"
+#include "common/mem.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static struct http_shared shared;
+static struct http_session session;
+static struct http_request *request;
+
+static void on_request(void *data, struct http_request *r)
+{
+    (void)data;
+    request = r;
+}
+
+static void on_wake(struct http_session *s)
+{
+    (void)s;
+}
+
+static int session_setup(void **state)
+{
+    (void)state;
+    request = NULL;
+    http_shared_init(&shared, &(struct http_config){.on_request = on_request}, on_wake);
+    return status_is_ok(http_session_open(&session, &shared, &http_h1, "test", false)) ? 0 : -1;
+}
+
+static int session_teardown(void **state)
+{
+    (void)state;
+    http_session_close(&session);
+    return 0;
+}
+
+static void feed(const char *text)
+{
+    http_session_feed(&session, bytes_of(text, strlen(text)));
+}
+
+static void pass_ms(int64_t ms)
+{
+    session.out.size = 0;
+    shared.now_ms += ms;
+    http_session_tick(&session);
+    http_session_pump(&session);
+}
+
+static bool holds(const struct buffer *b, const char *text)
+{
+    return b->size > 0 && memmem(b->data, b->size, text, strlen(text)) != NULL;
+}
+
+static void a_body_may_take_any_time_at_the_rate_and_not_a_byte_less(void **state)
+{
+    static const uint8_t piece[10 << 10];
+    (void)state;
+    feed("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9999999\r\n\r\n");
+    for (int i = 0; i < 100; i++) {
+        http_session_feed(&session, bytes_of(piece, sizeof piece));
+        pass_ms(10 * 1000);
+        assert_int_equal(session.out.size, 0);
+    }
+    http_session_feed(&session, bytes_of(piece, sizeof piece - 1));
+    pass_ms(10 * 1000);
+    assert_false(session.over);
+    pass_ms(1);
+    assert_true(session.over && holds(&session.out, "HTTP/1.1 408 "));
+    assert_true(holds(&session.out, "content-type: text/plain\r\n"));
+    assert_true(holds(&session.out, "\r\n\r\nthe body comes too slowly"));
+}
+
+static void an_old_upload_gives_its_memory_to_a_new_one(void **state)
+{
+    (void)state;
+    shared.config.limits.bodies_bytes_max = 5;
+    feed("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n1234");
+    for (int late = 0; late <= 1; late++) {
+        static const char post[] = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n12";
+        struct http_session other;
+        shared.now_ms = 10 * 1000 + late;
+        assert_true(status_is_ok(http_session_open(&other, &shared, &http_h1, "test", false)));
+        http_session_feed(&other, bytes_of(post, sizeof post - 1));
+        assert_int_equal(holds(&other.out, "HTTP/1.1 503 "), !late);
+        assert_int_equal(holds(&session.out, "HTTP/1.1 503 "), late);
+        assert_int_equal(request != NULL, late);
+        http_session_close(&other);
+    }
+}
+
+static void a_head_that_trickles_gains_no_time(void **state)
+{
+    (void)state;
+    feed("GET / HTTP/1.1\r\n");
+    for (int i = 0; i < 10; i++) {
+        feed("A: b\r\n");
+        pass_ms(1000);
+    }
+    assert_false(session.over);
+    pass_ms(1);
+    assert_true(session.over && holds(&session.out, "HTTP/1.1 408 "));
+}
+
+static void a_silent_event_stream_gets_comments_and_stays(void **state)
+{
+    (void)state;
+    feed("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    http_stream_begin(request, &(struct http_answer){.status = 200, .type = "text/event-stream"},
+                      0);
+    for (int i = 0; i < 100; i++) {
+        pass_ms(HTTP_SILENCE_MS - 1);
+        assert_int_equal(session.out.size, 0);
+        pass_ms(1);
+        assert_true(holds(&session.out, "3\r\n:\n\n\r\n"));
+    }
+    assert_false(session.over);
+}
+
+static void the_cap_of_a_stream_counts_earlier_turns_only(void **state)
+{
+    (void)state;
+    feed("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    http_stream_begin(request, &(struct http_answer){.status = 200}, 10);
+    session.unsent = 10;
+    pass_ms(0);
+    for (int i = 0; i < 100; i++) {
+        http_stream_write(request, bytes_of("piece", 5));
+    }
+    assert_false(session.broken);
+    session.unsent = 11;
+    pass_ms(0);
+    http_stream_write(request, bytes_of("piece", 5));
+    assert_true(session.broken);
+    assert_int_equal(shared.stats.gone_total, 0);
+    pass_ms(0);
+    assert_int_equal(shared.stats.gone_total, 1);
+}
+
+static void an_event_is_appended_whole_or_not_at_all(void **state)
+{
+    static const uint8_t data[200];
+    (void)state;
+    struct buffer b = {0};
+    assert_true(status_is_ok(http_event_format(&b, "7\nforged", "name\r", bytes_of(NULL, 0))));
+    const char expected[] = "id: 7\nevent: name\ndata: \n\n";
+    mem_fault(0, 1);
+    assert_int_equal(http_event_format(&b, "8", NULL, bytes_of(data, sizeof data)).code,
+                     STATUS_NOMEM);
+    assert_int_equal(mem_fault_clear(), 1);
+    assert_true(bytes_equal(bytes_of(b.data, b.size), bytes_of(expected, sizeof expected - 1)));
+    buffer_close(&b);
+}
+
+int main(void)
+{
+#define WITH_SESSION(test) cmocka_unit_test_setup_teardown(test, session_setup, session_teardown)
+    const struct CMUnitTest tests[] = {
+        WITH_SESSION(a_body_may_take_any_time_at_the_rate_and_not_a_byte_less),
+        WITH_SESSION(an_old_upload_gives_its_memory_to_a_new_one),
+        WITH_SESSION(a_head_that_trickles_gains_no_time),
+        WITH_SESSION(a_silent_event_stream_gets_comments_and_stays),
+        WITH_SESSION(the_cap_of_a_stream_counts_earlier_turns_only),
+        cmocka_unit_test(an_event_is_appended_whole_or_not_at_all),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
