@@ -534,7 +534,8 @@ static struct status web_wait(struct dev *d, struct daemon *k, struct errmsg *ms
         TRY(check_alive(d, msg));
         TRY(check_signals(msg));
         if (now_ms() >= until) {
-            return status_fail(msg, STATUS_TIMEOUT, "skep-web did not listen within %d s", READY_MS / 1000);
+            return status_fail(msg, STATUS_TIMEOUT, "skep-web did not listen within %d s",
+                               READY_MS / 1000);
         }
     }
     TRY(dev_web_write(d, k, msg));

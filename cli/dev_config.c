@@ -253,7 +253,9 @@ static struct status prepare_daemons(struct dev *d, const char *ca, const char *
     }
     for (size_t i = 0; i < d->count; i++) {
         const struct daemon *k = &d->daemons[i];
-        TRY((int)i < d->schedulers ? scheduler_write(d, k, msg) : strcmp(k->kind, "agent") == 0 ? agent_write(d, k, msg) : dev_web_write(d, k, msg));
+        TRY((int)i < d->schedulers          ? scheduler_write(d, k, msg)
+            : strcmp(k->kind, "agent") == 0 ? agent_write(d, k, msg)
+                                            : dev_web_write(d, k, msg));
     }
     return issue(d, ca, ca_key, ROLE_USER, "dev", "user", msg);
 }

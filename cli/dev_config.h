@@ -11,6 +11,7 @@
 NODISCARD struct status dev_prepare(struct dev *d, struct errmsg *msg);
 /* The configuration of its skep-web, with the daemon's port: 0 at first, so that it takes one that
  * is free, then the one that it took, so that it keeps its address when it is started again. */
-NODISCARD struct status dev_web_write(const struct dev *d, const struct daemon *k, struct errmsg *msg);
+NODISCARD struct status dev_web_write(const struct dev *d, const struct daemon *k,
+                                      struct errmsg *msg);
 
 #endif

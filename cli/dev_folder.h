@@ -39,7 +39,7 @@ struct dev {
     struct daemon daemons[DEV_DAEMONS_MAX];
     size_t count;
     int schedulers, agents;
-    bool web; /* a skep-web is its last daemon */
+    bool web;                          /* a skep-web is its last daemon */
     int gpus;                          /* simulated ones of every agent */
     wall_set walls_not_needed;         /* of every agent */
     char weaker[DEV_WALLS_TEXT_BYTES]; /* what it is told about them */

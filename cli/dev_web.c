@@ -38,7 +38,8 @@ static void former_keep(void)
     char path[CONFIG_PATH_BYTES_MAX + 1], former[CONFIG_PATH_BYTES_MAX + 8];
     struct web_file f = {.ca = ""};
     size_t size = status_is_ok(web_file_load(&f, NULL)) ? strlen(f.ca) : 0;
-    bool of_dev = size > strlen(CA_OF_DEV) && strcmp(f.ca + size - strlen(CA_OF_DEV), CA_OF_DEV) == 0;
+    bool of_dev =
+        size > strlen(CA_OF_DEV) && strcmp(f.ca + size - strlen(CA_OF_DEV), CA_OF_DEV) == 0;
     if (!of_dev && paths_find(path, former)) {
         (void)rename(path, former);
     }

@@ -41,7 +41,7 @@ static const struct option_row option_rows[] = {
      "where the CA's certificate and key are or will be", "DIR"},
     {"out", 0, 's', offsetof(struct options, out), "where to write", "DIR"},
     {"role", 0, 's', offsetof(struct options, role),
-     "scheduler, agent or user; of an API token: its role (default invoker)", "ROLE"},
+     "scheduler, agent, web or user; of an API token: its role (default invoker)", "ROLE"},
     {"name", 'n', 's', offsetof(struct options, name), "the name of the joiner", "NAME"},
     {"reason", 0, 's', offsetof(struct options, reason), "why, for those who read it later",
      "TEXT"},

@@ -179,7 +179,7 @@ int verb_ca_token(struct cli *cli)
     }
     if (cli->options.role == NULL) {
         return cli_usage(
-            "--role scheduler, agent or user is required: what the token's holder may become");
+            "--role scheduler, agent, web or user is required: what the token's holder may become");
     }
     output_keep_private();
     char seconds[24];

@@ -95,7 +95,8 @@ static struct status web_fill(const struct yamldoc *d, struct raw_web *raw, stru
     raw->schedulers = NULL;
     raw->schedulers_count = 0;
     if ((c->http_certificate == NULL) != (c->http_key == NULL)) {
-        return yamldoc_fail(d, "http", STATUS_INVALID, msg, "give both certificate and key, or none");
+        return yamldoc_fail(d, "http", STATUS_INVALID, msg,
+                            "give both certificate and key, or none");
     }
     if (c->http_listen == NULL) {
         c->http_listen = mem_strdup(CONFIG_WEB_LISTEN_DEFAULT);
@@ -113,7 +114,8 @@ struct status web_config_load(const char *path, struct web_config **out, struct 
     struct status s = yamldoc_load(d, &web_schema, &raw, msg);
     if (status_is_ok(s)) {
         c = mem_zalloc(1, sizeof *c);
-        s = config_nomem_named(d, c != NULL ? web_fill(d, raw, c, msg) : status_of(STATUS_NOMEM), msg);
+        s = config_nomem_named(d, c != NULL ? web_fill(d, raw, c, msg) : status_of(STATUS_NOMEM),
+                               msg);
     }
     yamldoc_unload(&web_schema, raw);
     yamldoc_close(d);

@@ -40,7 +40,8 @@ static void browser_open(struct dashboard *d, const char *address)
         d->door[0] = '\0';
         return;
     }
-    (void)dprintf(fd, "<!doctype html><meta http-equiv=\"refresh\" content=\"0;url=%s\">\n", address);
+    (void)dprintf(fd, "<!doctype html><meta http-equiv=\"refresh\" content=\"0;url=%s\">\n",
+                  address);
     char program[] = "xdg-open";
     char *argv[] = {program, d->door, NULL};
     posix_spawnattr_t attributes;

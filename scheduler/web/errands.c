@@ -298,7 +298,8 @@ static void lost_answer(struct errands *all)
     while (all->lost != NULL) {
         struct errand *e = all->lost;
         char text[2 * ERRMSG_BYTES_MAX];
-        (void)snprintf(text, sizeof text, "%s%s", e->why, e->maybe ? "; it may have been done" : "");
+        (void)snprintf(text, sizeof text, "%s%s", e->why,
+                       e->maybe ? "; it may have been done" : "");
         const struct message m = {.type = MESSAGE_REPLY,
                                   .reply = {.code = e->maybe ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
                                             .message = text,

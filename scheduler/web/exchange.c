@@ -133,20 +133,21 @@ void exchange_json(struct exchange *x, const struct http_header *headers, size_t
         exchange_fail(x, status_of(STATUS_NOMEM), "");
         return;
     }
-    exchange_respond(x, &(struct http_answer){.status = x->route->status != 0 ? x->route->status : 200,
-                                              .type = "application/json",
-                                              .headers = headers,
-                                              .headers_count = count,
-                                              .body = json_out_bytes(&x->json)});
+    exchange_respond(x,
+                     &(struct http_answer){.status = x->route->status != 0 ? x->route->status : 200,
+                                           .type = "application/json",
+                                           .headers = headers,
+                                           .headers_count = count,
+                                           .body = json_out_bytes(&x->json)});
 }
 
 static unsigned problem_status(const struct problem *p)
 {
     static const unsigned statuses[STATUS_CODE_MAX_] = {
-        [STATUS_INVALID] = 400,     [STATUS_DENIED] = 403,     [STATUS_NOT_FOUND] = 404,
-        [STATUS_EXISTS] = 409,      [STATUS_CONFLICT] = 409,   [STATUS_CANCELED] = 409,
-        [STATUS_LIMIT] = 429,       [STATUS_UNSUPPORTED] = 501, [STATUS_FAILED] = 502,
-        [STATUS_CRASHED] = 502,     [STATUS_UNAVAILABLE] = 503, [STATUS_TIMEOUT] = 504,
+        [STATUS_INVALID] = 400, [STATUS_DENIED] = 403,      [STATUS_NOT_FOUND] = 404,
+        [STATUS_EXISTS] = 409,  [STATUS_CONFLICT] = 409,    [STATUS_CANCELED] = 409,
+        [STATUS_LIMIT] = 429,   [STATUS_UNSUPPORTED] = 501, [STATUS_FAILED] = 502,
+        [STATUS_CRASHED] = 502, [STATUS_UNAVAILABLE] = 503, [STATUS_TIMEOUT] = 504,
         [STATUS_UNKNOWN] = 504,
     };
     unsigned status = p->status != 0        ? p->status
@@ -196,11 +197,12 @@ void problem_respond(struct http_request *r, const struct problem *p)
         header = (struct http_header){"allow", p->allow};
     }
     problem_write(&o, p);
-    http_respond(r, &(struct http_answer){.status = problem_status(p),
-                                          .type = PROBLEM_TYPE,
-                                          .headers = &header,
-                                          .headers_count = header.name != NULL,
-                                          .body = bytes_of(o.text.data, o.failed ? 0 : o.text.size)});
+    http_respond(r,
+                 &(struct http_answer){.status = problem_status(p),
+                                       .type = PROBLEM_TYPE,
+                                       .headers = &header,
+                                       .headers_count = header.name != NULL,
+                                       .body = bytes_of(o.text.data, o.failed ? 0 : o.text.size)});
     json_out_close(&o);
 }
 

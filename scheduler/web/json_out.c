@@ -119,7 +119,8 @@ void json_out_text(struct json_out *o, const char *key, const char *text)
 
 void json_out_base64(struct json_out *o, const char *key, struct bytes data)
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=";
+    static const char digits[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=";
     value_begin(o, key);
     append(o, "\"", 1);
     for (size_t at = 0; at < data.size; at += 3) {

@@ -28,13 +28,14 @@ struct options {
 
 static int usage(const char *what)
 {
-    (void)fprintf(stderr,
-                  "skep-web: %s\n"
-                  "usage: skep-web --config FILE\n"
-                  "       skep-web join --token-file FILE --name HOST --data DIR --config-out FILE\n"
-                  "       skep-web dashboard --contexts FILE [--context NAME] [--port N] "
-                  "[--no-browser]\n",
-                  what);
+    (void)fprintf(
+        stderr,
+        "skep-web: %s\n"
+        "usage: skep-web --config FILE\n"
+        "       skep-web join --token-file FILE --name HOST --data DIR --config-out FILE\n"
+        "       skep-web dashboard --contexts FILE [--context NAME] [--port N] "
+        "[--no-browser]\n",
+        what);
     return EXIT_USAGE;
 }
 
@@ -187,16 +188,19 @@ int main(int argc, const char **argv)
         {"config-out", 0, POPT_ARG_STRING, &o.config_out, 0,
          "join: where the configuration is written", "FILE"},
         {"contexts", 0, POPT_ARG_STRING, &o.contexts, 0, "dashboard: the file of contexts", "FILE"},
-        {"context", 0, POPT_ARG_STRING, &o.context, 0, "dashboard: another than the current one", "NAME"},
+        {"context", 0, POPT_ARG_STRING, &o.context, 0, "dashboard: another than the current one",
+         "NAME"},
         {"port", 0, POPT_ARG_INT, &o.port, 0, "dashboard: on 127.0.0.1; else a free one", "N"},
-        {"no-browser", 0, POPT_ARG_NONE, &o.no_browser, 0, "dashboard: only print the address", NULL},
+        {"no-browser", 0, POPT_ARG_NONE, &o.no_browser, 0, "dashboard: only print the address",
+         NULL},
         {"version", 'V', POPT_ARG_NONE, &o.version, 0, "print the version", NULL},
         POPT_AUTOHELP POPT_TABLEEND};
     poptContext context = poptGetContext("skep-web", argc, argv, table, 0);
     int parsed = poptGetNextOpt(context);
     int code = parsed < -1 ? usage(poptStrerror(parsed)) : dispatch(context, &o);
     (void)poptFreeContext(context);
-    char *const texts[] = {o.config, o.token_file, o.name, o.data, o.config_out, o.contexts, o.context};
+    char *const texts[] = {o.config,     o.token_file, o.name,   o.data,
+                           o.config_out, o.contexts,   o.context};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         free(texts[i]);
     }

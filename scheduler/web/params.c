@@ -15,26 +15,41 @@ enum { DAY_MS = 24 * 3600 * 1000, WAIT_MS_MAX = 60 * 1000, TEXT_BYTES_MAX = 200 
 
 const struct param_row param_rows[PARAMS_COUNT] = {
     [PARAM_LIMIT] = {"limit", PARAM_IS_NUMBER, 1, PARAM_LIMIT_MAX, "Rows at most; 200.", NULL},
-    [PARAM_AFTER] = {"after", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "The `next` of the page before.", NULL},
+    [PARAM_AFTER] = {"after", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "The `next` of the page before.",
+                     NULL},
     [PARAM_NEWEST] = {"newest", PARAM_IS_BOOL, 0, 1, "The newest first.", NULL},
-    [PARAM_STATE] = {"state", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "queued, delayed, running, ending, done, dead or canceled.", NULL},
+    [PARAM_STATE] = {"state", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
+                     "queued, delayed, running, ending, done, dead or canceled.", NULL},
     [PARAM_FUNCTION] = {"function", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "NAME or NS/NAME.", NULL},
     [PARAM_NODE] = {"node", PARAM_IS_TEXT, 0, NAME_BYTES_MAX, "A node's name.", NULL},
-    [PARAM_SUBJECT] = {"subject", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "A function, node, instance or invocation.", NULL},
-    [PARAM_TOPICS] = {"topics", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX, "With commas: functions, nodes, alerts, cluster, instances, invocations, why.", NULL},
-    [PARAM_REVISION] = {"revision", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES, "Its digest, or the beginning; else the one before the current.", NULL},
+    [PARAM_SUBJECT] = {"subject", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
+                       "A function, node, instance or invocation.", NULL},
+    [PARAM_TOPICS] =
+        {"topics", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+         "With commas: functions, nodes, alerts, cluster, instances, invocations, why.", NULL},
+    [PARAM_REVISION] = {"revision", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
+                        "Its digest, or the beginning; else the one before the current.", NULL},
     [PARAM_REASON] = {"reason", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "Why, for people.", NULL},
     [PARAM_FOLLOW] = {"follow", PARAM_IS_BOOL, 0, 1, "Go on until the instances end.", NULL},
-    [PARAM_TAIL_BYTES] = {"tail_bytes", PARAM_IS_NUMBER, 0, EXACT_MAX, "How far back each log begins; 65536. 0: all that is held.", NULL},
-    [PARAM_WAIT_MS] = {"wait_ms", PARAM_IS_NUMBER, 0, WAIT_MS_MAX, "How long to wait for an end.", NULL},
-    [PARAM_TIMEOUT_MS] = {"timeout_ms", PARAM_IS_NUMBER, 1, DAY_MS, "Of a call, or of one attempt; else the function's own.", NULL},
-    [PARAM_PRIORITY] = {"priority", PARAM_IS_NUMBER, 1, SPAWN_PRIORITY_MAX, "9 is the most urgent; 5.", NULL},
-    [PARAM_DELAY_MS] = {"delay_ms", PARAM_IS_NUMBER, 0, SPAWN_DELAY_MS_MAX, "Not sooner than so long from now.", NULL},
+    [PARAM_TAIL_BYTES] = {"tail_bytes", PARAM_IS_NUMBER, 0, EXACT_MAX,
+                          "How far back each log begins; 65536. 0: all that is held.", NULL},
+    [PARAM_WAIT_MS] = {"wait_ms", PARAM_IS_NUMBER, 0, WAIT_MS_MAX, "How long to wait for an end.",
+                       NULL},
+    [PARAM_TIMEOUT_MS] = {"timeout_ms", PARAM_IS_NUMBER, 1, DAY_MS,
+                          "Of a call, or of one attempt; else the function's own.", NULL},
+    [PARAM_PRIORITY] = {"priority", PARAM_IS_NUMBER, 1, SPAWN_PRIORITY_MAX,
+                        "9 is the most urgent; 5.", NULL},
+    [PARAM_DELAY_MS] = {"delay_ms", PARAM_IS_NUMBER, 0, SPAWN_DELAY_MS_MAX,
+                        "Not sooner than so long from now.", NULL},
     [PARAM_AT_MS] = {"at_ms", PARAM_IS_NUMBER, 1, EXACT_MAX, "Not before this Unix time.", NULL},
-    [PARAM_DEADLINE_MS] = {"deadline_ms", PARAM_IS_NUMBER, 1, EXACT_MAX, "From now to the end of all attempts.", NULL},
-    [PARAM_TTL_MS] = {"ttl_ms", PARAM_IS_NUMBER, 1, SPAWN_TTL_MS_MAX, "How long the outcome is kept.", NULL},
-    [PARAM_KEY] = {"key", PARAM_IS_TEXT, 1, SPAWN_KEY_BYTES_MAX, "A second spawn with this key answers the first one's id.", "idempotency-key"},
-    [PARAM_IF_MATCH] = {"If-Match", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX, "The function's ETag: only if it has not changed since.", "if-match"},
+    [PARAM_DEADLINE_MS] = {"deadline_ms", PARAM_IS_NUMBER, 1, EXACT_MAX,
+                           "From now to the end of all attempts.", NULL},
+    [PARAM_TTL_MS] = {"ttl_ms", PARAM_IS_NUMBER, 1, SPAWN_TTL_MS_MAX,
+                      "How long the outcome is kept.", NULL},
+    [PARAM_KEY] = {"key", PARAM_IS_TEXT, 1, SPAWN_KEY_BYTES_MAX,
+                   "A second spawn with this key answers the first one's id.", "idempotency-key"},
+    [PARAM_IF_MATCH] = {"If-Match", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                        "The function's ETag: only if it has not changed since.", "if-match"},
 };
 
 static struct status given_note(struct params *p, enum param which, struct errmsg *msg)
@@ -79,7 +94,8 @@ struct status params_text_put(struct params *p, enum param which, const char *te
 enum param param_find(unsigned allowed, const char *name)
 {
     unsigned i = 0;
-    while (i < PARAMS_COUNT && ((allowed & 1U << i) == 0 || strcmp(param_rows[i].name, name) != 0)) {
+    while (i < PARAMS_COUNT &&
+           ((allowed & 1U << i) == 0 || strcmp(param_rows[i].name, name) != 0)) {
         i++;
     }
     return (enum param)i;

@@ -198,7 +198,9 @@ static void on_head(void *data, struct http_request *r)
     }
     const char *fault = p.route->open ? NULL : token_take(x);
     if (fault != NULL) {
-        exchange_problem(x, &(struct problem){.verdict = {.code = STATUS_DENIED, .text = fault, .stranger = true}});
+        exchange_problem(
+            x,
+            &(struct problem){.verdict = {.code = STATUS_DENIED, .text = fault, .stranger = true}});
         return;
     }
     struct errmsg msg;

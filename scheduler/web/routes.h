@@ -39,9 +39,9 @@ struct route {
     enum shape shape;
     enum route_form body;
     enum shape body_shape;
-    unsigned status; /* of a success; 0: 200 */
+    unsigned status;     /* of a success; 0: 200 */
     const char *headers; /* of a success, with blanks between; may be NULL */
-    bool open;       /* it needs no token */
+    bool open;           /* it needs no token */
 };
 
 extern const struct route routes[];

@@ -26,12 +26,12 @@ enum {
 };
 
 static const struct {
-    const char *name; /* of the event, and of the question */
+    const char *name;        /* of the event, and of the question */
     size_t key_from, key_to; /* the fields that make a row's key */
     uint32_t limit;
 } topics[] = {
-    {"functions", 0, 0, 0}, {"nodes", 0, 0, 0},     {"alerts", 0, 0, 0},
-    {"cluster", 0, 0, 0},   {"instances", 0, 0, 0}, {"invocations", 0, 0, NEWEST_ROWS},
+    {"functions", 0, 0, 0},     {"nodes", 0, 0, 0},     {"alerts", 0, 0, 0},
+    {"cluster", 0, 0, 0},       {"instances", 0, 0, 0}, {"invocations", 0, 0, NEWEST_ROWS},
     {"why", 1, 2, NEWEST_ROWS},
 };
 enum { TOPICS = sizeof topics / sizeof topics[0] };
@@ -103,7 +103,8 @@ static const char *key_make(size_t topic, const struct record *r, struct arena *
     size_t size = strlen(head) + (tail == NULL ? 0 : 1 + strlen(tail)) + 1;
     char *key = arena_alloc(a, size);
     if (key != NULL) {
-        (void)snprintf(key, size, "%s%s%s", head, tail == NULL ? "" : " ", tail == NULL ? "" : tail);
+        (void)snprintf(key, size, "%s%s%s", head, tail == NULL ? "" : " ",
+                       tail == NULL ? "" : tail);
     }
     return key;
 }
@@ -351,7 +352,8 @@ static struct status topics_read(const char *list, unsigned *out, struct errmsg 
     *out = list[0] == '\0' ? (1U << TOPICS_USUAL) - 1 : 0;
     for (const char *at = list; *at != '\0';) {
         size_t size = strcspn(at, ","), i = 0;
-        while (i < TOPICS && (strlen(topics[i].name) != size || memcmp(topics[i].name, at, size) != 0)) {
+        while (i < TOPICS &&
+               (strlen(topics[i].name) != size || memcmp(topics[i].name, at, size) != 0)) {
             i++;
         }
         if (i == TOPICS) {
@@ -378,5 +380,6 @@ void serve_events(struct exchange *x)
         exchange_fail(x, read, msg.text);
         return;
     }
-    exchange_ask(x, &(struct message){.type = MESSAGE_QUERY, .query = {.what = "whoami"}}, on_known);
+    exchange_ask(x, &(struct message){.type = MESSAGE_QUERY, .query = {.what = "whoami"}},
+                 on_known);
 }

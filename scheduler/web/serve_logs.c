@@ -173,11 +173,11 @@ static void tail_close(struct exchange *x)
 
 void serve_logs(struct exchange *x)
 {
-    const struct message m = {
-        .type = MESSAGE_LOGS,
-        .logs = {.selector = x->name.text,
-                 .follow = params_number(&x->params, PARAM_FOLLOW, 0) != 0,
-                 .tail_bytes = params_number(&x->params, PARAM_TAIL_BYTES, PARAM_TAIL_BYTES_DEFAULT)}};
+    const struct message m = {.type = MESSAGE_LOGS,
+                              .logs = {.selector = x->name.text,
+                                       .follow = params_number(&x->params, PARAM_FOLLOW, 0) != 0,
+                                       .tail_bytes = params_number(&x->params, PARAM_TAIL_BYTES,
+                                                                   PARAM_TAIL_BYTES_DEFAULT)}};
     if (exchange_part(x, sizeof(struct tail), tail_close) == NULL) {
         return;
     }

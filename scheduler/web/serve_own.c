@@ -61,11 +61,12 @@ bool serve_page(struct http_request *r)
     const char *name = r->path[1] == '\0' ? "index.html" : r->path + 1;
     for (const struct page_file *f = page_files; f->name != NULL; f++) {
         if (strcmp(f->name, name) == 0) {
-            http_respond(r, &(struct http_answer){.status = 200,
-                                                  .type = type_of(name),
-                                                  .headers = headers,
-                                                  .headers_count = sizeof headers / sizeof headers[0],
-                                                  .body = f->content});
+            http_respond(r,
+                         &(struct http_answer){.status = 200,
+                                               .type = type_of(name),
+                                               .headers = headers,
+                                               .headers_count = sizeof headers / sizeof headers[0],
+                                               .body = f->content});
             return true;
         }
     }
@@ -105,11 +106,17 @@ static struct status metrics_print(const struct front *f, struct buffer *out)
     }
     const struct http_stats *s = http_server_stats(f->http);
     const struct own_metric metrics[] = {
-        {"skep_web_answers_total", "Answers over HTTP, by the class of their status.", "counter", "status", classes, s->answers_total, sizeof classes / sizeof classes[0]},
-        {"skep_web_refusals_total", "Requests and connections that were refused before the API, by cause.", "counter", "cause", causes, s->refusals_total, HTTP_CAUSE_MAX_},
-        {"skep_web_connections", "Open connections of clients.", "gauge", NULL, NULL, &s->connections, 1},
-        {"skep_web_requests", "Requests that are being answered, streams among them.", "gauge", NULL, NULL, &s->requests, 1},
-        {"skep_web_streams", "Open streams of events and logs.", "gauge", NULL, NULL, &s->streams, 1},
+        {"skep_web_answers_total", "Answers over HTTP, by the class of their status.", "counter",
+         "status", classes, s->answers_total, sizeof classes / sizeof classes[0]},
+        {"skep_web_refusals_total",
+         "Requests and connections that were refused before the API, by cause.", "counter", "cause",
+         causes, s->refusals_total, HTTP_CAUSE_MAX_},
+        {"skep_web_connections", "Open connections of clients.", "gauge", NULL, NULL,
+         &s->connections, 1},
+        {"skep_web_requests", "Requests that are being answered, streams among them.", "gauge",
+         NULL, NULL, &s->requests, 1},
+        {"skep_web_streams", "Open streams of events and logs.", "gauge", NULL, NULL, &s->streams,
+         1},
     };
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
         TRY(metric_print(&metrics[i], f->name, out));
@@ -127,9 +134,10 @@ static void on_metrics(struct errand *e, const struct message *m)
     struct status s = buffer_append(&text, m->metrics_text.text.data, m->metrics_text.text.size);
     s = status_is_ok(s) ? metrics_print(x->front, &text) : s;
     if (status_is_ok(s)) {
-        exchange_respond(x, &(struct http_answer){.status = 200,
-                                                  .type = "text/plain; version=0.0.4; charset=utf-8",
-                                                  .body = bytes_of(text.data, text.size)});
+        exchange_respond(x,
+                         &(struct http_answer){.status = 200,
+                                               .type = "text/plain; version=0.0.4; charset=utf-8",
+                                               .body = bytes_of(text.data, text.size)});
     } else {
         exchange_fail(x, s, "");
     }

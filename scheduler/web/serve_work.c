@@ -97,7 +97,8 @@ static void on_spawn(struct errand *e, const struct message *m)
     (void)snprintf(location, sizeof location, ROUTE_ROOT "/invocations/%s", id);
     json_out_begin(&x->json, NULL, '{');
     json_out_text(&x->json, "invocation", id);
-    json_out_bool(&x->json, "existing", m->spawn_reply.existing && (x->params.given & PARAM_BIT(KEY)) != 0);
+    json_out_bool(&x->json, "existing",
+                  m->spawn_reply.existing && (x->params.given & PARAM_BIT(KEY)) != 0);
     json_out_end(&x->json, '}');
     exchange_json(x, &(struct http_header){"location", location}, 1);
 }
@@ -241,7 +242,8 @@ static void batch_answer(struct exchange *x)
 
 static void item_judge(struct item *i, struct verdict v)
 {
-    const char *text = v.text[0] == '\0' ? NULL : arena_text(&i->exchange->arena, v.text, strlen(v.text));
+    const char *text =
+        v.text[0] == '\0' ? NULL : arena_text(&i->exchange->arena, v.text, strlen(v.text));
     i->verdict = v;
     i->verdict.text = text != NULL ? text : status_text(v.code);
 }

@@ -71,7 +71,8 @@ static void on_renewed(struct errand *e, const struct message *answer)
     struct status s = renewal_take(w, answer, &msg);
     int64_t expires_s = w->certificate.identity.not_after_s - now_s();
     /* One of a minute is due from its first moment, since certificates are dated back. */
-    w->renew_at_s = now_s() + (expires_s > 0 && expires_s / 3 < RENEW_AGAIN_S ? expires_s / 3 : RENEW_AGAIN_S);
+    w->renew_at_s =
+        now_s() + (expires_s > 0 && expires_s / 3 < RENEW_AGAIN_S ? expires_s / 3 : RENEW_AGAIN_S);
     if (status_is_ok(s)) {
         e->turn = 0;
         LOG_INFO("certificate renewed", LOG_INT("expires_s", expires_s));
@@ -168,9 +169,11 @@ static struct status serving_start(struct web *w, struct errmsg *msg)
     if (!plain) {
         TRY(shown_load(w, msg));
     }
-    TRY(http_server_listen(w->front.http, c->http_listen, plain ? HTTP_PLAIN : HTTP_TLS, &port, msg));
+    TRY(http_server_listen(w->front.http, c->http_listen, plain ? HTTP_PLAIN : HTTP_TLS, &port,
+                           msg));
     const struct tls_identity own = certificate_tls(&w->certificate);
-    TRY(errands_open(&w->front.errands, w->front.loop, &own, c->schedulers, c->schedulers_count, msg));
+    TRY(errands_open(&w->front.errands, w->front.loop, &own, c->schedulers, c->schedulers_count,
+                     msg));
     CHECK(uv_timer_start(&w->look, on_look, LOOK_MS, LOOK_MS) == 0);
     return w->plan->listening(w->plan->data, port, msg);
 }
@@ -181,9 +184,10 @@ struct status web_run(const struct web_plan *plan, struct errmsg *msg)
     if (uv_loop_init(&loop) != 0) {
         return status_fail(msg, STATUS_IO, "no event loop");
     }
-    struct web w = {.front = {.loop = &loop, .name = plan->config->name.text, .own_token = plan->own_token},
-                    .plan = plan,
-                    .renewal = {.answered = on_renewed, .data = &w}};
+    struct web w = {
+        .front = {.loop = &loop, .name = plan->config->name.text, .own_token = plan->own_token},
+        .plan = plan,
+        .renewal = {.answered = on_renewed, .data = &w}};
     const struct http_config http = router_config(&w.front);
     TRY(status_prefix(msg, http_server_new(&loop, &http, &w.front.http), "HTTP server"));
     handles_start(&w);

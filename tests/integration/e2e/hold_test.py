@@ -91,7 +91,7 @@ class Earlier(ClusterCase):
 
     def test_it_holds_nothing_and_says_so(self):
         now = self.cluster
-        self.assertEqual([row["name"] for row in now.rows("dev", "status", "--data", now.data)], ["s1"])
+        self.assertEqual([row["name"] for row in now.rows("dev", "status", "--data", now.data)], ["s1", "w1"])
         before = founded(self, 1, 0, BEFORE)
         before.deploy_python("pay", ECHO)
         saved = os.path.join(before.folder, "saved")
