@@ -1,4 +1,4 @@
-foreach(test keys_test autoscale_test catalog_access_test catalog_test images_test kept_test limits_test pending_shares_test settings_test spec_test wheel_test)
+foreach(test access_test keys_test autoscale_test catalog_access_test catalog_test images_test kept_test limits_test pending_shares_test settings_test spec_test wheel_test)
   skep_test(scheduler_${test} SOURCES ${test}.c LINK scheduler_core)
 endforeach()
 skep_test(scheduler_answer_table_test SOURCES answer_table_test.c LINK scheduler_core)
@@ -6,7 +6,7 @@ skep_test(scheduler_answer_table_test SOURCES answer_table_test.c LINK scheduler
 skep_library(scheduler_world
   SOURCES world.c
   LINK scheduler_core skep_proto PkgConfig::cmocka)
-foreach(test admin_test calls_test claims_test clock_test drain_test durable_leaders_test durable_test gpus_test handover_test hold_test instances_test isolation_test nodes_test refusals_test room_test schedules_test snapshots_test starts_test upgrade_test why_test)
+foreach(test admin_test calls_test claims_test clock_test drain_test durable_leaders_test durable_test gate_test gpus_test handover_test hold_test instances_test isolation_test nodes_test refusals_test room_test schedules_test snapshots_test starts_test upgrade_test why_test)
   skep_test(scheduler_${test} SOURCES ${test}.c LINK scheduler_world)
 endforeach()
 skep_test(scheduler_alerts_test SOURCES alerts_test.c LINK scheduler_world)

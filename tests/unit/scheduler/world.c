@@ -244,6 +244,13 @@ static void on_payload_dropped(void *data, const struct digest *payload)
     note(w, "dropped %02x\n", payload->v[0]);
 }
 
+static void on_admitted(void *data, uint64_t peer, const struct message *m)
+{
+    struct world *w = data;
+    w->admitted++;
+    core_receive(w->core, w->now, peer, m);
+}
+
 static uint64_t on_random(void *data)
 {
     struct world *w = data;
@@ -280,6 +287,7 @@ struct world *world_new(const struct core_config *config)
                                  .room = on_room,
                                  .propose = on_propose,
                                  .random = on_random,
+                                 .admitted = on_admitted,
                                  .payload_dropped = on_payload_dropped};
     w->core = core_new(&env, config);
     assert_non_null(w->core);

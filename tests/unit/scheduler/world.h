@@ -60,6 +60,7 @@ struct world {
     struct pending_proposal pending[WORLD_PENDING_MAX];
     size_t pending_count;
     bool hold;
+    unsigned admitted;             /* requests that the gate has held, and then let in */
     enum status_code propose_code; /* what env.propose answers */
     bool final;                    /* of the results of durable attempts */
     bool no_room;                  /* for calls, towards any agent */

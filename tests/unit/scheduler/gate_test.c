@@ -1,0 +1,463 @@
+/* The gate, by loops over the whole access table: a row that is added is tested with the others.
+ * alice (user 1) is root, olga (2) owns the namespace a, nobody (3) has no binding. The namespace
+ * hidden has a function with an instance and invocations, and every text of it holds "hidden". */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "scheduler/core/access_rows.h"
+#include "tests/unit/scheduler/world.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { ALICE = 1, OLGA = 2, NOBODY = 3, TOKEN = 4 };
+
+#define ROW_NAME(upper, name, permission, object, audit) name,
+#define ROW_TYPE(upper, name, permission, object, audit) MESSAGE_##upper,
+static const char *const questions[] = {QUESTIONS(ROW_NAME)};
+static const char *const actions[] = {ACTIONS(ROW_NAME)};
+static const enum message_type types[] = {USER_MESSAGES(ROW_TYPE)};
+#define COUNT(all) (sizeof(all) / sizeof(all)[0])
+#define REQUESTS (COUNT(questions) + COUNT(actions) + COUNT(types))
+
+static void as_alice(struct world *w, struct command cmd)
+{
+    cmd.by = "user/alice";
+    cmd.time_ms = w->now.unix_ms;
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+}
+#define ALICE_DOES(w, upper, lower, ...)                                                           \
+    as_alice(w, (struct command){.type = COMMAND_##upper, .command_##lower = {__VA_ARGS__}})
+
+static void grant(struct world *w, const char *user, const char *role, const char *scope)
+{
+    ALICE_DOES(w, BINDING_PUT, binding_put, .user = user, .role = role, .scope = scope,
+               .reason = "");
+}
+
+static void person_open(struct world *w, uint64_t peer, const char *name)
+{
+    struct identity who = {.role = ROLE_USER};
+    (void)snprintf(who.name.text, sizeof who.name.text, "%s", name);
+    core_peer_open(w->core, w->now, peer, &who);
+    core_user_speaks(w->core, peer, ACCESS_VERSION);
+}
+
+/* Returns whether the gate has let it through, at once or after its record. */
+static bool pass(struct world *w, uint64_t peer, const struct message *m)
+{
+    forget_lines(w);
+    w->records[0] = '\0';
+    unsigned before = w->admitted;
+    bool admitted = core_admit(w->core, w->now, peer, m);
+    if (admitted) {
+        core_receive(w->core, w->now, peer, m);
+    }
+    if (!w->hold) {
+        world_commit(w);
+    }
+    return admitted || w->admitted != before;
+}
+
+static bool ask(struct world *w, uint64_t peer, const char *what, const char *name)
+{
+    return pass(w, peer,
+                &(struct message){
+                    .type = MESSAGE_QUERY, .request = 7, .query = {.what = what, .name = name}});
+}
+
+static bool call(struct world *w, uint64_t peer, uint64_t request, const char *function)
+{
+    return pass(w, peer,
+                &(struct message){
+                    .type = MESSAGE_CALL, .request = request, .call = {.function = function}});
+}
+
+static bool read_outcome(struct world *w, uint64_t peer, unsigned invocation, uint32_t wait_ms)
+{
+    return pass(w, peer,
+                &(struct message){.type = MESSAGE_OUTCOME_QUERY,
+                                  .request = 7,
+                                  .outcome_query = {invocation_n(w, invocation), wait_ms}});
+}
+
+static void begin(void **state, uint32_t mode)
+{
+    const struct core_config config = {
+        .access = {.mode = mode, .roots = {{"alice"}}, .roots_count = 1}};
+    struct world *w = world_new(&config);
+    *state = w;
+    world_lead(w, WORLD_TERM);
+    person_open(w, ALICE, "alice");
+    person_open(w, OLGA, "olga");
+    person_open(w, NOBODY, "nobody");
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION);
+}
+
+static int setup_founding(void **state)
+{
+    begin(state, ACCESS_ENFORCE);
+    return 0;
+}
+
+/* v1 of hidden/f is dead, v2 runs on i1. */
+static int setup_in(void **state, uint32_t mode)
+{
+    begin(state, mode);
+    struct world *w = *state;
+    world_tick(w, 10);
+    ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "olga");
+    ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "hidden", .owner = "hidden-owner");
+    ALICE_DOES(w, API_TOKEN_PUT, api_token_put, .name = "hidden-token", .hash = {{9}},
+               .role = "invoker", .scope = "hidden", .for_ms = 100000);
+    agent_up(w, 1);
+    w->spec.scale_max = 1;
+    world_deploy(w, "a/f", 1);
+    world_deploy(w, "hidden/f", 2);
+    user_spawn(w, ALICE, 1, &(struct spawn){.function = "hidden/f", .key = "hidden-key"});
+    world_run(w, 1100);
+    agent_ready(w, 1, 1);
+    agent_durable_result(w, 1, 1, 1, 1, STATUS_FAILED, "hidden-error");
+    user_spawn(w, ALICE, 2, &(struct spawn){.function = "hidden/f"});
+    assert_non_null(strstr(w->text, "invoke v2.1 i1"));
+    forget_lines(w);
+    return 0;
+}
+
+static int setup(void **state)
+{
+    return setup_in(state, ACCESS_ENFORCE);
+}
+
+static int setup_report(void **state)
+{
+    return setup_in(state, ACCESS_REPORT);
+}
+
+/* The n-th request of the table, about that name in every place where a name can stand. */
+struct any {
+    struct message m;
+    struct function_spec spec;
+    struct pair args[6];
+};
+
+static const struct access_row *any_fill(struct any *r, size_t n, const char *name,
+                                         const char *function)
+{
+    *r = (struct any){
+        .m.request = 7,
+        .spec.name = name,
+        .args = {{"function", function, 0},
+                 {"in", name, 0},
+                 {"role", "viewer", 0},
+                 {"for_ms", "1000", 0},
+                 {"reason", "none", 0},
+                 {"hash", "1111111111111111111111111111111111111111111111111111111111111111", 0}}};
+    struct message *m = &r->m;
+    m->type = n < COUNT(questions) ? MESSAGE_QUERY
+              : n < COUNT(questions) + COUNT(actions)
+                  ? MESSAGE_ADMIN
+                  : types[n - COUNT(questions) - COUNT(actions)];
+    if (m->type == MESSAGE_QUERY) {
+        m->query = (struct query){.what = questions[n], .name = name};
+    } else if (m->type == MESSAGE_ADMIN) {
+        m->admin = (struct admin){actions[n - COUNT(questions)], name, r->args, COUNT(r->args)};
+    } else if (m->type == MESSAGE_CALL) {
+        m->call.function = name;
+    } else if (m->type == MESSAGE_SPAWN) {
+        m->spawn = (struct spawn){.function = name, .key = ""};
+    } else if (m->type == MESSAGE_DEPLOY) {
+        m->deploy.spec = &r->spec;
+    } else if (m->type == MESSAGE_LOGS) {
+        m->logs.selector = name;
+    } else if (m->type == MESSAGE_SECRET_PUT) {
+        m->secret_put.name = name;
+    } else if (m->type == MESSAGE_OUTCOME_QUERY) {
+        (void)status_is_ok(id_parse(name, INVOCATION_PREFIX, &m->outcome_query.invocation, NULL));
+    }
+    const struct access_row *row = access_row_of(m);
+    assert_non_null(row);
+    return row;
+}
+
+static void a_person_without_a_binding_is_refused_everywhere(void **state)
+{
+    struct world *w = *state;
+    unsigned open = 0;
+    for (size_t n = 0; n < 2 * REQUESTS; n++) {
+        struct any r;
+        const struct access_row *row = any_fill(&r, n / 2, n % 2 == 0 ? "" : "a/f", "");
+        if (pass(w, NOBODY, &r.m)) {
+            assert_non_null(strstr("whoami renew call_cancel", row->name));
+            open++;
+        } else if (r.m.type == MESSAGE_QUERY || r.m.type == MESSAGE_ADMIN) {
+            assert_non_null(strstr(w->text, "DENIED"));
+            assert_non_null(strstr(w->text, "alice"));
+        }
+    }
+    assert_int_equal(open, 6);
+    assert_false(call(w, NOBODY, 7, "a/f"));
+    expect(w, "u3 call_reply 7 DENIED nobody lacks function.call in a; an owner of the namespace "
+              "or alice can grant it: skep access grant nobody invoker --in a\n");
+    assert_false(ask(w, ALICE, "no-such", ""));
+    expect(w, "u1 records 7 INVALID rows=0 no such question: no-such\n");
+}
+
+/* What was sent, with the name blanked out wherever it stands. */
+static void answer_of(struct world *w, const struct message *m, const char *name, char *out,
+                      size_t size)
+{
+    bool passed = pass(w, OLGA, m);
+    (void)snprintf(out, size, "%d %.4000s%.4000s", passed, w->text, w->records);
+    for (char *at; name[0] != '\0' && (at = strstr(out, name)) != NULL;) {
+        memset(at, '#', strlen(name));
+    }
+}
+
+static void what_is_of_another_namespace_is_as_what_is_not_there(void **state)
+{
+    struct world *w = *state;
+    char ids[5][ID_STRING_BYTES];
+    id_format(invocation_n(w, 1), INVOCATION_PREFIX, ids[0]);
+    id_format(invocation_n(w, 2), INVOCATION_PREFIX, ids[1]);
+    id_format(instance_n(w, 1), INSTANCE_PREFIX, ids[2]);
+    id_format(id_make(w->now.unix_ms, 2, 3), INVOCATION_PREFIX, ids[3]);
+    id_format(id_make(w->now.unix_ms, 2, 3), INSTANCE_PREFIX, ids[4]);
+    char begins[2][ID_STRING_BYTES] = {""};
+    memcpy(begins[0], ids[0], 20);
+    memcpy(begins[1], ids[3], 20);
+    /* What is there, what is not, and the word by which each shows in an answer. */
+    const char *const pairs[][4] = {{"hidden/f", "absent/f", "hidden", "absent"},
+                                    {"hidden/g", "absent/g", "hidden", "absent"},
+                                    {"hidden", "absent", "hidden", "absent"},
+                                    {"hidden-token", "absent-token", "hidden", "absent"},
+                                    {ids[0], ids[3], ids[0], ids[3]},
+                                    {ids[1], ids[3], ids[1], ids[3]},
+                                    {ids[2], ids[4], ids[2], ids[4]},
+                                    {begins[0], begins[1], begins[0], begins[1]}};
+    for (size_t n = 0; n < REQUESTS * (COUNT(pairs) + 1); n++) {
+        static char answers[2][8100];
+        bool all_of = n / REQUESTS == COUNT(pairs); /* --function */
+        const char *const *pair = pairs[all_of ? 0 : n / REQUESTS];
+        const struct access_row *row = NULL;
+        for (size_t k = 0; k < 2; k++) {
+            struct any r;
+            row = any_fill(&r, n % REQUESTS, all_of ? "" : pair[k], all_of ? pair[k] : "a/f");
+            answer_of(w, &r.m, pair[2 + k], answers[k], sizeof answers[k]);
+        }
+        /* The gate answers for an invocation that is there, and the log for one that is not. */
+        size_t from = row->object == OBJECT_OWN || row->object == OBJECT_INVOCATION ? 1 : 0;
+        if (strcmp(answers[0] + from, answers[1] + from) != 0 ||
+            strstr(answers[0], "hidden") != NULL) {
+            fail_msg("%s of %s:\n%s\n%s", row->name, pair[0], answers[0], answers[1]);
+        }
+    }
+    assert_true(ask(w, ALICE, "invocations", "hidden/f"));
+    expect_records(w, "state=dead");
+    expect_records(w, "state=running");
+}
+
+static void no_list_tells_of_another_namespace(void **state)
+{
+    struct world *w = *state;
+    static const char *const names[] = {"",  "a/f", "a/hidde", "hidde/f",    "n1",
+                                        "v", "f",   "cluster", "log.read a", "log.read"};
+    for (size_t n = 0; n < COUNT(questions) * COUNT(names); n++) {
+        (void)ask(w, OLGA, questions[n % COUNT(questions)], names[n / COUNT(questions)]);
+        if (strstr(w->text, "hidden") != NULL || strstr(w->records, "hidden") != NULL) {
+            fail_msg("%s: %s%s", questions[n % COUNT(questions)], w->text, w->records);
+        }
+    }
+    assert_true(ask(w, OLGA, "functions", ""));
+    expect(w, "u2 records 7 OK rows=1\n");
+}
+
+static void an_operator_sees_states_but_no_words_of_functions(void **state)
+{
+    struct world *w = *state;
+    grant(w, "nobody", "operator", "cluster");
+    for (size_t n = 0; n < 2 * COUNT(questions); n++) {
+        (void)ask(w, NOBODY, questions[n / 2], n % 2 == 0 ? "" : "hidden/f");
+        if (strstr(w->records, "hidden-error") != NULL ||
+            strstr(w->records, "hidden-key") != NULL) {
+            fail_msg("%s: %s", questions[n / 2], w->records);
+        }
+    }
+    assert_false(read_outcome(w, NOBODY, 1, 0));
+    assert_non_null(strstr(w->text, "DENIED nobody lacks payload.read;"));
+    assert_true(ask(w, ALICE, "why", ""));
+    expect_records(w, "hidden-error");
+}
+
+static void an_invoker_reads_and_cancels_his_own_alone(void **state)
+{
+    struct world *w = *state;
+    char id[ID_STRING_BYTES];
+    const struct message cancel = {
+        .type = MESSAGE_ADMIN, .request = 7, .admin = {.action = "invocation.cancel", .name = id}};
+    grant(w, "nobody", "invoker", "hidden");
+    assert_true(pass(w, NOBODY,
+                     &(struct message){.type = MESSAGE_SPAWN,
+                                       .request = 7,
+                                       .spawn = {.function = "hidden/f", .key = ""}}));
+    assert_true(read_outcome(w, NOBODY, 3, 0));
+    assert_false(read_outcome(w, NOBODY, 2, 0));
+    id_format(invocation_n(w, 2), INVOCATION_PREFIX, id);
+    assert_false(pass(w, NOBODY, &cancel));
+    id_format(invocation_n(w, 3), INVOCATION_PREFIX, id);
+    assert_true(pass(w, NOBODY, &cancel));
+    expect(w, "u3 reply 7 OK\n");
+}
+
+static void a_wait_does_not_outlive_its_right(void **state)
+{
+    struct world *w = *state;
+    struct errmsg msg;
+    grant(w, "olga", "owner", "hidden");
+    uint64_t binding = w->index;
+    assert_true(read_outcome(w, OLGA, 2, 5000));
+    assert_true(status_is_ok(core_may_follow(w->core, w->now, OLGA, "hidden/f", &msg)));
+    ALICE_DOES(w, BINDING_END, binding_end, .id = binding);
+    agent_durable_result(w, 1, 2, 1, 1, STATUS_OK, "hidden-output");
+    assert_non_null(strstr(w->text, "u2 outcome 7 NOT_FOUND"));
+    assert_null(strstr(w->text, "hidden-output"));
+    assert_int_equal(core_may_follow(w->core, w->now, OLGA, "hidden/f", &msg).code, STATUS_DENIED);
+}
+
+static void a_read_is_judged_again_after_its_record(void **state)
+{
+    struct world *w = *state;
+    grant(w, "olga", "owner", "hidden");
+    uint64_t binding = w->index;
+    w->hold = true;
+    assert_false(read_outcome(w, OLGA, 1, 0));
+    expect(w, "");
+    ALICE_DOES(w, BINDING_END, binding_end, .id = binding);
+    world_commit(w);
+    assert_non_null(strstr(w->text, "u2 outcome 7 NOT_FOUND"));
+}
+
+static void a_deploy_needs_more_to_push_others_aside_or_to_name_secrets(void **state)
+{
+    struct world *w = *state;
+    struct text away[] = {{"a/g"}};
+    struct secret_use secret = {.name = "db", .env = ""};
+    struct function_spec spec = {
+        .name = "a/f", .priority = 5, .anti_affinity = away, .anti_affinity_count = 1};
+    const struct message m = {.type = MESSAGE_DEPLOY, .request = 7, .deploy.spec = &spec};
+    assert_true(pass(w, OLGA, &m));
+    away[0].text = "g";
+    assert_false(pass(w, OLGA, &m));
+    spec = (struct function_spec){.name = "a/f", .priority = 6};
+    assert_false(pass(w, OLGA, &m));
+    assert_non_null(strstr(w->text, "lacks placement.priority"));
+    assert_true(pass(w, ALICE, &m));
+    grant(w, "nobody", "developer", "a/f");
+    spec = (struct function_spec){.name = "a/f"};
+    assert_true(pass(w, NOBODY, &m));
+    spec = (struct function_spec){.name = "a/f", .secrets = &secret, .secrets_count = 1};
+    assert_false(pass(w, NOBODY, &m));
+}
+
+static void a_token_is_held_to_its_role_in_every_mode_and_its_use_is_noted(void **state)
+{
+    struct world *w = *state;
+    const struct identity who = {.role = ROLE_USER, .name = {"token.hidden-token"}};
+    core_token_open(w->core, TOKEN, &who, &(struct digest){{9}});
+    assert_true(call(w, TOKEN, 7, "hidden/f"));
+    assert_false(call(w, TOKEN, 8, "a/f"));
+    assert_non_null(
+        strstr(w->text, "token hidden-token, invoker in hidden, lacks function.call in a"));
+    world_tick(w, 10);
+    assert_int_not_equal(core_catalog(w->core)->access.tokens->used_ms, 0);
+    ALICE_DOES(w, API_TOKEN_END, api_token_end, .name = "hidden-token");
+    assert_false(call(w, TOKEN, 9, "hidden/f"));
+}
+
+static void report_tells_once_and_adopt_proposes_what_was_used(void **state)
+{
+    struct world *w = *state;
+    assert_true(call(w, NOBODY, 7, "hidden/f"));
+    expect(w, "u3 notice\n");
+    assert_true(call(w, NOBODY, 8, "hidden/f"));
+    expect(w, "");
+    assert_int_equal(core_stats(w->core).access_would_deny[PERMISSION_FUNCTION_CALL], 2);
+    assert_true(ask(w, NOBODY, "nodes", ""));
+    world_run(w, 1100);
+    assert_true(ask(w, ALICE, "access_adopt", "30"));
+    assert_string_equal(w->records,
+                        "user=nobody role=invoker scope=hidden used=function.call "
+                        "unused=function.read,invocation.spawn\nuser=nobody role=viewer "
+                        "scope=cluster used=cluster.read unused=function.read,metrics.read\n");
+    ALICE_DOES(w, USER_PUT, user_put, .name = "nobody", .change = USER_SUSPEND);
+    assert_false(ask(w, NOBODY, "nodes", ""));
+}
+
+static void a_caller_cancels_his_own_call_alone(void **state)
+{
+    struct world *w = *state;
+    const struct message cancel = {.type = MESSAGE_CALL_CANCEL, .call_cancel.call = 8};
+    assert_true(call(w, ALICE, 7, "hidden/f"));
+    assert_true(call(w, ALICE, 8, "hidden/f"));
+    assert_true(pass(w, OLGA, &cancel));
+    assert_int_equal(core_stats(w->core).queued, 2);
+    assert_true(pass(w, ALICE, &cancel));
+    expect(w, "");
+    assert_int_equal(core_stats(w->core).queued, 1);
+}
+
+static void a_new_cluster_is_open_to_nobody_else_before_it_has_its_roots(void **state)
+{
+    struct world *w = *state;
+    struct function_spec spec = {.name = "f"};
+    const struct message deploy = {.type = MESSAGE_DEPLOY, .request = 7, .deploy.spec = &spec};
+    assert_false(ask(w, NOBODY, "nodes", ""));
+    assert_true(ask(w, ALICE, "nodes", ""));
+    assert_false(pass(w, ALICE, &deploy));
+    assert_non_null(strstr(w->text, "NOT_LEADER"));
+    world_tick(w, 10);
+    assert_true(pass(w, ALICE, &deploy));
+    world_follow(w, "127.0.0.1:2");
+    assert_false(ask(w, NOBODY, "cluster", ""));
+    assert_string_equal(w->last.leader, "127.0.0.1:2");
+}
+
+static void an_emergency_is_an_alert(void **state)
+{
+    struct world *w = *state;
+    struct pair reason = {"reason", "fire", 0};
+    ALICE_DOES(w, USER_PUT, user_put, .name = "nobody", .change = USER_EMERGENCY);
+    assert_false(ask(w, NOBODY, "alerts", ""));
+    assert_true(pass(w, NOBODY,
+                     &(struct message){.type = MESSAGE_ADMIN,
+                                       .request = 7,
+                                       .admin = {"access.emergency", "", &reason, 1}}));
+    assert_true(ask(w, NOBODY, "alerts", ""));
+    expect_records(w, "kind=emergency object=nobody");
+}
+
+#define WITH(begin, test) cmocka_unit_test_setup_teardown(test, begin, world_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        WITH(setup, a_person_without_a_binding_is_refused_everywhere),
+        WITH(setup, what_is_of_another_namespace_is_as_what_is_not_there),
+        WITH(setup, no_list_tells_of_another_namespace),
+        WITH(setup, an_operator_sees_states_but_no_words_of_functions),
+        WITH(setup, an_invoker_reads_and_cancels_his_own_alone),
+        WITH(setup, a_wait_does_not_outlive_its_right),
+        WITH(setup, a_read_is_judged_again_after_its_record),
+        WITH(setup, a_deploy_needs_more_to_push_others_aside_or_to_name_secrets),
+        WITH(setup_report, a_token_is_held_to_its_role_in_every_mode_and_its_use_is_noted),
+        WITH(setup_report, report_tells_once_and_adopt_proposes_what_was_used),
+        WITH(setup, a_caller_cancels_his_own_call_alone),
+        WITH(setup_founding, a_new_cluster_is_open_to_nobody_else_before_it_has_its_roots),
+        WITH(setup, an_emergency_is_an_alert),
+    };
+    return cmocka_run_group_tests_name("gate", tests, NULL, NULL);
+}
