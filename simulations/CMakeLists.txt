@@ -31,6 +31,7 @@ skep_library(simulation
     faults.c
     functions.c
     instances.c
+    keepers.c
     linear.c
     linear_models.c
     network.c

@@ -4,6 +4,7 @@
 #include "simulations/backups.h"
 #include "simulations/checks.h"
 #include "simulations/faults.h"
+#include "simulations/keepers.h"
 #include "simulations/operators.h"
 #include "simulations/racers.h"
 #include "simulations/spawners.h"
@@ -29,6 +30,7 @@ void population_open(struct world *w, uint64_t seed)
     w->spawners = spawners_new(w, s->spawners);
     w->racers = racers_new(w);
     w->operators = operators_new(w);
+    w->keepers = keepers_new(w);
     faults_disks(w);
 }
 
@@ -45,6 +47,7 @@ void population_close(struct world *w)
     clients_free(w->clients);
     spawners_free(w->spawners);
     racers_free(w->racers);
+    keepers_free(w->keepers);
     backups_free(w->backups);
     errands_free(w->errands);
     operators_free(w->operators);

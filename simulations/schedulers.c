@@ -4,6 +4,7 @@
 #include "proto/version.h"
 #include "simulations/backups.h"
 #include "simulations/checks.h"
+#include "simulations/keepers.h"
 #include "simulations/stores.h"
 #include "simulations/tamper.h"
 #include "simulations/versions.h"
@@ -141,7 +142,14 @@ static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes byt
         arena_close(&a);
         return;
     } else if (s->number != 1 || !world_bug(s->world, SIMULATION_BUG_SKIP_APPLY, 10)) {
+        struct keepers *keepers = s->world->keepers;
+        if (keepers != NULL) {
+            keepers_before(keepers, s, &cmd);
+        }
         apply(s, index, &cmd);
+        if (keepers != NULL) {
+            keepers_after(keepers, s, &cmd);
+        }
         if (s->number == 1 && world_bug(s->world, SIMULATION_BUG_APPLY_TWICE, 10)) {
             apply(s, index, &cmd);
         }

@@ -8,6 +8,7 @@
 #include "simulations/backups.h"
 #include "simulations/checks.h"
 #include "simulations/faults.h"
+#include "simulations/keepers.h"
 #include "simulations/operators.h"
 #include "simulations/population.h"
 #include "simulations/racers.h"
@@ -240,6 +241,24 @@ static const struct scenario scenarios[] = {
      .spawners = 2,
      .spawn_ms = 60,
      .releases = true},
+    {.name = "access",
+     .text = "people grant, end, suspend and declare emergencies at random, while leaders change",
+     .schedulers = 3,
+     .agents = 6,
+     .clients = 1,
+     .seconds = 15,
+     .think_ms = 200,
+     .spawners = 1,
+     .spawn_ms = 200,
+     .raft_lost = 20,
+     .reset_ms = 1000,
+     .partitions = 2,
+     .scheduler_crashes = 3,
+     .transfers = 1,
+     .slow_disks = 1,
+     .leader_crash = true,
+     .wild_instances = true,
+     .keepers = true},
     {.name = "fleet",
      .text = "160 unequal nodes with labels and GPUs, functions with constraints and some that fit "
              "nowhere; leaders change, nodes are lost",
@@ -441,6 +460,9 @@ static void begin(struct world *w, void *data, uint64_t arg)
     if (w->scenario->operators) {
         operators_plan(w);
         racers_start(w->racers);
+    }
+    if (w->keepers != NULL) {
+        keepers_start(w->keepers);
     }
     if (w->scenario->releases) {
         releases_plan(w);

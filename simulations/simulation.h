@@ -49,6 +49,8 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(BACKUP_LETS_GO, "backup-lets-go", "payloads are deleted that a backup still reads")          \
     X(OLD_BACKUP, "old-backup", "the scheduler that is the furthest behind makes the backup")      \
     X(READY_LIE, "ready-lie", "revisions that cannot start say that they are ready")               \
+    X(LOCK_OUT, "lock-out", "the ends of rights are judged at the gate alone")                     \
+    X(GIVE_ANY, "give-any", "grants are judged as if a root had made them")                        \
     X(LARGE_NODE, "large-node", "the leader takes each node for twice its size")                   \
     X(NO_GPUS, "no-gpus", "GPUs are lost on the way to the leader")                                \
     X(NO_AFFINITY, "no-affinity", "anti-affinities are lost on the way into the log")              \

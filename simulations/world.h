@@ -62,6 +62,7 @@ struct scenario {
     bool payloads, backup;
     uint32_t power_failures, full_stores, harmed_stores;
     bool releases;   /* broken revisions and drains, one after another */
+    bool keepers;    /* keepers.h */
     bool residents;  /* residents.h */
     uint32_t spares; /* schedulers beyond those that found the cluster; members come and go */
 };
@@ -92,6 +93,7 @@ struct world {
     struct errands *errands;
     struct spawners *spawners;
     struct racers *racers;
+    struct keepers *keepers;
     struct operators *operators;
     struct checks *checks;
     struct backups *backups;

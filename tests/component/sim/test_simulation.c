@@ -230,6 +230,8 @@ static const struct {
     {SIMULATION_BUG_BACKUP_LETS_GO, "backup", "that its backup still reads"},
     {SIMULATION_BUG_OLD_BACKUP, "backup", "was acknowledged and is lost"},
     {SIMULATION_BUG_READY_LIE, "releases", "ended CRASHED: instance ended"},
+    {SIMULATION_BUG_LOCK_OUT, "access", "fewer than two"},
+    {SIMULATION_BUG_GIVE_ANY, "access", "the giver did not have"},
     {SIMULATION_BUG_LARGE_NODE, "fleet", "above its capacity"},
     {SIMULATION_BUG_NO_GPUS, "fleet", "and there is room on"},
     {SIMULATION_BUG_NO_AFFINITY, "fleet", "against an anti-affinity"},
