@@ -104,7 +104,7 @@ dev_packages=(
     softhsm2 libengine-pkcs11-openssl
     nftables faketime
     runsc
-    python3-numpy busybox git sqlite3 zsh fish
+    nghttp2-client python3-numpy busybox git sqlite3 zsh fish
     chromium chromium-driver fonts-inter
     qemu-system-x86 kmod e2fsprogs systemd debootstrap
     "${release_dev_packages[@]}"
@@ -113,7 +113,7 @@ gvisor_packages=(runsc)
 # Most of these start a daemon where they are installed, so that only who asks for them gets them.
 bench_packages=(
     gearman-job-server libgearman-dev bubblewrap crun runc runsc python3-numpy
-    etcd-server etcd-client redis-server beanstalkd rabbitmq-server librabbitmq-dev
+    nginx nghttp2-client etcd-server etcd-client redis-server beanstalkd rabbitmq-server librabbitmq-dev
     nodejs golang-go default-jdk-headless
 )
 examples_packages=(golang-go rustc nodejs default-jdk-headless chromium libreoffice-writer-nogui fonts-dejavu-core)
