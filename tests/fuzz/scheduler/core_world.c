@@ -304,6 +304,7 @@ bool core_world_takes(enum message_type type)
     case MESSAGE_SPAWN:
     case MESSAGE_OUTCOME_QUERY:
     case MESSAGE_CALL:
+    case MESSAGE_CALL_CANCEL:
     case MESSAGE_DEPLOY:
     case MESSAGE_IMAGE_PUT:
     case MESSAGE_QUERY:
@@ -342,6 +343,14 @@ static void hand_on(struct core_world *w, uint64_t peer, struct message *m)
     receive(w, peer, m);
 }
 
+static void env_admitted(void *data, uint64_t peer, const struct message *admitted)
+{
+    struct message m = *admitted;
+    if (core_world_takes(m.type)) {
+        hand_on(data, peer, &m);
+    }
+}
+
 static void say(struct core_world *w, struct reader *in)
 {
     uint64_t peer = 1 + reader_u8(in) % WORLD_PEERS;
@@ -350,12 +359,14 @@ static void say(struct core_world *w, struct reader *in)
     struct bytes from = reader_bytes(in, size < in->rest.size ? size : in->rest.size);
     struct arena a = {.bytes_max = MESSAGE_BYTES_MAX};
     struct message m;
-    if (status_is_ok(message_decode(from, &a, &m, NULL)) && core_world_takes(m.type) &&
+    if (status_is_ok(message_decode(from, &a, &m, NULL)) &&
         roles_may_send(is_agent(peer) ? ROLE_AGENT : ROLE_USER, m.type)) {
         if (aim != 0) {
             aim_at(w, &m, aim);
         }
-        hand_on(w, peer, &m);
+        if (is_agent(peer) || core_admit(w->core, w->now, peer, &m)) {
+            env_admitted(w, peer, &m);
+        }
     }
     arena_close(&a);
 }
@@ -697,7 +708,8 @@ struct core_world *core_world_new(void)
                                  .propose = env_propose,
                                  .random = env_random,
                                  .payload_dropped = env_payload_dropped,
-                                 .isolation_failed = env_isolation_failed};
+                                 .isolation_failed = env_isolation_failed,
+                                 .admitted = env_admitted};
     const struct core_env silent = {.send = silent_send, .payload_dropped = env_payload_dropped};
     const struct core_config config = {0};
     const struct core_member members[] = {{"s1", SKEP_VERSION, VERSION_LATEST, true}};
