@@ -39,6 +39,7 @@ skep_library(simulation
     payload_disk.c
     population.c
     racers.c
+    reads.c
     residents.c
     restored.c
     schedulers.c

@@ -7,6 +7,7 @@
 #include "simulations/keepers.h"
 #include "simulations/operators.h"
 #include "simulations/racers.h"
+#include "simulations/reads.h"
 #include "simulations/spawners.h"
 
 /* Until the first snapshot a restarted scheduler knows only what is in its log. */
@@ -24,6 +25,7 @@ void population_open(struct world *w, uint64_t seed)
     w->checks = checks_new(w);
     w->errands = errands_new(w);
     w->backups = backups_new(w);
+    w->reads = reads_new(w);
     w->schedulers = schedulers_new(w, s->schedulers, s->spares);
     w->agents = agents_new(w, s->agents);
     w->clients = clients_new(w, s->clients);
@@ -49,6 +51,7 @@ void population_close(struct world *w)
     racers_free(w->racers);
     keepers_free(w->keepers);
     backups_free(w->backups);
+    reads_free(w->reads);
     errands_free(w->errands);
     operators_free(w->operators);
     checks_free(w->checks);

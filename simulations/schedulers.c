@@ -5,6 +5,7 @@
 #include "simulations/backups.h"
 #include "simulations/checks.h"
 #include "simulations/keepers.h"
+#include "simulations/reads.h"
 #include "simulations/stores.h"
 #include "simulations/tamper.h"
 #include "simulations/versions.h"
@@ -42,6 +43,7 @@ static void env_send(void *data, uint64_t peer, const struct message *m)
     if (m->type == MESSAGE_INVOKE && m->invoke.durable) {
         checks_sends(s->world->checks, s, m->invoke.invocation);
     }
+    reads_sent(s->world->reads, s, peer, m);
     /* Not up: it is being taken down. */
     if (!s->endpoint->up || tamper_send(s, peer, &sent) ||
         (s->store != NULL && store_send(s->store, peer, &sent))) {
@@ -64,6 +66,7 @@ static struct status env_propose(void *data, uint64_t ticket, const struct comma
     struct buffer bytes = {0};
     struct command proposed = *c;
     tamper_propose(s, &proposed);
+    tamper_acknowledge(s, ticket, c);
     versions_check(s, &proposed);
     struct status status = command_encode(&proposed, &bytes);
     if (status_is_ok(status)) {
@@ -87,6 +90,7 @@ static void apply(struct scheduler *s, uint64_t index, const struct command *cmd
     checks_applies(s->world->checks, s, index, cmd);
     struct status applied = core_apply(s->core, scheduler_time(s), index, cmd, &msg);
     checks_moved(s->world->checks, s, index, cmd);
+    reads_applied(s->world->reads, s);
     if (s->store != NULL) {
         store_applied(s->store, cmd, applied);
     }
@@ -296,6 +300,7 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
     }
     struct identity who = {.cluster = {"sim"}, .role = peer->role};
     (void)snprintf(who.name.text, sizeof who.name.text, "%s", peer->name);
+    reads_opened(s->world->reads, handle, peer);
     core_peer_open(s->core, scheduler_time(s), handle, &who);
 }
 
@@ -406,7 +411,8 @@ void scheduler_start(struct scheduler *s)
                                  .random = env_random,
                                  .payload_dropped = env_dropped,
                                  .admitted = env_admitted};
-    const struct core_config core_config = {0};
+    struct core_config core_config = {0};
+    reads_configure(w->reads, &core_config);
     s->core = mem_must(core_new(&env, &core_config));
     s->clock_offset_us = world_below(w, 1000 * SECOND_US);
     s->clock_rate_ppm = world_below(w, 300);

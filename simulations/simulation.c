@@ -13,6 +13,7 @@
 #include "simulations/population.h"
 #include "simulations/racers.h"
 #include "simulations/raft_chaos.h"
+#include "simulations/reads.h"
 #include "simulations/residents.h"
 #include "simulations/restored.h"
 #include "simulations/spawners.h"
@@ -259,6 +260,28 @@ static const struct scenario scenarios[] = {
      .leader_crash = true,
      .wild_instances = true,
      .keepers = true},
+    {.name = "audit",
+     .text = "mode enforce; users read each other's outcomes while schedulers crash, pause and are "
+             "cut off",
+     .schedulers = 3,
+     .agents = 4,
+     .clients = 1,
+     .seconds = 16,
+     .think_ms = 200,
+     .raft_lost = 30,
+     .raft_late = 5,
+     .reset_ms = 800,
+     .partitions = 2,
+     .scheduler_crashes = 4,
+     .scheduler_pauses = 1,
+     .disk_failures = 1,
+     .transfers = 2,
+     .slow_disks = 1,
+     .spawners = 4,
+     .spawn_ms = 80,
+     .leader_crash = true,
+     .wild_instances = true,
+     .audit = true},
     {.name = "fleet",
      .text = "160 unequal nodes with labels and GPUs, functions with constraints and some that fit "
              "nowhere; leaders change, nodes are lost",
@@ -378,6 +401,7 @@ static void finish_wait(struct world *w, void *data, uint64_t since_us)
         return;
     }
     checks_final(w->checks);
+    reads_final(w->reads);
     w->done = true;
 }
 

@@ -48,6 +48,8 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(OUTPUT_FAILS, "output-fails", "an attempt whose output must wait has failed")                \
     X(BACKUP_LETS_GO, "backup-lets-go", "payloads are deleted that a backup still reads")          \
     X(OLD_BACKUP, "old-backup", "the scheduler that is the furthest behind makes the backup")      \
+    X(AUDIT_EARLY, "audit-early", "a read is answered once its record is proposed")                \
+    X(AUDIT_BATCH, "audit-batch", "only the first of a command's records is kept")                 \
     X(READY_LIE, "ready-lie", "revisions that cannot start say that they are ready")               \
     X(LOCK_OUT, "lock-out", "the ends of rights are judged at the gate alone")                     \
     X(GIVE_ANY, "give-any", "grants are judged as if a root had made them")                        \

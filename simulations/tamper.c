@@ -136,6 +136,22 @@ static void acknowledge_early(struct scheduler *s, const struct command_spawn *s
     s->early[s->early_count++].request = s->asked;
 }
 
+static void audit_acknowledge(struct world *w, void *data, uint64_t ticket)
+{
+    (void)w;
+    struct scheduler *s = data;
+    if (s->core != NULL) {
+        core_proposed(s->core, scheduler_time(s), ticket, status_ok(), s->applied);
+    }
+}
+
+void tamper_acknowledge(struct scheduler *s, uint64_t ticket, const struct command *c)
+{
+    if (c->type == COMMAND_AUDIT && is(s, SIMULATION_BUG_AUDIT_EARLY)) {
+        world_after(s->world, 0, audit_acknowledge, s, ticket);
+    }
+}
+
 static void propose_again(struct scheduler *s, const struct command *c)
 {
     struct buffer bytes = {0};
@@ -151,6 +167,9 @@ static void propose_again(struct scheduler *s, const struct command *c)
 
 void tamper_propose(struct scheduler *s, struct command *c)
 {
+    if (c->type == COMMAND_AUDIT && is(s, SIMULATION_BUG_AUDIT_BATCH)) {
+        c->command_audit.entries_count = 1;
+    }
     struct world *w = s->world;
     if (c->type == COMMAND_EXPIRE && is(s, SIMULATION_BUG_EXPIRE_EARLY)) {
         c->time_ms += CLOCK_AHEAD_MS;

@@ -16,6 +16,8 @@ bool tamper_send(struct scheduler *s, uint64_t peer, struct message *m);
 bool tamper_receive(struct scheduler *s, uint64_t *peer, struct message *m);
 /* Before it goes into the log. May propose more. */
 void tamper_propose(struct scheduler *s, struct command *c);
+/* May tell the core that the proposal is committed before it is. */
+void tamper_acknowledge(struct scheduler *s, uint64_t ticket, const struct command *c);
 /* Is a Raft message of this sender dropped? */
 bool tamper_stranger(const struct scheduler *s, const struct scheduler *sender);
 /* What the core is told of the members. */

@@ -63,6 +63,7 @@ struct scenario {
     uint32_t power_failures, full_stores, harmed_stores;
     bool releases;   /* broken revisions and drains, one after another */
     bool keepers;    /* keepers.h */
+    bool audit;      /* reads.h */
     bool residents;  /* residents.h */
     uint32_t spares; /* schedulers beyond those that found the cluster; members come and go */
 };
@@ -97,6 +98,7 @@ struct world {
     struct operators *operators;
     struct checks *checks;
     struct backups *backups;
+    struct reads *reads;
     uint64_t bug_count;
 };
 

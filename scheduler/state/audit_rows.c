@@ -17,8 +17,9 @@
 struct told {
     const char *action; /* NULL: no record */
     const char *object;
+    const char *who; /* NULL: the command's `by` */
     char detail[AUDIT_TEXT_BYTES_MAX + 1];
-    char id[2 * DIGEST_BYTES + 1]; /* room for an object or a detail that is no text */
+    char id[AUDIT_TEXT_BYTES_MAX + 1]; /* room for a text that the command does not have */
 };
 
 static void tell(struct told *t, const char *action, const char *object)
@@ -72,6 +73,12 @@ static void with_all(struct told *t, const char *key, const struct text *values,
     with(t, key, all);
 }
 
+static void by_joiner(struct told *t, const struct command_token_use *m)
+{
+    (void)snprintf(t->id, sizeof t->id, "%s/%s", m->role, m->name);
+    t->who = t->id;
+}
+
 static const char *node_action(uint32_t mode)
 {
     return mode == NODE_MODE_DRAINING   ? "node.drain"
@@ -113,7 +120,7 @@ ROW(command_node_set, tell(t, node_action(m->mode), m->name))
 ROW(command_node_remove, tell(t, "node.remove", m->name))
 ROW(command_token_create, tell(t, "token.create", m->name), with(t, "role", m->role),
     with(t, "grant", m->grant), with_number(t, "expires_ms", m->expires_ms))
-ROW(command_token_use, tell(t, "token.use", m->name), with(t, "role", m->role))
+ROW(command_token_use, tell(t, "token.use", m->name), by_joiner(t, m))
 ROW(command_revoke, tell(t, "ca.revoke", m->what))
 ROW(command_setting, tell(t, m->value[0] == '\0' ? "setting.remove" : "setting.set", m->key),
     with(t, "value", strcmp(m->key, HOLD_SETTING) == 0 ? "" : m->value))
@@ -175,7 +182,7 @@ void audit_chain_applied(struct catalog *c, const struct command *cmd, enum stat
         break;
     }
     if (t.action != NULL) {
-        audit_chain_add(c, &(struct audit_entry){.who = cmd->by,
+        audit_chain_add(c, &(struct audit_entry){.who = t.who == NULL ? cmd->by : t.who,
                                                  .action = t.action,
                                                  .object = t.object,
                                                  .detail = t.detail,

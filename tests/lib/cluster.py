@@ -339,6 +339,11 @@ class Cluster:
         os.chmod(path, 0o600)
         return {**self.environ, "SKEP_CONTEXTS": path}
 
+    def leave_enforce(self):
+        """Sets the access mode off, which only an emergency user may."""
+        self.skep("user", "emergency", self.rows("whoami")[0]["user"])
+        self.skep("access", "mode", "off")
+
     # -- Looking --
 
     def status(self):

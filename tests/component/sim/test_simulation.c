@@ -229,6 +229,8 @@ static const struct {
     {SIMULATION_BUG_OUTPUT_FAILS, "payloads", "had succeeded"},
     {SIMULATION_BUG_BACKUP_LETS_GO, "backup", "that its backup still reads"},
     {SIMULATION_BUG_OLD_BACKUP, "backup", "was acknowledged and is lost"},
+    {SIMULATION_BUG_AUDIT_EARLY, "audit", "without a committed record"},
+    {SIMULATION_BUG_AUDIT_BATCH, "audit", "without a committed record"},
     {SIMULATION_BUG_READY_LIE, "releases", "ended CRASHED: instance ended"},
     {SIMULATION_BUG_LOCK_OUT, "access", "fewer than two"},
     {SIMULATION_BUG_GIVE_ANY, "access", "the giver did not have"},

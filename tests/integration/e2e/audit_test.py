@@ -144,15 +144,13 @@ class Audit(ClusterCase):
             self.assertIn("audit_unwritten", str(cluster.rows("alerts")))
             self.assertEqual(cluster.call("echo", "on", env=self.bob), b"on")
             self.spawned_by_bob()
-            cluster.skep("access", "mode", "off")
-            cluster.skep("result", invocation)
+            cluster.skep("setting", "set", "audit.keep", "8760h")
         finally:
             for name in NAMES:
                 os.unlink(self.folder(name))
                 os.rename(f"{self.folder(name)}.away", self.folder(name))
-            cluster.skep("access", "mode", "enforce", "--force")
         wait_for(lambda: cluster.skep("result", invocation, check=False).returncode == DONE, "the read goes through again")
-        self.assertIn(b'"action":"access.mode","object":"off"', read(os.path.join(self.export("again"), "records.jsonl")))
+        self.assertIn(b'"object":"audit.keep","detail":"value=8760h"', read(os.path.join(self.export("again"), "records.jsonl")))
 
     def test_a_marker_in_what_users_send_is_in_no_record_log_or_metric(self) -> None:
         cluster = self.cluster

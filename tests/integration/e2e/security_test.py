@@ -363,8 +363,7 @@ class Security(ClusterCase):
     def test_a_scheduler_renews_and_starts_again(self):
         """Its configured certificate may lie where it cannot write, and runs out."""
         cluster = self.cluster
-        cluster.skep("access", "mode", "off")  # in mode enforce only a leader gives a backup
-        self.addCleanup(cluster.skep, "access", "mode", "enforce", "--force")
+        cluster.leave_enforce()  # in mode enforce only a leader gives a backup
         folder = os.path.join(cluster.data, "s3")
         cert = os.path.join(folder, "cert.pem")
         cluster.kill("s3", signal.SIGTERM)

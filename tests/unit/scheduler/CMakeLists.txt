@@ -11,6 +11,7 @@ foreach(test admin_test calls_test claims_test clock_test drain_test durable_lea
 endforeach()
 skep_test(scheduler_alerts_test SOURCES alerts_test.c LINK scheduler_world)
 skep_test(scheduler_usage_test SOURCES usage_test.c LINK scheduler_world)
+skep_test(scheduler_audit_test SOURCES audit_test.c ../proto/values.c LINK scheduler_world)
 skep_test(scheduler_chunks_test SOURCES chunks_test.c five_members.c LINK scheduler_world scheduler_api)
 
 skep_test(scheduler_fleet_random_test SOURCES fleet_random_test.c LINK scheduler_placement)

@@ -1,0 +1,429 @@
+/* What the core writes into the audit log, what waits for it, and the log as replicated state. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/hex.h"
+#include "scheduler/core/audit.h"
+#include "scheduler/state/settings.h"
+#include "tests/unit/proto/values.h"
+#include "tests/unit/scheduler/durable_kit.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static const struct audit_chain *chain(const struct world *w)
+{
+    return &core_catalog(w->core)->audit;
+}
+
+/* How often the state's records hold that text. */
+static size_t times(const struct world *w, const char *text)
+{
+    size_t count = 0;
+    for (const struct audit_segment *s = chain(w)->segments; s != NULL; s = s->next) {
+        const uint8_t *at = s->lines.data, *end = at + s->lines.size;
+        for (; (at = memmem(at, (size_t)(end - at), text, strlen(text))) != NULL; at++) {
+            count++;
+        }
+    }
+    return count;
+}
+
+static void apply(struct world *w, struct command cmd)
+{
+    cmd.by = "user/user1";
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+}
+
+static void audit_apply(struct world *w, struct command_audit body)
+{
+    apply(w, (struct command){.type = COMMAND_AUDIT, .command_audit = body});
+}
+
+static struct world *of_version_5(void **state)
+{
+    apply(*state, (struct command){.type = COMMAND_CLUSTER_VERSION,
+                                   .command_cluster_version = {.version = AUDIT_VERSION}});
+    return *state;
+}
+
+/* Both users are roots, and user 1 has spawned v1, which was canceled. */
+static struct world *in_mode(void **state, enum access_mode mode)
+{
+    struct world *w = of_version_5(state);
+    struct text roots[] = {{"user1"}, {"user2"}};
+    apply(w, (struct command){
+                 .type = COMMAND_ACCESS_FOUND,
+                 .command_access_found = {.mode = mode, .roots = roots, .roots_count = 2}});
+    const struct spawn later = {.delay_ms = 600000};
+    user_spawn(w, 1, 7, &later);
+    user_on_invocation(w, 8, "invocation.cancel", 1);
+    forget_lines(w);
+    return w;
+}
+
+static bool admits(struct world *w, uint64_t user, uint64_t request)
+{
+    const struct message m = {.type = MESSAGE_OUTCOME_QUERY,
+                              .request = request,
+                              .outcome_query = {.invocation = invocation_n(w, 1)}};
+    return core_admit(w->core, w->now, user, &m);
+}
+
+static void proposal_fails(struct world *w, enum status_code code)
+{
+    assert_int_equal(w->pending_count, 1);
+    w->pending_count = 0;
+    buffer_close(&w->pending[0].command);
+    core_proposed(w->core, w->now, w->pending[0].ticket, status_of(code), 0);
+}
+
+static void fill(struct world *w, uint64_t bytes)
+{
+    static char text[AUDIT_TEXT_BYTES_MAX + 1];
+    memset(text, '"', sizeof text - 1);
+    struct audit_entry e = {text, text, text, text, text, text, STATUS_OK, 1};
+    for (uint64_t made = 0; made < bytes; made += UINT64_C(12) * AUDIT_TEXT_BYTES_MAX) {
+        audit_apply(w, (struct command_audit){.entries = &e, .entries_count = 1});
+    }
+}
+
+#define READ "\"action\":\"outcome_query\""
+#define STOPPED "UNAVAILABLE others' data is not read while the audit log cannot be written: "
+
+/* ---- Changes ---- */
+
+static void nothing_is_recorded_before_version_5(void **state)
+{
+    struct world *w = *state;
+    const struct message m = {.type = MESSAGE_BACKUP_GET};
+    audit_note(w->core, w->now, "user/user1", "isolation.run", "", STATUS_OK);
+    audit_count(w->core, "user/user1", "call", "f", STATUS_OK);
+    assert_true(audit_read(w->core, w->now, 1, &m, "backup_get", ""));
+    audit_flush(w->core, w->now);
+    assert_int_equal(w->pending_count, 0);
+    of_version_5(state);
+    assert_int_equal(chain(w)->number, 1);
+    assert_int_equal(times(w, "\"action\":\"cluster.finalize\",\"object\":\"5\""), 1);
+}
+
+static void a_change_is_recorded_with_its_outcome(void **state)
+{
+    struct world *w = of_version_5(state);
+    user_admin(w, 7, "function.delete", "f", NULL, NULL);
+    user_admin(w, 8, "setting.set", HOLD_SETTING, "value", "a free text");
+    const struct command again = {.type = COMMAND_FUNCTION_DELETE,
+                                  .by = "user/user2",
+                                  .command_function_delete = {.name = "f"}};
+    assert_int_equal(world_apply(w, &again).code, STATUS_NOT_FOUND);
+    assert_int_equal(times(w, "\"who\":\"user/user1\",\"serial\":\"\",\"address\":\"\",\"action\":"
+                              "\"function.delete\",\"object\":\"f\",\"detail\":\"\",\"code\":\"OK"),
+                     1);
+    assert_int_equal(times(w, "\"object\":\"f\",\"detail\":\"\",\"code\":\"NOT_FOUND\""), 1);
+    assert_int_equal(times(w, HOLD_SETTING), 1);
+    assert_int_equal(times(w, "a free text"), 0);
+}
+
+/* Each text of these commands begins with its field's name, and all their bytes with 00 ff. */
+static void only_these_texts_of_commands_reach_a_record(void **state)
+{
+    static const char *const named[] = {"name",  "what",   "key",   "value", "address",
+                                        "role",  "grant",  "owner", "text",  "user",
+                                        "scope", "reason", "by"};
+    struct arena a = {0};
+    struct catalog c = {.cluster_version = AUDIT_VERSION};
+    (void)state;
+    for (int type = COMMAND_NONE + 1; type < COMMAND_TYPE_COUNT_; type++) {
+        const struct command cmd = value_command(&a, (enum command_type)type);
+        audit_chain_applied(&c, &cmd, STATUS_OK);
+    }
+    struct buffer *lines = &c.audit.segments->lines;
+    assert_int_equal(buffer_put_u8(lines, 0).code, STATUS_OK);
+    const char *all = (const char *)lines->data;
+    assert_null(strchr(all, '?'));
+    size_t reasons = 0;
+    for (const char *dash = strchr(all, '-'); dash != NULL; dash = strchr(dash + 1, '-')) {
+        const char *word = dash;
+        while (strchr("\"=, /", word[-1]) == NULL) {
+            word--;
+        }
+        bool known = strncmp(word, "v-", 2) == 0;
+        for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
+            known = known || (strlen(named[i]) == (size_t)(dash - word) &&
+                              strncmp(word, named[i], strlen(named[i])) == 0);
+        }
+        if (!known) {
+            fail_msg("a record holds %.30s", word);
+        }
+        reasons += strncmp(word, "reason-", strlen("reason-")) == 0;
+    }
+    assert_int_equal(reasons, 2); /* of a grant and of an emergency */
+    catalog_close(&c);
+    arena_close(&a);
+}
+
+static void no_hash_of_a_token_reaches_a_record(void **state)
+{
+    struct world *w = of_version_5(state);
+    struct arena a = {0};
+    const struct command token = value_command(&a, COMMAND_API_TOKEN_PUT);
+    char hash[DIGEST_STRING_BYTES];
+    hex_format(bytes_of(token.command_api_token_put.hash.v, 4), hash);
+    (void)world_apply(w, &token);
+    assert_int_equal(times(w, "api_token.create"), 1);
+    assert_int_equal(times(w, hash), 0);
+    arena_close(&a);
+}
+
+/* ---- Reads ---- */
+
+static void a_read_of_others_data_waits_for_its_record(void **state)
+{
+    struct world *w = in_mode(state, ACCESS_ENFORCE);
+    assert_true(admits(w, 1, 9));
+    assert_false(admits(w, 2, 10));
+    assert_false(admits(w, 2, 11));
+    assert_false(admits(w, 2, 12));
+    expect(w, "");
+    assert_int_equal(w->pending_count, 1);
+    uint64_t index = w->index;
+    world_commit(w);
+    assert_int_equal(w->index - index, 2); /* The later two share a command. */
+    assert_int_equal(times(w, READ), 3);
+    assert_non_null(strstr(w->text, "u2 outcome 10 v1 canceled"));
+    assert_non_null(strstr(w->text, "u2 outcome 12 v1 canceled"));
+}
+
+static void a_read_whose_record_is_not_committed_gets_nothing(void **state)
+{
+    struct world *w = in_mode(state, ACCESS_ENFORCE);
+    w->propose_code = STATUS_LIMIT;
+    assert_false(admits(w, 2, 9));
+    expect(w, "u2 outcome 9 " STOPPED "limit reached\n");
+    w->propose_code = STATUS_OK;
+    assert_false(admits(w, 2, 10));
+    assert_false(admits(w, 2, 11));
+    world_follow(w, "s2:1");
+    proposal_fails(w, STATUS_UNKNOWN);
+    world_tick(w, 10);
+    assert_non_null(strstr(w->text, "u2 outcome 10 NOT_LEADER"));
+    assert_non_null(strstr(w->text, "u2 outcome 11 NOT_LEADER"));
+    assert_int_equal(audit_stats(w->core).reads_refused, 1);
+}
+
+static void a_reader_who_is_gone_leaves_his_record(void **state)
+{
+    struct world *w = in_mode(state, ACCESS_ENFORCE);
+    assert_false(admits(w, 2, 9));
+    user_close(w, 2);
+    user_open(w, 2);
+    world_commit(w);
+    expect(w, "");
+    assert_int_equal(times(w, READ), 1);
+}
+
+static void reads_beyond_the_queue_are_refused(void **state)
+{
+    struct world *w = in_mode(state, ACCESS_ENFORCE);
+    for (uint64_t i = 1; i <= AUDIT_QUEUED_MAX; i++) {
+        assert_false(admits(w, 2, i));
+    }
+    expect(w, "");
+    assert_false(admits(w, 2, 9));
+    expect(w, "u2 outcome 9 " STOPPED "too many records wait; try again\n");
+}
+
+static void without_files_only_reads_of_others_data_stop(void **state)
+{
+    struct world *w = in_mode(state, ACCESS_ENFORCE);
+    const struct message get = {.type = MESSAGE_AUDIT_GET, .request = 5};
+    audit_files_fail(w->core, "no space");
+    assert_false(admits(w, 2, 9));
+    expect(w, "u2 outcome 9 " STOPPED "no space\n");
+    assert_true(admits(w, 1, 10));
+    assert_true(core_admit(w->core, w->now, 2, &get));
+    audit_files_fail(w->core, NULL);
+    fill(w, AUDIT_UNSTORED_BYTES_MAX);
+    assert_false(admits(w, 2, 11));
+    expect(w, "u2 outcome 11 " STOPPED "no majority of the schedulers stores its files\n");
+    audit_apply(w, (struct command_audit){.stored = chain(w)->number});
+    assert_false(admits(w, 2, 12));
+    world_commit(w);
+    assert_non_null(strstr(w->text, "u2 outcome 12 v1 canceled"));
+}
+
+static void in_mode_off_no_read_waits(void **state)
+{
+    struct world *w = in_mode(state, ACCESS_OFF);
+    const struct message stale = {.type = MESSAGE_BACKUP_GET, .backup_get = {.stale = true}};
+    audit_files_fail(w->core, "no space");
+    assert_true(admits(w, 2, 9));
+    world_tick(w, 10);
+    assert_int_equal(times(w, READ), 1);
+    world_follow(w, "");
+    assert_true(core_admit(w->core, w->now, 2, &stale));
+}
+
+static void under_enforce_a_follower_gives_no_backup(void **state)
+{
+    struct world *w = in_mode(state, ACCESS_ENFORCE);
+    const struct message stale = {
+        .type = MESSAGE_BACKUP_GET, .request = 9, .backup_get = {.stale = true}};
+    world_follow(w, "");
+    assert_false(core_admit(w->core, w->now, 2, &stale));
+    expect(w, "u2 backup_data\n");
+}
+
+/* ---- Counts ---- */
+
+static void calls_and_spawns_are_one_record_a_minute(void **state)
+{
+    struct world *w = of_version_5(state);
+    const struct spawn later = {.delay_ms = 600000};
+    for (uint64_t i = 1; i <= 3; i++) {
+        audit_count(w->core, "user/user1", "call", "f", STATUS_OK);
+        user_spawn(w, 2, i, &later);
+    }
+    world_run(w, AUDIT_COUNT_MS);
+    assert_int_equal(chain(w)->number, 1);
+    world_run(w, 100);
+    assert_int_equal(chain(w)->number, 3);
+    assert_int_equal(times(w,
+                           "\"who\":\"user/user2\",\"serial\":\"\",\"address\":\"\",\"action\":"
+                           "\"spawn\",\"object\":\"f\",\"detail\":\"since=2023-11-14T22:13:20Z\""),
+                     1);
+    assert_int_equal(times(w, "\"code\":\"OK\",\"count\":3}"), 2);
+}
+
+static void made_up_names_fill_no_disk(void **state)
+{
+    struct world *w = of_version_5(state);
+    for (unsigned i = 0; i < AUDIT_REFUSED_OBJECTS_MAX + 100; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "f%u", i);
+        audit_count(w->core, "user/user1", "logs", name, STATUS_DENIED);
+        audit_count(w->core, "user/user1", "call", name, STATUS_OK);
+    }
+    audit_flush(w->core, w->now);
+    world_commit(w);
+    assert_int_equal(chain(w)->number, 1 + 2 * (AUDIT_REFUSED_OBJECTS_MAX + 1));
+    assert_int_equal(times(w, "\"object\":\"*\""), 2);
+    assert_int_equal(times(w, "\"count\":100}"), 2);
+}
+
+static void nothing_is_lost_beyond_the_table_of_counts(void **state)
+{
+    struct world *w = of_version_5(state);
+    enum { USERS = 2 * AUDIT_COUNTS_MAX + 10 };
+    for (unsigned i = 0; i < USERS; i++) {
+        char who[16];
+        (void)snprintf(who, sizeof who, "user/u%u", i);
+        audit_count(w->core, who, "call", "f", STATUS_OK);
+    }
+    uint64_t sums = 0, total = 0;
+    for (size_t count = 1; count > 0; sums += count) {
+        struct arena a = {0};
+        struct audit_entry *entries;
+        count = audit_counts_take(w->core, &a, &entries);
+        for (size_t i = 0; i < count; i++) {
+            total += entries[i].count;
+        }
+        arena_close(&a);
+    }
+    assert_int_equal(total, USERS);
+    assert_int_equal(sums, 2 * AUDIT_COUNTS_MAX + 1);
+}
+
+static void a_note_that_is_not_committed_goes_to_the_next_leader(void **state)
+{
+    struct world *w = of_version_5(state);
+    struct arena a = {0};
+    struct audit_entry *entries;
+    audit_note(w->core, w->now, "user/user1", "cluster.transfer", "s2", STATUS_OK);
+    world_follow(w, "s2:1");
+    world_tick(w, 10);
+    assert_int_equal(audit_counts_take(w->core, &a, &entries), 1);
+    world_lead(w, WORLD_TERM + 1);
+    audit_counts_add(w->core, entries, 1);
+    audit_flush(w->core, w->now);
+    world_commit(w);
+    assert_int_equal(times(w, "\"action\":\"cluster.transfer\",\"object\":\"s2\""), 1);
+    arena_close(&a);
+}
+
+/* ---- The state ---- */
+
+static void only_closed_segments_that_are_stored_leave_the_state(void **state)
+{
+    struct world *w = of_version_5(state);
+    audit_apply(w, (struct command_audit){.stored = 1});
+    assert_non_null(chain(w)->segments);
+    audit_apply(w, (struct command_audit){.cut = true});
+    world_deploy(w, "g", 1);
+    const struct digest head = chain(w)->segments->span.head;
+    audit_apply(w, (struct command_audit){.cut = true, .stored = 1});
+    assert_int_equal(chain(w)->segments->span.first, 2);
+    assert_memory_equal(&chain(w)->segments->span.before, &head, sizeof head);
+    audit_apply(w, (struct command_audit){.stored = 2, .first = 2});
+    assert_int_equal(chain(w)->first, 2);
+    assert_int_equal(times(w, "\"action\":\"audit.trim\",\"object\":\"\",\"detail\":\"first=2\""),
+                     1);
+    const struct command beyond = {.type = COMMAND_AUDIT, .command_audit = {.first = 5}};
+    assert_int_equal(world_apply(w, &beyond).code, STATUS_INVALID);
+}
+
+static void the_state_holds_no_more_than_its_limit(void **state)
+{
+    struct world *w = of_version_5(state);
+    fill(w, AUDIT_HELD_BYTES_MAX);
+    assert_in_range(chain(w)->bytes, AUDIT_HELD_BYTES_MAX - AUDIT_SEGMENT_BYTES_MAX,
+                    AUDIT_HELD_BYTES_MAX);
+    assert_true(chain(w)->segments->span.first > 1);
+}
+
+static void a_snapshot_brings_the_chain_and_refuses_a_changed_record(void **state)
+{
+    struct world *w = of_version_5(state);
+    struct buffer snapshot = {0};
+    fill(w, AUDIT_SEGMENT_BYTES);
+    uint64_t digest = catalog_digest(core_catalog(w->core));
+    world_snapshot(w, &snapshot);
+    const struct bytes bytes = bytes_of(snapshot.data, snapshot.size);
+    assert_int_equal(core_restore(w->core, w->now, bytes, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_digest(core_catalog(w->core)), digest);
+    assert_int_equal(times(w, "cluster.finalize"), 1);
+    *(char *)memmem(snapshot.data, snapshot.size, "cluster.finalize", 16) = 'C';
+    assert_int_equal(core_restore(w->core, w->now, bytes, NULL).code, STATUS_CORRUPT);
+    buffer_close(&snapshot);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(nothing_is_recorded_before_version_5),
+        TEST(a_change_is_recorded_with_its_outcome),
+        TEST(only_these_texts_of_commands_reach_a_record),
+        TEST(no_hash_of_a_token_reaches_a_record),
+        TEST(a_read_of_others_data_waits_for_its_record),
+        TEST(a_read_whose_record_is_not_committed_gets_nothing),
+        TEST(a_reader_who_is_gone_leaves_his_record),
+        TEST(reads_beyond_the_queue_are_refused),
+        TEST(without_files_only_reads_of_others_data_stop),
+        TEST(in_mode_off_no_read_waits),
+        TEST(under_enforce_a_follower_gives_no_backup),
+        TEST(calls_and_spawns_are_one_record_a_minute),
+        TEST(made_up_names_fill_no_disk),
+        TEST(nothing_is_lost_beyond_the_table_of_counts),
+        TEST(a_note_that_is_not_committed_goes_to_the_next_leader),
+        TEST(only_closed_segments_that_are_stored_leave_the_state),
+        TEST(the_state_holds_no_more_than_its_limit),
+        TEST(a_snapshot_brings_the_chain_and_refuses_a_changed_record),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
