@@ -296,7 +296,8 @@ static struct status namespace_is_empty(const struct catalog *c, const struct ac
     }
     for (const struct job_function *f = c->jobs.functions; f != NULL; f = f->hh.next) {
         const struct access_scope at = access_scope_of(f->name);
-        if (access_scope_holds(space, &at)) {
+        /* One without jobs is there only for the leader's instances: replicas differ in that. */
+        if (f->jobs > 0 && access_scope_holds(space, &at)) {
             return status_fail(msg, STATUS_CONFLICT,
                                "namespace %s has invocations of %s, which leave after their ttl",
                                space->text, f->name);
