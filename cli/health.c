@@ -10,11 +10,10 @@ enum { EXTRA_FIELDS = 3 };
 
 const char *health_name(enum health_state state)
 {
-    static const char *const names[] = {[HEALTH_UNKNOWN] = "unknown",
-                                        [HEALTH_OUTSIDE] = "unknown",
-                                        [HEALTH_NO_LEADER] = "no leader",
-                                        [HEALTH_DEGRADED] = "degraded",
-                                        [HEALTH_GOOD] = "healthy"};
+    static const char *const names[] = {
+        [HEALTH_UNKNOWN] = "unknown",   [HEALTH_DENIED] = "unknown",
+        [HEALTH_OUTSIDE] = "unknown",   [HEALTH_NO_LEADER] = "no leader",
+        [HEALTH_DEGRADED] = "degraded", [HEALTH_GOOD] = "healthy"};
     return names[state];
 }
 
@@ -217,6 +216,12 @@ void health_judge(struct health *h, uint64_t followed)
     (void)snprintf(h->why, sizeof h->why, "no scheduler answers");
     for (size_t i = 0; view == NULL && i < h->survey.count; i++) {
         const struct survey_scheduler *s = &h->survey.each[i];
+        if (s->answered && s->records.code == STATUS_DENIED) {
+            /* Followers leave refusals to the leader, and so look like outsiders. */
+            h->state = HEALTH_DENIED;
+            (void)snprintf(h->why, sizeof h->why, "%s", s->records.message);
+            return;
+        }
         if (s->answered && s->records.code == STATUS_NOT_LEADER) {
             h->state = HEALTH_OUTSIDE;
             (void)snprintf(h->why, sizeof h->why, "%s: %s", s->address, s->records.message);

@@ -9,6 +9,7 @@
 
 enum health_state {
     HEALTH_UNKNOWN, /* nobody answered */
+    HEALTH_DENIED,  /* the leader refuses to tell: why has its words */
     HEALTH_OUTSIDE, /* nobody but schedulers that are no members: why has what they say */
     HEALTH_NO_LEADER,
     HEALTH_DEGRADED,

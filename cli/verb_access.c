@@ -57,7 +57,8 @@ int verb_namespace_create(struct cli *cli)
 
 int verb_namespace_list(struct cli *cli)
 {
-    static const char *const columns[] = {"name", "functions", "?owners", "?created=time_ms", NULL};
+    static const char *const columns[] = {"namespace", "owners", "functions", "created=created_ms",
+                                          NULL};
     return cli_query(cli, "namespaces", "", columns);
 }
 
@@ -76,7 +77,7 @@ int verb_namespace_delete(struct cli *cli)
 
 int verb_role_list(struct cli *cli)
 {
-    static const char *const columns[] = {"name", "built_in", "may", NULL};
+    static const char *const columns[] = {"role", "built_in", "may", NULL};
     return cli_query(cli, "roles", "", columns);
 }
 
@@ -144,7 +145,7 @@ int verb_access_grant(struct cli *cli)
     if (c != NULL && grant_ask(cli, c, &g, &id, &code)) {
         char text[24];
         (void)snprintf(text, sizeof text, "%" PRIu64, id);
-        struct pair fields[] = {{.key = "binding", .value = text, .value_kind = 1},
+        struct pair fields[] = {{.key = "id", .value = text, .value_kind = 1},
                                 {.key = "user", .value = g.user},
                                 {.key = "role", .value = g.role},
                                 {.key = "scope", .value = g.scope}};
@@ -160,19 +161,19 @@ int verb_access_end(struct cli *cli)
     return cli_admin(cli, "access.end", cli->args[0], NULL, 0, "ended");
 }
 
-static const char *const binding_columns[] = {"binding",         "user", "role",    "scope",
-                                              "?until=until_ms", "?by",  "?reason", NULL};
-
 int verb_access_list(struct cli *cli)
 {
-    return cli_query(cli, "bindings", cli->argc > 0 ? cli->args[0] : "", binding_columns);
+    static const char *const columns[] = {"binding=id",      "user", "role",    "scope",
+                                          "?until=until_ms", "?by",  "?reason", NULL};
+    return cli_query(cli, "bindings", cli->argc > 0 ? cli->args[0] : "", columns);
 }
 
 int verb_access_who(struct cli *cli)
 {
+    static const char *const columns[] = {"user",    "role", "scope", "?until=until_ms",
+                                          "binding", NULL};
     char words[WORDS_BYTES];
-    return words_join(cli, words) ? cli_query(cli, "access_who", words, binding_columns)
-                                  : CLI_USAGE;
+    return words_join(cli, words) ? cli_query(cli, "access_who", words, columns) : CLI_USAGE;
 }
 
 static int can_print(struct cli *cli, struct client *c, const struct records *r)
@@ -194,15 +195,9 @@ int verb_access_can(struct cli *cli)
     return words_join(cli, words) ? ask_then(cli, "access_can", words, can_print) : CLI_USAGE;
 }
 
-static int whoami_print(struct cli *cli, struct client *c, const struct records *r)
-{
-    (void)c;
-    return output_records(stdout, cli->json, r, NULL);
-}
-
 int verb_whoami(struct cli *cli)
 {
-    return ask_then(cli, "whoami", "", whoami_print);
+    return cli_query(cli, "whoami", "", NULL);
 }
 
 /* ---- The mode ---- */
@@ -210,8 +205,8 @@ int verb_whoami(struct cli *cli)
 static int mode_print(struct cli *cli, struct client *c, const struct records *r)
 {
     (void)c;
-    const char *mode = r->rows_count == 0 ? "" : record_value(&r->rows[0], "access_mode");
-    struct pair field = {.key = "access_mode", .value = mode[0] == '\0' ? "off" : mode};
+    struct pair field = {.key = "mode",
+                         .value = r->rows_count == 0 ? "" : record_value(&r->rows[0], "mode")};
     return output_done(cli, &field, 1, "%s", field.value);
 }
 
@@ -273,8 +268,7 @@ int verb_access_emergency(struct cli *cli)
 
 int verb_user_list(struct cli *cli)
 {
-    static const char *const columns[] = {"name",      "state",         "bindings",
-                                          "emergency", "?seen=seen_ms", NULL};
+    static const char *const columns[] = {"user", "kind", "state", "roles", "?seen=seen_ms", NULL};
     return cli_query(cli, "users", "", columns);
 }
 

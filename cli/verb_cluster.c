@@ -68,7 +68,8 @@ static void look(const struct cli *cli, struct client *c, uint64_t timeout_ms, s
     health_ask(h, c, HEALTH_ASK_MS, 0);
     uint64_t commit = h->commit;
     bool sure = !wait;
-    while (!(is_settled(h, wait) && sure) && uv_hrtime() / 1000000 < until_ms) {
+    while (!(is_settled(h, wait) && sure) && h->state != HEALTH_DENIED &&
+           uv_hrtime() / 1000000 < until_ms) {
         health_close(h);
         client_pause(c, STATUS_AGAIN_MS);
         health_ask(h, c, HEALTH_ASK_MS, wait ? commit : 0);
@@ -146,6 +147,7 @@ int verb_cluster_status(struct cli *cli)
     struct health h;
     look(cli, c, timeout_ms, &h);
     code = h.state == HEALTH_UNKNOWN   ? status_refused(cli, c)
+           : h.state == HEALTH_DENIED  ? cli_fail(status_of(STATUS_DENIED), h.why)
            : h.state == HEALTH_OUTSIDE ? cli_fail(status_of(STATUS_NOT_LEADER), h.why)
                                        : print_status(cli, &h);
     health_close(&h);

@@ -101,8 +101,8 @@ int verb_token_create(struct cli *cli)
 
 int verb_token_list(struct cli *cli)
 {
-    static const char *const columns[] = {"name",           "role",         "scope", "by",
-                                          "until=until_ms", "used=used_ms", NULL};
+    static const char *const columns[] = {"token", "role",           "scope",        "state",
+                                          "by",    "until=until_ms", "used=used_ms", NULL};
     return cli_query(cli, "api_tokens", "", columns);
 }
 

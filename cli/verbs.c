@@ -73,9 +73,16 @@ static int function_exists(struct cli *cli, const char *name)
     if (c != NULL) {
         struct arena a = {0};
         struct message answer;
+        struct errmsg msg = {.text = ""};
+        const char *text = msg.text, *leader;
         const struct message m = {.type = MESSAGE_QUERY,
                                   .query = {.what = "history", .name = name}};
-        (void)cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code);
+        struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, &msg);
+        if (status_is_ok(s)) {
+            s = client_answer_status(&answer, &text, &leader);
+            s = s.code == STATUS_DENIED ? status_ok() : s; /* Deleting is judged by itself. */
+        }
+        code = status_is_ok(s) ? code : cli_fail(s, text);
         arena_close(&a);
         client_close(c);
     }
