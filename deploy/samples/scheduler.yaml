@@ -21,6 +21,9 @@ ca_key: /etc/skep/ca.key
 # What seals the disk; `skep key create` makes it.
 seal: {cluster_key: "file:/etc/skep/cluster.key"}
 
+# Who may do everything at first, and gives all others their roles: skep ca issue user alice --cluster prod
+access: {mode: enforce, root: [alice]}
+
 # The founders, the same list on each of them. Three bear the loss of one.
 peers:
   - {id: s1, address: "10.0.0.1:7400"}

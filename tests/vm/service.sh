@@ -29,6 +29,7 @@ cat >/etc/skep/scheduler.yaml <<EOF
 cluster: prod
 id: s1
 listen: 127.0.0.1:7400
+access: {mode: enforce, root: [alice]}
 data: /var/lib/skep/scheduler
 ca: /etc/skep/ca.crt
 cert: /etc/skep/cert.pem

@@ -384,6 +384,34 @@ static void what_is_exported_imports_to_the_same_digest(void **state)
     arena_close(&a);
 }
 
+static void a_function_and_a_namespace_of_one_name_keep_their_schedules_apart(void **state)
+{
+    struct fixture *f = *state;
+    jobs_fired(&f->catalog.jobs, "a", "b", 1);
+    jobs_fired(&f->catalog.jobs, "a/b", "c", 2);
+    jobs_schedules_keep(&f->catalog.jobs, "a", NULL);
+    struct arena a = {0};
+    struct state s;
+    struct catalog copy = {0};
+    assert_int_equal(catalog_export(&f->catalog, &a, &s).code, STATUS_OK);
+    assert_int_equal(s.schedules_count, 1);
+    assert_string_equal(s.schedules[0].function, "a/b");
+    assert_int_equal(catalog_import(&copy, &s, &f->msg).code, STATUS_OK);
+    assert_int_equal(jobs_last_fired(&copy.jobs, "a/b", "c"), 2);
+    catalog_close(&copy);
+    arena_close(&a);
+}
+
+static void what_the_leader_alone_has_of_a_function_keeps_no_namespace(void **state)
+{
+    struct fixture *f = *state;
+    APPLY(f, ((struct command){.type = COMMAND_NAMESPACE_PUT,
+                               .command_namespace_put = {.name = "a", .owner = "ann"}}));
+    (void)jobs_function_get(&f->catalog.jobs, "a/f"); /* As while its last instance stops. */
+    APPLY(f, ((struct command){.type = COMMAND_NAMESPACE_END,
+                               .command_namespace_end = {.name = "a"}}));
+}
+
 static void importing_replaces_what_was_there(void **state)
 {
     struct fixture *f = *state;
@@ -601,6 +629,8 @@ int main(void)
         TEST(settings_over_their_limits_are_refused),
         TEST(schedulers_are_put_and_removed),
         TEST(what_is_exported_imports_to_the_same_digest),
+        TEST(a_function_and_a_namespace_of_one_name_keep_their_schedules_apart),
+        TEST(what_the_leader_alone_has_of_a_function_keeps_no_namespace),
         TEST(importing_replaces_what_was_there),
         TEST(exporting_without_room_is_told),
         TEST(a_corrupt_state_is_refused_and_leaves_nothing),

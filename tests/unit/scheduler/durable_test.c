@@ -571,6 +571,9 @@ static void a_namespace_runs_and_queues_no_more_than_its_settings(void **state)
     w->spec.concurrency = 2;
     warm_with(w, 0);
     world_deploy(w, "g", 2);
+    const struct command raise = {
+        .type = COMMAND_CLUSTER_VERSION, .by = "", .command_cluster_version = {.version = 5}};
+    assert_int_equal(world_apply(w, &raise).code, STATUS_OK);
     user_admin(w, 1, "setting.set", "namespace.default.running", "value", "1");
     user_admin(w, 2, "setting.set", "namespace.default.queued", "value", "3");
     forget_lines(w);

@@ -1,0 +1,330 @@
+"""Roles hold on a real cluster, and docs/access.md tells the truth: its commands are read from the page and run."""
+
+import hashlib
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import tempfile
+import unittest
+from typing import Any
+
+from cluster import BIN, BROKEN, DENIED, DONE, FAILED, USAGE, ClusterCase, free_ports, run, spawn, wait_for
+
+ROOT = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../.."))
+with open(os.path.join(ROOT, "docs/access.md"), encoding="utf-8") as page:
+    _, *parts = re.split(r"^## (.*)$", page.read(), flags=re.M)
+SECTIONS = dict(zip(parts[::2], parts[1::2]))
+
+TELLS = """
+import os
+def handle(p):
+    print("heard", p, flush=True)
+    return os.environ["SKEP_FUNCTION"].encode()
+"""
+
+
+def words(command: str) -> list[str]:
+    """The arguments of a command of the page, whose paths are the tree's."""
+    return [os.path.join(ROOT, w) if w.startswith("docs/") else w for w in shlex.split(command)[1:]]
+
+
+def commands(section: str) -> list[list[str]]:
+    return [words(line) for line in re.findall(r"^    (skep .*)$", SECTIONS[section], re.M)]
+
+
+class Team(ClusterCase):
+    SCHEDULERS, AGENTS = 3, 1
+
+    @classmethod
+    def prepare(cls) -> None:
+        first, *rest = commands("A team of three")
+        assert first == ["dev", "--detach"] and len(rest) == 9, rest
+        for args in rest:
+            to = args[-1] if ">" in args else None
+            done = cls.cluster.skep(*(args[:-2] if to else args), cwd=cls.cluster.folder)
+            if to:
+                with open(os.path.join(cls.cluster.folder, to), "wb") as f:
+                    f.write(done.stdout)
+        assert cls.cluster.rows("whoami")[0]["user"] == "dana"
+        cls.cluster.skep("context", "use", "dev")
+        cls.cluster.skep("namespace", "create", "lab")
+        cls.cluster.deploy_python("shop/tells", TELLS)
+
+    def by(self, user: str, *args: object) -> str:
+        return self.cluster.skep(*args, "--context", user).stdout.decode()
+
+    def rows(self, user: str, *args: object) -> list[dict[str, Any]]:
+        return self.cluster.rows(*args, "--context", user)
+
+    def denied(self, user: str, *args: object, says: str = "lacks") -> str:
+        return self.fails(DENIED, *args, "--context", user, says=says)
+
+    def join(self, user: str, grant: str) -> int:
+        """Returns the binding."""
+        token = self.cluster.skep("ca", "token", "--role", "user", "--name", user, "--grant", grant).stdout
+        self.cluster.skep("join", "--token-file", "-", "--name", user, "--context", user, input=token)
+        self.cluster.skep("context", "use", "dev")
+        return self.rows("dev", "access", "list", user)[0]["id"]
+
+    def folder(self, name: str, manifest: str = "") -> str:
+        path = tempfile.mkdtemp(dir=self.cluster.folder)
+        for file, text in (("main.py", TELLS), ("skep.yaml", f"name: {name}\nruntime: python\nhandler: main.py:handle\n{manifest}")):
+            with open(os.path.join(path, file), "w", encoding="utf-8") as f:
+                f.write(text)
+        return path
+
+    def test_each_of_the_three_may_what_the_page_says_and_no_more(self) -> None:
+        table = re.findall(r"^\| (Dana|Otto|Audrey) \| (.*) \| (.*) \|$", SECTIONS["A team of three"], re.M)
+        self.assertEqual(len(table), 3)
+        for who, may, may_not in table:
+            for command in re.findall(r"`(.*?)`", may):
+                self.by(who.lower(), *words(command))
+            for command in re.findall(r"`(.*?)`", may_not):
+                self.denied(who.lower(), *words(command), says=f"{who.lower()} lacks .*dev can grant it")
+        self.assertIn("yes: dana is developer in shop", self.by("audrey", "access", "can", "dana", "log.read", "shop"))
+        self.fails(FAILED, "access", "can", "otto", "log.read", "shop")
+        self.assertIn("access: enforce\n", self.by("dana", "cluster", "status"))
+
+    def test_the_page_has_the_roles_of_the_cluster(self) -> None:
+        text = SECTIONS["Roles"]
+        roles: dict[str, set[str]] = {}
+        for name, may in re.findall(r"^\| `([a-z]+)` \| (.*) \|$", text, re.M):
+            named = re.findall(r"^\| `(\w+\.\w+)`", text, re.M) if may == "all" else re.findall(r"`(.*?)`", may)
+            roles[name] = {p for word in named for p in roles.get(word, [word])}
+        self.assertEqual(roles, {r["role"]: set(r["may"].split(",")) for r in self.rows("dana", "role", "list") if r["built_in"]})
+
+    def test_a_developer_needs_nothing_outside_of_his_namespace(self) -> None:
+        folder = self.folder("work", "schedules: [{name: tick, cron: '@every 1s'}]\nplacement: {anti_affinity: [other]}\n")
+        for args in (("deploy", folder, "--in", "shop", "--plan"), ("deploy", folder, "--in", "shop")):
+            self.by("dana", *args)
+        self.assertEqual(self.by("dana", "call", "shop/work", "--data", "one"), "shop/work")
+        own = self.by("dana", "spawn", "shop/work", "--data", "two").strip()
+        self.assertEqual(self.by("dana", "result", own, "--wait"), "shop/work")
+        self.assertIn("heard", self.by("dana", "logs", "shop/work"))
+        self.assertEqual(self.rows("dana", "function", "show", "shop/work")[0]["anti_affinity"], "shop/other")
+        fired = wait_for(lambda: [r["invocation"] for r in self.rows("dana", "invocation", "list", "shop/work")
+                                  if r["tenant"] == "schedules" and r["state"] == "done"], "the schedule has fired")
+        self.denied("dana", "result", fired[0], says="lacks payload.read in shop")
+        self.assertEqual(self.by("dev", "result", fired[0]), "shop/work")
+        for args in (("ps", "shop/work"), ("why", "shop/work"), ("schedule", "list"), ("dead", "list"), ("snapshot", "list"), ("image", "list"),
+                     ("invocation", "show", own), ("function", "history", "shop/work"), ("namespace", "show", "shop")):
+            self.by("dana", *args)
+        self.by("dana", "deploy", self.folder("shop/work"), "--at-once")
+        self.by("dana", "function", "rollback", "shop/work")
+        self.by("dana", "deploy", self.folder("shop/work"), "--at-once")
+        self.by("dana", "cancel", self.by("dana", "spawn", "shop/work", "--delay", "1h").strip())
+        self.by("dana", "cancel", "--function", "shop/work")
+        self.by("dana", "function", "delete", "shop/work", "--yes")
+        self.denied("dana", "deploy", self.folder("shop/pushy", "placement: {priority: 9}\n"), says="lacks placement.priority")
+
+    def test_another_namespace_is_not_there_for_him(self) -> None:
+        self.cluster.deploy_python("lab/hidden", TELLS)
+        invocation = self.by("dev", "spawn", "lab/hidden", "--data", "x").strip()
+        self.by("dev", "result", invocation, "--wait")
+        instance = self.cluster.ps("lab/hidden")[0]["instance"]
+        for args in (("function", "list"), ("ps",), ("why",), ("invocation", "list"), ("namespace", "list"), ("access", "list")):
+            self.assertNotRegex(self.by("dana", *args, "-o", "json"), r'"lab|hidden', args)
+        for args in (("call",), ("spawn",), ("logs",), ("function", "show"), ("function", "delete", "--yes"), ("cancel", "--function")):
+            self.assertEqual(self.denied("dana", *args, "lab/hidden"), self.denied("dana", *args, "lab/never"))
+        for args in (("result", invocation), ("cancel", invocation), ("invocation", "show", invocation[:20])):
+            other = args[-1][:5] + "Z" + args[-1][6:-1] + ("0" if args[-1][-1] != "0" else "1")
+            self.assertEqual(self.fails(FAILED, *args, "--context", "dana").replace(args[-1], other),
+                             self.fails(FAILED, *args[:-1], other, "--context", "dana"))
+        self.denied("dana", "logs", instance)
+        self.by("dev", "function", "delete", "lab/hidden", "--yes")
+        wait_for(lambda: instance not in self.by("dev", "ps"), "the instance has ended")
+        self.assertIn("heard", wait_for(lambda: self.cluster.skep("logs", instance, check=False).stdout.decode(), "its log is kept"))
+        self.assertNotRegex(self.denied("dana", "logs", instance), "lab|hidden")
+        self.fails(FAILED, "namespace", "delete", "lab", "--yes", says="has invocations of lab/hidden")
+
+    def test_a_name_finds_its_namespace(self) -> None:
+        self.fails(FAILED, "deploy", self.folder("nowhere/f"), says="no namespace is named nowhere")
+        self.fails(USAGE, "deploy", self.folder("lab/f"), "--in", "shop", says="skep.yaml names the function lab/f")
+        self.fails(USAGE, "deploy", self.folder("f" * 59), "--in", "shop", says="64 bytes, at most 63")
+        self.assertEqual(self.rows("dev", "deploy", self.folder("default/shop"), "--in", "default", "--at-once")[0]["name"], "shop")
+        self.assertEqual(self.rows("dev", "function", "show", "default/shop")[0]["name"], "shop")
+        self.denied("dana", "call", "shop", says="lacks function.call in default")
+        self.by("dev", "function", "delete", "default/shop", "--yes")
+        self.by("dev", "namespace", "create", "brief", "--owner", "audrey")
+        self.assertRegex(self.by("dev", "namespace", "list"), r"\nbrief +audrey +0 ")
+        self.by("dev", "namespace", "delete", "brief", "--yes")
+        self.assertEqual(self.rows("audrey", "whoami")[0]["roles"], "auditor@cluster")
+
+    def test_a_person_without_a_binding_gets_nothing(self) -> None:
+        self.by("dev", "access", "end", self.join("nobody", "viewer@shop"))
+        self.assertEqual(self.rows("nobody", "whoami")[0]["roles"], "")
+        for args in (("cluster", "status"), ("cluster", "status", "--wait"), ("function", "list"), ("call", "shop/tells"), ("logs", "shop/tells"),
+                     ("node", "list"), ("metrics",), ("role", "list"), ("access", "emergency", "--reason", "none"), ("token", "create", "mine"),
+                     ("deploy", self.folder("f")), ("backup", "create", os.path.join(self.cluster.folder, "all"))):
+            self.denied("nobody", *args)
+
+    def test_a_role_of_one_permission_is_enough_for_its_verb(self) -> None:
+        self.by("dev", "role", "put", "one", "--may", "function.deploy")
+        binding = self.join("single", "one@cluster")
+        self.by("single", "deploy", self.folder("lab/pushed"), "--at-once")
+        self.by("single", "function", "delete", "lab/pushed", "--yes")
+        self.by("dev", "role", "put", "one", "--may", "backup.read")
+        self.by("single", "backup", "create", os.path.join(self.cluster.folder, "backup"))
+        self.denied("single", "deploy", self.folder("lab/pushed"))
+        self.fails(FAILED, "role", "delete", "one", says="single has role one")
+        self.by("dev", "access", "end", binding)
+        self.by("dev", "role", "delete", "one")
+
+    def follows_until(self, user: str, *ending: object) -> str:
+        """The command ends the user's logs --follow; returns what he is told."""
+        self.by("dev", "call", "shop/tells", "--data", user)
+        with tempfile.TemporaryFile() as out:
+            follower = self.cluster.start_skep("logs", "shop/tells", "--follow", "--context", user, stdout=out, stderr=subprocess.PIPE)
+            with follower:
+                try:
+                    wait_for(lambda: user.encode() in os.pread(out.fileno(), 1 << 20, 0), f"{user} follows")
+                    self.by("dev", *ending)
+                    told = follower.communicate(timeout=30)[1].decode()
+                finally:
+                    follower.kill()
+        self.assertEqual(follower.returncode, DENIED, told)
+        return told
+
+    def test_following_ends_with_the_binding(self) -> None:
+        self.join("helper", "viewer@shop")
+        put, grant = commands("Roles")
+        self.by("dev", *put)
+        binding = self.rows("dev", *["helper" if word == "otto" else word for word in grant])[0]["id"]
+        self.assertRegex(self.by("dev", "access", "list", "helper"), rf"\n{binding} +helper +support +shop .* dev +ticket 4711\n")
+        self.assertIn("helper lacks log.read in shop", self.follows_until("helper", "access", "end", binding))
+
+    def test_following_ends_with_a_suspension(self) -> None:
+        self.join("sam", "developer@shop/tells")
+        self.assertIn("sam is suspended", self.follows_until("sam", "user", "suspend", "sam"))
+        self.denied("sam", "call", "shop/tells", says="sam is suspended")
+        self.assertRegex(self.by("audrey", "user", "list"), r"\nsam +person +suspended +developer@shop/tells")
+        self.by("dev", "user", "resume", "sam")
+        self.by("sam", "call", "shop/tells")
+        self.denied("sam", "call", "shop/wordcount")
+
+    def test_a_token_is_shown_once(self) -> None:
+        create, listing, end = commands("Tokens")
+        token = self.by("dev", *create).strip()
+        self.assertRegex(token, r"^skep_[0-9a-f]{64}$")
+        self.assertRegex(self.by("dev", *listing), r"\nci +invoker +shop +active ")
+        for secret in (token, hashlib.sha256(token.encode()).hexdigest()):
+            self.assertNotIn(secret, self.by("dev", *listing, "-o", "json") + self.cluster.logs(100000))
+        self.assertIn("token.ci", self.by("dana", "access", "who", "function.call", "shop"))
+        self.fails(FAILED, *create, says="there is a token ci")
+        self.fails(USAGE, "token", "create", "ever", "--for", "0s", says="--for")
+        self.denied("dana", "token", "create", "hers", "--in", "shop")
+        self.by("dev", *end)
+        self.assertNotIn("token.ci", self.by("dana", "access", "who", "function.call", "shop"))
+
+    def test_a_saved_token_lies_beside_the_contexts(self) -> None:
+        environ = self.cluster.context("saver", os.path.join(self.cluster.data, "user"))
+        path = os.path.join(self.cluster.folder, "web.json")
+
+        def saved(name: str, *args: str) -> dict[str, str]:
+            self.assertNotIn(b"skep_", self.cluster.skep("token", "create", name, "--save", *args, env=environ).stdout)
+            self.assertEqual(os.stat(path).st_mode & 0o777, 0o600)
+            with open(path, encoding="utf-8") as f:
+                return json.load(f)
+
+        self.fails(USAGE, "token", "create", "first", "--save", env=environ, says="--save needs --url")
+        self.fails(USAGE, "token", "create", "first", "--save", "--url", "web:1", env=environ, says="--url: not an address")
+        first, second = saved("first", "--url", "https://web.example:8443"), saved("second")
+        self.assertEqual((first["url"], first["ca"]), ("https://web.example:8443", os.path.join(self.cluster.data, "user", "ca.crt")))
+        self.assertNotEqual(first.pop("token"), second.pop("token"))
+        self.assertEqual(first, second)
+        self.assertNotIn("ca", saved("third", "--ca", ""))
+        with open(path, "w", encoding="utf-8") as f:
+            f.write('{"url": 1}')
+        self.fails(USAGE, "token", "create", "fourth", "--save", env=environ, says="web.json: url: not a text")
+
+    def test_further_users_of_a_development_cluster_are_roots(self) -> None:
+        cluster = self.cluster
+        token = cluster.skep("ca", "token", "--role", "user").stdout
+        environ = {**cluster.environ, "SKEP_CONTEXTS": os.path.join(cluster.folder, "heir", "contexts.yaml")}
+        cluster.skep("join", "--token-file", "-", "--name", "heir", input=token, env=environ)
+        self.assertIn("root@cluster", cluster.rows("whoami", env=environ)[0]["roles"])
+        for user, roles in (("signed", "root@cluster"), ("dana", "developer@shop")):
+            out = os.path.join(cluster.folder, user)
+            cluster.skep("ca", "issue", "user", user, "--cluster", "dev", "--dir", os.path.join(cluster.data, "ca"), "--out", out)
+            self.assertEqual(cluster.rows("whoami", env=cluster.context(user, out))[0]["roles"], roles)
+
+
+class Adopting(unittest.TestCase):
+    """One scheduler whose configuration has no section access."""
+
+    USERS = ("alice", "bob", "carol", "safe-1", "safe-2")
+
+    def setUp(self) -> None:
+        self.folder = folder = tempfile.mkdtemp(prefix="skep-e2e.")
+        self.addCleanup(shutil.rmtree, folder)
+        self.environ = {**os.environ, "SKEP_CONTEXTS": os.path.join(folder, "contexts.yaml")}
+        address = f"127.0.0.1:{free_ports(1)[0]}"
+        for args in (("init",), ("issue", "scheduler", "s1", "--out", "s1"), *(("issue", "user", user, "--out", user) for user in self.USERS)):
+            self.skep(None, "ca", *args, "--cluster", "prod", "--dir", "ca")
+
+        def identity(name: str) -> dict[str, str]:
+            return {"ca": f"{folder}/{name}/ca.crt", "cert": f"{folder}/{name}/cert.pem", "key": f"{folder}/{name}/key.pem"}
+
+        self.write("scheduler.yaml", {"cluster": "prod", "id": "s1", "listen": address, "data": f"{folder}/data", **identity("s1"),
+                                      "raft": {"free_min": "0B", "ballast": "0B"}, "peers": [{"id": "s1", "address": address}]})
+        self.write("contexts.yaml", {"contexts": [{"name": user, "schedulers": [address], **identity(user)} for user in self.USERS]})
+        with open(os.path.join(folder, "log"), "wb") as log:
+            scheduler = spawn([os.path.join(BIN, "skep-scheduler"), "--config", f"{folder}/scheduler.yaml"], stdout=log, stderr=log)
+        self.addCleanup(self.stop, scheduler)
+        wait_for(lambda: "cluster version 5" in self.skep("alice", "cluster", "status", code=None), "the cluster has its version")
+
+    def stop(self, scheduler: subprocess.Popen[bytes]) -> None:
+        scheduler.terminate()
+        code = scheduler.wait()
+        with open(os.path.join(self.folder, "log"), encoding="utf-8", errors="replace") as f:
+            log = f.read()
+        self.assertNotRegex(log, BROKEN)
+        self.assertEqual(code, 0, log)
+
+    def write(self, name: str, content: dict[str, Any]) -> None:
+        with open(os.path.join(self.folder, name), "w", encoding="utf-8", opener=lambda p, f: os.open(p, f, 0o600)) as f:
+            json.dump(content, f)
+
+    def skep(self, user: str | None, *args: str, code: int | None = DONE) -> str:
+        """All that it prints."""
+        done = run([os.path.join(BIN, "skep"), *args, *(["--context", user] if user else [])], env=self.environ, cwd=self.folder)
+        text = (done.stdout + done.stderr).decode()
+        self.assertIn(code, (None, done.returncode), f"{user}: skep {' '.join(args)}: {text}")
+        return text
+
+    def test_from_off_to_enforce(self) -> None:
+        look, apply, *prepare, report, enforce = commands("A cluster that runs already")
+        mark, issue, emergency = commands("Emergency users")
+        deploy = ("deploy", os.path.join(ROOT, "docs/examples/wordcount"), "--at-once")
+        self.assertIn("access: off", self.skep("alice", "cluster", "status"))
+        self.assertNotIn("enforce", self.skep("bob", *deploy))
+        wait_for(lambda: re.search(r"\nbob +developer +default +function.deploy ", self.skep("alice", *look)), "bob's deploy is noted", 60)
+        self.assertNotIn("bob", self.skep("alice", "access", "list"))
+        self.assertRegex(self.skep("alice", *apply), r"granted (\d+) of \1\n")
+        self.assertIn("needs 2 emergency users", self.skep("alice", *enforce, code=FAILED))
+        self.assertIn(mark, prepare)
+        self.skep(None, *["safe-1-anew" if before == "--out" else word for before, word in zip(["", *issue], issue)])
+        for args in (*prepare, report):
+            self.skep("alice", *args)
+
+        self.assertNotIn("enforce", self.skep("bob", *deploy))
+        told = self.skep("carol", "node", "list")
+        self.assertIn("skep: mode enforce will refuse this: carol lacks cluster.read", told)
+        for user in ("safe-1", "safe-2"):
+            self.assertIn("emergency", self.skep(user, "whoami"))
+        wait_for(lambda: "carol" in self.skep("alice", *look), "carol's look at the nodes is noted", 60)
+        wait_for(lambda: "carol has used cluster.read" in self.skep("alice", *enforce, code=FAILED), "only carol is in the way", 60)
+        self.skep("alice", *enforce, "--force")
+
+        self.assertEqual(self.skep("bob", "access", "mode"), "enforce\n")
+        self.skep("bob", *deploy)
+        self.skep("carol", "node", "list", code=DENIED)
+        self.skep("safe-1", "node", "list", code=DENIED)
+        self.assertIn("only an emergency user", self.skep("alice", *report, code=DENIED))
+        self.skep("safe-1", *emergency)
+        wait_for(lambda: "emergency/safe-1" in self.skep("alice", "alerts"), "the emergency is an alert")
+        self.skep("safe-1", *report)
+        self.skep("carol", "node", "list")
