@@ -316,6 +316,8 @@ static struct status open_instances(struct agent *a, struct errmsg *msg)
         .processors = uv_available_parallelism(),
         .turn = dispatch_turn,
         .turn_data = a,
+        .secrets_held = dispatch_secrets_held,
+        .secrets_data = a,
         .cgroups = a->usages.cgroups,
         .walls_not_needed = a->config->walls_not_needed,
         .io_bps = a->config->cells_io_bps,

@@ -43,6 +43,7 @@ struct agent {
     struct instance_table *instances;
     struct isolation_round *isolation; /* NULL: there is no canary */
     uint64_t isolation_due;      /* a new leader, which does not know its last round; 0: none */
+    uint64_t secrets_peer;       /* the leader that sent the last secrets_update; 0: none */
     struct snapshots *snapshots; /* NULL: none are made or used, and there is no maker */
     struct snapshot_maker *maker;
     struct standbys *standbys;          /* NULL: none are kept */
@@ -100,6 +101,8 @@ uint64_t dispatch_term_heard(const struct agent *a);
 struct instance_table_events dispatch_instances(struct agent *a);
 /* As `turn` of struct instance_table_config; data: the agent. */
 void dispatch_turn(void *data, struct id128 instance, bool come);
+/* As `secrets_held` of the same. */
+void dispatch_secrets_held(void *data, const struct secrets_held *held);
 struct instance_table_adoption dispatch_adoption(struct agent *a);
 struct uplink_events dispatch_uplink(struct agent *a);
 

@@ -202,6 +202,15 @@ void dispatch_turn(void *data, struct id128 instance, bool come)
     dispatch_arm(a);
 }
 
+void dispatch_secrets_held(void *data, const struct secrets_held *held)
+{
+    struct agent *a = data;
+    const struct message m = {.type = MESSAGE_SECRETS_HELD, .secrets_held = *held};
+    if (a->secrets_peer != 0 && a->secrets_peer == agent_core_leader(a->core) && !a->stopping) {
+        (void)uplink_send(a->uplink, a->secrets_peer, &m);
+    }
+}
+
 /* ---- Connections to schedulers ---- */
 
 static void on_peer_open(void *data, uint64_t peer, const char *name)
@@ -287,6 +296,14 @@ static void secrets_take(struct agent *a, uint64_t peer, const struct message *m
     snapshots_secrets(a->snapshots, &m->agent_secrets);
 }
 
+static void secrets_update_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (is_leaders(a, peer, m)) {
+        a->secrets_peer = peer;
+        instance_table_update_secrets(a->instances, &m->secrets_update);
+    }
+}
+
 /* An order may end after the agent has begun to stop. */
 static bool order_send(void *data, uint64_t peer, const struct message *m)
 {
@@ -343,6 +360,7 @@ static const struct route {
     {MESSAGE_LOGS, logs_take},
     {MESSAGE_ISOLATION_CHECK, isolation_check_take},
     {MESSAGE_AGENT_SECRETS, secrets_take},
+    {MESSAGE_SECRETS_UPDATE, secrets_update_take},
     {MESSAGE_SNAPSHOT_ORDER, snapshot_order_take},
     {MESSAGE_METRICS_QUERY, metrics_answer},
     {MESSAGE_START, start_take},

@@ -44,6 +44,7 @@ skep_program(skep
     verb_restore.c
     verb_result.c
     verb_run.c
+    verb_secret.c
     verb_snapshot.c
     verb_spawn.c
     verb_token.c

@@ -242,6 +242,7 @@ static struct status count_all(struct backup_file *f, const struct core *core, s
                                  .tokens = HASH_COUNT(c->tokens),
                                  .revoked = HASH_COUNT(c->revoked),
                                  .keys = c->keys.count,
+                                 .secrets = HASH_COUNT(c->secrets.secrets),
                                  .jobs = HASH_COUNT(c->jobs.jobs),
                                  .cluster_version = catalog_cluster_version(c),
                                  .held = catalog_setting_find(c, HOLD_SETTING, NULL) != NULL};

@@ -16,7 +16,7 @@ struct backup_set;
 /* What a backup would bring back. */
 struct backup_summary {
     uint64_t functions, revisions, nodes, settings, schedulers, keys, schedules, tokens, revoked;
-    uint64_t jobs, queued, done, dead, canceled, payload_refs;
+    uint64_t secrets, jobs, queued, done, dead, canceled, payload_refs;
     uint32_t cluster_version;  /* that the cluster had */
     bool held;                 /* its work was */
     uint64_t missing_payloads; /* of them, not in the file: they had been dropped meanwhile */

@@ -5,6 +5,7 @@
 #include "cli/renewal.h"
 #include "cli/standard_output.h"
 #include "cli/syntax.h"
+#include "cli/verb_secret.h"
 
 #include "common/check.h"
 #include "common/log.h"
@@ -33,7 +34,7 @@ static const struct option_row option_rows[] = {
     {"data", 'd', 's', offsetof(struct options, data), "the payload; for dev: the data folder",
      "TEXT|DIR"},
     {"file", 'f', 's', offsetof(struct options, file),
-     "the payload is this file; - is standard input", "FILE"},
+     "the payload or the secret is this file; - is standard input", "FILE"},
     {"timeout", 't', 's', offsetof(struct options, timeout),
      "how long a call, an attempt or the waiting may take, as 500ms, 30s, 5m", "TIME"},
     {"cluster", 0, 's', offsetof(struct options, cluster), "the cluster's name", "NAME"},
@@ -212,6 +213,14 @@ static const struct verb_row verbs[] = {
      "delete an image that no current revision uses"},
     {"image", "gc", verb_image_gc, 0, 0, "", "context output",
      "forget superseded versions that nothing uses, and chunks that nothing names"},
+    {"secret", "set", verb_secret_set, 1, 1, "NAME", "context output file",
+     "make the content of --file the next version of a secret"},
+    {"secret", "list", verb_secret_list, 0, 1, "[NAME]", "context output watch sort",
+     "list secrets, or the versions of one; never a value"},
+    {"secret", "status", verb_secret_status, 0, 1, "[NAME]", "context output watch sort",
+     "list which versions of secrets instances have"},
+    {"secret", "delete", verb_secret_delete, 1, 1, "NAME", "context output yes",
+     "delete a secret that no current revision uses"},
     {"node", "list", verb_node_list, 0, 0, "", "context output watch sort", "list nodes"},
     {"node", "show", verb_node_show, 1, 1, "NAME", "context output watch", "show one node"},
     {"node", "cordon", verb_node_cordon, 1, 1, "NAME", "context output reason",

@@ -245,6 +245,7 @@ static void print(const struct cli *cli, const struct backup_file *f)
             uint64_t value;
         } rows[] = {{"functions", s->functions},
                     {"revisions", s->revisions},
+                    {"secrets", s->secrets},
                     {"queued", s->queued},
                     {"done", s->done},
                     {"dead", s->dead},

@@ -4,6 +4,7 @@
 #include "cli/start_wait.h"
 
 #include "common/function/manifest_load.h"
+#include "common/function/manifest_secrets.h"
 #include "common/function/package.h"
 #include "common/mem.h"
 #include "common/store/chunks.h"
@@ -79,6 +80,16 @@ static struct schedule_spec *schedules_of(struct arena *a, const struct manifest
     return out;
 }
 
+static struct secret_use *secrets_of(struct arena *a, const struct manifest *m)
+{
+    struct secret_use *out = mem_must(arena_zalloc(a, m->secrets_count, sizeof *out));
+    for (size_t i = 0; i < m->secrets_count; i++) {
+        const struct manifest_secret *s = &m->secrets[i];
+        out[i] = (struct secret_use){.name = s->name.text, .version = s->version, .env = s->env};
+    }
+    return out;
+}
+
 static struct function_spec spec_of(struct deployment *d)
 {
     const struct manifest *m = &d->manifest;
@@ -104,6 +115,8 @@ static struct function_spec spec_of(struct deployment *d)
         .stop_grace_ms = m->stop_grace_ms == MANIFEST_STOP_GRACE_MS_DEFAULT ? 0 : m->stop_grace_ms,
         .env = pairs_of(&d->arena, m->env, m->env_count),
         .env_count = m->env_count,
+        .secrets = secrets_of(&d->arena, m),
+        .secrets_count = m->secrets_count,
         .require = pairs_of(&d->arena, m->require, m->require_count),
         .require_count = m->require_count,
         .prefer = pairs_of(&d->arena, m->prefer, m->prefer_count),
@@ -494,6 +507,19 @@ static void tell_of_requirements(const struct manifest *m, const char *folder)
     }
 }
 
+static void tell_of_passwords(const struct manifest *m)
+{
+    for (size_t i = 0; i < m->env_count; i++) {
+        const char *key = m->env[i].key;
+        if (m->env[i].value[0] != '\0' && variable_sounds_secret(key)) {
+            (void)fprintf(stderr,
+                          "env.%s sounds like a secret, and env is neither rotated nor masked in "
+                          "logs; skep secret set NAME, then secrets: [{name: NAME, env: %s}]\n",
+                          key, key);
+        }
+    }
+}
+
 int verb_deploy(struct cli *cli)
 {
     struct deployment d = {.cli = cli, .package = {.fd = -1}};
@@ -505,6 +531,7 @@ int verb_deploy(struct cli *cli)
         code = code == CLI_DENIED ? CLI_FAILED : code;
     } else {
         tell_of_requirements(&d.manifest, cli->args[0]);
+        tell_of_passwords(&d.manifest);
         d.client = cli_connect(cli, &code);
         if (d.client != NULL) {
             code = send_deploy(&d);

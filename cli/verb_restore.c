@@ -254,9 +254,27 @@ static bool version_fits(struct restore_run *r)
     return rose;
 }
 
+/* The cluster itself refuses, but only once the other pieces lie in its log as they are. */
+static bool seals_secrets(struct restore_run *r)
+{
+    struct arena a = {0};
+    struct records keys;
+    bool sealed = r->file.summary.secrets == 0;
+    if (!sealed && cli_records(r->cli, r->client, "keys", "", &a, &keys, &r->code)) {
+        sealed = keys.rows_count > 0;
+        if (!sealed) {
+            r->code = cli_fail(status_of(STATUS_UNSUPPORTED),
+                               "the backup has secrets, which need a sealed cluster: name a key in "
+                               "seal.cluster_key of every scheduler (skep key list shows it)");
+        }
+    }
+    arena_close(&a);
+    return sealed;
+}
+
 static bool run(struct restore_run *r)
 {
-    if (!version_fits(r) || !prepare(r) || !state_put(r)) {
+    if (!version_fits(r) || !seals_secrets(r) || !prepare(r) || !state_put(r)) {
         return false;
     }
     bool stale = r->payloads_begun != 0 && time(NULL) - r->payloads_begun > PAYLOADS_FRESH_S;

@@ -5,6 +5,7 @@ add_subdirectory(sentry)
 skep_library(cell_builder
   SOURCES
     agent_channel.c
+    cell_secrets.c
     clock.c
     confine.c
     launch.c

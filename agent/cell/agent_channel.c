@@ -98,10 +98,8 @@ void agent_channel_receive(struct agent_channel *c, bool *stop, bool *kill)
 {
     for (int i = 0; i < PACKETS_PER_TURN_MAX && c->agent_fd >= 0; i++) {
         uint8_t packet[2];
-        ssize_t size = recv(c->agent_fd, packet, sizeof packet, MSG_DONTWAIT);
-        if (size < 0 && errno == EINTR) {
-            continue;
-        }
+        struct fd_packet with;
+        ssize_t size = fd_packet_receive(c->agent_fd, packet, sizeof packet, MSG_DONTWAIT, &with);
         if (size < 0 && (errno == EAGAIN || errno == EWOULDBLOCK)) {
             return;
         }
@@ -109,10 +107,28 @@ void agent_channel_receive(struct agent_channel *c, bool *stop, bool *kill)
             *stop = true;
         } else if (size == 1 && packet[0] == CELL_KILL) {
             *kill = true;
+        } else if (size == 1 && packet[0] == CELL_SECRETS && with.fds_count == 1 &&
+                   c->secrets != NULL) {
+            const struct cell_event answer = c->secrets(c->secrets_data, with.fds[0]);
+            agent_channel_tell(c, &answer);
         } else {
             agent_drop(c); /* The end, or not one of ours. */
         }
+        fd_packet_close(&with);
     }
+}
+
+struct status agent_channel_await_secrets(struct agent_channel *c, int *fd, struct errmsg *msg)
+{
+    uint8_t packet = 0;
+    struct fd_packet with;
+    ssize_t size = fd_packet_receive(c->agent_fd, &packet, sizeof packet, 0, &with);
+    if (size != 1 || packet != CELL_SECRETS || with.fds_count != 1) {
+        fd_packet_close(&with);
+        return status_fail(msg, STATUS_CANCELED, "the agent sent none");
+    }
+    *fd = with.fds[0];
+    return status_ok();
 }
 
 void agent_channel_tell(struct agent_channel *c, const struct cell_event *event)

@@ -14,6 +14,10 @@ struct agent_channel {
     int channel_fd;
     bool started;
     struct cell_event started_event;
+    /* Takes the memory file of a CELL_SECRETS, borrowed, and returns the answer. NULL: no such
+     * packet is taken. */
+    struct cell_event (*secrets)(void *data, int fd);
+    void *secrets_data;
 };
 
 /* Serves agent_fd (or -1), a connection that exists already; channel_fd is the agent's end of the
@@ -25,6 +29,9 @@ NODISCARD struct status agent_channel_listen(struct agent_channel *c, struct err
 void agent_channel_accept(struct agent_channel *c);
 /* Receives the agent's packets; *stop and *kill are set when the agent asks for that. */
 void agent_channel_receive(struct agent_channel *c, bool *stop, bool *kill);
+/* Waits for the next packet, which must be CELL_SECRETS; *fd is the caller's. CANCELED. */
+NODISCARD struct status agent_channel_await_secrets(struct agent_channel *c, int *fd,
+                                                    struct errmsg *msg);
 /* Sends the event, if an agent is there. STARTED is kept for later agents too. */
 void agent_channel_tell(struct agent_channel *c, const struct cell_event *event);
 void agent_channel_close(struct agent_channel *c);

@@ -43,7 +43,7 @@ static bool allow_group(int ruleset, const struct cgroup_place *p)
            landlock_allow(ruleset, p->fd, RIGHTS_GROUP);
 }
 
-static bool landlock(int folder_fd, const struct cgroup *g)
+static bool landlock(int folder_fd, int secrets_fd, const struct cgroup *g)
 {
     int abi = landlock_abi();
     if (abi == 0) {
@@ -53,7 +53,8 @@ static bool landlock(int folder_fd, const struct cgroup *g)
     if (ruleset < 0) {
         return false;
     }
-    if (!landlock_allow(ruleset, folder_fd, RIGHTS_FOLDER)) {
+    if (!landlock_allow(ruleset, folder_fd, RIGHTS_FOLDER) ||
+        (secrets_fd >= 0 && !landlock_allow(ruleset, secrets_fd, RIGHTS_FOLDER))) {
         return false;
     }
     for (size_t i = 0; i < g->count; i++) {
@@ -67,7 +68,8 @@ static bool landlock(int folder_fd, const struct cgroup *g)
 /* What is left to do needs no capability: the folder and the groups belong to our user, and the
  * cell's user namespace is owned by it, which suffices to signal process 1 (user_namespaces(7)).
  * The exception is a group right below the top of a v1 hierarchy: removing it takes `kept`. */
-struct status confine(int folder_fd, const struct cgroup *g, uint64_t kept, struct errmsg *msg)
+struct status confine(int folder_fd, int secrets_fd, const struct cgroup *g, uint64_t kept,
+                      struct errmsg *msg)
 {
     unsigned long cap = 0;
     while (cap < 64 && prctl(PR_CAPBSET_DROP, cap, 0, 0, 0) == 0) {
@@ -78,7 +80,7 @@ struct status confine(int folder_fd, const struct cgroup *g, uint64_t kept, stru
         prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) != 0) {
         return status_fail(msg, STATUS_IO, "step skep-cell's own privileges: %s", strerror(errno));
     }
-    if (!landlock(folder_fd, g)) {
+    if (!landlock(folder_fd, secrets_fd, g)) {
         return status_fail(msg, STATUS_IO, "step landlock: %s", strerror(errno));
     }
     return status_ok();

@@ -28,6 +28,7 @@
 enum {
     OUTSIDE_UID_DEFAULT = 65534,
     CELL_OOM_SCORE = 500,
+    SECRETS_FOLDER_MS = 10000,
     STACK_BYTES = 128 << 10, /* of process 1, before it has its own */
 };
 
@@ -454,7 +455,7 @@ static bool blank_fits(const struct cell_spec *blank, const struct cell_spec *sp
 {
     bool fits = strcmp(blank->root, spec->root) == 0 && strcmp(blank->etc, spec->etc) == 0 &&
                 strcmp(blank->cgroup, spec->cgroup) == 0 && netns_fits(blank, spec) &&
-                blank->uid == spec->uid && blank->gpu == spec->gpu &&
+                blank->uid == spec->uid && blank->gpu == spec->gpu && spec->secret_files == 0 &&
                 blank->walls_not_needed == spec->walls_not_needed && blank->devices_count == 0 &&
                 spec->devices_count == 0 && blank->mounts_count == spec->mounts_count;
     for (size_t i = 0; fits && i < spec->mounts_count; i++) {
@@ -519,6 +520,25 @@ static struct status order_send(struct launched *l, const struct launch_order *o
                                                                : step_fail(msg, "go", error);
 }
 
+struct status launch_secrets_folder(const struct launched *l, int *fd, struct errmsg *msg)
+{
+    char packet = 0;
+    struct fd_packet with;
+    struct pollfd polls[] = {{.fd = l->order_fd, .events = POLLIN},
+                             {.fd = l->pidfd, .events = POLLIN}};
+    while (poll(polls, 2, SECRETS_FOLDER_MS) < 0 && errno == EINTR) {
+    }
+    if (fd_packet_receive(l->order_fd, &packet, 1, MSG_DONTWAIT, &with) == 1 &&
+        packet == WALLS_SECRETS && with.fds_count == 1) {
+        *fd = with.fds[0];
+        return status_ok();
+    }
+    fd_packet_close(&with);
+    launch_why(l, msg);
+    return msg->text[0] != '\0' ? status_of(STATUS_IO)
+                                : status_fail(msg, STATUS_IO, "step secrets: no folder was made");
+}
+
 struct status launch_limit(const struct cell_spec *spec, struct cgroup *cgroup, struct errmsg *msg)
 {
     if (cgroup->count == 0) {
@@ -543,6 +563,9 @@ struct status launch_go(struct launched *l, const struct launch_order *order, st
     struct status s = launch_limit(order->spec, cgroup, msg);
     if (status_is_ok(s) && order->blank != NULL) {
         s = blank_change(l, order, &covers, msg);
+    } else if (status_is_ok(s) && order->spec->secrets_follow != 0) { /* Variables have come. */
+        s = status_prefix(msg, plan_change(&l->plan, order->spec, order->spec, NULL, 0, msg),
+                          "step plan");
     }
     if (status_is_ok(s)) {
         s = order_send(l, order, &covers, msg);

@@ -35,6 +35,11 @@ NODISCARD struct status launch(const struct cell_spec *spec, int channel_fd, str
 NODISCARD struct status launch_limit(const struct cell_spec *spec, struct cgroup *cgroup,
                                      struct errmsg *msg);
 
+/* Waits until process 1 of a cell with secret_files has made their folder; *fd, a writable mount of
+ * it, is the caller's. On failure the message says why process 1 has ended. */
+NODISCARD struct status launch_secrets_folder(const struct launched *l, int *fd,
+                                              struct errmsg *msg);
+
 /* The cell that process 1 is to become. */
 struct launch_order {
     const struct cell_spec *spec;

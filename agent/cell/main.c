@@ -8,6 +8,7 @@
  *
  * Single-threaded from start to end. */
 #include "agent/cell/agent_channel.h"
+#include "agent/cell/cell_secrets.h"
 #include "agent/cell/common/instance_folder.h"
 #include "agent/cell/confine.h"
 #include "agent/cell/launch.h"
@@ -46,6 +47,7 @@ struct cell {
     int folder_fd;
     struct launched launched;
     struct logring log;
+    struct cell_secrets secrets;
     struct cgroup cgroup;
     struct cell_event event;
     uint64_t kept; /* capabilities that sleep until the control group goes */
@@ -140,7 +142,29 @@ static struct status watch_begin(struct cell *c, struct supervisor *s, struct er
     TRY(cgroup_watch_oom(&c->cgroup, &s->oom_fd, &s->oom_events, msg));
     bool needed = geteuid() == 0 && cgroup_close_needs_override(&c->cgroup);
     c->kept = needed ? 1ULL << CAP_DAC_OVERRIDE : 0;
-    return confine(c->folder_fd, &c->cgroup, c->kept, msg);
+    int secrets_fd = c->secrets.has_folder ? c->secrets.folder_fd : -1;
+    return confine(c->folder_fd, secrets_fd, &c->cgroup, c->kept, msg);
+}
+
+/* While process 1 waits to become the program: the sentry has its memory by then, and never has the
+ * values in it. */
+static struct status secrets_begin(struct cell *c, struct errmsg *msg)
+{
+    c->agent.secrets = cell_secrets_update;
+    c->agent.secrets_data = &c->secrets;
+    if (c->spec.secret_files != 0 && !c->was_blank) {
+        int folder_fd;
+        TRY(launch_secrets_folder(&c->launched, &folder_fd, msg));
+        TRY(status_prefix(msg, cell_secrets_folder(&c->secrets, folder_fd, msg), "step secrets"));
+        TRY(status_prefix(msg, cell_secrets_keep_user(&c->secrets, msg), "step secrets"));
+    }
+    if (c->spec.secrets_follow == 0) {
+        return status_ok();
+    }
+    AUTO_CLOSE int fd = -1;
+    struct status s = agent_channel_await_secrets(&c->agent, &fd, msg);
+    s = status_is_ok(s) ? cell_secrets_begin(&c->secrets, fd, &c->spec, msg) : s;
+    return status_prefix(msg, s, "step secrets");
 }
 
 static struct status cell_go(struct cell *c, struct errmsg *msg)
@@ -173,12 +197,14 @@ static struct status cell_run(struct cell *c, struct errmsg *msg)
     /* The agent must see the end of the channel when the runner ends. */
     cleanup_close(&c->runner_fd);
     c->runner_fd = -1;
+    TRY(secrets_begin(c, msg));
     TRY(cell_go(c, msg));
     TRY(folder_settle(c, msg));
     struct supervisor s = {
         .spec = &c->spec,
         .agent = &c->agent,
         .log = &c->log,
+        .mask = &c->secrets.mask,
         .cgroup = &c->cgroup,
         .cell = c->launched,
         .oom_fd = -1,
@@ -226,6 +252,7 @@ static void cell_end(struct cell *c)
     agent_channel_close(&c->agent);
     buffer_close(&json);
     logring_close(&c->log);
+    cell_secrets_close(&c->secrets);
 }
 
 /* A blank cell that will not be one: what was made for it goes. */

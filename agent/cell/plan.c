@@ -12,7 +12,7 @@
 #include <sys/resource.h>
 
 enum { INODE_BYTES = 4096, INODES_MIN = 1024, INODES_MAX = 65536, NPROC_SLACK = 16 };
-enum { STACK_BYTES = 8 << 20, SIGNALS_MAX = 1024, TMP_MODE = 01777 };
+enum { STACK_BYTES = 8 << 20, SIGNALS_MAX = 1024, TMP_MODE = 01777, SECRETS_MODE = 0700 };
 
 /* Steps, text and words, one behind the other. */
 enum {
@@ -218,6 +218,12 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
     for (size_t i = 0; i < spec->mounts_count; i++) {
         add_attach(b, spec->mounts[i].target, trees->mounts[i],
                    facts->mount_is_file[i] ? STEP_TARGET_FILE : 0);
+    }
+    if (spec->secret_files != 0) {
+        add_parents(b, CELL_SECRETS_FOLDER "/");
+        add(b, (struct step){.kind = STEP_SECRETS,
+                             .path = CELL_SECRETS_FOLDER,
+                             .text = tmpfs_options(b, CELL_SECRETS_BYTES, SECRETS_MODE)});
     }
     add_dev(b, spec, trees);
     add(b, (struct step){.kind = STEP_DIR, .path = "/tmp"});

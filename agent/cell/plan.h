@@ -15,6 +15,7 @@
 #define AGENT_CELL_PLAN_H
 
 #include "agent/cell/common/cell.h"
+#include "common/function/manifest_limits.h"
 
 enum {
     PLAN_STEPS_MAX = 2048,
@@ -22,7 +23,8 @@ enum {
     PLAN_DEVICES_MAX = 8 + CELL_DEVICES_MAX,
     PLAN_TREES_MAX = PLAN_ENTRIES_MAX + CELL_MOUNTS_MAX + PLAN_DEVICES_MAX,
     PLAN_TEXT_BYTES_MAX = 256 << 10,
-    PLAN_WORDS_BYTES_MAX = CELL_SPEC_BYTES_MAX + (CELL_ARGS_MAX + CELL_ENV_MAX + 2) * 8,
+    PLAN_WORDS_BYTES_MAX = CELL_SPEC_BYTES_MAX + (CELL_ARGS_MAX + CELL_ENV_MAX + 2) * 8 +
+                           MANIFEST_SECRETS_MAX * (SECRET_VARIABLE_BYTES_MAX + 256),
     PLAN_COVERS_MAX = 2,
     CELL_FILES_DEFAULT = 1024,
 };
@@ -41,6 +43,7 @@ enum {
     X(FILE, "write file")                                                                          \
     X(ATTACH, "mount")                                                                             \
     X(TMPFS, "mount tmpfs")                                                                        \
+    X(SECRETS, "mount tmpfs")                                                                      \
     X(PROC, "mount proc")                                                                          \
     X(DROP_OLD_ROOT, "detach old root")                                                            \
     X(ROOT_READONLY, "read-only root")                                                             \

@@ -71,19 +71,23 @@ static bool path_is_target(const struct cell_spec *spec, const char *path)
             return true;
         }
     }
-    return false;
+    return spec->secret_files != 0 && strcmp(path, CELL_SECRETS_FOLDER) == 0;
+}
+
+static bool is_above(const char *path, const char *target)
+{
+    size_t size = strlen(path);
+    return strncmp(target, path, size) == 0 && target[size] == '/';
 }
 
 static bool path_is_above_target(const struct cell_spec *spec, const char *path)
 {
-    size_t size = strlen(path);
     for (size_t i = 0; i < spec->mounts_count; i++) {
-        const char *target = spec->mounts[i].target;
-        if (strncmp(target, path, size) == 0 && target[size] == '/') {
+        if (is_above(path, spec->mounts[i].target)) {
             return true;
         }
     }
-    return false;
+    return spec->secret_files != 0 && is_above(path, CELL_SECRETS_FOLDER);
 }
 
 static struct status add(struct scan *s, enum entry_kind kind, const char *path, const char *source,

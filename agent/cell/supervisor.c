@@ -138,6 +138,11 @@ static void log_refill(struct supervisor *s, uint64_t now_us)
     }
 }
 
+static void log_put(void *log, struct bytes data)
+{
+    logring_write(log, data);
+}
+
 /* Moves one chunk; false when there was none. */
 static bool log_pump(struct supervisor *s)
 {
@@ -151,7 +156,7 @@ static bool log_pump(struct supervisor *s)
         s->cell.log_fd = -1;
         return false;
     }
-    logring_write(s->log, bytes_of(chunk, (size_t)size));
+    logmask_write(s->mask, bytes_of(chunk, (size_t)size), log_put, s->log);
     s->log_budget -= size;
     return true;
 }
@@ -267,6 +272,7 @@ static void on_end(struct supervisor *s)
         }
     }
     log_drain(s);
+    logmask_end(s->mask, log_put, s->log);
     say_limits(s);
     say_end(s, &info);
     say_pids(s);

@@ -10,6 +10,7 @@
 
 #include "agent/cell/agent_channel.h"
 #include "agent/cell/common/cell.h"
+#include "agent/cell/common/logmask.h"
 #include "agent/cell/common/logring.h"
 #include "agent/cell/launch.h"
 
@@ -25,6 +26,7 @@ struct supervisor {
     const struct cell_spec *spec;
     struct agent_channel *agent;
     struct logring *log;
+    struct logmask *mask; /* what comes to the log passes it */
     struct cgroup *cgroup;
     struct launched cell;
     int oom_fd;

@@ -201,6 +201,24 @@ static int do_TMPFS(struct builder *b, const struct step *s)
     return errno_of(mount("tmpfs", s->path, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, s->text));
 }
 
+/* skep-cell gets a mount of its own, which stays writable. */
+static int do_SECRETS(struct builder *b, const struct step *s)
+{
+    const char packet = WALLS_SECRETS;
+    struct mount_attr attributes = {.attr_set = MOUNT_ATTR_RDONLY};
+    int error = do_TMPFS(b, s);
+    int fd = error != 0 ? -1 : open_tree(AT_FDCWD, s->path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+    if (fd < 0) {
+        return error != 0 ? error : errno;
+    }
+    error = errno_of(mount_setattr(AT_FDCWD, s->path, 0, &attributes, sizeof attributes));
+    if (error == 0) {
+        error = fd_packet_send(b->w->order_fd, bytes_of(&packet, 1), &fd, 1);
+    }
+    (void)close(fd);
+    return error;
+}
+
 static int do_PROC(struct builder *b, const struct step *s)
 {
     (void)b;

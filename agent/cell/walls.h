@@ -3,6 +3,7 @@
  *
  * Two packets come to it: WALLS_GO when the parent has written its maps and limits, for the first
  * part of the plan; then, for the second, the plan as it is by now, with the descriptors it needs.
+ * Between them a cell with secret files sends WALLS_SECRETS back, with a mount of their folder.
  *
  * The report pipe, read by the parent:
  *     a struct walls_report   a step failed; the process ends
@@ -17,7 +18,7 @@
 #include "agent/cell/filter/filter.h"
 #include "agent/cell/plan.h"
 
-enum { WALLS_READY = 'X', WALLS_GO = 'g', WALLS_PATH_BYTES_MAX = 160 };
+enum { WALLS_READY = 'X', WALLS_GO = 'g', WALLS_SECRETS = 's', WALLS_PATH_BYTES_MAX = 160 };
 
 struct walls_report {
     uint32_t step; /* enum step_kind */

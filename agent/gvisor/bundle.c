@@ -10,6 +10,7 @@
 #include <jansson.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -246,6 +247,21 @@ static struct status etc_put(int root_fd, const struct cell_spec *spec, struct e
     return file_put(root_fd, "/etc/hosts", hosts, msg);
 }
 
+/* Of what is bound runsc looks at the machine's file at each use, so it sees a new version. */
+static struct status secrets_put(int root_fd, const struct cell_spec *spec, struct config *c,
+                                 struct errmsg *msg)
+{
+    char source[PATH_MAX];
+    if (spec->secret_files == 0) {
+        return status_ok();
+    }
+    if (realpath(BUNDLE_SECRETS, source) == NULL) {
+        return point_fail(msg, BUNDLE_SECRETS, errno);
+    }
+    bind_add(c, source, CELL_SECRETS_FOLDER);
+    return point_make(root_fd, CELL_SECRETS_FOLDER, ENTRY_DIR, NULL, msg);
+}
+
 static struct status all_put(int root_fd, const struct cell_spec *spec, struct config *c,
                              struct errmsg *msg)
 {
@@ -258,6 +274,7 @@ static struct status all_put(int root_fd, const struct cell_spec *spec, struct c
     root_scan_close(&scan);
     TRY(s);
     TRY(etc_put(root_fd, spec, msg));
+    TRY(secrets_put(root_fd, spec, c, msg));
     return mounts_put(root_fd, spec, c, msg);
 }
 

@@ -15,6 +15,9 @@
 /* Process 1 of the sandbox, which becomes the runner (launcher.c). */
 #define BUNDLE_LAUNCHER "/opt/skep/skep-gvisor-launcher"
 
+/* Below the working directory: what becomes CELL_SECRETS_FOLDER. */
+#define BUNDLE_SECRETS "secrets"
+
 enum { BUNDLE_USER = 1000, BUNDLE_FILES_DEFAULT = 1024 };
 
 /* Makes rootfs/ in the working directory, and appends the text of config.json. *binds gets paths of

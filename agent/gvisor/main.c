@@ -9,6 +9,7 @@
  *
  * Single-threaded from start to end. */
 #include "agent/cell/agent_channel.h"
+#include "agent/cell/cell_secrets.h"
 #include "agent/cell/common/instance_folder.h"
 #include "agent/gvisor/checkpoint.h"
 #include "agent/gvisor/probe.h"
@@ -49,6 +50,7 @@ struct instance {
     struct cell_spec spec;
     struct agent_channel agent;
     struct logring log;
+    struct cell_secrets secrets;
     struct cgroup cgroup;
     struct cell_event event;
     int image_fd; /* of one that is restored; else -1 */
@@ -81,6 +83,23 @@ static int image_take(struct fd_packet *with)
     return fd;
 }
 
+static struct status secrets_begin(struct instance *i, struct errmsg *msg)
+{
+    AUTO_CLOSE int fd = -1;
+    i->agent.secrets = cell_secrets_update;
+    i->agent.secrets_data = &i->secrets;
+    if (i->spec.secret_files != 0) {
+        int folder_fd;
+        TRY(sandbox_secrets_folder(&folder_fd, msg));
+        TRY(cell_secrets_folder(&i->secrets, folder_fd, msg));
+    }
+    if (i->spec.secrets_follow == 0) {
+        return status_ok();
+    }
+    TRY(agent_channel_await_secrets(&i->agent, &fd, msg));
+    return cell_secrets_begin(&i->secrets, fd, &i->spec, msg);
+}
+
 static struct status instance_run(struct instance *i, struct instance_folder_packet *begin,
                                   int folder_fd, int agent_fd, struct errmsg *msg)
 {
@@ -91,6 +110,7 @@ static struct status instance_run(struct instance *i, struct instance_folder_pac
     i->image_fd = image_take(&begin->with);
     TRY(instance_folder_signals(&signal_fd, msg));
     TRY(instance_folder_log(folder_fd, &i->spec, &i->log, msg));
+    TRY(status_prefix(msg, secrets_begin(i, msg), "step secrets"));
     if (i->spec.restore != 0 && i->image_fd < 0) {
         return status_fail(msg, STATUS_INVALID, "step restore: the agent sent no snapshot");
     }
@@ -109,7 +129,7 @@ static struct status instance_run(struct instance *i, struct instance_folder_pac
     /* The agent must see the end of the channel when the sandbox ends. */
     (void)close(fd_steal(&runner_fd));
     cleanup_close(&i->image_fd);
-    logpump_init(&w.log, &i->log, w.sandbox.log_fd, watch_clock_us());
+    logpump_init(&w.log, &i->log, &i->secrets.mask, w.sandbox.log_fd, watch_clock_us());
     struct status watched = cgroup_watch_oom(&i->cgroup, &w.oom_fd, &w.oom_events, msg);
     if (!status_is_ok(watched)) {
         (void)kill(w.sandbox.pid, SIGKILL); /* Not yet reaped: the number is its own. */
@@ -151,6 +171,7 @@ static void instance_end(struct instance *i)
     }
     buffer_close(&json);
     logring_close(&i->log);
+    cell_secrets_close(&i->secrets);
     cell_spec_close(&i->spec);
 }
 

@@ -39,6 +39,7 @@ static struct status try_run(const struct cell_spec *spec, bool brief, struct er
     AUTO_CLOSE int theirs = pair[1];
     struct cgroup cgroup = {0};
     struct logring ring = {0};
+    struct logmask none = {.count = 0};
     struct watch w = {.spec = spec, .cgroup = &cgroup, .oom_fd = -1, .signal_fd = -1};
     TRY(logring_create(&ring, AT_FDCWD, "log", PROBE_LOG_BYTES, NULL, msg));
     struct status s = sandbox_start(spec, theirs, -1, &cgroup, &w.sandbox, msg);
@@ -48,7 +49,7 @@ static struct status try_run(const struct cell_spec *spec, bool brief, struct er
     }
     if (status_is_ok(s)) {
         w.born_us = watch_clock_us();
-        logpump_init(&w.log, &ring, w.sandbox.log_fd, w.born_us);
+        logpump_init(&w.log, &ring, &none, w.sandbox.log_fd, w.born_us);
         watch_run(&w);
         bool works = w.event.startup_us != 0 && w.event.end == CELL_END_EXIT && w.event.detail == 0;
         s = works ? s : status_fail(msg, STATUS_UNSUPPORTED, "%s", w.event.message);

@@ -264,6 +264,23 @@ static struct status start(const struct command *c, struct ends *e, int channel_
     return status_ok();
 }
 
+struct status sandbox_secrets_folder(int *fd, struct errmsg *msg)
+{
+    char options[96];
+    (void)snprintf(options, sizeof options, "mode=0700,size=%d,uid=%d,gid=%d", CELL_SECRETS_BYTES,
+                   BUNDLE_USER, BUNDLE_USER);
+    bool made =
+        (mkdir(BUNDLE_SECRETS, 0700) == 0 || errno == EEXIST) && unshare(CLONE_NEWNS) == 0 &&
+        mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) == 0 &&
+        mount("tmpfs", BUNDLE_SECRETS, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, options) == 0;
+    int folder = made ? open(BUNDLE_SECRETS, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    if (folder < 0) {
+        return status_fail(msg, status_from_errno(errno), "mount tmpfs: %s", strerror(errno));
+    }
+    *fd = folder;
+    return status_ok();
+}
+
 struct status sandbox_start(const struct cell_spec *spec, int channel_fd, int image_fd,
                             struct cgroup *cgroup, struct sandbox *out, struct errmsg *msg)
 {

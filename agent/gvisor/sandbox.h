@@ -38,6 +38,10 @@ struct sandbox {
     int log_fd; /* non-blocking: the function's standard output and error */
 };
 
+/* Mounts a file system in memory at BUNDLE_SECRETS, in a mount namespace that the caller enters for
+ * good and the sandbox inherits. *fd is the caller's. DENIED, IO. */
+NODISCARD struct status sandbox_secrets_folder(int *fd, struct errmsg *msg);
+
 /* Makes the bundle (bundle.h) in the working directory and runs it. channel_fd is borrowed, and so
  * is image_fd: of a sandbox that is to be restored (checkpoint.h), -1 for any other. On failure
  * nothing runs and *cgroup is empty; on success it is open and the caller's to close. The message

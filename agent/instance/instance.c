@@ -475,6 +475,8 @@ static bool client_read(struct instance *i)
                 i->exit = m.event;
                 i->exit_known = true;
                 exit_tell(i, &i->exit);
+            } else if (m.event.kind == CELL_EVENT_SECRETS) {
+                instance_secrets_taken(i, &m.event);
             }
             break;
         }
@@ -606,8 +608,10 @@ static struct status watch(struct instance *i, struct errmsg *msg)
 static struct status cell_get(struct instance *i, struct cell_process *process, struct errmsg *msg)
 {
     struct pool_cell *blank = &i->blank;
-    const struct cell_order order = {
-        .folder = i->folder, .spec_fd = i->spec_fd, .restore = i->restoring ? &i->files : NULL};
+    const struct cell_order order = {.folder = i->folder,
+                                     .spec_fd = i->spec_fd,
+                                     .restore = i->restoring ? &i->files : NULL,
+                                     .secrets_fd = i->secrets_fd >= 0 ? &i->secrets_fd : NULL};
     if (blank->process.pid != 0) {
         if (status_is_ok(cell_become(&blank->client, &order, msg))) {
             *process = blank->process;
@@ -760,7 +764,7 @@ void instance_reset(struct instance *i)
     i->process = (struct cell_process){.pid = 0};
     i->process_gone = i->end_asked = i->kill_sent = i->exit_known = i->closing = false;
     i->client_polled = i->process_polled = i->timer_open = i->channel_open = false;
-    i->parked = false;
+    i->parked = i->secrets_waiting = false;
     i->runner_pid = 0;
     i->cell_us = 0;
 }

@@ -57,7 +57,9 @@ struct instance {
     /* The instance is being restored, until its runner has taken up. `start` holds the
      * specification for a cold start, should the restore fail. */
     bool restoring;
-    int spec_fd; /* what its cell is made of, until the cell has it; -1: none */
+    int spec_fd;          /* what its cell is made of, until the cell has it; -1: none */
+    int secrets_fd;       /* its first secrets, likewise */
+    bool secrets_waiting; /* a standby was sent them: its runner hears RESTORED after the answer */
     struct cell_restore files;
     /* the devices of its snapshot, where the instance has others */
     char gpus_made[PARKED_TEXT_BYTES];
@@ -186,6 +188,17 @@ void instance_gpus_resume(struct instance *i);
 /* Ends the process that brings device memory back, and clears that state. */
 void instance_gpus_forget(struct instance *i);
 
+/* ---- instance_secrets.c ---- */
+/* Sets secrets_fd, where the instance is to begin with secrets. INVALID when the start lacks some;
+ * LIMIT, UNSUPPORTED, NOMEM, IO. */
+NODISCARD struct status instance_secrets_write(struct instance *i, const struct start *s,
+                                               struct errmsg *msg);
+/* Called when a start has taken a standby instance. True when it has secrets: its runner hears
+ * RESTORED only once they are in place. */
+bool instance_secrets_wait(struct instance *i);
+/* Called with its cell's CELL_EVENT_SECRETS. */
+void instance_secrets_taken(struct instance *i, const struct cell_event *e);
+
 /* ---- instance_start.c ---- */
 NODISCARD struct status instance_start_as(struct instance_table *t, const struct start *s,
                                           const struct instance_how *how, struct errmsg *msg);
@@ -218,7 +231,7 @@ void instance_free(struct instance *i);
 void instance_waits_forget(struct instance *i);
 /* Closes the descriptors of the instance's snapshot. */
 void instance_files_close(struct instance *i);
-/* Closes the specification. */
+/* Closes the specification and the secrets. */
 void instance_spec_close(struct instance *i);
 /* Notes the end of an instance; the loop reports it. Only the first code and message count. */
 void instance_end_soon(struct instance *i, enum status_code code, const char *message);

@@ -486,6 +486,16 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     return env_fill(p, s, place, msg);
 }
 
+bool spec_has_secret_files(const struct function_spec *spec)
+{
+    for (size_t i = 0; i < spec->secrets_count; i++) {
+        if (spec->secrets[i].env[0] == '\0') {
+            return true;
+        }
+    }
+    return false;
+}
+
 static struct status spec_write(struct spec_parts *p, const struct start *s,
                                 const struct instance_place *place, uint32_t uid, int *fd,
                                 struct errmsg *msg)
@@ -494,6 +504,8 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     p->spec.uid = uid;
     p->spec.walls_not_needed = place->walls_not_needed;
     p->spec.io_bps = place->io_bps;
+    p->spec.secret_files = spec_has_secret_files(s->spec);
+    p->spec.secrets_follow = place->secrets_follow;
     if (place->log_seal != NULL) {
         logring_seal_format(place->log_seal, p->spec.log_seal);
     }

@@ -58,8 +58,12 @@ struct instance_place {
     bool park;                           /* the runner is to say when it is ready for a snapshot */
     bool cpu_later;                      /* as in cell_spec */
     bool restore;                        /* process 1 is made from a snapshot */
+    bool secrets_follow;                 /* as in cell_spec */
     const struct logring_seal *log_seal; /* NULL: its log is plain */
 };
+
+/* Whether its cell has the folder for secrets. */
+bool spec_has_secret_files(const struct function_spec *spec);
 
 void instance_meta_of(const struct start *s, const char *cgroup, struct instance_meta *out);
 

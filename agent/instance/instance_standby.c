@@ -104,6 +104,8 @@ bool instance_table_take_standby(struct instance_table *t, const struct start *s
     i->begun_us = i->launched_us = instance_now_us();
     i->cell_us = 0;
     snapshots_used(t->config.snapshots, &s->revision);
-    instance_take_up(i);
+    if (!instance_secrets_wait(i)) {
+        instance_take_up(i);
+    }
     return true;
 }

@@ -196,7 +196,8 @@ static struct status place_choose(struct instance *i, const struct start *s, con
     char resolv[EGRESS_PATH_BYTES_MAX];
     net_paths(t, i->id, has_net, netns, resolv);
     const struct pool_kind kind = {.root = root, .resolves = resolv[0] != '\0', .has_net = has_net};
-    if (!i->gvisor && s->gpus_count == 0 && cell_pool_take(t->pool, &kind, &i->blank)) {
+    if (!i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
+        cell_pool_take(t->pool, &kind, &i->blank)) {
         (void)snprintf(cgroup, cgroup_size, "%s", i->blank.cgroup);
         *uid = i->blank.uid;
         return status_ok();
@@ -240,6 +241,8 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     char root[CELL_STRING_BYTES_MAX];
     net_paths(t, i->id, s->spec->egress_count > 0, netns, resolv);
     root_of(i, root);
+    instance_spec_close(i);
+    TRY(instance_secrets_write(i, s, msg));
     if (sealed) {
         TRY(log_keys_make(t->log_keys, &seal, msg));
     }
@@ -260,6 +263,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
         .park = i->park,
         .cpu_later = !i->own,
         .restore = i->restoring,
+        .secrets_follow = i->secrets_fd >= 0,
         .log_seal = sealed ? &seal : NULL,
     };
     i->meta.restored = i->restoring;
@@ -267,7 +271,6 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     if (i->own) {
         meta.revision = (struct digest){{0}};
     }
-    instance_spec_close(i);
     struct status written = instance_files_write(i->folder, s, &place, &meta, &i->spec_fd, msg);
     mem_wipe(&seal, sizeof seal);
     return written;

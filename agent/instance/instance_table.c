@@ -34,6 +34,7 @@ struct instance *instance_new(struct instance_table *t, struct id128 id)
     i->client.fd = -1;
     i->files = (struct cell_restore){-1, -1};
     i->spec_fd = -1;
+    i->secrets_fd = -1;
     i->origin = "cold";
     instance_folder(t, id, i->folder);
     HASH_ADD(hh, t->all, id, sizeof i->id, i);
@@ -109,6 +110,8 @@ void instance_spec_close(struct instance *i)
 {
     cleanup_close(&i->spec_fd);
     i->spec_fd = -1;
+    cleanup_close(&i->secrets_fd);
+    i->secrets_fd = -1;
 }
 
 void instance_free(struct instance *i)

@@ -94,6 +94,9 @@ struct instance_table_config {
      * as events are. NULL: nobody wants to know. */
     void (*turn)(void *data, struct id128 instance, bool come);
     void *turn_data;
+    /* Called with the answer to instance_table_update_secrets, as events are. May be NULL. */
+    void (*secrets_held)(void *data, const struct secrets_held *held);
+    void *secrets_data;
     bool cgroups;
     wall_set walls_not_needed; /* as in cell_spec, like io_bps */
     uint64_t io_bps;
@@ -190,6 +193,9 @@ NODISCARD struct status instance_table_unlock(const struct instance_table *t, st
                                               struct errmsg *msg);
 /* Takes what seals the logs of functions with `data_class: phi`, as the leader sends it. */
 void instance_table_secrets(struct instance_table *t, const struct agent_secrets *m);
+/* Hands a running instance its secrets anew. Where that fails no answer comes, and the leader asks
+ * again. */
+void instance_table_update_secrets(struct instance_table *t, const struct secrets_update *m);
 /* Removes logs that have been kept for long enough. Call it about once a second. */
 void instance_table_tick(struct instance_table *t);
 /* Calls fn for each instance with a cell, with the path of its control group ("" without). */

@@ -5,6 +5,7 @@ skep_library(skep_function
     egress_rule.c
     image_ref.c
     manifest.c
+    manifest_secrets.c
     zone.c
   LINK skep_common)
 

@@ -4,6 +4,7 @@
 #include "common/function/cron.h"
 #include "common/function/egress_rule.h"
 #include "common/function/image_ref.h"
+#include "common/function/manifest_secrets.h"
 #include "common/mem.h"
 #include "common/units.h"
 
@@ -205,6 +206,7 @@ void manifest_close(struct manifest *m)
         mem_free(m->schedules[i].zone_rule);
     }
     mem_free(m->schedules);
+    mem_free(m->secrets);
     mem_free(m->gpu_model);
     *m = (struct manifest){0};
 }
@@ -384,11 +386,10 @@ static struct status command_check(const struct manifest *m, struct errmsg *msg)
     return status_ok();
 }
 
-static struct status env_check(const struct text_pair *pair, struct errmsg *msg)
+struct status variable_name_check(const char *name, struct errmsg *msg)
 {
-    size_t key_size = strlen(pair->key);
-    size_t value_size = strlen(pair->value);
-    if (!identifier(pair->key, key_size)) {
+    size_t key_size = strlen(name);
+    if (!identifier(name, key_size)) {
         return status_fail(
             msg, STATUS_INVALID,
             "a variable's name holds letters, digits and '_' and does not start with a digit");
@@ -397,9 +398,16 @@ static struct status env_check(const struct text_pair *pair, struct errmsg *msg)
         return status_fail(msg, STATUS_LIMIT, "a variable's name has at most %d bytes",
                            MANIFEST_ENV_KEY_BYTES_MAX);
     }
-    if (strncmp(pair->key, "SKEP_", 5) == 0) {
+    if (strncmp(name, "SKEP_", 5) == 0) {
         return status_fail(msg, STATUS_INVALID, "names that start with SKEP_ are set by the agent");
     }
+    return status_ok();
+}
+
+static struct status env_check(const struct text_pair *pair, struct errmsg *msg)
+{
+    size_t value_size = strlen(pair->value);
+    TRY(variable_name_check(pair->key, msg));
     if (value_size > MANIFEST_ENV_VALUE_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "the value has %zu bytes, at most %d are allowed",
                            value_size, MANIFEST_ENV_VALUE_BYTES_MAX);
@@ -719,6 +727,7 @@ struct status manifest_check(const struct manifest *m, char key[MANIFEST_KEY_BYT
     TRY(egress_check(m, key, msg));
     TRY(snapshot_check(m, key, msg));
     TRY(envs_check(m, key, msg));
+    TRY(manifest_secrets_check(m, key, msg));
     return placement_check(m, key, msg);
 }
 
@@ -841,6 +850,11 @@ static struct status canonical(const struct manifest *m, struct buffer *out)
     /* Only where there are some, so that what needs none keeps its digest. */
     for (size_t i = 0; i < m->egress_count; i++) {
         TRY(put_text(out, "egress", m->egress[i]));
+    }
+    for (size_t i = 0; i < m->secrets_count; i++) {
+        TRY(put_text(out, "secret", m->secrets[i].name.text));
+        TRY(put_number(out, "version", m->secrets[i].version));
+        TRY(put_text(out, "variable", m->secrets[i].env));
     }
     if (m->gpu_count == 0) {
         return status_ok();

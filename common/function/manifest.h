@@ -149,6 +149,9 @@ void text_pairs_close(struct text_pair *pairs, size_t count);
  * message. */
 NODISCARD struct status label_check(const char *key, const char *value, struct errmsg *msg);
 
+/* Whether a manifest may set a variable of this name. INVALID or LIMIT with a message. */
+NODISCARD struct status variable_name_check(const char *name, struct errmsg *msg);
+
 /* Is every value within its bounds and do they fit together? The one validator: the loader and
  * whoever receives a manifest from a peer use it. On failure (INVALID, LIMIT) key holds the dotted
  * path of the faulty key as in skep.yaml ("scaling.max") and msg what is wrong with it, without the

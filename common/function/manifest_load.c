@@ -5,6 +5,7 @@
 #include "common/function/cron.h"
 #include "common/function/egress_rule.h"
 #include "common/function/image_ref.h"
+#include "common/function/manifest_secrets.h"
 #include "common/function/zone_file.h"
 #include "common/mem.h"
 
@@ -202,14 +203,12 @@ static const cyaml_schema_value_t manifest_schema = {
 
 /* ---- Keys whose effect this release does not have ---- */
 
-/* only: the one value that asks for what happens anyway; NULL: the key is refused whatever it says.
- * */
+/* only: the one value that asks for what happens anyway. */
 static const struct {
     const char *path;
     const char *only;
 } fixed[] = {
     {"scaling.buffer", "0"},
-    {"secrets", NULL},
 };
 
 static struct status fixed_check(const struct yamldoc *d, struct errmsg *msg)
@@ -218,10 +217,6 @@ static struct status fixed_check(const struct yamldoc *d, struct errmsg *msg)
         const struct yamlnode *n = yamldoc_find(d, fixed[i].path);
         if (n == NULL) {
             continue;
-        }
-        if (fixed[i].only == NULL) {
-            return yamldoc_fail(d, fixed[i].path, STATUS_UNSUPPORTED, msg,
-                                "not supported by this release");
         }
         if (n->kind != YAMLNODE_SCALAR) {
             return yamldoc_fail(d, fixed[i].path, STATUS_UNSUPPORTED, msg,
@@ -567,6 +562,69 @@ static struct status egress_take(const struct yamldoc *d, struct manifest *m, st
     return status_ok();
 }
 
+/* One key of a secret's mapping. */
+static struct status secret_key_take(const struct yamlnode *n, const char **name, uint64_t *version,
+                                     const char **env, struct errmsg *msg)
+{
+    bool given = n->kind == YAMLNODE_SCALAR && !n->empty && n->text[0] != '\0';
+    if (strcmp(n->key, "name") != 0 && strcmp(n->key, "version") != 0 &&
+        strcmp(n->key, "env") != 0) {
+        return status_fail(msg, STATUS_INVALID, "unknown key; there are name, version and env");
+    }
+    if (!given) {
+        return status_fail(msg, STATUS_INVALID, "must be a single value");
+    }
+    if (strcmp(n->key, "version") != 0) {
+        *(strcmp(n->key, "name") == 0 ? name : env) = n->text;
+        return status_ok();
+    }
+    TRY(unit_parse(UNIT_COUNT, n->text, strlen(n->text), version, msg));
+    return *version >= 1 && *version <= UINT32_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "is no version; they count from 1, and without one it is the newest");
+}
+
+/* A name, or a mapping with one. */
+static struct status secret_take(const struct yamldoc *d, const struct yamlnode *n,
+                                 struct manifest_secret *out, struct errmsg *msg)
+{
+    char path[YAMLDOC_PATH_BYTES];
+    const char *name = n->kind == YAMLNODE_SCALAR ? n->text : NULL, *env = "";
+    uint64_t version = 0;
+    for (const struct yamlnode *c = n->first; n->kind == YAMLNODE_MAP && c != NULL; c = c->next) {
+        (void)snprintf(path, sizeof path, "secrets[%u].%s", n->index, c->key);
+        TRY(yamldoc_blame(d, path, secret_key_take(c, &name, &version, &env, msg), msg));
+    }
+    (void)snprintf(path, sizeof path, "secrets[%u]", n->index);
+    if (name == NULL) {
+        return yamldoc_fail(d, path, STATUS_INVALID, msg,
+                            "must be a secret's name, or as {name: db, env: DATABASE_URL}");
+    }
+    return yamldoc_blame(d, path, manifest_secret_make(name, (uint32_t)version, env, out, msg),
+                         msg);
+}
+
+static struct status secrets_take(const struct yamldoc *d, struct manifest *m, struct errmsg *msg)
+{
+    const struct yamlnode *n = yamldoc_find(d, "secrets");
+    if (n == NULL || (n->kind == YAMLNODE_LIST && n->count == 0)) {
+        return status_ok();
+    }
+    if (n->kind != YAMLNODE_LIST) {
+        return yamldoc_fail(d, "secrets", STATUS_INVALID, msg,
+                            "must be a list of secrets' names, as [db]");
+    }
+    m->secrets = mem_zalloc(n->count, sizeof m->secrets[0]);
+    if (m->secrets == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    for (const struct yamlnode *c = n->first; c != NULL; c = c->next) {
+        TRY(secret_take(d, c, &m->secrets[m->secrets_count++], msg));
+    }
+    return status_ok();
+}
+
 static struct status runtime_take(const struct yamldoc *d, const struct raw_manifest *raw,
                                   struct manifest *m, struct errmsg *msg)
 {
@@ -639,6 +697,7 @@ static struct status manifest_fill(const struct yamldoc *d, const struct raw_man
     TRY(pairs_take(d, "env", MANIFEST_ENV_MAX, &m->env, &m->env_count, msg));
     TRY(placement_take(d, raw, m, msg));
     TRY(egress_take(d, m, msg));
+    TRY(secrets_take(d, m, msg));
     char key[MANIFEST_KEY_BYTES];
     return yamldoc_blame(d, key, manifest_check(m, key, msg), msg);
 }

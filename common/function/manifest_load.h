@@ -17,6 +17,7 @@
  *     stop_grace: 2s
  *     network: {egress: none}
  *     env: {KEY: value}
+ *     secrets: [db, {name: tls, version: 3}, {name: db, env: DATABASE_URL}]
  *     placement: {require: {disk: ssd}, prefer: {zone: a}, spread: rack, anti_affinity: [other],
  *                 priority: 5}
  *     data_class: internal

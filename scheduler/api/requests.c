@@ -23,6 +23,18 @@ static void on_register(struct server *s, struct session *from, const struct mes
     to_core(s, from, m);
 }
 
+/* Without a cluster key the value would lie in the log as it is. */
+static void on_secret_put(struct server *s, struct session *from, const struct message *m)
+{
+    if (seals_keyring(s) == NULL && core_is_leader(s->core)) {
+        session_reply(s, from, m->request, STATUS_UNSUPPORTED,
+                      "a secret needs a sealed cluster: skep key create FILE, and name that file "
+                      "in seal.cluster_key of every scheduler");
+    } else {
+        to_core(s, from, m);
+    }
+}
+
 static void on_admin(struct server *s, struct session *from, const struct message *m)
 {
     if (!seals_admin(s, from, m) && !members_admin(s, from, m) && !names_admin(s, from, m)) {
@@ -131,6 +143,8 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_CHUNK_DATA] = chunks_receive,
         [MESSAGE_DEPLOY] = deploys_receive,
         [MESSAGE_IMAGE_PUT] = image_put_receive,
+        [MESSAGE_SECRET_PUT] = on_secret_put,
+        [MESSAGE_SECRETS_HELD] = to_core,
         [MESSAGE_QUERY] = on_query,
         [MESSAGE_ADMIN] = on_admin,
         [MESSAGE_LOGS] = logs_receive,

@@ -41,6 +41,7 @@ skep_library(scheduler_core
     query_jobs.c
     query_nodes.c
     query_placement.c
+    query_secrets.c
     query_snapshots.c
     query_why.c
     reports.c
@@ -48,6 +49,7 @@ skep_library(scheduler_core
     retention_watch.c
     room.c
     room_plan.c
+    rotation.c
     rounds.c
     scale.c
     schedules.c

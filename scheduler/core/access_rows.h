@@ -37,6 +37,7 @@
     A(CHUNK_QUERY, "chunk_query", UPLOAD, SOMEWHERE, NONE)                                         \
     A(CHUNK_PUT, "chunk_put", UPLOAD, SOMEWHERE, NONE)                                             \
     A(DEPLOY, "deploy", FUNCTION_DEPLOY, SPEC, APPLIED)                                            \
+    A(SECRET_PUT, "secret_put", SECRET_WRITE, NAMED, APPLIED)                                      \
     A(IMAGE_PUT, "image_put", IMAGE_CHANGE, CLUSTER, APPLIED)                                      \
     A(LOGS, "logs", LOG_READ, LOGS, READ)                                                          \
     A(METRICS_QUERY, "metrics_query", METRICS_READ, CLUSTER, NONE)                                 \
@@ -61,6 +62,8 @@
     A(INVOCATION, "invocation", FUNCTION_READ, SOMEWHERE, NONE)                                    \
     A(DEAD, "dead", FUNCTION_READ, NAMED, NONE)                                                    \
     A(SCHEDULES, "schedules", FUNCTION_READ, NAMED, NONE)                                          \
+    A(SECRETS, "secrets", FUNCTION_READ, NAMED, NONE)                                              \
+    A(SECRET_STATUS, "secret_status", FUNCTION_READ, NAMED, NONE)                                  \
     A(IMAGES, "images", FUNCTION_READ, SOMEWHERE, NONE)                                            \
     A(IMAGE, "image", FUNCTION_READ, SOMEWHERE, NONE)                                              \
     A(NODES, "nodes", CLUSTER_READ, CLUSTER, NONE)                                                 \
@@ -96,6 +99,7 @@
     A(INVOCATION_CANCEL, "invocation.cancel", INVOCATION_CHANGE, OWN, APPLIED)                     \
     A(DEAD_REDRIVE, "dead.redrive", INVOCATION_CHANGE, INVOCATION, APPLIED)                        \
     A(DEAD_PURGE, "dead.purge", INVOCATION_CHANGE, INVOCATION, APPLIED)                            \
+    A(SECRET_DELETE, "secret.delete", SECRET_WRITE, NAMED, APPLIED)                                \
     A(IMAGE_DELETE, "image.delete", IMAGE_CHANGE, CLUSTER, APPLIED)                                \
     A(IMAGE_GC, "image.gc", IMAGE_CHANGE, CLUSTER, APPLIED)                                        \
     A(NODE_CORDON, "node.cordon", NODE_CHANGE, CLUSTER, APPLIED)                                   \

@@ -109,6 +109,16 @@ static struct status make_image_gc(const struct core *c, const struct admin *a, 
     return status_ok();
 }
 
+static struct status make_secret_delete(const struct core *c, const struct admin *a,
+                                        struct command *out, struct errmsg *msg)
+{
+    (void)c;
+    (void)msg;
+    out->type = COMMAND_SECRET_DELETE;
+    out->command_secret_delete.name = a->name;
+    return status_ok();
+}
+
 static struct status make_node_mode(const struct admin *a, uint32_t mode, struct command *out)
 {
     out->type = COMMAND_NODE_SET;
@@ -283,6 +293,7 @@ static const admin_make actions[ACTION_COUNT_] = {
     [ACTION_FUNCTION_ROLLBACK] = make_function_rollback,
     [ACTION_IMAGE_DELETE] = make_image_delete,
     [ACTION_IMAGE_GC] = make_image_gc,
+    [ACTION_SECRET_DELETE] = make_secret_delete,
     [ACTION_NODE_CORDON] = make_node_cordon,
     [ACTION_NODE_UNCORDON] = make_node_uncordon,
     [ACTION_NODE_DRAIN] = make_node_drain,

@@ -246,6 +246,12 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
         }
         break;
     }
+    case MESSAGE_SECRET_PUT:
+        rotation_put(c, now, peer, m);
+        break;
+    case MESSAGE_SECRETS_HELD:
+        rotation_held(c, now, peer, &m->secrets_held);
+        break;
     case MESSAGE_ISOLATION_REPORT:
         isolation_report(c, now, peer, m);
         break;
@@ -348,6 +354,9 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     }
     if (cmd->type == COMMAND_NODE_REMOVE && status_is_ok(s)) {
         node_removed(c, now, cmd->command_node_remove.name);
+    }
+    if (cmd->type == COMMAND_SECRET_PUT && status_is_ok(s)) {
+        rotation_begin(c, cmd->command_secret_put.name);
     }
     if (cmd->type == COMMAND_CLUSTER_VERSION && status_is_ok(s)) {
         journal_add(c, now, "cluster", "the cluster has version %u, asked by %s",

@@ -47,6 +47,7 @@ struct function_state {
     struct instance *instances;
     uint32_t instances_count;
     uint32_t draining; /* instances on draining nodes */
+    uint32_t outdated; /* instances that cannot have a secret as it is now */
     struct holdings holds;
     struct id128 ended; /* the instance that ended last under this leader; zero: none */
     struct instance *free;

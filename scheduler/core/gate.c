@@ -131,9 +131,12 @@ static void demand(struct request *r, uint32_t rights, const struct access_scope
     }
 }
 
+/* A secret is its namespace's: a right at a function of the same name gives none. */
 static void demand_named(struct request *r, uint32_t rights, const char *name)
 {
-    const struct access_scope scope = access_scope_of(name);
+    const struct access_scope named = access_scope_of(name);
+    const struct access_scope scope =
+        rights == MAY(SECRET_WRITE) ? access_scope_namespace(&named) : named;
     demand(r, rights, &scope);
     r->object = name;
 }

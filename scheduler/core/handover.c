@@ -9,7 +9,8 @@
  * serves.
  *
  * In the same way instances elsewhere take over from those on a draining node, as many as were busy
- * or scaling.min asks for; drain.c says when nobody waits for them any longer.
+ * or scaling.min asks for; drain.c says when nobody waits for them any longer. So do new instances
+ * from those with an old secret (rotation.c).
  *
  * All together never use more slots than scaling.max allows (attempt_place). */
 #include "scheduler/core/handover.h"
@@ -36,9 +37,14 @@ static bool could_serve(const struct instance *i)
            !i->given_up;
 }
 
+static bool leaves(const struct instance *i)
+{
+    return i->node->drain.on || i->rotation.outdated;
+}
+
 bool handover_is_of(const struct instance *i)
 {
-    return !instance_is_current(i) || i->node->drain.on;
+    return !instance_is_current(i) || leaves(i);
 }
 
 static uint32_t at_most(uint64_t wanted, uint32_t max)
@@ -147,7 +153,7 @@ static bool count(struct core_time now, struct function_state *f)
         if (!could_serve(i) || !(is_old(i) || instance_is_current(i))) {
             continue;
         }
-        bool old = is_old(i), leaving = !old && i->node->drain.on;
+        bool old = is_old(i), leaving = !old && leaves(i);
         h->old += old;
         h->leaving += leaving;
         h->ready += !old && !leaving;
@@ -163,7 +169,7 @@ static bool count(struct core_time now, struct function_state *f)
 bool handover_is_on(const struct function_state *f)
 {
     const struct handover *h = &f->handover;
-    return !digest_is_zero(&h->revision) || f->draining > 0 || h->leaving_serves;
+    return !digest_is_zero(&h->revision) || f->draining > 0 || f->outdated > 0 || h->leaving_serves;
 }
 
 void handover_update(struct core *c, struct core_time now, struct function_state *f)

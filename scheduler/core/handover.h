@@ -10,7 +10,7 @@ struct handover {
      * Zero: there is none */
     struct digest revision;
     uint32_t old;      /* its instances that could serve */
-    uint32_t leaving;  /* those of the current revision on draining nodes */
+    uint32_t leaving;  /* those of the current revision on draining nodes, or outdated */
     uint32_t ready;    /* those of the current revision elsewhere */
     uint32_t busy;     /* of the current revision: work there now, or a moment ago */
     uint32_t slots;    /* the most that was in use at once lately, of all instances */
@@ -31,8 +31,8 @@ bool handover_is_on(const struct function_state *f);
 void handover_update(struct core *c, struct core_time now, struct function_state *f);
 /* Whether the instance, which another takes over from, goes on taking calls. */
 bool handover_serves(const struct instance *i);
-/* Whether another takes over from the instance: it is of an older revision, or on a draining
- * node. */
+/* Whether another takes over from the instance: it is of an older revision, on a draining node,
+ * or has an old secret. */
 bool handover_is_of(const struct instance *i);
 /* How many instances of the current revision must start, so that they can take over; those that are
  * on their way are not among them. */

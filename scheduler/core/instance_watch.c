@@ -24,7 +24,7 @@ static uint64_t stop_due_us(const struct instance *i)
     return i->stop_sent_us + STOP_REPEAT_MS * UINT64_C(1000) + 1;
 }
 
-uint64_t instance_watch_due_us(const struct instance *i)
+static uint64_t life_due_us(const struct instance *i)
 {
     if (i->withheld > 0 || i->evicting || handover_is_of(i)) {
         return 0;
@@ -36,6 +36,12 @@ uint64_t instance_watch_due_us(const struct instance *i)
         return UINT64_MAX;
     }
     return i->used_us + i->function->current->spec.idle_ms * 1000;
+}
+
+uint64_t instance_watch_due_us(const struct instance *i)
+{
+    uint64_t life_us = life_due_us(i), secrets_us = rotation_due_us(i);
+    return life_us < secrets_us ? life_us : secrets_us;
 }
 
 void instance_watch_set(struct core *c, struct instance *i)
@@ -69,9 +75,10 @@ static const char *stop_reason(const struct core *c, struct core_time now, const
                             : "to make room for the new revision";
     }
     if (handover_is_of(i) && !handover_serves(i)) {
-        return current                ? "the node is draining"
-               : core_settled(c, now) ? "of no current revision"
-                                      : NULL;
+        return current && i->rotation.outdated ? "it has an old secret"
+               : current                       ? "the node is draining"
+               : core_settled(c, now)          ? "of no current revision"
+                                               : NULL;
     }
     const struct function_spec *spec = &f->current->spec;
     const struct autoscale_view view = {.queued = function_demand(c, f),
@@ -98,6 +105,7 @@ static void look(struct core *c, struct core_time now, struct instance *i)
 {
     try_withheld(c, now, i);
     drain_instance(c, now, i);
+    rotation_look(c, now, i);
     room_preempt(c, now, i);
     if (i->state == INSTANCE_STOPPING && now.mono_us >= stop_due_us(i)) {
         i->stop_sent_us = now.mono_us;

@@ -219,6 +219,7 @@ static void instance_remove(struct core *c, struct instance *i)
     side_release(f, i->side);
     f->instances_count--;
     f->draining -= n->drain.on;
+    f->outdated -= i->rotation.outdated;
     f->holds.cpu_millis -= i->cpu_millis;
     f->holds.memory_mib -= i->memory_bytes >> 20;
     f->holds.gpu_millis -= i->gpu_millis;

@@ -3,6 +3,7 @@
 #define SCHEDULER_CORE_INSTANCES_H
 
 #include "scheduler/core/parts.h"
+#include "scheduler/core/rotation.h"
 
 /* An attempt that runs in an instance, and whose answer nobody waits for. */
 struct foreign {
@@ -35,7 +36,7 @@ struct instance {
     bool in_free;
     bool ending;    /* its agent stops it, and would refuse what comes */
     bool unheard;   /* its agent has not said what became of its start */
-    bool given_up;  /* its node is draining, and no other instance takes over from it */
+    bool given_up;  /* it is to leave, and no other instance takes over from it */
     bool forced;    /* ended before its work was: for a drain, or a function of higher priority */
     bool evicting;  /* takes no new work, and stops as soon as it is idle */
     bool preempted; /* the same, as soon as no call runs there */
@@ -62,6 +63,7 @@ struct instance {
     struct instance *prev, *next;           /* of the function, oldest first */
     struct instance *node_prev, *node_next; /* of the node, oldest first */
     struct instance_usage usage;
+    struct rotation rotation;
     struct instance_start start; /* the agent's part of the start's phases */
     UT_hash_handle hh;
 };

@@ -53,7 +53,7 @@ static void check_side(const struct function_state *f, const struct side *s)
 
 static void check_function(const struct function_state *f)
 {
-    uint32_t queued = 0, slots = 0, instances = 0, draining = 0;
+    uint32_t queued = 0, slots = 0, instances = 0, draining = 0, outdated = 0;
     uint64_t cpu_millis = 0;
     for (const struct attempt *a = f->queue; a != NULL; a = a->next) {
         CHECK(a->state == ATTEMPT_QUEUED);
@@ -66,6 +66,7 @@ static void check_function(const struct function_state *f)
         slots += i->inflight + i->foreign;
         instances++;
         draining += i->node->drain.on;
+        outdated += i->rotation.outdated;
         cpu_millis += i->cpu_millis;
     }
     for (const struct side *s = f->sides; s != NULL; s = s->next) {
@@ -75,6 +76,7 @@ static void check_function(const struct function_state *f)
     CHECK(queued == f->queued);
     CHECK(instances == f->instances_count);
     CHECK(draining == f->draining);
+    CHECK(outdated == f->outdated);
     CHECK(cpu_millis == f->holds.cpu_millis);
     CHECK(f->jobs->state == f);
     CHECK_IMPLIES(f->current != NULL, digest_compare(&f->current->id, &f->side->id) == 0);

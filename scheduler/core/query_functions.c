@@ -150,6 +150,13 @@ static struct status put_lists(struct table *t, const struct function_spec *s, s
         TRY(word_append(text, s->env[i].key));
     }
     TRY(put_buffer(t, "env_names", text));
+    for (size_t i = 0; i < s->secrets_count; i++) {
+        const struct secret_use *use = &s->secrets[i];
+        TRY(buffer_printf(text, "%s%s%s%s", i == 0 ? "" : " ", use->env,
+                          use->env[0] == '\0' ? "" : "=", use->name));
+        TRY(use->version == 0 ? status_ok() : buffer_printf(text, "@%u", use->version));
+    }
+    TRY(put_buffer(t, "secrets", text));
     for (size_t i = 0; i < s->schedules_count; i++) {
         const struct schedule_spec *k = &s->schedules[i];
         TRY(buffer_printf(text, "%s%s (%s, payload of %zu bytes)", i == 0 ? "" : "; ", k->name,

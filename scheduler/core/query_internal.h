@@ -63,6 +63,12 @@ struct status ask_snapshot(const struct core *c, const struct query *q, struct t
 struct status ask_snapshot_why(const struct core *c, const struct query *q, struct table *t,
                                struct errmsg *msg);
 
+/* query_secrets.c: all secrets, or the versions of one; which versions instances have. */
+struct status ask_secrets(const struct core *c, const struct query *q, struct table *t,
+                          struct errmsg *msg);
+struct status ask_secret_status(const struct core *c, const struct query *q, struct table *t,
+                                struct errmsg *msg);
+
 /* query_jobs.c: durable invocations, of a function or all; the dead ones among them; one by its id
  * or the beginning of one. Schedules and tenants, by a name or all. */
 struct status ask_invocations(const struct core *c, const struct query *q, struct table *t,

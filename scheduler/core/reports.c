@@ -82,6 +82,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     i->ending = ending;
     i->startup_us = r->startup_us;
     instance_start_keep(&i->start, r);
+    rotation_adopt(c, i);
     instance_changed(c, i);
     if (r->state == INSTANCE_READY) {
         trial_ready(f, &i->side->id);

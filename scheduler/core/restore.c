@@ -271,6 +271,11 @@ static struct status piece_check(const struct core *c, const struct command_rest
                                  struct errmsg *msg)
 {
     const struct restore *r = &c->restore;
+    if (c->catalog.functions == NULL && c->catalog.secrets.secrets != NULL) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "this cluster has secrets; a backup is restored into an empty cluster "
+                           "only, and brings its own");
+    }
     if (!catalog_is_empty(&c->catalog)) {
         return status_fail(msg, STATUS_CONFLICT,
                            "this cluster has %u functions and %u durable invocations; a backup is "
@@ -375,6 +380,10 @@ struct status core_restore_judge(const struct core *c, const struct command_rest
     struct bytes head = status_is_ok(s) ? reader_blob(&in, FRAME_MAX) : bytes_of(NULL, 0);
     bool read = status_is_ok(s) && !in.failed && status_is_ok(state_decode(head, &a, &from, NULL));
     s = read ? time_judge(&from, msg) : s;
+    if (read && status_is_ok(s) && from.secrets_count > 0 && c->catalog.keys.count == 0) {
+        s = status_fail(msg, STATUS_INVALID,
+                        "the backup has secrets, and this cluster has no key to seal them by");
+    }
     for (size_t i = 0; read && i < from.functions_count && status_is_ok(s); i++) {
         s = function_judge(&from.functions[i], msg);
     }

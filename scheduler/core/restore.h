@@ -4,7 +4,7 @@
  *     nothing -> collecting (pieces so far) -> restored | refused -> nothing
  *
  * Kept of the new cluster: nodes, schedulers, tokens, revocations and data keys. Taken from the
- * backup: functions, durable invocations, schedules' last times, and settings, where the backup's
+ * backup: functions, secrets, durable invocations, schedules' last times, and settings, where the backup's
  * win. Restored invocations keep their order and stand before whatever is spawned later.
  *
  * The last piece may bring a hold (the setting work.hold): it is part of the state that it

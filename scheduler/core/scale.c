@@ -21,11 +21,12 @@ enum {
     CALLS_ROOM_WAIT_MS = 1000, /* for room towards a node, until another instance is asked for */
 };
 
-static void start_send(struct core *c, const struct instance *i, struct text *gpus)
+static void start_send(struct core *c, struct instance *i, struct text *gpus)
 {
     const struct catalog_revision *r = i->function->current;
     struct function_spec spec = r->spec;
     struct pair sources[SNAPSHOT_SOURCES_MAX], image_source;
+    struct secret_value secrets[MANIFEST_SECRETS_MAX];
     const struct catalog_image *image =
         spec.image[0] == '\0' ? NULL : images_find(&c->catalog.images, spec.image);
     const struct message m = {
@@ -38,6 +39,8 @@ static void start_send(struct core *c, const struct instance *i, struct text *gp
                   .image_bytes = image == NULL ? 0 : image->spec.bytes,
                   .image_env = image == NULL ? NULL : image->spec.env,
                   .image_env_count = image == NULL ? 0 : image->spec.env_count,
+                  .secrets = secrets,
+                  .secrets_count = rotation_start(c, i, secrets),
                   .gpus = gpus,
                   .gpus_count = spec.gpu_count,
                   .sources = sources,

@@ -18,5 +18,6 @@ skep_library(scheduler_state
     jobs_snapshot.c
     jobs_tag.c
     keys.c
+    secrets.c
     settings.c
   LINK skep_audit_line skep_digest skep_function skep_identity skep_proto skep_message skep_common)

@@ -303,6 +303,11 @@ static struct status namespace_is_empty(const struct catalog *c, const struct ac
                                space->text, f->name);
         }
     }
+    const char *secret = secrets_of_namespace(&c->secrets, space->text);
+    if (secret != NULL) {
+        return status_fail(msg, STATUS_CONFLICT, "namespace %s has secrets: delete %s first",
+                           space->text, secret);
+    }
     return status_ok();
 }
 

@@ -12,7 +12,7 @@
 
 bool catalog_is_empty(const struct catalog *c)
 {
-    return HASH_COUNT(c->functions) == 0 && jobs_count(&c->jobs) == 0;
+    return HASH_COUNT(c->functions) == 0 && jobs_count(&c->jobs) == 0 && c->secrets.secrets == NULL;
 }
 
 struct catalog_function *catalog_function_find(const struct catalog *c, const char *name)
@@ -110,6 +110,7 @@ void catalog_close(struct catalog *c)
     keys_close(&c->keys);
     audit_chain_close(&c->audit);
     images_close(&c->images);
+    secrets_close(&c->secrets);
     *c = (struct catalog){.jobs = c->jobs}; /* Which keeps who is told of changes. */
 }
 
@@ -205,6 +206,7 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
                            space.text, space.text);
     }
     TRY(image_is_here(c, d->spec->image, msg));
+    TRY(secrets_are_there(&c->secrets, d->spec, msg));
     if (f == NULL || catalog_revision_find(f, &d->revision) == NULL) {
         TRY(specs_have_room(c, d->spec, msg));
     }
@@ -277,6 +279,7 @@ static struct status apply_function_rollback(struct catalog *c, const struct com
                            f->name, f->name);
     }
     TRY(image_is_here(c, to->spec.image, msg));
+    TRY(secrets_are_there(&c->secrets, &to->spec, msg));
     revision_use(c, f, to);
     return status_ok();
 }
@@ -534,6 +537,8 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_IMAGE_PUT] = apply_image_put,
         [COMMAND_IMAGE_DELETE] = apply_image_delete,
         [COMMAND_IMAGE_GC] = apply_image_gc,
+        [COMMAND_SECRET_PUT] = secrets_put,
+        [COMMAND_SECRET_DELETE] = secrets_delete,
         [COMMAND_CLUSTER_VERSION] = apply_cluster_version,
         [COMMAND_NAMESPACE_PUT] = access_apply,
         [COMMAND_NAMESPACE_END] = access_apply,
@@ -660,6 +665,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     TRY(audit_chain_export(&c->audit, a, out));
     TRY(access_export(&c->access, a, out));
     TRY(images_export(&c->images, a, out));
+    TRY(secrets_export(&c->secrets, a, out));
     TRY(export_texts(c->settings, a, &out->settings, &out->settings_count));
     return export_texts(c->schedulers, a, &out->schedulers, &out->schedulers_count);
 }
@@ -770,6 +776,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     TRY(audit_chain_import(&c->audit, s, msg));
     TRY(images_import(&c->images, s, msg));
     TRY(access_import(&c->access, s, msg));
+    TRY(secrets_import(&c->secrets, s, msg));
     for (size_t i = 0; i < s->schedulers_count; i++) {
         const struct pair *p = &s->schedulers[i];
         TRY(texts_put(&c->schedulers, CATALOG_SCHEDULERS_MAX, "scheduler", p->key, p->value, msg));
@@ -799,6 +806,7 @@ void catalog_adopt(struct catalog *c, const struct state *s)
     access_adopt(&c->access, s);
     struct status images = images_import(&c->images, s, NULL);
     CHECK(status_is_ok(images) || images.code == STATUS_LIMIT);
+    secrets_adopt(&c->secrets, s, c->index);
     for (size_t i = 0; i < s->functions_count; i++) {
         CHECK(status_is_ok(import_function(c, &s->functions[i], NULL)));
     }
@@ -920,6 +928,7 @@ uint64_t catalog_digest(const struct catalog *c)
     h = hash_fnv1a(h, collects, sizeof collects);
     h = audit_chain_digest(&c->audit, h);
     h = access_digest(h, &c->access);
+    h = secrets_digest(&c->secrets, h);
     h = hash_fnv1a(h, &c->keys.count, sizeof c->keys.count);
     for (size_t i = 0; i < c->keys.count; i++) {
         const struct data_key *k = &c->keys.items[i];

@@ -4,6 +4,7 @@
 #include "common/function/egress_rule.h"
 #include "common/function/image_ref.h"
 #include "common/function/manifest.h"
+#include "common/function/manifest_secrets.h"
 #include "common/function/zone.h"
 #include "scheduler/state/isolation_policy.h"
 
@@ -263,6 +264,34 @@ static struct status check_placement(const struct function_spec *s, struct errms
     return check_range("placement.priority", s->priority, 0, MANIFEST_PRIORITY_MAX, msg);
 }
 
+/* After env, isolation and snapshot were checked. */
+static struct status check_secrets(const struct function_spec *s, struct errmsg *msg)
+{
+    struct manifest_secret secrets[MANIFEST_SECRETS_MAX];
+    struct text_pair env[SPEC_ENV_MAX];
+    char key[MANIFEST_KEY_BYTES];
+    TRY(check_range("secrets", s->secrets_count, 0, MANIFEST_SECRETS_MAX, msg));
+    for (size_t i = 0; i < s->secrets_count; i++) {
+        const struct secret_use *use = &s->secrets[i];
+        TRY(status_prefix(msg,
+                          manifest_secret_make(use->name, use->version, use->env, &secrets[i], msg),
+                          "secrets[%zu]", i));
+    }
+    for (size_t i = 0; i < s->env_count; i++) {
+        env[i] = (struct text_pair){.key = (char *)(uintptr_t)s->env[i].key};
+    }
+    bool memory = s->snapshot != NULL && strcmp(s->snapshot, "memory") == 0;
+    const struct manifest m = {.secrets = secrets,
+                               .secrets_count = s->secrets_count,
+                               .env = env,
+                               .env_count = s->env_count,
+                               .isolation =
+                                   isolation_is_gvisor(s) ? ISOLATION_GVISOR : ISOLATION_CELL,
+                               .snapshot = memory ? SNAPSHOT_MEMORY : SNAPSHOT_NONE};
+    struct status checked = manifest_secrets_check(&m, key, msg);
+    return status_prefix(msg, checked, "%s", key);
+}
+
 struct status function_spec_check(const struct function_spec *s, struct errmsg *msg)
 {
     struct name name;
@@ -288,6 +317,7 @@ struct status function_spec_check(const struct function_spec *s, struct errmsg *
     TRY(isolation_check(s, msg));
     TRY(check_snapshot(s, msg));
     TRY(check_pairs("env", s->env, s->env_count, SPEC_ENV_MAX, msg));
+    TRY(check_secrets(s, msg));
     return check_placement(s, msg);
 }
 

@@ -8,7 +8,9 @@ skep_library(cell_parts
     cgroup.c
     fd_packet.c
     landlock.c
+    logmask.c
     logring.c
+    secret_set.c
   LINK skep_common ${NETTLE_ARCHIVE})
 
 # For the agent; no loop in it.

@@ -39,6 +39,10 @@
  * Packets agent -> cell: one byte. CELL_STOP: SIGTERM to the runner, SIGKILL after stop_ms.
  * CELL_KILL: SIGKILL now. SIGTERM to skep-cell itself means CELL_STOP.
  *
+ * CELL_SECRETS comes with a memory file (secret_set.h). Where the specification says
+ * secrets_follow it is the next packet after CELL_BEGIN; any later one is answered by
+ * CELL_EVENT_SECRETS.
+ *
  * Packets cell -> agent: struct cell_event, fixed size. CELL_EVENT_STARTED {pid, startup_us}, sent
  * on every connection once process 1 runs; CELL_EVENT_EXITED {see exit.json's fields}, sent after
  * exit.json is in place.
@@ -75,12 +79,15 @@ enum {
     CELL_CPU_MILLIS_MIN = 10, /* the kernel takes no quota below 1 ms */
     CELL_IO_BPS_MIN = 64 << 10,
     CELL_SHM_BYTES_MIN = 64 << 20,
+    CELL_SECRETS_BYTES = 4 << 20, /* of their folder, with old versions that are still open */
 };
 
 /* Files of a cell without an image; the cell's own name comes as one more host. */
 #define CELL_ETC_PASSWD "cell:x:1000:1000:cell:/tmp:/bin/sh\n"
 #define CELL_ETC_GROUP "cell:x:1000:\n"
 #define CELL_ETC_HOSTS "127.0.0.1 localhost\n::1 localhost\n"
+
+#define CELL_SECRETS_FOLDER "/run/secrets"
 
 /* A host path bound read-only into the cell, a file or a folder. */
 struct cell_mount {
@@ -107,7 +114,9 @@ struct cell_spec {
     /* 1: process 1 becomes the process of a snapshot; it has two descriptors more (struct
      * cell_restore) and the filter for restored cells. */
     uint32_t restore;
-    char **args; /* argv of process 1; args[0] is a path inside the cell */
+    uint32_t secret_files;   /* 1: the cell has CELL_SECRETS_FOLDER */
+    uint32_t secrets_follow; /* 1: process 1 begins with the values of the next packet */
+    char **args;             /* argv of process 1; args[0] is a path inside the cell */
     size_t args_count;
     char **env; /* KEY=VALUE; nothing else is inherited */
     size_t env_count;
@@ -165,9 +174,11 @@ enum cell_packet {
     CELL_KILL = 3,
     CELL_BEGIN = 4,
     CELL_BLANK = 5,
+    CELL_SECRETS = 6,
 };
 enum { CELL_PACKET_BYTES_MAX = 64 << 10 };
-enum cell_event_kind { CELL_EVENT_STARTED = 1, CELL_EVENT_EXITED = 2 };
+/* SECRETS: detail is 0 when the cell has all values now, else a status; message says why. */
+enum cell_event_kind { CELL_EVENT_STARTED = 1, CELL_EVENT_EXITED = 2, CELL_EVENT_SECRETS = 3 };
 
 /* Why the cell ended. */
 enum cell_end {
@@ -186,8 +197,11 @@ struct cell_event {
     uint32_t kind;
     uint32_t end;
     int32_t detail;
-    uint32_t pid;        /* of process 1, outside */
-    uint64_t startup_us; /* CELL_BEGIN to execve of process 1 */
+    uint32_t pid; /* of process 1, outside */
+    union {
+        uint64_t startup_us;    /* CELL_BEGIN to execve of process 1 */
+        uint64_t secrets_index; /* of the set that SECRETS answers */
+    };
     uint64_t memory_peak_bytes;
     uint64_t pids_limit_hits; /* forks refused by the pids limit */
     /* "memory limit of 64 MiB reached", "step pivot_root: ..." */

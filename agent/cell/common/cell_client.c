@@ -174,9 +174,11 @@ struct status cell_become(struct cell_client *client, const struct cell_order *o
         fds[count++] = order->spec_fd;
     }
     int error = fd_packet_send(client->fd, bytes_of(packet, 1 + size), fds, count);
-    return error == 0
-               ? status_ok()
-               : status_fail(msg, STATUS_UNAVAILABLE, "begin %s: %s", folder, strerror(error));
+    if (error != 0) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "begin %s: %s", folder, strerror(error));
+    }
+    return order->secrets_fd == NULL ? status_ok()
+                                     : cell_client_send_secrets(client, *order->secrets_fd, msg);
 }
 
 struct status cell_start(const char *program, const struct cell_order *order, int log_fd,
@@ -265,7 +267,7 @@ struct status cell_client_connect(const char *folder, struct cell_client *client
 
 static bool event_is_valid(const struct cell_event *event)
 {
-    return (event->kind == CELL_EVENT_STARTED || event->kind == CELL_EVENT_EXITED) &&
+    return event->kind >= CELL_EVENT_STARTED && event->kind <= CELL_EVENT_SECRETS &&
            event->end < CELL_ENDS_COUNT_ &&
            memchr(event->message, '\0', sizeof event->message) != NULL;
 }
@@ -317,6 +319,16 @@ struct status cell_client_send(struct cell_client *client, enum cell_packet pack
         return status_fail(msg, STATUS_UNAVAILABLE, "send to skep-cell: %s", strerror(errno));
     }
     return status_ok();
+}
+
+struct status cell_client_send_secrets(struct cell_client *client, int fd, struct errmsg *msg)
+{
+    CHECK(client->open);
+    const uint8_t packet = CELL_SECRETS;
+    int error = fd_packet_send(client->fd, bytes_of(&packet, sizeof packet), &fd, 1);
+    return error == 0 ? status_ok()
+                      : status_fail(msg, STATUS_UNAVAILABLE, "send secrets to skep-cell: %s",
+                                    strerror(error));
 }
 
 void cell_client_close(struct cell_client *client)

@@ -50,6 +50,7 @@ struct cell_order {
     const char *folder;
     int spec_fd; /* the specification (cell_spec_encode); -1: it is in FOLDER/spec.json */
     const struct cell_restore *restore; /* where the specification says `restore`; else NULL */
+    const int *secrets_fd; /* where it says `secrets_follow` (secret_set_memory); else NULL */
 };
 
 /* Writes the specification to a memory file, which the caller closes. INVALID, NOMEM, IO. */
@@ -86,6 +87,10 @@ NODISCARD struct status cell_client_next(struct cell_client *client, struct cell
 /* Sends CELL_STOP or CELL_KILL. UNAVAILABLE when the connection has ended. */
 NODISCARD struct status cell_client_send(struct cell_client *client, enum cell_packet packet,
                                          struct errmsg *msg);
+
+/* Sends CELL_SECRETS with a memory file, which stays the caller's. UNAVAILABLE. */
+NODISCARD struct status cell_client_send_secrets(struct cell_client *client, int fd,
+                                                 struct errmsg *msg);
 
 /* Closes the connection; the cell goes on. Safe on zeroed memory and twice. */
 void cell_client_close(struct cell_client *client);

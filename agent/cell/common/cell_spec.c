@@ -56,6 +56,8 @@ static const struct field fields[] = {
     LIST_FIELD(devices, FIELD_DEVICES, false, CELL_DEVICES_MAX),
     NUMBER_FIELD(gpu, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(restore, FIELD_U32, false, 1, 1),
+    NUMBER_FIELD(secret_files, FIELD_U32, false, 1, 1),
+    NUMBER_FIELD(secrets_follow, FIELD_U32, false, 1, 1),
     LIST_FIELD(args, FIELD_ARGS, true, CELL_ARGS_MAX),
     LIST_FIELD(env, FIELD_ENV, false, CELL_ENV_MAX),
     TEXT_FIELD(workdir, false),

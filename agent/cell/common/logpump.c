@@ -11,9 +11,11 @@ enum {
     DRAIN_CHUNKS_MAX = 256, /* of a pipe whose writers are dead: its capacity, by pages */
 };
 
-void logpump_init(struct logpump *p, struct logring *log, int fd, uint64_t now_us)
+void logpump_init(struct logpump *p, struct logring *log, struct logmask *mask, int fd,
+                  uint64_t now_us)
 {
-    *p = (struct logpump){.log = log, .fd = fd, .budget = LOGPUMP_BURST_BYTES, .filled_us = now_us};
+    *p = (struct logpump){
+        .log = log, .mask = mask, .fd = fd, .budget = LOGPUMP_BURST_BYTES, .filled_us = now_us};
 }
 
 void logpump_tick(struct logpump *p, uint64_t now_us)
@@ -36,6 +38,11 @@ bool logpump_pauses(const struct logpump *p)
     return p->budget <= 0 && p->fd >= 0;
 }
 
+static void log_put(void *log, struct bytes data)
+{
+    logring_write(log, data);
+}
+
 bool logpump_move(struct logpump *p)
 {
     static uint8_t chunk[CHUNK_BYTES];
@@ -48,7 +55,7 @@ bool logpump_move(struct logpump *p)
         p->fd = -1;
         return false;
     }
-    logring_write(p->log, bytes_of(chunk, (size_t)size));
+    logmask_write(p->mask, bytes_of(chunk, (size_t)size), log_put, p->log);
     p->budget -= size;
     return true;
 }
@@ -57,6 +64,7 @@ void logpump_close(struct logpump *p)
 {
     for (int i = 0; p->fd >= 0 && i < DRAIN_CHUNKS_MAX && logpump_move(p); i++) {
     }
+    logmask_end(p->mask, log_put, p->log);
     cleanup_close(&p->fd);
     p->fd = -1;
 }

@@ -4,6 +4,7 @@
 #ifndef AGENT_CELL_COMMON_LOGPUMP_H
 #define AGENT_CELL_COMMON_LOGPUMP_H
 
+#include "agent/cell/common/logmask.h"
 #include "agent/cell/common/logring.h"
 
 enum {
@@ -14,14 +15,16 @@ enum {
 };
 
 struct logpump {
-    struct logring *log; /* borrowed */
-    int fd;              /* non-blocking, ours; -1 once the cell has closed its output */
+    struct logring *log;  /* borrowed */
+    struct logmask *mask; /* borrowed; what comes to the log passes it */
+    int fd;               /* non-blocking, ours; -1 once the cell has closed its output */
     int64_t budget;
     uint64_t filled_us;
 };
 
 /* Takes fd. */
-void logpump_init(struct logpump *p, struct logring *log, int fd, uint64_t now_us);
+void logpump_init(struct logpump *p, struct logring *log, struct logmask *mask, int fd,
+                  uint64_t now_us);
 /* Refills the budget; call it with each turn of the loop. */
 void logpump_tick(struct logpump *p, uint64_t now_us);
 /* The descriptor to poll, or -1 while there is nothing to wait for. */

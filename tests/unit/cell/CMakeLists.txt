@@ -1,5 +1,7 @@
 skep_test(cell_spec_test SOURCES spec_test.c LINK agent_cell LABELS unit)
 skep_test(cell_logring_test SOURCES logring_test.c LINK agent_cell LABELS unit)
+skep_test(cell_logmask_test SOURCES logmask_test.c LINK cell_parts LABELS unit)
+skep_test(cell_secret_set_test SOURCES secret_set_test.c LINK cell_parts LABELS unit)
 skep_test(cell_text_test SOURCES text_test.c LINK agent_cell LABELS unit)
 skep_test(cell_plan_test SOURCES plan_test.c LINK cell_builder LABELS unit)
 skep_test(cell_filter_test SOURCES filter_test.c LINK cell_filter cell_sentry LABELS unit)

@@ -1,4 +1,5 @@
 #include "common/function/manifest_load.h"
+#include "common/function/manifest_secrets.h"
 #include "common/mem.h"
 #include "tests/unit/config/folder.h"
 
@@ -346,9 +347,64 @@ static void an_unsupported_key_is_unsupported(void **state)
     (void)state;
     struct manifest m;
     struct errmsg msg = {""};
-    struct status s = parse("name: f\nruntime: c\nhandler: f\nsecrets: [db]\n", &m, &msg);
+    struct status s = parse("name: f\nruntime: c\nhandler: f\nscaling: {buffer: 1}\n", &m, &msg);
     assert_int_equal(s.code, STATUS_UNSUPPORTED);
-    assert_string_equal(msg.text, "skep.yaml:4: secrets: not supported by this release");
+    assert_string_equal(
+        msg.text, "skep.yaml:4: scaling.buffer: \"1\" is not supported by this release; only 0 is");
+}
+
+#define SECRETS_MANIFEST(secrets)                                                                  \
+    "name: f\nruntime: c\nhandler: f\nenv: {A: b}\nsecrets: " secrets "\n"
+
+static void secrets_are_files_or_variables(void **state)
+{
+    (void)state;
+    struct manifest m =
+        parsed(SECRETS_MANIFEST("[db, {name: tls, version: 3}, {name: db, env: URL}]"));
+    assert_int_equal(m.secrets_count, 3);
+    assert_string_equal(m.secrets[0].name.text, "db");
+    assert_int_equal(m.secrets[0].version, 0);
+    assert_string_equal(m.secrets[0].env, "");
+    assert_int_equal(m.secrets[1].version, 3);
+    assert_string_equal(m.secrets[2].env, "URL");
+    manifest_close(&m);
+}
+
+static void wrong_secrets_are_named(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {SECRETS_MANIFEST("[DB]"), "secrets[0]: the secret's name"},
+        {SECRETS_MANIFEST("[[db]]"), "secrets[0]: must be a secret's name"},
+        {SECRETS_MANIFEST("[{env: URL}]"), "secrets[0]: must be a secret's name"},
+        {SECRETS_MANIFEST("[{name: db, value: x}]"), "secrets[0].value: unknown key"},
+        {SECRETS_MANIFEST("[{name: db, env: [A]}]"), "secrets[0].env: must be a single value"},
+        {SECRETS_MANIFEST("[{name: db, version: 0}]"), "secrets[0].version: is no version"},
+        {SECRETS_MANIFEST("[{name: db, env: SKEP_A}]"), "secrets[0]: names that start with SKEP_"},
+        {SECRETS_MANIFEST("[{name: db, env: A}]"), "secrets[0]: the variable A is set twice"},
+        {SECRETS_MANIFEST("[{name: a, env: B}, {name: b, env: B}]"), "secrets[1]: the variable B"},
+        {SECRETS_MANIFEST("[db, {name: db, version: 3}]"),
+         "secrets[1]: an earlier entry is the file"},
+        {SECRETS_MANIFEST("[a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q]"), "has 17 entries"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct manifest m;
+        struct errmsg msg = {""};
+        if (status_is_ok(parse(rows[i][0], &m, &msg)) || strstr(msg.text, rows[i][1]) == NULL) {
+            fail_msg("\"%s\" does not hold \"%s\"", msg.text, rows[i][1]);
+        }
+    }
+}
+
+static void some_variables_sound_like_secrets(void **state)
+{
+    (void)state;
+    assert_true(variable_sounds_secret("PASSWORD"));
+    assert_true(variable_sounds_secret("github_token"));
+    assert_true(variable_sounds_secret("AWS_SECRET_ACCESS_KEY"));
+    assert_false(variable_sounds_secret("MAX_TOKENS"));
+    assert_false(variable_sounds_secret("PASSWORD_FILE"));
+    assert_false(variable_sounds_secret("BYPASS"));
 }
 
 #define GPU_MANIFEST(gpu) "name: f\nruntime: c\nhandler: f\nresources: {gpu: " gpu "}\n"
@@ -678,6 +734,9 @@ int main(void)
         cmocka_unit_test(a_memory_snapshot_goes_with_neither_phi_nor_command),
         cmocka_unit_test(isolation_shows_in_the_canonical_text_only_where_it_is_gvisor),
         cmocka_unit_test(an_unsupported_key_is_unsupported),
+        cmocka_unit_test(secrets_are_files_or_variables),
+        cmocka_unit_test(wrong_secrets_are_named),
+        cmocka_unit_test(some_variables_sound_like_secrets),
         cmocka_unit_test(gpus_are_asked_for_by_model_memory_and_count),
         cmocka_unit_test(a_share_is_written_as_processors_are),
         cmocka_unit_test(placement_shows_in_the_canonical_text_where_it_asks_for_something),

@@ -18,3 +18,6 @@ skep_test(scheduler_fleet_random_test SOURCES fleet_random_test.c LINK scheduler
 foreach(test fleet_choose_test fleet_gpu_test fleet_scale_test)
   skep_test(scheduler_${test} SOURCES ${test}.c fleet_yard.c LINK scheduler_placement)
 endforeach()
+
+skep_test(scheduler_secrets_test SOURCES secrets_test.c LINK scheduler_core)
+skep_test(scheduler_rotation_test SOURCES rotation_test.c LINK scheduler_world)

@@ -62,12 +62,24 @@ static void limits_of_version_4_stay(void **state)
     assert_int_equal(CATALOG_NODES_MANY_MAX, 16000);
 }
 
+static void limits_of_secrets_stay(void **state)
+{
+    (void)state;
+    assert_int_equal(CATALOG_SECRETS_MAX, 10000);
+    assert_int_equal(CATALOG_SECRET_VERSIONS_MAX, 10);
+    assert_int_equal(CATALOG_SECRET_BYTES_MAX, 64 << 20);
+    assert_int_equal(SECRET_BYTES_MAX, 32 << 10);
+    assert_int_equal(SECRET_VARIABLE_BYTES_MAX, 8 << 10);
+    assert_int_equal(MANIFEST_SECRETS_MAX, 16);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(limits_of_version_1_stay),
         cmocka_unit_test(limits_of_version_3_stay),
         cmocka_unit_test(limits_of_version_4_stay),
+        cmocka_unit_test(limits_of_secrets_stay),
     };
     return cmocka_run_group_tests_name("limits of the state", tests, NULL, NULL);
 }

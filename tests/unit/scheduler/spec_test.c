@@ -430,9 +430,30 @@ static void the_keys_of_placement_have_bounds(void **state)
     expect(&full, STATUS_INVALID, "placement.prefer");
 }
 
+static void secrets_are_checked_as_in_a_manifest(void **state)
+{
+    (void)state;
+    struct secret_use uses[MANIFEST_SECRETS_MAX + 1] = {{.name = "db", .env = "URL"}};
+    struct function_spec s = good();
+    s.secrets = uses;
+    s.secrets_count = 1;
+    expect(&s, STATUS_OK, "");
+    s.snapshot = "memory";
+    expect(&s, STATUS_INVALID, "secrets[0]: env does not go with snapshot memory");
+    s.snapshot = "";
+    s.isolation = "gvisor";
+    expect(&s, STATUS_INVALID, "secrets[0]: env does not go with isolation gvisor");
+    s.isolation = "";
+    uses[0].name = "other/db";
+    expect(&s, STATUS_INVALID, "secrets[0]: a function has the secrets of its own namespace");
+    s.secrets_count = MANIFEST_SECRETS_MAX + 1;
+    expect(&s, STATUS_INVALID, "secrets: 17 is not between 0 and 16");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(secrets_are_checked_as_in_a_manifest),
         cmocka_unit_test(a_slow_rate_loses_no_fractions),
         cmocka_unit_test(a_good_one_passes),
         cmocka_unit_test(isolation_is_cell_or_gvisor_without_gpus),

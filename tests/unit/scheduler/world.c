@@ -110,10 +110,19 @@ static void note_outcome(struct world *w, const struct message *m)
          o->output.size > 0 ? (const char *)o->output.data : "");
 }
 
+static void note_secrets(struct world *w, const struct secret_value *secrets, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        note(w, " %s=%.*s", secrets[i].name, (int)secrets[i].value.size,
+             (const char *)secrets[i].value.data);
+    }
+}
+
 static void note_start(struct world *w, const struct start *s)
 {
     assert_non_null(s->spec);
     note(w, "start i%u %s", number_of(&w->instances, s->instance), s->spec->name);
+    note_secrets(w, s->secrets, s->secrets_count);
     for (size_t i = 0; i < s->gpus_count; i++) {
         note(w, " %s", s->gpus[i].text);
     }
@@ -180,6 +189,11 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
         break;
     case MESSAGE_START:
         note_start(w, &m->start);
+        break;
+    case MESSAGE_SECRETS_UPDATE:
+        note(w, "secrets_update i%u", number_of(&w->instances, m->secrets_update.instance));
+        note_secrets(w, m->secrets_update.secrets, m->secrets_update.secrets_count);
+        note(w, "\n");
         break;
     case MESSAGE_STOP:
         note(w, "%s i%u %s\n", m->stop.kill ? "kill" : "stop",

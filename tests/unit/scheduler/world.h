@@ -6,6 +6,7 @@
  *     a1 invoke v1.1 i1 PAYLOAD | a1 cancel v1.1 i1 REASON | a1 lead term=5
  *     u1 call_reply 7 OK OUTPUT | u1 call_reply 7 TIMEOUT MESSAGE
  *     u1 spawn_reply 7 OK v1 [existing] | u1 outcome 8 v1 done OK OUTPUT | a1 ack v1.1
+ *     a1 start i1 f db=VALUE | a1 secrets_update i1 db=VALUE
  *     a1 snapshot_order 1 verify r2 (order 1, revision 2)
  *     u1 reply 8 OK | u1 records 9 OK rows=2
  *

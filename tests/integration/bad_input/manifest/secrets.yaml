@@ -1,5 +1,5 @@
-# FILE:5: secrets: not supported by this release
+# FILE:5: secrets: must be a list of secrets' names, as [db]
 name: f
 runtime: python
 handler: f.py:run
-secrets: [token]
+secrets: token

@@ -1,0 +1,214 @@
+#include "agent/cell/cell_secrets.h"
+
+#include "common/cleanup.h"
+#include "common/mem.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/fsuid.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#define NEW_FILE ".new" /* No secret's name begins with a dot. */
+
+_Static_assert((int)SECRET_BYTES_MAX <= (int)LOGMASK_VALUE_BYTES_MAX, "the log hides every value");
+_Static_assert(2 * (int)MANIFEST_SECRETS_MAX < (int)LOGMASK_VALUES_MAX,
+               "the log hides first values, the newest, and some between");
+
+struct status cell_secrets_folder(struct cell_secrets *s, int folder_fd, struct errmsg *msg)
+{
+    struct stat st;
+    s->has_folder = true;
+    s->folder_fd = folder_fd;
+    if (fstat(folder_fd, &st) != 0) {
+        return status_fail(msg, STATUS_IO, "fstat: %s", strerror(errno));
+    }
+    s->uid = st.st_uid;
+    s->gid = st.st_gid;
+    return status_ok();
+}
+
+struct status cell_secrets_keep_user(const struct cell_secrets *s, struct errmsg *msg)
+{
+    if (geteuid() == 0 && (setresgid((gid_t)-1, (gid_t)-1, s->gid) != 0 ||
+                           setresuid((uid_t)-1, (uid_t)-1, s->uid) != 0)) {
+        return status_fail(msg, STATUS_IO, "the cell's user: %s", strerror(errno));
+    }
+    return status_ok();
+}
+
+/* ---- Files ---- */
+
+static bool file_has(int folder_fd, const struct secret_entry *e)
+{
+    static uint8_t now[SECRET_BYTES_MAX + 1];
+    AUTO_CLOSE int fd = openat(folder_fd, e->name.text, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    ssize_t size = fd < 0 ? -1 : read(fd, now, sizeof now);
+    if (size < 0) {
+        return false;
+    }
+    bool same = bytes_equal(bytes_of(now, (size_t)size), e->value);
+    mem_wipe(now, (size_t)size);
+    return same;
+}
+
+/* Whoever opens the name gets the old value or the new one, whole. */
+static struct status file_put(int folder_fd, const struct secret_entry *e, struct errmsg *msg)
+{
+    AUTO_CLOSE int fd = openat(folder_fd, NEW_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0400);
+    errno = fd < 0 ? errno : ENOSPC; /* What a short write means. */
+    if (fd >= 0 && write(fd, e->value.data, e->value.size) == (ssize_t)e->value.size &&
+        renameat(folder_fd, NEW_FILE, folder_fd, e->name.text) == 0) {
+        return status_ok();
+    }
+    struct status s = status_fail(msg, STATUS_IO, "write " CELL_SECRETS_FOLDER "/%s: %s",
+                                  e->name.text, strerror(errno));
+    (void)unlinkat(folder_fd, NEW_FILE, 0);
+    return s;
+}
+
+static struct status files_put(const struct cell_secrets *s, const struct secret_set *set,
+                               struct errmsg *msg)
+{
+    for (size_t i = 0; i < set->count; i++) {
+        const struct secret_entry *e = &set->entries[i];
+        if (e->variable[0] != '\0') {
+            continue;
+        }
+        if (!s->has_folder) {
+            return status_fail(msg, STATUS_INVALID, "the cell has no " CELL_SECRETS_FOLDER);
+        }
+        TRY(file_has(s->folder_fd, e) ? status_ok() : file_put(s->folder_fd, e, msg));
+    }
+    return status_ok();
+}
+
+/* The way back to root wakes capabilities that are to sleep (confine.h), and may let others dump
+ * the process: both are undone (setfsuid(2), capabilities(7)). */
+static struct status files_put_as_cell(const struct cell_secrets *s, const struct secret_set *set,
+                                       struct errmsg *msg)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct before[2];
+    if (geteuid() != 0 || !s->has_folder) {
+        return files_put(s, set, msg);
+    }
+    if (syscall(SYS_capget, &header, before) != 0) {
+        return status_fail(msg, STATUS_IO, "capget: %s", strerror(errno));
+    }
+    (void)setfsgid(s->gid);
+    (void)setfsuid(s->uid);
+    struct status status = files_put(s, set, msg);
+    (void)setfsuid(0);
+    (void)setfsgid(getegid());
+    (void)syscall(SYS_capset, &header, before);
+    (void)prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
+    return status;
+}
+
+static struct status set_put(struct cell_secrets *s, const struct secret_set *set,
+                             struct errmsg *msg)
+{
+    for (size_t i = 0; i < set->count; i++) {
+        TRY(logmask_add(&s->mask, set->entries[i].value));
+    }
+    return files_put_as_cell(s, set, msg);
+}
+
+/* ---- Variables ---- */
+
+/* In place of one of that name, which an image or a default has set. */
+static struct status variable_put(struct cell_spec *spec, const struct secret_entry *e)
+{
+    size_t key = strlen(e->variable) + 1, at = 0;
+    char **env = mem_realloc(spec->env, (spec->env_count + 1) * sizeof *env);
+    spec->env = env != NULL ? env : spec->env;
+    char *text = env != NULL ? mem_zalloc(1, key + e->value.size + 1) : NULL;
+    if (text == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    (void)snprintf(text, key + 1, "%s=", e->variable);
+    memcpy(text + key, e->value.data, e->value.size);
+    while (at < spec->env_count && strncmp(env[at], text, key) != 0) {
+        at++;
+    }
+    if (at < spec->env_count) {
+        mem_free(env[at]);
+    } else {
+        spec->env_count++;
+    }
+    env[at] = text;
+    return status_ok();
+}
+
+static bool variable_has(const struct cell_secrets *s, const struct secret_entry *e)
+{
+    for (size_t i = 0; i < s->first.count; i++) {
+        if (strcmp(s->first.entries[i].variable, e->variable) == 0) {
+            return bytes_equal(s->first.entries[i].value, e->value);
+        }
+    }
+    return false;
+}
+
+/* ---- Both ---- */
+
+struct status cell_secrets_begin(struct cell_secrets *s, int fd, struct cell_spec *spec,
+                                 struct errmsg *msg)
+{
+    TRY(secret_set_read(fd, &s->first_text, &s->first, msg));
+    for (size_t i = 0; i < s->first.count; i++) {
+        const struct secret_entry *e = &s->first.entries[i];
+        TRY(e->variable[0] == '\0' ? status_ok() : variable_put(spec, e));
+    }
+    return set_put(s, &s->first, msg);
+}
+
+static struct status update(struct cell_secrets *s, const struct secret_set *set,
+                            struct errmsg *msg)
+{
+    /* What the program has read at its start it may print for as long as it runs. */
+    for (size_t i = 0; i < s->first.count; i++) {
+        TRY(logmask_add(&s->mask, s->first.entries[i].value));
+    }
+    TRY(set_put(s, set, msg));
+    for (size_t i = 0; i < set->count; i++) {
+        const struct secret_entry *e = &set->entries[i];
+        if (e->variable[0] != '\0' && !variable_has(s, e)) {
+            return status_fail(msg, STATUS_CONFLICT, "the variable %s has changed", e->variable);
+        }
+    }
+    return status_ok();
+}
+
+struct cell_event cell_secrets_update(void *data, int fd)
+{
+    struct buffer text = {0};
+    struct secret_set set = {.index = 0};
+    struct errmsg msg = {""};
+    struct status status = secret_set_read(fd, &text, &set, &msg);
+    if (status_is_ok(status)) {
+        status = update(data, &set, &msg);
+    }
+    secret_set_wipe(&text);
+    struct cell_event event = {
+        .kind = CELL_EVENT_SECRETS, .detail = (int32_t)status.code, .secrets_index = set.index};
+    (void)snprintf(event.message, sizeof event.message, "%.255s",
+                   msg.text[0] != '\0' ? msg.text : status_text(status.code));
+    return event;
+}
+
+void cell_secrets_close(struct cell_secrets *s)
+{
+    if (s->has_folder) {
+        (void)close(s->folder_fd);
+    }
+    secret_set_wipe(&s->first_text);
+    logmask_close(&s->mask);
+    *s = (struct cell_secrets){.has_folder = false};
+}

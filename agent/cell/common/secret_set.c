@@ -1,0 +1,118 @@
+#include "agent/cell/common/secret_set.h"
+
+#include "common/cleanup.h"
+#include "common/mem.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    HEAD_BYTES = 12,
+    ENTRY_BYTES_MAX = 12 + NAME_BYTES_MAX + MANIFEST_ENV_KEY_BYTES_MAX, /* without its value */
+    TEXT_BYTES_MAX = HEAD_BYTES + MANIFEST_SECRETS_MAX * (ENTRY_BYTES_MAX + SECRET_BYTES_MAX),
+};
+
+static bool holds(struct bytes b, uint8_t byte)
+{
+    return b.size > 0 && memchr(b.data, byte, b.size) != NULL;
+}
+
+struct status secret_set_add(struct secret_set *s, struct bytes name, struct bytes variable,
+                             struct bytes value, struct errmsg *msg)
+{
+    struct secret_entry e = {.value = value};
+    TRY(name_parse("secret name", (const char *)name.data, name.size, &e.name, msg));
+    if (s->count == MANIFEST_SECRETS_MAX || variable.size >= sizeof e.variable ||
+        value.size > (variable.size > 0 ? SECRET_VARIABLE_BYTES_MAX : SECRET_BYTES_MAX)) {
+        return status_fail(msg, STATUS_LIMIT, "secret %s is too large, or one too many",
+                           e.name.text);
+    }
+    if (variable.size > 0 && (holds(variable, '=') || holds(variable, 0) || holds(value, 0))) {
+        return status_fail(msg, STATUS_INVALID, "secret %s cannot be that variable", e.name.text);
+    }
+    if (variable.size > 0) {
+        memcpy(e.variable, variable.data, variable.size);
+    }
+    s->entries[s->count++] = e;
+    return status_ok();
+}
+
+/* All room is made at once: a buffer that grows leaves copies behind. */
+static struct status encode(const struct secret_set *s, struct buffer *out)
+{
+    size_t size = HEAD_BYTES;
+    for (size_t i = 0; i < s->count; i++) {
+        size += ENTRY_BYTES_MAX + s->entries[i].value.size;
+    }
+    TRY(buffer_reserve(out, size));
+    TRY(buffer_put_u64(out, s->index));
+    TRY(buffer_put_u32(out, (uint32_t)s->count));
+    for (size_t i = 0; i < s->count; i++) {
+        const struct secret_entry *e = &s->entries[i];
+        TRY(buffer_put_blob(out, bytes_of(e->name.text, strlen(e->name.text))));
+        TRY(buffer_put_blob(out, bytes_of(e->variable, strlen(e->variable))));
+        TRY(buffer_put_blob(out, e->value));
+    }
+    return status_ok();
+}
+
+struct status secret_set_memory(const struct secret_set *s, int *fd, struct errmsg *msg)
+{
+    struct buffer text = {0};
+    struct status status = encode(s, &text);
+    AUTO_CLOSE int made = status_is_ok(status) ? memfd_create("skep-secrets", MFD_CLOEXEC) : -1;
+    if (status_is_ok(status) &&
+        (made < 0 || write(made, text.data, text.size) != (ssize_t)text.size)) {
+        status = status_fail(msg, STATUS_IO, "write the secrets to memory: %s", strerror(errno));
+    }
+    secret_set_wipe(&text);
+    if (status_is_ok(status)) {
+        *fd = fd_steal(&made);
+    }
+    return status;
+}
+
+struct status secret_set_decode(struct bytes text, struct secret_set *out, struct errmsg *msg)
+{
+    struct reader in = reader_of(text);
+    struct secret_set s = {.index = reader_u64(&in)};
+    for (uint32_t left = reader_u32(&in); left > 0 && !in.failed; left--) {
+        const struct bytes name = reader_blob(&in, NAME_BYTES_MAX);
+        const struct bytes variable = reader_blob(&in, MANIFEST_ENV_KEY_BYTES_MAX);
+        const struct bytes value = reader_blob(&in, SECRET_BYTES_MAX);
+        TRY(in.failed ? status_ok() : secret_set_add(&s, name, variable, value, msg));
+    }
+    if (in.failed || in.rest.size > 0) {
+        return status_fail(msg, STATUS_CORRUPT, "the secrets are cut short, or too long");
+    }
+    *out = s;
+    return status_ok();
+}
+
+struct status secret_set_read(int fd, struct buffer *text, struct secret_set *out,
+                              struct errmsg *msg)
+{
+    struct stat st;
+    if (fstat(fd, &st) != 0 || st.st_size > TEXT_BYTES_MAX) {
+        return status_fail(msg, STATUS_CORRUPT, "the secrets are no file of at most %d bytes",
+                           TEXT_BYTES_MAX);
+    }
+    TRY(buffer_reserve(text, (size_t)st.st_size + 1));
+    ssize_t size = pread(fd, text->data, (size_t)st.st_size, 0);
+    if (size < 0) {
+        return status_fail(msg, STATUS_IO, "read the secrets: %s", strerror(errno));
+    }
+    text->size = (size_t)size;
+    return secret_set_decode(bytes_of(text->data, text->size), out, msg);
+}
+
+void secret_set_wipe(struct buffer *text)
+{
+    if (text->data != NULL) {
+        mem_wipe(text->data, text->size);
+    }
+    buffer_close(text);
+}

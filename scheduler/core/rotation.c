@@ -1,0 +1,214 @@
+/* An instance gets its secrets with its start. After a new version, and under a new leader:
+ *
+ *     wanted -> the instance is ready: secrets_update, with all its values -> secrets_held
+ *
+ * then the failures: no answer, and the update is sent again; the instance is outdated (a variable
+ * has changed, or a file could not be written), and others take over from it as on a draining node
+ * (handover.c); no node has room for those, and the outdated ones give way, one at a time.
+ *
+ * The instance's supervisor compares the values, so nobody else has to remember what it was
+ * given. */
+#include "scheduler/core/rotation.h"
+
+#include "common/function/manifest_limits.h"
+#include "scheduler/core/core_internal.h"
+#include "scheduler/core/functions.h"
+#include "scheduler/core/handover.h"
+#include "scheduler/core/instance_watch.h"
+#include "scheduler/core/instances.h"
+#include "scheduler/core/journal.h"
+#include "scheduler/core/nodes.h"
+
+#include <stdio.h>
+
+enum {
+    AGAIN_US = 2000000,   /* from an update without an answer to the next */
+    NO_ROOM_US = 2000000, /* no node has had room for so long: an outdated instance gives way */
+};
+
+/* ---- Users ---- */
+
+struct putting {
+    struct core *core;
+    uint64_t peer, request;
+};
+
+static void on_put(void *data, struct status s, const char *message, uint64_t index)
+{
+    struct putting *p = data;
+    const struct message answer = {
+        .type = MESSAGE_REPLY,
+        .request = p->request,
+        .reply = {.code = s.code,
+                  .message = message,
+                  .index = index,
+                  .leader = s.code == STATUS_NOT_LEADER ? p->core->leader_address : ""}};
+    p->core->env.send(p->core->env.data, p->peer, &answer);
+    mem_free(p);
+}
+
+void rotation_put(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    const struct secret_put *put = &m->secret_put;
+    const struct peer *from = peer_find(c, peer);
+    if (!c->leader || from == NULL) {
+        send_not_leader(c, peer, m);
+        return;
+    }
+    struct errmsg msg = {.text = ""};
+    struct status s = secret_check(put->name, put->value, &msg);
+    if (!status_is_ok(s)) {
+        send_reply(c, peer, m->request, s.code, msg.text);
+        return;
+    }
+    char by[SECRET_BY_BYTES];
+    (void)snprintf(by, sizeof by, "%s/%s", role_name(from->who.role), from->who.name.text);
+    const struct command cmd = {.type = COMMAND_SECRET_PUT,
+                                .by = by,
+                                .command_secret_put = {.name = put->name, .value = put->value}};
+    struct putting *p = mem_must(mem_zalloc(1, sizeof *p));
+    *p = (struct putting){.core = c, .peer = peer, .request = m->request};
+    core_submit(c, now, &cmd, on_put, p);
+}
+
+/* ---- Who is to have what ---- */
+
+const struct function_spec *rotation_spec(const struct core *c, const struct instance *i)
+{
+    if (instance_is_current(i)) {
+        return &i->function->current->spec;
+    }
+    const struct catalog_function *f = catalog_function_find(&c->catalog, i->function->name);
+    const struct catalog_revision *r = f == NULL ? NULL : catalog_revision_find(f, &i->side->id);
+    return r == NULL ? NULL : &r->spec;
+}
+
+static bool follows(const struct function_spec *spec, const struct secret *s)
+{
+    for (size_t k = 0; spec != NULL && k < spec->secrets_count; k++) {
+        if (spec->secrets[k].version == 0 && secret_is_used_by(s, spec->name, &spec->secrets[k])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void rotation_begin(struct core *c, const char *secret)
+{
+    const struct secret *s = secrets_find(&c->catalog.secrets, secret);
+    for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+        bool current = f->current != NULL && follows(&f->current->spec, s);
+        bool others = f->instances_count > f->side->instances;
+        for (struct instance *i = current || others ? f->instances : NULL; i != NULL; i = i->next) {
+            if (follows(rotation_spec(c, i), s)) {
+                i->rotation.wanted_index = c->catalog.index;
+                i->rotation.again_us = 0;
+                instance_watch_set(c, i);
+            }
+        }
+    }
+}
+
+size_t rotation_start(const struct core *c, struct instance *i, struct secret_value *out)
+{
+    const struct function_spec *spec = &i->function->current->spec;
+    i->rotation.held_index = c->catalog.index;
+    return status_is_ok(secrets_resolve(&c->catalog.secrets, spec, out, NULL)) ? spec->secrets_count
+                                                                               : 0;
+}
+
+void rotation_adopt(const struct core *c, struct instance *i)
+{
+    const struct function_spec *spec = rotation_spec(c, i);
+    if (spec != NULL && spec->secrets_count > 0) {
+        i->rotation.wanted_index = c->catalog.index;
+    }
+}
+
+/* ---- Updates ---- */
+
+/* An outdated instance that still serves gets its files, too. */
+uint64_t rotation_due_us(const struct instance *i)
+{
+    const struct rotation *r = &i->rotation;
+    bool behind = r->wanted_index > r->answered_index;
+    return behind && i->state == INSTANCE_READY ? r->again_us : UINT64_MAX;
+}
+
+static void update_send(struct core *c, struct core_time now, struct instance *i)
+{
+    struct rotation *r = &i->rotation;
+    struct secret_value values[MANIFEST_SECRETS_MAX];
+    const struct function_spec *spec = rotation_spec(c, i);
+    if (spec == NULL || !status_is_ok(secrets_resolve(&c->catalog.secrets, spec, values, NULL))) {
+        r->wanted_index = 0; /* It is of an older revision, whose secrets have not all stayed. */
+        return;
+    }
+    uint64_t bytes = 0;
+    for (size_t k = 0; k < spec->secrets_count; k++) {
+        bytes += values[k].value.size;
+    }
+    if (!node_ready(i->node) ||
+        (c->env.room != NULL && !c->env.room(c->env.data, i->node->peer, bytes, true))) {
+        return;
+    }
+    /* The same index again while nothing has changed, so that a slow answer counts. */
+    r->sent_index = r->sent_index >= r->wanted_index ? r->sent_index : c->catalog.index;
+    r->again_us = now.mono_us + AGAIN_US;
+    const struct message m = {.type = MESSAGE_SECRETS_UPDATE,
+                              .term = c->term,
+                              .secrets_update = {.instance = i->id,
+                                                 .index = r->sent_index,
+                                                 .secrets = values,
+                                                 .secrets_count = spec->secrets_count}};
+    c->env.send(c->env.data, i->node->peer, &m);
+}
+
+void rotation_held(struct core *c, struct core_time now, uint64_t peer,
+                   const struct secrets_held *m)
+{
+    struct instance *i = instance_find(c, m->instance);
+    if (i == NULL || i->node->peer != peer || m->index == 0 || m->index != i->rotation.sent_index) {
+        c->stats.reports_stale++;
+        return;
+    }
+    struct rotation *r = &i->rotation;
+    r->answered_index = m->index;
+    if (!m->outdated && !r->outdated) {
+        r->held_index = m->index;
+    } else if (!r->outdated) {
+        r->outdated = true;
+        i->function->outdated++;
+        journal_add(c, now, i->function->name,
+                    "an instance on %s has an old secret: it is replaced", i->node->name);
+        instance_changed(c, i);
+        handover_update(c, now, i->function);
+    }
+}
+
+/* ---- Without room ---- */
+
+/* Whether room is on its way: an instance of the function ends, or has one started in its place. */
+static bool one_gives_way(const struct function_state *f)
+{
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (i->given_up || i->state != INSTANCE_READY) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void rotation_look(struct core *c, struct core_time now, struct instance *i)
+{
+    const struct function_state *f = i->function;
+    if (now.mono_us >= rotation_due_us(i)) {
+        update_send(c, now, i);
+    }
+    if (i->rotation.outdated && f->pending_us != 0 && !f->pending_for_good &&
+        now.mono_us - f->pending_us > NO_ROOM_US && i->node->mode == NODE_MODE_NORMAL &&
+        !one_gives_way(f)) {
+        i->given_up = true;
+        instance_changed(c, i);
+    }
+}

@@ -1,0 +1,38 @@
+/* Secrets on the leader: what users set, and how running instances come to have it. */
+#ifndef SCHEDULER_CORE_ROTATION_H
+#define SCHEDULER_CORE_ROTATION_H
+
+#include "scheduler/core/parts.h"
+
+/* What the leader knows of the secrets of an instance. All zeros: it has none. */
+struct rotation {
+    uint64_t held_index;     /* it has the values of this index of the log; 0: not known */
+    uint64_t wanted_index;   /* it is to have those of this one at least */
+    uint64_t sent_index;     /* of the last update */
+    uint64_t answered_index; /* of the last update that was answered */
+    uint64_t again_us;       /* no update is sent before */
+    bool outdated;           /* it cannot have them, and another instance takes over */
+};
+
+/* Handles a user's secret_put. */
+void rotation_put(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
+/* Called after a command has made a version of that secret. */
+void rotation_begin(struct core *c, const char *secret);
+
+/* Fills the values for the start of the instance, MANIFEST_SECRETS_MAX at most. Returns how many;
+ * none when one is missing, and the agent refuses such a start. */
+size_t rotation_start(const struct core *c, struct instance *i, struct secret_value *out);
+/* Notes that the instance was started by another leader, with values that nobody knows. */
+void rotation_adopt(const struct core *c, struct instance *i);
+/* When rotation_look has something to do for the instance; UINT64_MAX: it has not. */
+uint64_t rotation_due_us(const struct instance *i);
+/* Sends the update that is due; lets an outdated instance give way where no node has room. */
+void rotation_look(struct core *c, struct core_time now, struct instance *i);
+/* Handles an agent's secrets_held. */
+void rotation_held(struct core *c, struct core_time now, uint64_t peer,
+                   const struct secrets_held *m);
+
+/* The revision that the instance runs; NULL when the catalog has forgotten it. */
+const struct function_spec *rotation_spec(const struct core *c, const struct instance *i);
+
+#endif

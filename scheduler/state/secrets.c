@@ -1,0 +1,398 @@
+#include "scheduler/state/secrets.h"
+
+#include "common/function/manifest_limits.h"
+#include "scheduler/state/catalog.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* Room for a namespace, a slash and a name, of which no secret has that much. */
+enum { QUALIFIED_BYTES = 2 * (NAME_BYTES_MAX + 1) };
+
+/* ---- Lookup ---- */
+
+static struct secret *find(const struct secret_table *t, const char *name)
+{
+    struct secret *s;
+    HASH_FIND_STR(t->secrets, name, s);
+    return s;
+}
+
+const struct secret *secrets_find(const struct secret_table *t, const char *name)
+{
+    return find(t, name);
+}
+
+/* A name with a slash of its own gets a second one, and is no secret's. */
+static void qualify(const char *function, const char *name, char out[QUALIFIED_BYTES])
+{
+    struct name space;
+    qname_namespace(function, &space);
+    bool plain = strcmp(space.text, NAMESPACE_DEFAULT) == 0 && strchr(name, '/') == NULL;
+    (void)snprintf(out, QUALIFIED_BYTES, "%s%s%s", plain ? "" : space.text, plain ? "" : "/", name);
+}
+
+const struct secret *secrets_find_for(const struct secret_table *t, const char *function,
+                                      const char *name)
+{
+    char qualified[QUALIFIED_BYTES];
+    qualify(function, name, qualified);
+    return find(t, qualified);
+}
+
+const struct secret_version *secret_version_find(const struct secret *s, uint32_t number)
+{
+    for (size_t i = s->count; i-- > 0;) {
+        if (number == 0 || s->versions[i].number == number) {
+            return &s->versions[i];
+        }
+    }
+    return NULL;
+}
+
+bool secret_is_used_by(const struct secret *s, const char *function, const struct secret_use *use)
+{
+    char qualified[QUALIFIED_BYTES];
+    qualify(function, use->name, qualified);
+    return strcmp(qualified, s->name) == 0;
+}
+
+const char *secrets_of_namespace(const struct secret_table *t, const char *space)
+{
+    for (const struct secret *s = t->secrets; s != NULL; s = s->hh.next) {
+        struct name its;
+        qname_namespace(s->name, &its);
+        if (strcmp(its.text, space) == 0) {
+            return s->name;
+        }
+    }
+    return NULL;
+}
+
+/* ---- What functions get ---- */
+
+static bool fits_variable(struct bytes value)
+{
+    return value.size <= SECRET_VARIABLE_BYTES_MAX && memchr(value.data, 0, value.size) == NULL;
+}
+
+static struct status resolve(const struct secret_table *t, const char *function,
+                             const struct secret_use *use, struct secret_value *out,
+                             struct errmsg *msg)
+{
+    char name[QUALIFIED_BYTES];
+    qualify(function, use->name, name);
+    const struct secret *s = find(t, name);
+    if (s == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "there is no secret %s; make it: skep secret set %s --file FILE", name,
+                           name);
+    }
+    const struct secret_version *v = secret_version_find(s, use->version);
+    if (v == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "secret %s has no version %" PRIu32 "; see skep secret list %s", name,
+                           use->version, name);
+    }
+    *out = (struct secret_value){
+        .name = use->name, .env = use->env, .value = bytes_of(v->value, v->size)};
+    if (use->env[0] != '\0' && !fits_variable(out->value)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "secret %s cannot be a variable, which holds at most %d bytes and no "
+                           "NUL; leave env out for a file",
+                           name, SECRET_VARIABLE_BYTES_MAX);
+    }
+    return status_ok();
+}
+
+struct status secrets_resolve(const struct secret_table *t, const struct function_spec *spec,
+                              struct secret_value *out, struct errmsg *msg)
+{
+    if (spec->secrets_count > MANIFEST_SECRETS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "a function has at most %d secrets",
+                           MANIFEST_SECRETS_MAX);
+    }
+    for (size_t i = 0; i < spec->secrets_count; i++) {
+        TRY(resolve(t, spec->name, &spec->secrets[i], &out[i], msg));
+    }
+    return status_ok();
+}
+
+struct status secrets_are_there(const struct secret_table *t, const struct function_spec *spec,
+                                struct errmsg *msg)
+{
+    struct secret_value values[MANIFEST_SECRETS_MAX];
+    return secrets_resolve(t, spec, values, msg);
+}
+
+/* How current revisions use a secret. */
+struct uses {
+    const char *function; /* the first that does; NULL: none does */
+    const char *variable; /* the first that has the newest version as a variable */
+    bool pinned[CATALOG_SECRET_VERSIONS_MAX];
+};
+
+static void use_note(struct uses *u, const struct secret *s, const char *function,
+                     const struct secret_use *use)
+{
+    const struct secret_version *v = secret_version_find(s, use->version);
+    u->function = u->function != NULL ? u->function : function;
+    if (use->version != 0 && v != NULL) {
+        u->pinned[v - s->versions] = true;
+    } else if (use->version == 0 && use->env[0] != '\0' && u->variable == NULL) {
+        u->variable = function;
+    }
+}
+
+static struct uses uses_of(const struct catalog *c, const struct secret *s)
+{
+    struct uses u = {.function = NULL};
+    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+        const struct function_spec *spec = &catalog_current(f)->spec;
+        for (size_t i = 0; i < spec->secrets_count; i++) {
+            if (secret_is_used_by(s, f->name, &spec->secrets[i])) {
+                use_note(&u, s, f->name, &spec->secrets[i]);
+            }
+        }
+    }
+    return u;
+}
+
+/* ---- Changes ---- */
+
+static void version_drop(struct secret_table *t, struct secret *s, size_t at)
+{
+    struct secret_version *v = &s->versions[at];
+    t->bytes -= v->size;
+    mem_wipe(v->value, v->size);
+    mem_free(v->value);
+    s->count--;
+    memmove(v, v + 1, (s->count - at) * sizeof *v);
+}
+
+static void version_add(struct secret_table *t, struct secret *s,
+                        const struct state_secret_version *from)
+{
+    CHECK(s->count < CATALOG_SECRET_VERSIONS_MAX);
+    struct secret_version *v = &s->versions[s->count++];
+    *v = (struct secret_version){.number = from->version,
+                                 .value = mem_must(mem_dup(from->value.data, from->value.size)),
+                                 .size = from->value.size,
+                                 .index = from->index,
+                                 .time_ms = from->time_ms};
+    (void)snprintf(v->by, sizeof v->by, "%s", from->by == NULL ? "" : from->by);
+    t->bytes += v->size;
+}
+
+/* The caller adds a version. */
+static struct secret *secret_new(struct secret_table *t, const char *name)
+{
+    struct secret *s = mem_must(mem_zalloc(1, sizeof *s));
+    (void)snprintf(s->name, sizeof s->name, "%s", name);
+    HASH_ADD_STR(t->secrets, name, s);
+    return s;
+}
+
+static void secret_free(struct secret_table *t, struct secret *s)
+{
+    while (s->count > 0) {
+        version_drop(t, s, s->count - 1);
+    }
+    HASH_DEL(t->secrets, s);
+    mem_free(s);
+}
+
+void secrets_close(struct secret_table *t)
+{
+    struct secret *s, *next;
+    HASH_ITER(hh, t->secrets, s, next) {
+        secret_free(t, s);
+    }
+}
+
+struct status secret_check(const char *name, struct bytes value, struct errmsg *msg)
+{
+    struct name parsed;
+    TRY(qname_parse("secret name", name, strlen(name), &parsed, msg));
+    if (value.size == 0) {
+        return status_fail(msg, STATUS_INVALID, "the value of secret %s is empty", name);
+    }
+    if (value.size > SECRET_BYTES_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "a secret has at most %d bytes, this has %zu",
+                           SECRET_BYTES_MAX, value.size);
+    }
+    return status_ok();
+}
+
+/* Whether the secret can have that next version. *goes: the one that makes room for it, or the
+ * count when there is room. */
+static struct status next_check(const struct catalog *c, const struct secret *s, struct bytes value,
+                                size_t *goes, struct errmsg *msg)
+{
+    const struct uses u = uses_of(c, s);
+    if (u.variable != NULL && !fits_variable(value)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "function %s has the secret as a variable, which holds at most %d bytes "
+                           "and no NUL",
+                           u.variable, SECRET_VARIABLE_BYTES_MAX);
+    }
+    if (s->versions[s->count - 1].number == UINT32_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "secret %s has had its last version", s->name);
+    }
+    *goes = s->count < CATALOG_SECRET_VERSIONS_MAX ? s->count : 0;
+    while (*goes < s->count && u.pinned[*goes]) {
+        ++*goes;
+    }
+    if (*goes == CATALOG_SECRET_VERSIONS_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "functions name all %d versions of secret %s, the most it may have",
+                           CATALOG_SECRET_VERSIONS_MAX, s->name);
+    }
+    return status_ok();
+}
+
+static struct status first_check(const struct catalog *c, const char *name, struct errmsg *msg)
+{
+    struct name space;
+    qname_namespace(name, &space);
+    if (!access_has_namespace(&c->access, space.text)) {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "no namespace is named %s; a root makes it: skep namespace create %s",
+                           space.text, space.text);
+    }
+    if (HASH_COUNT(c->secrets.secrets) >= CATALOG_SECRETS_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "the cluster has %d secrets, the most it may have",
+                           CATALOG_SECRETS_MAX);
+    }
+    return status_ok();
+}
+
+struct status secrets_put(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    const struct command_secret_put *put = &cmd->command_secret_put;
+    struct secret_table *t = &c->secrets;
+    TRY(secret_check(put->name, put->value, msg));
+    struct secret *s = find(t, put->name);
+    size_t goes = 0;
+    TRY(s == NULL ? first_check(c, put->name, msg) : next_check(c, s, put->value, &goes, msg));
+    bool drops = s != NULL && goes < s->count;
+    if (t->bytes - (drops ? s->versions[goes].size : 0) + put->value.size >
+        CATALOG_SECRET_BYTES_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "all secrets with their versions would have more than %d MiB; delete "
+                           "those that are not needed",
+                           CATALOG_SECRET_BYTES_MAX >> 20);
+    }
+    const struct state_secret_version made = {
+        .version = s == NULL ? 1 : s->versions[s->count - 1].number + 1,
+        .value = put->value,
+        .index = c->index,
+        .time_ms = c->time_ms,
+        .by = cmd->by};
+    if (drops) {
+        version_drop(t, s, goes);
+    }
+    version_add(t, s != NULL ? s : secret_new(t, put->name), &made);
+    if (msg != NULL) {
+        (void)snprintf(msg->text, sizeof msg->text, "%" PRIu32, made.version);
+    }
+    return status_ok();
+}
+
+struct status secrets_delete(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    const char *name = cmd->command_secret_delete.name;
+    struct secret *s = find(&c->secrets, name);
+    if (s == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no secret is named %.80s", name);
+    }
+    const char *function = uses_of(c, s).function;
+    if (function != NULL) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "function %s uses secret %s; deploy it without the secret, or delete it",
+                           function, name);
+    }
+    secret_free(&c->secrets, s);
+    return status_ok();
+}
+
+/* ---- State in and out ---- */
+
+struct status secrets_export(const struct secret_table *t, struct arena *a, struct state *out)
+{
+    out->secrets_count = 0;
+    out->secrets = arena_zalloc(a, HASH_COUNT(t->secrets), sizeof out->secrets[0]);
+    if (out->secrets == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    for (const struct secret *s = t->secrets; s != NULL; s = s->hh.next) {
+        struct state_secret_version *to = arena_zalloc(a, s->count, sizeof *to);
+        if (to == NULL) {
+            return status_of(STATUS_NOMEM);
+        }
+        for (size_t i = 0; i < s->count; i++) {
+            const struct secret_version *v = &s->versions[i];
+            to[i] = (struct state_secret_version){.version = v->number,
+                                                  .value = bytes_of(v->value, v->size),
+                                                  .index = v->index,
+                                                  .time_ms = v->time_ms,
+                                                  .by = v->by};
+        }
+        out->secrets[out->secrets_count++] =
+            (struct state_secret){.name = s->name, .versions = to, .versions_count = s->count};
+    }
+    return status_ok();
+}
+
+static struct status import_one(struct secret_table *t, const struct state_secret *from,
+                                struct errmsg *msg)
+{
+    size_t count = from->versions_count;
+    bool good = count > 0 && count <= CATALOG_SECRET_VERSIONS_MAX && find(t, from->name) == NULL;
+    for (size_t i = 0; good && i < count; i++) {
+        TRY(secret_check(from->name, from->versions[i].value, msg));
+        good = from->versions[i].version > (i == 0 ? 0 : from->versions[i - 1].version);
+    }
+    if (!good) {
+        return status_fail(msg, STATUS_CORRUPT,
+                           "secret %.80s is there twice, or has wrong versions", from->name);
+    }
+    struct secret *s = secret_new(t, from->name);
+    for (size_t i = 0; i < count; i++) {
+        version_add(t, s, &from->versions[i]);
+    }
+    return status_ok();
+}
+
+struct status secrets_import(struct secret_table *t, const struct state *s, struct errmsg *msg)
+{
+    for (size_t i = 0; i < s->secrets_count; i++) {
+        TRY(import_one(t, &s->secrets[i], msg));
+    }
+    return status_ok();
+}
+
+void secrets_adopt(struct secret_table *t, const struct state *s, uint64_t index)
+{
+    CHECK(t->secrets == NULL);
+    CHECK(status_is_ok(secrets_import(t, s, NULL)));
+    for (struct secret *k = t->secrets; k != NULL; k = k->hh.next) {
+        for (size_t i = 0; i < k->count; i++) {
+            k->versions[i].index = index; /* The backup's are of another log. */
+        }
+    }
+}
+
+uint64_t secrets_digest(const struct secret_table *t, uint64_t h)
+{
+    for (const struct secret *s = t->secrets; s != NULL; s = s->hh.next) {
+        h = hash_fnv1a(h, s->name, strlen(s->name) + 1);
+        for (size_t i = 0; i < s->count; i++) {
+            const struct secret_version *v = &s->versions[i];
+            const uint64_t numbers[] = {v->number, v->size, v->index, v->time_ms};
+            h = hash_fnv1a(hash_fnv1a(h, numbers, sizeof numbers), v->by, strlen(v->by) + 1);
+        }
+    }
+    return h;
+}

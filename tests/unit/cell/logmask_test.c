@@ -1,0 +1,205 @@
+/* What the log hides, however the output is cut into writes. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "agent/cell/common/logmask.h"
+#include "common/mem.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define VALUE "hunter2?hunter2>>>~"
+
+static struct bytes text_of(const char *text)
+{
+    return bytes_of(text, strlen(text));
+}
+
+static void keep(void *out, struct bytes data)
+{
+    assert_int_equal(buffer_append(out, data.data, data.size).code, STATUS_OK);
+}
+
+static void add(struct logmask *m, const char *value)
+{
+    assert_int_equal(logmask_add(m, text_of(value)).code, STATUS_OK);
+}
+
+static void expect_out(struct buffer *out, const char *expected)
+{
+    keep(out, bytes_of("", 1));
+    assert_string_equal((const char *)out->data, expected);
+    buffer_close(out);
+}
+
+/* Cut in two at every byte, and into single bytes. */
+static void expect_masked(struct logmask *m, const char *in, const char *expected)
+{
+    size_t size = strlen(in);
+    struct buffer out = {0};
+    for (size_t cut = 0; cut <= size; cut++) {
+        logmask_write(m, bytes_of(in, cut), keep, &out);
+        logmask_write(m, bytes_of(in + cut, size - cut), keep, &out);
+        logmask_end(m, keep, &out);
+        expect_out(&out, expected);
+    }
+    for (size_t at = 0; at < size; at++) {
+        logmask_write(m, bytes_of(in + at, 1), keep, &out);
+    }
+    logmask_end(m, keep, &out);
+    expect_out(&out, expected);
+}
+
+static void expect_one(const char *value, const char *in, const char *expected)
+{
+    struct logmask m = {.count = 0};
+    add(&m, value);
+    expect_masked(&m, in, expected);
+    logmask_close(&m);
+}
+
+static void a_value_is_hidden_wherever_it_is_cut(void **state)
+{
+    (void)state;
+    expect_one(VALUE, "a " VALUE " b " VALUE "\n", "a *** b ***\n");
+    expect_one(VALUE, VALUE VALUE, "***");
+    expect_one(VALUE, "hunter2?" VALUE ".", "hunter2?***.");
+    expect_one(VALUE, "hunter2?hunter2>> no\n", "hunter2?hunter2>> no\n");
+}
+
+static void eight_bytes_are_the_least(void **state)
+{
+    (void)state;
+    expect_one("1234567", "a 1234567 b", "a 1234567 b");
+    expect_one("12345678", "a 12345678 b", "a *** b");
+}
+
+static void a_newline_at_the_end_is_no_part_of_it(void **state)
+{
+    (void)state;
+    expect_one(VALUE "\r\n", "'" VALUE "' " VALUE "\r\n", "'***' ***\r\n");
+}
+
+static void values_that_overlap_leave_nothing(void **state)
+{
+    (void)state;
+    struct logmask m = {.count = 0};
+    add(&m, "abcdefgh");
+    add(&m, "efghijkl");
+    add(&m, "xxabcdefghyy");
+    expect_masked(&m, "-abcdefghijkl-xxabcdefghyy-xxabcdefghy-", "-***-***-xx***y-");
+    logmask_close(&m);
+    expect_one("abababab", "-ababababababa-abababab-", "-***a-***-");
+}
+
+/* The texts are those of base64(1) for VALUE behind "", "u:" and "u", and of basenc --base64url. */
+static void base64_is_hidden_at_each_place(void **state)
+{
+    (void)state;
+    expect_one(VALUE, "aHVudGVyMj9odW50ZXIyPj4+fg==\n", "***g==\n");
+    expect_one(VALUE, "dTpodW50ZXIyP2h1bnRlcjI+Pj5+\n", "dTp***\n");
+    expect_one(VALUE, "dWh1bnRlcjI/aHVudGVyMj4+Pn4=\n", "dW***4=\n");
+    expect_one(VALUE, "dWh1bnRlcjI_aHVudGVyMj4-Pn4=\n", "dW***4=\n");
+}
+
+static void base64_in_lines_is_hidden(void **state)
+{
+    (void)state;
+    static const char value[] = VALUE VALUE VALUE VALUE "12";
+    expect_one(value,
+               "aHVudGVyMj9odW50ZXIyPj4+fmh1bnRlcjI/"
+               "aHVudGVyMj4+Pn5odW50ZXIyP2h1bnRlcjI+Pj5+\naHVudGVyMj9odW50ZXIyPj4+fjEy\n",
+               "***\n");
+    expect_one(value,
+               "aHVudGVyMj9odW50ZXIyPj4+fmh1bnRlcjI/"
+               "aHVudGVyMj4+Pn5odW50ZXIyP2h1\nbnRlcjI+Pj5+aHVudGVyMj9odW50ZXIyPj4+fjEy\n",
+               "***\n");
+}
+
+static void what_is_no_beginning_goes_out_at_once(void **state)
+{
+    (void)state;
+    struct logmask m = {.count = 0};
+    struct buffer out = {0};
+    add(&m, VALUE);
+    logmask_write(&m, text_of("a line\nhunt"), keep, &out);
+    expect_out(&out, "a line\n");
+    logmask_write(&m, text_of("ed\n"), keep, &out);
+    expect_out(&out, "hunted\n");
+    logmask_close(&m);
+}
+
+static void a_long_beginning_at_the_end_is_hidden(void **state)
+{
+    (void)state;
+    expect_one(VALUE, "a hunter2", "a hunter2");
+    expect_one(VALUE, "a hunter2?", "a ***");
+}
+
+static void the_largest_value_is_hidden_in_a_long_write(void **state)
+{
+    (void)state;
+    enum { SIZE = LOGMASK_VALUE_BYTES_MAX, TIMES = 5 };
+    static uint8_t in[TIMES * (SIZE + 1)];
+    struct logmask m = {.count = 0};
+    struct buffer out = {0};
+    for (size_t i = 0; i < sizeof in; i++) {
+        in[i] = i % (SIZE + 1) == SIZE ? '\n' : 'a';
+    }
+    assert_int_equal(logmask_add(&m, bytes_of(in, SIZE + 1)).code, STATUS_LIMIT);
+    assert_int_equal(logmask_add(&m, bytes_of(in, SIZE)).code, STATUS_OK);
+    logmask_write(&m, bytes_of(in, sizeof in), keep, &out);
+    expect_out(&out, "***\n***\n***\n***\n***\n");
+    logmask_close(&m);
+}
+
+static void the_value_added_longest_ago_goes(void **state)
+{
+    (void)state;
+    struct logmask m = {.count = 0};
+    char value[32];
+    for (int i = 0; i <= LOGMASK_VALUES_MAX; i++) {
+        (void)snprintf(value, sizeof value, "value-%02d", i);
+        add(&m, value);
+        add(&m, "value-00");
+    }
+    expect_masked(&m, "value-00 value-01 value-02 value-48\n", "*** value-01 *** ***\n");
+    logmask_close(&m);
+}
+
+static void without_memory_the_mask_stays(void **state)
+{
+    (void)state;
+    for (unsigned n = 0, faults = 1; faults > 0; n++) {
+        struct logmask m = {.count = 0};
+        add(&m, "12345678");
+        mem_fault(n, 1);
+        struct status s = logmask_add(&m, text_of(VALUE));
+        faults = mem_fault_clear();
+        assert_int_equal(s.code, faults > 0 ? STATUS_NOMEM : STATUS_OK);
+        expect_masked(&m, "12345678 " VALUE "\n", faults > 0 ? "*** " VALUE "\n" : "*** ***\n");
+        logmask_close(&m);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_value_is_hidden_wherever_it_is_cut),
+        cmocka_unit_test(eight_bytes_are_the_least),
+        cmocka_unit_test(a_newline_at_the_end_is_no_part_of_it),
+        cmocka_unit_test(values_that_overlap_leave_nothing),
+        cmocka_unit_test(base64_is_hidden_at_each_place),
+        cmocka_unit_test(base64_in_lines_is_hidden),
+        cmocka_unit_test(what_is_no_beginning_goes_out_at_once),
+        cmocka_unit_test(a_long_beginning_at_the_end_is_hidden),
+        cmocka_unit_test(the_largest_value_is_hidden_in_a_long_write),
+        cmocka_unit_test(the_value_added_longest_ago_goes),
+        cmocka_unit_test(without_memory_the_mask_stays),
+    };
+    return cmocka_run_group_tests_name("log mask", tests, NULL, NULL);
+}
