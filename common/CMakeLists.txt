@@ -11,6 +11,7 @@ skep_library(skep_common
     histogram.c
     hex.c
     ids.c
+    leftovers.c
     log.c
     mem.c
     memory_limit.c
