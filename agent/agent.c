@@ -373,6 +373,25 @@ static void close_logs(struct agent *a)
     log_server_close(a->logs);
 }
 
+static struct status open_sweeper(struct agent *a, struct errmsg *msg)
+{
+    (void)msg;
+    const struct sweeper_config config = {.loop = a->loop,
+                                          .folder = a->config->data,
+                                          .logs_keep_ms = a->config->logs_keep_ms,
+                                          .core = a->core,
+                                          .data = a,
+                                          .send = dispatch_send};
+    return sweeper_open(&a->sweeper, &config);
+}
+
+CLOSE_WHERE_PRESENT(sweeper, sweeper, sweeper_close)
+
+static void tick_sweeper(struct agent *a)
+{
+    sweeper_tick(a->sweeper);
+}
+
 static bool net_is_used(void *arg, struct id128 instance)
 {
     const struct agent *a = arg;
@@ -640,6 +659,7 @@ static const struct part {
     {"images", open_images, NULL, free_images, NULL},
     {"instances", open_instances, close_instances, NULL, tick_instances},
     {"logs", open_logs, close_logs, NULL, NULL},
+    {"sweeper", open_sweeper, close_sweeper, NULL, tick_sweeper},
     {"adoption", open_adoption, NULL, NULL, NULL},
     {"snapshot maker", open_maker, close_maker, NULL, tick_maker},
     {"standbys", open_standbys, close_standbys, NULL, NULL},

@@ -24,6 +24,7 @@
 #include "agent/link/uplink.h"
 #include "agent/machine.h"
 #include "agent/snapshot/snapshots.h"
+#include "agent/sweeper.h"
 #include "agent/warm/snapshot_maker.h"
 #include "agent/warm/spare_gpus.h"
 #include "agent/warm/standbys.h"
@@ -54,6 +55,7 @@ struct agent {
     struct renewal renewal;
     struct chunk_sources chunks;
     struct log_server *logs;
+    struct sweeper *sweeper;
     struct agent_metrics *metrics;
     struct agent_gpus *gpus;
     struct spare_gpus spare;

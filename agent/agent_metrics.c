@@ -131,7 +131,7 @@ static const struct row rows[] = {
      NULL,
      NULL},
     {{"skep_agent_results_kept_dropped_total",
-      "Results of durable attempts lost because too many were kept.", 1, NULL, 0},
+      "Results of durable attempts lost because too many were kept, or for too long.", 1, NULL, 0},
      AT(core.results_kept_dropped),
      false,
      NULL,

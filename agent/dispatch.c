@@ -121,6 +121,7 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
     LOG_INFO("leader", LOG_STR("scheduler", l->leader), LOG_UINT("term", term),
              LOG_UINT("lease_ms", l->lease_ms));
     heartbeat_pace(a, l->lease_ms != 0 ? l->lease_ms : AGENT_LEASE_MS_DEFAULT);
+    sweeper_limit(a->sweeper, l->retention_ms);
     uplink_revoke(a->uplink, l->revoked, l->revoked_count);
     snapshot_exchange_revoke(a->exchange);
     if (a->chunks.fetcher != NULL) {
@@ -284,6 +285,13 @@ static void isolation_check_take(struct agent *a, uint64_t peer, const struct me
     }
 }
 
+static void retention_check_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (is_leaders(a, peer, m)) {
+        sweeper_check(a->sweeper, peer, &m->retention_check);
+    }
+}
+
 /* The secrets come before the leader's first start, so that none fails for the lack of what seals
  * its log, and none is a cold one for the lack of a snapshot that lies on the disk. The snapshots
  * wipe them. */
@@ -362,6 +370,7 @@ static const struct route {
     {MESSAGE_AGENT_SECRETS, secrets_take},
     {MESSAGE_SECRETS_UPDATE, secrets_update_take},
     {MESSAGE_SNAPSHOT_ORDER, snapshot_order_take},
+    {MESSAGE_RETENTION_CHECK, retention_check_take},
     {MESSAGE_METRICS_QUERY, metrics_answer},
     {MESSAGE_START, start_take},
     {MESSAGE_REPLY, reply_take},

@@ -257,6 +257,7 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
         lease_ms = AGENT_LEASE_MS_MAX;
     }
     c->lease_us = (uint64_t)lease_ms * 1000;
+    c->retention_ms = m->lead.retention_ms;
     c->lease_seen_us = now_us;
     c->env.lead(c->env.data, peer, m->term, &m->lead);
     /* Before the registration: what is done is not run again for want of its result. */
@@ -350,7 +351,7 @@ void agent_core_address(struct agent_core *c, const char *address)
 
 void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct heartbeat *h)
 {
-    (void)now_us;
+    core_results_age(c, now_us);
     c->sequence++;
     struct message m = {
         .type = MESSAGE_HEARTBEAT,

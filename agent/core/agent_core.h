@@ -187,7 +187,15 @@ uint64_t agent_core_gpu_changes(const struct agent_core *c);
  * Returns how many. */
 size_t agent_core_gpus_held(const struct agent_core *c, const char *out[static GPUS_MAX]);
 
-/* Sends the heartbeat to all schedulers; sequence is the core's. */
+/* The results that wait here for a leader, and the one whose invocation is the oldest. */
+struct agent_results {
+    uint64_t count, age_ms;
+    struct id128 oldest;
+};
+struct agent_results agent_core_results(const struct agent_core *c, uint64_t now_us);
+
+/* Sends the heartbeat to all schedulers; sequence is the core's. Now and then it drops the results
+ * whose invocations the cluster has forgotten (common/retention.h). */
 void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct heartbeat *h);
 
 /* Enforces timeouts and delivers held results. Call it at agent_core_next_us or a little later; an

@@ -80,7 +80,7 @@ static void attempt_free(struct agent_core *c, struct core_attempt *a)
     mem_free(a);
 }
 
-static void held_drop(struct agent_core *c, struct core_held *h)
+void core_held_drop(struct agent_core *c, struct core_held *h)
 {
     DL_DELETE(c->held, h);
     c->stats.results_held--;
@@ -90,7 +90,7 @@ static void held_drop(struct agent_core *c, struct core_held *h)
 
 /* Keeps a copy for the next leader. The oldest give way: their callers are the likeliest to have
  * given up. */
-static void held_put(struct agent_core *c, const struct result *r)
+static void held_put(struct agent_core *c, uint64_t now_us, const struct result *r)
 {
     size_t text = strlen(r->message) + 1;
     size_t bytes = sizeof(struct core_held) + text + r->output.size;
@@ -100,7 +100,7 @@ static void held_put(struct agent_core *c, const struct result *r)
     }
     while (c->stats.results_held >= RESULTS_HELD_MAX ||
            c->stats.results_held_bytes + bytes > RESULTS_HELD_BYTES_MAX) {
-        held_drop(c, c->held);
+        core_held_drop(c, c->held);
         c->stats.results_held_dropped++;
     }
     struct core_held *h = mem_alloc(bytes);
@@ -109,7 +109,7 @@ static void held_put(struct agent_core *c, const struct result *r)
         return;
     }
     uint8_t *tail = (uint8_t *)(h + 1);
-    *h = (struct core_held){.r = *r, .bytes = bytes};
+    *h = (struct core_held){.r = *r, .put_us = now_us, .bytes = bytes};
     memcpy(tail, r->message, text);
     h->r.message = (const char *)tail;
     if (r->output.size > 0) {
@@ -140,7 +140,7 @@ void core_held_flush(struct agent_core *c, uint64_t now_us)
             core_due(c, after_ms(now_us, HELD_RETRY_MS));
             return;
         }
-        held_drop(c, c->held);
+        core_held_drop(c, c->held);
     }
 }
 
@@ -157,7 +157,7 @@ static void result_deliver(struct agent_core *c, uint64_t now_us, const struct r
     if (lease && c->held == NULL && result_send(c, c->leader, r)) {
         return;
     }
-    held_put(c, r);
+    held_put(c, now_us, r);
     if (lease) {
         core_due(c, after_ms(now_us, HELD_RETRY_MS));
     }
@@ -473,6 +473,6 @@ void core_attempts_free(struct agent_core *c)
         attempt_free(c, a);
     }
     while (c->held != NULL) {
-        held_drop(c, c->held);
+        core_held_drop(c, c->held);
     }
 }

@@ -84,6 +84,7 @@ struct core_attempt {
 /* A result that waits for a leader; texts and output lie behind it. */
 struct core_held {
     struct result r;
+    uint64_t put_us;
     size_t bytes;
     struct core_held *prev, *next;
 };
@@ -104,6 +105,8 @@ struct agent_core {
     uint64_t term;           /* the highest announced */
     uint64_t older_since_us; /* when a leader older than config.term_heard came first; 0: never */
     uint64_t leader;         /* the peer that announced it; 0 once its connection is gone */
+    uint64_t retention_ms;   /* as the last leader said */
+    uint64_t aged_us;        /* when results were looked at for their age */
     uint64_t lease_us;
     uint64_t lease_seen_us; /* when the leader last confirmed */
     uint64_t sequence;      /* of heartbeats */
@@ -179,6 +182,7 @@ bool core_attempts_go_on(const struct core_instance *i);
 uint64_t core_attempts_tick(struct agent_core *c, uint64_t now_us);
 /* Delivers held results while a leader takes them. */
 void core_held_flush(struct agent_core *c, uint64_t now_us);
+void core_held_drop(struct agent_core *c, struct core_held *h);
 void core_attempts_free(struct agent_core *c);
 
 /* core_results.c */
@@ -190,6 +194,8 @@ void core_kept_flush(struct agent_core *c, uint64_t now_us, bool all);
 bool core_kept_has(const struct agent_core *c, struct id128 invocation, uint32_t attempt,
                    uint64_t attempt_term);
 void core_kept_ack(struct agent_core *c, const struct result_ack *a);
+/* Drops the results, kept and held, whose time is over. */
+void core_results_age(struct agent_core *c, uint64_t now_us);
 void core_kept_free(struct agent_core *c);
 
 #endif

@@ -10,6 +10,7 @@
 #include "agent/core/core_internal.h"
 
 #include "common/check.h"
+#include "common/retention.h"
 
 #include <string.h>
 
@@ -27,6 +28,7 @@ struct core_kept {
     struct core_kept_key key;
     struct result r;
     size_t bytes;
+    uint64_t put_us;
     bool sent;
     uint64_t again_us; /* sent: when it is sent again */
     struct core_kept *prev, *next;
@@ -125,8 +127,10 @@ void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r
         return;
     }
     uint8_t *tail = (uint8_t *)(k + 1);
-    *k = (struct core_kept){
-        .key = {r->invocation, r->attempt, r->attempt_term}, .r = *r, .bytes = bytes};
+    *k = (struct core_kept){.key = {r->invocation, r->attempt, r->attempt_term},
+                            .r = *r,
+                            .bytes = bytes,
+                            .put_us = now_us};
     memcpy(tail, r->message, text);
     k->r.message = (const char *)tail;
     if (r->output.size > 0) {
@@ -152,6 +156,67 @@ void core_kept_ack(struct agent_core *c, const struct result_ack *a)
         kept_drop(c, k);
         c->stats.results_acked++;
     }
+}
+
+/* ---- Age ---- */
+
+/* Since the spawn or the call, which the invocation's id tells. */
+static uint64_t age_ms(const struct agent_core *c, uint64_t now_us, const struct result *r,
+                       uint64_t put_us)
+{
+    uint64_t here_ms = (now_us - put_us) / 1000, made_ms = r->invocation.high >> 16;
+    uint64_t unix_ms = c->env.unix_ms == NULL ? 0 : c->env.unix_ms(c->env.data);
+    return unix_ms > made_ms + here_ms ? unix_ms - made_ms : here_ms;
+}
+
+/* A node whose clock is days ahead delivers its results all the same. */
+static bool is_over(const struct agent_core *c, uint64_t now_us, const struct result *r,
+                    uint64_t put_us)
+{
+    const struct retention times = retention_of(c->retention_ms);
+    return now_us - put_us >= times.end_ms * 1000 && age_ms(c, now_us, r, put_us) >= times.kept_ms;
+}
+
+void core_results_age(struct agent_core *c, uint64_t now_us)
+{
+    if (now_us - c->aged_us < retention_of(c->retention_ms).step_ms * 1000) {
+        return;
+    }
+    c->aged_us = now_us;
+    struct core_kept *k, *next_kept;
+    HASH_ITER(hh, c->kept, k, next_kept) {
+        if (is_over(c, now_us, &k->r, k->put_us)) {
+            kept_drop(c, k);
+            c->stats.results_kept_dropped++;
+        }
+    }
+    struct core_held *h, *next_held;
+    DL_FOREACH_SAFE(c->held, h, next_held) {
+        if (is_over(c, now_us, &h->r, h->put_us)) {
+            core_held_drop(c, h);
+            c->stats.results_held_dropped++;
+        }
+    }
+}
+
+static void results_count(struct agent_results *all, const struct result *r, uint64_t ms)
+{
+    if (all->count++ == 0 || ms > all->age_ms) {
+        all->age_ms = ms;
+        all->oldest = r->invocation;
+    }
+}
+
+struct agent_results agent_core_results(const struct agent_core *c, uint64_t now_us)
+{
+    struct agent_results all = {.count = 0};
+    for (const struct core_kept *k = c->kept; k != NULL; k = k->hh.next) {
+        results_count(&all, &k->r, age_ms(c, now_us, &k->r, k->put_us));
+    }
+    for (const struct core_held *h = c->held; h != NULL; h = h->next) {
+        results_count(&all, &h->r, age_ms(c, now_us, &h->r, h->put_us));
+    }
+    return all;
 }
 
 void core_kept_free(struct agent_core *c)

@@ -15,6 +15,7 @@ skep_library(agent_instance
     instance_table.c
     instance_turn.c
     instance_usages.c
+    log_ages.c
     log_keys.c
     log_server.c
     runner_channel.c

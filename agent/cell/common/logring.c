@@ -12,7 +12,9 @@
  * takes `end`, copies, and then looks at `reserved` again: what may have been overwritten meanwhile
  * is dropped from the copy's front and counted as missed.
  *
- * The times: LOGRING_MARKS_MAX places of a struct logring_mark, filled round and round. */
+ * The times: LOGRING_MARKS_MAX places of a struct logring_mark, filled round and round. Behind them
+ * may stand the floor, a u64: the bytes before that offset were erased. The writer knows nothing of
+ * it. */
 #include "agent/cell/common/logring.h"
 
 #include "common/check.h"
@@ -263,6 +265,17 @@ static size_t marks_read(int fd, uint64_t at, struct logring_mark out[MARKS_READ
     return size > 0 ? (size_t)size / sizeof *out : 0;
 }
 
+static const off_t floor_at = LOGRING_MARKS_MAX * sizeof(struct logring_mark);
+
+static uint64_t floor_read(const struct logring *r)
+{
+    uint64_t floor;
+    return r->times_fd >= 0 &&
+                   pread(r->times_fd, &floor, sizeof floor, floor_at) == (ssize_t)sizeof floor
+               ? floor
+               : 0;
+}
+
 /* The next mark goes behind the newest. */
 static void marks_continue(struct logring *r)
 {
@@ -498,6 +511,8 @@ static uint64_t start_find(const struct logring *r, const struct header *h, uint
                            uint64_t *count)
 {
     uint64_t start = from < oldest(r, h->reserved) ? oldest(r, h->reserved) : from;
+    uint64_t floor = floor_read(r);
+    start = start < floor ? floor : start;
     if (start >= h->hole.from && start < h->hole.until) {
         start = h->hole.until;
     }
@@ -557,4 +572,80 @@ uint64_t logring_end(const struct logring *r)
 {
     struct header h;
     return status_is_ok(header_read_stable(r->fd, &h)) ? h.end : 0;
+}
+
+/* ---- Forgetting ---- */
+
+bool logring_since(const struct logring *r, uint64_t *unix_ms)
+{
+    struct header h;
+    struct logring_mark first = {.unix_ms = 0};
+    uint64_t count = 0;
+    if (!status_is_ok(header_read_stable(r->fd, &h))) {
+        return false;
+    }
+    uint64_t start = start_find(r, &h, 0, &count);
+    (void)logring_marks(r, start, start, &first, 1);
+    *unix_ms = first.unix_ms;
+    return count > 0;
+}
+
+/* Where the bytes begin that are known to be written then or later. */
+static uint64_t young_from(const struct logring *r, uint64_t end, uint64_t unix_ms)
+{
+    struct logring_mark some[MARKS_READ];
+    size_t count;
+    for (uint64_t at = 0; (count = marks_read(r->times_fd, at, some)) > 0; at += count) {
+        for (size_t i = 0; i < count; i++) {
+            end = some[i].unix_ms >= unix_ms && some[i].offset < end ? some[i].offset : end;
+        }
+    }
+    return end;
+}
+
+static bool zeros_write(int fd, uint64_t at, uint64_t size)
+{
+    static const uint8_t zeros[PIECE_BYTES];
+    if (size == 0 ||
+        fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)at, (off_t)size) == 0) {
+        return true;
+    }
+    for (uint64_t done = 0; done < size; done += sizeof zeros) {
+        if (!pwrite_all(fd, zeros, size - done < sizeof zeros ? size - done : sizeof zeros,
+                        at + done)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Not what the writer has taken for newer bytes by now. */
+static bool erase(const struct logring *r, int fd, uint64_t until)
+{
+    struct header h;
+    if (!status_is_ok(header_read_stable(r->fd, &h))) {
+        return false;
+    }
+    uint64_t from = oldest(r, h.reserved), at = from % r->ring_bytes;
+    uint64_t size = until > from ? until - from : 0;
+    size = size < r->ring_bytes ? size : r->ring_bytes;
+    uint64_t first = size < r->ring_bytes - at ? size : r->ring_bytes - at;
+    return zeros_write(fd, head_bytes(r) + at, first) &&
+           zeros_write(fd, head_bytes(r), size - first);
+}
+
+struct status logring_forget(const struct logring *r, const char *path, uint64_t before_ms,
+                             struct errmsg *msg)
+{
+    uint64_t until = young_from(r, logring_end(r), before_ms);
+    if (until <= floor_read(r)) {
+        return status_ok();
+    }
+    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    AUTO_CLOSE int times = fd < 0 ? -1 : times_open(AT_FDCWD, path, O_WRONLY | O_CREAT);
+    if (fd < 0 || !erase(r, fd, until) || fdatasync(fd) != 0 || times < 0 ||
+        !pwrite_all(times, &until, sizeof until, (uint64_t)floor_at)) {
+        return status_fail(msg, status_from_errno(errno), "erase in %s: %s", path, strerror(errno));
+    }
+    return status_ok();
 }

@@ -28,6 +28,33 @@ static void a_result_is_kept_until_it_is_acknowledged(void **state)
     assert_int_equal(s.messages_unexpected, 0);
 }
 
+/* By their ids these invocations are years old. Results wait a step all the same: the node's clock
+ * may be wrong. */
+static void results_that_nobody_takes_go_with_their_invocations(void **state)
+{
+    struct recording *r = *state;
+    const struct heartbeat beat = {.sequence = 0};
+    const struct message lead = {.type = MESSAGE_LEAD,
+                                 .term = 5,
+                                 .lead = {.leader = "s1", .lease_ms = 1000, .retention_ms = 18000}};
+    agent_core_receive(r->core, r->now_us, 1, &lead);
+    have_ready(r, 1, 2);
+    receive_job(r, 1, 5, 1, 1, 1);
+    receive_invoke(r, 1, 5, 2, 1, 0);
+    agent_core_peer_close(r->core, r->now_us, 1);
+    result_of(r, 1, STATUS_OK, "durable");
+    result_of(r, 2, STATUS_OK, "of a call");
+    agent_core_heartbeat(r->core, r->now_us + SECOND_US - 1, &beat);
+    const struct agent_results kept = agent_core_results(r->core, r->now_us + SECOND_US - 1);
+    assert_int_equal(kept.count, 2);
+    assert_true(kept.age_ms > 18000);
+    agent_core_heartbeat(r->core, r->now_us + 2 * SECOND_US, &beat);
+    const struct agent_core_stats s = agent_core_stats(r->core);
+    assert_int_equal(s.results_kept + s.results_held + s.results_kept_bytes + s.results_held_bytes,
+                     0);
+    assert_int_equal(s.results_kept_dropped + s.results_held_dropped, 2);
+}
+
 static void an_acknowledgement_of_something_else_changes_nothing(void **state)
 {
     struct recording *r = *state;
@@ -336,6 +363,7 @@ int main(void)
 #define T(test) cmocka_unit_test_setup_teardown(test, recording_setup_led, recording_teardown)
     const struct CMUnitTest tests[] = {
         T(a_result_is_kept_until_it_is_acknowledged),
+        T(results_that_nobody_takes_go_with_their_invocations),
         T(an_acknowledgement_of_something_else_changes_nothing),
         T(an_unacknowledged_result_is_sent_again),
         T(a_new_leader_gets_results_before_the_registration),

@@ -1,0 +1,154 @@
+#include "agent/instance/log_ages.h"
+
+#include "agent/cell/common/logring.h"
+#include "common/ids.h"
+#include "common/log.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { EARLY_STEPS = 2, PATH_BYTES = PATH_MAX + NAME_MAX + 32 };
+
+struct log_file {
+    const struct log_ages *ages;
+    char path[PATH_BYTES];
+    bool ended;
+    uint64_t born_ms; /* of its instance: no line is older */
+    struct logring ring;
+    uint64_t limit_ms;
+    struct finding *finding; /* NULL: nobody asks */
+};
+
+uint64_t log_ages_limit_ms(const struct log_ages *a, bool sealed)
+{
+    bool longer = a->retention_ms == 0 && !sealed && a->keep_ms > RETENTION_MS_MAX;
+    return longer ? a->keep_ms : retention_of(a->retention_ms).limit_ms;
+}
+
+/* Logs are ID/log below instances, and ID.log below ended. */
+static bool log_file_open(struct log_file *l, const char *folder, const char *name)
+{
+    char text[ID_STRING_BYTES];
+    struct id128 id;
+    (void)snprintf(text, sizeof text, "%.*s", ID_STRING_BYTES - 1, name);
+    if (!status_is_ok(id_parse(text, INSTANCE_PREFIX, &id, NULL)) ||
+        strcmp(name + strlen(text), l->ended ? ".log" : "") != 0) {
+        return false;
+    }
+    l->born_ms = id.high >> 16;
+    int size = snprintf(l->path, sizeof l->path, "%s/%s%s", folder, name, l->ended ? "" : "/log");
+    if (size < 0 || (size_t)size >= sizeof l->path ||
+        !status_is_ok(logring_open(&l->ring, l->path, NULL))) {
+        return false;
+    }
+    l->limit_ms = log_ages_limit_ms(l->ages, logring_is_locked(&l->ring));
+    return true;
+}
+
+static void folder_walk(struct log_file *l, const char *name, void (*fn)(struct log_file *l))
+{
+    char folder[PATH_MAX];
+    (void)snprintf(folder, sizeof folder, "%s/%s", l->ages->data, name);
+    DIR *dir = opendir(folder);
+    if (dir == NULL) {
+        if (l->finding != NULL) {
+            finding_error(l->finding, folder, strerror(errno));
+        }
+        return;
+    }
+    for (const struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+        if (log_file_open(l, folder, d->d_name)) {
+            fn(l);
+            logring_close(&l->ring);
+        }
+    }
+    (void)closedir(dir);
+}
+
+/* In the order in which a log moves, so that none is missed. */
+static void logs_walk(const struct log_ages *a, struct finding *f, void (*fn)(struct log_file *l))
+{
+    struct log_file l = {.ages = a, .finding = f};
+    folder_walk(&l, "instances", fn);
+    l.ended = true;
+    folder_walk(&l, "ended", fn);
+}
+
+static bool log_remove(const struct log_file *l)
+{
+    char times[sizeof l->path + sizeof LOGRING_TIMES_SUFFIX];
+    (void)snprintf(times, sizeof times, "%s" LOGRING_TIMES_SUFFIX, l->path);
+    if (unlink(l->path) != 0) {
+        return false;
+    }
+    (void)unlink(times); /* A log may have none. */
+    return true;
+}
+
+/* An ended log keeps its time of change: that is when the instance ended. */
+static void trim(struct log_file *l)
+{
+    uint64_t stay_ms = l->limit_ms - EARLY_STEPS * retention_of(l->limit_ms).step_ms;
+    struct errmsg msg = {.text = ""};
+    struct stat st;
+    if (l->born_ms + stay_ms >= l->ages->now_ms || fstat(l->ring.fd, &st) != 0) {
+        return;
+    }
+    if (l->ended && (uint64_t)(st.st_mtim.tv_sec + 1) * 1000 + stay_ms < l->ages->now_ms &&
+        log_remove(l)) {
+        return;
+    }
+    struct status s = logring_forget(&l->ring, l->path, l->ages->now_ms - stay_ms, &msg);
+    if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
+        LOG_WARN("old lines stay in a log", LOG_STR("why", msg.text));
+    }
+    if (l->ended) {
+        const struct timespec times[2] = {st.st_atim, st.st_mtim};
+        (void)futimens(l->ring.fd, times);
+    }
+}
+
+void log_ages_trim(const struct log_ages *a)
+{
+    logs_walk(a, NULL, trim);
+}
+
+static void count(struct log_file *l)
+{
+    struct finding *f = l->finding, one = {.kind = f->kind, .limit_ms = l->limit_ms};
+    uint64_t since_ms;
+    if (!logring_since(&l->ring, &since_ms)) {
+        return;
+    }
+    finding_count(&one, l->path, since_ms != 0 ? since_ms : l->born_ms, l->ages->now_ms);
+    if (f->count++ == 0 || one.age_ms + f->limit_ms > f->age_ms + one.limit_ms) {
+        f->age_ms = one.age_ms;
+        f->limit_ms = one.limit_ms;
+        memcpy(f->oldest, one.oldest, sizeof f->oldest);
+    }
+}
+
+void log_ages_survey(const struct log_ages *a, struct finding *f)
+{
+    f->limit_ms = log_ages_limit_ms(a, false);
+    logs_walk(a, f, count);
+}
+
+struct status log_ages_mark(const struct log_ages *a, const char *marker, struct errmsg *msg)
+{
+    char id[ID_STRING_BYTES], path[PATH_BYTES], line[MARKER_TEXT_BYTES + 1];
+    struct logring ring;
+    id_format(id_make(a->now_ms, 0, 0), INSTANCE_PREFIX, id);
+    (void)snprintf(path, sizeof path, "%s/ended/%s.log", a->data, id);
+    (void)snprintf(line, sizeof line, "%.*s\n", MARKER_TEXT_BYTES - 1, marker);
+    TRY(logring_create(&ring, AT_FDCWD, path, LOGRING_BYTES_MIN, NULL, msg));
+    logring_write(&ring, bytes_of(line, strlen(line)));
+    logring_close(&ring);
+    return status_ok();
+}
