@@ -4,8 +4,12 @@
  *
  * At the start every scheduler is TRYING whether it could write there, and not only who leads.
  *
- * Every TIDY_MS, and once the leader has stored one elsewhere, it is TIDYING: backups with payloads
- * are removed once they are TARGET_PAYLOADS_MS old. In a bucket only who leads does so, in a
+ * A backup goes before its oldest invocation reaches the limit (common/retention.h), and a new one is
+ * made before that. Where this is sooner than `keep` would have it, one without payloads is made
+ * first: a twin, which keeps the functions.
+ *
+ * Every step of the sweep, and once the leader has stored one elsewhere, it is TIDYING: backups
+ * whose time is over are removed. In a bucket only who leads does so, in a
  * folder everybody: it may hold what this scheduler made when it led. The newest one stays, unless
  * no other scheduler uses the folder and the leader has a newer one elsewhere: the setting
  * backup.stored says who stored the last one, and when. That another leads says nothing: it may
@@ -25,6 +29,7 @@
 #include "scheduler/api/backups_internal.h"
 #include "scheduler/api/offload.h"
 #include "scheduler/backup/target.h"
+#include "scheduler/core/retention_watch.h"
 
 #include <curl/curl.h>
 #include <inttypes.h>
@@ -37,7 +42,10 @@
 
 enum {
     RETRY_MS = 60 * 1000,
-    TIDY_MS = 3600 * 1000,
+    /* So many steps before its oldest invocation reaches the limit, a backup gets a successor, and
+     * goes. Either may come a step late. */
+    RENEW_STEPS = 4,
+    REMOVE_STEPS = 2,
     MOMENT_MS = 1000,
     QUERIES_MAX = 16,
     ROW_FIELDS = 6,
@@ -67,9 +75,12 @@ struct backup_schedule {
     bool tried;
     bool empty_told;
     atomic_bool canceled;
-    uint64_t look_us;    /* when to look next */
-    uint64_t tidy_us;    /* when to remove old ones next */
-    uint64_t refused_us; /* since when it cannot be made; 0: it was not tried, or was made */
+    uint64_t look_us;           /* when to look next */
+    uint64_t tidy_us;           /* when to remove old ones next */
+    uint64_t refused_us;        /* since when it cannot be made; 0: it was not tried, or was made */
+    struct retention retention; /* changes only while no thread runs */
+    bool twin;                  /* the one under way, or else the last one, is a twin */
+    uint64_t spawned_ms;        /* of the oldest invocation in the one under way; 0: none is told */
     struct waiting waiting[QUERIES_MAX];
     size_t waiting_count;
     /* What the thread works on and leaves. */
@@ -108,6 +119,7 @@ static struct status retain(struct backup_schedule *c, struct target *t)
 static struct status tidy(struct backup_schedule *c, struct target *t)
 {
     bool shared;
+    target_stay(t, c->retention.limit_ms - REMOVE_STEPS * c->retention.step_ms);
     TRY(target_use(t, &c->b->server->config->id, &shared, &c->msg));
     TRY(look(c, t));
     size_t before = c->list.count;
@@ -190,8 +202,7 @@ static void answer_all(struct backup_schedule *c)
 
 /* ---- Whose they are ---- */
 
-/* 0: all that have the cluster's name are its own. */
-static uint64_t founded_ms(const struct server *s)
+uint64_t backups_since_ms(const struct server *s)
 {
     uint64_t ms = 0;
     const char *text = catalog_setting_find(core_catalog(s->core), SINCE, "");
@@ -257,10 +268,16 @@ static uint64_t elsewhere_ms(struct server *s)
 
 /* ---- Steps ---- */
 
+/* A step at the latest: the newest backup may need a successor by then. */
+static void look_after(struct backup_schedule *c, uint64_t from_us, uint64_t ms)
+{
+    c->look_us = from_us + (ms < c->retention.step_ms ? ms : c->retention.step_ms) * 1000;
+}
+
 static void look_again(struct backup_schedule *c)
 {
     uint64_t retry_ms = c->config->every_ms < RETRY_MS ? c->config->every_ms : RETRY_MS;
-    c->look_us = server_now(c->b->server).mono_us + retry_ms * 1000;
+    look_after(c, server_now(c->b->server).mono_us, retry_ms);
 }
 
 static void failed(struct backup_schedule *c, const char *what, struct status s, const char *why)
@@ -280,7 +297,7 @@ static void run(struct backup_schedule *c, enum schedule_step step, void (*done)
     c->step = step;
     c->removed = 0;
     c->stored = false;
-    c->since_ms = founded_ms(b->server);
+    c->since_ms = backups_since_ms(b->server);
     c->now_ms = server_now(b->server).unix_ms;
     c->elsewhere_ms = elsewhere_ms(b->server);
     c->msg.text[0] = '\0';
@@ -324,7 +341,7 @@ static void on_stored(void *data)
                c->msg.text);
     }
     if (c->stored) {
-        c->look_us = c->begun_us + c->config->every_ms * 1000;
+        look_after(c, c->begun_us, c->twin ? 0 : c->config->every_ms);
     }
     c->step = STEP_IDLE;
     answer_all(c);
@@ -347,19 +364,52 @@ static void on_made(void *data, const struct made *made)
         c->fd = made->fd;
         c->bytes = made->bytes;
         c->made_ms = made->time_ms;
-        target_name(&b->server->config->cluster, made->time_ms, made->index,
-                    !c->config->without_payloads, c->name);
+        const struct name *cluster = &b->server->config->cluster;
+        if (c->spawned_ms != 0) {
+            target_name_since(cluster, made->time_ms, made->index, c->spawned_ms, c->name);
+        } else {
+            target_name(cluster, made->time_ms, made->index,
+                        !c->config->without_payloads && !c->twin, c->name);
+        }
         run(c, STEP_STORING, on_stored);
     }
     backups_ended(b);
 }
 
-static void make(struct backup_schedule *c)
+/* By this machine's clock, as all times in names are; 0: there is none, or names do not tell. */
+static uint64_t oldest_spawn_ms(const struct server *s, struct core_time now)
+{
+    const struct job *j = core_cluster_version(s->core) < RETENTION_VERSION
+                              ? NULL
+                              : jobs_oldest(&core_catalog(s->core)->jobs);
+    if (j == NULL) {
+        return 0;
+    }
+    uint64_t cluster_ms = core_wall_ms(s->core, now);
+    uint64_t age_ms = cluster_ms > j->created_ms ? cluster_ms - j->created_ms : 0;
+    return now.unix_ms - (age_ms < RETENTION_MS_MAX ? age_ms : RETENTION_MS_MAX);
+}
+
+/* Never two in a row, and never more often than `every`. */
+static bool twin_is_due(const struct backup_schedule *c, const struct target_list *own,
+                        uint64_t spawned_ms, uint64_t now_ms)
+{
+    const struct config_backup *k = c->config;
+    const struct target_entry *last = target_list_newest(own, false, now_ms);
+    return !c->twin && spawned_ms != 0 &&
+           spawned_ms + c->retention.kept_ms < now_ms + k->every_ms * k->keep &&
+           (last == NULL || now_ms - last->time_ms >= k->every_ms);
+}
+
+static void make(struct backup_schedule *c, const struct target_list *own)
 {
     struct errmsg msg = {.text = ""};
-    c->begun_us = server_now(c->b->server).mono_us;
-    struct status s =
-        making_start(c->b->server, c->config->without_payloads, on_made, c, &c->making, &msg);
+    struct core_time now = server_now(c->b->server);
+    uint64_t spawned_ms = c->config->without_payloads ? 0 : oldest_spawn_ms(c->b->server, now);
+    bool twin = twin_is_due(c, own, spawned_ms, now.unix_ms);
+    c->begun_us = now.mono_us;
+    struct status s = making_start(c->b->server, c->config->without_payloads || twin, on_made, c,
+                                   &c->making, &msg);
     if (s.code == STATUS_UNAVAILABLE) {
         c->refused_us = c->refused_us == 0 ? c->begun_us : c->refused_us;
         if (c->begun_us - c->refused_us < (uint64_t)BACKUP_PIN_MS * 1000) {
@@ -369,11 +419,31 @@ static void make(struct backup_schedule *c)
     }
     c->refused_us = 0;
     if (status_is_ok(s)) {
+        c->twin = twin;
+        c->spawned_ms = twin ? 0 : spawned_ms;
         c->step = STEP_MAKING;
         c->b->under_way++;
     } else {
         failed(c, "scheduled backup failed", s, msg.text);
     }
+}
+
+/* Of the newest backup that has all which the configuration wants; UINT64_MAX: there is
+ * none, or it goes soon. */
+static uint64_t newest_age_ms(const struct backup_schedule *c, const struct target_list *own,
+                              uint64_t now_ms)
+{
+    const struct retention *r = &c->retention;
+    const struct target_entry *e = target_list_newest(own, true, now_ms);
+    if (c->config->without_payloads) {
+        return target_list_age_ms(own, now_ms);
+    }
+    if (e == NULL) {
+        return UINT64_MAX;
+    }
+    bool goes =
+        e->spawned_ms != 0 && e->spawned_ms + r->limit_ms <= now_ms + RENEW_STEPS * r->step_ms;
+    return goes && now_ms - e->time_ms >= r->step_ms ? UINT64_MAX : now_ms - e->time_ms;
 }
 
 static void make_when_due(struct backup_schedule *c)
@@ -382,7 +452,7 @@ static void make_when_due(struct backup_schedule *c)
     struct core_time now = server_now(s);
     struct target_list own = c->list;
     own.count = target_list_since(&c->list, c->since_ms);
-    uint64_t age_ms = target_list_age_ms(&own, now.unix_ms);
+    uint64_t age_ms = newest_age_ms(c, &own, now.unix_ms);
     bool empty = catalog_is_empty(core_catalog(s->core));
     if (empty && !c->empty_told) {
         LOG_INFO("no scheduled backup", LOG_STR("why", "the cluster is empty"));
@@ -391,9 +461,9 @@ static void make_when_due(struct backup_schedule *c)
     if (empty) {
         look_again(c);
     } else if (age_ms >= c->config->every_ms) {
-        make(c);
+        make(c, &own);
     } else {
-        c->look_us = now.mono_us + (c->config->every_ms - age_ms) * 1000;
+        look_after(c, now.mono_us, c->config->every_ms - age_ms);
     }
 }
 
@@ -416,7 +486,7 @@ static void on_tried(void *data)
     c->step = STEP_IDLE;
     if (!status_is_ok(c->status)) {
         failed(c, "backups cannot be stored", c->status, c->msg.text);
-        c->tidy_us = server_now(c->b->server).mono_us + (uint64_t)TIDY_MS * 1000;
+        c->tidy_us = server_now(c->b->server).mono_us + c->retention.step_ms * 1000;
     }
     backups_ended(c->b);
 }
@@ -428,7 +498,7 @@ static void on_tidied(void *data)
     c->b->removed += c->removed;
     if (c->removed > 0) {
         LOG_INFO("old backups removed", LOG_UINT("removed", c->removed),
-                 LOG_STR("why", "they held inputs and outputs, and were made 7 days ago"));
+                 LOG_STR("why", "they held inputs and outputs whose time is over"));
     }
     if (!status_is_ok(c->status)) {
         failed(c, "old backups were not removed", c->status, c->msg.text);
@@ -441,7 +511,7 @@ static void on_tidied(void *data)
 static bool may_tidy(const struct backup_schedule *c)
 {
     const struct server *s = c->b->server;
-    bool known = founded_ms(s) != 0 || !catalog_is_empty(core_catalog(s->core));
+    bool known = backups_since_ms(s) != 0 || !catalog_is_empty(core_catalog(s->core));
     bool led = replica_status(s->replica).leader_id != 0;
     return known && (core_is_leader(s->core) || (is_folder(c) && led));
 }
@@ -455,6 +525,12 @@ void schedule_tick(struct backups *b, uint64_t now_us)
     if (c == NULL || c->step != STEP_IDLE || b->server->stopping) {
         return;
     }
+    const struct retention r = core_retention(b->server->core);
+    if (r.limit_ms != c->retention.limit_ms) {
+        c->retention = r;
+        c->look_us = 0;
+        c->tidy_us = 0;
+    }
     if (!c->tried) {
         c->tried = true;
         run(c, STEP_TRYING, on_tried);
@@ -462,7 +538,7 @@ void schedule_tick(struct backups *b, uint64_t now_us)
         run(c, STEP_LOOKING, on_looked);
     } else if (now_us >= c->tidy_us || elsewhere_ms(b->server) > c->elsewhere_ms) {
         bool may = may_tidy(c);
-        c->tidy_us = now_us + (uint64_t)(may ? TIDY_MS : MOMENT_MS) * 1000;
+        c->tidy_us = now_us + (may ? c->retention.step_ms : MOMENT_MS) * 1000;
         if (may) {
             run(c, STEP_TIDYING, on_tidied);
         }

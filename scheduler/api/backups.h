@@ -35,6 +35,8 @@ void backups_receive(struct server *s, struct session *from, const struct messag
 void backups_query(struct server *s, struct session *from, const struct message *m);
 /* The leader of a new cluster records that it begins now (backup.since). */
 void backups_founded(struct server *s);
+/* Backups from before this Unix time are of another cluster of the same name; 0: none is. */
+uint64_t backups_since_ms(const struct server *s);
 void backups_session_closed(struct server *s, uint64_t handle);
 void backups_tick(struct server *s, uint64_t now_us);
 

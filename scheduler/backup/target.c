@@ -19,6 +19,7 @@ enum { COPY_BYTES = 1 << 20, STAMP_BYTES = 16 };
 
 static const char suffix[] = ".skepbackup";
 static const char suffix_without[] = ".no-payloads.skepbackup";
+static const char since_prefix[] = ".since-";
 static const char temporary_prefix[] = ".new.";
 static const char user_prefix[] = ".used-by-";
 
@@ -27,20 +28,38 @@ struct target {
     char *folder; /* NULL: a bucket */
     struct s3 *s3;
     const atomic_bool *canceled;
+    bool kinds_apart; /* for `keep` */
+    uint64_t stay_ms;
 };
 
 /* ---- Names ---- */
 
-void target_name(const struct name *cluster, uint64_t time_ms, uint64_t index, bool payloads,
-                 char out[TARGET_NAME_BYTES])
+static const char *stamp_of(uint64_t time_ms, char out[DATE_STRING_BYTES])
 {
     struct date d;
     date_of_unix(time_ms / 1000, &d);
-    (void)snprintf(out, TARGET_NAME_BYTES,
-                   "%s-%04" PRIu32 "%02" PRIu32 "%02" PRIu32 "T%02" PRIu32 "%02" PRIu32 "%02" PRIu32
-                   "Z-%" PRIu64 "%s",
-                   cluster->text, d.year, d.month, d.day, d.hour, d.minute, d.second, index,
-                   payloads ? suffix : suffix_without);
+    int size =
+        snprintf(out, DATE_STRING_BYTES,
+                 "%04" PRIu32 "%02" PRIu32 "%02" PRIu32 "T%02" PRIu32 "%02" PRIu32 "%02" PRIu32 "Z",
+                 d.year, d.month, d.day, d.hour, d.minute, d.second);
+    return size > 0 ? out : "";
+}
+
+void target_name(const struct name *cluster, uint64_t time_ms, uint64_t index, bool payloads,
+                 char out[TARGET_NAME_BYTES])
+{
+    char made[DATE_STRING_BYTES];
+    (void)snprintf(out, TARGET_NAME_BYTES, "%s-%.16s-%" PRIu64 "%s", cluster->text,
+                   stamp_of(time_ms, made), index, payloads ? suffix : suffix_without);
+}
+
+void target_name_since(const struct name *cluster, uint64_t time_ms, uint64_t index,
+                       uint64_t spawned_ms, char out[TARGET_NAME_BYTES])
+{
+    char made[DATE_STRING_BYTES], spawned[DATE_STRING_BYTES];
+    (void)snprintf(out, TARGET_NAME_BYTES, "%s-%.16s-%" PRIu64 "%s%.16s%s", cluster->text,
+                   stamp_of(time_ms, made), index, since_prefix, stamp_of(spawned_ms, spawned),
+                   suffix);
 }
 
 static bool digits_take(const char **at, size_t count, uint64_t *out)
@@ -97,8 +116,13 @@ bool target_name_parse(const struct name *cluster, const char *name, size_t size
     if (digits == 0 || digits > 19 || !digits_take(&at, digits, &e.index)) {
         return false;
     }
+    bool since = strncmp(at, since_prefix, strlen(since_prefix)) == 0;
+    at += since ? strlen(since_prefix) : 0;
+    if (since && (strlen(at) < STAMP_BYTES || !stamp_take(&at, &e.spawned_ms))) {
+        return false;
+    }
     e.payloads = strcmp(at, suffix) == 0;
-    if (!e.payloads && strcmp(at, suffix_without) != 0) {
+    if (!e.payloads && (since || strcmp(at, suffix_without) != 0)) {
         return false;
     }
     *out = e;
@@ -141,6 +165,17 @@ uint64_t target_list_age_ms(const struct target_list *l, uint64_t now_ms)
 {
     size_t i = newest_of(l, now_ms);
     return i < l->count ? now_ms - l->items[i].time_ms : UINT64_MAX;
+}
+
+const struct target_entry *target_list_newest(const struct target_list *l, bool payloads,
+                                              uint64_t now_ms)
+{
+    for (size_t i = newest_of(l, now_ms); i < l->count; i++) {
+        if (l->items[i].payloads == payloads) {
+            return &l->items[i];
+        }
+    }
+    return NULL;
 }
 
 size_t target_list_since(const struct target_list *l, uint64_t since_ms)
@@ -331,6 +366,8 @@ struct status target_open(struct target **out, const struct config_backup *confi
     }
     t->cluster = *cluster;
     t->canceled = canceled;
+    t->kinds_apart = !config->without_payloads;
+    t->stay_ms = TARGET_PAYLOADS_MS;
     struct status s = status_ok();
     if (strncmp(config->to, CONFIG_BACKUP_FOLDER, strlen(CONFIG_BACKUP_FOLDER)) == 0) {
         t->folder = mem_strdup(config->to + strlen(CONFIG_BACKUP_FOLDER));
@@ -353,6 +390,11 @@ void target_close(struct target *t)
         s3_close(t->s3);
         mem_free(t);
     }
+}
+
+void target_stay(struct target *t, uint64_t stay_ms)
+{
+    t->stay_ms = stay_ms;
 }
 
 struct status target_try(struct target *t, struct errmsg *msg)
@@ -388,27 +430,41 @@ struct status target_remove(struct target *t, const char *name, struct errmsg *m
     return t->folder != NULL ? folder_remove(t, name, msg) : s3_remove(t->s3, name, msg);
 }
 
+/* The backup of that kind that must go next; NULL: none must. */
+static struct target_entry *one_too_many(const struct target *t, const struct target_list *own,
+                                         bool payloads, size_t keep, const char *stored)
+{
+    struct target_entry *last = NULL, *before = NULL;
+    size_t count = 0;
+    for (size_t i = 0; i < own->count; i++) {
+        if (!t->kinds_apart || own->items[i].payloads == payloads) {
+            before = last;
+            last = &own->items[i];
+            count++;
+        }
+    }
+    if (count <= keep || last == NULL) {
+        return NULL;
+    }
+    bool future = before != NULL && before->time_ms > (uint64_t)time(NULL) * 1000;
+    return future && strcmp(last->name, stored) == 0 ? before : last;
+}
+
 struct status target_retain(struct target *t, struct target_list *l, uint64_t since_ms, size_t keep,
                             const char *stored, struct errmsg *msg)
 {
-    struct status s = status_ok();
-    uint64_t now_ms = (uint64_t)time(NULL) * 1000;
-    size_t own = target_list_since(l, since_ms);
-    while (status_is_ok(s) && own > keep) {
-        struct target_entry *last = &l->items[own - 1];
-        if (strcmp(last->name, stored) == 0 && last[-1].time_ms > now_ms) {
-            const struct target_entry kept = *last;
-            *last = last[-1];
-            last[-1] = kept;
+    struct target_list own = {.items = l->items, .count = target_list_since(l, since_ms)};
+    for (;;) {
+        struct target_entry *e = one_too_many(t, &own, true, keep, stored);
+        e = e != NULL ? e : one_too_many(t, &own, false, keep, stored);
+        if (e == NULL) {
+            return status_ok();
         }
-        s = target_remove(t, last->name, msg);
-        if (status_is_ok(s)) {
-            memmove(last, last + 1, (l->count - own) * sizeof *last);
-            l->count--;
-            own--;
-        }
+        TRY(target_remove(t, e->name, msg));
+        l->count--;
+        own.count--;
+        memmove(e, e + 1, (l->count - (size_t)(e - l->items)) * sizeof *e);
     }
-    return s;
 }
 
 struct status target_expire(struct target *t, struct target_list *l, uint64_t since_ms,
@@ -418,7 +474,9 @@ struct status target_expire(struct target *t, struct target_list *l, uint64_t si
     kept = kept < l->count && l->items[kept].time_ms < elsewhere_ms ? l->count : kept;
     for (size_t i = target_list_since(l, since_ms); i > 0; i--) {
         struct target_entry *e = &l->items[i - 1];
-        if (i - 1 == kept || !e->payloads || e->time_ms + TARGET_PAYLOADS_MS > now_ms) {
+        uint64_t over_ms =
+            e->spawned_ms != 0 ? e->spawned_ms + t->stay_ms : e->time_ms + TARGET_PAYLOADS_MS;
+        if (i - 1 == kept || !e->payloads || over_ms > now_ms) {
             continue;
         }
         TRY(target_remove(t, e->name, msg));

@@ -1,9 +1,10 @@
 /* The place of scheduled backups: a folder or an S3 bucket.
  *
  *     CLUSTER-20270131T083000Z-INDEX.skepbackup
+ *     CLUSTER-20270131T083000Z-INDEX.since-20270130T171500Z.skepbackup
  *     CLUSTER-20270131T083000Z-INDEX.no-payloads.skepbackup
  *
- * Names tell when a backup was made, from which state and whether without payloads, and sort so.
+ * Names tell when a backup was made and from which state, and sort so. `since` is the spawn of its oldest invocation; with the first form it has none, or is of a cluster before RETENTION_VERSION.
  * What has another name, or another cluster's, is neither listed nor removed.
  *
  * A folder also has .new.NAME while one is written; one that a killed scheduler left is removed by
@@ -21,17 +22,18 @@
 #include <stdint.h>
 
 enum {
-    TARGET_NAME_BYTES = 128,
+    TARGET_NAME_BYTES = 144,
     TARGET_ENTRIES_MAX = 20000, /* of one listing */
     TARGET_NEW_S = 3600,
     TARGET_USED_S = 2 * 24 * 3600,
 };
-/* How long a backup with payloads is kept. */
+/* How long a backup is kept that may have payloads and does not tell their age. */
 #define TARGET_PAYLOADS_MS (UINT64_C(7) * 24 * 3600 * 1000)
 
 struct target_entry {
     char name[TARGET_NAME_BYTES];
-    uint64_t time_ms; /* Unix, whole seconds */
+    uint64_t time_ms;    /* Unix, whole seconds */
+    uint64_t spawned_ms; /* likewise: `since` of its name; 0: it has none */
     uint64_t index;
     uint64_t bytes;
     bool payloads; /* it may hold some */
@@ -51,6 +53,10 @@ NODISCARD struct status target_open(struct target **out, const struct config_bac
                                     struct errmsg *msg);
 void target_close(struct target *t); /* frees t; NULL is fine */
 
+/* A backup goes so long after the spawn of its oldest invocation; until this is called,
+ * TARGET_PAYLOADS_MS after it. */
+void target_stay(struct target *t, uint64_t stay_ms);
+
 /* Checks that a backup could be written; looks at folders only, not at buckets. DENIED, NOT_FOUND,
  * IO. */
 NODISCARD struct status target_try(struct target *t, struct errmsg *msg);
@@ -60,17 +66,20 @@ void target_list_close(struct target_list *l);
 /* Returns the age of the newest backup; UINT64_MAX without any. Names with a time in the future,
  * from a clock that was ahead, do not count. */
 uint64_t target_list_age_ms(const struct target_list *l, uint64_t now_ms);
+/* Finds the newest backup with payloads, or without, that is not of the future; NULL: none. */
+const struct target_entry *target_list_newest(const struct target_list *l, bool payloads,
+                                              uint64_t now_ms);
 /* Returns how many backups were made since then; they come first. */
 size_t target_list_since(const struct target_list *l, uint64_t since_ms);
 /* Copies the whole file of that descriptor; the target then has all of it or nothing. */
 NODISCARD struct status target_put(struct target *t, const char *name, int fd, uint64_t bytes,
                                    struct errmsg *msg);
 /* Removes the oldest backups made since then until `keep` are left, and takes them out of the list.
- * `stored` was stored just now: where a clock was, or is, wrong, it may be the oldest by its name,
+ * Where the configuration wants payloads, those with and those without count apart. `stored` was stored just now: where a clock was, or is, wrong, it may be the oldest by its name,
  * and names of the future go first. */
 NODISCARD struct status target_retain(struct target *t, struct target_list *l, uint64_t since_ms,
                                       size_t keep, const char *stored, struct errmsg *msg);
-/* Removes backups with payloads that were made since then and are TARGET_PAYLOADS_MS old, and takes
+/* Removes backups with payloads that were made since then and whose time is over, and takes
  * them out of the list. The newest stays whatever its age, unless it is older than one that lies
  * elsewhere, of elsewhere_ms (0: there is none); one of the future is not it. */
 NODISCARD struct status target_expire(struct target *t, struct target_list *l, uint64_t since_ms,
@@ -84,6 +93,9 @@ NODISCARD struct status target_remove(struct target *t, const char *name, struct
 
 void target_name(const struct name *cluster, uint64_t time_ms, uint64_t index, bool payloads,
                  char out[TARGET_NAME_BYTES]);
+/* The name of one with invocations, the oldest of which was spawned then. */
+void target_name_since(const struct name *cluster, uint64_t time_ms, uint64_t index,
+                       uint64_t spawned_ms, char out[TARGET_NAME_BYTES]);
 /* Parses a name. False when it is no name of a backup of this cluster. Fills in all but bytes. */
 bool target_name_parse(const struct name *cluster, const char *name, size_t size,
                        struct target_entry *out);

@@ -361,6 +361,45 @@ static void backups_with_payloads_go_after_seven_days(void **state)
     holds(p, "42");
 }
 
+static void a_backup_goes_with_its_oldest_invocation(void **state)
+{
+    struct place *p = *state;
+    char name[TARGET_NAME_BYTES];
+    struct target_entry e;
+    target_name_since(&cluster, when_ms + 2 * DAY_MS, 2, when_ms, name);
+    assert_string_equal(name, "prod-20270202T083005Z-2.since-20270131T083005Z.skepbackup");
+    assert_true(target_name_parse(&cluster, name, strlen(name), &e));
+    assert_true(e.payloads);
+    assert_int_equal(e.spawned_ms, when_ms);
+    for (size_t size = 0; size < strlen(name); size++) {
+        assert_false(target_name_parse(&cluster, name, size, &e));
+    }
+    put_on_day(p, 1, false);
+    assert_int_equal(target_put(p->target, name, p->fd, 8, NULL).code, STATUS_OK);
+    put_on_day(p, 3, true);
+    target_stay(p->target, 4 * DAY_MS);
+    expire(p, 0, 4 * DAY_MS - 1, 0);
+    holds(p, "321");
+    expire(p, 0, 4 * DAY_MS, 0);
+    holds(p, "31");
+}
+
+static void twins_take_no_place_of_whole_backups(void **state)
+{
+    struct place *p = *state;
+    struct target_list list;
+    for (uint64_t day = 1; day <= 6; day++) {
+        put_on_day(p, day, day <= 3);
+    }
+    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    assert_int_equal(target_retain(p->target, &list, 0, 2, "", NULL).code, STATUS_OK);
+    holds(p, "6532");
+    assert_int_equal(target_list_newest(&list, true, UINT64_MAX)->index, 3);
+    assert_int_equal(target_list_newest(&list, false, when_ms + 5 * DAY_MS)->index, 5);
+    assert_null(target_list_newest(&list, false, when_ms + 4 * DAY_MS));
+    target_list_close(&list);
+}
+
 static void the_newest_stays_where_it_may_be_the_last(void **state)
 {
     struct place *p = *state;
@@ -654,6 +693,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_newer_one_of_another_scheduler_stays, setup, teardown),
         cmocka_unit_test_setup_teardown(backups_with_payloads_go_after_seven_days, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_backup_goes_with_its_oldest_invocation, setup, teardown),
+        cmocka_unit_test_setup_teardown(twins_take_no_place_of_whole_backups, setup, teardown),
         cmocka_unit_test_setup_teardown(the_newest_stays_where_it_may_be_the_last, setup, teardown),
         cmocka_unit_test_setup_teardown(one_of_the_future_is_not_the_newest, setup, teardown),
         cmocka_unit_test_setup_teardown(backups_of_a_cluster_before_do_not_expire, setup, teardown),
