@@ -43,6 +43,7 @@ skep_program(skep
     verb_recover.c
     verb_restore.c
     verb_result.c
+    verb_retention.c
     verb_run.c
     verb_secret.c
     verb_snapshot.c

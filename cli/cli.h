@@ -204,6 +204,8 @@ int verb_snapshot_renew(struct cli *cli);
 int verb_snapshot_delete(struct cli *cli);
 int verb_isolation_status(struct cli *cli);
 int verb_isolation_run(struct cli *cli);
+int verb_retention_status(struct cli *cli);
+int verb_retention_verify(struct cli *cli);
 int verb_cluster_status(struct cli *cli);
 int verb_cluster_add(struct cli *cli);
 int verb_cluster_remove(struct cli *cli);

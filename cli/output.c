@@ -147,6 +147,7 @@ static enum colour colour_of(const char *key, const char *value)
         {"stopping", COLOUR_PASSING}, {"joining", COLOUR_PASSING},  {"suspect", COLOUR_PASSING},
         {"cordoned", COLOUR_PASSING}, {"draining", COLOUR_PASSING}, {"lost", COLOUR_BAD},
         {"dead", COLOUR_BAD},         {"breached", COLOUR_BAD},     {"failed", COLOUR_BAD},
+        {"too_old", COLOUR_BAD},      {"marker", COLOUR_BAD},
     };
     bool tells = strcmp(key, "state") == 0 || strcmp(key, "checks") == 0 ||
                  strcmp(key, "health") == 0 || strcmp(key, "verdict") == 0;

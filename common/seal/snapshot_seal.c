@@ -157,8 +157,8 @@ struct status snapshot_head_read(struct bytes snapshot, struct snapshot_head *ou
 }
 
 static struct status open_parts(struct sealer *s, const struct snapshot_head *h,
-                                const struct seal_key *key, struct buffer *plain,
-                                struct errmsg *msg)
+                                const struct seal_key *key, const struct snapshot_reader *each,
+                                struct buffer *plain, struct errmsg *msg)
 {
     uint8_t aad[AAD_BYTES];
     struct reader r = reader_of(h->rest);
@@ -171,6 +171,10 @@ static struct status open_parts(struct sealer *s, const struct snapshot_head *h,
             return status_fail(msg, opened.code, "part %u of %u of the sealed snapshot is damaged",
                                i + 1, h->parts);
         }
+        if (each != NULL) {
+            each->part(each->data, bytes_of(plain->data, plain->size));
+            plain->size = 0;
+        }
     }
     return r.rest.size == 0
                ? status_ok()
@@ -178,8 +182,9 @@ static struct status open_parts(struct sealer *s, const struct snapshot_head *h,
                              r.rest.size);
 }
 
-struct status snapshot_open(struct keyring *k, const struct snapshot_head *head,
-                            struct buffer *plain, struct errmsg *msg)
+static struct status open_all(struct keyring *k, const struct snapshot_head *head,
+                              const struct snapshot_reader *each, struct buffer *plain,
+                              struct errmsg *msg)
 {
     AUTO_SEAL_KEY struct seal_key key;
     struct status s = snapshot_key(k, head->key_id, head->id, &key);
@@ -188,15 +193,30 @@ struct status snapshot_open(struct keyring *k, const struct snapshot_head *head,
                            head->key_id);
     }
     size_t before = plain->size;
-    TRY(buffer_reserve(plain, head->rest.size));
+    TRY(buffer_reserve(plain, each == NULL ? head->rest.size : 0));
     struct sealer *sealer = sealer_new();
     if (sealer == NULL) {
         return status_of(STATUS_NOMEM);
     }
-    s = open_parts(sealer, head, &key, plain, msg);
+    s = open_parts(sealer, head, &key, each, plain, msg);
     sealer_free(sealer);
     if (!status_is_ok(s)) {
         plain->size = before;
     }
+    return s;
+}
+
+struct status snapshot_open(struct keyring *k, const struct snapshot_head *head,
+                            struct buffer *plain, struct errmsg *msg)
+{
+    return open_all(k, head, NULL, plain, msg);
+}
+
+struct status snapshot_read(struct keyring *k, const struct snapshot_head *head,
+                            const struct snapshot_reader *each, struct errmsg *msg)
+{
+    struct buffer part = {0};
+    struct status s = open_all(k, head, each, &part, msg);
+    buffer_close(&part);
     return s;
 }

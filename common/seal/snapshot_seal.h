@@ -44,4 +44,12 @@ NODISCARD struct status snapshot_head_read(struct bytes snapshot, struct snapsho
 NODISCARD struct status snapshot_open(struct keyring *k, const struct snapshot_head *head,
                                       struct buffer *plain, struct errmsg *msg);
 
+struct snapshot_reader {
+    void *data;
+    void (*part)(void *data, struct bytes plain); /* borrowed */
+};
+/* As snapshot_open, with one part in memory at a time. */
+NODISCARD struct status snapshot_read(struct keyring *k, const struct snapshot_head *head,
+                                      const struct snapshot_reader *each, struct errmsg *msg);
+
 #endif

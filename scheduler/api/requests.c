@@ -6,6 +6,7 @@
 #include "scheduler/api/payload_adapter.h"
 #include "scheduler/api/seals.h"
 #include "scheduler/api/server_internal.h"
+#include "scheduler/api/surveys.h"
 #include "scheduler/core/access_rows.h"
 
 #include <inttypes.h>
@@ -69,6 +70,10 @@ static void on_query(struct server *s, struct session *from, const struct messag
         seals_query(s, from, m);
     } else if (question_of(&m->query) == QUESTION_BACKUPS) {
         backups_query(s, from, m);
+    } else if (question_of(&m->query) == QUESTION_RETENTION) {
+        surveys_query(s, from, m, false);
+    } else if (question_of(&m->query) == QUESTION_RETENTION_VERIFY) {
+        surveys_query(s, from, m, true);
     } else {
         to_core(s, from, m);
     }
@@ -162,6 +167,8 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_PAYLOAD_HAVE] = payload_adapter_receive,
         [MESSAGE_PAYLOAD_GET] = payload_adapter_receive,
         [MESSAGE_PAYLOAD_DATA] = payload_adapter_receive,
+        [MESSAGE_RETENTION_CHECK] = surveys_receive,
+        [MESSAGE_RETENTION_REPORT] = surveys_receive,
         [MESSAGE_RAFT] = on_raft,
         [MESSAGE_CA_KEY] = ca_key_receive,
         [MESSAGE_BACKUP_GET] = backups_receive,

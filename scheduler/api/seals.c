@@ -320,16 +320,32 @@ static struct bytes log_aad(void)
     return bytes_of(aad, sizeof aad - 1);
 }
 
+static struct status log_key_derive(struct keyring *ring, uint32_t id, struct seal_key *out)
+{
+    AUTO_SEAL_KEY struct seal_key data_key;
+    TRY(keyring_find(ring, id, &data_key));
+    return seal_derive(&data_key, "log", bytes_of(NULL, 0), out);
+}
+
+struct status seals_reader_open(struct seals_reader *r, struct bytes sealed, struct buffer *out)
+{
+    uint32_t id = seal_key_id(sealed);
+    if (id == 0 || id != r->id) {
+        r->id = 0;
+        TRY(log_key_derive(r->ring, id, &r->key));
+        r->id = id;
+    }
+    return sealer_open(r->sealer, &r->key, log_aad(), sealed, out);
+}
+
 /* Derives the log's key of a data key, unless it is the last one used. */
 static struct status log_key(struct seals *k, uint32_t id)
 {
     if (k->log_id == id) {
         return status_ok();
     }
-    AUTO_SEAL_KEY struct seal_key data_key;
-    TRY(keyring_find(k->ring, id, &data_key));
     k->log_id = 0;
-    TRY(seal_derive(&data_key, "log", bytes_of(NULL, 0), &k->log_key));
+    TRY(log_key_derive(k->ring, id, &k->log_key));
     k->log_id = id;
     return status_ok();
 }

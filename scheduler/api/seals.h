@@ -20,6 +20,7 @@
 #define SCHEDULER_API_SEALS_H
 
 #include "common/parts.h"
+#include "common/seal/seal.h"
 #include "common/status.h"
 #include "proto/message.h"
 
@@ -56,6 +57,17 @@ NODISCARD struct status seals_hold(struct server *s, uint64_t ticket, enum comma
  * NOT_FOUND. */
 NODISCARD struct status seals_open_entry(struct server *s, struct bytes entry, struct bytes *out,
                                          struct errmsg *msg);
+/* Opens entries on another thread than the loop's. The owner gives it the keyring and a sealer, and
+ * wipes the key. */
+struct seals_reader {
+    struct keyring *ring;
+    struct sealer *sealer;
+    uint32_t id; /* of the key; 0: none */
+    struct seal_key key;
+};
+/* Appends the command. sealed: what follows SEALED_ENTRY. CORRUPT, NOT_FOUND, NOMEM. */
+NODISCARD struct status seals_reader_open(struct seals_reader *r, struct bytes sealed,
+                                          struct buffer *out);
 /* Called after each command was applied. */
 void seals_applied(struct server *s, const struct command *cmd, struct status outcome);
 /* seals_role is called after each change of role, seals_tick now and then. The leader makes the

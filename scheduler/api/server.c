@@ -11,6 +11,7 @@
 #include "scheduler/api/payload_adapter.h"
 #include "scheduler/api/seals.h"
 #include "scheduler/api/server_internal.h"
+#include "scheduler/api/surveys.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/payloads/payloads.h"
 
@@ -58,6 +59,7 @@ static void on_maintenance(uv_timer_t *timer)
     deploys_tick(s, now.mono_us);
     backups_tick(s, now.mono_us);
     audit_files_tick(s);
+    surveys_tick(s);
     gathers_tick(s, now.mono_us);
     relays_tick(s);
     forwards_prune(s);
@@ -111,6 +113,7 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     TRY(chunk_store_open(&s->chunks, folder, s->config->chunk_bytes_max, msg));
     TRY(backups_open(s, msg));
     TRY(audit_files_open(s, msg));
+    TRY(surveys_open(s, msg));
     TRY(server_metrics_open(s, msg));
     const struct tls_identity own = {
         .ca_pem = s->ca_pem, .cert_pem = s->cert_pem, .key_pem = s->key_pem};
@@ -171,6 +174,7 @@ static void server_free(struct server *s)
     members_close(s);
     core_free(s->core);
     audit_files_close(s);
+    surveys_close(s);
     seals_close(s);
     digests_close(&s->collection.named);
     chunk_store_close(s->chunks);
@@ -268,9 +272,14 @@ static void close_replica(struct server *s)
     replica_close(s->replica, on_replica_closed, s);
 }
 
+static void stop_surveys(struct server *s)
+{
+    surveys_stop(s, close_replica);
+}
+
 static void stop_audit(struct server *s)
 {
-    audit_files_stop(s, close_replica);
+    audit_files_stop(s, stop_surveys);
 }
 
 static void on_hub_closed(void *data)

@@ -3,6 +3,7 @@
 #include "scheduler/api/audit_files.h"
 #include "scheduler/api/backups_internal.h"
 #include "scheduler/api/server_internal.h"
+#include "scheduler/api/surveys.h"
 #include "scheduler/payloads/payloads.h"
 
 #include <string.h>
@@ -13,6 +14,7 @@ enum {
     SOURCE_REPLICA,
     SOURCE_SERVER,
     SOURCE_BACKUPS,
+    SOURCE_SURVEYS,
     SOURCE_PAYLOADS,
     SOURCE_AUDIT
 };
@@ -33,6 +35,7 @@ struct stat_row {
 #define SERVER(field) SOURCE_SERVER, offsetof(struct server, field)
 #define PAYLOADS(field) SOURCE_PAYLOADS, offsetof(struct payloads_stats, field)
 #define AUDIT(field) SOURCE_AUDIT, offsetof(struct audit_files_stats, field)
+#define SURVEYS(field) SOURCE_SURVEYS, offsetof(struct survey_stats, field)
 #define CALLS {"skep_calls_total", "Calls by how they ended.", 1, NULL, 0}, "outcome"
 #define LINKS_REFUSED                                                                              \
     {"skep_link_refused_total", "Connections refused, by reason.", 1, NULL, 0}, "reason"
@@ -189,6 +192,12 @@ static const struct stat_row rows[] = {
      CORE(isolation_not_run), false},
     {COUNTER("skep_isolation_nodes_breached", "Nodes whose last round had a failed check."),
      CORE(isolation_nodes_breached), true},
+    {COUNTER("skep_retention_survey_time_seconds", "When this leader's last survey began (Unix)."),
+     SURVEYS(time_s), true},
+    {COUNTER("skep_retention_found", "Places where it found something too old, or a marker."),
+     SURVEYS(found), true},
+    {COUNTER("skep_retention_unknown", "Places that it could not look at."), SURVEYS(unknown),
+     true},
     {COUNTER("skep_certificate_expiry_time_seconds",
              "When this scheduler's certificate expires (Unix)."),
      SERVER(own.not_after_s), true},
@@ -253,6 +262,10 @@ static uint64_t read_row(void *data)
     }
     if (h->row->source == SOURCE_AUDIT) {
         struct audit_files_stats stats = audit_files_stats(s);
+        return at(&stats, h->row->offset);
+    }
+    if (h->row->source == SOURCE_SURVEYS) {
+        struct survey_stats stats = surveys_stats(s);
         return at(&stats, h->row->offset);
     }
     if (h->row->source == SOURCE_BACKUPS) {

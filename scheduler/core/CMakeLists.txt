@@ -58,6 +58,7 @@ skep_library(scheduler_core
     spawns.c
     start_failures.c
     start_phases.c
+    survey.c
     tenants.c
     trials.c
     unstored.c

@@ -72,6 +72,8 @@
     A(GPUS, "gpus", CLUSTER_READ, CLUSTER, NONE)                                                   \
     A(ISOLATION, "isolation", CLUSTER_READ, CLUSTER, NONE)                                         \
     A(ISOLATION_CHECKS, "isolation_checks", CLUSTER_READ, CLUSTER, NONE)                           \
+    A(RETENTION, "retention", CLUSTER_READ, CLUSTER, NONE)                                         \
+    A(RETENTION_VERIFY, "retention_verify", CLUSTER_READ, CLUSTER, NOTED)                          \
     A(ALERTS, "alerts", CLUSTER_READ, CLUSTER, NONE)                                               \
     A(TENANTS, "tenants", CLUSTER_READ, CLUSTER, NONE)                                             \
     A(SETTINGS, "settings", CLUSTER_READ, CLUSTER, NONE)                                           \

@@ -58,6 +58,16 @@ struct payload_missing {
     UT_hash_handle hh;
 };
 
+void payloads_pace(struct payloads *p, uint64_t step_ms)
+{
+    p->step_ms = step_ms;
+}
+
+static uint32_t paced(const struct payloads *p, uint32_t ms)
+{
+    return p->step_ms != 0 && p->step_ms < ms ? (uint32_t)p->step_ms : ms;
+}
+
 /* ---- Pledges ---- */
 
 static struct payload_pledge *pledge_find(const struct payloads *p, const struct digest *digest)
@@ -266,7 +276,7 @@ static void doom(struct payloads *p, const struct digest *digest, bool orphan)
     d->p = p;
     d->digest = *digest;
     d->orphan = orphan;
-    d->due_us = payloads_after(p, p->config.drop_ms);
+    d->due_us = payloads_after(p, paced(p, p->config.drop_ms));
     HASH_ADD(hh, p->doomed, digest, sizeof d->digest, d);
 }
 
@@ -310,7 +320,8 @@ static void sync_step(struct payloads *p, uint64_t now_us)
 static void doomed_step(struct payloads *p, uint64_t now_us)
 {
     uint64_t settled_us = now_us - p->unsettled_us,
-             settle_us = (uint64_t)p->config.settle_ms * 1000;
+             settle_us = (uint64_t)paced(p, p->config.settle_ms * ORPHAN_SETTLE_FACTOR) * 1000 /
+                         ORPHAN_SETTLE_FACTOR;
     size_t left = DELETES_MAX;
     struct payload_doomed *d, *next;
     HASH_ITER(hh, p->doomed, d, next) {
@@ -479,8 +490,8 @@ static void add_named(void *arg, const struct digest *payload)
 /* The named ones alone are collected on the loop. */
 static void reconcile_step(struct payloads *p, uint64_t now_us, bool settled)
 {
-    bool due =
-        p->reconcile_due || now_us - p->reconciled_us >= (uint64_t)p->config.reconcile_ms * 1000;
+    bool due = p->reconcile_due ||
+               now_us - p->reconciled_us >= (uint64_t)paced(p, p->config.reconcile_ms) * 1000;
     if (!due || !settled || p->reconcile != NULL) {
         return;
     }
@@ -493,7 +504,7 @@ static void reconcile_step(struct payloads *p, uint64_t now_us, bool settled)
     r->p = p;
     r->status = status_ok();
     r->renamed = status_ok();
-    r->old_s = (int64_t)time(NULL) - (int64_t)(p->config.orphan_ms / 1000);
+    r->old_s = (int64_t)time(NULL) - (int64_t)(paced(p, p->config.orphan_ms) / 1000);
     p->env.each_named(p->env.data, add_named, r);
     r->op = (struct payload_op){
         .kind = PAYLOAD_OP_CALL, .call = reconcile_work, .done = on_reconciled, .owner = r};

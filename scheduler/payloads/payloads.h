@@ -133,6 +133,8 @@ bool payloads_lost(struct payloads *p, const struct digest *payload);
 bool payloads_fetching(const struct payloads *p);
 /* Called when the whole state was replaced. */
 void payloads_restored(struct payloads *p);
+/* No wait before a deletion is longer than step_ms from now on (common/retention.h). */
+void payloads_pace(struct payloads *p, uint64_t step_ms);
 /* Does the work that is due. Call it about every 10 ms. */
 void payloads_tick(struct payloads *p);
 struct payloads_stats payloads_stats(const struct payloads *p);

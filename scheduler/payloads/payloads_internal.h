@@ -47,6 +47,7 @@ struct payloads {
     struct payload_fetch *fetches;
     size_t fetches_missing;
     /* payload_keep.c */
+    uint64_t step_ms; /* of payloads_pace; 0: none */
     struct payload_pledge *pledges;
     struct payload_doomed *doomed;
     struct payload_missing *missing;

@@ -34,6 +34,7 @@ skep_library(scheduler_replica
     recover.c
     replica.c
     snapshot_bytes.c
+    stored.c
     tasks.c
     uv_host.c
     uv_workarounds.c

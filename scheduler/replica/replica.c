@@ -109,6 +109,15 @@ static void configure(struct replica *r, const struct replica_config *config)
     raft_set_pre_vote(raft, true);
 }
 
+void replica_snapshot_age(struct replica *r, uint64_t age_ms)
+{
+    const struct replica_config config = {.id = r->raft.id, .snapshot_age_ms = age_ms};
+    struct pressure *p = &r->pressure;
+    p->age_ms_max = age_max_of(&config);
+    uint64_t due_ms = r->guard.io.time(&r->guard.io) + p->age_ms_max;
+    p->due_ms = due_ms < p->due_ms ? due_ms : p->due_ms;
+}
+
 static void free_replica(struct replica *r)
 {
     outbox_close(&r->outbox);

@@ -159,6 +159,9 @@ const char *replica_refusal(struct replica *r);
 NODISCARD struct status replica_receive(struct replica *r, uint64_t from_id,
                                         const char *from_address, struct bytes message);
 
+/* Sets snapshot_age_ms of the configuration anew. */
+void replica_snapshot_age(struct replica *r, uint64_t age_ms);
+
 /* Returns the status. `leader` means that this member leads and has applied the barrier of its
  * term. */
 struct replica_status replica_status(const struct replica *r);
