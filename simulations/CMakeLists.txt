@@ -29,6 +29,7 @@ skep_library(simulation
     clients.c
     errands.c
     faults.c
+    forgetting.c
     functions.c
     instances.c
     keepers.c

@@ -209,7 +209,9 @@ void checks_moved(struct checks *c, const struct scheduler *s, uint64_t index,
         {COMMAND_REDRIVE, INVOCATION_DEAD, INVOCATION_QUEUED},
     };
     uint32_t now = state_of(s, cmd);
-    bool allowed = now == c->moving;
+    bool marker =
+        cmd->type == COMMAND_SPAWN && strcmp(cmd->command_spawn.function, JOB_MARKER_NAME) == 0;
+    bool allowed = now == c->moving || (marker && c->moving == 0 && now == INVOCATION_DONE);
     for (size_t i = 0; i < sizeof legal / sizeof legal[0]; i++) {
         allowed = allowed ||
                   (legal[i].type == cmd->type && legal[i].from == c->moving && legal[i].to == now);

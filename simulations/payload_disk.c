@@ -84,6 +84,14 @@ static struct disk_file *find(const struct payload_store *d, const struct digest
     return f == NULL || f->deleted ? NULL : f;
 }
 
+void payload_disk_each(const struct payload_store *d, void (*fn)(void *data, struct bytes payload),
+                       void *data)
+{
+    for (const struct disk_file *f = d->files; f != NULL; f = f->hh.next) {
+        fn(data, bytes_of(f->data.data, f->data.size));
+    }
+}
+
 /* ---- Threads ---- */
 
 static void work_do(struct disk_work *k)

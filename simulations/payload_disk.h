@@ -31,6 +31,9 @@ void payload_disk_harm(struct payload_store *d, uint32_t permille, bool damaged,
                        void (*harmed)(struct world *w, struct bytes payload));
 /* Is it there, and whole? NULL: anything else. */
 const struct buffer *payload_disk_find(const struct payload_store *d, const struct digest *digest);
+/* Calls fn with what each file holds, also where its deletion was not synced. */
+void payload_disk_each(const struct payload_store *d, void (*fn)(void *data, struct bytes payload),
+                       void *data);
 
 /* ---- In the place of libuv's ---- */
 int sim_queue_work(uv_loop_t *loop, uv_work_t *req, uv_work_cb work, uv_after_work_cb after);

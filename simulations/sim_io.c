@@ -758,3 +758,14 @@ uint64_t sim_raft_disk_last_index(const struct sim_raft *w, uint64_t id)
     const struct member *m = member_find(w, id);
     return m == NULL || id == 0 ? 0 : sim_disk_last_index(&m->disk);
 }
+
+void sim_raft_disk_each(const struct sim_raft *w, uint64_t id,
+                        void (*fn)(void *data, struct bytes stored), void *data)
+{
+    const struct member *m = member_find(w, id);
+    CHECK(m != NULL);
+    for (size_t i = 0; i < m->disk.count; i++) {
+        fn(data, bytes_of(m->disk.entries[i].data, m->disk.entries[i].size));
+    }
+    fn(data, bytes_of(m->disk.snapshot.data, m->disk.snapshot.size));
+}

@@ -74,5 +74,8 @@ void sim_raft_disk_speed(struct sim_raft *w, uint64_t id, struct sim_disk_speed 
 
 /* What is on the disk: the index of the last entry or snapshot that would survive a crash now. */
 uint64_t sim_raft_disk_last_index(const struct sim_raft *w, uint64_t id);
+/* Calls fn with each entry on it, and with its snapshot. The member must have a disk. */
+void sim_raft_disk_each(const struct sim_raft *w, uint64_t id,
+                        void (*fn)(void *data, struct bytes stored), void *data);
 
 #endif

@@ -8,6 +8,7 @@
 #include "simulations/backups.h"
 #include "simulations/checks.h"
 #include "simulations/faults.h"
+#include "simulations/forgetting.h"
 #include "simulations/keepers.h"
 #include "simulations/operators.h"
 #include "simulations/population.h"
@@ -519,6 +520,8 @@ static void world_open(struct world *w, const struct simulation_options *options
     }
     if (w->scenario->residents) {
         residents_deploy(w, begin);
+    } else if (w->scenario == &forgetting_scenario) {
+        operators_call(w->operators, world_now(w), forgetting_begin);
     } else {
         operators_call(w->operators, world_now(w), begin);
     }
@@ -548,6 +551,9 @@ static const struct scenario *find_scenario(const char *name, uint64_t seed)
         if (strcmp(scenarios[i].name, name) == 0) {
             return &scenarios[i];
         }
+    }
+    if (strcmp(name, forgetting_scenario.name) == 0) {
+        return &forgetting_scenario;
     }
     return strcmp(name, "mix") == 0 ? &scenarios[seed % SCENARIOS_MIXED] : NULL;
 }
@@ -615,6 +621,7 @@ void simulation_list(FILE *to)
         (void)fprintf(to, "  %-15s %s\n", scenarios[i].name, scenarios[i].text);
     }
     (void)fprintf(to, "  %-15s %s\n", "mix", "each seed runs another one of these, but for fleet");
+    (void)fprintf(to, "  %-15s %s\n", forgetting_scenario.name, forgetting_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", "raft", "bare replicas under chaos; takes no bugs");
     (void)fprintf(to, "bugs:\n");
     for (int i = 0; i < SIMULATION_BUG_COUNT_; i++) {

@@ -50,6 +50,8 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(OLD_BACKUP, "old-backup", "the scheduler that is the furthest behind makes the backup")      \
     X(AUDIT_EARLY, "audit-early", "a read is answered once its record is proposed")                \
     X(AUDIT_BATCH, "audit-batch", "only the first of a command's records is kept")                 \
+    X(KEEP_LOG, "keep-log", "snapshots do not follow retention.payloads")                          \
+    X(KEEP_RESULTS, "keep-results", "agents do not hear of retention.payloads")                    \
     X(READY_LIE, "ready-lie", "revisions that cannot start say that they are ready")               \
     X(LOCK_OUT, "lock-out", "the ends of rights are judged at the gate alone")                     \
     X(GIVE_ANY, "give-any", "grants are judged as if a root had made them")                        \

@@ -328,6 +328,21 @@ const struct buffer *store_find(const struct store *st, const struct digest *pay
     return payload_disk_find(st->disk, payload);
 }
 
+void store_each(const struct store *st, void (*fn)(void *data, struct bytes payload), void *data)
+{
+    payload_disk_each(st->disk, fn, data);
+}
+
+void store_put(struct store *st, const struct digest *digest, struct bytes payload)
+{
+    CHECK(status_is_ok(sim_store_put(st->disk, digest, payload, NULL)));
+}
+
+void store_pace(struct store *st, uint64_t step_ms)
+{
+    payloads_pace(st->payloads, step_ms);
+}
+
 void store_full(struct store *st, bool full)
 {
     payload_disk_full(st->disk, full);

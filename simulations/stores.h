@@ -34,6 +34,12 @@ bool stores_whole_without(const struct world *w, const struct scheduler *leader,
 
 /* Whole on this scheduler's disk; NULL: anything else. */
 const struct buffer *store_find(const struct store *st, const struct digest *payload);
+/* Calls fn with what each file holds. */
+void store_each(const struct store *st, void (*fn)(void *data, struct bytes payload), void *data);
+/* Writes a file past the payloads, as a marker is written. */
+void store_put(struct store *st, const struct digest *digest, struct bytes payload);
+/* As payloads_pace. */
+void store_pace(struct store *st, uint64_t step_ms);
 void store_full(struct store *st, bool full);
 /* Of a thousand files so many are lost, or damaged. */
 void store_harm(struct store *st, uint32_t permille, bool damaged);

@@ -282,6 +282,9 @@ void tamper_snapshot(struct scheduler *s, struct parts *parts)
 void tamper_agent(struct world *w, const struct agent_core *core, uint64_t *peer, struct message *m)
 {
     uint64_t term = agent_core_stats(core).term;
+    if (w->bug == SIMULATION_BUG_KEEP_RESULTS && m->type == MESSAGE_LEAD) {
+        m->lead.retention_ms = 0;
+    }
     if (w->bug == SIMULATION_BUG_OLD_LEADER && m->term != 0 && m->term < term &&
         agent_core_leader(core) != 0) {
         m->term = term;

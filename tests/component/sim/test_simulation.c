@@ -131,6 +131,14 @@ static void payload_stores_may_fill_and_lose(void **state)
     run_seeds("payloads", 1, SEEDS);
 }
 
+static void who_was_away_forgets_too(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        (void)run("retention", seed);
+    }
+}
+
 static void backups_made_under_load_bring_all_back(void **state)
 {
     (void)state;
@@ -231,6 +239,8 @@ static const struct {
     {SIMULATION_BUG_OLD_BACKUP, "backup", "was acknowledged and is lost"},
     {SIMULATION_BUG_AUDIT_EARLY, "audit", "without a committed record"},
     {SIMULATION_BUG_AUDIT_BATCH, "audit", "without a committed record"},
+    {SIMULATION_BUG_KEEP_LOG, "retention", "that outlives the limit"},
+    {SIMULATION_BUG_KEEP_RESULTS, "retention", "keeps a result for"},
     {SIMULATION_BUG_READY_LIE, "releases", "ended CRASHED: instance ended"},
     {SIMULATION_BUG_LOCK_OUT, "access", "fewer than two"},
     {SIMULATION_BUG_GIVE_ANY, "access", "the giver did not have"},
@@ -333,6 +343,7 @@ int main(void)
         cmocka_unit_test(payload_stores_may_fill_and_lose),
         cmocka_unit_test(backups_made_under_load_bring_all_back),
         cmocka_unit_test(no_call_is_lost_by_broken_revisions_and_drains),
+        cmocka_unit_test(who_was_away_forgets_too),
         cmocka_unit_test(bare_replicas_hold_under_chaos),
         cmocka_unit_test(seeds_that_found_something_hold),
         cmocka_unit_test(an_unknown_scenario_is_refused),
