@@ -41,6 +41,7 @@ skep_library(scheduler_core
     query_jobs.c
     query_nodes.c
     query_placement.c
+    query_recent.c
     query_secrets.c
     query_snapshots.c
     query_why.c

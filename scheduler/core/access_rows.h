@@ -53,6 +53,8 @@
     A(FUNCTIONS, "functions", FUNCTION_READ, NAMED, NONE)                                          \
     A(FUNCTION, "function", FUNCTION_READ, NAMED, NONE)                                            \
     A(HISTORY, "history", FUNCTION_READ, NAMED, NONE)                                              \
+    A(RECENT, "recent", FUNCTION_READ, NAMED, NONE)                                                \
+    A(RECENT_FUNCTIONS, "recent_functions", FUNCTION_READ, NAMED, NONE)                            \
     A(INSTANCES, "instances", FUNCTION_READ, NAMED, NONE)                                          \
     A(SNAPSHOTS, "snapshots", FUNCTION_READ, NAMED, NONE)                                          \
     A(SNAPSHOT, "snapshot", FUNCTION_READ, NAMED, NONE)                                            \

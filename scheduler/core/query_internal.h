@@ -91,6 +91,13 @@ const char *query_job_state(const struct job *j);
 void why_no_place(const struct core *c, const struct function_state *f, const char *subject,
                   struct table *t);
 
+/* query_recent.c: the last 15 minutes step by step, of one function or of all; and added up, a row
+ * for each function that was used in them or cannot start. */
+struct status ask_recent(const struct core *c, const struct query *q, struct table *t,
+                         struct errmsg *msg);
+struct status ask_recent_functions(const struct core *c, const struct query *q, struct table *t,
+                                   struct errmsg *msg);
+
 /* query_why.c: the leader's decisions about a function, node, instance or invocation. */
 struct status ask_why(const struct core *c, const struct query *q, struct table *t,
                       struct errmsg *msg);

@@ -27,6 +27,8 @@ const struct param_row param_rows[PARAMS_COUNT] = {
     [PARAM_TOPICS] =
         {"topics", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
          "With commas: functions, nodes, alerts, cluster, instances, invocations, why.", NULL},
+    [PARAM_PART] = {"part", PARAM_IS_TEXT, 1, PARAM_PART_BYTES_MAX,
+                    "Of a large cluster, as 2/8: the second of eight.", NULL},
     [PARAM_REVISION] = {"revision", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
                         "Its digest, or the beginning; else the one before the current.", NULL},
     [PARAM_REASON] = {"reason", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "Why, for people.", NULL},

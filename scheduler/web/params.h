@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 enum { PARAM_LIMIT_DEFAULT = 200, PARAM_LIMIT_MAX = 1000, PARAM_TAIL_BYTES_DEFAULT = 64 << 10 };
+enum { PARAM_PART_BYTES_MAX = 9 };
 
 enum param {
     PARAM_LIMIT,
@@ -21,6 +22,7 @@ enum param {
     PARAM_NODE,
     PARAM_SUBJECT,
     PARAM_TOPICS,
+    PARAM_PART,
     PARAM_REVISION,
     PARAM_REASON,
     PARAM_FOLLOW,

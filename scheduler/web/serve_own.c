@@ -1,10 +1,12 @@
 /* What skep-web answers by itself: its health, the API's description, the page, and its own metrics
  * behind the cluster's. */
+#include "common/metrics.h"
 #include "scheduler/web/openapi.h"
 #include "scheduler/web/page_files.h"
 #include "scheduler/web/serve.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 void serve_health(struct exchange *x)
@@ -97,7 +99,7 @@ static struct status metric_print(const struct own_metric *m, const char *daemon
     return status_ok();
 }
 
-static struct status metrics_print(const struct front *f, struct buffer *out)
+static struct status own_metrics_print(const struct front *f, struct buffer *out)
 {
     static const char *const classes[] = {"2xx", "3xx", "4xx", "5xx"};
     const char *causes[HTTP_CAUSE_MAX_];
@@ -132,7 +134,7 @@ static void on_metrics(struct errand *e, const struct message *m)
     }
     struct buffer text = {0};
     struct status s = buffer_append(&text, m->metrics_text.text.data, m->metrics_text.text.size);
-    s = status_is_ok(s) ? metrics_print(x->front, &text) : s;
+    s = status_is_ok(s) ? own_metrics_print(x->front, &text) : s;
     if (status_is_ok(s)) {
         exchange_respond(x,
                          &(struct http_answer){.status = 200,
@@ -146,6 +148,9 @@ static void on_metrics(struct errand *e, const struct message *m)
 
 void serve_metrics(struct exchange *x)
 {
-    const struct message m = {.type = MESSAGE_METRICS_QUERY, .metrics_query = {.target = "all"}};
+    char target[sizeof METRICS_TARGET_ALL + PARAM_PART_BYTES_MAX];
+    (void)snprintf(target, sizeof target, METRICS_TARGET_ALL "%s",
+                   params_text(&x->params, PARAM_PART));
+    const struct message m = {.type = MESSAGE_METRICS_QUERY, .metrics_query = {.target = target}};
     exchange_ask(x, &m, on_metrics);
 }

@@ -91,7 +91,12 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_ALERT] = {.name = "Alert",
         TEXTS = "alert kind object text command taken_by", NUMBERS = "since_ms count taken_ms"},
     [SHAPE_RECENT] = {.name = "Recent",
-        NUMBERS = "time_ms calls failures queued instances cold_starts p50_us p99_us"},
+        NUMBERS = "time_ms span_ms calls failures queued instances cold_starts p50_us p99_us"},
+    [SHAPE_RECENT_FUNCTION] = {.name = "RecentFunction",
+        TEXTS = "name trend failed_code start_why",
+        NUMBERS = "calls failures cold_starts p50_us p99_us lately_ms lately_calls lately_failures "
+                  "failed_ms scale_max durable_waiting no_room_ms",
+        BOOLS = "start_fails never_fits"},
     [SHAPE_WHOAMI] = {.name = "Whoami", TEXTS = "user kind state roles mode", NUMBERS = "seen_ms"},
 
     [SHAPE_LINE] = {.name = "Line",

@@ -117,6 +117,73 @@ static void a_quiet_function_keeps_its_totals_and_no_steps(void **state)
     assert_int_equal(row_of(w, "f")->totals.calls[USAGE_OK], 2);
 }
 
+/* The row of the step that began so many before the newest, from "calls=" on. */
+static void expect_step(struct world *w, const char *name, unsigned ago, const char *text)
+{
+    user_query(w, 70, "recent", name);
+    assert_non_null(strstr(w->text, "u1 records 70 OK rows=90"));
+    forget_lines(w);
+    const char *row = strstr(w->records, "calls=");
+    for (unsigned i = ago + 1; i < USAGE_STEPS; i++) {
+        row = strstr(row + 1, "calls=");
+    }
+    assert_memory_equal(row, text, strlen(text));
+}
+
+static void a_step_holds_what_ended_in_it_and_leaves_after_15_minutes(void **state)
+{
+    struct world *w = *state;
+    for (unsigned i = 0; i < 98; i++) {
+        end_one(w, "f", STATUS_OK, 4);
+    }
+    end_one(w, "f", STATUS_TIMEOUT, 7);
+    end_one(w, "f", STATUS_TIMEOUT, 7);
+    const char *busy = "calls=100 failures=2 queued=0 instances=0 cold_starts=0 p50_us=4 p99_us=7";
+    const char *empty = "calls=0 failures=0 queued=0 instances=0 cold_starts=0 p50_us=0 p99_us=0";
+    expect_step(w, "f", 0, busy);
+    world_tick(w, STEP_MS);
+    expect_step(w, "f", 0, empty);
+    expect_step(w, "f", 1, busy);
+    world_tick(w, WINDOW_MS - 2 * STEP_MS);
+    end_one(w, "f", STATUS_OK, 1);
+    expect_step(w, "f", USAGE_STEPS - 1, busy);
+    world_tick(w, STEP_MS);
+    end_one(w, "f", STATUS_OK, 2);
+    expect_step(w, "f", USAGE_STEPS - 1, empty);
+    expect_step(w, "f", 0, "calls=1 failures=0 queued=0 instances=0 cold_starts=0 p50_us=2");
+}
+
+static void a_queue_and_instances_hold_until_they_change(void **state)
+{
+    struct world *w = *state;
+    w->alive[1] = true;
+    user_call(w, 1, 1, "f", "a", 10 * STEP_MS);
+    world_run(w, 100);
+    expect_step(w, "f", 0, "calls=0 failures=0 queued=1 instances=1 cold_starts=1");
+    w->now.mono_us += 2 * (uint64_t)USAGE_STEP_US; /* Without a tick: nothing is written. */
+    expect_step(w, "f", 0, "calls=0 failures=0 queued=1 instances=1 cold_starts=0");
+    expect_step(w, "f", 3, "calls=0 failures=0 queued=0 instances=0");
+}
+
+static void without_a_name_functions_are_added_up(void **state)
+{
+    struct world *w = *state;
+    world_deploy(w, "g", 1);
+    world_deploy(w, "unused", 1);
+    end_one(w, "f", STATUS_OK, 2);
+    end_one(w, "f", STATUS_OK, 2);
+    end_one(w, "g", STATUS_CRASHED, 6);
+    expect_step(w, "", 0,
+                "calls=3 failures=1 queued=0 instances=0 cold_starts=0 p50_us=2 p99_us=6");
+    expect_step(w, "unused", 0, "calls=0");
+    user_query(w, 71, "recent_functions", "");
+    expect(w, "u1 records 71 OK rows=2\n");
+    expect_records(w, "name=g calls=1 failures=1 cold_starts=0 p50_us=6 p99_us=6 trend=0 0 ");
+    expect_records(w, "failed_code=CRASHED");
+    user_query(w, 72, "recent", "none");
+    assert_non_null(strstr(w->text, "u1 records 72 NOT_FOUND"));
+}
+
 static void a_follower_has_none(void **state)
 {
     struct world *w = warm(state);
@@ -156,6 +223,9 @@ int main(void)
         LED(durable_attempts_are_counted_apart),
         LED(those_beyond_the_limit_are_added_up_until_a_place_is_free),
         LED(a_quiet_function_keeps_its_totals_and_no_steps),
+        LED(a_step_holds_what_ended_in_it_and_leaves_after_15_minutes),
+        LED(a_queue_and_instances_hold_until_they_change),
+        LED(without_a_name_functions_are_added_up),
         LED(a_follower_has_none),
         LED(without_memory_nothing_is_counted),
         cmocka_unit_test(percentiles_are_a_sixteenth_off_at_most),
