@@ -34,6 +34,11 @@ set(themes ordinary access audit backup hold disaster durable examples failover 
 if(NOT SKEP_SANITIZE)
   list(APPEND themes image)
 endif()
+list(APPEND themes metrics)
+# These mostly exercise Prometheus and Chromium.
+if(NOT SKEP_SANITIZE)
+  list(APPEND themes prometheus dashboard)
+endif()
 foreach(theme ${themes})
   add_test(NAME e2e_${theme}
     COMMAND ${Python3_EXECUTABLE} -B -X dev -m unittest -v ${theme}_test

@@ -1,0 +1,70 @@
+// The cluster: who leads, who is behind, its version, its backups, and what the token may do.
+
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import * as live from "./live.js";
+import { needList } from "./needs.js";
+import * as parts from "./parts.js";
+import * as route from "./route.js";
+
+const BACKUPS_SHOWN = 10;
+
+export const whoami = () => live.asked(route.api("whoami"), { everyMs: 60000 });
+
+function schedulersCard(members) {
+  const newest = Math.max(...members.map((m) => m.commit_index));
+  const state = (m) => (m.connected ? parts.badge("good", m.leader ? "leads" : "follows") : parts.badge("bad", "away"));
+  return parts.card("Schedulers", null, parts.table("Schedulers", [
+    { title: "Scheduler", cell: (m) => h("b", m.name) },
+    { title: "State", cell: state },
+    { title: "Role", cell: (m) => m.role },
+    { title: "Address", class: "wide", cell: (m) => h("span.mono", m.address) },
+    { title: "Skep", class: "wide", cell: (m) => m.skep || format.NOTHING },
+    { title: "Entries behind", class: "number", cell: (m) => format.count(newest - m.commit_index) },
+  ], members.toSorted((a, b) => a.name.localeCompare(b.name)), (m) => m.name));
+}
+
+function backupsCard() {
+  const answer = live.asked(route.api("cluster/backups"), { everyMs: 60000 });
+  const backups = answer.data?.items.toSorted((a, b) => b.time_ms - a.time_ms);
+  return parts.card("Backups", null,
+    !backups && parts.missing(answer, "cluster.read"),
+    backups?.length === 0 && parts.quiet("None is stored yet."),
+    backups?.length > 0 && parts.table("Backups", [
+      { title: "Made", cell: (b) => h("time", { title: format.date(b.time_ms) }, `${format.age(b.time_ms)} ago`) },
+      { title: "Name", class: "wide", cell: (b) => h("span.mono", b.name) },
+      { title: "Payloads", cell: (b) => b.payloads },
+      { title: "Size", class: "number", cell: (b) => format.bytes(b.bytes) },
+    ], backups.slice(0, BACKUPS_SHOWN), (b) => b.name));
+}
+
+function youCard() {
+  const answer = whoami();
+  const [you] = answer.data?.items ?? [];
+  return parts.card("Your rights", null, !you ? parts.missing(answer) : parts.facts([
+    ["User", you.user],
+    ["Roles", you.roles.replaceAll("@", " in ").replaceAll(",", ", ") || "none"],
+  ]));
+}
+
+export function cluster({ needs }) {
+  const topic = live.topic("cluster");
+  const [any] = topic.rows ?? [];
+  if (!any) return [parts.heading("Cluster"), parts.missing(topic, "cluster.read")];
+  return [
+    parts.heading("Cluster", { commands: ["skep cluster status"] }),
+    needList((needs ?? []).filter((need) => need.about === "scheduler" || need.about === "cluster")),
+    h("div.columns",
+      h("div.stack", schedulersCard(topic.rows), !live.topic("nodes").denied && backupsCard()),
+      h("div.stack",
+        parts.card("State", null, parts.facts([
+          ["Term", any.term],
+          ["Entries", format.count(Math.max(...topic.rows.map((m) => m.commit_index)))],
+          ["Cluster version", any.cluster_version],
+          ["Upgrade", any.cluster_version_why],
+          ["Access mode", any.access_mode],
+          ["Work is held", any.work_hold],
+        ])),
+        youCard())),
+  ];
+}

@@ -1,0 +1,59 @@
+// Overview: is anything wrong, how much runs, and what was decided just now.
+
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import * as live from "./live.js";
+import { needList } from "./needs.js";
+import { card, command, decisions, missing, newestFirst, quiet, tiles } from "./parts.js";
+import * as route from "./route.js";
+import * as usage from "./usage.js";
+
+const NEEDS_SHOWN = 6;
+const FUNCTIONS_SHOWN = 10;
+const DECISIONS_SHOWN = 7;
+
+function needsYou(needs, filters) {
+  const shown = filters.needs === "all" ? needs : needs?.slice(0, NEEDS_SHOWN);
+  const well = live.topic("alerts").denied ? "Your functions are well." : "The cluster and its functions are well.";
+  const sure = !live.leaderless() && !live.state.problem;
+  return h("section", { key: "needs", "aria-label": "Needs you" },
+    h("h2.section", "Needs you ", needs?.length > 0 && h("span.bad.toned", format.count(needs.length))),
+    needs ? needList(shown) : missing({}),
+    needs?.length === 0 && h("div.need", { class: sure ? "good" : "idle" },
+      h("div", h("h3", sure ? "Nothing needs you" : "Not known"), h("p", sure ? well : "Nothing was wrong when the cluster last answered."))),
+    needs?.length > shown?.length &&
+      h("p.pager", h("a.inline", { href: route.filtered({ needs: "all" }) }, `Show ${format.count(needs.length - shown.length)} more`)));
+}
+
+function numbers(functions, steps) {
+  const nodes = live.topic("nodes").rows?.filter((node) => node.state !== "lost");
+  const promised = nodes?.length > 0 && format.sum(nodes, "cpu_reserved_millis") / (format.sum(nodes, "cpu_millis") || 1);
+  return tiles(
+    usage.callsTile(steps),
+    usage.durationTile(steps),
+    ["Cold starts", format.count(format.sum(steps, "cold_starts")), "in 15 min", `${format.count(format.sum(functions, "starting"))} under way`],
+    ["Instances", format.count(format.sum(functions, "instances")), nodes && `on ${format.plural(nodes.length, "node")}`,
+      promised === false ? `of ${format.plural(functions.length, "function")}` : `${format.percent(promised)} of CPU promised`],
+    ["Durable work", format.count(format.sum(functions, "durable_queued")), "open",
+      `${format.count(format.sum(functions, "durable_running"))} running · ${format.count(format.sum(functions, "dead"))} dead`]);
+}
+
+export function overview({ filters, functions, needs }) {
+  const recent = usage.recent();
+  const steps = recent.data?.items;
+  const why = live.topic("why");
+  const all = functions && h("a.aside", { href: route.to("functions") }, `all ${format.count(functions.length)}`);
+  return [
+    h("h1.unseen", { tabindex: -1 }, "Overview"),
+    needsYou(needs, filters),
+    steps && functions && numbers(functions, steps),
+    h("div.columns",
+      h("div.card", steps ? [usage.callsChart(steps), usage.queueChart(steps)] : missing(recent, "function.read")),
+      card("What Skep decided", h("a.aside", { href: route.to("events") }, "all events"),
+        why.rows ? decisions(newestFirst(why.rows).slice(0, DECISIONS_SHOWN)) : missing(why, "function.read"))),
+    card("Functions", all,
+      !functions && missing(live.topic("functions"), "function.read"),
+      functions?.length === 0 && quiet("None is deployed. In a folder with a skep.yaml: ", command("skep deploy .")),
+      functions?.length > 0 && usage.functionTable(usage.sorted(functions).slice(0, FUNCTIONS_SHOWN))),
+  ];
+}

@@ -1,0 +1,209 @@
+"""The dashboard in Chromium, by clicks and keys, against a cluster with something wrong everywhere."""
+
+import json
+import os
+import re
+import ssl
+import subprocess
+import unittest
+import urllib.parse
+import urllib.request
+
+import browser
+from browser import ENTER, LEFT, Browser
+from cluster import ClusterCase, wait_for
+
+MARKUP = "<img src=x onerror=window.taken=1>"
+CODE = """def handle(payload):
+    print("got", payload, flush=True)
+    if payload != "fine":
+        raise ValueError(payload)
+"""
+ROWS = "main tbody tr"
+
+
+@unittest.skipUnless(browser.installed(), "no Chromium")
+class Dashboard(ClusterCase):
+    SCHEDULERS, AGENTS = 1, 2
+
+    @classmethod
+    def prepare(cls) -> None:
+        cluster = cls.cluster
+        with open(os.path.join(os.path.dirname(cluster.contexts), "web.json"), encoding="utf-8") as f:
+            cls.web = json.load(f)
+        cluster.skep("namespace", "create", "team")
+        for name in ("mailer", "team/report"):
+            cluster.deploy_python(name, CODE, retries="{max: 0}", scaling="{idle: 1h}", resources="{cpu: 100m}")
+            cluster.skep("spawn", name, "--data", json.dumps(MARKUP), "--key", MARKUP, "--wait", check=False)
+        cluster.skep("node", "cordon", "n2", "--reason", MARKUP)
+        cls.browser = Browser(os.path.join(cluster.folder, "browser"))
+
+    @classmethod
+    def tearDownClass(cls) -> None:
+        cls.browser.close()
+        super().tearDownClass()
+
+    def setUp(self) -> None:
+        self.browser.screen(1280, 900)
+        self.browser.open(f"{self.web['url']}/#token={self.web['token']}")
+        self.browser.shows("#pause", "Live")
+
+    def tearDown(self) -> None:
+        self.assertEqual(self.browser.complaints(), [])
+
+    def go(self, address: str) -> None:
+        self.browser.script("location.hash = arguments[0]", address)
+
+    def address(self) -> str:
+        return str(self.browser.script("return location.hash"))
+
+    def streams(self) -> int:
+        request = urllib.request.Request(f"{self.web['url']}/metrics", headers={"Authorization": f"Bearer {self.web['token']}"})
+        trusting = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=self.web["ca"]))
+        with urllib.request.build_opener(urllib.request.ProxyHandler({}), trusting).open(request, timeout=20) as answer:
+            return int(re.search(rb"^skep_web_streams\S* (\d+)$", answer.read(), re.M)[1])
+
+    def pages(self) -> dict[str, list[str]]:
+        """Each page, and what it shows once all of it is there."""
+        dead = self.cluster.rows("dead", "list", "mailer")[0]["invocation"]
+        return {
+            "#/": ["mailer has dead letters", f"ValueError: {MARKUP}", "Calls a second"],
+            "#/functions": ["team/report"],
+            "#/functions/mailer": [f"got {MARKUP}", "current"],
+            "#/invocations": [f"ValueError: {MARKUP}"],
+            f"#/invocations/{dead}": [f"ValueError: {MARKUP}", f"Key\n{MARKUP}"],
+            "#/nodes": [MARKUP],
+            "#/nodes/n2": [MARKUP, "skep node uncordon n2"],
+            "#/events": [MARKUP],
+            "#/cluster": ["leads", "no scheduled backups"],
+        }
+
+    def test_the_token_leaves_the_address_and_a_wrong_one_is_asked_for_again(self) -> None:
+        b = self.browser
+        self.assertEqual(self.address(), "#/")
+        self.assertEqual(b.script("return [document.cookie, Object.values(localStorage).join().includes('skep_')]"), ["", False])
+        b.click("#sign-out")
+        b.type("#token", f"skep_{'0' * 64}{ENTER}")
+        b.shows("[role=alert]", "Refused")
+        b.script("document.getElementById('token').value = ''")
+        b.type("#token", self.web["token"] + ENTER)
+        b.shows("main", "Needs you", "mailer")
+
+    def test_needs_you_names_the_nodes_and_the_command_that_ends_it(self) -> None:
+        b, cluster = self.browser, self.cluster
+        cluster.skep("node", "cordon", "n1")
+        self.addCleanup(cluster.skep, "node", "uncordon", "n1")
+        cluster.deploy_files("huge", {}, command="[/bin/cat]", resources="{memory: 8Ti}", scaling="{min: 1}", check=False)
+        b.shows(".needs", "huge fits on no node", "the cheapest change")
+        b.click(".need a", "n1")
+        b.shows("h1", "n1")
+        b.click(".side a", "Overview")
+        b.devtools("Browser.grantPermissions", permissions=["clipboardReadWrite", "clipboardSanitizedWrite"])
+        b.click(".need .command", "skep why huge")
+        wait_for(lambda: b.script("return navigator.clipboard.readText()") == "skep why huge", "the command is copied")
+        cluster.skep("function", "delete", "huge", "--yes")
+        wait_for(lambda: "huge" not in b.text(".needs"), "it needs nobody any more")
+
+    def test_failing_calls_need_you_and_lead_to_the_live_log(self) -> None:
+        b = self.browser
+        for _ in range(3):
+            self.cluster.skep("call", "mailer", "--data", '"no stamp"', check=False)
+        b.shows(".needs", "mailer fails", "skep logs mailer")
+        b.click(".need a", "mailer")
+        b.shows(".title", "mailer", "failing")
+        b.shows(".log", "ValueError: no stamp")
+        self.cluster.call("mailer", '"fine"')
+        b.shows(".log", "got fine")
+        b.type(".chart", LEFT)
+        self.assertRegex(b.text(".chart .when"), r"^\d\d:\d\d:\d\d")
+        self.assertIn("failed", b.text("#said"))
+
+    def test_filters_are_in_the_address_and_outlive_a_reload(self) -> None:
+        b = self.browser
+        b.press("/rep")
+        wait_for(lambda: self.address() == "#/functions?q=rep" and "mailer" not in b.text(ROWS), "one function is found")
+        b.press(ENTER)
+        b.shows("h1", "team/report")
+        b.click(".side a", "Invocations")
+        b.click(".chips a", "dead letters")
+        b.type("[name=function]", f"team/report{ENTER}")
+        self.assertEqual(self.address(), "#/invocations?state=dead&function=team%2Freport")
+        b.ask("POST", "/refresh")
+        b.shows(".heading", "skep dead redrive --function team/report")
+        self.assertNotIn("mailer", b.text(ROWS))
+        b.click(f"{ROWS} a")
+        b.shows("main", "The last error: FAILED")
+
+    def test_paused_or_hidden_it_has_no_stream_and_catches_up_afterwards(self) -> None:
+        b = self.browser
+        b.click(".side a", "Nodes")
+        b.shows(".nodes", "n1")
+        b.click("#pause")
+        wait_for(lambda: self.streams() == 0, "no stream while paused")
+        self.cluster.skep("node", "cordon", "n1", "--reason", "a new fan")
+        self.addCleanup(self.cluster.skep, "node", "uncordon", "n1")
+        self.assertNotIn("a new fan", b.text(".nodes"))
+        b.click("#pause")
+        b.shows(".nodes", "a new fan")
+        b.ask("POST", "/window/minimize")
+        wait_for(lambda: self.streams() == 0, "no stream while hidden")
+        b.ask("POST", "/window/rect", {"width": 1280, "height": 900})
+        wait_for(lambda: self.streams() == 1, "one stream again")
+
+    def test_what_users_wrote_stays_text_and_each_page_fits_a_phone(self) -> None:
+        b = self.browser
+        b.screen(360, 740)
+        quoted = urllib.parse.quote(MARKUP)
+        typed = {f"#/{page}/{quoted}": ["‹"] for page in ("functions", "nodes", "invocations")}
+        typed |= {f"#/events?q={quoted}&subject={quoted}": ["Events"], f"#/invocations?function={quoted}": ["Invocations"], f"#/{quoted}": ["No such page"]}
+        for address, texts in (self.pages() | typed).items():
+            self.go(address)
+            wait_for(lambda: self.address() == address and "Loading" not in b.text("main"), f"{address} is loaded")
+            # A phone leaves out some columns, and a column some lines: all text counts.
+            wait_for(lambda: all(text.replace("\n", "") in b.script("return document.querySelector('main').textContent") for text in texts), f"{address}: {texts}")
+            self.assertEqual(b.script("return [document.querySelectorAll('main img, [onerror]').length, window.taken]"), [0, None], address)
+            self.assertLessEqual(b.script("return document.documentElement.scrollWidth"), 360, address)
+            nameless = [node for node in b.devtools("Accessibility.getFullAXTree")["nodes"]
+                        if node.get("role", {}).get("value") in ("link", "button", "searchbox", "image", "table") and not node["name"]["value"]]
+            self.assertEqual(nameless, [], address)
+
+    def test_the_theme_follows_the_system_until_one_is_chosen(self) -> None:
+        b = self.browser
+
+        def dark() -> bool:
+            return int(re.findall(r"\d+", b.script("return getComputedStyle(document.body).backgroundColor"))[0]) < 128
+
+        self.assertFalse(dark())
+        b.screen(1280, 900, "dark")
+        self.assertTrue(dark())
+        b.click("#theme")
+        b.ask("POST", "/refresh")
+        self.assertFalse(dark())
+        b.script("localStorage.clear(); location.reload()")
+
+    def test_with_rights_in_one_namespace_it_shows_that_one_until_the_token_ends(self) -> None:
+        b = self.browser
+        token = self.cluster.skep("token", "create", "team", "--role", "viewer", "--in", "team").stdout.decode().strip()
+        self.go(f"#token={token}")
+        b.shows("main", "team/report has dead letters", "skep dead redrive --function team/report", "Calls a second")
+        b.shows(".tiles", "1 in 15 min")  # One start, not those of others.
+        self.assertNotIn("mailer", b.text("body"))
+        self.assertNotIn("Nodes", b.text(".side"))
+        b.click(".need a", "team/report")
+        b.shows("main", "current", "lacks the permission log.read")
+        self.go("#/nodes")
+        b.shows("main", "lacks the permission cluster.read")
+        self.cluster.skep("token", "end", "team")
+        b.shows("[role=alert]", "Refused")
+        self.assertNotIn("report", b.text("body"))
+
+    def test_skep_dashboard_serves_it_by_the_certificate(self) -> None:
+        b = self.browser
+        with self.cluster.start_skep("dashboard", "--no-browser", stdout=subprocess.PIPE) as served:
+            try:
+                b.open(served.stdout.readline().decode().strip())
+                b.click(".need a", "mailer")
+                b.shows(".log", f"got {MARKUP}")
+            finally:
+                served.terminate()
+        b.shows(".warning", "may be out of date")
