@@ -13,7 +13,8 @@
 
 enum {
     GREETING_BYTES_MAX = 32 << 10, /* wait for a step of the handshake: no more is read then */
-    LINGER_SILENCE_MS = 500,
+    LINGER_SILENCE_MS = 3000,      /* outlasts a lost packet */
+    LINGER_STOP_MS = 500,          /* in its place while the server stops */
     LINGER_MS_MAX = 30 * 1000, /* for a client that reads its answer only behind a large upload */
 };
 
@@ -318,8 +319,10 @@ static bool session_flush(struct http_conn *c)
 static void linger_judge(struct http_conn *c)
 {
     int64_t now_ms = c->server->shared.now_ms;
+    int64_t silence_ms =
+        c->server->state == HTTP_SERVER_RUNNING ? LINGER_SILENCE_MS : LINGER_STOP_MS;
     if (c->client_done || now_ms - c->state_ms > LINGER_MS_MAX ||
-        (now_ms - c->active_ms > LINGER_SILENCE_MS && undelivered(c) == 0)) {
+        (now_ms - c->active_ms > silence_ms && undelivered(c) == 0)) {
         http_conn_close(c);
     }
 }
