@@ -297,6 +297,9 @@ struct state value_state_first(struct arena *a)
             clear_spec(s.functions[i].revisions[k].spec);
         }
     }
+    for (size_t i = 0; i < s.tokens_count; i++) {
+        clear_later(&s.tokens[i], PART_state_token);
+    }
     clear_later(&s, PART_state);
     return s;
 }
