@@ -165,7 +165,7 @@ def findings():
     yield from check_configuration(read("docs/configuration.md"), read("common/config/config_scheduler.c") + both,
                                    read("common/config/config_agent.c") + both, read("common/config/config_context.c"),
                                    "".join(map(read, ("scheduler/state/isolation_policy.h", "scheduler/state/settings.h",
-                                                      "scheduler/state/settings.c"))))
+                                                      "scheduler/state/settings.c", "common/retention.h"))))
     yield from check_commands(read("docs/cli.md"), read("cli/main.c"))
     page = read("docs/metrics.md")
     yield from check_metrics(page, "Schedulers", [read(f"scheduler/api/{name}.c") for name in ("server_metrics", "function_metrics", "gathers")])
