@@ -398,7 +398,7 @@ struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct c
     if (spec == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND, "function %s was deleted", j->function->name);
     }
-    uint64_t until_ms;
+    uint64_t until_ms = 0;
     TRY(redrive_until(t, j, time_ms, &until_ms, msg));
     struct change c = change_begin(t, j);
     struct state_job *s = &c.content;
