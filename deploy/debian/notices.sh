@@ -8,18 +8,18 @@ folder=debian/$package/usr/share/doc/$package/licenses
 mkdir -p "$folder"
 used=()
 for inside in "$@"; do
-    if [ "$inside" = libraft-dev ] && [ -d /var/cache/skep-raft ]; then
-        # Debian 12's, unpacked by deploy/install-deps.sh: dpkg does not know it.
-        docs=/var/cache/skep-raft/usr/share/doc/$inside
-        source=raft
-        version=$(zcat "$docs/changelog.Debian.gz" | sed -nE '1s/.*\((.*)\).*/\1/p')
+    name=${inside#lib} name=${name#node-} name=${name%-dev}
+    docs=/var/cache/skep-$name/usr/share/doc/$inside
+    if [ -d "$docs" ]; then
+        # Unpacked by deploy/install-deps.sh: dpkg does not know it.
+        known=$(zcat "$docs/changelog.Debian.gz" | sed -nE '1s/ \((.*)\).*/ \1/p')
     else
         docs=/usr/share/doc/$inside
         # shellcheck disable=SC2016 # dpkg-query fills them in
         known=$(dpkg-query -W -f '${source:Package} ${source:Version}\n' "$inside")
-        read -r source version <<<"$known"
     fi
-    cp "$docs/copyright" "$folder/$source"
+    read -r source version <<<"$known"
+    cp "$docs/copyright" "$folder/$inside"
     used+=("$source (= $version)")
 done
 # The notices only point to these.

@@ -4,7 +4,7 @@ set -euo pipefail
 trap 'echo "packages.sh:$LINENO: failed: $BASH_COMMAND" >&2; tail -n 20 /root/*.log >&2 || true' ERR
 cd "$(dirname "$0")"
 ours=(skep skep-scheduler skep-agent libskep-runner-dev)
-units=(skep-scheduler skep-agent)
+units=(skep-scheduler skep-agent skep-web)
 
 # tries COMMAND...: until it succeeds.
 tries() {
@@ -32,10 +32,12 @@ apt-get -y -q install ./*.deb
 apt-mark manual curl
 apt-get -y -q -o APT::AutoRemove::RecommendsImportant=false -o APT::AutoRemove::SuggestsImportant=false autoremove
 test -z "$(dpkg --verify "${ours[@]}")"
-for file in man/man1/skep{,-call}.1.gz man/man8/skep-{scheduler,agent}.8.gz zsh/vendor-completions/_skep fish/vendor_completions.d/skep.fish \
-    doc/skep-scheduler/{copyright,licenses/{raft,LGPL-3,GPL-3}} doc/skep-agent/licenses/{glibc,nettle} ../include/skep_runner.h ../lib/libskep_runner.a; do
+for file in man/man1/skep{,-call}.1.gz man/man8/skep-{scheduler,agent,web}.8.gz zsh/vendor-completions/_skep fish/vendor_completions.d/skep.fish \
+    doc/skep-scheduler/{copyright,licenses/{libraft-dev,LGPL-3,GPL-3}} doc/skep-agent/licenses/{libc6,nettle}-dev \
+    ../include/skep_runner.h ../lib/libskep_runner.a; do
     test -s "/usr/share/$file"
 done
+dpkg-query -W -f '${Depends}' skep-scheduler | grep -q libllhttp || test -s /usr/share/doc/skep-scheduler/licenses/node-llhttp
 bash -c '. /usr/share/bash-completion/completions/skep && complete -p skep'
 for unit in "${units[@]}"; do
     test -f "/etc/systemd/system/multi-user.target.wants/$unit.service"
@@ -47,6 +49,7 @@ cd /root
 skep dev --detach | tee dev.log
 skep deploy /usr/share/skep/examples/hello
 test "$(skep call hello --data Ada)" = "hello, Ada"
+test "$(bash -c "$(grep '^ *curl ' dev.log)")" = "hello, world"
 skep deploy /usr/share/skep/examples/wordcount
 skep call wordcount --data "one two"
 mkdir upper
@@ -71,14 +74,22 @@ echo 'contexts: [{name: prod, schedulers: ["127.0.0.1:7400"], ca: /root/alice/ca
 as_unit skep-scheduler &
 daemons=($!)
 tries skep cluster status
-skep ca token --role agent --name n1 >token
-skep-agent join --token-file token --name n1 --data /var/lib/skep/agent --config-out /etc/skep/agent.yaml
+skep ca token --role agent --name n1 >n1.token
+skep-agent join --token-file n1.token --name n1 --data /var/lib/skep/agent --config-out /etc/skep/agent.yaml
 sed 's/10\.0\.[01]\.1/127.0.0.1/; s/^# \([a-z]*: [{0-9]\)/\1/' /usr/share/doc/skep-agent/examples/agent.yaml >/etc/skep/agent.yaml
 as_unit skep-agent &
 daemons+=($!)
 skep deploy /usr/share/skep/examples/hello --at-once
 tries skep call hello --data Ada
 skep node show n1 | grep nvme
+skep ca token --role web --name localhost >web.token
+skep-web join --token-file web.token --name localhost --data /var/lib/skep/web --config-out /etc/skep/web.yaml
+chown -R skep-web: /var/lib/skep/web /etc/skep/web.yaml
+sed 's/10\.0\.0\.1/127.0.0.1/; s/skep\.example\.com/localhost/' /usr/share/doc/skep-scheduler/examples/web.yaml >/etc/skep/web.yaml
+as_unit skep-web &
+daemons+=($!)
+token=$(skep token create ci --role invoker --in default)
+tries curl --fail --silent --cacert ca/ca.crt -H "Authorization: Bearer $token" -d Ada https://localhost:8443/api/v1/functions/hello/call
 skep node drain n1 --wait
 kill "${daemons[@]}"
 wait "${daemons[@]}"

@@ -1,0 +1,23 @@
+# skep-web: the HTTPS API and the dashboard. Its service starts once there is /etc/skep/web.yaml.
+# `skep-web join` gets a certificate and writes that file; this one shows what may be added.
+# /usr/share/skep/docs/configuration.md has every key.
+
+# As in the certificate. The name is the host by which clients reach it.
+cluster: prod
+name: skep.example.com
+
+schedulers: ["10.0.0.1:7400"]
+
+# The user skep-web must be able to read these.
+data: /var/lib/skep/web
+ca: /var/lib/skep/web/pki/ca.pem
+cert: /var/lib/skep/web/pki/cert.pem
+key: /var/lib/skep/web/pki/key.pem
+
+http:
+  listen: 0.0.0.0:8443
+  # One that browsers trust, in place of the cluster's.
+  # certificate: /etc/skep/web/fullchain.pem
+  # key: /etc/skep/web/privkey.pem
+
+# log: {level: info, format: json}
