@@ -105,10 +105,13 @@ dev_packages=(
     nftables faketime
     runsc
     nghttp2-client python3-numpy busybox git sqlite3 zsh fish
+    mypy python3-pip nodejs node-typescript
     chromium chromium-driver fonts-inter
     qemu-system-x86 kmod e2fsprogs systemd debootstrap
     "${release_dev_packages[@]}"
 )
+# Builds of Node.js other than Debian's bring their own npm, and conflict with Debian's.
+command -v npm >/dev/null || dev_packages+=(npm)
 gvisor_packages=(runsc)
 # Most of these start a daemon where they are installed, so that only who asks for them gets them.
 bench_packages=(

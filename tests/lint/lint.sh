@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Everything a machine can check without building: the bans of rules.py, the order of folders (folders.py), the documentation
-# against the code (docs.py), layout by clang-format, flake8, shellcheck; and that these checks can fail (selftest.py).
+# against the code (docs.py), layout by clang-format, flake8, the clients' types, shellcheck; and that these
+# checks can fail (selftest.py).
 #   tests/lint/lint.sh             checks
 #   tests/lint/lint.sh --tighten   also lowers ratchet.txt to what the tree reached
 set -euo pipefail
@@ -18,6 +19,8 @@ tests/lint/format.sh || bad=1
 
 mapfile -t modules < <(tests/lint/files.sh python)
 flake8 "${modules[@]}" || bad=1
+mypy --strict --python-version 3.9 --no-error-summary --cache-dir build/mypy clients/python || bad=1
+tsc --noEmit --strict --target es2022 --skipDefaultLibCheck clients/node/skep.d.mts || bad=1
 mapfile -t scripts < <(tests/lint/files.sh shell)
 shellcheck --external-sources "${scripts[@]}" || bad=1
 exit "$bad"

@@ -21,10 +21,10 @@ COLUMNS_MAX = 100
 FILE_LINES_MAX = 1000
 FUNCTION_LINES_MAX = 100
 
-TOP_LEVEL = {"common", "proto", "scheduler", "agent", "cli", "deploy", "simulations", "tests", "docs", ".ci"}
-TEXT_ENDINGS = (".c", ".h", ".py", ".sh", ".cmake", ".md", ".txt", ".yaml", ".yml", ".json", ".proto", ".js", ".css",
+TOP_LEVEL = {"common", "proto", "scheduler", "agent", "cli", "clients", "deploy", "simulations", "tests", "docs", ".ci"}
+TEXT_ENDINGS = (".c", ".h", ".py", ".sh", ".cmake", ".md", ".txt", ".yaml", ".yml", ".json", ".proto", ".js", ".mjs", ".mts", ".css",
                 ".html", ".service", ".supp")
-CODE_ENDINGS = (".c", ".h", ".py", ".sh", ".cmake", ".proto", ".js", ".css", ".html")
+CODE_ENDINGS = (".c", ".h", ".py", ".sh", ".cmake", ".proto", ".js", ".mjs", ".css", ".html")
 
 C_FILES = re.compile(r"\.[ch]$")
 CORE = re.compile(r"^(scheduler/(core|state|placement)|agent/core)/.*\.[ch]$")

@@ -1,0 +1,156 @@
+// The types of skep.mjs; docs/clients.md is its manual.
+
+export const version: string;
+
+/** Milliseconds, or a text as "1h30m". */
+export type Duration = number | string;
+
+/** All errors of this module. A field is missing where it does not apply. */
+export class SkepError extends Error {
+  /** The status name, as `skep` prints it. */
+  code: string;
+  invocation?: string;
+  /** With this key a spawn can be made again without being done twice. */
+  key?: string;
+  /** Of a map's input, from 0. */
+  index?: number;
+  /** In milliseconds. */
+  retryAfter?: number;
+}
+/** The function failed. */
+export class Failed extends SkepError {}
+/** The function's instance ended. */
+export class Crashed extends Failed {}
+/** The invocation's time was up. */
+export class Timeout extends SkepError {}
+/** The wait for a result is over, and the invocation goes on. */
+export class NotEnded extends SkepError {}
+/** The cluster does not know the invocation, or not any more. */
+export class Gone extends SkepError {}
+/** Somebody canceled the invocation. */
+export class Canceled extends SkepError {}
+/** A limit is reached, and nothing was done. */
+export class Busy extends SkepError {}
+/** The token is unknown, has ended, or lacks the permission. */
+export class Denied extends SkepError {}
+/** The request or the client's settings are wrong, or there is no such function. */
+export class Invalid extends SkepError {}
+/** The cluster was not reached, and nothing was done. */
+export class Unreachable extends SkepError {}
+/** The answer was lost: it may have been done. */
+export class Unknown extends SkepError {}
+
+export interface OutputOptions {
+  /** "auto" gives the value of JSON, null for nothing, and else a Buffer. */
+  output?: "auto" | "bytes" | "text" | "json";
+}
+
+export interface Abortable {
+  /** Ends the wait with the signal's reason. A call is canceled by that; durable work goes on. */
+  signal?: AbortSignal;
+}
+
+export interface CallOptions extends Abortable {
+  /** Of waiting and running together. */
+  timeout?: Duration;
+  /** Twice is harmless: the call may be sent again when its answer is lost. */
+  again?: boolean;
+}
+
+/** Those of `skep spawn`. */
+export interface SpawnOptions extends Abortable {
+  /** Without it one is made up. */
+  key?: string;
+  priority?: number;
+  delay?: Duration;
+  at?: Date;
+  deadline?: Duration;
+  ttl?: Duration;
+  /** Of each attempt. */
+  timeout?: Duration;
+}
+
+export interface MapOptions extends SpawnOptions {
+  /** Input N, from 1, has the key KEY-N, so a map with the same key and inputs goes on where an earlier one stopped. */
+  key?: string;
+  /** false: outputs come as they end. */
+  ordered?: boolean;
+  /** "return": the error of an input stands in its output's place. */
+  errors?: "throw" | "return";
+  /** How many may be spawned and not yet read; 1000. */
+  window?: number;
+  /** true: a line on standard error. */
+  progress?: boolean | ((progress: Progress) => void);
+}
+
+export interface CancelOptions extends Abortable {
+  reason?: string;
+}
+
+export interface Progress {
+  spawned: number;
+  /** Includes `failed`. */
+  ended: number;
+  failed: number;
+  /** null while the number of inputs is not known. */
+  total: number | null;
+}
+
+export interface Invocation<Out = unknown> {
+  readonly id: string;
+  readonly key?: string;
+  /** Its key was known, by an earlier spawn or by a try whose answer was lost. */
+  readonly existing: boolean;
+  /** Waits for the end and gives the output, or throws what it ended with. NotEnded after `timeout`; 0 only looks. */
+  result(options?: Abortable & { timeout?: Duration }): Promise<Out>;
+  /** Whether it is canceled; false when it had ended in another way. */
+  cancel(options?: CancelOptions): Promise<boolean>;
+}
+
+/** The outputs of a map, to be read once. It works while it is read. What is spawned goes on when the reader stops. */
+export interface Outputs<Out> extends AsyncIterable<Out> {
+  readonly key: string;
+  readonly progress: Progress;
+  /** The outputs, each with the index of its input. */
+  numbered(): AsyncIterableIterator<[number, Out]>;
+  toArray(): Promise<Out[]>;
+  /** Ends the map and cancels what it has spawned; gives how many had not ended. */
+  cancel(options?: CancelOptions): Promise<number>;
+}
+
+/** A payload is bytes as they are, null or undefined for nothing, and anything else as JSON. */
+export interface SkepFunction<In = unknown, Out = unknown> {
+  readonly name: string;
+  call(payload?: In, options?: CallOptions): Promise<Out>;
+  /** Resolves once the cluster has promised to run it. */
+  spawn(payload?: In, options?: SpawnOptions): Promise<Invocation<Out>>;
+  /** One durable invocation an input. */
+  map(inputs: Iterable<In> | AsyncIterable<In>, options?: MapOptions & { errors?: "throw" }): Outputs<Out>;
+  map(inputs: Iterable<In> | AsyncIterable<In>, options: MapOptions): Outputs<Out | SkepError>;
+}
+
+/** What is not given comes from SKEP_URL, SKEP_TOKEN and SKEP_CA, or from web.json. */
+export interface ClientOptions {
+  url?: string;
+  token?: string;
+  /** A PEM file with the authority of the server's certificate; without one Node's authorities count. */
+  ca?: string;
+  /** For how long a request that may be repeated is repeated; one minute. */
+  patience?: Duration;
+}
+
+export class Client {
+  constructor(options?: ClientOptions);
+  readonly url: string;
+  /** NAME or NS/NAME. Nothing is asked yet. */
+  fn<In = unknown, Out = unknown>(name: string, options?: OutputOptions): SkepFunction<In, Out>;
+  /** A durable invocation that anybody has spawned. */
+  invocation<Out = unknown>(id: string, options?: OutputOptions): Invocation<Out>;
+  /** Closes the idle connections, which keep no process alive. The client can still be used. */
+  close(): void;
+}
+
+/** `new Client().fn(name)`, over connections that the process shares. */
+export function fn<In = unknown, Out = unknown>(name: string, options?: OutputOptions): SkepFunction<In, Out>;
+/** `new Client().invocation(id)`, over connections that the process shares. */
+export function invocation<Out = unknown>(id: string, options?: OutputOptions): Invocation<Out>;

@@ -1,0 +1,64 @@
+"""The build backend (PEP 517) of the Python client, so that pip installs it from a checkout without fetching a build tool.
+
+The wheel has skep.py as skep/__init__.py: type checkers look for py.typed in packages alone.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import io
+import pathlib
+import re
+import tarfile
+import zipfile
+
+HERE = pathlib.Path(__file__).resolve().parent
+SOURCE = (HERE / "skep.py").read_bytes()
+VERSION = re.findall(r'^__version__ = "(.+)"$', SOURCE.decode(), re.M)[0]
+NAME = f"skep-{VERSION}"
+METADATA = f"""Metadata-Version: 2.1
+Name: skep
+Version: {VERSION}
+Summary: The client of Skep, a cluster scheduler for function invocations
+License: Apache-2.0
+Requires-Python: >=3.9
+Classifier: Typing :: Typed
+""".encode()
+
+
+def licence() -> bytes:
+    """It is beside this file in a source archive, and at the root of a checkout."""
+    beside = HERE / "LICENSE"
+    return (beside if beside.exists() else HERE.parent.parent / "LICENSE").read_bytes()
+
+
+def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: str | None = None) -> str:
+    info = f"{NAME}.dist-info"
+    files = {
+        "skep/__init__.py": SOURCE,
+        "skep/py.typed": b"",
+        f"{info}/LICENSE": licence(),
+        f"{info}/METADATA": METADATA,
+        f"{info}/WHEEL": b"Wheel-Version: 1.0\nGenerator: skep_build\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
+    }
+    rows = [f"{path},sha256={base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b'=').decode()},{len(data)}\n" for path, data in files.items()]
+    files[f"{info}/RECORD"] = "".join([*rows, f"{info}/RECORD,,\n"]).encode()
+    name = f"{NAME}-py3-none-any.whl"
+    with zipfile.ZipFile(pathlib.Path(wheel_directory, name), "w") as wheel:
+        for path, data in files.items():
+            entry = zipfile.ZipInfo(path)
+            entry.external_attr = 0o100644 << 16
+            wheel.writestr(entry, data, zipfile.ZIP_DEFLATED)
+    return name
+
+
+def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
+    files = {path: (HERE / path).read_bytes() for path in ("pyproject.toml", "skep.py", "skep_build.py")}
+    name = f"{NAME}.tar.gz"
+    with tarfile.open(pathlib.Path(sdist_directory, name), "w:gz") as archive:
+        for path, data in {**files, "LICENSE": licence(), "PKG-INFO": METADATA}.items():
+            entry = tarfile.TarInfo(f"{NAME}/{path}")
+            entry.size = len(data)
+            archive.addfile(entry, io.BytesIO(data))
+    return name

@@ -1,0 +1,251 @@
+"""A stand-in for skep-web on loopback that fails on request, for the tests of both clients. It follows docs/api.md.
+
+A function echoes its payload. Its name, up to the first dot, says what goes wrong:
+
+    lossy      10 answers about it are lost after the work was done
+    lose-one   the first answer is lost           lose-all   all are           lose-deny  the first is, and then the token has ended
+    full       its queue holds 50                 shaky      the first spawn of each key is done, and answered UNKNOWN
+    hang       a call waits until its caller has gone
+    problem    a call is answered with the problem that is its payload
+    raw        a call is answered with its payload, in place of HTTP
+
+A spawned payload that is one of the JSON strings in ENDS ends that way; "held" waits for a release, and "gone" is forgotten. The function `control`
+takes [VERB, NAME]: `facts` tells what was seen of NAME, `release` ends what it holds, `close` closes the connections that served it last.
+"""
+
+from __future__ import annotations
+
+import base64
+import collections
+import contextlib
+import dataclasses
+import http.server
+import json
+import os
+import socket
+import ssl
+import subprocess
+import threading
+import urllib.parse
+from typing import Any
+
+TOKEN = "skep_" + "ab" * 32
+ENDS = {b'"fail"': "FAILED", b'"crash"': "CRASHED", b'"late"': "TIMEOUT", b'"huge"': "LIMIT"}
+LOST_ANSWERS = 10
+QUEUE_MAX = 50
+ITEMS_MAX = 256
+JSON_BYTES_MAX = 8 << 20
+
+
+@dataclasses.dataclass
+class Job:
+    function: str
+    payload: bytes
+    state: str = "queued"
+    told: bool = False
+
+
+class Lost(Exception):
+    """The connection ends without an answer."""
+
+
+class Problem(Exception):
+    def __init__(self, status: int, code: str) -> None:
+        self.fields = {"status": status, "code": code, "detail": f"the mock says {code}"}
+
+
+class Mock(http.server.ThreadingHTTPServer):
+    request_queue_size = 256
+
+    def __init__(self, folder: str | None) -> None:
+        """folder: for its certificate; None: plain HTTP."""
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.url = f"{'https' if folder else 'http'}://127.0.0.1:{self.server_address[1]}"
+        self.changed = threading.Condition()
+        self.jobs: dict[str, Job] = {}
+        self.keys: dict[tuple[str, str], str] = {}
+        self.facts: dict[str, dict[str, Any]] = collections.defaultdict(lambda: collections.defaultdict(int))
+        self.served: dict[socket.socket, str] = {}
+        self.tls, self.ca = None, ""
+        if folder:
+            self.ca, key = os.path.join(folder, "mock.crt"), os.path.join(folder, "mock.key")
+            subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=mock",
+                            "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", self.ca], check=True, capture_output=True)
+            self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            self.tls.load_cert_chain(self.ca, key)
+        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+
+    def finish_request(self, request: Any, client_address: Any) -> None:
+        with contextlib.suppress(OSError), (self.tls.wrap_socket(request, server_side=True) if self.tls else request) as connection:
+            super().finish_request(connection, client_address)
+
+    def stop(self) -> None:
+        self.shutdown()
+        self.server_close()
+
+    # -- With the lock --
+
+    def control(self, verb: str, name: str) -> Any:
+        if verb == "release":
+            self.facts[name]["released"] = True
+            self.changed.notify_all()
+        if verb == "close":
+            for connection in [each for each, served in self.served.items() if served == name]:
+                del self.served[connection]
+                with contextlib.suppress(OSError):
+                    socket.socket.shutdown(connection, socket.SHUT_RDWR)
+        if verb == "await":
+            self.changed.wait_for(lambda: self.facts[name.split()[0]][name.split()[1]], 60)
+        return self.facts[name.split()[0]]
+
+    def spawn(self, name: str, payload: bytes, key: str, options: dict[str, Any]) -> dict[str, Any]:
+        facts = self.facts[name]
+        facts["options"], facts["key"] = {option: int(value) for option, value in options.items()}, key
+        known = self.keys.get((name, key))
+        if known:
+            return {"code": "OK", "invocation": known, "existing": True}
+        if name.startswith("full") and facts["jobs"] - facts["ended"] >= QUEUE_MAX:
+            facts["refused"] += 1
+            return {"code": "LIMIT", "message": "the queue is full", "retry_after_ms": 1}
+        self.keys[name, key] = made = f"v-{len(self.jobs):026}"
+        self.jobs[made] = Job(name, payload)
+        facts["jobs"] += 1
+        return {"code": "UNKNOWN", "message": "the leader was lost"} if name.startswith("shaky") else {"code": "OK", "invocation": made, "existing": False}
+
+    def can_end(self, job: Job) -> bool:
+        return job.state != "queued" or job.payload != b'"held"' or self.facts[job.function]["released"]
+
+    def outcome(self, made: str) -> dict[str, Any]:
+        job = self.jobs[made]
+        if job.state == "queued" and self.can_end(job):
+            job.state = "dead" if job.payload in ENDS else "done"
+            self.facts[job.function]["ended"] += 1
+        fields = {"invocation": made, "state": job.state, "code": ENDS.get(job.payload, "OK"), "message": f"it is {job.state}"}
+        if job.state == "canceled":
+            fields["code"] = "CANCELED"
+        try:
+            return {**fields, "output": job.payload.decode()}
+        except UnicodeDecodeError:
+            return {**fields, "output": None, "output_base64": base64.b64encode(job.payload).decode()}
+
+    def wait(self, ids: list[str], wait_ms: int) -> None:
+        if not self.changed.wait_for(lambda: any(self.can_end(self.jobs[each]) for each in ids), wait_ms / 1000):
+            facts = self.facts[self.jobs[ids[0]].function]
+            facts["longest_wait_in_vain"] = max(facts["longest_wait_in_vain"], wait_ms)
+
+    def outcomes(self, ids: list[str], wait_ms: int) -> dict[str, Any]:
+        """Of those that can end, the later three quarters do: they end out of order."""
+        if not 1 <= len(ids) <= ITEMS_MAX or any(each not in self.jobs for each in ids):
+            raise Problem(400, "INVALID")
+        self.facts[self.jobs[ids[0]].function]["asked_again"] += sum(self.jobs[each].told for each in ids)
+        self.wait(ids, wait_ms)
+        ready = [each for each in ids if self.can_end(self.jobs[each])]
+        ready = ready[len(ready) // 4:][::-1]
+        gone = [each for each in ready if self.jobs[each].payload == b'"gone"']
+        for each in ready:
+            self.jobs[each].told = True
+        return {"items": [self.outcome(each) for each in ready if each not in gone], "pending": [each for each in ids if each not in ready],
+                "errors": [{"invocation": each, "code": "NOT_FOUND", "message": "it has left"} for each in gone]}
+
+    def perhaps_lose(self, name: str) -> None:
+        facts, kind = self.facts[name], name.partition(".")[0]
+        facts["answers"] += 1
+        if (kind == "lose-all" or kind in ("lose-one", "lose-deny") and facts["answers"] == 1
+                or kind == "lossy" and facts["answers"] % 3 == 0 and facts["lost"] < LOST_ANSWERS):
+            facts["lost"] += 1
+            raise Lost
+        if kind == "lose-deny":
+            raise Problem(401, "DENIED")
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    server: Mock
+
+    def log_message(self, *_: Any) -> None:
+        pass
+
+    def do_POST(self) -> None:
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        target = urllib.parse.urlsplit(self.path)
+        query = dict(urllib.parse.parse_qsl(target.query))
+        parts = target.path.removeprefix("/api/v1/").split("/")
+        if parts[0] == "namespaces":
+            parts = ["functions", f"{parts[1]}/{parts[3]}", *parts[4:]]
+        try:
+            if self.headers["Authorization"] != f"Bearer {TOKEN}":
+                raise Problem(401, "DENIED")
+            if len(body) > JSON_BYTES_MAX:
+                raise Problem(413, "INVALID")
+            if parts[-1] == "call":
+                self.answer(200, self.call(parts[1], query, body))
+                return
+            with self.server.changed:
+                name, fields = self.durable(parts, query, body)
+                self.server.perhaps_lose(name)
+            self.answer(200, json.dumps(fields).encode())
+        except Problem as problem:
+            self.answer(problem.fields["status"], json.dumps(problem.fields).encode())
+        except Lost:
+            self.close_connection = True
+
+    do_GET = do_DELETE = do_POST
+
+    def answer(self, status: int, body: bytes) -> None:
+        self.wfile.write(b"HTTP/1.1 %d Mock\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))
+
+    def note(self, name: str, fact: str) -> None:
+        with self.server.changed:
+            self.server.facts[name][fact] += 1
+            self.server.changed.notify_all()
+
+    def call(self, name: str, query: dict[str, str], body: bytes) -> bytes:
+        mock = self.server
+        with mock.changed:
+            if name == "control":
+                return json.dumps(mock.control(*json.loads(body))).encode()
+            mock.facts[name]["connections"] += mock.served.get(self.connection) != name
+            mock.facts[name]["options"] = {option: int(value) for option, value in query.items()}
+            mock.served[self.connection] = name
+            self.note(name, "calls")
+            mock.perhaps_lose(name)
+        if name.startswith("hang"):
+            with contextlib.suppress(OSError):
+                self.rfile.read(1)
+            self.note(name, "left")
+            raise Lost
+        if name.startswith("raw"):
+            self.wfile.write(body)
+            raise Lost
+        if name.startswith("problem"):
+            problem = Problem(0, "")
+            problem.fields = json.loads(body)
+            raise problem
+        return body
+
+    def durable(self, parts: list[str], query: dict[str, str], body: bytes) -> tuple[str, dict[str, Any]]:
+        """The function that it is about, and the answer."""
+        mock = self.server
+        if parts[-1] == "spawn":
+            return parts[1], mock.spawn(parts[1], body, self.headers["Idempotency-Key"].encode("latin-1").decode(), query)
+        if parts[-1] == "spawns":
+            items = json.loads(body)["items"]
+            if not 1 <= len(items) <= ITEMS_MAX:
+                raise Problem(400, "INVALID")
+            return parts[1], {"items": [mock.spawn(parts[1], base64.b64decode(item.pop("payload_base64")), item.pop("key"), item) for item in items]}
+        if parts == ["outcomes"]:
+            asked = json.loads(body)
+            answer = mock.outcomes(asked["ids"], asked["wait_ms"])
+            return mock.jobs[asked["ids"][0]].function, answer
+        job = mock.jobs.get(parts[1])
+        if job is None or job.payload == b'"gone"':
+            raise Problem(404, "NOT_FOUND")
+        if self.command == "DELETE":
+            if job.state != "queued":
+                raise Problem(409, "CONFLICT")
+            job.state = "canceled"
+            self.note(job.function, "canceled")
+            return job.function, {"index": 1}
+        mock.wait([parts[1]], int(query["wait_ms"]))
+        return job.function, mock.outcome(parts[1])

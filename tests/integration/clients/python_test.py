@@ -1,0 +1,339 @@
+"""The Python client against mock_api.py."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import datetime
+import io
+import itertools
+import json
+import os
+import pickle
+import socket
+import tempfile
+import threading
+import unittest
+from collections.abc import AsyncIterator, Iterator
+from typing import Any
+from unittest.mock import patch
+
+import skep
+from mock_api import LOST_ANSWERS, TOKEN, Mock
+
+mock: Mock
+folder: str
+
+
+def setUpModule() -> None:
+    global mock, folder
+    temporary = tempfile.TemporaryDirectory(prefix="skep-clients.")
+    unittest.addModuleCleanup(temporary.cleanup)
+    folder = temporary.name
+    mock = Mock(folder)
+    unittest.addModuleCleanup(mock.stop)
+    os.environ.update(SKEP_URL=mock.url, SKEP_TOKEN=TOKEN, SKEP_CA=mock.ca, SKEP_CONTEXTS=os.path.join(folder, "contexts.yaml"))
+
+
+def control(verb: str, name: str) -> Any:
+    with mock.changed:
+        return mock.control(verb, name)
+
+
+class Case(unittest.TestCase):
+    def function(self, kind: str = "echo", **options: Any) -> skep.Function:
+        """One that no other test has; self.facts is what the mock sees of it."""
+        name = f"{kind}.{self._testMethodName}"
+        self.facts = control("facts", name)
+        return skep.Client(**options).function(name)
+
+    def raised(self, kind: type[skep.Error], action: Any, *args: Any, **options: Any) -> Any:
+        with self.assertRaises(kind) as caught:
+            action(*args, **options)
+        self.assertIs(type(caught.exception), kind)
+        return caught.exception
+
+
+class Calls(Case):
+    def test_values_come_back_as_they_went(self) -> None:
+        f = self.function()
+        for value in (None, "x", "123", "", 123, {"é": [1.5, None, True]}, b"\xff\x00", b"not json", b"NaN", b"\xfe" * (4 << 20)):
+            self.assertEqual(f.call(value), value)
+        self.assertEqual(self.facts["connections"], 1)
+
+    def test_output_says_how_to_read(self) -> None:
+        self.assertEqual(skep.function("echo", output="bytes").call(b"123"), b"123")
+        self.assertEqual(skep.function("echo", output="text").call(b"123"), "123")
+        self.assertIn("no json", str(self.raised(skep.Failed, skep.function("echo", output="json").call, b"{")))
+
+    def test_a_namespace_has_its_path(self) -> None:
+        skep.function("team/f").call(timeout="1m30s")
+        self.assertEqual(control("facts", "team/f")["options"], {"timeout_ms": 90000})
+
+    def test_each_problem_has_its_error_and_is_not_sent_again(self) -> None:
+        f = self.function("problem")
+        rows = [(502, "FAILED", skep.Failed), (502, "CRASHED", skep.Crashed), (504, "TIMEOUT", skep.Timeout), (504, "UNKNOWN", skep.Unknown),
+                (409, "CANCELED", skep.Canceled), (429, "LIMIT", skep.Busy), (403, "DENIED", skep.Denied), (404, "NOT_FOUND", skep.Invalid),
+                (400, "INVALID", skep.Invalid), (503, "UNAVAILABLE", skep.Unreachable), (500, "IO", skep.Error)]
+        for status, code, kind in rows:
+            invocation = None if kind is skep.Busy else "v-1"
+            error = self.raised(kind, f.call, {"status": status, "code": code, "detail": "why", "invocation": invocation, "retry_after_ms": 200})
+            error = pickle.loads(pickle.dumps(error))
+            self.assertEqual((error.code, str(error), error.invocation, error.retry_after), (code, "why", invocation, 0.2))
+        self.assertEqual(self.facts["calls"], len(rows))
+        self.raised(skep.Failed, f.call, {"status": 429, "code": "LIMIT", "invocation": "v-1", "retry_after_ms": 200})
+
+    def test_answers_that_are_not_whole_or_not_ours(self) -> None:
+        f = self.function("raw")
+        ok = b"HTTP/1.1 200 OK\r\nConnection: close\r\n"
+        self.assertEqual(f.call(ok + b"Transfer-Encoding: chunked\r\n\r\n1;a\r\n4\r\n1\r\n2\r\n0\r\n\r\n"), 42)
+        for answer in (ok + b"Content-Length: 5\r\n\r\n12", ok + b"Transfer-Encoding: chunked\r\n\r\n1\r\n4\r\n", ok + b"\r\n12", b"SSH-2.0\r\n\r\n",
+                       ok + b"Content-Length: -1\r\n\r\n", ok + b"Content-Length: 999999999999\r\n\r\n", ok + b"A: " + b"a" * 200000,
+                       b"HTTP/1.1 502 Bad\r\nConnection: close\r\nContent-Length: 6\r\n\r\n<html>"):
+            self.raised(skep.Unknown, f.call, answer)
+
+    def test_a_connection_that_the_server_closed_is_not_used(self) -> None:
+        plain = Mock(None)
+        self.addCleanup(plain.stop)
+        for server in (mock, plain):
+            f = self.function(url=server.url)
+            for i in range(5):
+                self.assertEqual(asyncio.run(f.acall(i)) if i % 2 else f.call(i), i)
+                with server.changed:
+                    facts = server.control("close", f.name)
+            self.assertEqual((facts["calls"], facts["connections"]), (5, 5))
+
+    def test_a_connection_is_dropped_before_the_server_would(self) -> None:
+        f = self.function()
+        f.call()
+        with patch("skep._IDLE_S", 0):
+            f.call()
+        self.assertEqual(self.facts["connections"], 2)
+
+    def test_a_lost_answer_is_unknown_unless_twice_is_harmless(self) -> None:
+        self.raised(skep.Unknown, self.function("lose-all").call, 1)
+        self.assertEqual(self.facts["calls"], 1)
+        self.assertEqual(self.function("lose-one").call(1, again=True), 1)
+        self.assertEqual(self.facts["calls"], 2)
+
+    def test_a_server_that_is_silent_beyond_the_timeout_is_left(self) -> None:
+        with patch("skep._ANSWER_S", 0):
+            self.raised(skep.Unknown, self.function("hang").call, timeout=0.05)
+
+    def test_threads_and_a_forked_child_share_a_client(self) -> None:
+        f, wrong = self.function(), []
+        threads = [threading.Thread(target=lambda n=n: wrong.extend(i for i in range(20) if f.call([n, i]) != [n, i])) for n in range(4)]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        self.assertEqual((wrong, self.facts["calls"]), ([], 80))
+        before = self.facts["connections"]
+        with patch("os.getpid", return_value=-1):
+            f.call()
+        self.assertEqual(self.facts["connections"], before + 1)
+
+    def test_bad_arguments_are_named_and_nothing_is_sent(self) -> None:
+        f = self.function()
+        for word, action in [("payload", lambda: f.call(object())), ("payload", lambda: f.call(b"x" * ((4 << 20) + 1))),
+                             ("timeout", lambda: f.call(timeout=-1)), ("delay", lambda: f.spawn(delay="soon")), ("key", lambda: f.spawn(key="a\r\nX: 1")),
+                             ("key", lambda: f.spawn(key="k" * 129)), ("window", lambda: f.map([], window=0)), ("inputs", lambda: f.map("abc")),
+                             ("function", lambda: skep.function("a b")), ("namespace", lambda: skep.function("../a")),
+                             ("invocation", lambda: skep.invocation("v/../x"))]:
+            self.assertIn(word, str(self.raised(skep.Invalid, action)))
+        self.assertEqual(self.facts["answers"], 0)
+
+
+class Settings(Case):
+    def save(self, text: str) -> None:
+        path = os.path.join(folder, "web.json")
+        with open(path, "w", encoding="utf-8") as f:
+            f.write(text)
+        self.addCleanup(os.remove, path)
+
+    def test_the_file_gives_what_the_environment_does_not(self) -> None:
+        self.save(json.dumps({"url": mock.url, "token": TOKEN, "ca": mock.ca}))
+        with patch.dict(os.environ, SKEP_URL="", SKEP_TOKEN="", SKEP_CA=""):
+            self.assertEqual(skep.function("echo").call(1), 1)
+            os.environ["SKEP_TOKEN"] = "skep_other"
+            self.raised(skep.Denied, skep.function("echo").call)
+            self.assertEqual(skep.Client(token=TOKEN).function("echo").call(1), 1)
+
+    def test_the_file_has_no_say_about_another_cluster(self) -> None:
+        self.save(json.dumps({"url": "https://127.0.0.1:1", "token": "skep_other", "ca": mock.ca}))
+        self.assertEqual(skep.function("echo").call(1), 1)
+        with patch.dict(os.environ, SKEP_CA=""):
+            self.assertIn("not trusted", str(self.raised(skep.Invalid, skep.function("echo").call)))
+
+    def test_what_is_missing_or_wrong_is_named(self) -> None:
+        with patch.dict(os.environ, SKEP_URL=""):
+            self.assertIn("SKEP_URL is not set", str(self.raised(skep.Invalid, skep.Client)))
+            self.save("[")
+            self.assertIn("web.json", str(self.raised(skep.Invalid, skep.Client)))
+        for word, options in [("in the clear", {"url": "http://skep.invalid"}), ("url", {"url": "127.0.0.1:1"}), ("token", {"token": "a\r\nb"}),
+                              ("ca", {"ca": os.path.join(folder, "none")})]:
+            self.assertIn(word, str(self.raised(skep.Invalid, skep.Client, **options)))
+
+    def test_a_server_that_was_never_reached_is_not_waited_for(self) -> None:
+        with socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            f = self.function(url=f"https://127.0.0.1:{closed.getsockname()[1]}", patience="1d")
+            self.raised(skep.Unreachable, f.call)
+            self.raised(skep.Unreachable, f.spawn)
+
+
+class Spawns(Case):
+    def test_options_arrive_and_a_key_gives_one_invocation(self) -> None:
+        f = self.function()
+        first = f.spawn(b"\xff", key="größe 7", priority=9, delay="1h", deadline=7200, ttl=datetime.timedelta(days=1), timeout=0.5,
+                        at=datetime.datetime.fromtimestamp(5, datetime.timezone.utc))
+        self.assertEqual(self.facts["options"], {"priority": 9, "delay_ms": 3600000, "deadline_ms": 7200000, "ttl_ms": 86400000, "timeout_ms": 500,
+                                                 "at_ms": 5000})
+        second = f.spawn(b"\xff", key="größe 7")
+        self.assertEqual((first.existing, second.existing, second.id, self.facts["key"]), (False, True, first.id, "größe 7"))
+        self.assertEqual(skep.invocation(first.id).result(), b"\xff")
+
+    def test_a_lost_answer_spawns_once(self) -> None:
+        self.assertEqual(self.function("lose-one").spawn(7).result(), 7)
+        self.assertEqual(self.facts["jobs"], 1)
+
+    def test_doubt_stays_and_names_the_key(self) -> None:
+        for f in (self.function("lose-deny"), self.function("lose-all", patience=0.1)):
+            error = self.raised(skep.Unknown, f.spawn, 7)
+            self.assertEqual((error.key, control("facts", f.name)["jobs"]), (control("facts", f.name)["key"], 1))
+
+    def test_not_ended_is_not_gone(self) -> None:
+        f = self.function()
+        held = f.spawn("held")
+        for timeout in (0, 0.05):
+            self.assertEqual(self.raised(skep.NotEnded, held.result, timeout).invocation, held.id)
+        gone = f.spawn("gone")
+        self.assertEqual(self.raised(skep.Gone, gone.result).invocation, gone.id)
+        control("release", f.name)
+        self.assertEqual(held.result(), "held")
+
+    def test_each_end_has_its_error(self) -> None:
+        f = self.function()
+        for word, kind in [("fail", skep.Failed), ("crash", skep.Crashed), ("late", skep.Timeout), ("huge", skep.Failed)]:
+            self.raised(kind, f.spawn(word).result)
+
+    def test_cancel_tells_whether_it_is_canceled(self) -> None:
+        f = self.function()
+        held, done = f.spawn("held"), f.spawn(1)
+        done.result()
+        self.assertEqual((held.cancel("why"), held.cancel(), done.cancel()), (True, True, False))
+        self.raised(skep.Canceled, held.result)
+
+
+class Maps(Case):
+    def test_3000_inputs_with_10_lost_answers_are_in_order_and_none_doubled(self) -> None:
+        self.assertEqual(list(self.function("lossy").map(range(3000))), list(range(3000)))
+        self.assertEqual((self.facts["jobs"], self.facts["lost"]), (3000, LOST_ANSWERS))
+
+    def test_errors_end_no_map_and_it_asks_nothing_after_the_last_result(self) -> None:
+        inputs = [1, "fail", "late", "gone", object(), "crash", 2]
+        outputs = list(self.function().map(inputs, errors="return"))
+        self.assertEqual([type(each) for each in outputs], [int, skep.Failed, skep.Timeout, skep.Gone, skep.Invalid, skep.Crashed, int])
+        self.assertEqual([each.index for each in outputs[1:-1]], [1, 2, 3, 4, 5])
+        self.assertEqual((self.facts["asked_again"], self.facts["longest_wait_in_vain"]), (0, 0))
+
+    def test_an_error_is_raised_in_its_place(self) -> None:
+        outputs = self.function().map([1, "fail", 3])
+        self.assertEqual(next(outputs), 1)
+        self.assertEqual(self.raised(skep.Failed, next, outputs).index, 1)
+        self.assertEqual(list(outputs), [3])
+
+    def test_the_window_bounds_what_is_unread(self) -> None:
+        outputs = self.function().map(itertools.count(), window=20)
+        for i in range(100):
+            self.assertEqual(next(outputs), i)
+            self.assertLessEqual(self.facts["jobs"], i + 20)
+
+    def test_questions_are_short_while_inputs_come(self) -> None:
+        f = self.function()
+
+        def inputs() -> Iterator[object]:
+            yield from ["held"] * 300
+            yield 1
+            control("release", f.name)
+
+        self.assertEqual(len(list(f.map(inputs()))), 301)
+        self.assertEqual(self.facts["longest_wait_in_vain"], 0)
+
+    def test_unordered_outputs_pass_those_that_wait_and_cancel_ends_these(self) -> None:
+        outputs = self.function().map(["held"] * 300 + [1, 2], ordered=False)
+        self.assertEqual(sorted(itertools.islice(outputs.numbered(), 2)), [(300, 1), (301, 2)])
+        self.assertEqual((outputs.cancel(), self.facts["canceled"], list(outputs)), (300, 300, []))
+
+    def test_a_full_queue_and_unknown_items_are_tried_again(self) -> None:
+        self.assertEqual(list(self.function("full").map(range(300))), list(range(300)))
+        self.assertGreater(self.facts["refused"], 0)
+        self.assertEqual((list(self.function("shaky").map(range(5))), self.facts["jobs"]), (list(range(5)), 5))
+
+    def test_a_queue_that_stays_full_is_busy(self) -> None:
+        f = self.function("full", patience=0.05)
+        for _ in range(50):
+            f.spawn("held")
+        self.raised(skep.Busy, list, f.map([1]))
+
+    def test_a_map_goes_on_under_its_key(self) -> None:
+        f = self.function()
+        first = f.map(range(50), window=10)
+        next(first)
+        self.assertEqual(list(f.map(range(50), key=first.key, ttl="1h")), list(range(50)))
+        self.assertEqual((self.facts["jobs"], self.facts["key"], self.facts["options"]), (50, f"{first.key}-50", {"ttl_ms": 3600000}))
+
+    def test_large_inputs_are_split_below_the_limit_of_a_body(self) -> None:
+        inputs = [b"\xff" * size for size in (1, 1 << 20, 4 << 20, 4 << 20)]
+        self.assertTrue(list(self.function().map(inputs)) == inputs)
+
+    def test_progress(self) -> None:
+        f = self.function()
+        seen: list[skep.Progress] = []
+        list(f.map(iter([1, "fail", 3]), errors="return", progress=seen.append))
+        self.assertEqual((seen[0].total, seen[-1]), (None, skep.Progress(spawned=3, ended=3, failed=1, total=3)))
+        with contextlib.redirect_stderr(io.StringIO()) as said:
+            list(f.map([1, 2], progress=True))
+        self.assertEqual(said.getvalue().splitlines()[-1], f"{f.name}: 2 of 2 ended, 0 failed")
+
+    def test_a_map_that_nobody_reads_says_so(self) -> None:
+        with self.assertWarnsRegex(RuntimeWarning, "never read"):
+            self.function().map([1])
+
+
+class Asyncio(Case, unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self) -> None:
+        asyncio.get_running_loop().set_debug(False)
+
+    async def test_calls_run_beside_each_other_and_a_canceled_task_leaves(self) -> None:
+        hang, f = self.function("hang"), self.function()
+        hanging = asyncio.ensure_future(hang.acall())
+        self.assertEqual(await asyncio.gather(*(f.acall(i) for i in range(20))), list(range(20)))
+        await asyncio.to_thread(control, "await", f"{hang.name} calls")
+        hanging.cancel()
+        self.assertEqual((await asyncio.to_thread(control, "await", f"{hang.name} left"))["left"], 1)
+
+    async def test_spawn_result_cancel(self) -> None:
+        f = self.function("lose-one")
+        self.assertEqual(await (await f.aspawn(1)).aresult(), 1)
+        held = await f.aspawn("held")
+        with self.assertRaises(skep.NotEnded):
+            await held.aresult(timeout=0.01)
+        self.assertTrue(await held.acancel())
+
+    async def test_3000_inputs_with_10_lost_answers(self) -> None:
+        self.assertEqual([each async for each in self.function("lossy").amap(range(3000))], list(range(3000)))
+        self.assertEqual((self.facts["jobs"], self.facts["lost"]), (3000, LOST_ANSWERS))
+
+    async def test_an_input_may_wait_for_the_output_before_it(self) -> None:
+        read: asyncio.Queue[int] = asyncio.Queue()
+
+        async def inputs() -> AsyncIterator[int]:
+            yield 0
+            for _ in range(3):
+                yield await read.get() + 1
+
+        async for index, output in self.function().amap(inputs()).numbered():
+            self.assertEqual(output, index)
+            read.put_nowait(output)
+        self.assertEqual(self.facts["jobs"], 4)
