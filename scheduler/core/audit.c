@@ -125,6 +125,8 @@ void audit_applied(struct core *c, const struct command *cmd, enum status_code o
     const struct command_spawn *spawn = &cmd->command_spawn;
     if (cmd->type != COMMAND_SPAWN) {
         audit_chain_applied(&c->catalog, cmd, outcome);
+    } else if (c->leader && strcmp(spawn->function, JOB_MARKER_NAME) == 0) {
+        audit_note(c, c->applying, "", "retention.marker", "", outcome); /* of no user */
     } else if (c->leader && (spawn->schedule == NULL || spawn->schedule[0] == '\0')) {
         char who[sizeof "user/" + TEXT_BYTES] = "user/";
         (void)text_put(who + strlen("user/"), spawn->tenant);

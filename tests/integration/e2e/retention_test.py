@@ -132,6 +132,7 @@ class Retention(ClusterCase):
         wait_for(lambda: not self.alerts(), "the alert ends by itself", PATIENCE)
         wait_for(lambda: {"OK", "FAILED"} <= {r["code"] for r in cluster.rows("audit", "list") if r["action"] == "retention.survey"},
                  "the audit log has both outcomes", PATIENCE)
+        self.assertEqual({r["action"] for r in cluster.rows("audit", "list") if "marker" in r["action"] + r["who"]}, {"retention.marker"})
         cluster.kill("n1", signal.SIGTERM)
         wait_for(lambda: self.findings() == {("agent/n1", "unknown", "it is not connected")}, "who is away proves nothing", PATIENCE)
         cluster.restart("n1")
