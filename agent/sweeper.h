@@ -1,10 +1,10 @@
 /* Retention on a node (docs/retention.md): erases old lines of logs every step of the sweep, keeps
  * the leader's markers as logs, and answers its surveys.
  *
- *     a tick or a retention_check -> what is due, on a thread -> a retention_report, if one is asked
+ *     a tick or a retention_check -> what is due, on a thread -> a retention_report, if asked for
  *
- * Of the checks that come while the thread works, the last is answered. Until a leader has named the
- * limit, the longest counts.
+ * Of the checks that come while the thread works, the last is answered. Until a leader has named
+ * the limit, the longest counts.
  *
  * Thread: the loop's. */
 #ifndef AGENT_SWEEPER_H

@@ -42,8 +42,8 @@ struct leftovers {
     uint64_t (*file)(void *data, int fd, const char *path, struct finding *f);
 };
 
-/* Reads and counts all files below the folder. It follows no link, and enters no file system that is mounted deeper than in the folder itself.
- * A file that goes meanwhile is no error. */
+/* Reads and counts all files below the folder. It follows no link, and enters no file system that
+ * is mounted deeper than in the folder itself. A file that goes meanwhile is no error. */
 void leftovers_search(const struct leftovers *l, const char *folder, struct finding *f);
 
 #endif

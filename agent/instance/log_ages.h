@@ -15,8 +15,8 @@ struct log_ages {
     uint64_t now_ms;       /* Unix */
 };
 
-/* How old a line may get: as the cluster's setting says; without one 7 days, or in a log that is not
- * sealed logs.keep where that is longer. */
+/* How old a line may get: as the cluster's setting says; without one 7 days, or in a log that is
+ * not sealed logs.keep where that is longer. */
 uint64_t log_ages_limit_ms(const struct log_ages *a, bool sealed);
 /* Erases the lines that would pass their limit before the next call but one: call it every step of
  * the sweep. An ended log that has no younger line goes as a whole. Failures are logged. */

@@ -4,8 +4,8 @@
  *
  * At the start every scheduler is TRYING whether it could write there, and not only who leads.
  *
- * A backup goes before its oldest invocation reaches the limit (common/retention.h), and a new one is
- * made before that. Where this is sooner than `keep` would have it, one without payloads is made
+ * A backup goes before its oldest invocation reaches the limit (common/retention.h), and a new one
+ * is made before that. Where this is sooner than `keep` would have it, one without payloads is made
  * first: a twin, which keeps the functions.
  *
  * Every step of the sweep, and once the leader has stored one elsewhere, it is TIDYING: backups

@@ -3,8 +3,8 @@
  * A marker, by the leader, once a day: its text is stored as a payload, on a thread -> spawned ->
  * the agents are given it.
  *
- * A survey, once a day and when somebody asks: retention_check to all schedulers and agents, and the
- * same look here (survey_own.h) -> their retention_reports, or SURVEY_MS -> those who asked are
+ * A survey, once a day and when somebody asks: retention_check to all schedulers and agents, and
+ * the same look here (survey_own.h) -> their retention_reports, or SURVEY_MS -> those who asked are
  * answered; the alert, the metrics, the audit log. One that found something, or that not all
  * answered, is repeated after a step. Who asks while one is under way gets the next one: it must
  * see what he has just done. Failures: leadership is lost -> NOT_LEADER.

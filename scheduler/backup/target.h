@@ -4,7 +4,8 @@
  *     CLUSTER-20270131T083000Z-INDEX.since-20270130T171500Z.skepbackup
  *     CLUSTER-20270131T083000Z-INDEX.no-payloads.skepbackup
  *
- * Names tell when a backup was made and from which state, and sort so. `since` is the spawn of its oldest invocation; with the first form it has none, or is of a cluster before RETENTION_VERSION.
+ * Names tell when a backup was made and from which state, and sort so. `since` is the spawn of its
+ * oldest invocation; with the first form it has none, or is of a cluster before RETENTION_VERSION.
  * What has another name, or another cluster's, is neither listed nor removed.
  *
  * A folder also has .new.NAME while one is written; one that a killed scheduler left is removed by
@@ -75,8 +76,9 @@ size_t target_list_since(const struct target_list *l, uint64_t since_ms);
 NODISCARD struct status target_put(struct target *t, const char *name, int fd, uint64_t bytes,
                                    struct errmsg *msg);
 /* Removes the oldest backups made since then until `keep` are left, and takes them out of the list.
- * Where the configuration wants payloads, those with and those without count apart. `stored` was stored just now: where a clock was, or is, wrong, it may be the oldest by its name,
- * and names of the future go first. */
+ * Where the configuration wants payloads, those with and those without count apart. `stored` was
+ * stored just now: where a clock was, or is, wrong, it may be the oldest by its name, and names of
+ * the future go first. */
 NODISCARD struct status target_retain(struct target *t, struct target_list *l, uint64_t since_ms,
                                       size_t keep, const char *stored, struct errmsg *msg);
 /* Removes backups with payloads that were made since then and whose time is over, and takes

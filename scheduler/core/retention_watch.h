@@ -1,7 +1,7 @@
 /* The leader's part in retention (common/retention.h), as far as it is about the state:
  *
- *     a new leader, another limit, a restore -> a pass over all invocations, in slices -> those that
- *     would outlive the limit -> command_expire cuts their times
+ *     a new leader, another limit, a restore -> a pass over all invocations, in slices -> those
+ *     that would outlive the limit -> command_expire cuts their times
  *
  * It also gives up a backup restore that nobody goes on with, whose pieces hold inputs; makes the
  * command of a marker; and keeps the outcome of the last survey for the alert. The functions that

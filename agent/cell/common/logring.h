@@ -105,9 +105,10 @@ uint64_t logring_end(const struct logring *r);
 /* Tells when the oldest byte that can be read was written; 0: that is not known. False: there is
  * none. The ring may be locked. */
 bool logring_since(const struct logring *r, uint64_t *unix_ms);
-/* Erases what is not known to be written at before_ms (not 0) or later; readers miss it as they miss
- * what was overwritten. r is open for reading, by that path, and may be locked. A writer goes on
- * meanwhile: what it writes over those very bytes in that moment is lost. NOT_FOUND, DENIED, IO. */
+/* Erases what is not known to be written at before_ms (not 0) or later; readers miss it as they
+ * miss what was overwritten. r is open for reading, by that path, and may be locked. A writer goes
+ * on meanwhile: what it writes over those very bytes in that moment is lost. NOT_FOUND, DENIED,
+ * IO. */
 NODISCARD struct status logring_forget(const struct logring *r, const char *path,
                                        uint64_t before_ms, struct errmsg *msg);
 
