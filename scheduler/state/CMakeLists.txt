@@ -9,6 +9,8 @@ skep_library(scheduler_state
     audit_rows.c
     catalog.c
     catalog_access.c
+    catalog_digest.c
+    catalog_snapshot.c
     function_spec.c
     images.c
     isolation_policy.c

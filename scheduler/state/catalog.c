@@ -116,8 +116,8 @@ void catalog_close(struct catalog *c)
 
 /* ---- Functions ---- */
 
-static void revision_put(struct catalog *c, struct catalog_function *f, const struct digest *id,
-                         const struct function_spec *spec, uint64_t index, uint64_t time_ms)
+void catalog_revision_put(struct catalog *c, struct catalog_function *f, const struct digest *id,
+                          const struct function_spec *spec, uint64_t index, uint64_t time_ms)
 {
     struct catalog_revision *r = catalog_revision_find(f, id);
     if (r != NULL) {
@@ -222,7 +222,7 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
         memcpy(f->name, name.text, sizeof f->name);
         HASH_ADD_STR(c->functions, name, f);
     }
-    revision_put(c, f, &d->revision, d->spec, c->index, c->time_ms);
+    catalog_revision_put(c, f, &d->revision, d->spec, c->index, c->time_ms);
     revision_use(c, f, catalog_revision_find(f, &d->revision));
     c->chunks_index = c->index;
     return status_ok();
@@ -344,8 +344,8 @@ struct status catalog_take_text(const char *what, const char *text, char *out, s
     return status_ok();
 }
 
-static struct status texts_put(struct catalog_setting **table, unsigned max, const char *what,
-                               const char *key, const char *value, struct errmsg *msg)
+struct status catalog_texts_put(struct catalog_setting **table, unsigned max, const char *what,
+                                const char *key, const char *value, struct errmsg *msg)
 {
     struct catalog_setting s = {.key = ""};
     TRY(catalog_take_text(what, key, s.key, sizeof s.key, msg));
@@ -384,7 +384,7 @@ struct status catalog_setting_put(struct catalog *c, const char *key, const char
     if (value[0] == '\0') {
         (void)texts_remove(&c->settings, key);
     } else {
-        TRY(texts_put(&c->settings, CATALOG_SETTINGS_MAX, "setting", key, value, msg));
+        TRY(catalog_texts_put(&c->settings, CATALOG_SETTINGS_MAX, "setting", key, value, msg));
     }
     if (strcmp(key, RETENTION_SETTING) == 0) {
         c->jobs.retention_ms = setting_duration_ms(value);
@@ -401,8 +401,8 @@ static struct status apply_scheduler_put(struct catalog *c, const struct command
                                          struct errmsg *msg)
 {
     const struct command_scheduler_put *put = &cmd->command_scheduler_put;
-    return texts_put(&c->schedulers, CATALOG_SCHEDULERS_MAX, "scheduler", put->name, put->address,
-                     msg);
+    return catalog_texts_put(&c->schedulers, CATALOG_SCHEDULERS_MAX, "scheduler", put->name,
+                             put->address, msg);
 }
 
 static struct status apply_scheduler_remove(struct catalog *c, const struct command *cmd,
@@ -418,7 +418,7 @@ static struct status apply_scheduler_remove(struct catalog *c, const struct comm
 
 /* ---- The cluster's version ---- */
 
-static void cluster_version_put(struct catalog *c, uint32_t version)
+void catalog_version_put(struct catalog *c, uint32_t version)
 {
     c->cluster_version = version;
     c->jobs.cluster_version = version;
@@ -432,7 +432,7 @@ static struct status apply_cluster_version(struct catalog *c, const struct comma
         return status_fail(msg, STATUS_EXISTS, "the cluster has version %u already",
                            catalog_cluster_version(c));
     }
-    cluster_version_put(c, version);
+    catalog_version_put(c, version);
     return status_ok();
 }
 
@@ -566,374 +566,4 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
                            command_type_name(cmd->type));
     }
     return appliers[cmd->type](c, cmd, msg);
-}
-
-/* ---- Snapshot ---- */
-
-#define EXPORT_BEGIN(field, table)                                                                 \
-    out->field##_count = HASH_COUNT(c->table);                                                     \
-    out->field = arena_zalloc(a, out->field##_count, sizeof out->field[0]);                        \
-    if (out->field == NULL) {                                                                      \
-        return status_of(STATUS_NOMEM);                                                            \
-    }
-
-static struct status export_function(const struct catalog_function *f, struct arena *a,
-                                     struct state_function *out)
-{
-    out->name = f->name;
-    out->current = f->current;
-    out->index = f->index;
-    struct catalog_revision *r;
-    int count;
-    DL_COUNT(f->revisions, r, count);
-    out->revisions = arena_zalloc(a, (size_t)count, sizeof out->revisions[0]);
-    if (out->revisions == NULL) {
-        return status_of(STATUS_NOMEM);
-    }
-    DL_FOREACH(f->revisions, r) {
-        out->revisions[out->revisions_count++] = (struct state_revision){
-            .revision = r->id, .spec = &r->spec, .index = r->index, .time_ms = r->time_ms};
-    }
-    return status_ok();
-}
-
-static struct status export_texts(const struct catalog_setting *table, struct arena *a,
-                                  struct pair **out, size_t *count)
-{
-    *count = 0;
-    *out = arena_zalloc(a, HASH_COUNT(table), sizeof **out);
-    if (*out == NULL) {
-        return status_of(STATUS_NOMEM);
-    }
-    for (const struct catalog_setting *s = table; s != NULL; s = s->hh.next) {
-        (*out)[(*count)++] = (struct pair){.key = s->key, .value = s->value};
-    }
-    return status_ok();
-}
-
-struct status catalog_export(const struct catalog *c, struct arena *a, struct state *out)
-{
-    *out = (struct state){.index = c->index,
-                          .time_ms = c->time_ms,
-                          .cluster_version = c->cluster_version,
-                          .input_secret =
-                              bytes_of(c->jobs.secret, c->jobs.has_secret ? JOB_SECRET_BYTES : 0)};
-    size_t i = 0;
-    EXPORT_BEGIN(functions, functions)
-    for (struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
-        TRY(export_function(f, a, &out->functions[i++]));
-    }
-    i = 0;
-    EXPORT_BEGIN(nodes, nodes)
-    for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
-        out->nodes[i++] = (struct state_node){
-            .name = n->name, .mode = n->mode, .index = n->index, .reason = n->reason};
-    }
-    i = 0;
-    EXPORT_BEGIN(tokens, tokens)
-    for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
-        out->tokens[i++] = (struct state_token){.id = t->id,
-                                                .role = t->role,
-                                                .name = t->name,
-                                                .expires_ms = t->expires_ms,
-                                                .used_by = t->used_by,
-                                                .by = t->by,
-                                                .grant = t->grant};
-    }
-    i = 0;
-    EXPORT_BEGIN(given, revoked)
-    out->given_count = 0;
-    EXPORT_BEGIN(revoked, revoked)
-    for (struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
-        out->revoked[i++] =
-            (struct state_revoked){.what = r->what, .reason = r->reason, .time_ms = r->time_ms};
-        if (r->kept[0] != '\0') {
-            out->given[out->given_count++] = (struct pair){.key = r->what, .value = r->kept};
-        }
-    }
-    i = 0;
-    EXPORT_BEGIN(schedules, jobs.schedules)
-    for (struct job_schedule *s = c->jobs.schedules; s != NULL; s = s->hh.next) {
-        const char *slash = strrchr(s->key, '/'); /* The function's name may have one. */
-        out->schedules[i].function = arena_text(a, s->key, (size_t)(slash - s->key));
-        out->schedules[i].name = slash + 1;
-        out->schedules[i++].fired_ms = s->fired_ms;
-    }
-    out->jobs_count = HASH_COUNT(c->jobs.jobs);
-    out->jobs_late = c->jobs.late;
-    TRY(keys_export(&c->keys, a, out));
-    TRY(audit_chain_export(&c->audit, a, out));
-    TRY(access_export(&c->access, a, out));
-    TRY(images_export(&c->images, a, out));
-    TRY(secrets_export(&c->secrets, a, out));
-    TRY(export_texts(c->settings, a, &out->settings, &out->settings_count));
-    return export_texts(c->schedulers, a, &out->schedulers, &out->schedulers_count);
-}
-
-static struct status import_function(struct catalog *c, const struct state_function *from,
-                                     struct errmsg *msg)
-{
-    struct name name;
-    TRY(qname_parse("function name", from->name, strlen(from->name), &name, msg));
-    struct catalog_function *f = mem_must(mem_zalloc(1, sizeof *f));
-    memcpy(f->name, name.text, sizeof f->name);
-    f->current = from->current;
-    f->index = from->index;
-    HASH_ADD_STR(c->functions, name, f);
-    for (size_t i = 0; i < from->revisions_count; i++) {
-        const struct state_revision *r = &from->revisions[i];
-        revision_put(c, f, &r->revision, r->spec, r->index, r->time_ms);
-    }
-    return catalog_revision_find(f, &f->current) != NULL
-               ? status_ok()
-               : status_fail(msg, STATUS_CORRUPT, "function %s lacks its current revision",
-                             f->name);
-}
-
-static struct status import_node(struct catalog *c, const struct state_node *from,
-                                 struct errmsg *msg)
-{
-    struct name name;
-    TRY(name_parse("node name", from->name, strlen(from->name), &name, msg));
-    if (strlen(from->reason) >= CATALOG_TEXT_BYTES_MAX) {
-        return status_fail(msg, STATUS_CORRUPT, "node %s has a reason that is too long", name.text);
-    }
-    struct catalog_node *n = mem_must(mem_zalloc(1, sizeof *n));
-    memcpy(n->name, name.text, sizeof n->name);
-    n->mode = from->mode;
-    n->index = from->index;
-    (void)snprintf(n->reason, sizeof n->reason, "%s", from->reason);
-    HASH_ADD_STR(c->nodes, name, n);
-    return status_ok();
-}
-
-static struct status import_token(struct catalog *c, const struct state_token *from,
-                                  struct errmsg *msg)
-{
-    struct catalog_token t = {.expires_ms = from->expires_ms};
-    TRY(catalog_take_text("token id", from->id, t.id, sizeof t.id, msg));
-    TRY(catalog_take_text("token role", from->role, t.role, sizeof t.role, msg));
-    TRY(catalog_take_text("token name", from->name, t.name, sizeof t.name, msg));
-    TRY(catalog_take_text("token used by", from->used_by, t.used_by, sizeof t.used_by, msg));
-    TRY(catalog_take_text("token's maker", from->by, t.by, sizeof t.by, msg));
-    TRY(catalog_take_text("token's grant", from->grant, t.grant, sizeof t.grant, msg));
-    struct catalog_token *kept = mem_must(mem_dup(&t, sizeof t));
-    HASH_ADD_STR(c->tokens, id, kept);
-    return status_ok();
-}
-
-static struct status import_revoked(struct catalog *c, const struct state_revoked *from,
-                                    struct errmsg *msg)
-{
-    struct catalog_revoked r = {.time_ms = from->time_ms};
-    TRY(catalog_take_text("revoked", from->what, r.what, sizeof r.what, msg));
-    TRY(catalog_take_text("reason", from->reason, r.reason, sizeof r.reason, msg));
-    struct catalog_revoked *kept = mem_must(mem_dup(&r, sizeof r));
-    HASH_ADD_STR(c->revoked, what, kept);
-    return status_ok();
-}
-
-static struct status import_given(struct catalog *c, const struct pair *from, struct errmsg *msg)
-{
-    struct catalog_revoked *r;
-    HASH_FIND_STR(c->revoked, from->key, r);
-    if (r == NULL) {
-        return status_fail(msg, STATUS_CORRUPT, "%.80s was given anew, but not revoked", from->key);
-    }
-    return catalog_take_text("family", from->value, r->kept, sizeof r->kept, msg);
-}
-
-static struct status import_all(struct catalog *c, const struct state *s, struct errmsg *msg)
-{
-    for (size_t i = 0; i < s->functions_count; i++) {
-        TRY(import_function(c, &s->functions[i], msg));
-    }
-    for (size_t i = 0; i < s->nodes_count; i++) {
-        TRY(import_node(c, &s->nodes[i], msg));
-    }
-    for (size_t i = 0; i < s->tokens_count; i++) {
-        TRY(import_token(c, &s->tokens[i], msg));
-    }
-    for (size_t i = 0; i < s->revoked_count; i++) {
-        TRY(import_revoked(c, &s->revoked[i], msg));
-    }
-    for (size_t i = 0; i < s->given_count; i++) {
-        TRY(import_given(c, &s->given[i], msg));
-    }
-    for (size_t i = 0; i < s->settings_count; i++) {
-        TRY(catalog_setting_put(c, s->settings[i].key, s->settings[i].value, msg));
-    }
-    struct name name;
-    for (size_t i = 0; i < s->schedules_count; i++) {
-        const struct state_schedule *k = &s->schedules[i];
-        TRY(qname_parse("schedule's function", k->function, strlen(k->function), &name, msg));
-        TRY(name_parse("schedule", k->name, strlen(k->name), &name, msg));
-        jobs_fired(&c->jobs, k->function, k->name, k->fired_ms);
-    }
-    c->jobs.late = s->jobs_late;
-    TRY(status_prefix(msg, jobs_secret_take(&c->jobs, s->input_secret), "secret of inputs"));
-    TRY(keys_import(&c->keys, s, msg));
-    TRY(audit_chain_import(&c->audit, s, msg));
-    TRY(images_import(&c->images, s, msg));
-    TRY(access_import(&c->access, s, msg));
-    TRY(secrets_import(&c->secrets, s, msg));
-    for (size_t i = 0; i < s->schedulers_count; i++) {
-        const struct pair *p = &s->schedulers[i];
-        TRY(texts_put(&c->schedulers, CATALOG_SCHEDULERS_MAX, "scheduler", p->key, p->value, msg));
-    }
-    return status_ok();
-}
-
-struct status catalog_import(struct catalog *c, const struct state *s, struct errmsg *msg)
-{
-    catalog_close(c);
-    struct status status = import_all(c, s, msg);
-    if (!status_is_ok(status)) {
-        catalog_close(c);
-        return status_of(STATUS_CORRUPT);
-    }
-    c->index = s->index;
-    c->time_ms = s->time_ms;
-    c->chunks_index = s->index;
-    c->revoked_index = s->index;
-    cluster_version_put(c, s->cluster_version);
-    return status_ok();
-}
-
-void catalog_adopt(struct catalog *c, const struct state *s)
-{
-    CHECK(HASH_COUNT(c->functions) == 0);
-    access_adopt(&c->access, s);
-    struct status images = images_import(&c->images, s, NULL);
-    CHECK(status_is_ok(images) || images.code == STATUS_LIMIT);
-    secrets_adopt(&c->secrets, s, c->index);
-    for (size_t i = 0; i < s->functions_count; i++) {
-        CHECK(status_is_ok(import_function(c, &s->functions[i], NULL)));
-    }
-    for (size_t i = 0; i < s->settings_count; i++) {
-        struct status put = catalog_setting_put(c, s->settings[i].key, s->settings[i].value, NULL);
-        CHECK(status_is_ok(put) || put.code == STATUS_LIMIT);
-    }
-    for (size_t i = 0; i < s->schedules_count; i++) {
-        const struct state_schedule *k = &s->schedules[i];
-        jobs_fired(&c->jobs, k->function, k->name, k->fired_ms);
-    }
-    c->jobs.late += s->jobs_late;
-    if (s->input_secret.size > 0) { /* The invocations that come with it were tagged under it. */
-        c->jobs.has_secret = false;
-        CHECK(status_is_ok(jobs_secret_take(&c->jobs, s->input_secret)));
-    }
-    c->time_ms = s->time_ms > c->time_ms ? s->time_ms : c->time_ms;
-    c->chunks_index = c->index;
-}
-
-/* ---- Digest ---- */
-
-static uint64_t fnv_text(uint64_t h, const char *text)
-{
-    return hash_fnv1a(h, text, strlen(text) + 1);
-}
-
-/* A specification, made from its rows like the codec, so that no field can be left out. */
-#define ROW_DIGEST_U32(name) h = hash_fnv1a(h, &m->name, sizeof m->name);
-#define ROW_DIGEST_U64(name) h = hash_fnv1a(h, &m->name, sizeof m->name);
-#define ROW_DIGEST_STR(name) h = fnv_text(h, m->name == NULL ? "" : m->name);
-#define ROW_DIGEST_BYTES(name)                                                                     \
-    h = hash_fnv1a(hash_fnv1a(h, &m->name.size, sizeof m->name.size), m->name.data, m->name.size);
-#define ROW_DIGEST_F(kind, name) ROW_DIGEST_##kind(name)
-#define ROW_DIGEST_L(type, name)                                                                   \
-    h = hash_fnv1a(h, &m->name##_count, sizeof m->name##_count);                                   \
-    for (size_t i = 0; i < m->name##_count; i++) {                                                 \
-        h = digest_##type(h, &m->name[i]);                                                         \
-    }
-#define ROW_DIGESTER(type)                                                                         \
-    static uint64_t digest_##type(uint64_t h, const struct type *m)                                \
-    {                                                                                              \
-        FIELDS_##type(ROW_DIGEST_F, ROW_DIGEST_L, ROW_DIGEST_M) return h;                          \
-    }
-
-ROW_DIGESTER(text)
-ROW_DIGESTER(pair)
-ROW_DIGESTER(schedule_spec)
-ROW_DIGESTER(secret_use)
-#define ROW_DIGEST_DIGEST(name) h = hash_fnv1a(h, &m->name, sizeof m->name);
-ROW_DIGESTER(function_spec)
-ROW_DIGESTER(image_spec)
-
-/* The number of entries comes first: one table cannot pass for the next. */
-static uint64_t fnv_count(uint64_t h, unsigned count)
-{
-    return hash_fnv1a(h, &count, sizeof count);
-}
-
-static uint64_t fnv_settings(uint64_t h, const struct catalog_setting *table)
-{
-    h = fnv_count(h, HASH_COUNT(table));
-    for (const struct catalog_setting *s = table; s != NULL; s = s->hh.next) {
-        h = fnv_text(fnv_text(h, s->key), s->value);
-    }
-    return h;
-}
-
-/* Field by field: struct padding is not part of the state. */
-uint64_t catalog_digest(const struct catalog *c)
-{
-    uint64_t h = HASH_FNV1A;
-    h = hash_fnv1a(h, &c->index, sizeof c->index);
-    h = hash_fnv1a(h, &c->time_ms, sizeof c->time_ms);
-    h = hash_fnv1a(h, &c->cluster_version, sizeof c->cluster_version);
-    h = hash_fnv1a(h, c->jobs.secret, sizeof c->jobs.secret);
-    h = fnv_count(h, HASH_COUNT(c->functions));
-    for (struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
-        h = fnv_text(h, f->name);
-        h = hash_fnv1a(h, &f->current, sizeof f->current);
-        h = hash_fnv1a(h, &f->index, sizeof f->index);
-        struct catalog_revision *r;
-        DL_FOREACH(f->revisions, r) {
-            h = hash_fnv1a(h, &r->id, sizeof r->id);
-            h = hash_fnv1a(h, &r->index, sizeof r->index);
-            h = hash_fnv1a(h, &r->time_ms, sizeof r->time_ms);
-            h = digest_function_spec(h, &r->spec);
-        }
-    }
-    h = fnv_count(h, HASH_COUNT(c->nodes));
-    for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
-        h = fnv_text(h, n->name);
-        h = hash_fnv1a(h, &n->mode, sizeof n->mode);
-        h = hash_fnv1a(h, &n->index, sizeof n->index);
-        h = fnv_text(h, n->reason);
-    }
-    h = fnv_count(h, HASH_COUNT(c->tokens));
-    for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
-        h = fnv_text(fnv_text(fnv_text(h, t->id), t->role), t->name);
-        h = fnv_text(fnv_text(fnv_text(h, t->used_by), t->by), t->grant);
-        h = hash_fnv1a(h, &t->expires_ms, sizeof t->expires_ms);
-    }
-    h = fnv_count(h, HASH_COUNT(c->revoked));
-    for (struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
-        h = fnv_text(fnv_text(fnv_text(h, r->what), r->reason), r->kept);
-        h = hash_fnv1a(h, &r->time_ms, sizeof r->time_ms);
-    }
-    const uint64_t jobs[] = {HASH_COUNT(c->jobs.jobs), c->jobs.sum, c->jobs.late, c->jobs.bytes};
-    h = hash_fnv1a(h, jobs, sizeof jobs);
-    for (const struct job_schedule *s = c->jobs.schedules; s != NULL; s = s->hh.next) {
-        h = hash_fnv1a(fnv_text(h, s->key), &s->fired_ms, sizeof s->fired_ms);
-    }
-    h = fnv_count(h, HASH_COUNT(c->images.images));
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
-        h = digest_image_spec(h, &i->spec);
-        h = hash_fnv1a(hash_fnv1a(h, &i->index, sizeof i->index), &i->time_ms, sizeof i->time_ms);
-    }
-    const uint64_t collects[] = {c->images.collect_index, c->images.collect_before_ms};
-    h = hash_fnv1a(h, collects, sizeof collects);
-    h = audit_chain_digest(&c->audit, h);
-    h = access_digest(h, &c->access);
-    h = secrets_digest(&c->secrets, h);
-    h = hash_fnv1a(h, &c->keys.count, sizeof c->keys.count);
-    for (size_t i = 0; i < c->keys.count; i++) {
-        const struct data_key *k = &c->keys.items[i];
-        h = fnv_text(hash_fnv1a(h, k->wrapped, k->wrapped_size), k->wrapped_by);
-        h = hash_fnv1a(hash_fnv1a(h, &k->time_ms, sizeof k->time_ms), &k->index, sizeof k->index);
-    }
-    return fnv_settings(fnv_settings(h, c->settings), c->schedulers);
 }

@@ -1,4 +1,4 @@
-/* What catalog.c and catalog_access.c share. Nothing else includes this. */
+/* What catalog.c and the files catalog_*.c share. Nothing else includes this. */
 #ifndef SCHEDULER_STATE_CATALOG_INTERNAL_H
 #define SCHEDULER_STATE_CATALOG_INTERNAL_H
 
@@ -7,6 +7,13 @@
 /* Copies a text that must fit. LIMIT; `what` names it. */
 struct status catalog_take_text(const char *what, const char *text, char *out, size_t out_size,
                                 struct errmsg *msg);
+/* Inserts or replaces, in a table of at most max. LIMIT; nothing is changed then. */
+struct status catalog_texts_put(struct catalog_setting **table, unsigned max, const char *what,
+                                const char *key, const char *value, struct errmsg *msg);
+/* Makes it the function's newest revision; the oldest of too many goes. */
+void catalog_revision_put(struct catalog *c, struct catalog_function *f, const struct digest *id,
+                          const struct function_spec *spec, uint64_t index, uint64_t time_ms);
+void catalog_version_put(struct catalog *c, uint32_t version);
 
 /* catalog_access.c */
 struct status catalog_apply_node_remove(struct catalog *c, const struct command *cmd,
