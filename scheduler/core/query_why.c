@@ -182,7 +182,7 @@ static bool entry_text(const struct core *c, const struct journal_entry *e,
 }
 
 /* The journal, the last event at the end, and behind it what keeps an instance from a place; name
- * filters by subject. */
+ * filters by subject, and limit leaves the last events. */
 struct status ask_why(const struct core *c, const struct query *q, struct table *t,
                       struct errmsg *msg)
 {
@@ -207,7 +207,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         }
     }
     qsort(found, count, sizeof found[0], by_order);
-    for (size_t k = 0; k < count; k++) {
+    for (size_t k = q->limit != 0 && q->limit < count ? count - q->limit : 0; k < count; k++) {
         row_begin(t);
         put_number(t, "time_ms", found[k]->unix_ms);
         put(t, "subject", VALUE_TEXT, found[k]->subject);
