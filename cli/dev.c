@@ -2,9 +2,9 @@
  * certificate and folder (cli/dev_folder.h).
  *
  * Start: walls -> certificates -> configurations -> processes -> wait until the leader sees all
- * nodes ready -> context -> a token for skep-web. Whatever fails, all that was made until then goes again. Stop: agents'
- * instances, agents, schedulers, then the folder and the context; each process is asked first and
- * killed if it does not go.
+ * nodes ready -> context -> a token for skep-web. Whatever fails before the token, all that was
+ * made until then goes again. Stop: skep-web, agents' instances, agents, schedulers, then the
+ * folder and the context; each process is asked first and killed if it does not go.
  *
  * Root has every wall of cells unless --walls-not-needed names it. Another user, who may not make
  * control groups, has those that stand, and is told what is weaker. */

@@ -105,10 +105,9 @@ static struct status web_fill(const struct yamldoc *d, struct raw_web *raw, stru
                                   : status_of(STATUS_NOMEM);
 }
 
-struct status web_config_load(const char *path, struct web_config **out, struct errmsg *msg)
+/* Takes the document. */
+static struct status web_take(struct yamldoc *d, struct web_config **out, struct errmsg *msg)
 {
-    struct yamldoc *d;
-    TRY(yamldoc_open(&d, path, msg));
     void *raw = NULL;
     struct web_config *c = NULL;
     struct status s = yamldoc_load(d, &web_schema, &raw, msg);
@@ -125,4 +124,19 @@ struct status web_config_load(const char *path, struct web_config **out, struct 
     }
     *out = c;
     return s;
+}
+
+struct status web_config_load(const char *path, struct web_config **out, struct errmsg *msg)
+{
+    struct yamldoc *d;
+    TRY(yamldoc_open(&d, path, msg));
+    return web_take(d, out, msg);
+}
+
+struct status web_config_parse(const char *name, struct bytes text, struct web_config **out,
+                               struct errmsg *msg)
+{
+    struct yamldoc *d;
+    TRY(yamldoc_parse(&d, name, text, msg));
+    return web_take(d, out, msg);
 }

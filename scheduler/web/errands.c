@@ -245,6 +245,8 @@ struct status errand_start(struct errands *all, struct errand *e, const struct m
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     bool endless = m->type == MESSAGE_CALL || (m->type == MESSAGE_LOGS && m->logs.follow);
+    bool hurried = m->type == MESSAGE_CALL && m->call.timeout_ms != 0 &&
+                   m->call.timeout_ms < ERRAND_PATIENCE_MS;
     uint32_t wait_ms = m->type == MESSAGE_OUTCOME_QUERY ? m->outcome_query.wait_ms : 0;
     e->errands = all;
     e->request = numbered.request;
@@ -253,7 +255,7 @@ struct status errand_start(struct errands *all, struct errand *e, const struct m
     e->maybe = false;
     e->hops = 0;
     e->answer_ms = endless ? 0 : ERRAND_ANSWER_MS + wait_ms;
-    e->patience_end_ms = uv_now(all->loop) + ERRAND_PATIENCE_MS;
+    e->patience_end_ms = uv_now(all->loop) + (hurried ? m->call.timeout_ms : ERRAND_PATIENCE_MS);
     all->bytes += e->encoded.size;
     HASH_ADD(hh, all->by_request, request, sizeof e->request, e);
     if (!errand_send(e)) {

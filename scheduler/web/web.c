@@ -63,7 +63,7 @@ static struct status renewal_take(struct web *w, const struct message *answer, s
     return w->plan->config->http_certificate == NULL ? shown_load(w, msg) : status_ok();
 }
 
-/* Not every scheduler can sign: after a refusal the next one is asked, each once without a pause. */
+/* Not every scheduler can sign: after a refusal the next is asked, each once without a pause. */
 static void on_renewed(struct errand *e, const struct message *answer)
 {
     struct web *w = e->data;

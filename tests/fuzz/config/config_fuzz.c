@@ -1,7 +1,7 @@
-/* The configuration files of the scheduler, the agent and the command line, all three from the same
+/* The configuration files of the scheduler, the agent, skep-web and the command line, all from the same
  * bytes. */
 #include "common/check.h"
-#include "common/config/config.h"
+#include "common/config/config_web.h"
 
 #include <stdint.h>
 #include <string.h>
@@ -28,5 +28,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     msg.text[0] = '\0';
     check_message(context_config_parse("f", bytes_of(data, size), &contexts, &msg), &msg);
     context_config_close(contexts);
+    msg.text[0] = '\0';
+    struct web_config *web = NULL;
+    check_message(web_config_parse("f", bytes_of(data, size), &web, &msg), &msg);
+    web_config_close(web);
     return 0;
 }

@@ -1,0 +1,85 @@
+/* What skep-web reads of a request, and what it writes of others' bytes. The input is taken as a
+ * body, as a query, and as a text to write. jansson is the second opinion on JSON. */
+#include "common/check.h"
+#include "scheduler/web/json_in.h"
+#include "scheduler/web/json_out.h"
+#include "scheduler/web/params.h"
+
+#include <jansson.h>
+#include <string.h>
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* NULL: it is no JSON to jansson. */
+static json_t *second_read(struct bytes text)
+{
+    return json_loadb((const char *)text.data, text.size, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
+}
+
+static bool string_is(const json_t *value, struct bytes text)
+{
+    return json_is_string(value) &&
+           bytes_equal(bytes_of(json_string_value(value), json_string_length(value)), text);
+}
+
+static void body_read(struct bytes text, struct arena *a)
+{
+    struct errmsg msg = {.text = ""};
+    const struct json_in *v = NULL;
+    json_t *second = second_read(text);
+    if (!status_is_ok(json_in_parse(text, a, &v, &msg))) {
+        /* jansson overlooks a NUL behind a number or a word. */
+        CHECK(second == NULL || strstr(msg.text, " too ") != NULL ||
+              memchr(text.data, 0, text.size) != NULL);
+    } else if (v->kind == JSON_IN_STRING) {
+        struct bytes data;
+        CHECK(string_is(second, v->text) && v->text.data[v->text.size] == 0);
+        CHECK(!status_is_ok(json_in_base64(v, a, &data, &msg)) || data.size <= v->text.size);
+    } else if (second != NULL) { /* It refuses large numbers, and NUL in keys. */
+        CHECK(json_is_array(second) == (v->kind == JSON_IN_LIST));
+        CHECK(v->kind != JSON_IN_LIST || json_array_size(second) == v->count);
+        CHECK(v->kind != JSON_IN_WHOLE || (uint64_t)json_integer_value(second) == v->number);
+    }
+    json_decref(second);
+}
+
+static void text_write(struct bytes text, struct arena *a)
+{
+    struct json_out o = {0};
+    json_out_string(&o, NULL, text);
+    json_t *second = second_read(json_out_bytes(&o));
+    CHECK(json_is_string(second) && string_is(second, text) == json_is_text(text));
+    json_decref(second);
+    const struct json_in *v = NULL;
+    struct bytes back;
+    json_out_reset(&o);
+    json_out_base64(&o, NULL, text);
+    CHECK(status_is_ok(json_in_parse(json_out_bytes(&o), a, &v, NULL)));
+    CHECK(status_is_ok(json_in_base64(v, a, &back, NULL)) && bytes_equal(back, text));
+    json_out_close(&o);
+}
+
+static void query_read(const char *query, struct arena *a)
+{
+    struct params p = {0};
+    struct errmsg msg = {.text = ""};
+    CHECK(status_is_ok(params_read(&p, ~0U, query, a, &msg)) || msg.text[0] != '\0');
+    for (unsigned i = 0; i < PARAMS_COUNT; i++) {
+        uint64_t value = p.texts[i] != NULL ? strlen(p.texts[i]) : p.numbers[i];
+        CHECK((p.given & 1U << i) == 0 ||
+              (value >= param_rows[i].min && value <= param_rows[i].max));
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct arena a = {0};
+    const char *ended = arena_text(&a, size > 0 ? (const char *)data : "", size);
+    const struct bytes text = bytes_of(size > 0 ? (const void *)data : "", size);
+    CHECK(ended != NULL);
+    body_read(text, &a);
+    text_write(text, &a);
+    query_read(ended, &a);
+    arena_close(&a);
+    return 0;
+}
