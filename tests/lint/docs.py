@@ -166,10 +166,13 @@ def findings():
                                    read("common/config/config_agent.c") + both, read("common/config/config_context.c"),
                                    "".join(map(read, ("scheduler/state/isolation_policy.h", "scheduler/state/settings.h",
                                                       "scheduler/state/settings.c", "common/retention.h"))))
+    yield from compare("docs/configuration.md", "web.yaml", config_keys(read("common/config/config_web.c") + both, "web_fields"),
+                       keys_of(sections(read("docs/configuration.md"))["web.yaml"]))
     yield from check_commands(read("docs/cli.md"), read("cli/main.c"))
     page = read("docs/metrics.md")
     yield from check_metrics(page, "Schedulers", [read(f"scheduler/api/{name}.c") for name in ("server_metrics", "function_metrics", "gathers")])
     yield from check_metrics(page, "Agents", [read("agent/agent_metrics.c"), read("agent/gpu/gpu_metrics.c")])
+    yield from check_metrics(page, "skep-web", [read("scheduler/web/serve_own.c")])
     paths = glob.glob("*.md", root_dir=ROOT) + glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True)
     pages = {path: read(path) for path in paths}
     yield from check_links(pages)
