@@ -207,6 +207,7 @@ class Cluster:
     # -- Starting and stopping --
 
     def start(self):
+        """Returns what skep dev has printed."""
         if os.geteuid() != 0:
             raise unittest.SkipTest("cells need root")
         if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) != 0:
@@ -217,6 +218,7 @@ class Cluster:
         started = self.skep(*args, check=False)
         if started.returncode != DONE:
             raise AssertionError(f"skep dev: {started.stderr.decode()}\n{self.logs()}")
+        return started.stdout.decode()
 
     def _collect(self):
         while not self._collector_ends.wait(POLL_SECONDS):

@@ -77,7 +77,8 @@ class Runs(unittest.TestCase):
         cls.started = cluster.skep("dev", "--schedulers", cls.SCHEDULERS, "--agents", cls.AGENTS, "--gpus", 1, "--detach")
 
     def test_it_says_in_one_line_what_is_weaker(self):
-        self.assertEqual(self.started.stdout.decode(), "3 schedulers and 2 agents run; context dev is the current one\n")
+        self.assertRegex(self.started.stdout.decode(), r"\A3 schedulers and 2 agents run; context dev is the current one\n"
+                         r"to call the function hello over HTTPS:\n  curl .*\nthe page: .*\n\Z")
         self.assertEqual(self.started.stderr.decode().splitlines(), [WEAKER])
 
     def test_functions_answer(self):

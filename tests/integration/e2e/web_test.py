@@ -1,0 +1,475 @@
+"""skep-web as curl, programs and browsers use it. Each answer is held against the OpenAPI document (tests/lib/web.py)."""
+
+import base64
+import contextlib
+import json
+import os
+import re
+import shlex
+import signal
+import socket
+import subprocess
+import unittest
+
+from cluster import BIN, Cluster, ClusterCase, run, wait_for
+from web import Api, Peer, envelope, strict_context
+
+CODE = """
+import sys, time
+
+def handle(payload, context):
+    payload = payload or b""
+    if payload == b"fail":
+        raise ValueError("as asked")
+    if payload.startswith(b"hold"):
+        print(payload.decode(), "begins", flush=True)
+        while not context.canceled:
+            time.sleep(0.02)
+        print(payload.decode(), "is canceled", flush=True)
+    if payload.startswith(b"say "):
+        sys.stdout.buffer.write(payload[4:])
+        sys.stdout.flush()
+    return payload
+"""
+NOBODY = "skep_" + "0" * 64
+NO_ID = "v-" + "0" * 25 + "1"
+CODE_INVALID, CODE_DENIED = 1, 5
+
+
+class WebTest(ClusterCase):
+    SCHEDULERS, AGENTS = 3, 1
+
+    @classmethod
+    def prepare(cls):
+        with open(os.path.join(os.path.dirname(cls.cluster.contexts), "web.json"), encoding="utf-8") as f:
+            cls.file = json.load(f)
+        cls.api = Api(**cls.file)
+        cls.cluster.skep("namespace", "create", "team")
+        cls.deploy("hello")
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.cluster.kill("w1", signal.SIGTERM)  # What it has leaked is in its log, which the stop reads first.
+        super().tearDownClass()
+
+    @classmethod
+    def deploy(cls, name, code=CODE):
+        cls.cluster.deploy_python(name, code, scaling="{max: 1, concurrency: 4}", retries="{max: 0}", resources="{cpu: 100m}")
+
+    def token(self, name, role, scope):
+        return re.search(r"skep_[0-9a-f]{64}", self.cluster.skep("token", "create", name, "--role", role, "--in", scope).stdout.decode())[0]
+
+    def refused(self, status, code, says, method, path, body=None, **options):
+        answer = self.api.ask(method, f"/api/v1{path}", body, **options)
+        self.assertEqual((answer.status, answer.headers.get_content_type()), (status, "application/problem+json"), answer.body[:300])
+        self.assertEqual((answer.json["status"], answer.json["code"]), (status, code))
+        self.assertRegex(answer.json["detail"], says)
+        return answer
+
+    def call(self, data, path="/functions/hello"):
+        """A call that an election has cut off is made again."""
+        answer = wait_for(lambda: (a := self.api.ask("POST", f"/api/v1{path}/call", data)).status not in (503, 504) and a, "an answer")
+        self.assertEqual(answer.status, 200, answer.body[:300])
+        return answer.body
+
+    def printed(self, line):
+        return self.cluster.skep("logs", "hello", check=False).stdout.decode(errors="replace").count(line)
+
+    def hold(self, name):
+        """A call that runs until it is canceled."""
+        connection = self.api.send("POST", "/api/v1/functions/hello/call", f"hold {name}".encode())
+        self.addCleanup(connection.close)
+        wait_for(lambda: self.printed(f"hold {name} begins"), "the call runs")
+        return connection
+
+    def is_healthy(self):
+        with contextlib.suppress(OSError):
+            return self.api.ask("GET", "/healthz").status == 200
+
+    def pages(self, path):
+        rows, after = [], ""
+        while after is not None:
+            page = self.api.ok("GET", f"{path}&after={after}")
+            rows.append(page["items"])
+            after = page["next"]
+        return rows
+
+    # -- The document --
+
+    def use_function(self, name, space, path):
+        api = self.api
+        self.deploy(name, CODE + "# before")
+        self.deploy(name)
+        self.assertIn(name, [row["name"] for row in api.ok("GET", f"{space}/functions")["items"]])
+        self.assertEqual(self.call(b"say first\n", path), b"say first\n")
+        self.assertEqual(api.ok("GET", path).keys(), self.cluster.rows("function", "show", name)[0].keys())
+        self.assertEqual({row["function"] for row in api.ok("GET", f"{path}/instances")["items"]}, {name})
+        with api.events(f"{path}/logs") as lines:
+            self.assertIn("first", [data.get("text") for _, data in lines])
+        ids = [api.ok("POST", f"{path}/spawn", b"a")["invocation"], api.ok("POST", f"{path}/spawns", {"items": [{}]})["items"][0]["invocation"]]
+        self.assertEqual([api.ok("GET", f"/invocations/{i}/result?wait_ms=30000")["state"] for i in ids], ["done", "done"])
+        self.assertEqual(api.ok("GET", f"{path}/revisions")["items"], self.cluster.rows("function", "history", name))
+
+        before, tag = api.ok("GET", path)["revision"], api.ask("GET", f"/api/v1{path}").headers["ETag"]
+        index = api.ok("POST", f"{path}/rollback", If_Match=tag)["index"]
+        self.assertNotEqual(api.ok("GET", path)["revision"], before)
+        self.refused(412, "CONFLICT", f"changed at index {index}", "POST", f"{path}/rollback?revision={before}", If_Match=tag)
+        self.refused(412, "CONFLICT", f"changed at index {index}", "DELETE", path, If_Match=tag)
+        api.ok("DELETE", path, If_Match=f'"{index}"')
+        self.refused(404, "NOT_FOUND", name, "GET", path)
+
+    def test_every_operation_of_the_document_answers_as_described(self):
+        api = self.api
+        self.use_function("one", "", "/functions/one")
+        self.use_function("team/two", "/namespaces/team", "/namespaces/team/functions/two")
+        self.assertEqual(api.ok("GET", "/namespaces/team/functions")["items"], [])
+        self.assertEqual(self.call(b"x", "/namespaces/default/functions/hello"), b"x")
+
+        dead = api.ok("POST", "/functions/hello/spawn", b"fail")["invocation"]
+        outcome = api.ok("GET", f"/invocations/{dead}/result?wait_ms=30000")
+        self.assertEqual((outcome["state"], outcome), ("dead", {**self.cluster.rows("result", dead, check=False)[0], "output": ""}))
+        self.assertEqual([row["invocation"] for row in api.ok("GET", "/dead?function=hello")["items"]], [dead])
+        api.ok("POST", f"/invocations/{dead}/redrive")
+        late = api.ok("POST", "/functions/hello/spawn?delay_ms=3600000&priority=7")["invocation"]
+        self.assertEqual([api.ok("GET", f"/invocations/{late}")[key] for key in ("state", "priority")], ["delayed", 7])
+        api.ok("DELETE", f"/invocations/{late}?reason=not+wanted%21")
+        self.assertIn("not wanted!", api.ok("POST", "/outcomes", {"ids": [late]})["items"][0]["message"])
+
+        for path in ("/invocations", "/instances", "/nodes", "/isolation", "/cluster", "/why", "/why?subject=hello", "/whoami"):
+            self.assertTrue(api.ok("GET", path)["items"], path)
+        self.assertEqual(len(api.ok("GET", "/why?limit=2")["items"]), 2)
+        self.assertEqual(api.ok("GET", "/nodes/n1")["state"], "ready")
+        self.assertEqual(api.ok("GET", "/gpus?node=n1")["items"], [])
+        wait_for(lambda: api.ok("GET", "/alerts")["items"], "the dead letter's alert")
+        wait_for(lambda: api.ok("GET", "/recent?function=hello")["items"], "recent numbers")
+        wait_for(lambda: api.ok("GET", "/recent/functions")["items"], "their sums")
+        with api.events(f"/instances/{self.cluster.ps('hello')[0]['instance']}/logs") as lines:
+            self.assertEqual(list(lines)[-1], ("end", {"code": "OK", "message": ""}))
+        with api.events("/events") as events:
+            self.assertTrue(next(iter(events))[1]["reset"])
+        metrics = api.ask("GET", "/metrics").body.decode()
+        self.assertLessEqual({"s1", "n1", "w1"}, set(re.findall(r'daemon="(\w+)"', metrics)))
+        self.assertEqual(api.ask("GET", "/healthz", token="").json, {"code": "OK"})
+        api.ok("GET", "/openapi.json", token="")
+        # ServiceTest has backups.
+        self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backups")
+        self.assertEqual({operation["operationId"] for _, _, operation in api.operations()} - api.served, {"listBackups"})
+
+    # -- Work --
+
+    def test_a_call_carries_any_bytes_and_tells_its_failure(self):
+        for data in (b"", bytes(range(256)), b"x" * (4 << 20)):
+            self.assertEqual(self.call(data), data)
+        self.assertIn("invocation", self.refused(502, "FAILED", "as asked", "POST", "/functions/hello/call", b"fail").json)
+        self.refused(504, "TIMEOUT", ".", "POST", "/functions/hello/call?timeout_ms=100", b"hold late")
+        self.refused(404, "NOT_FOUND", "hello", "POST", "/functions/helo/call")
+        self.refused(413, "INVALID", "4194304", "POST", "/functions/hello/call", Content_Length=str((4 << 20) + 1))
+
+    def test_a_caller_who_leaves_cancels_his_call_and_no_other(self):
+        leaves, stays = self.hold("leaves"), self.hold("stays")
+        leaves.close()
+        wait_for(lambda: self.printed("hold leaves is canceled"), "the function hears of it")
+        self.assertEqual(self.printed("hold stays is canceled"), 0)
+        stays.close()
+
+    def test_a_key_makes_one_invocation(self):
+        first, second = (self.api.ask("POST", "/api/v1/functions/hello/spawn", b"a", Idempotency_Key="order-7") for _ in range(2))
+        self.assertEqual((first.status, second.json), (202, {**first.json, "existing": True}))
+        self.assertEqual(self.api.ask("GET", first.headers["Location"]).json["key"], "order-7")
+        self.assertEqual(self.api.ask("POST", "/api/v1/functions/hello/spawn", b"b", Idempotency_Key="order-7").status, 409)
+
+    def test_many_are_spawned_awaited_and_paged(self):
+        self.cluster.deploy_python("many", CODE, resources="{cpu: 100m}")
+        payloads = [b"\xff\x00", "\0\"\\\n\U0001f41d".encode(), *(f"n{i}".encode() for i in range(253))]
+        items = [{"payload_base64": base64.b64encode(payloads[0]).decode()}, *({"payload": p.decode()} for p in payloads[1:])]
+        made = self.api.ok("POST", "/functions/many/spawns", {"items": [*items, {"delay_ms": 3600000}]})["items"]
+        *ids, late = [item["invocation"] for item in made]
+        outputs, pending = {}, ids
+        while pending:
+            answer = self.api.ok("POST", "/outcomes", {"ids": pending, "wait_ms": 30000})
+            self.assertEqual((answer["errors"], len(answer["items"]) + len(answer["pending"])), ([], len(pending)))
+            outputs |= {o["invocation"]: base64.b64decode(o["output_base64"]) if o["output"] is None else o["output"].encode() for o in answer["items"]}
+            pending = answer["pending"]
+        self.assertEqual([outputs[i] for i in ids], payloads)
+        answer = self.api.ok("POST", "/outcomes", {"ids": [late, NO_ID], "wait_ms": 30000})
+        self.assertEqual((answer["pending"], [(e["invocation"], e["code"]) for e in answer["errors"]]), ([late], [(NO_ID, "NOT_FOUND")]))
+        self.assertEqual(self.api.ok("POST", "/outcomes", {"ids": [late], "wait_ms": 50})["pending"], [late])
+
+        def listed(query):
+            return [row["invocation"] for page in self.pages(f"/invocations?function=many&limit=128{query}") for row in page]
+
+        self.assertCountEqual(listed(""), [*ids, late])
+        self.assertEqual(listed("&newest=true"), listed("")[::-1])
+        self.assertEqual(listed("&state=delayed"), [late])
+        names = sorted(row["name"] for row in self.cluster.rows("function", "list"))
+        self.assertEqual([[row["name"] for row in page] for page in self.pages("/functions?limit=1")], [[name] for name in names])
+
+    def test_a_full_queue_says_when_to_ask_again(self):
+        self.cluster.deploy_python("narrow", CODE, limits="{queue: 1}")
+        self.api.ok("POST", "/functions/narrow/spawn?delay_ms=3600000")
+        self.assertGreaterEqual(int(self.refused(429, "LIMIT", "queue", "POST", "/functions/narrow/spawn").headers["Retry-After"]), 1)
+        self.assertEqual(self.api.ok("POST", "/functions/narrow/spawns", {"items": [{}]})["items"][0]["code"], "LIMIT")
+
+    def test_wrong_requests_are_told_what_is_wrong(self):
+        for body, says in ((b"", "value is expected at byte 0"), (b'{"items": [}', "at byte 11"), (b"[" * 100000, "too deeply"),
+                           (b'{"items": ["\xff"]}', "no UTF-8"), (b'{"items": ["\\ud800"]}', "surrogate"), (b"{} {}", "follows"),
+                           (b"[" + b"0," * 5000 + b"0]", "too many"), ([], "no JSON object"), ({}, "items: a list"),
+                           ({"items": [{}] * 257}, "at most 256"), (b'{"items": [], "items": []}', 'key "items"'),
+                           ({"items": [{}, {"paylod": ""}]}, r'items\[1\]: unexpected key "paylod"'),
+                           ({"items": [{"priority": 1.5}]}, "priority: a whole number from 1 to 9"), ({"items": [{"key": "a\0"}]}, "key: a text"),
+                           ({"items": [{"payload_base64": "a=b="}]}, "no base64"), ({"items": [{"at_ms": 1, "delay_ms": 1}]}, "one of")):
+            with self.subTest(says):
+                self.refused(400, "INVALID", says, "POST", "/functions/hello/spawns", body)
+        self.refused(400, "INVALID", r"ids\[1\]", "POST", "/outcomes", {"ids": [NO_ID, 7]})
+        for path, says in (("/functions?limt=1", "takes limit, after"), ("/functions?limit=1001", "1 to 1000"), ("/why?limit=1&limit=1", "twice"),
+                           ("/why?subject=%0", "two digits"), ("/why?subject=%00", "without NUL"), ("/functions/A%20", "function"),
+                           ("/namespaces//functions", "namespace"), (f"/namespaces/{'a' * 40}/functions/{'b' * 40}", "63"),
+                           ("/invocations/x", '"x"'), ("/invocations?state=gone", "state"), ("/events?topics=nodes,x", '"x" is none')):
+            with self.subTest(path):
+                self.refused(400, "INVALID", says, "GET", path)
+        self.refused(400, "INVALID", "does not honour idempotency-key", "POST", "/functions/hello/call", Idempotency_Key="k")
+        self.refused(400, "INVALID", "If-Match", "DELETE", "/functions/hello", If_Match="17")
+        self.refused(400, "INVALID", "no body", "POST", "/functions/hello/rollback", {"revision": "ab"})
+        self.refused(404, "NOT_FOUND", "no such path", "GET", "/namespaces/team/nodes")
+        self.assertEqual(self.refused(405, "INVALID", "takes", "PUT", "/functions/hello").headers["Allow"], "GET, DELETE")
+
+    # -- Streams --
+
+    def test_a_log_is_followed_and_stays_text(self):
+        self.call(b"")
+        with self.api.events("/functions/hello/logs?follow=true&tail_bytes=1") as lines:
+            self.call(b"say \xff\r\x00event: end")
+            self.call(b"say <img src=x>\n" + b"y" * 70000 + b"\n")
+            texts = (data["text"] for _, data in lines)
+            self.assertEqual(next(text for text in texts if "img" in text), "\ufffd\r\0event: end<img src=x>")
+            self.assertEqual([len(next(texts)), len(next(texts))], [65536, 70000 - 65536])
+
+    def test_events_tell_each_token_what_it_may_see(self):
+        token = self.token("watcher", "viewer", "team")
+        with self.api.events("/events?topics=functions") as ours, self.api.events("/events?topics=functions") as twin, \
+                self.api.events("/events?topics=functions,nodes", token) as theirs:
+            for stream in (ours, twin):
+                self.assertIn("hello", [row["name"] for row in next(iter(stream))[1]["put"]])
+            first = dict(next(iter(theirs)) for _ in range(2))
+            self.assertEqual((first["functions"]["put"], first["nodes"]["code"], first["nodes"]["put"]), ([], "DENIED", []))
+            for name in ("hidden", "team/shown"):
+                self.deploy(name)
+            self.assertEqual(next([row["name"] for row in data["put"]] for _, data in theirs if data["put"]), ["team/shown"])
+            self.assertTrue(any(row["name"] == "hidden" for _, data in twin for row in data["put"]))
+            self.api.ok("DELETE", "/namespaces/team/functions/shown")
+            self.assertEqual(next(data["gone"] for _, data in theirs if data["gone"]), ["team/shown"])
+            self.cluster.skep("token", "end", "watcher")
+            self.refused(401, "DENIED", "ended", "GET", "/events", token=token)
+            self.assertEqual([data["code"] for name, data in theirs if name == "end"], ["DENIED"])
+
+    # -- Who may --
+
+    def test_nothing_but_the_open_paths_answers_without_a_good_token(self):
+        bodies = {"spawns": {"items": [{}]}, "outcomes": {"ids": [NO_ID]}}
+        for method, path, operation in self.api.operations():
+            path = path.format(namespace="team", function="hello", node="n1", invocation=NO_ID, instance="i" + NO_ID[1:])
+            for token in ("", "skep_x", NOBODY):
+                answer = self.api.ask(method, path, bodies.get(path.rpartition("/")[2]), token)
+                self.assertEqual(answer.status, 200 if operation.get("security") == [] else 401, path)
+                self.assertEqual(answer.status == 401, "WWW-Authenticate" in answer.headers)
+
+    def test_a_token_does_what_its_role_allows_until_it_ends(self):
+        token = self.token("ci", "invoker", "default/hello")
+        self.assertEqual(self.api.ask("POST", "/api/v1/functions/hello/call", b"x", token).body, b"x")
+        self.assertEqual(self.api.ok("GET", "/whoami", token=token)["items"][0]["user"], "token.ci")
+        self.refused(403, "DENIED", "function.deploy", "DELETE", "/functions/hello", token=token)
+        self.refused(403, "DENIED", "cluster.read", "GET", "/nodes", token=token)
+        self.assertEqual(self.api.ask("GET", "/metrics", token=token).status, 403)
+        self.cluster.skep("token", "end", "ci")
+        self.refused(401, "DENIED", "ended", "POST", "/functions/hello/call", token=token)
+
+    def test_a_skep_web_that_lies_achieves_nothing(self):
+        viewer = self.token("seen", "viewer", "default")
+        self.cluster.kill("w1", signal.SIGTERM)  # It counts its requests from 1.
+        self.cluster.restart("w1")
+        wait_for(self.is_healthy, "skep-web is back")
+        honest = self.hold("honest")
+        folder, delete = os.path.join(self.cluster.data, "w1"), ("function.delete", "hello")
+
+        def told(message):
+            """What the leader answers on a connection of its own: one may be closed over it."""
+            def asked():
+                with Peer(self.cluster.address(self.cluster.leader()), folder) as peer:
+                    peer.send(message)
+                    answer = peer.answer(1)
+                return b"the leader" not in answer.get(2, b"") and (answer.get(1, 0), answer.get(2, b"").decode())
+            return wait_for(asked, "the leader's answer")
+
+        def forward(token, message):
+            return envelope("forward", 1, token, message)
+
+        self.assertEqual(told(forward(viewer, envelope("query", 1, "functions")))[0], 0)
+        for kind, fields in (("admin", delete), ("call", ("hello",)), ("query", ("functions",)), ("logs", ("hello",)), ("metrics_query", ()),
+                             ("backup_get", ()), ("call_cancel", (1,)), ("ca_key", ()), ("raft", ()), ("join", ("user", "dev"))):
+            self.assertEqual(told(envelope(kind, 1, *fields)), (CODE_DENIED, f"role web may not send {kind}"))
+        for credential in ("", "dev", "user/dev", "token.dev", NOBODY, self.file["token"][:-1]):
+            self.assertEqual(told(forward(credential, envelope("admin", 1, *delete)))[0], CODE_DENIED)
+        for inner in (envelope("admin", 1, *delete), forward(viewer, envelope("query", 1, "functions")), envelope("renew", 1, ""),
+                      envelope("hello", 1, 1, 5), envelope("heartbeat", 1), envelope("admin", 1, "api_token.create", "mine")):
+            self.assertEqual(told(forward(viewer, inner))[0], CODE_DENIED)
+        self.assertEqual(told(forward(viewer, b"\xff"))[0], CODE_INVALID)
+
+        # Not even the caller's own token reaches a call that came over another connection.
+        with Peer(self.cluster.address(self.cluster.leader()), folder) as peer:
+            for token in (viewer, self.file["token"]):
+                for call in range(1, 20):
+                    peer.send(forward(token, envelope("call_cancel", 1, call)))
+            peer.send(envelope("forward", 2, viewer, envelope("query", 2, "functions")))
+            peer.answer(2)
+        self.assertEqual(self.call(b"still there"), b"still there")
+        self.assertEqual(self.printed("hold honest is canceled"), 0)
+        honest.close()
+
+    # -- Leaders --
+
+    def test_the_next_leader_is_found_and_no_call_is_sent_twice(self):
+        late = self.api.ok("POST", "/functions/hello/spawn?delay_ms=3600000")["invocation"]
+        result = f"/api/v1/invocations/{late}/result?wait_ms=60000"
+        waits, runs = self.api.send("GET", result), self.hold("once")
+        leader = self.cluster.leader()
+        self.cluster.kill(leader)
+        self.addCleanup(self.cluster.skep, "cluster", "status", "--wait")
+        self.addCleanup(self.cluster.restart, leader)
+        lost = self.api.receive(runs, "POST", "/api/v1/functions/hello/call")
+        self.assertEqual((lost.status, lost.json["code"]), (504, "UNKNOWN"))
+        self.assertEqual(self.call(b"after"), b"after")
+        self.api.ok("DELETE", f"/invocations/{late}")
+        self.assertEqual(self.api.receive(waits, "GET", result).json["state"], "canceled")
+        wait_for(lambda: self.printed("hold once begins") == 1, "the log has the call once")
+
+    # -- The page --
+
+    def test_the_page_comes_with_a_strict_policy(self):
+        page = self.api.ask("GET", "/", token="")
+        self.assertEqual((page.status, page.headers.get_content_type()), (200, "text/html"))
+        self.assertRegex(page.headers["Content-Security-Policy"], "^default-src 'none'; script-src 'self';")
+        for name in re.findall(r'(?:src|href)="/?([\w.]+)"', page.body.decode()):
+            self.assertEqual(self.api.ask("GET", f"/{name}", token="").status, 200, name)
+        self.assertEqual(self.api.ask("GET", "/../CMakeLists.txt", token="").status, 404)
+
+    def test_the_dashboard_speaks_as_its_user_to_who_has_its_address(self):
+        tools = os.path.join(self.cluster.folder, "tools")
+        os.mkdir(tools)
+        with open(os.path.join(tools, "xdg-open"), "w", encoding="ascii") as f:
+            f.write(f'#!/bin/sh\necho "$@" >{tools}/new && mv {tools}/new {tools}/opened\n')
+        os.chmod(f.name, 0o700)
+        env = {**self.cluster.environ, "DISPLAY": ":99", "XDG_RUNTIME_DIR": tools, "PATH": f"{tools}:{os.environ['PATH']}"}
+        with self.cluster.start_skep("dashboard", stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env=env) as process:
+            try:
+                address = process.stdout.readline().decode().strip()
+                url, token = re.fullmatch(r"(http://127\.0\.0\.1:\d+)/#token=(.*)", address).groups()
+                api = Api(url, token, self.file["ca"])
+                self.assertEqual(api.ok("GET", "/whoami")["items"][0]["user"], "dev")
+                self.assertEqual([api.ask("GET", "/api/v1/whoami", token=other).status for other in ("", self.file["token"])], [401, 401])
+                for host, status in (("localhost:1", 200), ("example.org", 403), ("localhost.example.org", 403), ("127.0.0.1:1@x", 403)):
+                    self.assertEqual(api.ask("GET", "/api/v1/whoami", Host=host).status, status, host)
+                wait_for(lambda: os.path.exists(f"{tools}/opened"), "the browser")
+                with open(f"{tools}/opened", encoding="ascii") as f:
+                    door = f.read().strip()
+                with open(door, encoding="ascii") as f:
+                    self.assertEqual((address in f.read(), os.stat(door).st_mode & 0o777), (True, 0o600))
+            finally:
+                process.send_signal(signal.SIGINT)
+        self.assertEqual((process.returncode, os.path.exists(door)), (0, False))
+
+
+class ServiceTest(unittest.TestCase):
+    def setUp(self):
+        self.cluster = Cluster(schedulers=1, agents=1)
+        self.addCleanup(self.cluster.remove)
+
+    def shown(self, port, host, ca):
+        with socket.create_connection(("127.0.0.1", port)) as plain, strict_context(ca).wrap_socket(plain, server_hostname=host) as tls:
+            return tls.getpeercert()
+
+    def serve(self, name):
+        """Starts DATA/NAME/config.yaml, and returns its port."""
+        cluster, port = self.cluster, os.path.join(self.cluster.data, name, "data", "port")
+        cluster.adopt("web", name, cluster.spawn_daemon("web", name))
+        wait_for(lambda: os.path.exists(port), "it listens")
+        with open(port, encoding="ascii") as f:
+            return int(f.read())
+
+    def append(self, name, text):
+        with open(os.path.join(self.cluster.data, name, "config.yaml"), "a", encoding="utf-8") as f:
+            f.write(text)
+
+    def test_from_the_printed_line_to_a_web_of_ones_own(self):
+        cluster, program = self.cluster, os.path.join(BIN, "skep-web")
+        saved = os.path.join(os.path.dirname(cluster.contexts), "web.json")
+        former = {"url": "https://skep.example.org", "token": NOBODY, "ca": ""}
+        os.mkdir(os.path.dirname(saved))
+        with open(saved, "w", encoding="utf-8") as f:
+            json.dump(former, f)
+        os.chmod(saved, 0o600)
+        printed = cluster.start()
+        cluster.deploy_python("hello", CODE)
+        line = shlex.split(re.search("curl .*", printed)[0])
+        self.assertEqual(run([*line, "--noproxy", "*", "-w", " %{http_version}"]).stdout, b"world 2")
+        with open(saved, encoding="utf-8") as f:
+            file = json.load(f)
+
+        # It joins as an agent does; its name is its host.
+        folder = os.path.join(cluster.data, "w2")
+        config, token = f"{folder}/config.yaml", cluster.skep("ca", "token", "--role", "web", "--name", "api.example.org").stdout
+        join = [program, "join", "--token-file", "-", "--data", f"{folder}/data", "--config-out", config, "--name"]
+        self.assertIn(b"is for name api.example.org", run([*join, "bank.example.org"], input=token).stderr)
+        self.assertEqual(run([*join, "api.example.org"], input=token).returncode, 0)
+        self.append("w2", "http: {listen: '127.0.0.1:0'}\n")
+        # One of a minute is due at once.
+        cluster.skep("ca", "issue", "web", "api.example.org", "--cluster", "dev", "--dir", f"{cluster.data}/ca", "--out", f"{folder}/data/pki",
+                     "--valid", "60s")
+        short = run(["openssl", "x509", "-noout", "-serial", "-in", f"{folder}/data/pki/cert.pem"]).stdout.decode()
+        port = self.serve("w2")
+        wait_for(lambda: self.shown(port, "api.example.org", file["ca"])["serialNumber"] not in short, "a renewed certificate")
+        with self.assertRaisesRegex(OSError, "mismatch"):
+            self.shown(port, "bank.example.org", file["ca"])
+        self.assertEqual(Api(f"https://localhost:{port}", file["token"], file["ca"]).ok("GET", "/functions/hello")["name"], "hello")
+
+        # A certificate from elsewhere is read again at SIGHUP.
+        def make(host):
+            run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=x", "-addext", f"subjectAltName=DNS:{host}",
+                 "-keyout", f"{folder}/own.key", "-out", f"{folder}/own.crt"]).check_returncode()
+
+        def is_shown(host):
+            with contextlib.suppress(OSError):
+                return self.shown(port, host, f"{folder}/own.crt")
+
+        cluster.kill("w2", signal.SIGTERM)
+        with open(config, encoding="utf-8") as f:
+            text = f.read().partition("http:")[0]
+        for http, says in (("certificate: /a", "http: give both"), ("listen: x", "http.listen"), ("certificate: /a, key: /b", "http.certificate.*/a"),
+                           (f"listen: '{file['url'][8:]}'", "in use"),
+                           (f"listen: '127.0.0.1:{port}', certificate: {folder}/own.crt, key: {folder}/own.key", "")):
+            with open(config, "w", encoding="utf-8") as f:
+                f.write(f"{text}http: {{{http}}}\n")
+            if says:
+                failed = run([program, "--config", config])
+                self.assertEqual(failed.returncode, 1, failed.stderr)
+                self.assertRegex(failed.stderr.decode(), says)
+        make("a.example.org")
+        cluster.restart("w2")
+        wait_for(lambda: is_shown("a.example.org"), "the certificate of the configuration")
+        make("b.example.org")
+        os.kill(cluster.pid("w2"), signal.SIGHUP)
+        wait_for(lambda: is_shown("b.example.org"), "the next one")
+
+        # Without a scheduler it is not healthy, and finds the one that comes back.
+        api = Api(**file)
+        cluster.kill("s1")
+        wait_for(lambda: api.ask("GET", "/healthz").status == 503, "not healthy")
+        self.append("s1", f"backup: {{to: 'file:{cluster.folder}/backups', every: 1s, keep: 1}}\n")
+        os.mkdir(f"{cluster.folder}/backups")
+        cluster.restart("s1")
+        wait_for(lambda: api.ask("GET", "/api/v1/cluster/backups").json.get("items"), "a backup")
+
+        self.assertEqual(cluster.broken(), [])
+        with api.events("/events"):
+            cluster.skep("dev", "stop", "--data", cluster.data)
+        with open(saved, encoding="utf-8") as f:
+            self.assertEqual(json.load(f), former)
