@@ -36,9 +36,7 @@ NO_ID = "v-" + "0" * 25 + "1"
 CODE_INVALID, CODE_DENIED = 1, 5
 
 
-class WebTest(ClusterCase):
-    SCHEDULERS, AGENTS = 3, 1
-
+class WebCase(ClusterCase):
     @classmethod
     def prepare(cls):
         with open(os.path.join(os.path.dirname(cls.cluster.contexts), "web.json"), encoding="utf-8") as f:
@@ -93,6 +91,10 @@ class WebTest(ClusterCase):
             rows.append(page["items"])
             after = page["next"]
         return rows
+
+
+class WebTest(WebCase):
+    SCHEDULERS, AGENTS = 1, 1  # No election ends a call that is held.
 
     # -- The document --
 
@@ -293,12 +295,10 @@ class WebTest(ClusterCase):
 
         def told(message):
             """What the leader answers on a connection of its own: one may be closed over it."""
-            def asked():
-                with Peer(self.cluster.address(self.cluster.leader()), folder) as peer:
-                    peer.send(message)
-                    answer = peer.answer(1)
-                return b"the leader" not in answer.get(2, b"") and (answer.get(1, 0), answer.get(2, b"").decode())
-            return wait_for(asked, "the leader's answer")
+            with Peer(self.cluster.address("s1"), folder) as peer:
+                peer.send(message)
+                answer = peer.answer(1)
+            return answer.get(1, 0), answer.get(2, b"").decode()
 
         def forward(token, message):
             return envelope("forward", 1, token, message)
@@ -315,7 +315,7 @@ class WebTest(ClusterCase):
         self.assertEqual(told(forward(viewer, b"\xff"))[0], CODE_INVALID)
 
         # Not even the caller's own token reaches a call that came over another connection.
-        with Peer(self.cluster.address(self.cluster.leader()), folder) as peer:
+        with Peer(self.cluster.address("s1"), folder) as peer:
             for token in (viewer, self.file["token"]):
                 for call in range(1, 20):
                     peer.send(forward(token, envelope("call_cancel", 1, call)))
@@ -324,23 +324,6 @@ class WebTest(ClusterCase):
         self.assertEqual(self.call(b"still there"), b"still there")
         self.assertEqual(self.printed("hold honest is canceled"), 0)
         honest.close()
-
-    # -- Leaders --
-
-    def test_the_next_leader_is_found_and_no_call_is_sent_twice(self):
-        late = self.api.ok("POST", "/functions/hello/spawn?delay_ms=3600000")["invocation"]
-        result = f"/api/v1/invocations/{late}/result?wait_ms=60000"
-        waits, runs = self.api.send("GET", result), self.hold("once")
-        leader = self.cluster.leader()
-        self.cluster.kill(leader)
-        self.addCleanup(self.cluster.skep, "cluster", "status", "--wait")
-        self.addCleanup(self.cluster.restart, leader)
-        lost = self.api.receive(runs, "POST", "/api/v1/functions/hello/call")
-        self.assertEqual((lost.status, lost.json["code"]), (504, "UNKNOWN"))
-        self.assertEqual(self.call(b"after"), b"after")
-        self.api.ok("DELETE", f"/invocations/{late}")
-        self.assertEqual(self.api.receive(waits, "GET", result).json["state"], "canceled")
-        wait_for(lambda: self.printed("hold once begins") == 1, "the log has the call once")
 
     # -- The page --
 
@@ -376,6 +359,22 @@ class WebTest(ClusterCase):
             finally:
                 process.send_signal(signal.SIGINT)
         self.assertEqual((process.returncode, os.path.exists(door)), (0, False))
+
+
+class FailoverTest(WebCase):
+    SCHEDULERS, AGENTS = 3, 1
+
+    def test_the_next_leader_is_found_and_no_call_is_sent_twice(self):
+        late = self.api.ok("POST", "/functions/hello/spawn?delay_ms=3600000")["invocation"]
+        result = f"/api/v1/invocations/{late}/result?wait_ms=60000"
+        waits, runs = self.api.send("GET", result), self.hold("once")
+        self.cluster.kill(self.cluster.leader())
+        lost = self.api.receive(runs, "POST", "/api/v1/functions/hello/call")
+        self.assertEqual((lost.status, lost.json["code"]), (504, "UNKNOWN"))
+        self.assertEqual(self.call(b"after"), b"after")
+        wait_for(lambda: self.api.ask("DELETE", f"/api/v1/invocations/{late}").status not in (503, 504), "the cancel is answered")
+        self.assertEqual(self.api.receive(waits, "GET", result).json["state"], "canceled")
+        wait_for(lambda: self.printed("hold once begins") == 1, "the log has the call once")
 
 
 class ServiceTest(unittest.TestCase):

@@ -103,7 +103,7 @@ static void chain_passes_the_strict_check_for_its_purpose(void **state)
                                                          : X509_PURPOSE_SSL_CLIENT);
             X509_STORE_CTX_set_time(ctx, 0, NOW_S);
             X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_X509_STRICT | X509_V_FLAG_CHECK_SS_SIGNATURE);
-            bool serves = role == ROLE_SCHEDULER || role == ROLE_AGENT;
+            bool serves = role == ROLE_SCHEDULER || role == ROLE_AGENT || role == ROLE_WEB;
             assert_int_equal(X509_verify_cert(ctx), server && !serves ? 0 : 1);
             X509_STORE_CTX_free(ctx);
         }
@@ -113,6 +113,30 @@ static void chain_passes_the_strict_check_for_its_purpose(void **state)
         pair_free(&p);
     }
     ERR_clear_error();
+}
+
+/* host: a name, or an address. */
+static bool is_for_host(enum role role, const char *name, const char *host)
+{
+    struct pair p = pair_sign(&ca, role, name, NOW_S, DAY_S);
+    X509 *cert = cert_of(p.cert);
+    bool is = X509_check_host(cert, host, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL) == 1 ||
+              X509_check_ip_asc(cert, host, 0) == 1;
+    X509_free(cert);
+    pair_free(&p);
+    return is;
+}
+
+static void only_web_is_for_a_host_and_only_for_its_own(void **state)
+{
+    (void)state;
+    assert_true(is_for_host(ROLE_WEB, "api.example.org", "api.example.org"));
+    assert_true(is_for_host(ROLE_WEB, "192.0.2.7", "192.0.2.7"));
+    assert_true(is_for_host(ROLE_WEB, "w1", "localhost"));
+    assert_true(is_for_host(ROLE_WEB, "w1", "::1"));
+    assert_false(is_for_host(ROLE_WEB, "api.example.org", "example.org"));
+    assert_false(is_for_host(ROLE_AGENT, "api.example.org", "api.example.org"));
+    assert_false(is_for_host(ROLE_AGENT, "n1", "127.0.0.1"));
 }
 
 /* A leaf may not sign: whoever steals an agent's key does not become a CA. */
@@ -639,6 +663,7 @@ int main(void)
         cmocka_unit_test(serials_differ),
         cmocka_unit_test(longest_names_are_signed),
         cmocka_unit_test(chain_passes_the_strict_check_for_its_purpose),
+        cmocka_unit_test(only_web_is_for_a_host_and_only_for_its_own),
         cmocka_unit_test(leaf_cannot_sign),
         cmocka_unit_test(names_in_the_request_are_ignored),
         cmocka_unit_test(request_not_signed_by_its_key_is_denied),
