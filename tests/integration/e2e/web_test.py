@@ -237,14 +237,16 @@ class WebTest(WebCase):
 
     # -- Streams --
 
-    def test_a_log_is_followed_and_stays_text(self):
+    def test_a_log_stays_text_and_is_followed_until_the_token_ends(self):
         self.call(b"")
-        with self.api.events("/functions/hello/logs?follow=true&tail_bytes=1") as lines:
+        with self.api.events("/functions/hello/logs?follow=true&tail_bytes=1", self.token("reader", "developer", "default")) as lines:
             self.call(b"say \xff\r\x00event: end")
             self.call(b"say <img src=x>\n" + b"y" * 70000 + b"\n")
             texts = (data["text"] for _, data in lines)
             self.assertEqual(next(text for text in texts if "img" in text), "\ufffd\r\0event: end<img src=x>")
             self.assertEqual([len(next(texts)), len(next(texts))], [65536, 70000 - 65536])
+            self.cluster.skep("token", "end", "reader")
+            self.assertEqual([data["code"] for name, data in lines if name == "end"], ["DENIED"])
 
     def test_events_tell_each_token_what_it_may_see(self):
         token = self.token("watcher", "viewer", "team")
