@@ -70,6 +70,8 @@ struct audit_files {
     uint64_t propose_us, trim_us;
     uint64_t signed_us, signed_number, sign_retry_us;
     struct audit_putting putting;
+    void (*flushed)(struct server *s);
+    unsigned flushes;
     void (*stopped)(struct server *s);
     struct audit_files_stats stats;
 };

@@ -6,6 +6,7 @@
 #include "common/hex.h"
 #include "common/log.h"
 #include "scheduler/api/audit_internal.h"
+#include "scheduler/api/seals.h"
 #include "scheduler/backup/target.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/state/settings.h"
@@ -16,7 +17,7 @@
 #include <string.h>
 #include <sys/mman.h>
 
-enum { HAVE_US = 2000000, RETRY_US = 2000000, SIGN_RETRY_US = 60 * 1000000 };
+enum { FLUSHES_MAX = 8, HAVE_US = 2000000, RETRY_US = 2000000, SIGN_RETRY_US = 60 * 1000000 };
 #define TRIM_US (UINT64_C(3600) * 1000000)
 
 /* A restored setting was not checked here, so the least counts in any case. */
@@ -233,5 +234,30 @@ void audit_leader_tick(struct audit_files *a, struct core_time now)
     if (body.cut || body.stored != 0 || body.first != 0) {
         a->proposing = true;
         core_submit(a->server->core, now, &cmd, body.cut ? on_cut : on_committed, a);
+    }
+}
+
+/* ---- Before the leader stops ---- */
+
+static void on_flushed(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)message;
+    (void)index;
+    struct audit_files *a = data;
+    a->flushes = status_is_ok(s) ? a->flushes + 1 : FLUSHES_MAX;
+    audit_files_flush(a->server, a->flushed);
+}
+
+/* An empty command follows the core's own, and tells when that is over. */
+void audit_files_flush(struct server *s, void (*flushed)(struct server *s))
+{
+    struct audit_files *a = s->audit;
+    const struct command cmd = {.type = COMMAND_AUDIT, .by = "scheduler"};
+    a->flushed = flushed;
+    if (a->flushes < FLUSHES_MAX && !seals_wait(s, cmd.type) &&
+        audit_flush(s->core, server_now(s))) {
+        core_submit(s->core, server_now(s), &cmd, on_flushed, a);
+    } else {
+        flushed(s);
     }
 }

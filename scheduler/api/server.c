@@ -12,7 +12,6 @@
 #include "scheduler/api/seals.h"
 #include "scheduler/api/server_internal.h"
 #include "scheduler/api/surveys.h"
-#include "scheduler/core/audit.h"
 #include "scheduler/payloads/payloads.h"
 
 #include <errno.h>
@@ -238,7 +237,7 @@ uint16_t server_port(const struct server *s)
     return s->port;
 }
 
-/* ---- Stopping: leadership is handed over -> links -> replica -> payloads -> timers -> free
+/* ---- Stopping: counts are committed -> leadership is handed over -> links -> replica -> payloads -> timers -> free
  * ---- */
 
 static void on_timer_closed(uv_handle_t *handle)
@@ -308,6 +307,15 @@ static void on_handed_over(void *data, struct status status, const char *message
     close_now(data);
 }
 
+static void hand_over(struct server *s)
+{
+    if (replica_status(s->replica).leader && members_majority(s) > 1) {
+        replica_transfer(s->replica, 0, on_handed_over, s);
+    } else {
+        close_now(s);
+    }
+}
+
 void server_stop(struct server *s)
 {
     if (s->stopping) {
@@ -316,10 +324,5 @@ void server_stop(struct server *s)
     s->stopping = true;
     (void)uv_timer_stop(&s->tick);
     (void)uv_timer_stop(&s->maintenance);
-    audit_flush(s->core, server_now(s));
-    if (replica_status(s->replica).leader && members_majority(s) > 1) {
-        replica_transfer(s->replica, 0, on_handed_over, s);
-    } else {
-        close_now(s);
-    }
+    audit_files_flush(s, hand_over);
 }

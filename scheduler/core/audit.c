@@ -268,9 +268,9 @@ static void on_sent(void *data, struct status s, const char *message, uint64_t i
         item_free(a, &a->sent, a->sent);
     }
     a->sending = false;
-    if (status_is_ok(s) && a->held > 0) {
+    if (status_is_ok(s)) {
         send_queued(c, c->applying);
-    } else if (!status_is_ok(s) && a->sums != NULL) { /* They are not tried again at each tick. */
+    } else if (a->sums != NULL) { /* They are not tried again at each tick. */
         a->sums_since_ms = a->sums_due_us == 0 ? c->applying.unix_ms : a->sums_since_ms;
         a->sums_due_us = c->applying.mono_us + (uint64_t)AUDIT_COUNT_MS * 1000;
     }
@@ -414,12 +414,13 @@ void audit_tick(struct core *c, struct core_time now)
     send_queued(c, now);
 }
 
-void audit_flush(struct core *c, struct core_time now)
+bool audit_flush(struct core *c, struct core_time now)
 {
     if (c->leader) {
         sums_queue(&c->audit, now);
         send_queued(c, now);
     }
+    return c->leader && c->audit.sending;
 }
 
 void audit_files_fail(struct core *c, const char *why)

@@ -70,8 +70,8 @@ void audit_tick(struct core *c, struct core_time now);
 void audit_files_fail(struct core *c, const char *why);
 /* Returns why the log counts as not written, for people; NULL: it is written. */
 const char *audit_trouble(const struct core *c);
-/* Proposes all counts at once: the leader is about to stop. */
-void audit_flush(struct core *c, struct core_time now);
+/* Proposes all counts at once: the leader is about to stop. True: a command is on its way. */
+bool audit_flush(struct core *c, struct core_time now);
 /* Takes up to AUDIT_BATCH_MAX counts out of a follower, into the arena; returns how many. */
 size_t audit_counts_take(struct core *c, struct arena *a, struct audit_entry **out);
 /* Adds what another scheduler has counted. */

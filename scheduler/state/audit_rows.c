@@ -17,7 +17,7 @@
 struct told {
     const char *action; /* NULL: no record */
     const char *object;
-    const char *who; /* NULL: the command's `by` */
+    const char *who; /* the command's `by`, unless the row knows better */
     char detail[AUDIT_TEXT_BYTES_MAX + 1];
     char id[AUDIT_TEXT_BYTES_MAX + 1]; /* room for a text that the command does not have */
 };
@@ -71,6 +71,11 @@ static void with_all(struct told *t, const char *key, const struct text *values,
                                  values[i].text);
     }
     with(t, key, all);
+}
+
+static bool by_user(const struct told *t)
+{
+    return strncmp(t->who, "user/", strlen("user/")) == 0;
 }
 
 static void by_joiner(struct told *t, const struct command_token_use *m)
@@ -129,7 +134,8 @@ ROW(command_scheduler_remove, tell(t, "scheduler.remove", m->name))
 ROW(command_spawn, NO_RECORD) /* counted by the leader */
 ROW(command_finish, NO_RECORD)
 ROW(command_expire, NO_RECORD)
-ROW(command_invocation_cancel, tell(t, "invocation.cancel", id(t, m->invocation)))
+ROW(command_invocation_cancel, /* A schedule may cancel each time that it fires. */
+    tell(t, by_user(t) ? "invocation.cancel" : NULL, id(t, m->invocation)))
 ROW(command_redrive, tell(t, "dead.redrive", id(t, m->invocation)))
 ROW(command_purge, tell(t, "dead.purge", id(t, m->invocation)))
 ROW(command_key_put, tell(t, m->rewrap ? "key.rewrap" : "key.rotate", number(t, m->key)))
@@ -169,7 +175,7 @@ void audit_chain_applied(struct catalog *c, const struct command *cmd, enum stat
     if (catalog_cluster_version(c) < AUDIT_VERSION) {
         return;
     }
-    struct told t = {.action = NULL};
+    struct told t = {.who = cmd->by == NULL ? "" : cmd->by};
     switch (cmd->type) {
 #define ROW_CASE(type, camel, upper)                                                               \
     case upper:                                                                                    \
@@ -182,7 +188,7 @@ void audit_chain_applied(struct catalog *c, const struct command *cmd, enum stat
         break;
     }
     if (t.action != NULL) {
-        audit_chain_add(c, &(struct audit_entry){.who = t.who == NULL ? cmd->by : t.who,
+        audit_chain_add(c, &(struct audit_entry){.who = t.who,
                                                  .action = t.action,
                                                  .object = t.object,
                                                  .detail = t.detail,

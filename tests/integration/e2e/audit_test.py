@@ -115,15 +115,17 @@ class Audit(ClusterCase):
                 f.writelines(changed)
             self.fails(FAILED, *verify, env=offline, says=says)
 
-    def test_lost_and_damaged_files_come_back_from_other_schedulers(self) -> None:
+    def test_counts_and_files_outlast_a_stop_a_loss_and_damage(self) -> None:
         cluster = self.cluster
         names = self.stored_everywhere()
         leader = wait_for(cluster.leader, "a leader")
-        cluster.kill(leader)
+        self.fails(DENIED, "setting", "set", "audit.keep", "720h", env=self.bob)
+        cluster.kill(leader, signal.SIGTERM)
         shutil.rmtree(self.folder(leader))
         cluster.restart(leader)
         wait_for(lambda: self.files(leader) >= names, "the files are back", 60)
         cluster.transfer(leader)
+        wait_for(lambda: ("user/bob", "setting.set", "audit.keep", "DENIED") in self.listed("--user", "bob"), "the stopped leader's counts")
         oldest = os.path.join(self.folder(leader), min(names))
         self.assertNotIn(b"cluster.finalize", read(oldest))
         os.truncate(oldest, 100)
