@@ -393,10 +393,13 @@
     F(BOOL, final)
 
 /* ---- Retention: the leader asks agents and schedulers ---- */
-/* now_ms: the cluster's time. needle: what the cluster's markers begin with; empty: it has none. marker: a new one, for agents to keep as they keep logs; empty: none. */
+/* now_ms: the cluster's time. needle: what the cluster's markers begin with; empty: it has none.
+ * marker: a new one, for agents to keep as they keep logs; empty: none. */
 #define FIELDS_retention_check(F, L, M)                                                            \
     F(U64, round) F(U64, now_ms) F(U64, limit_ms) F(STR, needle) F(STR, marker)
-/* What a daemon has of one kind: count things, the oldest of which is age_ms old and may be limit_ms old. marker: where one lies that must be gone; empty: nowhere. error: why not all could be looked at. */
+/* What a daemon has of one kind: count things, the oldest of which is age_ms old and may be
+ * limit_ms old. marker: where one lies that must be gone; empty: nowhere. error: why not all could
+ * be looked at. */
 #define FIELDS_retention_finding(F, L, M)                                                          \
     F(STR, kind)                                                                                   \
     F(U64, count) F(STR, oldest) F(U64, age_ms) F(U64, limit_ms) F(STR, marker) F(STR, error)
@@ -493,8 +496,8 @@
     F(BOOL, end)                                                                                   \
     F(STR, hold) /* of a restore, as in command_restore */
 
-/* A piece of the audit log. from: the number of the first record that is wanted; 0 begins a reading,
- * at the oldest piece that has a record of since_ms or later. */
+/* A piece of the audit log. from: the number of the first record that is wanted; 0 begins a
+ * reading, at the oldest piece that has a record of since_ms or later. */
 #define FIELDS_audit_get(F, L, M) F(U64, from) F(U64, since_ms)
 /* lines: whole records (common/audit/audit_line.h). head: the signed head, with the last piece of a
  * reading. Also the answer to audit_fetch. */
@@ -576,7 +579,8 @@
 
 #define FIELDS_command_purge(F, L, M) F(ID, invocation)
 
-/* Ends what is due at the command's time, at most `max` invocations. cut: ids, one behind the other, of invocations whose times are first cut to what retention.payloads allows. */
+/* Ends what is due at the command's time, at most `max` invocations. cut: ids, one behind the
+ * other, of invocations whose times are first cut to what retention.payloads allows. */
 #define FIELDS_command_expire(F, L, M) F(U32, max) F(BYTES, cut)
 
 /* A data key, wrapped by the cluster key; it seals from here on. rewrap: it is a known key, wrapped
@@ -592,8 +596,8 @@
 #define FIELDS_command_secret_put(F, L, M) F(STR, name) F(BYTES, value)
 #define FIELDS_command_secret_delete(F, L, M) F(STR, name)
 
-/* entries become records. cut: the open segment is closed. stored: a majority has the segments up to
- * that record in files. first: older records are given up. 0: no change. */
+/* entries become records. cut: the open segment is closed. stored: a majority has the segments up
+ * to that record in files. first: older records are given up. 0: no change. */
 #define FIELDS_command_audit(F, L, M)                                                              \
     L(audit_entry, entries) F(BOOL, cut) F(U64, stored) F(U64, first)
 
@@ -725,9 +729,11 @@
     F(U32, access_mode)                                                                            \
     F(BOOL, access_inherit)                                                                        \
     L(state_namespace, namespaces)                                                                 \
-    L(state_role, roles) L(state_binding, bindings) L(state_user, users)                           \
-        L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets)                 \
-            L(state_audit, audit)
+    L(state_role, roles)                                                                           \
+    L(state_binding, bindings)                                                                     \
+    L(state_user, users)                                                                           \
+    L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets)                     \
+        L(state_audit, audit)
 
 /* Nested types first, in an order in which each is complete before it is used. Names in snake and
  * camel case. */
