@@ -732,8 +732,7 @@
     L(state_role, roles)                                                                           \
     L(state_binding, bindings)                                                                     \
     L(state_user, users)                                                                           \
-    L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets)                     \
-        L(state_audit, audit)
+    L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets) L(state_audit, audit)
 
 /* Nested types first, in an order in which each is complete before it is used. Names in snake and
  * camel case. */
