@@ -214,12 +214,14 @@ static void restored_take(struct instance *i, const struct runner_frame *f)
         char text[RUNNER_ERROR_BYTES_MAX + 1];
         char why[SNAPSHOT_TEXT_BYTES];
         frame_text(f, text);
+        instance_secrets_hide(i, text);
         (void)snprintf(why, sizeof why, "its runner could not take up%s%s",
                        text[0] != '\0' ? ": " : "", text);
         instance_restore_failed(i, why);
         return;
     }
     i->restoring = false;
+    instance_secrets_close(i);
     (void)uv_timer_stop(&i->end_timer);
     uint64_t took_us = 0;
     if (f->data.size == sizeof took_us) {
@@ -631,6 +633,9 @@ struct status instance_launch(struct instance *i, struct errmsg *msg)
     TRY(cell_get(i, &process, msg));
     instance_files_close(i); /* The cell has its own. */
     instance_spec_close(i);
+    if (!i->restoring) {
+        instance_secrets_close(i);
+    }
     i->process = process;
     i->pidfd = process.pidfd;
     struct errmsg why = {{0}};

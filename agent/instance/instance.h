@@ -58,7 +58,7 @@ struct instance {
      * specification for a cold start, should the restore fail. */
     bool restoring;
     int spec_fd;          /* what its cell is made of, until the cell has it; -1: none */
-    int secrets_fd;       /* its first secrets, likewise */
+    int secrets_fd;       /* its first secrets, likewise; of a restored one until it has taken up */
     bool secrets_waiting; /* a standby was sent them: its runner hears RESTORED after the answer */
     struct cell_restore files;
     /* the devices of its snapshot, where the instance has others */
@@ -193,9 +193,13 @@ void instance_gpus_forget(struct instance *i);
  * LIMIT, UNSUPPORTED, NOMEM, IO. */
 NODISCARD struct status instance_secrets_write(struct instance *i, const struct start *s,
                                                struct errmsg *msg);
+void instance_secrets_close(struct instance *i);
 /* Called when a start has taken a standby instance. True when it has secrets: its runner hears
  * RESTORED only once they are in place. */
 bool instance_secrets_wait(struct instance *i);
+/* Hides its secrets in what a restored runner says of its failure, which goes into logs and
+ * reports. Where that cannot be done the text becomes empty. */
+void instance_secrets_hide(const struct instance *i, char text[RUNNER_ERROR_BYTES_MAX + 1]);
 /* Called with its cell's CELL_EVENT_SECRETS. */
 void instance_secrets_taken(struct instance *i, const struct cell_event *e);
 
@@ -231,7 +235,7 @@ void instance_free(struct instance *i);
 void instance_waits_forget(struct instance *i);
 /* Closes the descriptors of the instance's snapshot. */
 void instance_files_close(struct instance *i);
-/* Closes the specification and the secrets. */
+/* Closes the specification. */
 void instance_spec_close(struct instance *i);
 /* Notes the end of an instance; the loop reports it. Only the first code and message count. */
 void instance_end_soon(struct instance *i, enum status_code code, const char *message);

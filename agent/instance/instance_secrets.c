@@ -8,10 +8,12 @@
  * The instance that a snapshot is made of gets none. */
 #include "agent/instance/instance.h"
 
+#include "agent/cell/common/logmask.h"
 #include "agent/cell/common/secret_set.h"
 #include "common/cleanup.h"
 #include "common/log.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static struct bytes bytes_of_text(const char *text)
@@ -39,8 +41,15 @@ static struct status start_write(const struct start *s, int *fd, struct errmsg *
     return values_write(s->secrets, s->secrets_count, 0, fd, msg);
 }
 
+void instance_secrets_close(struct instance *i)
+{
+    cleanup_close(&i->secrets_fd);
+    i->secrets_fd = -1;
+}
+
 struct status instance_secrets_write(struct instance *i, const struct start *s, struct errmsg *msg)
 {
+    instance_secrets_close(i);
     if (s->spec->secrets_count == 0 || i->park || i->standby) {
         return status_ok();
     }
@@ -65,9 +74,8 @@ bool instance_secrets_wait(struct instance *i)
         return false;
     }
     struct errmsg msg = {{0}};
-    AUTO_CLOSE int fd = -1;
-    if (!status_is_ok(start_write(&i->start, &fd, &msg)) ||
-        !status_is_ok(send_to_cell(i, fd, &msg))) {
+    if (!status_is_ok(start_write(&i->start, &i->secrets_fd, &msg)) ||
+        !status_is_ok(send_to_cell(i, i->secrets_fd, &msg))) {
         instance_restore_failed(i, msg.text);
         return true;
     }
@@ -94,6 +102,36 @@ void instance_secrets_taken(struct instance *i, const struct cell_event *e)
             .instance = i->id, .index = e->secrets_index, .outdated = e->detail != 0};
         c->secrets_held(c->secrets_data, &held);
     }
+}
+
+/* What does not fit is left out. */
+static void words_add(void *out, struct bytes more)
+{
+    size_t used = strlen(out);
+    (void)snprintf((char *)out + used, RUNNER_ERROR_BYTES_MAX + 1 - used, "%.*s", (int)more.size,
+                   (const char *)more.data);
+}
+
+void instance_secrets_hide(const struct instance *i, char text[RUNNER_ERROR_BYTES_MAX + 1])
+{
+    if (i->secrets_fd < 0) {
+        return;
+    }
+    char hidden[RUNNER_ERROR_BYTES_MAX + 1] = "";
+    struct buffer values = {0};
+    struct secret_set set = {.count = 0};
+    struct logmask mask = {.count = 0};
+    struct status s = secret_set_read(i->secrets_fd, &values, &set, NULL);
+    for (size_t k = 0; k < set.count && status_is_ok(s); k++) {
+        s = logmask_add(&mask, set.entries[k].value);
+    }
+    if (status_is_ok(s)) {
+        logmask_write(&mask, bytes_of_text(text), words_add, hidden);
+        logmask_end(&mask, words_add, hidden);
+    }
+    memcpy(text, hidden, sizeof hidden);
+    logmask_close(&mask);
+    secret_set_wipe(&values);
 }
 
 void instance_table_update_secrets(struct instance_table *t, const struct secrets_update *m)

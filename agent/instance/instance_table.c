@@ -110,8 +110,6 @@ void instance_spec_close(struct instance *i)
 {
     cleanup_close(&i->spec_fd);
     i->spec_fd = -1;
-    cleanup_close(&i->secrets_fd);
-    i->secrets_fd = -1;
 }
 
 void instance_free(struct instance *i)
@@ -139,6 +137,7 @@ void instance_free(struct instance *i)
     attempt_file_close(&i->attempts);
     instance_files_close(i);
     instance_spec_close(i);
+    instance_secrets_close(i);
     arena_close(&i->arena);
     HASH_DEL(t->all, i);
     mem_free(i);

@@ -152,6 +152,13 @@ class Secrets(ClusterCase):
 
             answer = wait_for(started, f"an instance of {origin}", DEADLINE)
             self.assertEqual((answer["at_load"], answer["at_restore"]), ([], {"warm": value(number)}))
+        # Why a hook failed goes into reports and the agent's log.
+        hook = "def after_restore():\n    raise ValueError('no way to ' + open('/run/secrets/warm').read())\ndef handle(p):\n    return 1\n"
+        cluster.deploy_python("hook", hook, secrets="[warm]", snapshot="memory", resources="{cpu: 1, memory: 96Mi}")
+        self.addCleanup(cluster.skep, "function", "delete", "hook", "--yes")
+        self.ask("hook")
+        why = wait_for(lambda: [row["why"] for row in cluster.rows("snapshot", "list", "hook") if "no way" in row["why"]], "the trial", DEADLINE)
+        self.assertIn("no way to ***", why[0])
         self.assertEqual(holding(cluster), [])
 
     @unittest.skipIf(not os.path.exists(RUNSC), "no runsc")

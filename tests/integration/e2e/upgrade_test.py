@@ -219,6 +219,8 @@ class FromTheVersionBefore(Rolling):
             # A leader that does not know a key would deploy the rest.
             self.refused(USAGE, "deploy", self.placed("placement: {spread: zone}"),
                          says="placement.spread needs cluster version 4, the leader reads version 1 at most")
+            secret = ("secret", "set", "db", "--file", os.path.join(self.placed(""), "skep.yaml"))
+            self.refused(USAGE, *secret, says="a secret needs cluster version 5, the leader reads version 1 at most")
             # One is upgraded: the new version is possible, and not yet there.
             leader, others = self.others()
             self.replace_scheduler(others[0], BIN)
@@ -259,6 +261,7 @@ class FromTheVersionBefore(Rolling):
                 self.refused(USAGE, "deploy", self.placed(f"placement: {{{key}}}"), says=f"placement.{key.split(':')[0]} {needs}")
             self.refused(USAGE, "deploy", self.placed(share), says=f"resources.gpu.share {needs}")
             self.refused(USAGE, "setting", "set", "placement.policy", "fgd", says=f"placement.policy {needs}")
+            self.refused(USAGE, *secret, says="a secret needs cluster version 5, this cluster has 1")
             self.assertEqual(json.loads(self.skep_of(BIN, "cluster", "finalize", "-o", "json")), [{"cluster_version": LATEST, "raised": True}])
             cluster.transfer(self.others()[1][0])
             self.assertEqual(wait_for(self.version, "the version"), (LATEST, LATEST))
@@ -267,6 +270,7 @@ class FromTheVersionBefore(Rolling):
             self.skep_of(BIN, "deploy", zoned)
             self.skep_of(BIN, "deploy", self.placed(f"{share}\nplacement: {{{', '.join(keys)}}}"))
             self.skep_of(BIN, "setting", "set", "placement.policy", "fgd")
+            self.skep_of(BIN, *secret)
             # A name that was revoked before is given anew.
             gone = {**cluster.environ, "SKEP_CONTEXTS": os.path.join(cluster.folder, "gone", "contexts.yaml")}
             self.skep_of(BIN, "join", "--token-file", "-", "--name", "gone", input=self.skep_of(BIN, *named), env=gone)
@@ -274,6 +278,7 @@ class FromTheVersionBefore(Rolling):
             self.assertEqual(self.skep_of(BIN, "call", "hello", "--data", "back", env=gone), b"hello, back\n")
             (shown,) = json.loads(self.skep_of(BIN, "function", "show", "placed", "-o", "json"))
             self.assertEqual([shown[key] for key in PLACEMENT], [250, "zone=a", "zone", "hello", 7])
+            self.assertEqual([row["name"] for row in json.loads(self.skep_of(BIN, "secret", "list", "-o", "json"))], ["db"])
             self.assertEqual(self.skep_of(BIN, "cluster", "finalize"),
                              f"nothing to do: the cluster has version {LATEST}, and its schedulers read no more\n".encode())
             # An earlier one comes back. It disturbs nobody, and catches up as soon as it is upgraded.

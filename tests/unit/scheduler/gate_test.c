@@ -361,6 +361,9 @@ static void a_deploy_needs_more_to_push_others_aside_or_to_name_secrets(void **s
     assert_true(pass(w, NOBODY, &m));
     spec = (struct function_spec){.name = "a/f", .secrets = &secret, .secrets_count = 1};
     assert_false(pass(w, NOBODY, &m));
+    const struct message put = {.type = MESSAGE_SECRET_PUT, .request = 8, .secret_put.name = "a/f"};
+    assert_false(pass(w, NOBODY, &put)); /* The secret is not the function of its name. */
+    assert_true(pass(w, OLGA, &put));
 }
 
 static void a_token_is_held_to_its_role_in_every_mode_and_its_use_is_noted(void **state)
