@@ -14,6 +14,7 @@ from cluster import DONE, FAILED, USAGE, Cluster, ClusterCase, cmdline, descenda
 
 MARK = "marker-7c1e9b"
 DEADLINE = 60
+ZEROS = bytes(64 << 10)
 RUNSC = "/usr/bin/runsc"
 SMALL = {"resources": "{cpu: 100m, memory: 96Mi}"}
 KEPT = {**SMALL, "scaling": "{idle: 10m}"}
@@ -50,11 +51,12 @@ def value(number: int) -> str:
 
 
 def read(path: str) -> bytes:
+    """Without blocks of zeros, of which the room that schedulers keep ready is made."""
     try:
         if not stat.S_ISREG(os.lstat(path).st_mode):
             return b""
         with open(path, "rb") as f:
-            return f.read()
+            return b"".join(block for block in iter(lambda: f.read(len(ZEROS)), b"") if block != ZEROS)
     except (FileNotFoundError, ProcessLookupError):  # instances come and go
         return b""
 
