@@ -8,8 +8,9 @@
 
 #include "agent/cell/common/cgroup.h"
 
-/* secrets_fd -1: the cell has no such folder. `kept` is the set of capabilities that stay permitted but not effective. A kernel without
- * Landlock (before 5.13, or switched off) leaves that part out: it is the second line. IO. */
+/* secrets_fd -1: the cell has no such folder. `kept` is the set of capabilities that stay permitted
+ * but not effective. A kernel without Landlock (before 5.13, or switched off) leaves that part out:
+ * it is the second line. IO. */
 NODISCARD struct status confine(int folder_fd, int secrets_fd, const struct cgroup *g,
                                 uint64_t kept, struct errmsg *msg);
 

@@ -1,5 +1,5 @@
-/* How an instance gets its secrets. They pass through the agent's memory to its supervisor, which keeps
- * them (agent/cell/cell_secrets.h):
+/* How an instance gets its secrets. They pass through the agent's memory to its supervisor, which
+ * keeps them (agent/cell/cell_secrets.h):
  *
  *     a start:    with the specification; they are in place before process 1 runs
  *     a standby:  when a start takes it; its runner hears RESTORED once they are in place

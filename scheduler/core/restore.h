@@ -4,8 +4,8 @@
  *     nothing -> collecting (pieces so far) -> restored | refused -> nothing
  *
  * Kept of the new cluster: nodes, schedulers, tokens, revocations and data keys. Taken from the
- * backup: functions, secrets, durable invocations, schedules' last times, and settings, where the backup's
- * win. Restored invocations keep their order and stand before whatever is spawned later.
+ * backup: functions, secrets, durable invocations, schedules' last times, and settings, where the
+ * backup's win. Restored invocations keep their order and stand before whatever is spawned later.
  *
  * The last piece may bring a hold (the setting work.hold): it is part of the state that it
  * restores, so that no leader ever has the one without the other.
