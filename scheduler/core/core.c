@@ -180,7 +180,7 @@ void core_peer_close(struct core *c, struct core_time now, uint64_t peer)
     }
     audit_forget(c, peer, 0);
     if (p->calls > 0) {
-        outcomes_forget_peer(c, peer, 0);
+        (void)outcomes_forget_peer(c, peer, 0);
         calls_forget_peer(c, peer, 0);
     }
     HASH_DEL(c->peers, p);
@@ -209,8 +209,9 @@ static void take_cancel(struct core *c, uint64_t peer, uint64_t request)
 {
     if (request != 0) {
         audit_forget(c, peer, request);
-        outcomes_forget_peer(c, peer, request);
-        calls_forget_peer(c, peer, request);
+        if (!outcomes_forget_peer(c, peer, request)) {
+            calls_forget_peer(c, peer, request);
+        }
     }
 }
 

@@ -71,9 +71,9 @@ static void waiter_free(struct core *c, struct waiter *w)
 {
     wheel_remove(&w->deadline);
     DL_DELETE(w->job->waiters, w);
-    DL_DELETE2(c->waiters, w, all_prev, all_next);
+    HASH_DEL(c->waiters, w);
     c->waiters_count--;
-    struct peer *p = peer_find(c, w->peer);
+    struct peer *p = peer_find(c, w->key.peer);
     if (p != NULL) {
         p->calls--;
     }
@@ -172,13 +172,13 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
         return;
     }
     w->job = j;
-    w->peer = peer;
-    w->request = m->request;
+    w->key.peer = peer;
+    w->key.request = m->request;
     uint32_t wait_ms = m->outcome_query.wait_ms < CORE_TIMEOUT_MS_MAX ? m->outcome_query.wait_ms
                                                                       : CORE_TIMEOUT_MS_MAX;
     wheel_add(&c->waits, &w->deadline, now.mono_us + (uint64_t)wait_ms * 1000);
     DL_APPEND(j->waiters, w);
-    DL_APPEND2(c->waiters, w, all_prev, all_next);
+    HASH_ADD(hh, c->waiters, key, sizeof w->key, w);
     c->waiters_count++;
     p->calls++;
 }
@@ -191,20 +191,29 @@ void outcomes_expire(struct core *c, struct core_time now)
             return;
         }
         struct waiter *w = WHEEL_OWNER(e, struct waiter, deadline);
-        read_later(c, now, w->peer, w->request, w->job->id);
+        read_later(c, now, w->key.peer, w->key.request, w->job->id);
         waiter_free(c, w);
     }
 }
 
-void outcomes_forget_peer(struct core *c, uint64_t peer, uint64_t request)
+bool outcomes_forget_peer(struct core *c, uint64_t peer, uint64_t request)
 {
     struct waiter *w, *next;
-    DL_FOREACH_SAFE2(c->waiters, w, next, all_next)
-    {
-        if (w->peer == peer && (request == 0 || w->request == request)) {
+    uint32_t before = c->waiters_count;
+    if (request != 0) {
+        const struct waiter_key key = {peer, request};
+        HASH_FIND(hh, c->waiters, &key, sizeof key, w);
+        if (w != NULL) {
+            waiter_free(c, w);
+        }
+        return w != NULL;
+    }
+    HASH_ITER(hh, c->waiters, w, next) {
+        if (w->key.peer == peer) {
             waiter_free(c, w);
         }
     }
+    return c->waiters_count != before;
 }
 
 void outcomes_tell(struct core *c, struct job *j, enum job_change change)
@@ -212,9 +221,9 @@ void outcomes_tell(struct core *c, struct job *j, enum job_change change)
     while (j->waiters != NULL) {
         struct waiter *w = j->waiters;
         if (change == JOB_ENDED) {
-            outcome_send(c, w->peer, w->request, j);
+            outcome_send(c, w->key.peer, w->key.request, j);
         } else {
-            outcome_fail(c, w->peer, w->request, STATUS_NOT_FOUND, unknown_text);
+            outcome_fail(c, w->key.peer, w->key.request, STATUS_NOT_FOUND, unknown_text);
         }
         waiter_free(c, w);
     }
@@ -224,7 +233,7 @@ void outcomes_role_lost(struct core *c)
 {
     while (c->waiters != NULL) {
         struct waiter *w = c->waiters;
-        outcome_fail(c, w->peer, w->request, STATUS_NOT_LEADER,
+        outcome_fail(c, w->key.peer, w->key.request, STATUS_NOT_LEADER,
                      "this scheduler is no longer the leader");
         waiter_free(c, w);
     }

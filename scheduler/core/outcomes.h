@@ -7,10 +7,12 @@
 /* A client that waits for the end of a durable invocation. */
 struct waiter {
     struct job *job;
-    uint64_t peer, request;
+    struct waiter_key {
+        uint64_t peer, request;
+    } key;
     struct wheel_entry deadline;
-    struct waiter *prev, *next;         /* of the job */
-    struct waiter *all_prev, *all_next; /* of the core */
+    struct waiter *prev, *next; /* of the job */
+    UT_hash_handle hh;          /* of the core: skep-web cancels waits by the hundred */
 };
 
 /* A question that waits until a command which came after it is committed. */
@@ -25,7 +27,8 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
 void outcomes_tell(struct core *c, struct job *j, enum job_change change);
 /* Answers those whose wait is over. */
 void outcomes_expire(struct core *c, struct core_time now);
-void outcomes_forget_peer(struct core *c, uint64_t peer, uint64_t request);
+/* request 0: all of his. True: one waited. */
+bool outcomes_forget_peer(struct core *c, uint64_t peer, uint64_t request);
 void outcomes_role_lost(struct core *c);
 
 #endif
