@@ -20,7 +20,6 @@ enum {
     POLL_MS = 1000,
     DENIED_POLLS = 60,           /* are left out after a refusal, each of which is audited */
     TOPIC_BYTES_MAX = 128 << 10, /* of its rows as JSON; a larger one says `more` */
-    QUEUE_BYTES_MAX = 512 << 10,
     NEWEST_ROWS = 50,
     TOPICS_USUAL = 4, /* the first ones */
 };
@@ -34,7 +33,10 @@ static const struct {
     {"cluster", 0, 0, 0},       {"instances", 0, 0, 0}, {"invocations", 0, 0, NEWEST_ROWS},
     {"why", 1, 2, NEWEST_ROWS},
 };
-enum { TOPICS = sizeof topics / sizeof topics[0] };
+enum {
+    TOPICS = sizeof topics / sizeof topics[0],
+    QUEUE_BYTES_MAX = 2 * TOPICS * TOPIC_BYTES_MAX, /* all resets, and as much of changes behind */
+};
 
 struct seen {
     const char *key;
