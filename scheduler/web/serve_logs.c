@@ -13,6 +13,11 @@ enum {
     LINE_BYTES_MAX = 64 << 10, /* the rest of a longer line is the next event */
     QUEUE_BYTES_MAX = 16 << 20,
     SILENCE_MS = 1000,
+    /* An event has some hundred bytes beside its text. So a stream earns its lines, by the log's
+     * bytes and by time, and what it has not earned is `missed`. */
+    LINES_SAVED_MAX = 32768,
+    BYTES_A_LINE = 16,
+    LINES_A_MS = 10,
 };
 
 /* The line that an instance has begun. */
@@ -27,6 +32,7 @@ struct tail {
     struct source sources[SOURCES_MAX];
     size_t count;
     bool begun;
+    uint64_t lines_left, earned_ms;
     struct buffer events;
     enum status_code code; /* of the last instance that failed */
     struct errmsg why;
@@ -61,6 +67,15 @@ static void line_end(struct exchange *x, struct source *s)
     s->line.size = 0;
 }
 
+static void missed_add(struct exchange *x, struct id128 instance, uint64_t bytes)
+{
+    json_out_begin(&x->json, NULL, '{');
+    json_out_id(&x->json, "instance", instance, INSTANCE_PREFIX);
+    json_out_number(&x->json, "bytes", bytes);
+    json_out_end(&x->json, '}');
+    event_add(x, "missed");
+}
+
 static struct source *source_of(struct exchange *x, const struct log_data *d)
 {
     struct tail *t = x->part;
@@ -78,12 +93,27 @@ static struct source *source_of(struct exchange *x, const struct log_data *d)
     return s;
 }
 
+static void lines_earn(struct tail *t, size_t bytes, uint64_t now_ms)
+{
+    uint64_t saved = t->lines_left + (now_ms - t->earned_ms) * LINES_A_MS;
+    t->lines_left = (saved < LINES_SAVED_MAX ? saved : LINES_SAVED_MAX) + 1 + bytes / BYTES_A_LINE;
+    t->earned_ms = now_ms;
+}
+
 static void lines_add(struct exchange *x, const struct log_data *d)
 {
+    struct tail *t = x->part;
     struct source *s = source_of(x, d);
     size_t mark = 0;
+    lines_earn(t, d->data.size, uv_now(x->front->loop));
     for (size_t at = 0; at < d->data.size;) {
         const uint8_t *from = d->data.data + at, *end = memchr(from, '\n', d->data.size - at);
+        if (end != NULL && t->lines_left == 0) {
+            const uint8_t *last = memrchr(from, '\n', d->data.size - at);
+            missed_add(x, d->instance, (size_t)(last + 1 - from));
+            at += (size_t)(last + 1 - from);
+            continue;
+        }
         size_t size = end == NULL ? d->data.size - at : (size_t)(end - from);
         size_t room = LINE_BYTES_MAX - s->line.size, taken = size < room ? size : room;
         while (mark < d->marks_count && d->marks[mark].offset <= d->offset + at) {
@@ -95,6 +125,7 @@ static void lines_add(struct exchange *x, const struct log_data *d)
         x->json.failed = x->json.failed || !status_is_ok(buffer_append(&s->line, from, taken));
         at += taken + (taken == size && end != NULL);
         if (taken < size || end != NULL) {
+            t->lines_left -= taken == size;
             line_end(x, s);
         }
     }
@@ -121,11 +152,7 @@ static void on_silence(struct exchange *x)
 static void data_add(struct exchange *x, const struct log_data *d)
 {
     if (d->missed > 0) {
-        json_out_begin(&x->json, NULL, '{');
-        json_out_id(&x->json, "instance", d->instance, INSTANCE_PREFIX);
-        json_out_number(&x->json, "bytes", d->missed);
-        json_out_end(&x->json, '}');
-        event_add(x, "missed");
+        missed_add(x, d->instance, d->missed);
     }
     if (d->data.size > 0) {
         lines_add(x, d);
