@@ -19,6 +19,11 @@ enum {
     TAKEN_MS = 1000,
     RETRY_AFTER_MS_DEFAULT = 1000,
     VERSION_FORWARD = 5,
+    SHARES = 4096, /* by the hashes of credentials, so that none is kept; few have one in common */
+};
+
+struct errand_load {
+    size_t count, bytes;
 };
 
 struct errand_scheduler {
@@ -41,6 +46,7 @@ struct errands {
     struct errand *waiting;
     struct errand *lost; /* to be answered from here, before the loop goes on */
     size_t bytes;
+    struct errand_load shares[SHARES];
     struct buffer inner;
     struct arena decoded;
     bool closing;
@@ -221,6 +227,8 @@ static void errand_forget(struct errand *e)
     errand_move(e, NULL);
     HASH_DEL(all->by_request, e);
     all->bytes -= e->encoded.size;
+    e->share->count--;
+    e->share->bytes -= e->encoded.size;
     buffer_close(&e->encoded);
     e->errands = NULL;
     e->to = NULL;
@@ -240,13 +248,17 @@ struct status errand_start(struct errands *all, struct errand *e, const struct m
     if (HASH_COUNT(all->by_request) >= ERRANDS_MAX || all->bytes >= ERRANDS_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "skep-web holds as many requests as it may");
     }
+    const char *credential = e->credential != NULL ? e->credential : "";
+    e->share = &all->shares[hash_fnv1a(HASH_FNV1A, credential, strlen(credential)) % SHARES];
+    if (e->share->count >= ERRANDS_MAX / 4 * 3 || e->share->bytes >= ERRANDS_BYTES_MAX / 4 * 3) {
+        return status_fail(msg, STATUS_LIMIT, "skep-web holds as many requests as one token may");
+    }
     if (!status_is_ok(envelope_make(all, e->credential, &numbered, &e->encoded))) {
         buffer_close(&e->encoded);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     bool endless = m->type == MESSAGE_CALL || (m->type == MESSAGE_LOGS && m->logs.follow);
-    bool hurried = m->type == MESSAGE_CALL && m->call.timeout_ms != 0 &&
-                   m->call.timeout_ms < ERRAND_PATIENCE_MS;
+    bool hurried = e->hurry_ms != 0 && e->hurry_ms < ERRAND_PATIENCE_MS;
     uint32_t wait_ms = m->type == MESSAGE_OUTCOME_QUERY ? m->outcome_query.wait_ms : 0;
     e->errands = all;
     e->request = numbered.request;
@@ -255,8 +267,10 @@ struct status errand_start(struct errands *all, struct errand *e, const struct m
     e->maybe = false;
     e->hops = 0;
     e->answer_ms = endless ? 0 : ERRAND_ANSWER_MS + wait_ms;
-    e->patience_end_ms = uv_now(all->loop) + (hurried ? m->call.timeout_ms : ERRAND_PATIENCE_MS);
+    e->patience_end_ms = uv_now(all->loop) + (hurried ? e->hurry_ms : ERRAND_PATIENCE_MS);
     all->bytes += e->encoded.size;
+    e->share->count++;
+    e->share->bytes += e->encoded.size;
     HASH_ADD(hh, all->by_request, request, sizeof e->request, e);
     if (!errand_send(e)) {
         errand_wait(e);
@@ -385,6 +399,11 @@ static void answer_take(struct errands *all, struct errand_scheduler *from, cons
         e->sent_ms = uv_now(all->loop);
     } else if (e->maybe && (v.code == STATUS_LIMIT || v.code == STATUS_UNAVAILABLE)) {
         errand_wait(e); /* "Nothing was done" would be said of the second try alone. */
+        return;
+    } else if (e->maybe && e->type == MESSAGE_SPAWN &&
+               (v.code == STATUS_DENIED || v.code == STATUS_NOT_FOUND)) {
+        errand_lose(e, "the first try's answer was lost, and the second was refused");
+        lost_answer(all);
         return;
     } else {
         errand_forget(e);

@@ -27,6 +27,7 @@ enum {
 };
 
 struct errands;
+struct errand_load;
 struct errand_scheduler;
 
 /* Lies in its owner's memory; all zeros is one that is not under way. */
@@ -34,6 +35,7 @@ struct errand {
     /* Set by the owner. */
     const char *credential; /* borrowed; NULL: the message is our own */
     unsigned turn;          /* 0: to the leader; else to each scheduler in turn */
+    uint32_t hurry_ms;      /* not 0: it waits for a leader no longer than this */
     /* Once, but for logs: until log_data has `end`, or a message of another type comes. */
     void (*answered)(struct errand *e, const struct message *answer);
     void *data;
@@ -42,6 +44,7 @@ struct errand {
     uint64_t request;
     enum message_type type;
     struct buffer encoded;
+    struct errand_load *share;   /* of its credential */
     struct errand_scheduler *to; /* NULL: it waits */
     bool repeatable;
     bool maybe; /* it may have been done */
@@ -66,7 +69,8 @@ NODISCARD struct status errands_renew(struct errands *all, const struct tls_iden
 /* NULL while a scheduler is connected; else why none is. */
 const char *errands_obstacle(const struct errands *all);
 
-/* The message is copied. LIMIT, NOMEM; nothing is answered then. */
+/* The message is copied. LIMIT, also where its credential has three quarters of what all may have;
+ * NOMEM. Nothing is answered then. */
 NODISCARD struct status errand_start(struct errands *all, struct errand *e, const struct message *m,
                                      struct errmsg *msg);
 /* No answer comes any more, and the leader ends a call, a wait or a log. Safe on one that is not

@@ -27,6 +27,9 @@ static void on_timer_closed(uv_handle_t *handle)
 void exchange_free(struct exchange *x)
 {
     errand_cancel(&x->errand);
+    if (x->hurry != NULL) {
+        DL_DELETE(x->front->waiting, x);
+    }
     if (x->part_close != NULL) {
         x->part_close(x);
     }
@@ -85,6 +88,29 @@ void exchange_after(struct exchange *x, uint64_t ms, void (*due)(struct exchange
     }
     x->due = due;
     CHECK(uv_timer_start(x->timer, on_timer, ms, 0) == 0);
+}
+
+uint32_t exchange_wait_ms(struct exchange *x, void (*hurry)(struct exchange *x))
+{
+    uint64_t ms = x->front->stopping ? 0 : params_number(&x->params, PARAM_WAIT_MS, 0);
+    if (ms > 0) {
+        CHECK(x->hurry == NULL);
+        x->hurry = hurry;
+        DL_APPEND(x->front->waiting, x);
+    }
+    return (uint32_t)ms;
+}
+
+void exchanges_hurry(struct front *f)
+{
+    f->stopping = true;
+    while (f->waiting != NULL) {
+        struct exchange *x = f->waiting;
+        void (*hurry)(struct exchange * x) = x->hurry;
+        DL_DELETE(f->waiting, x);
+        x->hurry = NULL;
+        hurry(x);
+    }
 }
 
 /* ---- Bodies ---- */

@@ -30,7 +30,9 @@ struct front {
      * each token goes to the leader. */
     const char *own_token;
     struct json_out openapi;
-    struct feed *feeds; /* serve_events.c */
+    struct feed *feeds;       /* serve_events.c */
+    struct exchange *waiting; /* for the ends of invocations */
+    bool stopping;
 };
 
 struct exchange {
@@ -47,6 +49,11 @@ struct exchange {
     struct json_out json; /* the answer */
     uv_timer_t *timer;
     void (*due)(struct exchange *x);
+    bool doubted; /* the leader is being asked about its token */
+    bool whole;   /* its body has come */
+    /* Not NULL: it is in front.waiting. */
+    void (*hurry)(struct exchange *x);
+    struct exchange *prev, *next;
     /* What a route keeps besides; it lies in the arena. */
     void *part;
     void (*part_close)(struct exchange *x);
@@ -66,6 +73,11 @@ void exchange_ask(struct exchange *x, const struct message *m,
 void *exchange_part(struct exchange *x, size_t bytes, void (*close)(struct exchange *x));
 /* Calls `due` once, unless the exchange ends or this is called again before. */
 void exchange_after(struct exchange *x, uint64_t ms, void (*due)(struct exchange *x));
+/* How long to wait for an end: wait_ms, or 0 during a stop. A stop that begins later calls `hurry`,
+ * unless this has returned 0. */
+uint32_t exchange_wait_ms(struct exchange *x, void (*hurry)(struct exchange *x));
+/* A stop begins. */
+void exchanges_hurry(struct front *f);
 /* Reads the body as a JSON object, into the arena. */
 NODISCARD struct status exchange_body(struct exchange *x, const struct json_in **out,
                                       struct errmsg *msg);

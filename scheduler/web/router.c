@@ -7,7 +7,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { STRAY_BODY_BYTES_MAX = 4096 }; /* are read, to tell their sender what is wrong */
+enum {
+    STRAY_BODY_BYTES_MAX = 4096,        /* are read, to tell their sender what is wrong */
+    UNJUDGED_BODY_BYTES_MAX = 16 << 10, /* go to the leader with a token that may be false */
+};
 
 /* A path, as the table has it, and the parts that vary. */
 struct place {
@@ -177,6 +180,37 @@ static struct status request_take(struct exchange *x, const struct place *p, str
     return params_read(&x->params, x->route->params, x->http->query, &x->arena, msg);
 }
 
+static void on_token_judged(struct errand *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    x->doubted = false;
+    if (exchange_expect(x, m, MESSAGE_RECORDS) && x->whole) {
+        x->route->serve(x);
+    }
+}
+
+/* Where a body costs much, the leader is asked about the token while the body comes. A false one
+ * ends the upload, and nothing of it is parsed or passed on. */
+static void token_doubt(struct exchange *x)
+{
+    int64_t length = x->http->length;
+    bool costly =
+        x->route->body == ROUTE_OBJECT ||
+        (x->route->body == ROUTE_BYTES && (length < 0 || length > UNJUDGED_BODY_BYTES_MAX));
+    if (!costly || exchange_credential(x) == NULL) {
+        return;
+    }
+    struct errmsg msg;
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami"}};
+    x->doubted = true;
+    x->errand.credential = exchange_credential(x);
+    x->errand.answered = on_token_judged;
+    struct status s = errand_start(x->front->errands, &x->errand, &m, &msg);
+    if (!status_is_ok(s)) {
+        exchange_fail(x, s, msg.text);
+    }
+}
+
 static void on_head(void *data, struct http_request *r)
 {
     struct front *f = data;
@@ -213,16 +247,21 @@ static void on_head(void *data, struct http_request *r)
                         : p.route->body == ROUTE_BYTES ? PAYLOAD_BYTES_MAX
                                                        : STRAY_BODY_BYTES_MAX;
     r->data = x;
+    if (p.route->serve == serve_call) {
+        x->errand.hurry_ms = (uint32_t)params_number(&x->params, PARAM_TIMEOUT_MS, 0);
+    }
+    token_doubt(x);
 }
 
 static void on_request(void *data, struct http_request *r)
 {
     (void)data;
     struct exchange *x = r->data;
+    x->whole = true;
     if (x->route->body == ROUTE_NOTHING && r->body.size > 0) {
         exchange_fail(x, status_of(STATUS_INVALID),
                       "this path takes no body; parameters stand in the query");
-    } else {
+    } else if (!x->doubted) {
         x->route->serve(x);
     }
 }

@@ -65,16 +65,17 @@ static void on_result(struct errand *e, const struct message *m)
     exchange_json(x, NULL, 0);
 }
 
-static struct message question_of(const struct exchange *x, struct id128 id)
+static struct message question_of(struct id128 id, uint32_t wait_ms)
 {
-    uint32_t wait_ms = (uint32_t)params_number(&x->params, PARAM_WAIT_MS, 0);
     return (struct message){.type = MESSAGE_OUTCOME_QUERY,
                             .outcome_query = {.invocation = id, .wait_ms = wait_ms}};
 }
 
+/* A stop calls it again. */
 void serve_result(struct exchange *x)
 {
-    const struct message m = question_of(x, x->id);
+    const struct message m = question_of(x->id, exchange_wait_ms(x, serve_result));
+    errand_cancel(&x->errand);
     exchange_ask(x, &m, on_result);
 }
 
@@ -89,6 +90,7 @@ struct wanted {
 
 struct gathering {
     size_t count, open, told;
+    uint32_t wait_ms;
     uint64_t until_ms;
     struct json_out errors; /* members of that list; x->json has those of `items` */
     struct verdict failure; /* the last one that may pass */
@@ -164,7 +166,7 @@ static void on_wanted(struct errand *e, const struct message *m)
         w->told = true;
     }
     g->told += w->told;
-    if (w->told && g->told == 1 && params_number(&x->params, PARAM_WAIT_MS, 0) > 0) {
+    if (w->told && g->told == 1 && g->wait_ms > 0) {
         exchange_after(x, GATHER_MS, gathering_answer);
     }
     gathering_go_on(x);
@@ -216,7 +218,7 @@ static struct status questions_send(struct exchange *x, struct gathering *g, str
 {
     for (; g->open < g->count; g->open++) {
         struct wanted *w = &g->wanted[g->open];
-        const struct message m = question_of(x, w->id);
+        const struct message m = question_of(w->id, g->wait_ms);
         w->exchange = x;
         w->errand =
             (struct errand){.credential = exchange_credential(x), .answered = on_wanted, .data = w};
@@ -239,13 +241,14 @@ void serve_outcomes(struct exchange *x)
     if (g == NULL) {
         return;
     }
+    g->wait_ms = exchange_wait_ms(x, gathering_answer);
     s = ids_read(g, ids, &msg);
     s = status_is_ok(s) ? questions_send(x, g, &msg) : s;
     if (!status_is_ok(s)) {
         exchange_fail(x, s, msg.text);
         return;
     }
-    g->until_ms = uv_now(x->front->loop) + params_number(&x->params, PARAM_WAIT_MS, 0);
+    g->until_ms = uv_now(x->front->loop) + g->wait_ms;
     json_out_begin(&x->json, NULL, '{');
     json_out_begin(&x->json, "items", '[');
     gathering_go_on(x);

@@ -137,6 +137,7 @@ static void on_signal(uv_signal_t *signal, int number)
     if (number != SIGHUP || w->plan->own_token != NULL) {
         LOG_INFO("stopping", LOG_INT("signal", number));
         http_server_stop(w->front.http, on_stopped);
+        exchanges_hurry(&w->front);
     } else if (status_is_ok(shown_load(w, &msg))) {
         LOG_INFO("certificate read again");
     } else {
