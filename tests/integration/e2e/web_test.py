@@ -11,8 +11,9 @@ import socket
 import subprocess
 import unittest
 
-from cluster import BIN, Cluster, ClusterCase, run, wait_for
+from cluster import BIN, COMMAND_SECONDS, Cluster, ClusterCase, run, wait_for
 from web import Api, Peer, envelope, strict_context
+from wire import H2
 
 CODE = """
 import sys, time
@@ -266,7 +267,62 @@ class WebTest(WebCase):
             self.refused(401, "DENIED", "ended", "GET", "/events", token=token)
             self.assertEqual([data["code"] for name, data in theirs if name == "end"], ["DENIED"])
 
+    def test_a_flood_of_empty_lines_is_counted_and_not_blown_up(self):
+        self.deploy("blank")
+        self.call(b"say " + b"\n" * 200000 + b"x" * 70000 + b"\nlast\n", "/functions/blank")
+
+        def read():
+            text = self.api.receive(self.api.send("GET", "/api/v1/functions/blank/logs?tail_bytes=0"), "", "").body
+            return b'"last"' in text and text
+
+        text = wait_for(read, "the last line")
+        missed = sum(int(n) for n in re.findall(rb'event: missed\ndata: .*"bytes":(\d+)', text))
+        self.assertGreater(missed, 0)
+        self.assertEqual(missed + text.count(b'"text":""'), 200000)
+
+    def test_a_call_is_answered_beside_a_thousand_streams(self):
+        with open(os.path.join(BIN, "skep-web"), "rb") as f:
+            connections = 2 if b"__asan_init" in f.read() else 8
+        host, _, port = self.file["url"].removeprefix("https://").rpartition(":")
+        context, clients = strict_context(self.file["ca"]), []
+        context.set_alpn_protocols(["h2"])
+        for _ in range(connections):
+            clients.append(H2(context.wrap_socket(socket.create_connection((host, int(port)), COMMAND_SECONDS), server_hostname=host)))
+            self.addCleanup(clients[-1].close)
+            for _ in range(125):
+                clients[-1].begin("GET", "/api/v1/events?topics=functions", [("authorization", f"Bearer {self.file['token']}")])
+
+        def all_hear(text):
+            for client in clients:
+                for answer in client.answers.values():
+                    while text not in answer.body:
+                        self.assertEqual((answer.ended, answer.reset), (False, None), answer.body[-300:])
+                        client.step()
+
+        all_hear(b'"name":"hello"')
+        self.assertEqual(self.call(b"beside"), b"beside")
+        self.deploy("crowd")
+        all_hear(b'"name":"crowd"')
+
+    def test_a_stop_answers_who_waits_for_an_end(self):
+        late = self.api.ok("POST", "/functions/hello/spawn?delay_ms=3600000")["invocation"]
+        result = f"/api/v1/invocations/{late}/result?wait_ms=60000"
+        one, many = self.api.send("GET", result), self.api.send("POST", "/api/v1/outcomes", {"ids": [late], "wait_ms": 60000})
+        self.api.ok("GET", "/whoami")  # Both have come.
+        self.cluster.kill("w1", signal.SIGTERM)
+        self.cluster.restart("w1")
+        wait_for(self.is_healthy, "skep-web is back")
+        self.assertEqual(self.api.receive(one, "GET", result).json["state"], "queued")
+        self.assertEqual(self.api.receive(many, "POST", "/api/v1/outcomes").json["pending"], [late])
+
     # -- Who may --
+
+    def test_a_false_token_is_refused_before_its_body(self):
+        for path in ("/functions/hello/call", "/functions/hello/spawn", "/functions/hello/spawns", "/outcomes"):
+            self.refused(401, "DENIED", "not known", "POST", path, token=NOBODY, Content_Length=str(4 << 20))
+        for path, body in (("/functions/hello/call", b"x" * (4 << 20)), ("/functions/hello/spawns", {"items": []}), ("/outcomes", {"ids": []}),
+                           ("/outcomes", b"{")):
+            self.refused(401, "DENIED", "not known", "POST", path, body, token=NOBODY)
 
     def test_nothing_but_the_open_paths_answers_without_a_good_token(self):
         bodies = {"spawns": {"items": [{}]}, "outcomes": {"ids": [NO_ID]}}
