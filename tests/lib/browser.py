@@ -106,6 +106,13 @@ class Browser:
     def type(self, selector: str, keys: str) -> None:
         self._act(selector, "", "value", {"text": keys})
 
+    def paste(self, selector: str, text: str) -> None:
+        """In place of what the field holds, and Enter."""
+        self.click(selector)
+        self.script("document.activeElement.select()")
+        self.devtools("Input.insertText", text=text)
+        self.press(ENTER)
+
     def press(self, keys: str) -> None:
         """Keys for whatever has the focus."""
         strokes = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]

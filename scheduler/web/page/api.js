@@ -3,6 +3,7 @@
 
 const TOKEN = "skep.token";
 const ANSWER_MS = 20000;
+const SILENCE_MS = 60000; // A stream that has nothing to say sends comments.
 const PAGES_MAX = 20;
 
 export const signedIn = () => sessionStorage.getItem(TOKEN) !== null;
@@ -48,12 +49,18 @@ export async function getAll(path) {
   return { items, next };
 }
 
+// A connection that broke without a word ends too.
+async function read(reader) {
+  const timer = setTimeout(() => reader.cancel(), SILENCE_MS);
+  return reader.read().finally(() => clearTimeout(timer));
+}
+
 // Calls onEvent(name, data) for each server-sent event, and returns when the stream ends.
 export async function stream(path, signal, onEvent) {
   const reader = (await request(path, signal)).body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   let name = "";
-  for (let piece = await reader.read(); !piece.done && !signal.aborted; piece = await reader.read()) {
+  for (let piece = await read(reader); !piece.done && !signal.aborted; piece = await read(reader)) {
     const lines = (rest + piece.value).split("\n");
     rest = lines.pop();
     for (const line of lines) {

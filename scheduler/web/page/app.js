@@ -122,8 +122,18 @@ function topBar(address, functions) {
 }
 
 function warning() {
-  const text = live.state.problem || (live.leaderless() && "no scheduler leads");
+  const text = live.doubt();
   return text && h("p.warning", { role: "alert" }, `What you see may be out of date: ${text}. The page keeps trying.`);
+}
+
+// A page that fails must not leave its last picture standing as if it were live.
+function content(page, given) {
+  try {
+    return page(given);
+  } catch (error) {
+    console.error(error);
+    return heading("This page cannot be shown", { below: error.message });
+  }
 }
 
 let needsSaid = 0;
@@ -142,7 +152,7 @@ function frame() {
     h("button.skip", { type: "button", onclick: () => document.querySelector("h1").focus() }, "Skip to the content"),
     sidebar(address.page, needs),
     h("div.content", topBar(address, functions), warning(),
-      h("main", { key: `${address.page}/${address.name}` }, page({ ...address, functions, needs }))));
+      h("main", { key: `${address.page}/${address.name}` }, content(page, { ...address, functions, needs }))));
 }
 
 // ---- Drawing ----

@@ -27,7 +27,8 @@ function shapes(values, top, tone) {
   const line = (run) => `M${run.join("L")}h0`;
   return h("g", { class: tone },
     h("path.area", { d: drawn.map((run) => `${line(run)}V100H${run[0][0]}z`).join("") }),
-    h("path.line", { d: drawn.map(line).join("") }));
+    h("path.line", { d: drawn.map(line).join("") }),
+    h("path.line.alone", { d: drawn.filter((run) => run.length === 1).map(line).join("") }));
 }
 
 const canvas = (...children) => h("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" }, children);

@@ -119,6 +119,12 @@ export function asked(address, { everyMs = ASK_MS, all = false } = {}) {
   return Object.assign(answers.get(address), { drawing, everyMs, all });
 }
 
+// Why what is shown may be out of date; "" when it is not.
+export function doubt() {
+  const failed = [...answers.values()].find((answer) => answer.data && answer.problem);
+  return state.problem || (leaderless() ? "no scheduler leads" : (failed?.problem.message ?? ""));
+}
+
 async function ask(address, answer) {
   answer.due = Infinity;
   try {

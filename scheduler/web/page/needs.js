@@ -112,13 +112,15 @@ export function needList(all) {
   return all.length > 0 && h("ul.needs", all.map((need, i) => {
     const more = (i < EXPLAINED_MAX && EXPLAINERS.get(need.kind)?.(need)) || {};
     const cure = more.command ?? need.command;
-    const notes = [need.since_ms > 0 && `for ${format.age(need.since_ms)}`, need.taken_by && `taken by ${need.taken_by}`];
+    const notes = [
+      need.since_ms > 0 && `for ${format.age(need.since_ms)}`,
+      need.taken_by && `taken by ${need.taken_by}`,
+      need.kind === "dead_letters" && h("a.inline", { href: route.to("invocations", "", { state: "dead", function: need.object }) }, "list them"),
+    ];
     return h("li.need", { key: `${need.kind}/${need.object}`, class: need.tone },
       h("div",
-        h("h3", titleOf(need), h("small", notes.filter(Boolean).map((note) => ` · ${note}`))),
-        (more.lines ?? [need.text]).map((line) => h("p", linked(line))),
-        need.kind === "dead_letters" &&
-          h("p", h("a.inline", { href: route.to("invocations", "", { state: "dead", function: need.object }) }, "Show them"))),
+        h("h3", titleOf(need), h("small", notes.filter(Boolean).map((note) => [" · ", note]))),
+        (more.lines ?? [need.text]).map((line) => h("p", linked(line)))),
       cure && command(cure));
   }));
 }

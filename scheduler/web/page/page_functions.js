@@ -121,8 +121,9 @@ export function oneFunction({ name, needs }) {
       ["Queued", format.count(f.queued), "calls", durable]),
     h("div.columns",
       h("div.stack",
-        steps && h("div.card", usage.callsChart(steps), usage.durationChart(steps), usage.queueChart(steps)),
+        steps && h("div.card", usage.callsChart(steps), usage.durationChart(steps)),
         logCard(f.name, instances),
+        steps && h("div.card", usage.queueChart(steps)),
         parts.card("Instances", null, instances && instanceTable(instances, { title: "Node", cell: (i) => parts.nodeLink(i.node) }))),
       h("div.stack", parts.whyCard(f.name), startsCard(instances), revisionsCard(f.name), settingsCard(f))),
   ];

@@ -49,7 +49,7 @@ export function invocationList({ filters, functions }) {
   ];
   const redrive = only === "dead" && rows?.length > 0 && rows[0].function === name && `skep dead redrive --function ${name}`;
   return [
-    parts.heading("Invocations", { below: "Durable ones, the newest first. Calls leave no record.", commands: [redrive] }),
+    parts.heading("Invocations", { below: "Durable ones, the newest first. Calls are not listed.", commands: [redrive] }),
     parts.toolbar(
       parts.chips("state", [["", "all"], ["queued", "queued"], ["delayed", "delayed"], ["running", "running", count("durable_running")],
         ["dead", "dead letters", count("dead")], ["done", "done"], ["canceled", "canceled"]]),

@@ -64,11 +64,12 @@ export function nodeList({ filters }) {
 }
 
 function gpusCard(gpus) {
+  const linked = parts.linker();
   const known = (value, text) => (value === undefined || value === null ? format.NOTHING : text(value));
   return gpus.length > 0 && parts.card("GPUs", null, parts.table("GPUs", [
     { title: "GPU", cell: (g) => h("span", { title: g.uuid }, `${g.gpu} `, h("small", g.mig_profile || g.model)) },
     { title: "Health", cell: (g) => [parts.badge(g.health === "ok" ? "good" : "bad", g.health), h("small", ` ${g.why || g.dirty}`)] },
-    { title: "Used by", cell: (g) => g.used_by || format.NOTHING },
+    { title: "Used by", cell: (g) => linked(g.used_by || format.NOTHING) },
     { title: "Busy", class: "number wide", cell: (g) => known(g.busy_percent, (n) => `${n} %`) },
     { title: "Memory", class: "number wide", cell: (g) => known(g.memory_used_bytes, format.bytes) },
   ], gpus, (g) => g.uuid));

@@ -15,7 +15,7 @@ const DECISIONS_SHOWN = 7;
 function needsYou(needs, filters) {
   const shown = filters.needs === "all" ? needs : needs?.slice(0, NEEDS_SHOWN);
   const well = live.topic("alerts").denied ? "Your functions are well." : "The cluster and its functions are well.";
-  const sure = !live.leaderless() && !live.state.problem;
+  const sure = !live.doubt();
   return h("section", { key: "needs", "aria-label": "Needs you" },
     h("h2.section", "Needs you ", needs?.length > 0 && h("span.bad.toned", format.count(needs.length))),
     needs ? needList(shown) : missing({}),

@@ -118,7 +118,8 @@ export function callsChart(steps) {
 }
 
 export function durationChart(steps) {
-  const values = (field) => steps.map((step) => step[field] || null);
+  // Until a call has ended in the newest step, the one before speaks for it.
+  const values = (field) => steps.map((step, i) => step[field] || (i === steps.length - 1 && steps[i - 1][field]) || null);
   return chart({ title: "Duration", times: timesOf(steps), format: format.duration, least: 1000, low: true, series: [
     { name: "p99", tone: "info", values: values("p99_us") },
     { name: "median", tone: "good", values: values("p50_us") },

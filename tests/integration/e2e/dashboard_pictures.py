@@ -24,7 +24,7 @@ def handle(payload):
 """
 # What each prints, how long it takes, and its calls a second.
 FUNCTIONS = {"invoice-pdf": ("render invoice", 0.08, 2), "thumbnail": ("resize picture", 0.01, 4), "maps/geocode": ("look up address", 0.003, 6)}
-SHOTS = (("overview", "#/", 1280, 900, "light"), ("function", "#/functions/invoice-pdf", 1280, 1040, "dark"), ("phone", "#/", 390, 780, "light"))
+SHOTS = (("overview", "#/", 1280, 1180, "light"), ("function", "#/functions/invoice-pdf", 1280, 1180, "dark"), ("phone", "#/", 390, 780, "light"))
 
 
 def deploy(cluster: Cluster, name: str, failing: float = 0) -> None:
@@ -50,7 +50,7 @@ def stage(cluster: Cluster, folder: str, seconds: float) -> None:
     for name in FUNCTIONS:
         deploy(cluster, name)
     with ThreadPoolExecutor() as pool:
-        loads = [pool.submit(load, web, name, seconds + 20) for name in FUNCTIONS]
+        loads = [pool.submit(load, web, name, seconds + 40) for name in FUNCTIONS]
         time.sleep(seconds * 0.75)
         deploy(cluster, "invoice-pdf", failing=0.25)
         cluster.skep("node", "cordon", "n2", "--reason", "a new disk")
@@ -73,7 +73,7 @@ def stage(cluster: Cluster, folder: str, seconds: float) -> None:
 def main() -> None:
     if len(sys.argv) not in (2, 3):
         sys.exit(__doc__)
-    cluster = Cluster(schedulers=3, agents=2)
+    cluster = Cluster(schedulers=1, agents=2)
     try:
         cluster.start()
         stage(cluster, sys.argv[1], float(sys.argv[2]) if len(sys.argv) == 3 else 900)
