@@ -155,8 +155,10 @@ static const char *read_help(struct pass *p, const char *line, const char *at)
     if (p->name[0] != '\0' && !p->typed) {
         return "TYPE is missing before it";
     }
-    if (size > METRICS_NAME_BYTES_MAX || strncmp(at, "skep_", 5) != 0 ||
-        strncmp(at, METRICS_MERGE_RESERVED, strlen(METRICS_MERGE_RESERVED)) == 0) {
+    /* The leader and skep-web add families of their own to the result. */
+    const char *name = at;
+    if (size > METRICS_NAME_BYTES_MAX || !skip(&name, "skep_") || skip(&name, "daemon") ||
+        skip(&name, "web_")) {
         return "no daemon has a metric of this name";
     }
     memcpy(p->name, at, size);

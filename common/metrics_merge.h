@@ -11,9 +11,6 @@
 #include "common/buffer.h"
 #include "common/status.h"
 
-/* Families that begin so are the gatherer's own. */
-#define METRICS_MERGE_RESERVED "skep_daemon"
-
 /* All zeros but bytes_max is an empty one. */
 struct metrics_merge {
     size_t bytes_max; /* of what is printed */

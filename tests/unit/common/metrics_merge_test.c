@@ -90,6 +90,7 @@ static void a_bad_text_is_refused_whole_and_names_its_line(void **state)
         A "# TYPE skep_a gauge\n",
         A "# HELP up Up.\n",
         A "# HELP skep_daemon_up Up.\n",
+        A "# HELP skep_web_streams Streams.\n",
         A "\n",
     };
     struct metrics_merge m = {.bytes_max = 4096};
