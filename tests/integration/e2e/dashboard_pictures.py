@@ -39,6 +39,7 @@ def load(web: dict[str, str], name: str, seconds: float) -> None:
     while time.monotonic() < until:
         connection.request("POST", f"/api/v1/namespaces/{space or 'default'}/functions/{own}/call", "1", {"Authorization": f"Bearer {web['token']}"})
         connection.getresponse().read()
+        # lint: allow sleep-in-test: the pace of the load
         time.sleep(1 / FUNCTIONS[name][2] / (1 + 0.4 * math.sin(time.monotonic() / (3 * len(name)))))
     connection.close()
 
@@ -51,18 +52,18 @@ def stage(cluster: Cluster, folder: str, seconds: float) -> None:
         deploy(cluster, name)
     with ThreadPoolExecutor() as pool:
         loads = [pool.submit(load, web, name, seconds + 40) for name in FUNCTIONS]
-        time.sleep(seconds * 0.75)
+        time.sleep(seconds * 0.75)  # lint: allow sleep-in-test: the charts fill
         deploy(cluster, "invoice-pdf", failing=0.25)
         cluster.skep("node", "cordon", "n2", "--reason", "a new disk")
         cluster.deploy_python("embed", "def handle(payload): pass\n", resources="{memory: 8Ti}", scaling="{min: 1}")
-        time.sleep(seconds * 0.25)
+        time.sleep(seconds * 0.25)  # lint: allow sleep-in-test: the charts fill
         browser = Browser(os.path.join(cluster.folder, "browser"))
         try:
             browser.open(f"{web['url']}/#token={web['token']}")
             for name, address, width, height, scheme in SHOTS:
                 browser.screen(width, height, scheme)
                 browser.script("location.hash = arguments[0]", address)
-                time.sleep(2)
+                browser.shows("main", "It began with revision", "Calls a second", "FileNotFoundError" if name == "function" else "the cheapest change")
                 browser.picture(os.path.join(folder, f"{name}.webp"))
         finally:
             browser.close()
