@@ -3,7 +3,8 @@
  *
  *     forward -> the token is looked up, each time -> its session -> the gate -> the receiver
  *
- * Only the leader judges tokens. A forward that is malformed is answered and closes nothing: the link carries other people. */
+ * Only the leader judges tokens. A forward that is malformed is answered and closes nothing: the
+ * link carries other people. */
 #include "common/mem.h"
 #include "common/store/digest.h"
 #include "scheduler/api/roles.h"

@@ -481,8 +481,8 @@ static void remove_now(struct change_job *job)
     }
 }
 
-/* Who is removed may be the last to have a payload or audit records: this scheduler fetches what it lacks first. One
- * that is not connected gives nothing any more. */
+/* Who is removed may be the last to have a payload or audit records: this scheduler fetches what it
+ * lacks first. One that is not connected gives nothing any more. */
 static void remove_member(struct change_job *job)
 {
     struct server *s = job->server;

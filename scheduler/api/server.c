@@ -237,8 +237,8 @@ uint16_t server_port(const struct server *s)
     return s->port;
 }
 
-/* ---- Stopping: counts are committed -> leadership is handed over -> links -> replica -> payloads -> timers -> free
- * ---- */
+/* ---- Stopping: counts are committed -> leadership is handed over -> links -> replica -> payloads
+ * -> timers -> free ---- */
 
 static void on_timer_closed(uv_handle_t *handle)
 {

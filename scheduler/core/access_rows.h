@@ -1,7 +1,7 @@
 /* The access table: a row for each message, question and action of a user. The gate (gate.h)
  * judges by it, and it is the one place that knows their names: receivers know a question or an
- * action by the constant that its row makes, and roles.c lets users send the messages of these rows.
- * What has no row has no constant.
+ * action by the constant that its row makes, and roles.c lets users send the messages of these
+ * rows. What has no row has no constant.
  *
  *     A(CONSTANT, name, permission, object, audit)
  *

@@ -357,7 +357,8 @@ static void would_refuse(struct core *c, struct peer *p, const struct asker *k,
     for (size_t i = 0; i < r->count; i++) {
         const struct request one = {.row = r->row, .demands = {r->demands[i]}, .count = 1};
         const struct demand *d = demand_unmet(k, &one);
-        /* What is uploaded, or asked of an invocation that is there, has a demand that says more. */
+        /* What is uploaded, or asked of an invocation that is there, has a demand that says
+         * more. */
         if (d == NULL ||
             (d->somewhere &&
              (r->job != NULL || (d->rights != RIGHTS_ALL && (d->rights & (d->rights - 1)) != 0)))) {

@@ -181,7 +181,8 @@ extern const struct access_scope access_cluster;
 /* INVALID, LIMIT. Whether the namespace exists is not asked. */
 NODISCARD struct status access_scope_parse(const char *text, struct access_scope *out,
                                            struct errmsg *msg);
-/* The scope of a function or secret. Any text is taken: what is no name lies in no scope but the cluster. */
+/* The scope of a function or secret. Any text is taken: what is no name lies in no scope but the
+ * cluster. */
 struct access_scope access_scope_of(const char *name);
 /* The namespace of a function's scope; any other scope itself. */
 struct access_scope access_scope_namespace(const struct access_scope *s);

@@ -143,7 +143,8 @@ static uint64_t binding_id(const struct catalog *c)
     }
 }
 
-/* The binding that it repeats goes, unless that lasts longer. An until_ms less one wraps around, so that "no end" is the latest. */
+/* The binding that it repeats goes, unless that lasts longer. An until_ms less one wraps around, so
+ * that "no end" is the latest. */
 static void binding_make(struct catalog *c, const char *user, const struct gift *g,
                          const char *actor, const char *reason)
 {

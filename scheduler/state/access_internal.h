@@ -1,4 +1,5 @@
-/* What the files of access share, and what catalog.c asks of them. Nothing outside scheduler/state includes this. */
+/* What the files of access share, and what catalog.c asks of them. Nothing outside scheduler/state
+ * includes this. */
 #ifndef SCHEDULER_STATE_ACCESS_INTERNAL_H
 #define SCHEDULER_STATE_ACCESS_INTERNAL_H
 
@@ -30,7 +31,8 @@ struct access_loss {
     const struct access_user *user;      /* all of him */
     const struct access_user *emergency; /* that mark alone */
 };
-/* CONFLICT in mode enforce, when fewer than ACCESS_KEEPERS_MIN would be left, and fewer than now. */
+/* CONFLICT in mode enforce, when fewer than ACCESS_KEEPERS_MIN would be left, and fewer than
+ * now. */
 struct status access_keepers_check(const struct catalog *c, const struct access_loss *loss,
                                    struct errmsg *msg);
 

@@ -57,7 +57,8 @@ const char *access_mode_name(uint32_t mode)
     return mode == ACCESS_ENFORCE ? "enforce" : mode == ACCESS_REPORT ? "report" : "off";
 }
 
-/* ---- Roles. Commands are judged by them when they are applied: a change needs a new version of the cluster. ---- */
+/* ---- Roles. Commands are judged by them when they are applied: a change needs a new version of
+ * the cluster. ---- */
 
 #define VIEWER (MAY(FUNCTION_READ) | MAY(CLUSTER_READ) | MAY(METRICS_READ))
 #define INVOKER (VIEWER | MAY(FUNCTION_CALL) | MAY(INVOCATION_SPAWN))

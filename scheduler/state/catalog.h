@@ -126,7 +126,8 @@ void catalog_close(struct catalog *c);
 struct status catalog_apply(struct catalog *c, uint64_t index, const struct command *cmd,
                             struct errmsg *msg);
 
-/* No functions, secrets or durable invocations: nothing to back up, and a backup can be restored. */
+/* No functions, secrets or durable invocations: nothing to back up, and a backup can be
+ * restored. */
 bool catalog_is_empty(const struct catalog *c);
 struct catalog_function *catalog_function_find(const struct catalog *c, const char *name);
 struct catalog_revision *catalog_revision_find(const struct catalog_function *f,

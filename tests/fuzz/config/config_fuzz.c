@@ -1,5 +1,5 @@
-/* The configuration files of the scheduler, the agent, skep-web and the command line, all from the same
- * bytes. */
+/* The configuration files of the scheduler, the agent, skep-web and the command line, all from the
+ * same bytes. */
 #include "common/check.h"
 #include "common/config/config_web.h"
 
