@@ -238,9 +238,14 @@ void core_alerts(struct core *c, struct core_time now,
     }
 }
 
-static void alert_row(struct table *t, enum alert_kind kind, const struct alert *a)
+static void alert_row(const struct core *c, struct table *t, enum alert_kind kind,
+                      const struct alert *a)
 {
-    char id[ALERT_ID_BYTES] = "";
+    char id[ALERT_ID_BYTES] = "", text[ALERT_TEXT_BYTES];
+    memcpy(text, a->text, sizeof text);
+    if (kind == ALERT_START_FAILS) {
+        gate_cut_words(c, a->object, text);
+    }
     if (a->object[0] != '\0') {
         (void)snprintf(id, sizeof id, "%s/%s", kinds[kind].name, a->object);
     }
@@ -250,7 +255,7 @@ static void alert_row(struct table *t, enum alert_kind kind, const struct alert 
     put(t, "object", VALUE_TEXT, a->object);
     put_number(t, "since_ms", a->since_ms);
     put_number(t, "count", a->count);
-    put(t, "text", VALUE_TEXT, a->text);
+    put(t, "text", VALUE_TEXT, text);
     put(t, "command", VALUE_TEXT, a->command);
     put(t, "taken_by", VALUE_TEXT, a->taken_by);
     put_number(t, "taken_ms", a->taken_ms);
@@ -263,14 +268,14 @@ void alerts_list(struct core *c, struct table *t)
     for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
         for (const struct alert *a = s->of_kind[kind]; a != NULL; a = a->hh.next) {
             if (has_lasted(kind, a->since_us, t->now)) {
-                alert_row(t, kind, a);
+                alert_row(c, t, kind, a);
             }
         }
         if (s->more[kind] > 0 && shown_count(s, kind, t->now) > 0) {
             struct alert rest = {.count = s->more[kind]};
             (void)snprintf(rest.text, sizeof rest.text, "%llu more of the kind %s are not listed",
                            (unsigned long long)rest.count, kinds[kind].name);
-            alert_row(t, kind, &rest);
+            alert_row(c, t, kind, &rest);
         }
     }
 }

@@ -251,7 +251,7 @@ void calls_expire(struct core *c, struct core_time now, struct attempt *a)
 {
     struct function_state *f = a->function;
     char text[2 * REASON_BYTES_MAX], obstacle[REASON_BYTES_MAX];
-    trial_obstacle(f, obstacle, sizeof obstacle);
+    trial_obstacle(c, f, obstacle, sizeof obstacle);
     (void)snprintf(text, sizeof text,
                    "the deadline passed while the call waited for an instance%s; see skep why "
                    "%s%s%s%s",

@@ -94,10 +94,23 @@ bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j
                        (MAY(PAYLOAD_READ) | (is_own(p, j) ? MAY(INVOCATION_SPAWN) : 0))) != 0;
 }
 
+bool gate_reads_words(const struct core *c, const char *function)
+{
+    const struct access_scope scope = access_scope_of(function);
+    return gate_may(c, MAY(PAYLOAD_READ) | MAY(LOG_READ), &scope);
+}
+
+void gate_cut_words(const struct core *c, const char *function, char *text)
+{
+    char *quote = strstr(text, ": ");
+    if (quote != NULL && !gate_reads_words(c, function)) {
+        *quote = '\0';
+    }
+}
+
 bool gate_reads_error(const struct core *c, const struct job *j)
 {
-    const struct access_scope scope = access_scope_of(j->function->name);
-    return gate_may(c, MAY(PAYLOAD_READ) | MAY(LOG_READ), &scope) || is_own(c->gate.asker, j);
+    return gate_reads_words(c, j->function->name) || is_own(c->gate.asker, j);
 }
 
 /* ---- What a request needs ---- */

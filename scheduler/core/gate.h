@@ -33,6 +33,10 @@ bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j
 /* Whether the user whose message is being handled may read its key and its error, in which its
  * input may show. */
 bool gate_reads_error(const struct core *c, const struct job *j);
+/* The same of a function's own words: errors and lines of its log that other texts quote. */
+bool gate_reads_words(const struct core *c, const char *function);
+/* For who may not read those, ends the text at its first ": ", behind which they may stand. */
+void gate_cut_words(const struct core *c, const char *function, char *text);
 
 /* Goes on with a request that was held: judges it again, then hands it to core_env.admitted. */
 void gate_resume(struct core *c, struct core_time now, uint64_t peer, const struct message *m);

@@ -95,7 +95,10 @@ static struct status ask_instances(const struct core *c, const struct query *q, 
         put_digest(t, "revision", &i->side->id);
         put_number(t, "gpus", i->gpus);
         put(t, "origin", VALUE_TEXT, i->start.origin);
-        put(t, "origin_why", VALUE_TEXT, i->start.why);
+        char why[sizeof i->start.why];
+        memcpy(why, i->start.why, sizeof why);
+        gate_cut_words(c, i->function->name, why);
+        put(t, "origin_why", VALUE_TEXT, why);
     }
     return status_ok();
 }

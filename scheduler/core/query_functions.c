@@ -43,12 +43,12 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     enum trial_state state = trial_state(c, t->now, f);
     put(t, "start", VALUE_TEXT, states[state]);
     char obstacle[REASON_BYTES_MAX];
-    trial_obstacle(f, obstacle, sizeof obstacle);
+    trial_obstacle(c, f, obstacle, sizeof obstacle);
     put(t, "start_why", VALUE_TEXT, obstacle);
     if (k->failed_count > 0) {
         put_digest(t, "failed_revision", &k->failed);
         put_number(t, "failed_starts", k->failed_count);
-        put(t, "failed_why", VALUE_TEXT, k->words);
+        put(t, "failed_why", VALUE_TEXT, trial_words(c, f));
     }
     if (f->handover.old_serves && f->handover.old > 0) {
         put_digest(t, "serving_revision", &f->handover.revision);

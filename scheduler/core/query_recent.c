@@ -134,12 +134,11 @@ static void put_usage(struct table *t, const struct usage_steps *steps)
 static void put_obstacles(const struct core *c, struct table *t, const struct function_state *f,
                           bool fails)
 {
-    const struct access_scope scope = access_scope_of(f->name);
     char obstacle[REASON_BYTES_MAX] = "";
     bool pending = f->pending_us != 0;
     /* The words of a failed start are the function's own. */
-    if (pending || gate_may(c, MAY(LOG_READ) | MAY(PAYLOAD_READ), &scope)) {
-        trial_obstacle(f, obstacle, sizeof obstacle);
+    if (pending || gate_reads_words(c, f->name)) {
+        trial_obstacle(c, f, obstacle, sizeof obstacle);
     }
     put_number(t, "scale_max", f->current->spec.scale_max);
     put_number(t, "durable_waiting", f->jobs->waiting);

@@ -25,16 +25,27 @@ static const char *sandbox_of(const struct snapshot_report *s)
     return "";
 }
 
+/* An instance that was not restored, or not frozen, leaves its last words here. */
+static bool quotes(const struct snapshot_report *s)
+{
+    return s != NULL && (s->state == SNAPSHOT_REFUSED || s->state == SNAPSHOT_QUARANTINED);
+}
+
 static void snapshot_row(const struct core *c, struct table *t, const struct node *n,
                          const struct snapshot_report *s)
 {
+    char why[SNAPSHOT_TEXT_BYTES];
+    (void)snprintf(why, sizeof why, "%s", s->why);
+    if (quotes(s)) {
+        gate_cut_words(c, s->function, why);
+    }
     row_begin_by(t, n->name);
     put(t, "function", VALUE_TEXT, s->function);
     put_digest(t, "revision", &s->revision);
     put_bool(t, "current", is_current(c, s));
     put(t, "node", VALUE_TEXT, n->name);
     put(t, "state", VALUE_TEXT, snapshot_state_name(s->state));
-    put(t, "why", VALUE_TEXT, s->why);
+    put(t, "why", VALUE_TEXT, why);
     put_number(t, "memory_bytes", s->memory_bytes);
     put_number(t, "stored_bytes", s->stored_bytes);
     put_number(t, "made_ms", s->made_ms);
@@ -153,6 +164,9 @@ struct status ask_snapshot_why(const struct core *c, const struct query *q, stru
             (void)snprintf(why, sizeof why, "the node takes no instances now");
         } else if (!offers) {
             explain_cold(n, r, why, sizeof why);
+        }
+        if (quotes(node_snapshot_find(n, &r->id))) {
+            gate_cut_words(c, f->name, why);
         }
         row_begin_by(t, n->name);
         put(t, "function", VALUE_TEXT, f->name);

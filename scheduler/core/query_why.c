@@ -51,7 +51,7 @@ static void why_invocation(const struct core *c, const char *name, struct table 
     char text[2 * REASON_BYTES_MAX], obstacle[REASON_BYTES_MAX] = "";
     const struct function_state *f = function_state_find(c, j->function->name);
     if (f != NULL) {
-        trial_obstacle(f, obstacle, sizeof obstacle);
+        trial_obstacle(c, f, obstacle, sizeof obstacle);
     }
     if (j->running != NULL) {
         (void)snprintf(text, sizeof text, "attempt %u runs on %s", j->running->attempt,
@@ -88,6 +88,7 @@ static void why_instance(const struct core *c, const char *name, struct table *t
     struct start_phase phases[STARTS_PHASES_MAX];
     char origin[REASON_BYTES_MAX], took[REASON_BYTES_MAX], text[2 * REASON_BYTES_MAX + 64];
     start_origin(i, origin, sizeof origin);
+    gate_cut_words(c, i->function->name, origin);
     start_print(phases, start_phases(i, 0, phases), took, sizeof took);
     (void)snprintf(text, sizeof text, "an instance of %s on %s, %s: %s", i->function->name,
                    i->node->name, origin, took);
@@ -168,15 +169,13 @@ static bool subject_shows(const struct core *c, const char *name)
 static bool entry_text(const struct core *c, const struct journal_entry *e,
                        char out[REASON_BYTES_MAX])
 {
-    const struct access_scope scope = access_scope_of(e->function);
     if (e->function[0] == '\0' ? !gate_may(c, MAY(CLUSTER_READ), &access_cluster)
                                : !gate_sees(c, e->function)) {
         return false;
     }
     memcpy(out, e->text, sizeof e->text);
-    char *quote = e->quotes ? strstr(out, ": ") : NULL;
-    if (quote != NULL && !gate_may(c, MAY(LOG_READ) | MAY(PAYLOAD_READ), &scope)) {
-        *quote = '\0';
+    if (e->quotes) {
+        gate_cut_words(c, e->function, out);
     }
     return true;
 }

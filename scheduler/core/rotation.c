@@ -179,8 +179,8 @@ void rotation_held(struct core *c, struct core_time now, uint64_t peer,
     } else if (!r->outdated) {
         r->outdated = true;
         i->function->outdated++;
-        journal_add(c, now, i->function->name,
-                    "an instance on %s has an old secret: it is replaced", i->node->name);
+        journal_of(c, now, ABOUT(.function = i->function->name),
+                   "an instance on %s has an old secret: it is replaced", i->node->name);
         instance_changed(c, i);
         handover_update(c, now, i->function);
     }

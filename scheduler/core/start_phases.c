@@ -99,7 +99,9 @@ size_t start_waited(struct core *c, struct core_time now, const struct attempt *
     id_format(i->id, INSTANCE_PREFIX, instance);
     start_origin(i, origin, sizeof origin);
     start_print(out, count, phases, sizeof phases);
-    journal_of(c, now, ABOUT(.function = w->function->name, .subject = invocation),
+    journal_of(c, now,
+               ABOUT(.function = w->function->name, .subject = invocation,
+                     .quotes = i->start.why[0] != '\0'),
                "waited for %s of %s on %s (%s): %s", instance, w->function->name, i->node->name,
                origin, phases);
     return count;

@@ -180,7 +180,7 @@ static void on_back(void *data, struct status s, const char *message, uint64_t i
     digest_format(&w->from, from);
     digest_format(&w->to, to);
     if (f != NULL && status_is_ok(s)) {
-        journal_of(c, c->applying, ABOUT(.function = w->function),
+        journal_of(c, c->applying, ABOUT(.function = w->function, .quotes = true),
                    "back to revision %.*s, which served before: %.*s did not start: %s", SHOWN, to,
                    SHOWN, from, f->trial.words);
     } else if (f != NULL) {
@@ -223,7 +223,13 @@ void trial_tick(struct core *c, struct core_time now, struct function_state *f)
 
 /* ---- For people ---- */
 
-void trial_obstacle(const struct function_state *f, char *out, size_t out_size)
+const char *trial_words(const struct core *c, const struct function_state *f)
+{
+    return gate_reads_words(c, f->name) ? f->trial.words : "to see why takes log.read";
+}
+
+void trial_obstacle(const struct core *c, const struct function_state *f, char *out,
+                    size_t out_size)
 {
     const struct trial *t = &f->trial;
     bool failed = f->side->ready == 0 && t->failed_count > 0 && f->current != NULL &&
@@ -234,7 +240,7 @@ void trial_obstacle(const struct function_state *f, char *out, size_t out_size)
         (void)snprintf(out, out_size, "the last start was refused: %s", f->side->refused_why);
     } else {
         (void)snprintf(out, out_size, "%s%s", failed ? "the last start failed: " : "",
-                       failed ? t->words : "");
+                       failed ? trial_words(c, f) : "");
     }
 }
 

@@ -37,7 +37,10 @@ void trial_tick(struct core *c, struct core_time now, struct function_state *f);
 /* What became of the start of the current revision, for people and `skep deploy`. */
 enum trial_state { TRIAL_IDLE, TRIAL_STARTING, TRIAL_WAITING, TRIAL_READY, TRIAL_FAILED };
 /* Why no instance has started lately; empty: nothing has kept one from it. */
-void trial_obstacle(const struct function_state *f, char *out, size_t out_size);
+void trial_obstacle(const struct core *c, const struct function_state *f, char *out,
+                    size_t out_size);
+/* Why the last start failed, as far as who asks may read it. */
+const char *trial_words(const struct core *c, const struct function_state *f);
 enum trial_state trial_state(const struct core *c, struct core_time now,
                              const struct function_state *f);
 

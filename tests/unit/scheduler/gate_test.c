@@ -443,6 +443,31 @@ static void an_emergency_is_an_alert(void **state)
     expect_records(w, "kind=emergency object=nobody");
 }
 
+static void why_a_start_failed_is_told_to_readers_of_the_log_alone(void **state)
+{
+    struct world *w = *state;
+    char id[ID_STRING_BYTES];
+    grant(w, "nobody", "operator", "cluster");
+    user_spawn(w, ALICE, 3, &(struct spawn){.function = "a/f"});
+    for (unsigned instance = 2; instance < 5; instance++) {
+        world_run(w, 2100);
+        agent_ended(w, 1, instance, STATUS_CRASHED, "exit 1: last-words");
+    }
+    id_format(invocation_n(w, 3), INVOCATION_PREFIX, id);
+    const char *const names[] = {"", "a/f", id};
+    unsigned told = 0;
+    for (size_t n = 0; n < COUNT(names) * COUNT(questions); n++) {
+        const char *what = questions[n / COUNT(names)], *name = names[n % COUNT(names)];
+        (void)ask(w, NOBODY, what, name);
+        if (strstr(w->records, "last-words") != NULL) {
+            fail_msg("%s: %s", what, w->records);
+        }
+        (void)ask(w, ALICE, what, name);
+        told += strstr(w->records, "last-words") != NULL;
+    }
+    assert_in_range(told, 8, 20);
+}
+
 #define WITH(begin, test) cmocka_unit_test_setup_teardown(test, begin, world_teardown)
 
 int main(void)
@@ -461,6 +486,7 @@ int main(void)
         WITH(setup, a_caller_cancels_his_own_call_alone),
         WITH(setup_founding, a_new_cluster_is_open_to_nobody_else_before_it_has_its_roots),
         WITH(setup, an_emergency_is_an_alert),
+        WITH(setup, why_a_start_failed_is_told_to_readers_of_the_log_alone),
     };
     return cmocka_run_group_tests_name("gate", tests, NULL, NULL);
 }
