@@ -356,6 +356,10 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     if (cmd->type == COMMAND_NODE_REMOVE && status_is_ok(s)) {
         node_removed(c, now, cmd->command_node_remove.name);
     }
+    if (cmd->type == COMMAND_NAMESPACE_END && status_is_ok(s)) {
+        journal_forget(c, cmd->command_namespace_end.name);
+        instances_forget(c, cmd->command_namespace_end.name);
+    }
     if (cmd->type == COMMAND_SECRET_PUT && status_is_ok(s)) {
         rotation_begin(c, cmd->command_secret_put.name);
     }

@@ -364,6 +364,17 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
     }
 }
 
+void instances_forget(struct core *c, const char *space)
+{
+    for (size_t k = 0; k < INSTANCE_PASTS_MAX; k++) {
+        struct name own;
+        qname_namespace(c->pasts[k].function, &own);
+        if (strcmp(own.text, space) == 0) {
+            c->pasts[k].function[0] = '\0';
+        }
+    }
+}
+
 const char *instance_function_name(const struct core *c, struct id128 id)
 {
     const struct instance *i = instance_find(c, id);

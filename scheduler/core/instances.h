@@ -106,5 +106,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
 void instances_clear(struct core *c);
 /* The function of an instance that runs, or is one of the last that ended; "" of any other. */
 const char *instance_function_name(const struct core *c, struct id128 id);
+/* Those that have ended in a namespace that is deleted are no longer of its name. */
+void instances_forget(struct core *c, const char *space);
 
 #endif

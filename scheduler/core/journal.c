@@ -71,6 +71,17 @@ void journal_of(struct core *c, struct core_time now, struct journal_about about
     entry_put(c, now, about.subject != NULL ? about.subject : about.function, &about, text);
 }
 
+void journal_forget(struct core *c, const char *space)
+{
+    for (size_t i = 0; i < CORE_JOURNAL_MAX; i++) {
+        struct name own;
+        qname_namespace(c->journal.entries[i].function, &own);
+        if (strcmp(own.text, space) == 0) {
+            c->journal.entries[i] = (struct journal_entry){0};
+        }
+    }
+}
+
 const char *journal_other(const char *function, const char *other)
 {
     struct name own, his;

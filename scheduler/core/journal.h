@@ -33,6 +33,8 @@ void journal_of(struct core *c, struct core_time now, struct journal_about about
                 const char *format, ...) __attribute__((format(printf, 4, 5)));
 /* What an event of the function calls the other one. */
 const char *journal_other(const char *function, const char *other);
+/* Of a namespace that is deleted: whoever gets its name next reads none of its events. */
+void journal_forget(struct core *c, const char *space);
 /* An event of a node or of the cluster. An event that repeats is one entry, which counts. */
 void journal_add(struct core *c, struct core_time now, const char *subject, const char *format, ...)
     __attribute__((format(printf, 4, 5)));

@@ -325,12 +325,19 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
     }
     const struct access_binding *b = binding_giving(access_user_find(a, i.user), &i, now_ms);
     const struct access_token *k = access_token_find(a, i.user);
+    /* A refusal names a token's role and scope, which may be another namespace. */
+    bool hidden = strncmp(i.user, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0 &&
+                  strcmp(i.user, asker_name(c)) != 0 &&
+                  (k == NULL || !gate_may(c, MAY(ACCESS_READ), &k->scope));
     k = (access_token_rights(k, &i.scope, now_ms) & i.right) != 0 ? k : NULL;
     const char *role = b != NULL ? b->role->name : k != NULL ? k->role->name : "";
     const char *scope = b != NULL ? b->scope.text : k != NULL ? k->scope.text : "";
     struct errmsg why = {.text = ""};
     if (b != NULL || k != NULL) {
         (void)snprintf(why.text, sizeof why.text, "%s is %s in %s", i.user, role, scope);
+    } else if (hidden) {
+        (void)snprintf(why.text, sizeof why.text, "%s is no token that has it; see skep token list",
+                       i.user);
     } else {
         (void)access_refusal(a, i.user, i.right, &i.scope, now_ms, &why);
     }

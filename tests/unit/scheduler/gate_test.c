@@ -468,6 +468,35 @@ static void why_a_start_failed_is_told_to_readers_of_the_log_alone(void **state)
     assert_in_range(told, 8, 20);
 }
 
+static void a_token_of_another_namespace_is_not_described(void **state)
+{
+    struct world *w = *state;
+    assert_true(ask(w, OLGA, "access_can", "token.hidden-token log.read a"));
+    expect_records(w, "why=token.hidden-token is no token that has it;");
+    assert_true(ask(w, ALICE, "access_can", "token.hidden-token log.read a"));
+    expect_records(w, "invoker in hidden");
+}
+
+static void the_next_owner_of_a_name_learns_nothing_of_its_past(void **state)
+{
+    struct world *w = *state;
+    char id[ID_STRING_BYTES];
+    const struct message logs = {.type = MESSAGE_LOGS, .request = 7, .logs.selector = id};
+    assert_true(call(w, OLGA, 7, "a/f"));
+    world_run(w, 100);
+    agent_ended(w, 1, 2, STATUS_CRASHED, "last-words");
+    id_format(instance_n(w, 2), INSTANCE_PREFIX, id);
+    assert_true(pass(w, OLGA, &logs));
+    assert_true(ask(w, OLGA, "why", ""));
+    expect_records(w, "last-words");
+    ALICE_DOES(w, FUNCTION_DELETE, function_delete, .name = "a/f");
+    ALICE_DOES(w, NAMESPACE_END, namespace_end, .name = "a");
+    ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "nobody");
+    assert_false(pass(w, NOBODY, &logs));
+    assert_true(ask(w, NOBODY, "why", ""));
+    assert_null(strstr(w->records, "last-words"));
+}
+
 #define WITH(begin, test) cmocka_unit_test_setup_teardown(test, begin, world_teardown)
 
 int main(void)
@@ -487,6 +516,8 @@ int main(void)
         WITH(setup_founding, a_new_cluster_is_open_to_nobody_else_before_it_has_its_roots),
         WITH(setup, an_emergency_is_an_alert),
         WITH(setup, why_a_start_failed_is_told_to_readers_of_the_log_alone),
+        WITH(setup, a_token_of_another_namespace_is_not_described),
+        WITH(setup, the_next_owner_of_a_name_learns_nothing_of_its_past),
     };
     return cmocka_run_group_tests_name("gate", tests, NULL, NULL);
 }
