@@ -6,6 +6,7 @@
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/isolation.h"
 #include "scheduler/core/snapshot_orders.h"
+#include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/settings.h"
 
@@ -45,6 +46,20 @@ static struct status make_function_delete(const struct core *c, const struct adm
     return if_index_take(a, &out->command_function_delete.check_index, msg);
 }
 
+/* An earlier revision is no way back to a priority that was taken away. */
+static struct status priority_check(const struct core *c, const struct catalog_function *f,
+                                    const struct function_spec *to, struct errmsg *msg)
+{
+    const struct access_scope scope = access_scope_of(f->name);
+    if (spec_priority(to) <= MANIFEST_PRIORITY_DEFAULT ||
+        spec_priority(to) <= spec_priority(&catalog_current(f)->spec) ||
+        gate_may(c, MAY(PLACEMENT_PRIORITY), &scope)) {
+        return status_ok();
+    }
+    return access_refusal(&c->catalog.access, c->gate.asker->who.name.text, MAY(PLACEMENT_PRIORITY),
+                          &scope, core_wall_ms(c, c->gate.now), msg);
+}
+
 /* revision: a digest or a unique prefix of one; empty: the one before the current one. */
 static struct status make_function_rollback(const struct core *c, const struct admin *a,
                                             struct command *out, struct errmsg *msg)
@@ -81,6 +96,7 @@ static struct status make_function_rollback(const struct core *c, const struct a
     }
     const char *slash = strchr(out->by, '/'); /* ROLE/NAME */
     TRY(isolation_allow(&c->catalog, &found->spec, slash != NULL ? slash + 1 : "", msg));
+    TRY(priority_check(c, f, &found->spec, msg));
     out->type = COMMAND_FUNCTION_ROLLBACK;
     out->command_function_rollback =
         (struct command_function_rollback){.name = a->name, .revision = found->id};

@@ -239,16 +239,6 @@ static void demand_logs(const struct core *c, const struct asker *k, const char 
     r->object = r->named.text[0] == '\0' ? selector : r->named.text;
 }
 
-static uint32_t joiner_rights(const char *role)
-{
-    enum role parsed = ROLE_NONE;
-    (void)status_is_ok(role_parse(role, &parsed, NULL));
-    return parsed == ROLE_AGENT  ? MAY(NODE_CHANGE)
-           : parsed == ROLE_USER ? MAY(ACCESS_CHANGE)
-           : parsed == ROLE_WEB  ? MAY(MEMBER_CHANGE)
-                                 : MAY(MEMBER_JOIN);
-}
-
 static void request_fill(const struct core *c, const struct peer *p, const struct asker *k,
                          const struct message *m, struct request *r)
 {
@@ -278,8 +268,9 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
     case OBJECT_LOGS:
         demand_logs(c, k, m->logs.selector, r);
         break;
-    case OBJECT_JOINER:
-        demand(r, joiner_rights(arg_find(&m->admin, "role")), &access_cluster);
+    case OBJECT_JOINER: /* A certificate would outlive a token: no token has member.join. */
+        demand(r, p->by_token ? rights : access_joiner_rights(arg_find(&m->admin, "role")),
+               &access_cluster);
         break;
     }
 }

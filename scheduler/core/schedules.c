@@ -20,7 +20,6 @@
 
 /* LOOK_MS: so long ago a time may have come without anybody having looked. */
 enum { MISSED_MAX = 20000, PENDING_MAX = 256, LOOK_MS = 2000, KEY_BYTES = NAME_BYTES_MAX + 24 };
-#define TENANT "schedules"
 
 static void fired(void *data, struct status s, const char *message, uint64_t index)
 {
@@ -55,7 +54,7 @@ static void fire(struct core *c, struct core_time now, const struct catalog_func
         .by = "",
         .command_spawn = {.invocation = core_new_id(c, now),
                           .function = f->name,
-                          .tenant = TENANT,
+                          .tenant = JOB_SCHEDULES_TENANT,
                           .key = key,
                           .payload = k->payload,
                           .payload_bytes = k->payload.size,
@@ -150,7 +149,8 @@ static uint64_t last_ended_ms(const struct core *c, const struct catalog_functio
 {
     char key[KEY_BYTES];
     key_write(k, jobs_last_fired(&c->catalog.jobs, f->name, k->name), key);
-    const struct command_spawn s = {.function = f->name, .tenant = TENANT, .key = key};
+    const struct command_spawn s = {
+        .function = f->name, .tenant = JOB_SCHEDULES_TENANT, .key = key};
     const struct job *j = jobs_spawned_before(&c->catalog.jobs, &s);
     *last = j;
     if (j == NULL || j->state == INVOCATION_QUEUED) {

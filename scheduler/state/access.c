@@ -287,6 +287,16 @@ bool access_use_allowed(const struct access *a, const struct access_use *use, ui
                                           : (access_rights(u, &use->key.scope, at_ms) & right) != 0;
 }
 
+uint32_t access_joiner_rights(const char *role)
+{
+    enum role parsed = ROLE_NONE;
+    (void)status_is_ok(role_parse(role, &parsed, NULL));
+    return parsed == ROLE_AGENT  ? MAY(NODE_CHANGE)
+           : parsed == ROLE_USER ? MAY(ACCESS_CHANGE)
+           : parsed == ROLE_WEB  ? MAY(MEMBER_CHANGE)
+                                 : MAY(MEMBER_JOIN);
+}
+
 uint32_t access_token_rights(const struct access_token *k, const struct access_scope *scope,
                              uint64_t at_ms)
 {

@@ -214,6 +214,8 @@ uint32_t access_rights(const struct access_user *u, const struct access_scope *s
                        uint64_t at_ms);
 /* Whether he has one of those rights in any scope. */
 bool access_somewhere(const struct access_user *u, uint32_t rights, uint64_t at_ms);
+/* What it takes, in the cluster, to let somebody join in that role of certificates. */
+uint32_t access_joiner_rights(const char *role);
 /* k may be NULL. scope NULL: in its own. */
 uint32_t access_token_rights(const struct access_token *k, const struct access_scope *scope,
                              uint64_t at_ms);

@@ -59,7 +59,11 @@ static struct status person_check(const char *name, struct errmsg *msg)
                            " are those of tokens; see skep token",
                            name);
     }
-    return status_ok();
+    /* What they spawn would be his own. */
+    return strcmp(name, JOB_SCHEDULES_TENANT) != 0
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "%s is the tenant of schedules, and no person",
+                             name);
 }
 
 /* A role in a scope, both of which exist. */
@@ -756,8 +760,13 @@ static size_t inherited_count(const struct catalog *c, const struct catalog_toke
 struct status access_welcome_check(struct catalog *c, const struct catalog_token *t,
                                    const char *name, struct errmsg *msg)
 {
-    if (strcmp(t->role, role_name(ROLE_USER)) != 0 ||
-        (c->access.mode == ACCESS_UNSET && t->grant[0] == '\0')) {
+    if (strcmp(t->role, role_name(ROLE_USER)) != 0) {
+        /* One from before the cluster had its version names no maker. */
+        uint32_t rights = t->by[0] == '\0' ? 0 : access_joiner_rights(t->role);
+        return status_prefix(msg, has_all(c, t->by, rights, &access_cluster, msg),
+                             "the join token's maker");
+    }
+    if (c->access.mode == ACCESS_UNSET && t->grant[0] == '\0') {
         return status_ok();
     }
     struct gift g = {0};
@@ -802,6 +811,12 @@ struct status access_revoke_check(const struct catalog *c, const struct command 
 {
     const struct command named = {.by = cmd->command_revoke.what};
     TRY(has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
+    const struct access_token *k = access_token_find(&c->access, access_actor(&named));
+    if (k != NULL) {
+        return status_fail(msg, STATUS_INVALID,
+                           "%s is a token, which has no certificate: skep token end %s", k->user,
+                           k->user + strlen(ACCESS_TOKEN_PREFIX));
+    }
     return access_keepers_check(
         c, &(struct access_loss){.user = access_user_find(&c->access, access_actor(&named))}, msg);
 }

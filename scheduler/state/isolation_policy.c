@@ -35,6 +35,11 @@ struct status isolation_allow(const struct catalog *c, const struct function_spe
     static const char by_default[] = TENANT_PREFIX "default" TENANT_SUFFIX;
     const char *of_all = catalog_setting_find(c, ISOLATION_SETTING, "");
     const char *of_own = catalog_setting_find(c, own, NULL);
+    const struct access_token *k = access_token_find(&c->access, tenant);
+    if (k != NULL && of_own == NULL) { /* A token is no way around what is demanded of its maker. */
+        (void)snprintf(own, sizeof own, TENANT_PREFIX "%s" TENANT_SUFFIX, k->by);
+        of_own = strcmp(catalog_setting_find(c, own, ""), "gvisor") == 0 ? "gvisor" : NULL;
+    }
     const char *of_default = catalog_setting_find(c, by_default, "");
     const char *setting = strcmp(of_all, "gvisor") == 0                         ? ISOLATION_SETTING
                           : of_own != NULL && strcmp(of_own, "gvisor") == 0     ? own

@@ -38,6 +38,8 @@ enum {
 /* Function and tenant of markers (common/retention.h), and a name that nobody can have. A marker is
  * a job that is DONE from its spawn on. No list shows it, and no backup holds it. */
 #define JOB_MARKER_NAME ".marker"
+/* Whose the invocations are that schedules make. */
+#define JOB_SCHEDULES_TENANT "schedules"
 #define JOBS_BYTES_MAX (UINT64_C(8) << 30) /* of all frames */
 
 struct job_frame {

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/isolation_policy.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -318,6 +319,38 @@ static void at_the_limit_bindings_that_are_over_make_room(void **state)
     IS(OK, grant("olga", "carl", "viewer", "a", 0));
 }
 
+static void a_join_token_of_a_machine_ends_with_its_makers_right(void **state)
+{
+    (void)state;
+    IS(OK, grant("alice", "rob", "root", "cluster", HOUR_MS));
+    IS(OK, AS("rob", TOKEN_CREATE, token_create, .id = "1", .role = "scheduler", .name = "",
+              .expires_ms = now_ms + HOUR_MS));
+    IS(OK, change("sam", "rob", USER_SUSPEND));
+    IS(DENIED, AS("s9", TOKEN_USE, token_use, .id = "1", .role = "scheduler", .name = "s9"));
+    IS(OK, change("sam", "rob", USER_RESUME));
+    IS(OK, AS("s9", TOKEN_USE, token_use, .id = "1", .role = "scheduler", .name = "s9"));
+}
+
+static void neither_schedules_nor_tokens_pass_for_people(void **state)
+{
+    (void)state;
+    IS(INVALID, grant("olga", "schedules", "invoker", "a", 0));
+    IS(OK, token("olga", "ci", "invoker", "a"));
+    IS(INVALID, AS("sam", REVOKE, revoke, .what = "user/token.ci", .reason = ""));
+    SAID("skep token end ci");
+}
+
+static void a_token_needs_the_isolation_that_its_maker_needs(void **state)
+{
+    (void)state;
+    const struct function_spec spec = {.name = "a/f"};
+    IS(OK, token("olga", "ci", "developer", "a"));
+    IS(OK, isolation_allow(&catalog, &spec, "token.ci", &said).code);
+    IS(OK, AS("alice", SETTING, setting, .key = "tenant.olga.isolation", .value = "gvisor"));
+    IS(DENIED, isolation_allow(&catalog, &spec, "token.ci", &said).code);
+    SAID("tenant.olga.isolation");
+}
+
 #define ENFORCED(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 #define OFF(test) cmocka_unit_test_setup_teardown(test, setup_off, teardown)
 
@@ -337,6 +370,9 @@ int main(void)
         ENFORCED(a_role_changes_for_all_who_have_it_and_stays_while_they_do),
         ENFORCED(a_repeated_grant_is_one_binding),
         ENFORCED(at_the_limit_bindings_that_are_over_make_room),
+        ENFORCED(a_join_token_of_a_machine_ends_with_its_makers_right),
+        ENFORCED(neither_schedules_nor_tokens_pass_for_people),
+        ENFORCED(a_token_needs_the_isolation_that_its_maker_needs),
     };
     return cmocka_run_group_tests_name("access", tests, NULL, NULL);
 }

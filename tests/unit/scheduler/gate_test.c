@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "common/function/manifest_limits.h"
 #include "scheduler/core/access_rows.h"
 #include "tests/unit/scheduler/world.h"
 
@@ -497,6 +498,40 @@ static void the_next_owner_of_a_name_learns_nothing_of_its_past(void **state)
     assert_null(strstr(w->records, "last-words"));
 }
 
+static void a_rollback_brings_no_higher_priority_back(void **state)
+{
+    struct world *w = *state;
+    const struct message back = {.type = MESSAGE_ADMIN,
+                                 .request = 7,
+                                 .admin = {.action = "function.rollback", .name = "a/f"}};
+    w->spec.priority = MANIFEST_PRIORITY_DEFAULT + 1;
+    world_deploy(w, "a/f", 3);
+    world_deploy(w, "a/f", 4);
+    (void)pass(w, OLGA, &back);
+    assert_non_null(strstr(w->text, "reply 7 OK"));
+    w->spec.priority = 0;
+    world_deploy(w, "a/f", 5);
+    (void)pass(w, OLGA, &back);
+    assert_non_null(strstr(w->text, "DENIED olga lacks placement.priority"));
+    (void)pass(w, ALICE, &back);
+    assert_non_null(strstr(w->text, "reply 7 OK"));
+}
+
+static void a_token_lets_nobody_join(void **state)
+{
+    struct world *w = *state;
+    struct pair role = {"role", "agent", 0};
+    const struct message m = {
+        .type = MESSAGE_ADMIN, .request = 7, .admin = {"token.create", "", &role, 1}};
+    const struct identity who = {.role = ROLE_USER, .name = {"token.ops"}};
+    ALICE_DOES(w, API_TOKEN_PUT, api_token_put, .name = "ops", .hash = {{8}}, .role = "operator",
+               .scope = "cluster", .for_ms = 100000);
+    core_token_open(w->core, TOKEN, &who, &(struct digest){{8}});
+    grant(w, "nobody", "operator", "cluster");
+    assert_true(pass(w, NOBODY, &m));
+    assert_false(pass(w, TOKEN, &m));
+}
+
 #define WITH(begin, test) cmocka_unit_test_setup_teardown(test, begin, world_teardown)
 
 int main(void)
@@ -518,6 +553,8 @@ int main(void)
         WITH(setup, why_a_start_failed_is_told_to_readers_of_the_log_alone),
         WITH(setup, a_token_of_another_namespace_is_not_described),
         WITH(setup, the_next_owner_of_a_name_learns_nothing_of_its_past),
+        WITH(setup, a_rollback_brings_no_higher_priority_back),
+        WITH(setup, a_token_lets_nobody_join),
     };
     return cmocka_run_group_tests_name("gate", tests, NULL, NULL);
 }
