@@ -1,6 +1,7 @@
 """skep-web as curl, programs and browsers use it. Each answer is held against the OpenAPI document (tests/lib/web.py)."""
 
 import base64
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -22,6 +23,8 @@ def handle(payload, context):
     payload = payload or b""
     if payload == b"fail":
         raise ValueError("as asked")
+    if payload == b"large":
+        return bytes(4_000_000)
     if payload.startswith(b"hold"):
         print(payload.decode(), "begins", flush=True)
         while not context.canceled:
@@ -382,6 +385,19 @@ class WebTest(WebCase):
         self.assertEqual(self.call(b"still there"), b"still there")
         self.assertEqual(self.printed("hold honest is canceled"), 0)
         honest.close()
+
+    def test_large_answers_that_pile_up_end_no_link(self):
+        token = self.file["token"]
+        with Peer(self.cluster.address("s1"), os.path.join(self.cluster.data, "w1")) as peer:
+            for request, payload in enumerate([b"large"] * 24 + [b"say all piled up\n"], 1):
+                peer.send(envelope("forward", request, token, envelope("call", request, "hello", payload)))
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                piled = pool.submit(wait_for, lambda: self.printed("all piled up"), "more is answered than the link's queue holds")
+                while not concurrent.futures.wait([piled], 0.2).done:
+                    peer.send(b"", Peer.HEARTBEAT)
+                piled.result()
+            peer.send(envelope("forward", 99, token, envelope("query", 99, "functions")))
+            self.assertEqual(peer.answer(99).get(1, 0), 0)
 
     # -- The page --
 
