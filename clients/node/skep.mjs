@@ -302,8 +302,8 @@ class Link {
   }
 
   // The end of a connection is seen only when the loop has polled, which it has not while the program was busy. Two turns have one poll between them.
+  // They also let the connection of the request before become idle, whose answer may have come before Node noted that it was sent.
   async dropStale() {
-    if (this.idle().length === 0) return;
     await turn();
     await turn();
     for (const socket of this.idle()) {

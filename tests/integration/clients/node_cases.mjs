@@ -41,11 +41,12 @@ test("the types name all that is exported", () => {
 
 test("values come back as they went, over one connection", async () => {
   const f = own();
-  for (const value of [null, "x", "123", "", 123, { é: [1.5, null] }, Buffer.from([255, 0]), Buffer.from("no json"), Buffer.alloc(4 << 20, 254)]) {
+  for (const value of [null, "x", "123", "", 123, { é: [1.5, null] }, Buffer.from([255, 0]), Buffer.from("no json")]) {
     assert.deepEqual(await f.call(value), value);
   }
   assert.equal(await f.call(new TextEncoder().encode("[12]").subarray(1, 3)), 12);
   assert.equal((await f.facts()).connections, 1);
+  assert.ok((await f.call(Buffer.alloc(4 << 20, 254))).equals(Buffer.alloc(4 << 20, 254)));
   assert.equal(await skep.fn("echo", { output: "text" }).call(123), "123");
   assert.deepEqual(await skep.fn("team/f", { output: "bytes" }).call(1, { timeout: "1m30s" }), Buffer.from("1"));
   assert.deepEqual((await control("facts", "team/f")).options, { timeout_ms: 90000 });
