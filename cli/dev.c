@@ -615,13 +615,27 @@ static struct status check_readable(struct dev *d, struct errmsg *msg)
     return status_ok();
 }
 
+/* The package skep may be installed alone. */
+static struct status check_program(const struct dev *d, const char *name, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    (void)snprintf(path, sizeof path, "%s/%s", d->bin, name);
+    if (access(path, F_OK) != 0) {
+        return status_fail(msg, STATUS_FAILED, "%.300s: %s; it comes with the package %s", path,
+                           strerror(errno), name);
+    }
+    return status_ok();
+}
+
 /* Which walls the cells will do without. Only who is not root does without those that are not
  * named: root can put right what keeps one from standing. */
 static struct status check_machine(struct dev *d, struct errmsg *msg)
 {
+    TRY(check_program(d, "skep-scheduler", msg));
     if (d->agents == 0) {
         return status_ok(); /* No cell will stand here. */
     }
+    TRY(check_program(d, "skep-agent", msg));
     char agent[CONFIG_PATH_BYTES_MAX + 1], text[DEV_WALLS_TEXT_BYTES];
     bool root = geteuid() == 0;
     struct dev_walls walls;

@@ -27,6 +27,8 @@ as_unit() {
 
 echo "== install"
 apt-mark showmanual | xargs apt-mark auto >/dev/null
+apt-get -y -q install ./skep_*.deb
+{ skep dev --detach 2>&1 || true; } | grep "comes with the package skep-scheduler"
 apt-get -y -q install ./*.deb
 # Only what the packages depend on stays. curl runs on the scheduler's libraries.
 apt-mark manual curl
