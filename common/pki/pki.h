@@ -41,11 +41,11 @@ NODISCARD struct status pki_ca_check(const char *ca_cert_pem, const char *ca_key
 NODISCARD struct status pki_request_create(char **csr_pem, char **key_pem, struct errmsg *msg);
 
 /* Signs the request for id (cluster, role, name): the request's own signature is checked, its names
- * are ignored. Extended key usage: scheduler, agent and web both, user and join client only. One of
- * role web also names its name, and loopback, as hosts. Serial: 126 random bits. The certificate
- * ends with the CA at the latest. INVALID (not a request, not P-256, no identity, times out of
- * range), DENIED (not signed by its own key; the CA has expired), NOMEM.
- */
+ * are ignored. Extended key usage: scheduler, agent and web both, user and join client only.
+ * One of role web also names its name, and loopback, as hosts; no other passes for a host. Serial:
+ * 126 random bits. The certificate ends with the CA at the latest. INVALID (not a request, not
+ * P-256, no identity, times out of range), DENIED (not signed by its own key; the CA has expired),
+ * NOMEM. */
 NODISCARD struct status pki_sign(const char *ca_cert_pem, const char *ca_key_pem,
                                  const char *csr_pem, const struct identity *id, int64_t now_s,
                                  int64_t valid_s, char **cert_pem, struct errmsg *msg);

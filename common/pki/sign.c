@@ -179,14 +179,27 @@ static bool hosts_push(GENERAL_NAMES *names, const char *host)
            name_push(names, GEN_IPADD, "127.0.0.1") && name_push(names, GEN_IPADD, "::1");
 }
 
+static bool serves(enum role role)
+{
+    return role == ROLE_SCHEDULER || role == ROLE_AGENT || role == ROLE_WEB;
+}
+
+/* Where a certificate names no host, clients of HTTPS take its common name for one: an agent named
+ * localhost would pass for skep-web, and be sent tokens. The domain "invalid" has no hosts. */
+static bool no_host_push(GENERAL_NAMES *names, enum role role)
+{
+    return !serves(role) || name_push(names, GEN_DNS, "skep.invalid");
+}
+
 /* The identity as the one URI, built as a structure: no text of ours passes OpenSSL's configuration
  * parser. */
 static bool add_names(X509 *cert, const char *uri, const struct identity *id)
 {
     GENERAL_NAMES *names = GENERAL_NAMES_new();
-    bool ok = names != NULL && name_push(names, GEN_URI, uri) &&
-              (id->role != ROLE_WEB || hosts_push(names, id->name.text)) &&
-              X509_add1_ext_i2d(cert, NID_subject_alt_name, names, 0, 0) == 1;
+    bool ok =
+        names != NULL && name_push(names, GEN_URI, uri) &&
+        (id->role == ROLE_WEB ? hosts_push(names, id->name.text) : no_host_push(names, id->role)) &&
+        X509_add1_ext_i2d(cert, NID_subject_alt_name, names, 0, 0) == 1;
     GENERAL_NAMES_free(names);
     return ok;
 }
@@ -216,8 +229,7 @@ struct status ca_make(EVP_PKEY *key, const struct name *cluster, int64_t now_s, 
 
 static const char *extended_usage(enum role role)
 {
-    bool serves = role == ROLE_SCHEDULER || role == ROLE_AGENT || role == ROLE_WEB;
-    return serves ? "serverAuth,clientAuth" : "clientAuth";
+    return serves(role) ? "serverAuth,clientAuth" : "clientAuth";
 }
 
 /* Nothing signed outlives its signer: the check of a chain would refuse it anyway, with a message

@@ -115,13 +115,12 @@ static void chain_passes_the_strict_check_for_its_purpose(void **state)
     ERR_clear_error();
 }
 
-/* host: a name, or an address. */
+/* host: a name, or an address. As curl, Python and Node judge, who fall back on the common name. */
 static bool is_for_host(enum role role, const char *name, const char *host)
 {
     struct pair p = pair_sign(&ca, role, name, NOW_S, DAY_S);
     X509 *cert = cert_of(p.cert);
-    bool is = X509_check_host(cert, host, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL) == 1 ||
-              X509_check_ip_asc(cert, host, 0) == 1;
+    bool is = X509_check_host(cert, host, 0, 0, NULL) == 1 || X509_check_ip_asc(cert, host, 0) == 1;
     X509_free(cert);
     pair_free(&p);
     return is;
@@ -136,6 +135,7 @@ static void only_web_is_for_a_host_and_only_for_its_own(void **state)
     assert_true(is_for_host(ROLE_WEB, "w1", "::1"));
     assert_false(is_for_host(ROLE_WEB, "api.example.org", "example.org"));
     assert_false(is_for_host(ROLE_AGENT, "api.example.org", "api.example.org"));
+    assert_false(is_for_host(ROLE_SCHEDULER, "localhost", "localhost"));
     assert_false(is_for_host(ROLE_AGENT, "n1", "127.0.0.1"));
 }
 
