@@ -300,6 +300,9 @@ static struct status token_check(struct server *s, const struct message *m, int6
     TRY(join_identity(s, &as, &id, msg));
     if (m->admin.name[0] != '\0') {
         TRY(join_name_check(s, &id, msg));
+    } else if (id.role == ROLE_WEB) { /* Else its holder chooses the host that he passes for. */
+        return status_fail(msg, STATUS_INVALID,
+                           "--role web needs --name: the host that clients will ask for");
     }
     char *end = NULL;
     const char *text = arg_find(&m->admin, "valid_s");

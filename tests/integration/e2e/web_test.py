@@ -489,6 +489,7 @@ class ServiceTest(unittest.TestCase):
 
         # It joins as an agent does; its name is its host.
         folder = os.path.join(cluster.data, "w2")
+        self.assertIn(b"--role web needs --name", cluster.skep("ca", "token", "--role", "web", check=False).stderr)
         config, token = f"{folder}/config.yaml", cluster.skep("ca", "token", "--role", "web", "--name", "api.example.org").stdout
         join = [program, "join", "--token-file", "-", "--data", f"{folder}/data", "--config-out", config, "--name"]
         self.assertIn(b"is for name api.example.org", run([*join, "bank.example.org"], input=token).stderr)
