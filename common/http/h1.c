@@ -1,7 +1,8 @@
 /* HTTP/1.1 by llhttp: one exchange at a time, and what a client sends ahead waits.
  *
  * A head is gathered whole and its line ends are checked here, before llhttp sees it. Debian 12's
- * llhttp takes a lone CR and folded lines, by which a request could hide in another one. */
+ * llhttp takes a lone CR and folded lines, by which a request could hide in another one. So it does
+ * with a lone LF between the chunks of a body. */
 #include "common/http/session.h"
 
 #include "common/mem.h"
@@ -27,7 +28,9 @@ struct h1 {
     bool last;             /* the connection ends with this exchange */
     char *target;
     size_t headers_max;
-    uint64_t wire_bytes; /* of the body, with its framing */
+    uint64_t wire_bytes;   /* of the body, with its framing */
+    const char *unchecked; /* while llhttp reads a body: where the next framing begins */
+    bool after_cr;         /* the framing so far ends with one */
 };
 
 #define PUT(s, literal) http_session_put(s, literal, sizeof(literal) - 1)
@@ -66,9 +69,27 @@ static int on_header_field(llhttp_t *parser, const char *at, size_t size)
     return 0;
 }
 
+/* Has the framing up to `end` CR and LF only in pairs? */
+static bool framing_check(struct h1 *h, const char *end)
+{
+    for (; h->unchecked < end; h->unchecked++) {
+        if ((*h->unchecked == '\n') != h->after_cr) {
+            llhttp_set_error_reason(&h->parser, "CR or LF alone between its chunks");
+            return false;
+        }
+        h->after_cr = *h->unchecked == '\r';
+    }
+    return true;
+}
+
 static int on_body(llhttp_t *parser, const char *at, size_t size)
 {
-    http_exchange_body(current(parser->data), bytes_of(at, size));
+    struct h1 *h = parser->data;
+    if (!framing_check(h, at)) {
+        return HPE_USER;
+    }
+    h->unchecked = at + size;
+    http_exchange_body(current(h), bytes_of(at, size));
     return 0;
 }
 
@@ -304,13 +325,14 @@ static size_t head_step(struct h1 *h, struct bytes in)
 static size_t body_step(struct h1 *h, struct http_exchange *x, struct bytes in)
 {
     const char *data = (const char *)in.data;
+    h->unchecked = data;
     llhttp_errno_t error = llhttp_execute(&h->parser, data, in.size);
     size_t used = error == HPE_PAUSED ? (size_t)(llhttp_get_error_pos(&h->parser) - data) : in.size;
     h->wire_bytes += used;
     if (x->answered && !x->discard) {
         return used;
     }
-    if (error != HPE_OK && error != HPE_PAUSED) {
+    if ((error != HPE_OK && error != HPE_PAUSED) || !framing_check(h, data + used)) {
         parser_refuse(h, x, "body");
     } else if (h->wire_bytes - x->received >
                FRAMING_BYTES_MAX + FRAMING_BYTES_PER_BYTE * x->received) {

@@ -249,6 +249,8 @@ class BadRequests(Case):
             (b"\x16\x03\x01", 400, "not TLS"),
             (chunked + b"z\r\n", 400, "chunk size"),
             (chunked + b"1\r\nabc\r\n", 400, "body is malformed"),
+            (chunked + b"1;a\nb\r\nc\r\n0\r\n\r\n", 400, "body is malformed"),
+            (chunked + b"0;a\nb\r\n\r\n", 400, "body is malformed"),
             (chunked + b"1;" + b"a" * 100_000, 413, "chunk extensions"),
         ):
             with self.subTest(request=request[:90]), contextlib.closing(self.h1()) as client:
