@@ -50,6 +50,7 @@ skep_program(skep
     verb_spawn.c
     verb_token.c
     verbs.c
+    web_file.c
   LINK skep_image skep_audit skep_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     PkgConfig::jansson)
 

@@ -12,7 +12,6 @@
 #include <openssl/rand.h>
 #include <unistd.h>
 
-#define WEB_FILE "web.json"
 enum { RANDOM_BYTES = 32, WEB_FILE_BYTES_MAX = 64 << 10 };
 
 static struct status token_make(char token[API_TOKEN_STRING_BYTES], char hash[DIGEST_STRING_BYTES],
@@ -76,19 +75,6 @@ struct status api_token_create(struct client *c, const struct api_token_wish *wi
 
 /* ---- web.json ---- */
 
-struct status web_url_check(const char *text, struct errmsg *msg)
-{
-    const char *host = strncmp(text, "https://", 8) == 0  ? text + 8
-                       : strncmp(text, "http://", 7) == 0 ? text + 7
-                                                          : "";
-    bool good = host[0] != '\0' && host[0] != '/' && strlen(text) <= WEB_URL_BYTES_MAX;
-    for (const char *at = host; good && *at != '\0'; at++) {
-        good = *at > ' ' && *at <= '~';
-    }
-    return good ? status_ok()
-                : status_fail(msg, STATUS_INVALID, "not an address such as https://HOST:PORT");
-}
-
 struct status web_file_path(char out[CONFIG_PATH_BYTES_MAX + 1], struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
@@ -103,57 +89,23 @@ struct status web_file_path(char out[CONFIG_PATH_BYTES_MAX + 1], struct errmsg *
     return status_ok();
 }
 
-/* A key that is missing, or null, is an empty text. */
-static struct status field_take(const json_t *from, const char *key, char *out, size_t out_size,
-                                struct errmsg *msg)
+struct status web_file_read(const char *path, struct web_file *out, struct errmsg *msg)
 {
-    const json_t *value = json_object_get(from, key);
-    const char *text = value == NULL || json_is_null(value) ? "" : json_string_value(value);
-    if (text == NULL || strlen(text) >= out_size) {
-        return status_fail(msg, STATUS_INVALID, "%s: not a text of at most %zu bytes", key,
-                           out_size - 1);
-    }
-    memcpy(out, text, strlen(text) + 1);
-    return status_ok();
-}
-
-static struct status fields_take(const json_t *from, struct web_file *out, struct errmsg *msg)
-{
-    if (!json_is_object(from)) {
-        return status_fail(msg, STATUS_INVALID, "not a JSON object");
-    }
-    TRY(field_take(from, "url", out->url, sizeof out->url, msg));
-    TRY(status_prefix(msg, web_url_check(out->url, msg), "url"));
-    TRY(field_take(from, "ca", out->ca, sizeof out->ca, msg));
-    return field_take(from, "token", out->token, sizeof out->token, msg);
-}
-
-struct status web_file_load(struct web_file *out, struct errmsg *msg)
-{
-    char path[CONFIG_PATH_BYTES_MAX + 1];
-    TRY(web_file_path(path, msg));
     if (access(path, F_OK) != 0 && errno == ENOENT) {
         return status_fail(msg, STATUS_NOT_FOUND, "there is no %s", path);
     }
     struct buffer text = {0};
-    struct web_file f;
     struct status s = input_read(path, WEB_FILE_BYTES_MAX, &text, msg);
     if (status_is_ok(s)) {
-        json_t *all = json_loadb((const char *)text.data, text.size, 0, NULL);
-        s = status_prefix(msg, fields_take(all, &f, msg), "%s", path);
-        json_decref(all);
-    }
-    if (status_is_ok(s)) {
-        *out = f;
+        s = status_prefix(msg, web_file_parse(bytes_of(text.data, text.size), out, msg), "%s",
+                          path);
     }
     buffer_close(&text);
     return s;
 }
 
-struct status web_file_save(const struct web_file *f, struct errmsg *msg)
+struct status web_file_write(const char *path, const struct web_file *f, struct errmsg *msg)
 {
-    char path[CONFIG_PATH_BYTES_MAX + 1];
-    TRY(web_file_path(path, msg));
     json_t *all = json_pack("{s:s, s:s, s:s*}", "url", f->url, "token", f->token, "ca",
                             f->ca[0] == '\0' ? NULL : f->ca);
     if (all == NULL || (f->ca[0] != '\0' && json_object_get(all, "ca") == NULL)) {
@@ -172,4 +124,18 @@ struct status web_file_save(const struct web_file *f, struct errmsg *msg)
     }
     buffer_close(&text);
     return s;
+}
+
+struct status web_file_load(struct web_file *out, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    TRY(web_file_path(path, msg));
+    return web_file_read(path, out, msg);
+}
+
+struct status web_file_save(const struct web_file *f, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    TRY(web_file_path(path, msg));
+    return web_file_write(path, f, msg);
 }

@@ -9,6 +9,7 @@
 #include "cli/client.h"
 
 #define API_TOKEN_PREFIX "skep_"
+#define WEB_FILE "web.json"
 enum { API_TOKEN_STRING_BYTES = sizeof API_TOKEN_PREFIX + 64, WEB_URL_BYTES_MAX = 1023 };
 
 struct api_token_wish {
@@ -31,11 +32,17 @@ struct web_file {
 
 /* INVALID unless the text is http://HOST... or https://HOST..., without blanks. */
 NODISCARD struct status web_url_check(const char *text, struct errmsg *msg);
+/* INVALID when it is not such a file's text. */
+NODISCARD struct status web_file_parse(struct bytes text, struct web_file *out, struct errmsg *msg);
 /* As contexts_path. */
 NODISCARD struct status web_file_path(char out[CONFIG_PATH_BYTES_MAX + 1], struct errmsg *msg);
 /* NOT_FOUND without the file; INVALID when it is not such a file; LIMIT, DENIED, IO. */
 NODISCARD struct status web_file_load(struct web_file *out, struct errmsg *msg);
 /* Replaces the file at once, mode 0600, and makes its folder. INVALID, DENIED, IO, NOMEM. */
 NODISCARD struct status web_file_save(const struct web_file *f, struct errmsg *msg);
+/* The same two, for a file elsewhere. */
+NODISCARD struct status web_file_read(const char *path, struct web_file *out, struct errmsg *msg);
+NODISCARD struct status web_file_write(const char *path, const struct web_file *f,
+                                       struct errmsg *msg);
 
 #endif

@@ -453,9 +453,9 @@ static struct status contexts_write(const struct context_config *c, struct errms
 
 static struct status clean_up(const struct dev *d, struct cli *cli, struct errmsg *msg)
 {
-    dev_web_forget(d);
     TRY(contexts_load(&cli->contexts, msg));
     struct context_config *c = cli->contexts;
+    dev_web_forget(d, c);
     const struct context *own = context_own(d, c);
     if (own == NULL) {
         return dev_remove(d, msg);

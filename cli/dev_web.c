@@ -32,14 +32,29 @@ static bool paths_find(char path[CONFIG_PATH_BYTES_MAX + 1], char former[CONFIG_
     return true;
 }
 
+/* The path of a file in the development cluster that would have this certificate of its CA. */
+static bool dev_file_find(const char *ca, const char *file, char out[CONFIG_PATH_BYTES_MAX + 1])
+{
+    int size = (int)strlen(ca) - (int)strlen(CA_OF_DEV);
+    return size > 0 && strcmp(ca + size, CA_OF_DEV) == 0 &&
+           snprintf(out, CONFIG_PATH_BYTES_MAX + 1, "%.*s/%s", size, ca, file) <=
+               CONFIG_PATH_BYTES_MAX;
+}
+
+/* Also of one whose folder was removed by hand. Other clusters' users have such folders too. */
+static bool is_of_dev(const char *ca)
+{
+    char state[CONFIG_PATH_BYTES_MAX + 1];
+    return dev_file_find(ca, "dev.state", state) &&
+           (access(state, F_OK) == 0 || access(ca, F_OK) != 0);
+}
+
 /* The leader keeps only a token's hash: a token that is overwritten is lost. */
 static void former_keep(void)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1], former[CONFIG_PATH_BYTES_MAX + 8];
     struct web_file f = {.ca = ""};
-    size_t size = status_is_ok(web_file_load(&f, NULL)) ? strlen(f.ca) : 0;
-    bool of_dev =
-        size > strlen(CA_OF_DEV) && strcmp(f.ca + size - strlen(CA_OF_DEV), CA_OF_DEV) == 0;
+    bool of_dev = status_is_ok(web_file_load(&f, NULL)) && is_of_dev(f.ca);
     if (!of_dev && paths_find(path, former)) {
         (void)rename(path, former);
     }
@@ -58,6 +73,9 @@ struct status dev_web_open(const struct dev *d, const struct daemon *k,
     TRY(s);
     (void)snprintf(out->url, sizeof out->url, "https://127.0.0.1:%d", k->port);
     dev_path(d, "user", "ca.crt", out->ca);
+    char copy[CONFIG_PATH_BYTES_MAX + 1];
+    dev_path(d, "user", WEB_FILE, copy);
+    TRY(web_file_write(copy, out, msg));
     former_keep();
     return web_file_save(out, msg);
 }
@@ -73,18 +91,44 @@ void dev_web_print(const struct web_file *f)
                  f->token, f->url, f->url, f->token);
 }
 
-void dev_web_forget(const struct dev *d)
+static bool is_own(const struct dev *d, const char *ca)
 {
-    char ca[CONFIG_PATH_BYTES_MAX + 1], path[CONFIG_PATH_BYTES_MAX + 1],
-        former[CONFIG_PATH_BYTES_MAX + 8];
-    struct web_file f = {.ca = ""};
+    char path[CONFIG_PATH_BYTES_MAX + 1];
     struct stat ours, theirs;
-    dev_path(d, "user", "ca.crt", ca);
-    bool own = status_is_ok(web_file_load(&f, NULL)) && stat(ca, &ours) == 0 &&
-               stat(f.ca, &theirs) == 0 && ours.st_dev == theirs.st_dev &&
-               ours.st_ino == theirs.st_ino;
+    dev_path(d, "user", "ca.crt", path);
+    return stat(path, &ours) == 0 && stat(ca, &theirs) == 0 && ours.st_dev == theirs.st_dev &&
+           ours.st_ino == theirs.st_ino;
+}
+
+/* Writes the web.json of the last other development cluster among the contexts. */
+static bool other_restore(const struct dev *d, const struct context_config *c)
+{
+    bool restored = false;
+    for (size_t i = c->contexts_count; i > 0 && !restored; i--) {
+        char copy[CONFIG_PATH_BYTES_MAX + 1];
+        struct web_file f = {.ca = ""};
+        const char *ca = c->contexts[i - 1].ca;
+        restored = !is_own(d, ca) && is_of_dev(ca) && dev_file_find(ca, "user/" WEB_FILE, copy) &&
+                   status_is_ok(web_file_read(copy, &f, NULL)) &&
+                   status_is_ok(web_file_save(&f, NULL));
+        mem_wipe(f.token, sizeof f.token);
+    }
+    return restored;
+}
+
+void dev_web_forget(const struct dev *d, const struct context_config *c)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1], former[CONFIG_PATH_BYTES_MAX + 8];
+    struct web_file f = {.ca = ""};
+    struct status s = web_file_load(&f, NULL);
     mem_wipe(f.token, sizeof f.token);
-    if (own && paths_find(path, former) && rename(former, path) != 0) {
+    if (!paths_find(path, former)) {
+        return;
+    }
+    if (s.code == STATUS_NOT_FOUND) { /* Ours could not be written, or was removed. */
+        (void)rename(former, path);
+    } else if (status_is_ok(s) && is_own(d, f.ca) && !other_restore(d, c) &&
+               rename(former, path) != 0) {
         (void)unlink(path);
     }
 }

@@ -3,3 +3,7 @@ skep_fuzz(cli_answer_fuzz
   SEEDS answer_seeds.c
   LINK skep_config skep_proto skep_common PkgConfig::jansson
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_answer_fuzz)
+skep_fuzz(cli_web_file_fuzz
+  SOURCES web_file_fuzz.c ${CMAKE_SOURCE_DIR}/cli/web_file.c
+  LINK skep_config skep_proto skep_common PkgConfig::jansson
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_web_file_fuzz)

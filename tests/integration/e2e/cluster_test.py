@@ -2,6 +2,7 @@
 
 import json
 import os
+import pathlib
 import signal
 import subprocess
 import unittest
@@ -243,7 +244,10 @@ class Beside(ClusterCase):
 
     def test_it_takes_what_it_brought_and_no_more(self):
         cluster, kept = self.cluster, os.path.join(self.other, "kept")
+        web = pathlib.Path(cluster.contexts).with_name("web.json")
+        first = web.read_text("utf-8")
         cluster.skep("dev", "--data", self.other, "--detach")
+        self.assertNotEqual(web.read_text("utf-8"), first)
         # The first keeps its context; the second has its folder's name.
         self.assertEqual([row["name"] for row in cluster.rows("context", "list")], ["dev", "its2other"])
         self.assertEqual(len(cluster.rows("node", "list", "--context", "dev")), 1)
@@ -252,6 +256,7 @@ class Beside(ClusterCase):
         cluster.skep("dev", "stop", "--data", self.other)
         self.assertEqual(os.listdir(self.other), ["kept"])
         self.assertEqual(cluster.rows("context", "list"), self.before)
+        self.assertEqual(web.read_text("utf-8"), first)
         os.unlink(kept)
         os.rmdir(self.other)
 
@@ -313,8 +318,14 @@ class OneDaemon(unittest.TestCase):
             for name in ("prod", "test"):
                 f.write(f'  - {{name: {name}, schedulers: ["127.0.0.1:7400"], ca: /ca, cert: /cert, key: /key}}\n')
         os.chmod(cluster.contexts, 0o600)
+        web, ca = pathlib.Path(cluster.contexts).with_name("web.json"), pathlib.Path(cluster.folder, "user", "ca.crt")
+        ca.parent.mkdir()
+        ca.touch()  # named as in a development cluster
+        saved = f'{{"url": "https://prod.invalid", "token": "the only copy", "ca": "{ca}"}}'
+        web.write_text(saved, "utf-8")
         cluster.start()
         self.assertEqual([row["name"] for row in cluster.rows("context", "list") if row["current"]], ["dev"])
         cluster.skep("dev", "stop", "--data", cluster.data)
+        self.assertEqual(web.read_text("utf-8"), saved)
         self.assertEqual([(row["name"], row["current"]) for row in cluster.rows("context", "list")],
                          [("prod", True), ("test", False)])
