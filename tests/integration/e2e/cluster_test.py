@@ -301,10 +301,9 @@ class OneDaemon(unittest.TestCase):
         cluster.start()
         cluster.kill("n1")
         cluster.kill("s1")  # it would make room
-        with open(os.path.join(cluster.data, "n1", "data", "much"), "wb") as f, self.assertRaises(OSError):
+        with open(os.path.join(cluster.data, "n1", "data", "much"), "wb", buffering=0) as f, self.assertRaises(OSError):
             while True:
                 f.write(bytes(1 << 16))
-                f.flush()
         cluster.skep("dev", "stop", "--data", cluster.data)
         self.assertEqual(os.listdir(disk), ["contexts.yaml"])
         self.assertEqual([row["name"] for row in cluster.rows("context", "list")], ["prod"])
