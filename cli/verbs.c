@@ -318,8 +318,14 @@ int verb_node_remove(struct cli *cli)
         struct pair reason = {.key = "reason", .value = "node removed"};
         code = cli_admin(cli, "ca.revoke", what, &reason, 1, cli->json ? NULL : "revoked");
     }
-    return code == CLI_DONE ? cli_admin(cli, "node.remove", first_arg(cli), NULL, 0, "removed")
-                            : code;
+    bool both = revokes && !cli->json; /* It prints the same two lines either way. */
+    if (code == CLI_DONE) {
+        code = cli_admin(cli, "node.remove", first_arg(cli), NULL, 0, both ? "revoked" : "removed");
+    }
+    if (code == CLI_DONE && both) {
+        (void)puts("removed");
+    }
+    return code;
 }
 
 /* ---- Contexts ---- */

@@ -281,7 +281,7 @@ class Security(ClusterCase):
         finally:
             for node in ("n1", "n2"):
                 cluster.skep("node", "uncordon", node)
-        cluster.skep("node", "remove", "n3", "--yes")
+        self.assertEqual(cluster.skep("node", "remove", "n3", "--yes").stdout, b"revoked\nremoved\n")
         wait_for(lambda: "n3" not in cluster.nodes(), "n3 is not listed")
         self.assertEqual(cluster.call("third", "4"), b"4")
         wait_for(lambda: "revoked (removed from the cluster" in cluster.log("n3"), "n3 reads why it is refused")
