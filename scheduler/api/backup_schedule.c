@@ -88,6 +88,7 @@ struct backup_schedule {
     uint64_t since_ms; /* older ones are not this cluster's */
     uint64_t now_ms;
     uint64_t elsewhere_ms; /* of the leader's own newest, if nobody shares the target; or 0 */
+    uint64_t stay_ms;      /* of target_stay */
     uint64_t made_ms;
     char name[TARGET_NAME_BYTES];
     uint64_t bytes;
@@ -119,7 +120,7 @@ static struct status retain(struct backup_schedule *c, struct target *t)
 static struct status tidy(struct backup_schedule *c, struct target *t)
 {
     bool shared;
-    target_stay(t, c->retention.limit_ms - REMOVE_STEPS * c->retention.step_ms);
+    target_stay(t, c->stay_ms);
     TRY(target_use(t, &c->b->server->config->id, &shared, &c->msg));
     TRY(look(c, t));
     size_t before = c->list.count;
@@ -266,6 +267,20 @@ static uint64_t elsewhere_ms(struct server *s)
     return status_is_ok(date_parse(date, &ms, NULL)) ? ms : 0;
 }
 
+/* The limit may have been raised while a follower was away, and its folder may be the leader's too.
+ * So a short limit removes only what was over at the time of the state that tells it. */
+static uint64_t stay_ms(const struct backup_schedule *c)
+{
+    const struct server *s = c->b->server;
+    const struct retention longest = retention_of(0);
+    struct core_time now = server_now(s);
+    uint64_t state_ms = core_is_leader(s->core) ? now.unix_ms : core_wall_ms(s->core, now);
+    uint64_t lag_ms = now.unix_ms > state_ms ? now.unix_ms - state_ms : 0;
+    uint64_t ms = c->retention.limit_ms - REMOVE_STEPS * c->retention.step_ms + lag_ms;
+    uint64_t max_ms = longest.limit_ms - REMOVE_STEPS * longest.step_ms;
+    return ms < max_ms ? ms : max_ms;
+}
+
 /* ---- Steps ---- */
 
 /* A step at the latest: the newest backup may need a successor by then. */
@@ -300,6 +315,7 @@ static void run(struct backup_schedule *c, enum schedule_step step, void (*done)
     c->since_ms = backups_since_ms(b->server);
     c->now_ms = server_now(b->server).unix_ms;
     c->elsewhere_ms = elsewhere_ms(b->server);
+    c->stay_ms = stay_ms(c);
     c->msg.text[0] = '\0';
     c->status = status_fail(&c->msg, STATUS_UNAVAILABLE, "no thread could be begun");
     c->offload = (struct offload){.work = on_thread, .done = done, .data = c};
@@ -324,17 +340,20 @@ static void on_stored(void *data)
     struct core_time now = server_now(b->server);
     fd_close(c);
     b->removed += c->removed;
-    if (c->stored) {
-        b->stored++;
+    /* A twin stands for no backup of the work: that may fail next. */
+    if (c->stored && !c->twin) {
         b->stored_at_s = now.unix_ms / 1000;
         b->stored_bytes = c->bytes;
         b->stored_us = now.mono_us - c->begun_us;
         if (is_folder(c)) {
             stored_record(c);
         }
+    }
+    if (c->stored) {
+        b->stored++;
         LOG_INFO("scheduled backup stored", LOG_STR("to", c->config->to), LOG_STR("name", c->name),
                  LOG_UINT("bytes", c->bytes), LOG_UINT("removed", c->removed),
-                 LOG_UINT("took_ms", b->stored_us / 1000));
+                 LOG_UINT("took_ms", (now.mono_us - c->begun_us) / 1000));
     }
     if (!status_is_ok(c->status)) {
         failed(c, c->stored ? "old backups were not removed" : "scheduled backup failed", c->status,

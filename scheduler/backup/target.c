@@ -470,7 +470,8 @@ struct status target_retain(struct target *t, struct target_list *l, uint64_t si
 struct status target_expire(struct target *t, struct target_list *l, uint64_t since_ms,
                             uint64_t now_ms, uint64_t elsewhere_ms, struct errmsg *msg)
 {
-    size_t kept = newest_of(l, now_ms);
+    const struct target_entry *whole = t->kinds_apart ? target_list_newest(l, true, now_ms) : NULL;
+    size_t kept = whole != NULL ? (size_t)(whole - l->items) : newest_of(l, now_ms);
     kept = kept < l->count && l->items[kept].time_ms < elsewhere_ms ? l->count : kept;
     for (size_t i = target_list_since(l, since_ms); i > 0; i--) {
         struct target_entry *e = &l->items[i - 1];

@@ -83,7 +83,7 @@ NODISCARD struct status target_retain(struct target *t, struct target_list *l, u
                                       size_t keep, const char *stored, struct errmsg *msg);
 /* Removes backups with payloads that were made since then and whose time is over, and takes
  * them out of the list. The newest stays whatever its age, unless it is older than one that lies
- * elsewhere, of elsewhere_ms (0: there is none); one of the future is not it. */
+ * elsewhere, of elsewhere_ms (0: there is none); one of the future is not it, nor is a twin. */
 NODISCARD struct status target_expire(struct target *t, struct target_list *l, uint64_t since_ms,
                                       uint64_t now_ms, uint64_t elsewhere_ms, struct errmsg *msg);
 /* Notes that this scheduler uses the target, and tells whether others do, too; a bucket is always

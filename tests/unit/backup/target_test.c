@@ -400,6 +400,23 @@ static void twins_take_no_place_of_whole_backups(void **state)
     target_list_close(&list);
 }
 
+/* The backup that was to follow the twin could not be stored. */
+static void a_twin_does_not_replace_the_last_whole_backup(void **state)
+{
+    struct place *p = *state;
+    put_on_day(p, 1, true);
+    put_on_day(p, 2, true);
+    put_on_day(p, 3, false);
+    expire(p, 0, 30 * DAY_MS, 0);
+    holds(p, "32");
+    target_close(p->target);
+    p->config.without_payloads = true;
+    assert_int_equal(target_open(&p->target, &p->config, &cluster, &p->canceled, NULL).code,
+                     STATUS_OK);
+    expire(p, 0, 30 * DAY_MS, 0);
+    holds(p, "3");
+}
+
 static void the_newest_stays_where_it_may_be_the_last(void **state)
 {
     struct place *p = *state;
@@ -698,6 +715,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_newest_stays_where_it_may_be_the_last, setup, teardown),
         cmocka_unit_test_setup_teardown(one_of_the_future_is_not_the_newest, setup, teardown),
         cmocka_unit_test_setup_teardown(backups_of_a_cluster_before_do_not_expire, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_twin_does_not_replace_the_last_whole_backup, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(who_shares_a_folder_is_seen, setup, teardown),
         cmocka_unit_test_setup_teardown(removing_what_is_gone_is_fine, setup, teardown),
         cmocka_unit_test(a_bucket_s_list_is_read),
