@@ -73,7 +73,7 @@ static void piece_add(struct restore *r, struct bytes data)
 
 /* A job's frame and where its invocation stands in the order. */
 struct restored_job {
-    uint64_t index, place;
+    uint64_t index, created_ms, place;
     struct bytes frame; /* of the backup, unless it was changed */
     bool changed;
     size_t offset; /* of the changed ones */
@@ -97,6 +97,9 @@ static int by_index(const void *a, const void *b)
     if (x->index != y->index) {
         return x->index < y->index ? -1 : 1;
     }
+    if (x->created_ms != y->created_ms) { /* An earlier restore gave them one index. */
+        return x->created_ms < y->created_ms ? -1 : 1;
+    }
     return x->place < y->place ? -1 : x->place > y->place;
 }
 
@@ -107,7 +110,8 @@ static struct status job_read(struct restored_jobs *l, struct bytes frame, uint6
     struct restored_job *to = &l->items[l->count];
     struct state_job j;
     TRY(state_job_decode(frame, a, &j, msg));
-    *to = (struct restored_job){.index = j.index, .place = l->count, .frame = frame};
+    *to = (struct restored_job){
+        .index = j.index, .created_ms = j.created_ms, .place = l->count, .frame = frame};
     l->count++;
     if (j.index <= index_max) {
         return status_ok();

@@ -312,8 +312,42 @@ static void lane_order(struct job_lane *l)
     mem_free(places);
 }
 
+/* Jobs of a restored backup may share an index. */
+static int compare_spawns(const void *a, const void *b)
+{
+    const struct place *x = a, *y = b;
+    if (x->index != y->index) {
+        return compare_numbers(x->index, y->index);
+    }
+    return x->job->created_ms != y->job->created_ms
+               ? compare_numbers(x->job->created_ms, y->job->created_ms)
+               : id_compare(x->job->id, y->job->id);
+}
+
+/* What HASH_SORT does, without its walks through the memory. */
+static void table_order(struct job_table *t)
+{
+    size_t count = HASH_COUNT(t->jobs), i = 0;
+    if (count == 0) {
+        return;
+    }
+    struct place *places = mem_must(mem_alloc(count * sizeof *places));
+    for (struct job *j = t->jobs; j != NULL; j = j->hh.next) {
+        places[i++] = (struct place){j->index, j};
+    }
+    qsort(places, count, sizeof *places, compare_spawns);
+    for (i = 0; i < count; i++) {
+        places[i].job->hh.prev = i > 0 ? places[i - 1].job : NULL;
+        places[i].job->hh.next = i + 1 < count ? places[i + 1].job : NULL;
+    }
+    t->jobs = places[0].job;
+    t->jobs->hh.tbl->tail = &places[count - 1].job->hh;
+    mem_free(places);
+}
+
 void jobs_order(struct job_table *t)
 {
+    table_order(t);
     for (struct job_function *f = t->functions; f != NULL; f = f->hh.next) {
         for (int priority = 1; priority <= SPAWN_PRIORITY_MAX; priority++) {
             struct job_lane *l;

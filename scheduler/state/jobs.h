@@ -246,7 +246,7 @@ uint64_t jobs_gone_ms(const struct job_table *t, uint64_t created_ms);
 bool jobs_outlives(const struct job_table *t, const struct job *j, uint64_t now_ms);
 /* How many there are, without markers. */
 uint64_t jobs_count(const struct job_table *t);
-/* Finds the job that was spawned first, no marker; NULL: there is none. Looks at all. */
+/* Finds the job that was spawned first, no marker; NULL: there is none. */
 const struct job *jobs_oldest(const struct job_table *t);
 /* What this cluster's markers begin with, which no user can know; empty before its first spawn. */
 void jobs_marker_needle(const struct job_table *t, char out[MARKER_NEEDLE_BYTES]);
@@ -281,7 +281,7 @@ void jobs_collect(struct job_table *t, size_t max);
 /* Adds a job from its frame. CORRUPT. */
 NODISCARD struct status jobs_load(struct job_table *t, struct bytes frame, uint64_t now_ms,
                                   struct errmsg *msg);
-/* Sorts the lanes by the order of the spawns, after jobs were loaded in another order. */
+/* Sorts the table and the lanes by the order of the spawns, after jobs were loaded in another order. */
 void jobs_order(struct job_table *t);
 
 /* Forgets all jobs; schedules and functions stay. */

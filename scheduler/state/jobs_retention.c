@@ -21,13 +21,11 @@ uint64_t jobs_count(const struct job_table *t)
 
 const struct job *jobs_oldest(const struct job_table *t)
 {
-    const struct job *oldest = NULL;
-    for (const struct job *j = t->jobs; j != NULL; j = j->hh.next) {
-        if (!j->marker && (oldest == NULL || j->created_ms < oldest->created_ms)) {
-            oldest = j;
-        }
+    const struct job *j = t->jobs; /* They are in the order of their spawns. */
+    while (j != NULL && j->marker) {
+        j = j->hh.next;
     }
-    return oldest;
+    return j;
 }
 
 /* ---- Markers ---- */

@@ -162,6 +162,33 @@ static void more_are_cut_than_one_command_takes(void **state)
     }
 }
 
+/* A snapshot has them by slot, and the third takes the slot of the first. */
+static void the_oldest_comes_first_after_a_snapshot(void **state)
+{
+    struct world *w = at_version(state, RETENTION_VERSION);
+    struct buffer snapshot = {0};
+    const struct job *first = spawn_long(w, 1, DAY_MS);
+    const struct id128 second = spawn_long(w, 2, DAY_MS)->id;
+    const struct command purge = {.type = COMMAND_PURGE, .command_purge = {first->id}};
+    fails_at(w, first->created_ms, first->id);
+    apply_at(w, first->created_ms, purge, STATUS_OK);
+    const struct id128 third = spawn_long(w, 3, DAY_MS)->id;
+    world_snapshot(w, &snapshot);
+    void *other = NULL;
+    assert_int_equal(world_setup(&other), 0);
+    struct world *o = other;
+    assert_int_equal(
+        core_restore(o->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        STATUS_OK);
+    const struct job *oldest = jobs_oldest(jobs(o)), *newest = jobs_find(jobs(o), third);
+    assert_ptr_equal(oldest, jobs_find(jobs(o), second));
+    assert_ptr_equal(oldest->hh.next, newest);
+    assert_ptr_equal(newest->hh.prev, oldest);
+    assert_ptr_equal(oldest->hh.tbl->tail, &newest->hh);
+    assert_int_equal(world_teardown(&other), 0);
+    buffer_close(&snapshot);
+}
+
 static void a_restore_that_was_left_is_given_up(void **state)
 {
     struct world *w = *state;
@@ -403,6 +430,7 @@ int main(void)
         LED(redrives_end_with_its_time),
         LED(a_shorter_limit_cuts_what_is_there),
         LED(more_are_cut_than_one_command_takes),
+        LED(the_oldest_comes_first_after_a_snapshot),
         EMPTY(a_restore_that_was_left_is_given_up),
         LED(a_marker_is_in_no_list),
         LED(no_user_spawns_a_marker),
