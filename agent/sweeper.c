@@ -44,8 +44,8 @@ static uint64_t now_us(void)
  * logs no marker reaches. */
 static void files_search(struct sweeper *s)
 {
-    static const char *const skip[] = {"chunks", "code",      "images", "instances",
-                                       "netns",  "snapshots", NULL};
+    static const char *const skip[] = {"chunks",    "code",  "gvisor-probe", "images",
+                                       "instances", "netns", "snapshots",    NULL};
     const struct leftovers l = {.needle = s->now.needle,
                                 .now_ms = s->now.cluster_ms + (now_us() - s->now.asked_us) / 1000,
                                 .skip = skip,

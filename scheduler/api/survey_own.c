@@ -9,6 +9,7 @@
 #include "scheduler/replica/stored.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -133,9 +134,28 @@ static uint64_t file_search(void *data, int fd, const char *path, struct finding
     return u->oldest_ms;
 }
 
+/* The name of the folder of scheduled backups, or of the one above it, in the data folder; or empty.
+ * Backups are large and hold no marker. */
+static void backups_folder(const struct scheduler_config *c, char out[NAME_MAX + 1])
+{
+    const char *to = c->backup.to;
+    size_t prefix = strlen(CONFIG_BACKUP_FOLDER), data = strlen(c->data);
+    while (data > 0 && c->data[data - 1] == '/') {
+        data--;
+    }
+    out[0] = '\0';
+    if (to != NULL && strncmp(to, CONFIG_BACKUP_FOLDER, prefix) == 0 &&
+        strncmp(to + prefix, c->data, data) == 0 && to[prefix + data] == '/') {
+        const char *name = to + prefix + data + strspn(to + prefix + data, "/");
+        (void)snprintf(out, NAME_MAX + 1, "%.*s", (int)strcspn(name, "/"), name);
+    }
+}
+
 static void files_read(struct survey_own *o)
 {
-    static const char *const skip[] = {"chunks", "payloads", "audit", NULL};
+    char backups[NAME_MAX + 1];
+    backups_folder(o->config, backups);
+    const char *const skip[] = {"chunks", "payloads", "audit", backups, NULL};
     struct finding *f = &o->findings[SURVEY_FILES];
     struct unsealing u = {.needle = o->needle,
                           .entries = {.ring = o->ring, .sealer = sealer_new()}};
