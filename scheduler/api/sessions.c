@@ -22,32 +22,12 @@ struct session *session_find(const struct server *s, uint64_t handle)
     return p;
 }
 
-/* A link of skep-web carries many people, and ends when its queue is full. So large answers leave
- * the last quarter of the queue to small ones. */
-static bool crowds_others(const struct server *s, const struct session *to, enum message_type type)
-{
-    enum { SMALL_BYTES = 4096 };
-    if (to->carrier == NULL || s->encode.size <= SMALL_BYTES ||
-        (type != MESSAGE_CALL_REPLY && type != MESSAGE_OUTCOME && type != MESSAGE_RECORDS &&
-         type != MESSAGE_METRICS_TEXT)) {
-        return false;
-    }
-    uint64_t queued = link_queued_bytes(to->link);
-    return queued > 0 && queued + s->encode.size > s->config->send_queue_bytes / 4 * 3;
-}
-
 void session_send(struct server *s, struct session *to, const struct message *m)
 {
     s->encode.size = 0;
     struct status encoded = message_encode(m, &s->encode);
-    if (status_is_ok(encoded) && crowds_others(s, to, m->type)) {
-        const struct message instead = {
-            .type = MESSAGE_REPLY,
-            .request = m->request,
-            .reply = {.code = m->type == MESSAGE_CALL_REPLY ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
-                      .message = "the answer was dropped: too many large ones wait for skep-web"}};
-        s->encode.size = 0;
-        encoded = message_encode(&instead, &s->encode);
+    if (status_is_ok(encoded) && to->carrier != NULL) {
+        encoded = forwards_fit(s, to, m);
     }
     if (status_is_ok(encoded)) {
         const struct bytes part = bytes_of(s->encode.data, s->encode.size);

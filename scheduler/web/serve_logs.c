@@ -152,6 +152,10 @@ static void on_silence(struct exchange *x)
 static void data_add(struct exchange *x, const struct log_data *d)
 {
     if (d->missed > 0) {
+        struct source *s = source_of(x, d);
+        if (s->line.size > 0) { /* Its rest is not what comes next. */
+            line_end(x, s);
+        }
         missed_add(x, d->instance, d->missed);
     }
     if (d->data.size > 0) {

@@ -3,6 +3,7 @@ that has a certificate and says on the link to a scheduler whatever it likes."""
 
 from __future__ import annotations
 
+import contextlib
 import http.client
 import json
 import os
@@ -10,6 +11,7 @@ import re
 import socket
 import ssl
 import struct
+import threading
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
@@ -202,12 +204,29 @@ class Peer:
         self.sequence += 1
         self.socket.sendall(self.HEADER.pack(len(payload), kind, 0, 0, self.sequence) + payload)
 
+    @contextlib.contextmanager
+    def deaf(self) -> Iterator[None]:
+        """Stays connected without reading. Nothing may be sent meanwhile."""
+        done = threading.Event()
+
+        def beat() -> None:
+            while not done.wait(0.2):
+                self.send(b"", self.HEARTBEAT)
+
+        thread = threading.Thread(target=beat)
+        thread.start()
+        try:
+            yield
+        finally:
+            done.set()
+            thread.join()
+
     def answer(self, request: int) -> dict[int, Any]:
         """The fields of the answer: 1 is its code, which is missing when it is OK, and 2 its message."""
         while True:
             size, kind, _, _, _ = self.HEADER.unpack(self.file.read(self.HEADER.size))
             payload = self.file.read(size)
-            if kind == self.HEARTBEAT:
+            if kind == self.HEARTBEAT or size > 1 << 20:  # Heartbeats may wait far behind large answers.
                 self.send(b"", self.HEARTBEAT)
-            elif kind == self.DATA and (message := decode(payload)).get(2) == request:
+            if kind == self.DATA and (message := decode(payload)).get(2) == request:
                 return decode(message[max(message)])

@@ -1,7 +1,6 @@
 """skep-web as curl, programs and browsers use it. Each answer is held against the OpenAPI document (tests/lib/web.py)."""
 
 import base64
-import concurrent.futures
 import contextlib
 import json
 import os
@@ -387,15 +386,23 @@ class WebTest(WebCase):
         honest.close()
 
     def test_large_answers_that_pile_up_end_no_link(self):
-        token = self.file["token"]
+        self.call(b"say " + b"z" * 500000 + b"\n")
+        token, other = self.file["token"], self.token("beside", "invoker", "default")
         with Peer(self.cluster.address("s1"), os.path.join(self.cluster.data, "w1")) as peer:
             for request, payload in enumerate([b"large"] * 24 + [b"say all piled up\n"], 1):
                 peer.send(envelope("forward", request, token, envelope("call", request, "hello", payload)))
-            with concurrent.futures.ThreadPoolExecutor() as pool:
-                piled = pool.submit(wait_for, lambda: self.printed("all piled up"), "more is answered than the link's queue holds")
-                while not concurrent.futures.wait([piled], 0.2).done:
-                    peer.send(b"", Peer.HEARTBEAT)
-                piled.result()
+
+            def piled(line):
+                with peer.deaf():
+                    wait_for(lambda: self.printed(line), "more is answered than the link's queue holds")
+
+            piled("all piled up")
+            for request in range(100, 200):
+                peer.send(envelope("forward", request, token, envelope("logs", request, "hello")))
+            peer.send(envelope("forward", 97, other, envelope("call", 97, "hello", b"large")))
+            peer.send(envelope("forward", 98, other, envelope("call", 98, "hello", b"say logs piled up\n")))
+            piled("logs piled up")
+            self.assertEqual(peer.answer(97).get(1, 0), 0)
             peer.send(envelope("forward", 99, token, envelope("query", 99, "functions")))
             self.assertEqual(peer.answer(99).get(1, 0), 0)
 
