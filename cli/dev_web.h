@@ -11,13 +11,15 @@
 
 /* Has it said which port it took? Then that is the daemon's. */
 bool dev_web_listens(const struct dev *d, struct daemon *k);
-/* Makes the token "dev", which may do everything, and writes web.json, with a copy in its own folder. */
+/* Makes the token "dev", which may do everything, and writes web.json, with a copy in its own
+ * folder. */
 NODISCARD struct status dev_web_open(const struct dev *d, const struct daemon *k,
                                      const struct context *context, struct web_file *out,
                                      struct errmsg *msg);
 /* A curl line, and the page's address. */
 void dev_web_print(const struct web_file *f);
-/* Removes web.json if it leads to this cluster. That of another development cluster among the contexts takes its place, or else the former one. */
+/* Removes web.json if it leads to this cluster. That of another development cluster among the
+ * contexts takes its place, or else the former one. */
 void dev_web_forget(const struct dev *d, const struct context_config *c);
 
 #endif
