@@ -134,7 +134,7 @@ static uint64_t file_search(void *data, int fd, const char *path, struct finding
     return u->oldest_ms;
 }
 
-/* The name of the folder of scheduled backups, or of the one above it, in the data folder; or empty.
+/* The entry of the data folder below which scheduled backups lie; empty: they lie elsewhere.
  * Backups are large and hold no marker. */
 static void backups_folder(const struct scheduler_config *c, char out[NAME_MAX + 1])
 {

@@ -281,7 +281,7 @@ void jobs_collect(struct job_table *t, size_t max);
 /* Adds a job from its frame. CORRUPT. */
 NODISCARD struct status jobs_load(struct job_table *t, struct bytes frame, uint64_t now_ms,
                                   struct errmsg *msg);
-/* Sorts the table and the lanes by the order of the spawns, after jobs were loaded in another order. */
+/* Sorts the table and the lanes by their spawns, after jobs were loaded in another order. */
 void jobs_order(struct job_table *t);
 
 /* Forgets all jobs; schedules and functions stay. */
