@@ -156,8 +156,8 @@ static bool log_pump(struct supervisor *s)
         s->cell.log_fd = -1;
         return false;
     }
-    logmask_write(s->mask, bytes_of(chunk, (size_t)size), log_put, s->log);
-    s->log_budget -= size;
+    size_t work = logmask_write(s->mask, bytes_of(chunk, (size_t)size), log_put, s->log);
+    s->log_budget -= (int64_t)work;
     return true;
 }
 

@@ -9,6 +9,7 @@ enum {
     TEXTS_MAX = 6, /* of a value: itself, three places in base64, two widths of lines */
     TEXT_BYTES_MAX = LOGMASK_VALUE_BYTES_MAX / 2 * 3,
     ROOM_BYTES = TEXT_BYTES_MAX + (16 << 10),
+    STEP_BYTES = 2, /* what a step of one text counts for */
 };
 _Static_assert(TEXT_BYTES_MAX <= UINT16_MAX, "a place in a text has 16 bits");
 
@@ -196,21 +197,25 @@ static void sought_step(struct logmask *m, struct sought *s)
     }
 }
 
-static void byte_take(struct logmask *m, uint8_t byte)
+/* Returns how many steps it took. */
+static size_t byte_take(struct logmask *m, uint8_t byte)
 {
     m->waiting[m->size] = byte;
     m->hidden[m->size++] = 0;
     if (m->open == 0 && !m->begins[byte]) {
-        return;
+        return 0;
     }
+    size_t steps = 0;
     m->open = 0;
     for (size_t i = 0; i < m->count; i++) {
+        steps += m->values[i]->count;
         for (size_t k = 0; k < m->values[i]->count; k++) {
             struct sought *s = &m->values[i]->texts[k];
             sought_step(m, s);
             m->open = s->matched > m->open ? s->matched : m->open;
         }
     }
+    return steps;
 }
 
 /* Lets all go out that is decided. */
@@ -235,19 +240,21 @@ static void release(struct logmask *m, logmask_sink sink, void *data)
     }
 }
 
-void logmask_write(struct logmask *m, struct bytes in, logmask_sink sink, void *data)
+size_t logmask_write(struct logmask *m, struct bytes in, logmask_sink sink, void *data)
 {
     if (m->count == 0) {
         sink(data, in);
-        return;
+        return in.size;
     }
+    size_t steps = 0;
     for (size_t at = 0; at < in.size;) {
         CHECK(m->size < ROOM_BYTES);
         while (at < in.size && m->size < ROOM_BYTES) {
-            byte_take(m, in.data[at++]);
+            steps += byte_take(m, in.data[at++]);
         }
         release(m, sink, data);
     }
+    return in.size + steps * STEP_BYTES;
 }
 
 void logmask_end(struct logmask *m, logmask_sink sink, void *data)

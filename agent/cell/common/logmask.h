@@ -41,7 +41,9 @@ typedef void (*logmask_sink)(void *data, struct bytes out);
 /* Hides the value from here on; one that is too short is passed over. LIMIT, NOMEM; the mask hides
  * what it did before then. */
 NODISCARD struct status logmask_add(struct logmask *m, struct bytes value);
-void logmask_write(struct logmask *m, struct bytes in, logmask_sink sink, void *data);
+/* Returns the work, as so many bytes of a stream without a mask: whoever limits the rate of a log
+ * counts those. */
+size_t logmask_write(struct logmask *m, struct bytes in, logmask_sink sink, void *data);
 /* The stream has ended: what waits goes out. The beginning of a value is hidden where it has
  * LOGMASK_VALUE_BYTES_MIN bytes. */
 void logmask_end(struct logmask *m, logmask_sink sink, void *data);

@@ -55,8 +55,7 @@ bool logpump_move(struct logpump *p)
         p->fd = -1;
         return false;
     }
-    logmask_write(p->mask, bytes_of(chunk, (size_t)size), log_put, p->log);
-    p->budget -= size;
+    p->budget -= (int64_t)logmask_write(p->mask, bytes_of(chunk, (size_t)size), log_put, p->log);
     return true;
 }
 

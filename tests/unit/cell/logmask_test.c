@@ -186,6 +186,22 @@ static void without_memory_the_mask_stays(void **state)
     }
 }
 
+static void the_work_grows_with_what_is_looked_for(void **state)
+{
+    (void)state;
+    struct logmask m = {.count = 0};
+    struct buffer out = {0};
+    assert_int_equal(logmask_write(&m, text_of("aaaa"), keep, &out), 4);
+    add(&m, "aaaaaaaa1");
+    assert_int_equal(logmask_write(&m, text_of("...."), keep, &out), 4);
+    size_t one = logmask_write(&m, text_of("aaaa"), keep, &out);
+    add(&m, "aaaaaaaa2");
+    assert_true(one > 4);
+    assert_int_equal(logmask_write(&m, text_of("aaaa"), keep, &out) - 4, 2 * (one - 4));
+    buffer_close(&out);
+    logmask_close(&m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -199,6 +215,7 @@ int main(void)
         cmocka_unit_test(a_long_beginning_at_the_end_is_hidden),
         cmocka_unit_test(the_largest_value_is_hidden_in_a_long_write),
         cmocka_unit_test(the_value_added_longest_ago_goes),
+        cmocka_unit_test(the_work_grows_with_what_is_looked_for),
         cmocka_unit_test(without_memory_the_mask_stays),
     };
     return cmocka_run_group_tests_name("log mask", tests, NULL, NULL);
