@@ -58,7 +58,9 @@ static struct wish *wish_find(const struct standbys *t, const struct digest *rev
 static struct wish *wish_new(const struct start *s)
 {
     struct wish *w = mem_zalloc(1, sizeof *w);
-    if (w != NULL && !status_is_ok(start_copy(&w->arena, s, &w->start))) {
+    struct start bare = *s; /* A standby gets its secrets from the start that takes it. */
+    bare.secrets_count = 0;
+    if (w != NULL && !status_is_ok(start_copy(&w->arena, &bare, &w->start))) {
         arena_close(&w->arena);
         mem_free(w);
         return NULL;
