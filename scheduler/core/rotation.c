@@ -109,6 +109,24 @@ void rotation_begin(struct core *c, const char *secret)
     }
 }
 
+static bool has_room(const struct core *c, const struct node *n, const struct secret_value *values,
+                     size_t count)
+{
+    uint64_t bytes = 0;
+    for (size_t k = 0; k < count; k++) {
+        bytes += values[k].value.size;
+    }
+    return bytes == 0 || c->env.room == NULL || c->env.room(c->env.data, n->peer, bytes, true);
+}
+
+bool rotation_start_fits(const struct core *c, const struct function_spec *spec,
+                         const struct node *n)
+{
+    struct secret_value values[MANIFEST_SECRETS_MAX];
+    return !status_is_ok(secrets_resolve(&c->catalog.secrets, spec, values, NULL)) ||
+           has_room(c, n, values, spec->secrets_count);
+}
+
 size_t rotation_start(const struct core *c, struct instance *i, struct secret_value *out)
 {
     const struct function_spec *spec = &i->function->current->spec;
@@ -135,32 +153,46 @@ uint64_t rotation_due_us(const struct instance *i)
     return behind && i->state == INSTANCE_READY ? r->again_us : UINT64_MAX;
 }
 
+/* What an older revision names may have been deleted: its instances keep that, and get the rest.
+ * False: a value is none that the revision's variable can hold. */
+static bool values_kept(const struct core *c, const struct function_spec *spec,
+                        struct secret_value *out, size_t *count)
+{
+    struct function_spec one = *spec;
+    one.secrets_count = 1;
+    *count = 0;
+    for (size_t k = 0; k < spec->secrets_count && k < MANIFEST_SECRETS_MAX; k++) {
+        one.secrets = &spec->secrets[k];
+        struct status s = secrets_resolve(&c->catalog.secrets, &one, &out[*count], NULL);
+        if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
+            return false;
+        }
+        *count += status_is_ok(s);
+    }
+    return true;
+}
+
 static void update_send(struct core *c, struct core_time now, struct instance *i)
 {
     struct rotation *r = &i->rotation;
     struct secret_value values[MANIFEST_SECRETS_MAX];
     const struct function_spec *spec = rotation_spec(c, i);
-    if (spec == NULL || !status_is_ok(secrets_resolve(&c->catalog.secrets, spec, values, NULL))) {
-        r->wanted_index = 0; /* It is of an older revision, whose secrets have not all stayed. */
+    size_t count;
+    if (spec == NULL || !values_kept(c, spec, values, &count)) {
+        r->wanted_index = 0;
         return;
     }
-    uint64_t bytes = 0;
-    for (size_t k = 0; k < spec->secrets_count; k++) {
-        bytes += values[k].value.size;
-    }
-    if (!node_ready(i->node) ||
-        (c->env.room != NULL && !c->env.room(c->env.data, i->node->peer, bytes, true))) {
+    if (!node_ready(i->node) || !has_room(c, i->node, values, count)) {
         return;
     }
     /* The same index again while nothing has changed, so that a slow answer counts. */
     r->sent_index = r->sent_index >= r->wanted_index ? r->sent_index : c->catalog.index;
     r->again_us = now.mono_us + AGAIN_US;
-    const struct message m = {.type = MESSAGE_SECRETS_UPDATE,
-                              .term = c->term,
-                              .secrets_update = {.instance = i->id,
-                                                 .index = r->sent_index,
-                                                 .secrets = values,
-                                                 .secrets_count = spec->secrets_count}};
+    const struct message m = {
+        .type = MESSAGE_SECRETS_UPDATE,
+        .term = c->term,
+        .secrets_update = {
+            .instance = i->id, .index = r->sent_index, .secrets = values, .secrets_count = count}};
     c->env.send(c->env.data, i->node->peer, &m);
 }
 

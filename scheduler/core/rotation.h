@@ -19,6 +19,10 @@ void rotation_put(struct core *c, struct core_time now, uint64_t peer, const str
 /* Called after a command has made a version of that secret. */
 void rotation_begin(struct core *c, const char *secret);
 
+/* Whether the queue to the node has room for the values of a start: many starts at once would
+ * overflow it, which ends the connection. */
+bool rotation_start_fits(const struct core *c, const struct function_spec *spec,
+                         const struct node *n);
 /* Fills the values for the start of the instance, MANIFEST_SECRETS_MAX at most. Returns how many;
  * none when one is missing, and the agent refuses such a start. */
 size_t rotation_start(const struct core *c, struct instance *i, struct secret_value *out);

@@ -144,8 +144,11 @@ void scale_up(struct core *c, struct core_time now, struct function_state *f)
             room_make(c, now, f, wanted);
             return;
         }
-        start(c, now, f, &choice);
         f->pending_us = 0;
+        if (!rotation_start_fits(c, &f->current->spec, fleet_node_owner(choice.node))) {
+            return;
+        }
+        start(c, now, f, &choice);
     }
     if (wanted == 0) {
         f->pending_us = 0;

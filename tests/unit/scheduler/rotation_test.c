@@ -13,16 +13,21 @@
 
 enum { AGENT_PEERS = 100 };
 
-static void set(struct world *w, const char *value)
+static void set_named(struct world *w, const char *name, const char *value)
 {
     const struct message m = {
         .type = MESSAGE_SECRET_PUT,
         .request = 90,
-        .secret_put = {.name = "db", .value = bytes_of(value, strlen(value))}};
+        .secret_put = {.name = name, .value = bytes_of(value, strlen(value))}};
     core_receive(w->core, w->now, 1, &m);
     world_commit(w);
     assert_non_null(strstr(w->text, "u1 reply 90 OK"));
     forget_lines(w);
+}
+
+static void set(struct world *w, const char *value)
+{
+    set_named(w, "db", value);
 }
 
 static void answer(struct world *w, unsigned agent, unsigned instance, uint64_t index,
@@ -42,8 +47,8 @@ static void expect_status(struct world *w, const char *text)
     expect_records(w, text);
 }
 
-/* Revision 2 of "f" has the secret db, and scaling.min keeps its instance i1 on n1. */
-static void have_starting(struct world *w, uint32_t version)
+/* Revision 2 of "f" has the secret db, and scaling.min asks for an instance. */
+static void have_deployed(struct world *w, uint32_t version)
 {
     static struct secret_use use;
     use = (struct secret_use){.name = "db", .version = version, .env = ""};
@@ -56,6 +61,12 @@ static void have_starting(struct world *w, uint32_t version)
     w->spec.secrets_count = 1;
     w->spec.scale_min = 1;
     world_deploy(w, "f", 2);
+}
+
+/* It is i1, on n1. */
+static void have_starting(struct world *w, uint32_t version)
+{
+    have_deployed(w, version);
     world_run(w, 50);
     expect(w, "a1 start i1 f db=one\n");
 }
@@ -147,6 +158,43 @@ static void a_new_leader_updates_what_it_adopts(void **state)
     expect_status(w, "version=2 wanted=2 state=current");
 }
 
+static void a_start_with_secrets_waits_for_room_in_the_queue(void **state)
+{
+    struct world *w = *state;
+    w->full = true;
+    have_deployed(w, 0);
+    world_run(w, 500);
+    expect(w, "");
+    w->full = false;
+    world_run(w, 100);
+    expect(w, "a1 start i1 f db=one\n");
+}
+
+static void an_older_revision_gets_the_secrets_that_are_left(void **state)
+{
+    struct world *w = *state;
+    static struct secret_use uses[] = {{.name = "gone", .env = ""}, {.name = "db", .env = ""}};
+    const struct command delete = {
+        .type = COMMAND_SECRET_DELETE, .by = "user/a", .command_secret_delete = {.name = "gone"}};
+    w->full = true;
+    have_deployed(w, 0);
+    set_named(w, "gone", "x");
+    w->spec.secrets = uses;
+    w->spec.secrets_count = 2;
+    world_deploy(w, "f", 3);
+    w->full = false;
+    world_run(w, 50);
+    agent_ready(w, 1, 1);
+    w->spec.secrets = &uses[1];
+    w->spec.secrets_count = 1;
+    world_deploy(w, "f", 4);
+    world_run(w, 50);
+    assert_int_equal(world_apply(w, &delete).code, STATUS_OK);
+    set(w, "two");
+    world_run(w, 100);
+    expect(w, "a1 secrets_update i1 db=two\n");
+}
+
 static void have_outdated(struct world *w)
 {
     have_ready(w, 0);
@@ -220,6 +268,8 @@ int main(void)
         LED(a_pinned_version_stays),
         LED(one_that_starts_is_updated_once_it_is_ready),
         LED(a_new_leader_updates_what_it_adopts),
+        LED(a_start_with_secrets_waits_for_room_in_the_queue),
+        LED(an_older_revision_gets_the_secrets_that_are_left),
         LED(an_outdated_one_serves_until_another_is_ready),
         LED(without_room_an_outdated_one_gives_way),
         LED(lists_tell_who_uses_which_version),
