@@ -24,6 +24,8 @@ def handle(payload, context):
         raise ValueError("as asked")
     if payload == b"large":
         return bytes(4_000_000)
+    if payload == b"too large":
+        return bytes(5_000_000)
     if payload.startswith(b"hold"):
         print(payload.decode(), "begins", flush=True)
         while not context.canceled:
@@ -166,6 +168,7 @@ class WebTest(WebCase):
         for data in (b"", bytes(range(256)), b"x" * (4 << 20)):
             self.assertEqual(self.call(data), data)
         self.assertIn("invocation", self.refused(502, "FAILED", "as asked", "POST", "/functions/hello/call", b"fail").json)
+        self.assertNotIn("Retry-After", self.refused(502, "FAILED", "over the limit", "POST", "/functions/hello/call", b"too large").headers)
         self.refused(504, "TIMEOUT", ".", "POST", "/functions/hello/call?timeout_ms=100", b"hold late")
         self.refused(404, "NOT_FOUND", "hello", "POST", "/functions/helo/call")
         self.refused(413, "INVALID", "4194304", "POST", "/functions/hello/call", Content_Length=str((4 << 20) + 1))
