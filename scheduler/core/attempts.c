@@ -28,6 +28,7 @@ void attempt_free(struct core *c, struct attempt *a)
     struct peer *p = peer_find(c, a->peer);
     if (p != NULL) {
         p->calls--;
+        DL_DELETE2(p->called, a, peer_prev, peer_next);
     }
     HASH_DEL(c->attempts, a);
     c->payload_bytes -= a->payload_size;

@@ -27,10 +27,11 @@ struct attempt {
     uint64_t arrived_us, sent_us;
     uint32_t refused; /* how often an agent refused it, except for lack of room */
     bool cold;
-    bool unsent;                 /* its invoke waits here for a payload outside the log */
-    bool waited;                 /* it waited for the start of its instance */
-    bool reported;               /* the registration being taken names it */
-    struct attempt *prev, *next; /* of the function's queue or of the instance */
+    bool unsent;                           /* its invoke waits here for a payload outside the log */
+    bool waited;                           /* it waited for the start of its instance */
+    bool reported;                         /* the registration being taken names it */
+    struct attempt *prev, *next;           /* of the function's queue or of the instance */
+    struct attempt *peer_prev, *peer_next; /* of a call: of its peer's */
     UT_hash_handle hh;
 };
 

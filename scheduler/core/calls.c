@@ -142,7 +142,9 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     wheel_add(&c->wheel, &a->deadline, a->due_us);
     HASH_ADD(hh, c->attempts, id, sizeof a->id, a);
     c->payload_bytes += a->payload_size;
-    peer_find(c, peer)->calls++;
+    struct peer *p = peer_find(c, peer);
+    p->calls++;
+    DL_APPEND2(p->called, a, peer_prev, peer_next);
     return a;
 }
 
@@ -274,9 +276,10 @@ void calls_fail_queue(struct core *c, struct core_time now, struct function_stat
 
 void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request)
 {
-    struct attempt *a, *next;
-    HASH_ITER(hh, c->attempts, a, next) {
-        if (a->peer != peer || a->job != NULL || (request != 0 && a->request != request)) {
+    const struct peer *p = peer_find(c, peer);
+    for (struct attempt *a = p == NULL ? NULL : p->called, *next; a != NULL; a = next) {
+        next = a->peer_next;
+        if (request != 0 && a->request != request) {
             continue;
         }
         if (a->state == ATTEMPT_QUEUED) {
@@ -285,5 +288,8 @@ void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request)
             attempt_abandon(c, a, "the caller is gone");
         }
         attempt_free(c, a);
+        if (request != 0) {
+            return;
+        }
     }
 }

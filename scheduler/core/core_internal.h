@@ -23,6 +23,7 @@ struct peer {
     struct identity who;
     char by[2 * NAME_BYTES_MAX]; /* role/name */
     uint32_t calls;              /* held for this peer */
+    struct attempt *called;      /* his calls, the oldest first */
     bool by_token;               /* he has shown the one of this hash, and no certificate */
     struct digest token;
     bool notices;  /* he reads them */
