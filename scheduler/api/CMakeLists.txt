@@ -2,6 +2,7 @@ skep_library(scheduler_api
   SOURCES
     audit_files.c
     audit_leader.c
+    audit_owed.c
     audit_readers.c
     audit_shelf.c
     backup_make.c

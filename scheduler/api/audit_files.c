@@ -314,6 +314,7 @@ static void leader_tell(struct audit_files *a, bool counts)
     if (to == NULL) {
         return;
     }
+    audit_owed_hand(a, to);
     struct arena arena = {0};
     struct message m = {.type = MESSAGE_AUDIT_HAVE,
                         .audit_have = {.stored = audit_files_stored(a)}};
@@ -349,6 +350,7 @@ void audit_files_tick(struct server *s)
     }
     step(a);
     if (core_is_leader(s->core)) {
+        audit_owed_hand(a, NULL);
         audit_leader_tick(a, server_now(s));
     } else {
         leader_tell(a, now_us(a) >= a->counts_us);
@@ -398,6 +400,7 @@ struct status audit_files_open(struct server *s, struct errmsg *msg)
     s->audit->server = s;
     s->audit->signed_us = server_now(s).mono_us;
     (void)snprintf(s->audit->folder, sizeof s->audit->folder, "%s/audit", s->config->data);
+    audit_owed_load(s->audit);
     return status_ok();
 }
 
@@ -424,6 +427,7 @@ void audit_files_close(struct server *s)
     if (s->audit != NULL) {
         audit_shelf_close(&s->audit->shelf);
         buffer_close(&s->audit->fetch.lines);
+        buffer_close(&s->audit->owed);
         mem_free(s->audit);
         s->audit = NULL;
     }

@@ -34,6 +34,8 @@ void audit_files_close(struct server *s);
 void audit_files_tick(struct server *s);
 /* Takes audit_get, audit_fetch, audit_data and audit_have. */
 void audit_files_receive(struct server *s, struct session *from, const struct message *m);
+/* Logs that `to` gets a backup while no leader is known, and keeps the record for the next one. */
+void audit_files_owe(struct server *s, const struct session *to);
 /* Whether records are missing here that another member may still give. */
 bool audit_files_fetching(struct server *s);
 struct audit_files_stats audit_files_stats(const struct server *s);

@@ -1,4 +1,4 @@
-/* State and functions that audit_files.c, audit_readers.c and audit_leader.c share. */
+/* State and functions that the audit_*.c files share. */
 #ifndef SCHEDULER_API_AUDIT_INTERNAL_H
 #define SCHEDULER_API_AUDIT_INTERNAL_H
 
@@ -62,6 +62,7 @@ struct audit_files {
         struct buffer lines; /* wait to be written */
     } fetch;
     uint64_t counts_us; /* when a follower hands its counts over next */
+    struct buffer owed; /* audit_owed.c */
     /* The leader's. */
     struct audit_have_row {
         uint64_t member, stored, until_us;
@@ -92,6 +93,11 @@ void audit_readers_add(struct audit_files *a, struct session *from, const struct
 const struct audit_file *audit_readers_serve(struct audit_files *a);
 /* Answers a->reading from the task that has ended, or queues him again. */
 void audit_readers_read(struct audit_files *a, bool again);
+
+/* audit_owed.c */
+void audit_owed_load(struct audit_files *a);
+/* leader NULL: this scheduler leads. */
+void audit_owed_hand(struct audit_files *a, struct session *leader);
 
 /* audit_leader.c */
 void audit_leader_tick(struct audit_files *a, struct core_time now);

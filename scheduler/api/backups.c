@@ -1,6 +1,8 @@
 #include "common/log.h"
 #include "common/mem.h"
+#include "scheduler/api/audit_files.h"
 #include "scheduler/api/backups_internal.h"
+#include "scheduler/core/gate.h"
 
 #include <inttypes.h>
 #include <openssl/rand.h>
@@ -221,6 +223,9 @@ static void answer_get(struct backups *b, struct session *from, const struct mes
                               .used_us = server_now(s).mono_us};
     DL_APPEND(b->reads, r);
     b->reads_count++;
+    if (!core_is_leader(s->core) && gate_enforces(s->core)) {
+        audit_files_owe(s, from);
+    }
     read_begin(r, r->used_us);
 }
 

@@ -134,13 +134,6 @@ void audit_applied(struct core *c, const struct command *cmd, enum status_code o
     }
 }
 
-void audit_counts_add(struct core *c, const struct audit_entry *counts, size_t count)
-{
-    for (size_t i = 0; recorded(c) && i < count; i++) {
-        sum_add(c, &counts[i]);
-    }
-}
-
 size_t audit_counts_take(struct core *c, struct arena *arena, struct audit_entry **out)
 {
     struct audit *a = &c->audit;
@@ -332,6 +325,18 @@ static void queue(struct core *c, const struct audit_entry *e)
     }
 }
 
+/* What has a detail is no count, but a record that waited for a leader. */
+void audit_counts_add(struct core *c, const struct audit_entry *counts, size_t count)
+{
+    for (size_t i = 0; recorded(c) && i < count; i++) {
+        if (counts[i].detail != NULL && counts[i].detail[0] != '\0') {
+            queue(c, &counts[i]);
+        } else {
+            sum_add(c, &counts[i]);
+        }
+    }
+}
+
 bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struct message *m,
                 const char *action, const char *object)
 {
@@ -353,6 +358,9 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
     if (m->type != MESSAGE_AUDIT_GET && !gate_enforces(c)) {
         queue(c, &e);
         return true;
+    }
+    if (m->type == MESSAGE_BACKUP_GET && !c->leader && c->leader_address[0] == '\0') {
+        return true; /* The way out of a disaster. The edge keeps its record: audit_files_owe. */
     }
     const char *trouble = audit_trouble(c);
     if (c->leader && m->type == MESSAGE_AUDIT_GET && trouble == NULL) {

@@ -133,6 +133,36 @@ class Audit(ClusterCase):
         if cluster.leader() == leader:
             self.assertTrue(os.path.exists(f"{oldest}.damaged"))
 
+    def test_a_stale_backup_is_recorded_with_a_leader_and_without(self) -> None:
+        cluster = self.cluster
+        user = cluster.rows("whoami")[0]["user"]
+        left = next(name for name in NAMES if name != cluster.leader())
+        env = cluster.context("left", os.path.join(cluster.data, "user"), [left])
+
+        def details() -> list[str]:
+            return [r["detail"] for r in cluster.rows("audit", "list", "--user", user)
+                    if (r["action"], r["code"]) == ("backup_get", "OK") and r["serial"] and r["address"]]
+
+        def given(name: str) -> bool:
+            """A scheduler refuses until it has fetched all code."""
+            return bool(cluster.skep("backup", "create", os.path.join(cluster.folder, name), "--stale", env=env, check=False).returncode == DONE)
+        wait_for(lambda: given("led"), "a backup through a follower")
+        self.assertTrue(details())
+        others = [name for name in NAMES if name != left]
+        for name in others:
+            cluster.kill(name)
+        try:
+            wait_for(lambda: given("leaderless"), "a backup without a leader")
+            self.assertRegex(cluster.log(left), f"level=warn.*a backup is given without a leader.*user={user} ")
+            cluster.kill(left)
+            cluster.restart(left)
+        finally:
+            for name in others:
+                cluster.restart(name)
+        wait_for(cluster.leader, "a leader")
+        wait_for(lambda: any(d.startswith("given=") and d.endswith(f" by={left}") for d in details()), "the record")
+        self.assertFalse(os.path.exists(os.path.join(self.folder(left), "owed.records")))
+
     def test_without_its_files_only_reads_of_others_data_stop(self) -> None:
         cluster = self.cluster
         invocation = self.spawned_by_bob()

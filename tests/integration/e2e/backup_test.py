@@ -111,7 +111,7 @@ class Saved(ClusterCase):
         self.fails(FAILED, "backup", "list", says="no scheduled backups are configured")
 
     def test_a_follower_gives_a_stale_one(self):
-        self.cluster.leave_enforce()  # in mode enforce only a leader gives a backup
+        self.cluster.leave_enforce()  # in mode enforce a follower sends the asker to the leader
         follower = next(n for n in ("s1", "s2", "s3") if n != self.cluster.leader())
         env = self.cluster.context("follower", os.path.join(self.cluster.data, "user"), [follower])
         index = self.cluster.metric("skep_raft_applied_index", self.cluster.leader())
@@ -168,7 +168,6 @@ class Leaderless(ClusterCase):
         cluster = self.cluster
         cluster.deploy_python("echo", ECHO)
         cluster.call("echo", '"x"')
-        cluster.leave_enforce()  # in mode enforce only a leader gives a backup
         left = "s1"
         wait_for(lambda: cluster.metric("skep_raft_applied_index", left) >= cluster.metric("skep_raft_applied_index", cluster.leader()),
                  "s1 has applied everything")

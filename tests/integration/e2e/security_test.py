@@ -363,7 +363,7 @@ class Security(ClusterCase):
     def test_a_scheduler_renews_and_starts_again(self):
         """Its configured certificate may lie where it cannot write, and runs out."""
         cluster = self.cluster
-        cluster.leave_enforce()  # in mode enforce only a leader gives a backup
+        cluster.leave_enforce()  # in mode enforce a follower sends the asker to the leader
         folder = os.path.join(cluster.data, "s3")
         cert = os.path.join(folder, "cert.pem")
         cluster.kill("s3", signal.SIGTERM)

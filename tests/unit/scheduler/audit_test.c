@@ -273,9 +273,22 @@ static void under_enforce_a_follower_gives_no_backup(void **state)
     struct world *w = in_mode(state, ACCESS_ENFORCE);
     const struct message stale = {
         .type = MESSAGE_BACKUP_GET, .request = 9, .backup_get = {.stale = true}};
-    world_follow(w, "");
+    world_follow(w, "10.0.0.2:7400");
+    forget_lines(w);
     assert_false(core_admit(w->core, w->now, 2, &stale));
     expect(w, "u2 backup_data\n");
+}
+
+static void without_a_leader_only_who_may_gets_a_stale_backup(void **state)
+{
+    struct world *w = in_mode(state, ACCESS_ENFORCE);
+    const struct message stale = {.type = MESSAGE_BACKUP_GET, .backup_get = {.stale = true}};
+    user_open(w, 3);
+    world_follow(w, "");
+    assert_true(core_admit(w->core, w->now, 2, &stale));
+    assert_false(core_admit(w->core, w->now, 2, &(struct message){.type = MESSAGE_BACKUP_GET}));
+    assert_false(core_admit(w->core, w->now, 3, &stale));
+    assert_false(admits(w, 2, 9));
 }
 
 /* ---- Counts ---- */
@@ -417,6 +430,7 @@ int main(void)
         TEST(without_files_only_reads_of_others_data_stop),
         TEST(in_mode_off_no_read_waits),
         TEST(under_enforce_a_follower_gives_no_backup),
+        TEST(without_a_leader_only_who_may_gets_a_stale_backup),
         TEST(calls_and_spawns_are_one_record_a_minute),
         TEST(made_up_names_fill_no_disk),
         TEST(nothing_is_lost_beyond_the_table_of_counts),
