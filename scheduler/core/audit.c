@@ -120,9 +120,30 @@ void audit_count(struct core *c, const char *who, const char *action, const char
     }
 }
 
+/* These refusals take no permission, so they are counted like the gate's. A refused joiner is not
+ * who he says he is: his token stands for him. */
+static bool refusal_counted(struct core *c, const struct command *cmd, enum status_code outcome)
+{
+    bool join = cmd->type == COMMAND_TOKEN_USE && outcome != STATUS_OK;
+    bool emergency = cmd->type == COMMAND_ACCESS_EMERGENCY && outcome == STATUS_DENIED;
+    if (join && c->leader) {
+        const struct command_token_use *use = &cmd->command_token_use;
+        char who[TEXT_BYTES], object[TEXT_BYTES];
+        (void)snprintf(who, sizeof who, "join/%s", use->id);
+        (void)snprintf(object, sizeof object, "%s/%s", use->role, use->name);
+        audit_count(c, who, "token.use", object, outcome);
+    } else if (emergency && c->leader) {
+        audit_count(c, cmd->by, "access.emergency", "", outcome);
+    }
+    return join || emergency;
+}
+
 void audit_applied(struct core *c, const struct command *cmd, enum status_code outcome)
 {
     const struct command_spawn *spawn = &cmd->command_spawn;
+    if (refusal_counted(c, cmd, outcome)) {
+        return;
+    }
     if (cmd->type != COMMAND_SPAWN) {
         audit_chain_applied(&c->catalog, cmd, outcome);
     } else if (c->leader && strcmp(spawn->function, JOB_MARKER_NAME) == 0) {

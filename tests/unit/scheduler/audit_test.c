@@ -128,6 +128,29 @@ static void a_change_is_recorded_with_its_outcome(void **state)
     assert_int_equal(times(w, "a free text"), 0);
 }
 
+static void refusals_that_take_no_permission_are_counted(void **state)
+{
+    struct world *w = in_mode(state, ACCESS_ENFORCE);
+    const struct command join = {
+        .type = COMMAND_TOKEN_USE,
+        .by = "alice",
+        .command_token_use = {.id = "5d1e", .role = "user", .name = "alice", .family = ""}};
+    const struct command emergency = {.type = COMMAND_ACCESS_EMERGENCY,
+                                      .by = "user/user2",
+                                      .command_access_emergency = {.reason = "fire"}};
+    uint64_t before = chain(w)->number;
+    for (int i = 0; i < 7; i++) {
+        assert_int_equal(world_apply(w, &join).code, STATUS_DENIED);
+        assert_int_equal(world_apply(w, &emergency).code, STATUS_DENIED);
+    }
+    assert_int_equal(chain(w)->number, before);
+    audit_flush(w->core, w->now);
+    world_commit(w);
+    assert_int_equal(times(w, "\"code\":\"DENIED\",\"count\":7}"), 2);
+    assert_int_equal(times(w, "\"who\":\"join/5d1e\""), 1);
+    assert_int_equal(times(w, "\"who\":\"user/alice\""), 0);
+}
+
 /* Each text of these commands begins with its field's name, and all their bytes with 00 ff. */
 static void only_these_texts_of_commands_reach_a_record(void **state)
 {
@@ -421,6 +444,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(nothing_is_recorded_before_version_5),
         TEST(a_change_is_recorded_with_its_outcome),
+        TEST(refusals_that_take_no_permission_are_counted),
         TEST(only_these_texts_of_commands_reach_a_record),
         TEST(no_hash_of_a_token_reaches_a_record),
         TEST(a_read_of_others_data_waits_for_its_record),
