@@ -28,6 +28,8 @@ struct audit_files_stats {
 NODISCARD struct status audit_files_open(struct server *s, struct errmsg *msg);
 /* Commits what a leader has counted, as far as it can. Calls `flushed` then, perhaps at once. */
 void audit_files_flush(struct server *s, void (*flushed)(struct server *s));
+/* Gives up a flush that is under way, and calls its `flushed`. */
+void audit_files_flush_end(struct server *s);
 /* Calls `stopped` once no task is under way, perhaps at once. */
 void audit_files_stop(struct server *s, void (*stopped)(struct server *s));
 void audit_files_close(struct server *s);

@@ -245,7 +245,16 @@ static void on_flushed(void *data, struct status s, const char *message, uint64_
     (void)index;
     struct audit_files *a = data;
     a->flushes = status_is_ok(s) ? a->flushes + 1 : FLUSHES_MAX;
-    audit_files_flush(a->server, a->flushed);
+    if (a->flushed != NULL) {
+        audit_files_flush(a->server, a->flushed);
+    }
+}
+
+void audit_files_flush_end(struct server *s)
+{
+    void (*flushed)(struct server * s) = s->audit->flushed;
+    s->audit->flushed = NULL;
+    flushed(s);
 }
 
 /* An empty command follows the core's own, and tells when that is over. */
@@ -258,6 +267,6 @@ void audit_files_flush(struct server *s, void (*flushed)(struct server *s))
         audit_flush(s->core, server_now(s))) {
         core_submit(s->core, server_now(s), &cmd, on_flushed, a);
     } else {
-        flushed(s);
+        audit_files_flush_end(s);
     }
 }

@@ -307,13 +307,23 @@ static void on_handed_over(void *data, struct status status, const char *message
     close_now(data);
 }
 
+enum { FLUSH_MS = 5000 };
+
 static void hand_over(struct server *s)
 {
+    (void)uv_timer_stop(&s->maintenance);
     if (replica_status(s->replica).leader && members_majority(s) > 1) {
         replica_transfer(s->replica, 0, on_handed_over, s);
     } else {
         close_now(s);
     }
+}
+
+/* Followers with stalled disks answer heartbeats, and store no entry: nothing would end the wait. */
+static void on_flush_late(uv_timer_t *timer)
+{
+    LOG_WARN("the audit log's last counts were not committed", LOG_UINT("waited_ms", FLUSH_MS));
+    audit_files_flush_end(timer->data);
 }
 
 void server_stop(struct server *s)
@@ -323,6 +333,6 @@ void server_stop(struct server *s)
     }
     s->stopping = true;
     (void)uv_timer_stop(&s->tick);
-    (void)uv_timer_stop(&s->maintenance);
+    CHECK(uv_timer_start(&s->maintenance, on_flush_late, FLUSH_MS, 0) == 0);
     audit_files_flush(s, hand_over);
 }
