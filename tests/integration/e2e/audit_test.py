@@ -147,7 +147,7 @@ class Audit(ClusterCase):
             """A scheduler refuses until it has fetched all code."""
             return bool(cluster.skep("backup", "create", os.path.join(cluster.folder, name), "--stale", env=env, check=False).returncode == DONE)
         wait_for(lambda: given("led"), "a backup through a follower")
-        self.assertTrue(details())
+        wait_for(details, "its record")
         others = [name for name in NAMES if name != left]
         for name in others:
             cluster.kill(name)
@@ -161,7 +161,7 @@ class Audit(ClusterCase):
                 cluster.restart(name)
         wait_for(cluster.leader, "a leader")
         wait_for(lambda: any(d.startswith("given=") and d.endswith(f" by={left}") for d in details()), "the record")
-        self.assertFalse(os.path.exists(os.path.join(self.folder(left), "owed.records")))
+        wait_for(lambda: not os.path.exists(os.path.join(self.folder(left), "owed.records")), "no record is owed")
 
     def test_without_its_files_only_reads_of_others_data_stop(self) -> None:
         cluster = self.cluster
