@@ -319,7 +319,7 @@ static void hand_over(struct server *s)
     }
 }
 
-/* Followers with stalled disks answer heartbeats, and store no entry: nothing would end the wait. */
+/* Followers with stalled disks answer heartbeats and store nothing: the wait would not end. */
 static void on_flush_late(uv_timer_t *timer)
 {
     LOG_WARN("the audit log's last counts were not committed", LOG_UINT("waited_ms", FLUSH_MS));
