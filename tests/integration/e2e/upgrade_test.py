@@ -504,3 +504,24 @@ class FilesOfVersionFour(FilesOfVersionThree):
         super().is_whole(interval)
         (shown,) = self.rows("function", "show", "placed")
         self.assertEqual([shown[key] for key in PLACEMENT], [250, "zone=a", "zone", "greet", 7])
+
+
+class FilesOfVersionFive(FilesOfVersionFour):
+    """They have access, secrets and an audit log, too."""
+
+    VERSION = 5
+    FUNCTIONS = ("greet", "placed", "team/keeper")
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        self.assertEqual(self.rows("cluster", "status")[0]["access_mode"], "enforce")
+        self.assertEqual([(row["user"], row["kind"], row["state"], row["roles"]) for row in self.rows("user", "list")],
+                         [("dev", "person", "active", "root@cluster"), ("olga", "person", "active", "owner@team"),
+                          ("sam", "person", "suspended", "support@team"), ("eve", "emergency", "active", "")])
+        self.assertEqual(self.rows("role", "list")[-1]["may"], "function.read,log.read")
+        self.assertEqual([(row["token"], row["scope"]) for row in self.rows("token", "list")], [("dev", "cluster"), ("ci", "team")])
+        self.assertEqual([row["version"] for row in self.rows("secret", "list", "team/db")], [1, 2])
+        with tempfile.TemporaryDirectory(dir=self.folder) as parent:
+            self.skep("audit", "export", "--to", f"{parent}/export")
+            self.skep("audit", "verify", f"{parent}/export", "--ca", "user/ca.crt")
+        self.assertIn("access.grant", self.skep("audit", "list", "--object", "sam"))

@@ -24,6 +24,13 @@ def fill(cluster: Cluster) -> None:
     cluster.deploy_python("placed", GREET, resources="{gpu: {share: 250m}}",
                           placement="{prefer: {zone: a}, spread: zone, anti_affinity: [greet], priority: 7}")
     cluster.skep("setting", "set", "placement.policy", "best-fit")
+    cluster.skep("namespace", "create", "team", "--owner", "olga")
+    cluster.skep("role", "put", "support", "--may", "function.read,log.read")
+    cluster.skep("access", "grant", "sam", "support", "--in", "team", "--for", "720h", "--reason", "a ticket")
+    cluster.skep("user", "emergency", "eve")
+    cluster.skep("token", "create", "ci", "--role", "invoker", "--in", "team")
+    cluster.skep("secret", "set", "team/db", "--file", "-", input=b"the first value")
+    cluster.deploy_python("team/keeper", GREET, secrets="[db]")
     for name in ("one", "two", "three"):
         cluster.skep("spawn", "greet", "--data", json.dumps({"name": name}), "--key", f"key-{name}", "--wait")
     cluster.skep("spawn", "greet", "--data", BIG, "--delay", "144h")
@@ -33,6 +40,8 @@ def fill(cluster: Cluster) -> None:
     wait_for(lambda: any(int(path.split("-")[-2]) > 1000 for path in glob.glob(f"{cluster.data}/s1/data/raft/snapshot-*.meta")),
              "a state snapshot")
     cluster.skep("setting", "set", "isolation.interval", "7m")
+    cluster.skep("secret", "set", "team/db", "--file", "-", input=b"the second value")
+    cluster.skep("user", "suspend", "sam")
 
 
 def plain(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
