@@ -241,8 +241,9 @@ function settings({ url, token, ca }) {
   } catch (error) {
     if (!(url && token)) throw error;
   }
-  // With an address and a token of its own this is another cluster, for which the file's authority says nothing.
-  if (!(url && token) || bare(url) === bare(saved.url)) [url, token, ca] = [url || saved.url, token || saved.token, ca || saved.ca];
+  // Another address may be another cluster: it does not get the file's token, and the file's authority says nothing of it.
+  if (!url || bare(url) === bare(saved.url)) [url, token, ca] = [url || saved.url, token || saved.token, ca || saved.ca];
+  else if (!token && saved.token) throw new Invalid(`SKEP_TOKEN is not set, and the token in ${path} is not for ${url}`);
   if (!url || !token) {
     throw new Invalid(`${url ? "SKEP_TOKEN" : "SKEP_URL"} is not set, and ${path} does not have it: \`skep dev\` and \`skep token create --save\` write that file`);
   }
@@ -312,7 +313,8 @@ class Link {
   }
 
   exchange({ method, path, parameters = {}, body = Buffer.alloc(0), key, waits = 0, signal }) {
-    const target = new URL(`${bare(this.address.pathname)}/api/v1${path}`, this.address);
+    // Not relative to the address: a path that begins with two slashes would name another host.
+    const target = new URL(`${this.address.origin}${bare(this.address.pathname)}/api/v1${path}`);
     target.search = new URLSearchParams(parameters);
     const headers = { authorization: `Bearer ${this.#token}`, "user-agent": `skep.mjs/${version}`, "content-length": body.length };
     if (key) headers["idempotency-key"] = Buffer.from(key).toString("latin1");

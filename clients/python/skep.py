@@ -522,9 +522,11 @@ def _settings(url: str | None, token: str | None, ca: str | None) -> tuple[str, 
         if not (url and token):
             raise
         saved = {}
-    # With an address and a token of its own this is another cluster, for which the file's authority says nothing.
-    if not (url and token) or url.rstrip("/") == (saved.get("url") or "").rstrip("/"):
+    # Another address may be another cluster: it does not get the file's token, and the file's authority says nothing of it.
+    if not url or url.rstrip("/") == (saved.get("url") or "").rstrip("/"):
         url, token, ca = url or saved.get("url"), token or saved.get("token"), ca or saved.get("ca")
+    elif not token and saved.get("token"):
+        raise Invalid(f"SKEP_TOKEN is not set, and the token in {path} is not for {url}")
     if not url or not token:
         raise Invalid(f"{'SKEP_TOKEN' if url else 'SKEP_URL'} is not set, and {path} does not have it: `skep dev` and `skep token create --save` write that file")
     return url, token.strip(), ca or None

@@ -124,8 +124,16 @@ test("the file gives what the environment does not, but nothing about another cl
     await thrown(skep.Denied, () => skep.fn("echo").call(1));
     writeFileSync(path, JSON.stringify({ url: "https://127.0.0.1:1", token, ca }));
     assert.match((await thrown(skep.Invalid, () => new skep.Client({ url, token }).fn("echo").call(1))).message, /not trusted/);
+    process.env.SKEP_TOKEN = "";
+    assert.match((await thrown(skep.Invalid, () => new skep.Client({ url }))).message, /is not for/);
+    new skep.Client({ url: "https://127.0.0.1:1/" });
   });
   rmSync(path);
+});
+
+test("the path of an address names no other host", async () => {
+  const url = `${process.env.CLOSED_URL}//${new URL(process.env.SKEP_URL).host}`;
+  await thrown(skep.Unreachable, () => own("echo", { url }).call(1));
 });
 
 test("a server that was never reached is not waited for", async () => {

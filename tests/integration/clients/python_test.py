@@ -165,6 +165,12 @@ class Settings(Case):
         with patch.dict(os.environ, SKEP_CA=""):
             self.assertIn("not trusted", str(self.raised(skep.Invalid, skep.function("echo").call)))
 
+    def test_the_token_of_the_file_goes_to_no_other_address(self) -> None:
+        self.save(json.dumps({"url": "https://127.0.0.1:1", "token": TOKEN}))
+        with patch.dict(os.environ, SKEP_TOKEN=""):
+            self.assertIn(f"is not for {mock.url}", str(self.raised(skep.Invalid, skep.Client)))
+            skep.Client("https://127.0.0.1:1/")
+
     def test_what_is_missing_or_wrong_is_named(self) -> None:
         with patch.dict(os.environ, SKEP_URL=""):
             self.assertIn("SKEP_URL is not set", str(self.raised(skep.Invalid, skep.Client)))
