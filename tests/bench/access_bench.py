@@ -12,7 +12,7 @@ import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from benchlib import Cluster, numbers, show, wait_for
+from benchlib import Cluster, numbers, run, show, wait_for
 
 FEW = 10
 
@@ -87,6 +87,7 @@ def main() -> None:
     parser.add_argument("--turns", type=int, default=15)
     parser.add_argument("--bindings", type=int, default=10000)
     args = parser.parse_args()
+    print(run([os.path.join(args.build, "bin", "gate_bench")]), end="")
     with Cluster(args.build, schedulers=1) as cluster:
         allow_both_modes(cluster)
         caller = person(cluster, "bob", "--grant", "developer@default")
