@@ -3,6 +3,8 @@ skep_library(scheduler_state
   SOURCES
     access.c
     access_apply.c
+    access_gifts.c
+    access_joins.c
     access_snapshot.c
     access_words.c
     audit_chain.c

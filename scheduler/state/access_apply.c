@@ -1,6 +1,5 @@
 /* The commands of access. Each is judged here, by what its actor may do at its place in the log: a
- * right that ended while the command was on its way gives nothing. In mode enforce, nobody gives
- * what he does not have, or for longer than he has it. */
+ * right that ended while the command was on its way gives nothing. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
 
@@ -8,169 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-const char *access_actor(const struct command *cmd)
-{
-    static const char prefix[] = "user/";
-    return cmd->by != NULL && strncmp(cmd->by, prefix, sizeof prefix - 1) == 0
-               ? cmd->by + sizeof prefix - 1
-               : "";
-}
-
-/* ---- Judging ---- */
-
-static struct status has_all(const struct catalog *c, const char *actor, uint32_t rights,
-                             const struct access_scope *scope, struct errmsg *msg)
-{
-    const struct access_user *u = access_user_find(&c->access, actor);
-    bool held = c->access.mode == ACCESS_ENFORCE || (u != NULL && u->suspended);
-    uint32_t lacking = held ? rights & ~access_rights(u, scope, c->time_ms) : 0;
-    return lacking == 0 ? status_ok()
-                        : access_refusal(&c->access, actor, lacking, scope, c->time_ms, msg);
-}
-
-/* An emergency user is root for an hour so that he can make lasting ones. */
-static struct status may_give(const struct catalog *c, const char *actor, uint32_t rights,
-                              const struct access_scope *scope, uint64_t until_ms,
-                              struct errmsg *msg)
-{
-    TRY(has_all(c, actor, MAY(ACCESS_GRANT), scope, msg));
-    TRY(status_prefix(msg, has_all(c, actor, rights, scope, msg), "one gives only what one has"));
-    const struct access_user *u = access_user_find(&c->access, actor);
-    if (c->access.mode != ACCESS_ENFORCE ||
-        (u->emergency && access_rights(u, scope, c->time_ms) == RIGHTS_ALL)) {
-        return status_ok();
-    }
-    uint32_t ending = (rights | MAY(ACCESS_GRANT)) & ~access_rights(u, scope, until_ms - 1);
-    return ending == 0
-               ? status_ok()
-               : status_fail(msg, STATUS_DENIED,
-                             "%s's own %s in %s ends sooner; give it for a shorter time with --for",
-                             actor, permission_name((enum permission)__builtin_ctz(ending)),
-                             scope->text);
-}
-
-static struct status person_check(const char *name, struct errmsg *msg)
-{
-    struct name parsed;
-    TRY(name_parse("user name", name, strlen(name), &parsed, msg));
-    if (strncmp(name, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0) {
-        return status_fail(msg, STATUS_INVALID,
-                           "%s: names that begin with " ACCESS_TOKEN_PREFIX
-                           " are those of tokens; see skep token",
-                           name);
-    }
-    /* What they spawn would be his own. */
-    return strcmp(name, JOB_SCHEDULES_TENANT) != 0
-               ? status_ok()
-               : status_fail(msg, STATUS_INVALID, "%s is the tenant of schedules, and no person",
-                             name);
-}
-
-/* A role in a scope, both of which exist. */
-struct gift {
-    const struct access_role *role;
-    struct access_scope scope;
-    uint64_t for_ms;   /* 0: no end */
-    uint64_t until_ms; /* the same */
-};
-
-static struct status gift_judge(const struct catalog *c, const char *actor, const char *role,
-                                const char *scope, struct gift *g, struct errmsg *msg)
-{
-    TRY(access_scope_parse(scope, &g->scope, msg));
-    g->role = access_role_find(&c->access, role);
-    if (g->role == NULL) {
-        return status_fail(msg, STATUS_NOT_FOUND, "no role is named %.80s; see skep role list",
-                           role);
-    }
-    if (g->for_ms > ACCESS_FOR_MS_MAX) {
-        return status_fail(msg, STATUS_INVALID, "--for: ten years at most");
-    }
-    g->until_ms = g->for_ms == 0 ? 0 : c->time_ms + g->for_ms;
-    uint32_t rights = access_role_rights(g->role, &g->scope);
-    TRY(may_give(c, actor, rights, &g->scope, g->until_ms, msg));
-    const struct access_scope space = access_scope_namespace(&g->scope);
-    if (access_scope_is_cluster(&space)) {
-        return status_ok();
-    }
-    if (!access_has_namespace(&c->access, space.text)) {
-        return status_fail(msg, STATUS_NOT_FOUND,
-                           "no namespace is named %s; see skep namespace list", space.text);
-    }
-    return rights != 0
-               ? status_ok()
-               : status_fail(msg, STATUS_INVALID,
-                             "role %s gives nothing in a namespace; use --in cluster", role);
-}
-
 /* ---- Bindings ---- */
-
-static void binding_end(struct access *a, struct access_binding *b)
-{
-    struct access_user *u = b->user;
-    access_binding_free(a, b);
-    access_user_tidy(a, u);
-}
-
-/* Those whose time is over go when their place is needed. */
-static struct status bindings_make_room(struct catalog *c, size_t count, struct errmsg *msg)
-{
-    struct access *a = &c->access;
-    if (HASH_COUNT(a->bindings) + count > ACCESS_BINDINGS_MAX ||
-        HASH_COUNT(a->users) >= ACCESS_USERS_MAX) {
-        struct access_binding *b, *next;
-        HASH_ITER(hh, a->bindings, b, next) {
-            if (!access_binding_live(b, c->time_ms)) {
-                binding_end(a, b);
-            }
-        }
-    }
-    if (HASH_COUNT(a->bindings) + count > ACCESS_BINDINGS_MAX ||
-        HASH_COUNT(a->users) >= ACCESS_USERS_MAX) {
-        return status_fail(
-            msg, STATUS_LIMIT,
-            "there are %u bindings of %u users, the most there may be; see skep access end",
-            HASH_COUNT(a->bindings), HASH_COUNT(a->users));
-    }
-    return status_ok();
-}
-
-/* An id is the index of its command, or the next free number: one command may make several. */
-static uint64_t binding_id(const struct catalog *c)
-{
-    for (uint64_t id = c->index;; id += UINT64_C(1000000000000)) {
-        const struct access_binding *taken;
-        HASH_FIND(hh, c->access.bindings, &id, sizeof id, taken);
-        if (taken == NULL) {
-            return id;
-        }
-    }
-}
-
-/* The binding that it repeats goes, unless that lasts longer. An until_ms less one wraps around, so
- * that "no end" is the latest. */
-static void binding_make(struct catalog *c, const char *user, const struct gift *g,
-                         const char *actor, const char *reason)
-{
-    struct access_binding like = {.id = binding_id(c),
-                                  .user = access_user_put(&c->access, user),
-                                  .role = g->role,
-                                  .scope = g->scope,
-                                  .until_ms = g->until_ms,
-                                  .time_ms = c->time_ms};
-    (void)snprintf(like.by, sizeof like.by, "%s", actor);
-    (void)snprintf(like.reason, sizeof like.reason, "%s", reason);
-    struct access_holding *h;
-    HASH_FIND_STR(like.user->holdings, g->scope.text, h);
-    for (struct access_binding *b = h == NULL ? NULL : h->bindings, *next; b != NULL; b = next) {
-        next = b->next;
-        bool outlasted = b->role == g->role && b->until_ms - 1 <= g->until_ms - 1;
-        if (outlasted || !access_binding_live(b, c->time_ms)) {
-            access_binding_free(&c->access, b);
-        }
-    }
-    access_binding_put(&c->access, &like);
-}
 
 static struct status reason_check(const char *reason, struct errmsg *msg)
 {
@@ -179,8 +16,8 @@ static struct status reason_check(const char *reason, struct errmsg *msg)
 }
 
 /* A shorter binding beside a longer one would only seem to bound the right. */
-static struct status repeat_check(const struct catalog *c, const char *user, const struct gift *g,
-                                  struct errmsg *msg)
+static struct status repeat_check(const struct catalog *c, const char *user,
+                                  const struct access_gift *g, struct errmsg *msg)
 {
     const struct access_user *u = access_user_find(&c->access, user);
     const struct access_holding *h = NULL;
@@ -201,13 +38,13 @@ static struct status apply_binding_put(struct catalog *c, const struct command *
                                        struct errmsg *msg)
 {
     const struct command_binding_put *put = &cmd->command_binding_put;
-    struct gift g = {.for_ms = put->for_ms};
-    TRY(person_check(put->user, msg));
+    struct access_gift g = {.for_ms = put->for_ms};
+    TRY(access_person_check(put->user, msg));
     TRY(reason_check(put->reason, msg));
-    TRY(gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
+    TRY(access_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
     TRY(repeat_check(c, put->user, &g, msg));
-    TRY(bindings_make_room(c, 1, msg));
-    binding_make(c, put->user, &g, access_actor(cmd), put->reason);
+    TRY(access_bindings_make_room(c, 1, msg));
+    access_binding_make(c, put->user, &g, access_actor(cmd), put->reason);
     return status_ok();
 }
 
@@ -229,9 +66,9 @@ static struct status apply_binding_end(struct catalog *c, const struct command *
         return status_fail(msg, STATUS_NOT_FOUND,
                            "no binding has the id %" PRIu64 "; see skep access list", id);
     }
-    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &b->scope, msg));
+    TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &b->scope, msg));
     TRY(access_keepers_check(c, &(struct access_loss){.binding = b}, msg));
-    binding_end(&c->access, b);
+    access_binding_end(&c->access, b);
     return status_ok();
 }
 
@@ -250,10 +87,10 @@ static struct status apply_emergency(struct catalog *c, const struct command *cm
     }
     TRY(reason_check(reason, msg));
     /* Beyond the limit if need be: an emergency user has one such binding at most. */
-    const struct gift g = {.role = access_role_find(&c->access, "root"),
-                           .scope = access_cluster,
-                           .until_ms = c->time_ms + ACCESS_EMERGENCY_MS};
-    binding_make(c, actor, &g, ACCESS_BY_EMERGENCY, reason);
+    const struct access_gift g = {.role = access_role_find(&c->access, "root"),
+                                  .scope = access_cluster,
+                                  .until_ms = c->time_ms + ACCESS_EMERGENCY_MS};
+    access_binding_make(c, actor, &g, ACCESS_BY_EMERGENCY, reason);
     return status_ok();
 }
 
@@ -264,9 +101,9 @@ static struct status apply_namespace_put(struct catalog *c, const struct command
 {
     const struct command_namespace_put *put = &cmd->command_namespace_put;
     const char *actor = access_actor(cmd);
-    struct gift g = {.role = access_role_find(&c->access, "owner")};
+    struct access_gift g = {.role = access_role_find(&c->access, "owner")};
     struct name name;
-    TRY(has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, msg));
+    TRY(access_has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, msg));
     TRY(name_parse("namespace", put->name, strlen(put->name), &name, msg));
     TRY(access_scope_parse(name.text, &g.scope, msg));
     if (access_scope_is_cluster(&g.scope) || strlen(name.text) + 2 > NAME_BYTES_MAX) {
@@ -280,11 +117,11 @@ static struct status apply_namespace_put(struct catalog *c, const struct command
                            ACCESS_NAMESPACES_MAX);
     }
     const char *owner = put->owner[0] != '\0' ? put->owner : actor;
-    TRY(person_check(owner, msg));
-    TRY(may_give(c, actor, access_role_rights(g.role, &g.scope), &g.scope, 0, msg));
-    TRY(bindings_make_room(c, 1, msg));
+    TRY(access_person_check(owner, msg));
+    TRY(access_may_give(c, actor, access_role_rights(g.role, &g.scope), &g.scope, 0, msg));
+    TRY(access_bindings_make_room(c, 1, msg));
     access_namespace_put(&c->access, name.text, c->time_ms);
-    binding_make(c, owner, &g, actor, "");
+    access_binding_make(c, owner, &g, actor, "");
     return status_ok();
 }
 
@@ -321,7 +158,7 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
 {
     struct access *a = &c->access;
     const char *name = cmd->command_namespace_end.name;
-    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
+    TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
     struct access_namespace *n;
     HASH_FIND_STR(a->namespaces, name, n);
     if (n == NULL) {
@@ -336,7 +173,7 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
     struct access_binding *b, *next_binding;
     HASH_ITER(hh, a->bindings, b, next_binding) {
         if (access_scope_holds(&space, &b->scope)) {
-            binding_end(a, b);
+            access_binding_end(a, b);
         }
     }
     struct access_token *k, *next_token;
@@ -370,15 +207,15 @@ static struct status apply_role_put(struct catalog *c, const struct command *cmd
     struct access_role *r;
     struct name name;
     uint32_t rights = 0;
-    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
+    TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
     TRY(name_parse("role", put->name, strlen(put->name), &name, msg));
     TRY(role_own(c, name.text, &r, msg));
     TRY(access_rights_parse(put->may, put->may_count, &rights, msg));
     if (rights == 0) {
         return status_fail(msg, STATUS_INVALID, "a role needs a permission: --may function.read");
     }
-    TRY(may_give(c, access_actor(cmd), rights & ~(r == NULL ? 0 : r->rights), &access_cluster, 0,
-                 msg));
+    TRY(access_may_give(c, access_actor(cmd), rights & ~(r == NULL ? 0 : r->rights),
+                        &access_cluster, 0, msg));
     if (r == NULL && HASH_COUNT(c->access.roles) >= ACCESS_ROLES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "there are %d roles, the most there may be",
                            ACCESS_ROLES_MAX);
@@ -410,7 +247,7 @@ static struct status apply_role_end(struct catalog *c, const struct command *cmd
                                     struct errmsg *msg)
 {
     struct access_role *r;
-    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
+    TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
     TRY(role_own(c, cmd->command_role_end.name, &r, msg));
     if (r == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND, "no role is named %.80s; see skep role list",
@@ -420,7 +257,7 @@ static struct status apply_role_end(struct catalog *c, const struct command *cmd
     struct access_binding *b, *next;
     HASH_ITER(hh, c->access.bindings, b, next) {
         if (b->role == r) {
-            binding_end(&c->access, b);
+            access_binding_end(&c->access, b);
         }
     }
     HASH_DEL(c->access.roles, r);
@@ -436,7 +273,7 @@ static struct status user_change_check(const struct catalog *c, const struct com
     const char *actor = access_actor(cmd), *name = cmd->command_user_put.name;
     switch (cmd->command_user_put.change) {
     case USER_EMERGENCY:
-        return may_give(c, actor, RIGHTS_ALL, &access_cluster, 0, msg);
+        return access_may_give(c, actor, RIGHTS_ALL, &access_cluster, 0, msg);
     case USER_ORDINARY:
         return u != NULL && u->emergency
                    ? access_keepers_check(c, &(struct access_loss){.emergency = u}, msg)
@@ -458,12 +295,12 @@ static struct status apply_user_put(struct catalog *c, const struct command *cmd
                                     struct errmsg *msg)
 {
     const struct command_user_put *put = &cmd->command_user_put;
-    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
-    TRY(person_check(put->name, msg));
+    TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
+    TRY(access_person_check(put->name, msg));
     struct access_user *u = access_user_find(&c->access, put->name);
     TRY(user_change_check(c, cmd, u, msg));
     if (u == NULL) {
-        TRY(bindings_make_room(c, 0, msg));
+        TRY(access_bindings_make_room(c, 0, msg));
         u = access_user_put(&c->access, put->name);
     }
     if (put->change == USER_EMERGENCY || put->change == USER_ORDINARY) {
@@ -534,7 +371,7 @@ static struct status apply_mode(struct catalog *c, const struct command *cmd, st
     const struct command_access_mode *set = &cmd->command_access_mode;
     const struct access_user *u = access_user_find(&c->access, access_actor(cmd));
     bool enforced = c->access.mode == ACCESS_ENFORCE;
-    TRY(has_all(c, access_actor(cmd), RIGHTS_ALL, &access_cluster, msg));
+    TRY(access_has_all(c, access_actor(cmd), RIGHTS_ALL, &access_cluster, msg));
     if (set->mode < ACCESS_OFF || set->mode > ACCESS_ENFORCE) {
         return status_fail(msg, STATUS_INVALID, "the mode is off, report or enforce");
     }
@@ -562,12 +399,13 @@ static struct status apply_found(struct catalog *c, const struct command *cmd, s
         return status_fail(msg, STATUS_INVALID, "access: needs a mode, and for enforce a root");
     }
     for (size_t i = 0; i < found->roots_count; i++) {
-        TRY(person_check(found->roots[i].text, msg));
+        TRY(access_person_check(found->roots[i].text, msg));
     }
-    TRY(bindings_make_room(c, found->roots_count, msg));
-    const struct gift g = {.role = access_role_find(&c->access, "root"), .scope = access_cluster};
+    TRY(access_bindings_make_room(c, found->roots_count, msg));
+    const struct access_gift g = {.role = access_role_find(&c->access, "root"),
+                                  .scope = access_cluster};
     for (size_t i = 0; i < found->roots_count; i++) {
-        binding_make(c, found->roots[i].text, &g, "", "named in scheduler.yaml");
+        access_binding_make(c, found->roots[i].text, &g, "", "named in scheduler.yaml");
     }
     c->access.mode = found->mode;
     c->access.inherit = found->inherit;
@@ -610,12 +448,12 @@ static struct status apply_token_put(struct catalog *c, const struct command *cm
 {
     const struct command_api_token_put *put = &cmd->command_api_token_put;
     struct access_token like = {.hash = put->hash, .time_ms = c->time_ms};
-    struct gift g = {.for_ms = put->for_ms};
+    struct access_gift g = {.for_ms = put->for_ms};
     TRY(token_user(put->name, like.user, msg));
     if (put->for_ms == 0 || digest_is_zero(&put->hash)) {
         return status_fail(msg, STATUS_INVALID, "a token needs a hash and an end: --for 720h");
     }
-    TRY(gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
+    TRY(access_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
     struct access_token *known = access_token_find(&c->access, like.user);
     if (known != NULL && known->until_ms > c->time_ms) {
         return status_fail(msg, STATUS_EXISTS,
@@ -647,7 +485,7 @@ static struct status apply_token_end(struct catalog *c, const struct command *cm
         return status_fail(msg, STATUS_NOT_FOUND, "no token is named %s; see skep token list",
                            cmd->command_api_token_end.name);
     }
-    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &k->scope, msg));
+    TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &k->scope, msg));
     access_token_free(&c->access, k);
     return status_ok();
 }
@@ -694,129 +532,4 @@ struct status access_apply(struct catalog *c, const struct command *cmd, struct 
     };
     CHECK(appliers[cmd->type] != NULL);
     return appliers[cmd->type](c, cmd, msg);
-}
-
-/* ---- Certificates of people: who makes one can be that person ---- */
-
-static struct status grant_judge(const struct catalog *c, const char *actor, const char *grant,
-                                 struct gift *g, struct errmsg *msg)
-{
-    const char *at = strchr(grant, '@');
-    struct name role;
-    if (at == NULL) {
-        return status_fail(msg, STATUS_INVALID,
-                           "--grant %.80s: write ROLE@SCOPE, as developer@default", grant);
-    }
-    TRY(name_parse("--grant: role", grant, (size_t)(at - grant), &role, msg));
-    return gift_judge(c, actor, role.text, at + 1, g, msg);
-}
-
-static struct status may_be(const struct catalog *c, const char *actor, const char *name,
-                            struct errmsg *msg)
-{
-    const struct access_user *u = access_user_find(&c->access, name);
-    if (u == NULL || strcmp(actor, name) == 0) {
-        return status_ok();
-    }
-    if (u->emergency) {
-        return may_give(c, actor, RIGHTS_ALL, &access_cluster, 0, msg);
-    }
-    /* In the order of the ids: that of a user's holdings differs after a snapshot. */
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
-        if (b->user == u && access_binding_live(b, c->time_ms)) {
-            TRY(may_give(c, actor, access_role_rights(b->role, &b->scope), &b->scope, b->until_ms,
-                         msg));
-        }
-    }
-    return status_ok();
-}
-
-struct status access_invite_check(const struct catalog *c, const struct command *cmd,
-                                  struct errmsg *msg)
-{
-    const struct command_token_create *create = &cmd->command_token_create;
-    const char *actor = access_actor(cmd);
-    bool grants = create->grant != NULL && create->grant[0] != '\0';
-    if (strcmp(create->role, role_name(ROLE_USER)) != 0) {
-        return grants ? status_fail(msg, STATUS_INVALID, "--grant is for --role user")
-                      : status_ok();
-    }
-    struct gift g = {0};
-    TRY(has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, msg));
-    TRY(status_prefix(msg, may_be(c, actor, create->name, msg), "a certificate for %.63s",
-                      create->name));
-    return grants ? grant_judge(c, actor, create->grant, &g, msg) : status_ok();
-}
-
-static size_t inherited_count(const struct catalog *c, const struct catalog_token *t)
-{
-    size_t count = 0;
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
-        count += strcmp(b->user->name, t->by) == 0;
-    }
-    return count;
-}
-
-struct status access_welcome_check(struct catalog *c, const struct catalog_token *t,
-                                   const char *name, struct errmsg *msg)
-{
-    if (strcmp(t->role, role_name(ROLE_USER)) != 0) {
-        /* One from before the cluster had its version names no maker. */
-        uint32_t rights = t->by[0] == '\0' ? 0 : access_joiner_rights(t->role);
-        return status_prefix(msg, has_all(c, t->by, rights, &access_cluster, msg),
-                             "the join token's maker");
-    }
-    if (c->access.mode == ACCESS_UNSET && t->grant[0] == '\0') {
-        return status_ok();
-    }
-    struct gift g = {0};
-    TRY(person_check(name, msg));
-    TRY(status_prefix(msg, has_all(c, t->by, MAY(ACCESS_CHANGE), &access_cluster, msg),
-                      "the join token's maker"));
-    TRY(status_prefix(msg, may_be(c, t->by, name, msg),
-                      "%s was granted more than the join token's maker can give", name));
-    if (t->grant[0] != '\0') {
-        TRY(status_prefix(msg, grant_judge(c, t->by, t->grant, &g, msg), "the join token's grant"));
-        return bindings_make_room(c, 1, msg);
-    }
-    return c->access.inherit ? bindings_make_room(c, inherited_count(c, t), msg) : status_ok();
-}
-
-void access_welcome(struct catalog *c, const struct catalog_token *t, const char *name)
-{
-    static const char reason[] = "joined with a token";
-    struct gift g = {0};
-    if (strcmp(t->role, role_name(ROLE_USER)) != 0) {
-        return;
-    }
-    if (t->grant[0] != '\0') {
-        CHECK(status_is_ok(grant_judge(c, t->by, t->grant, &g, NULL)));
-        binding_make(c, name, &g, t->by, reason);
-        return;
-    }
-    if (!c->access.inherit || access_user_find(&c->access, name) != NULL) {
-        return;
-    }
-    /* The new ones come behind, and are not the maker's. */
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
-        if (strcmp(b->user->name, t->by) == 0 && access_binding_live(b, c->time_ms)) {
-            g = (struct gift){.role = b->role, .scope = b->scope, .until_ms = b->until_ms};
-            binding_make(c, name, &g, t->by, reason);
-        }
-    }
-}
-
-struct status access_revoke_check(const struct catalog *c, const struct command *cmd,
-                                  struct errmsg *msg)
-{
-    const struct command named = {.by = cmd->command_revoke.what};
-    TRY(has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
-    const struct access_token *k = access_token_find(&c->access, access_actor(&named));
-    if (k != NULL) {
-        return status_fail(msg, STATUS_INVALID,
-                           "%s is a token, which has no certificate: skep token end %s", k->user,
-                           k->user + strlen(ACCESS_TOKEN_PREFIX));
-    }
-    return access_keepers_check(
-        c, &(struct access_loss){.user = access_user_find(&c->access, access_actor(&named))}, msg);
 }

@@ -36,11 +36,43 @@ struct access_loss {
 struct status access_keepers_check(const struct catalog *c, const struct access_loss *loss,
                                    struct errmsg *msg);
 
+/* access_gifts.c. Refusals are DENIED, INVALID, NOT_FOUND or LIMIT. */
+/* A role in a scope, both of which exist. */
+struct access_gift {
+    const struct access_role *role;
+    struct access_scope scope;
+    uint64_t for_ms;   /* 0: no end */
+    uint64_t until_ms; /* the same */
+};
+
+/* The user that a command's `by` names; "" for anybody else. */
+const char *access_actor(const struct command *cmd);
+/* Outside of mode enforce, all but the suspended have all. */
+struct status access_has_all(const struct catalog *c, const char *actor, uint32_t rights,
+                             const struct access_scope *scope, struct errmsg *msg);
+/* Whether he has them, and access.grant, until then (0: for ever). An emergency user is root for an
+ * hour so that he can make lasting ones. */
+struct status access_may_give(const struct catalog *c, const char *actor, uint32_t rights,
+                              const struct access_scope *scope, uint64_t until_ms,
+                              struct errmsg *msg);
+/* Whether a person can be bound by that name. */
+struct status access_person_check(const char *name, struct errmsg *msg);
+/* Fills g, whose for_ms is set, if the actor may give it. */
+struct status access_gift_judge(const struct catalog *c, const char *actor, const char *role,
+                                const char *scope, struct access_gift *g, struct errmsg *msg);
+void access_binding_end(struct access *a, struct access_binding *b);
+/* Bindings whose time is over go when their place is needed. */
+struct status access_bindings_make_room(struct catalog *c, size_t count, struct errmsg *msg);
+/* The binding that it repeats goes, unless that lasts longer. An until_ms less one wraps around, so
+ * that "no end" is the latest. */
+void access_binding_make(struct catalog *c, const char *user, const struct access_gift *g,
+                         const char *actor, const char *reason);
+
 /* access_apply.c */
 /* Applies any command of access. */
 struct status access_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
-/* The user that a command's `by` names; "" for anybody else. */
-const char *access_actor(const struct command *cmd);
+
+/* access_joins.c */
 /* DENIED unless the actor of the command may hand out that join token. */
 struct status access_invite_check(const struct catalog *c, const struct command *cmd,
                                   struct errmsg *msg);

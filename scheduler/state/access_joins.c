@@ -1,0 +1,128 @@
+/* Access where certificates are made and revoked: who makes a certificate can be that person. */
+#include "scheduler/state/access_internal.h"
+
+#include <string.h>
+
+static struct status grant_judge(const struct catalog *c, const char *actor, const char *grant,
+                                 struct access_gift *g, struct errmsg *msg)
+{
+    const char *at = strchr(grant, '@');
+    struct name role;
+    if (at == NULL) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--grant %.80s: write ROLE@SCOPE, as developer@default", grant);
+    }
+    TRY(name_parse("--grant: role", grant, (size_t)(at - grant), &role, msg));
+    return access_gift_judge(c, actor, role.text, at + 1, g, msg);
+}
+
+static struct status may_be(const struct catalog *c, const char *actor, const char *name,
+                            struct errmsg *msg)
+{
+    const struct access_user *u = access_user_find(&c->access, name);
+    if (u == NULL || strcmp(actor, name) == 0) {
+        return status_ok();
+    }
+    if (u->emergency) {
+        return access_may_give(c, actor, RIGHTS_ALL, &access_cluster, 0, msg);
+    }
+    /* In the order of the ids: that of a user's holdings differs after a snapshot. */
+    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        if (b->user == u && access_binding_live(b, c->time_ms)) {
+            TRY(access_may_give(c, actor, access_role_rights(b->role, &b->scope), &b->scope,
+                                b->until_ms, msg));
+        }
+    }
+    return status_ok();
+}
+
+struct status access_invite_check(const struct catalog *c, const struct command *cmd,
+                                  struct errmsg *msg)
+{
+    const struct command_token_create *create = &cmd->command_token_create;
+    const char *actor = access_actor(cmd);
+    bool grants = create->grant != NULL && create->grant[0] != '\0';
+    if (strcmp(create->role, role_name(ROLE_USER)) != 0) {
+        return grants ? status_fail(msg, STATUS_INVALID, "--grant is for --role user")
+                      : status_ok();
+    }
+    struct access_gift g = {0};
+    TRY(access_has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, msg));
+    TRY(status_prefix(msg, may_be(c, actor, create->name, msg), "a certificate for %.63s",
+                      create->name));
+    return grants ? grant_judge(c, actor, create->grant, &g, msg) : status_ok();
+}
+
+static size_t inherited_count(const struct catalog *c, const struct catalog_token *t)
+{
+    size_t count = 0;
+    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        count += strcmp(b->user->name, t->by) == 0;
+    }
+    return count;
+}
+
+struct status access_welcome_check(struct catalog *c, const struct catalog_token *t,
+                                   const char *name, struct errmsg *msg)
+{
+    if (strcmp(t->role, role_name(ROLE_USER)) != 0) {
+        /* One from before the cluster had its version names no maker. */
+        uint32_t rights = t->by[0] == '\0' ? 0 : access_joiner_rights(t->role);
+        return status_prefix(msg, access_has_all(c, t->by, rights, &access_cluster, msg),
+                             "the join token's maker");
+    }
+    if (c->access.mode == ACCESS_UNSET && t->grant[0] == '\0') {
+        return status_ok();
+    }
+    struct access_gift g = {0};
+    TRY(access_person_check(name, msg));
+    TRY(status_prefix(msg, access_has_all(c, t->by, MAY(ACCESS_CHANGE), &access_cluster, msg),
+                      "the join token's maker"));
+    TRY(status_prefix(msg, may_be(c, t->by, name, msg),
+                      "%s was granted more than the join token's maker can give", name));
+    if (t->grant[0] != '\0') {
+        TRY(status_prefix(msg, grant_judge(c, t->by, t->grant, &g, msg), "the join token's grant"));
+        return access_bindings_make_room(c, 1, msg);
+    }
+    return c->access.inherit ? access_bindings_make_room(c, inherited_count(c, t), msg)
+                             : status_ok();
+}
+
+void access_welcome(struct catalog *c, const struct catalog_token *t, const char *name)
+{
+    static const char reason[] = "joined with a token";
+    struct access_gift g = {0};
+    if (strcmp(t->role, role_name(ROLE_USER)) != 0) {
+        return;
+    }
+    if (t->grant[0] != '\0') {
+        CHECK(status_is_ok(grant_judge(c, t->by, t->grant, &g, NULL)));
+        access_binding_make(c, name, &g, t->by, reason);
+        return;
+    }
+    if (!c->access.inherit || access_user_find(&c->access, name) != NULL) {
+        return;
+    }
+    /* The new ones come behind, and are not the maker's. */
+    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        if (strcmp(b->user->name, t->by) == 0 && access_binding_live(b, c->time_ms)) {
+            g = (struct access_gift){.role = b->role, .scope = b->scope, .until_ms = b->until_ms};
+            access_binding_make(c, name, &g, t->by, reason);
+        }
+    }
+}
+
+struct status access_revoke_check(const struct catalog *c, const struct command *cmd,
+                                  struct errmsg *msg)
+{
+    const struct command named = {.by = cmd->command_revoke.what};
+    TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
+    const struct access_token *k = access_token_find(&c->access, access_actor(&named));
+    if (k != NULL) {
+        return status_fail(msg, STATUS_INVALID,
+                           "%s is a token, which has no certificate: skep token end %s", k->user,
+                           k->user + strlen(ACCESS_TOKEN_PREFIX));
+    }
+    return access_keepers_check(
+        c, &(struct access_loss){.user = access_user_find(&c->access, access_actor(&named))}, msg);
+}
