@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import datetime
+import glob
 import json
 import os
 import subprocess
@@ -23,6 +24,14 @@ BYTES = """
 import os
 def handle(p):
     os.write(1, b"\\x1b[2J\\x00\\xff\\xfe plain\\n" + bytes(range(256)) + b"\\nend of bytes\\n")
+"""
+
+LINKER = """
+import os
+def handle(p):
+    for name in ("log", "log.times", "stdout", "stderr"):
+        os.symlink(p, f"/tmp/{name}")
+    print("linked")
 """
 
 SLOW = """
@@ -137,6 +146,23 @@ class Logs(ClusterCase):
         wait_for(lambda: not cluster.ps("gone"), "the instance ended")
         self.assertIn(f"{instance} out last", self.lines(instance))
         self.assertIn(f"{instance} out last", self.lines(instance, "--since", "1h"))
+
+    def test_a_link_brings_no_other_file_into_a_log(self):
+        cluster = self.cluster
+        cluster.deploy_python("private", WRITER)
+        private = cluster.call_json("private", '"of another"')["instance"]
+        cluster.deploy_python("linker", LINKER)
+        wait_for(lambda: self.lines("private"), "the other function's log")
+        (target,) = glob.glob(f"{cluster.data}/*/data/instances/{private}/log")
+        instance = cluster.call_json("linker", json.dumps(target))["instance"]
+        self.assertEqual(wait_for(lambda: self.lines("linker"), "its own line"), [f"{instance} linked"])
+        cluster.skep("function", "delete", "linker", "--yes")
+        (ended,) = wait_for(lambda: glob.glob(f"{cluster.data}/*/data/ended/{instance}.log"), "the instance ended")
+        wait_for(lambda: not cluster.ps("linker"), "the leader knows it")
+        os.remove(ended)
+        os.symlink(target, ended)
+        self.addCleanup(os.remove, ended)
+        self.assertEqual(cluster.skep("logs", instance, check=False).stdout, b"")
 
     def test_an_instance_that_never_was_is_an_error(self):
         self.fails(1, "logs", "i-01M86CCB7FXB2906H009VXA3PB")
