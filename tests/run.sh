@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The whole check: packages, lint, every preset, and last the full test run of the release preset with ctest's summary.
-#   tests/run.sh                  everything; about 40 minutes on 2 cores from a fresh checkout
+#   tests/run.sh                  everything; about an hour on 2 cores from a fresh checkout
 #   tests/run.sh --preset NAME    one preset: release debug asan tsan clang fuzz coverage
 #   tests/run.sh --lint           lint only
 #   tests/run.sh --clean          deploy/quickstart.sh from a fresh clone on the smallest Debian 12 and 13; takes root and 2 GiB of memory each
