@@ -177,8 +177,8 @@ static struct status list_piece(void *data, const struct audit_data *piece, stru
 
 int verb_audit_list(struct cli *cli)
 {
-    static const char *const columns[] = {"number", "time_ms", "who",     "action", "object",
-                                          "code",   "count",   "?detail", NULL};
+    static const char *const columns[] = {"number", "time=time_ms", "who",     "action", "object",
+                                          "code",   "count",        "?detail", NULL};
     struct listing l = {.options = &cli->options, .arena = {.bytes_max = SIZE_MAX / 2}};
     struct errmsg msg = {.text = ""};
     struct status s =
