@@ -133,6 +133,12 @@ static void on_proposed(void *data, struct status status, const char *message, u
 
 static void try_deploy(struct operators *o, struct scheduler *leader)
 {
+    /* As the gate answers, which this deploy does not pass: a cluster with functions is not
+     * founded. */
+    if (core_access_mode(leader->core) != core_catalog(leader->core)->access.mode) {
+        step_answered(o, STATUS_NOT_LEADER, "the cluster is being founded", 0);
+        return;
+    }
     const struct step *s = &o->steps[o->next];
     struct arena a = {0};
     struct function_spec spec;
