@@ -17,6 +17,7 @@
  *     OWN          the same; for who spawned it, invocation.spawn is enough
  *     LOGS         at the function, or at that of the instance
  *     JOINER       in the cluster; the role that is to join chooses the permission
+ *     SETTING      in the cluster; how long data and records are kept takes access.change, too
  * audit:
  *     APPLIED      from its command, when that is applied
  *     NOTED        a record when it is let in, since no command tells of it
@@ -112,7 +113,7 @@
     A(NODE_REMOVE, "node.remove", NODE_CHANGE, CLUSTER, APPLIED)                                   \
     A(ISOLATION_RUN, "isolation.run", NODE_CHANGE, CLUSTER, NOTED)                                 \
     A(ALERT_TAKE, "alert.take", NODE_CHANGE, CLUSTER, NOTED)                                       \
-    A(SETTING_SET, "setting.set", SETTING_CHANGE, CLUSTER, APPLIED)                                \
+    A(SETTING_SET, "setting.set", SETTING_CHANGE, SETTING, APPLIED)                                \
     A(CLUSTER_ADD, "cluster.add", MEMBER_JOIN, CLUSTER, NOTED)                                     \
     A(CLUSTER_PROMOTE, "cluster.promote", MEMBER_CHANGE, CLUSTER, NOTED)                           \
     A(CLUSTER_REMOVE, "cluster.remove", MEMBER_CHANGE, CLUSTER, NOTED)                             \
@@ -160,7 +161,8 @@ enum access_object {
     OBJECT_INVOCATION,
     OBJECT_OWN,
     OBJECT_LOGS,
-    OBJECT_JOINER
+    OBJECT_JOINER,
+    OBJECT_SETTING
 };
 enum access_audit { AUDITED_NONE, AUDITED_APPLIED, AUDITED_NOTED, AUDITED_COUNTED, AUDITED_READ };
 

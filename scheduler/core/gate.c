@@ -1,10 +1,12 @@
 #include "scheduler/core/gate.h"
 
+#include "common/retention.h"
 #include "scheduler/core/access_notes.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/state/settings.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -239,6 +241,13 @@ static void demand_logs(const struct core *c, const struct asker *k, const char 
     r->object = r->named.text[0] == '\0' ? selector : r->named.text;
 }
 
+/* These can end every namespace's work, or the proof of what was done. */
+static bool setting_keeps(const char *key)
+{
+    return strcmp(key, RETENTION_SETTING) == 0 || strcmp(key, AUDIT_KEEP_SETTING) == 0 ||
+           strcmp(key, AUDIT_SIGN_SETTING) == 0;
+}
+
 static void request_fill(const struct core *c, const struct peer *p, const struct asker *k,
                          const struct message *m, struct request *r)
 {
@@ -267,6 +276,12 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
         break;
     case OBJECT_LOGS:
         demand_logs(c, k, m->logs.selector, r);
+        break;
+    case OBJECT_SETTING:
+        demand(r, rights, &access_cluster);
+        if (setting_keeps(m->admin.name)) {
+            demand(r, MAY(ACCESS_CHANGE), &access_cluster);
+        }
         break;
     case OBJECT_JOINER: /* A certificate would outlive a token: no token has member.join. */
         demand(r, p->by_token ? rights : access_joiner_rights(arg_find(&m->admin, "role")),

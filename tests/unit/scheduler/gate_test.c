@@ -294,6 +294,21 @@ static void an_operator_sees_states_but_no_words_of_functions(void **state)
     expect_records(w, "hidden-error");
 }
 
+static void an_operator_does_not_say_how_long_things_are_kept(void **state)
+{
+    static const char *const keys[] = {"isolation.interval", "retention.payloads", "audit.keep",
+                                       "audit.sign_every"};
+    struct world *w = *state;
+    grant(w, "nobody", "operator", "cluster");
+    for (size_t i = 0; i < COUNT(keys); i++) {
+        const struct message m = {.type = MESSAGE_ADMIN,
+                                  .request = 7,
+                                  .admin = {.action = "setting.set", .name = keys[i]}};
+        assert_int_equal(pass(w, NOBODY, &m), i == 0);
+        assert_true(pass(w, ALICE, &m));
+    }
+}
+
 static void an_invoker_reads_and_cancels_his_own_alone(void **state)
 {
     struct world *w = *state;
@@ -541,6 +556,7 @@ int main(void)
         WITH(setup, what_is_of_another_namespace_is_as_what_is_not_there),
         WITH(setup, no_list_tells_of_another_namespace),
         WITH(setup, an_operator_sees_states_but_no_words_of_functions),
+        WITH(setup, an_operator_does_not_say_how_long_things_are_kept),
         WITH(setup, an_invoker_reads_and_cancels_his_own_alone),
         WITH(setup, a_wait_does_not_outlive_its_right),
         WITH(setup, a_read_is_judged_again_after_its_record),
