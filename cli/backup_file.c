@@ -245,6 +245,7 @@ static struct status count_all(struct backup_file *f, const struct core *core, s
                                  .secrets = HASH_COUNT(c->secrets.secrets),
                                  .jobs = HASH_COUNT(c->jobs.jobs),
                                  .cluster_version = catalog_cluster_version(c),
+                                 .enforced = c->access.mode == ACCESS_ENFORCE,
                                  .held = catalog_setting_find(c, HOLD_SETTING, NULL) != NULL};
     for (const struct job *j = c->jobs.jobs; j != NULL; j = j->hh.next) {
         s->queued += j->state == INVOCATION_QUEUED;

@@ -19,6 +19,7 @@ struct backup_summary {
     uint64_t secrets, jobs, queued, done, dead, canceled, payload_refs;
     uint32_t cluster_version;  /* that the cluster had */
     bool held;                 /* its work was */
+    bool enforced;             /* its access was */
     uint64_t missing_payloads; /* of them, not in the file: they had been dropped meanwhile */
 };
 

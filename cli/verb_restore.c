@@ -42,6 +42,7 @@ struct restore_run {
     char hold[HOLD_BYTES_MAX + 1]; /* why the restored work is to wait; empty: it is not */
     bool held;                     /* by the cluster's own setting */
     int code;
+    bool enforced; /* the cluster's access is */
 };
 
 static bool ask(struct restore_run *r, const struct message *m)
@@ -223,6 +224,8 @@ static bool version_rose(struct restore_run *r, bool last)
         uint32_t has = version_value(&members, "cluster_version");
         bool possible = version_value(&members, "cluster_version_possible") >= wanted;
         rose = has >= wanted;
+        r->enforced = members.rows_count > 0 &&
+                      strcmp(record_value(&members.rows[0], "access_mode"), "enforce") == 0;
         r->held = members.rows_count > 0 && record_value(&members.rows[0], "work_hold")[0] != '\0';
         if (!rose && (last || !possible)) {
             struct errmsg msg;
@@ -319,6 +322,11 @@ static void print_restored(const struct restore_run *r)
                       r->file.header.index);
     if (held && !r->cli->json) {
         (void)puts("durable work and schedules are held until " HOLD_FREE);
+    }
+    if (s->enforced && !r->enforced) {
+        (void)fputs("skep: the backup's cluster enforced access, and this one does not: here every "
+                    "user may do everything; see skep access mode\n",
+                    stderr);
     }
 }
 

@@ -326,5 +326,8 @@ class Adopting(unittest.TestCase):
         self.assertIn("only an emergency user", self.skep("alice", *report, code=DENIED))
         self.skep("safe-1", *emergency)
         wait_for(lambda: "emergency/safe-1" in self.skep("alice", "alerts"), "the emergency is an alert")
+        self.skep("alice", "backup", "create", "enforced")
         self.skep("safe-1", *report)
         self.skep("carol", "node", "list")
+        self.skep("alice", "function", "delete", "wordcount", "--yes")
+        self.assertIn("enforced access, and this one does not", self.skep("alice", "backup", "restore", "enforced", "--yes"))
