@@ -76,10 +76,9 @@ struct status wipe_scheduler(const struct scheduler_config *config, bool yes, st
     char folder[CONFIG_PATH_BYTES_MAX + 16];
     (void)snprintf(folder, sizeof folder, "%s/raft", config->data);
     if (!yes) {
-        (void)printf(
-            "With --yes this deletes all that scheduler %s knows of the cluster (%s).\nTake "
-            "it out of the cluster first: skep cluster remove %s\n",
-            config->id.text, folder, config->id.text);
+        (void)printf("With --yes this deletes the log and the state of scheduler %s (%s).\nTake "
+                     "it out of the cluster first: skep cluster remove %s\n",
+                     config->id.text, folder, config->id.text);
         return status_ok();
     }
     /* On a new disk there is nothing yet, and without the note that a wipe leaves a member with an
@@ -91,5 +90,9 @@ struct status wipe_scheduler(const struct scheduler_config *config, bool yes, st
     TRY(keys_put_aside(config->data, msg));
     (void)printf("Wiped. Start it, then: skep cluster add %s --address %s\n", config->id.text,
                  config->advertise);
+    /* They stay since the survivor of a recovery may lack some. */
+    (void)printf(
+        "Its payloads and audit files are still there. If it does not come back, delete %s.\n",
+        config->data);
     return status_ok();
 }
