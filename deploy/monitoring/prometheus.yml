@@ -1,7 +1,7 @@
 # What Prometheus needs for a Skep cluster: merge it into your prometheus.yml.
 #
 #   skep role put scraper --may metrics.read
-#   skep token create prometheus --role scraper --in cluster > skep.token
+#   skep token create prometheus --role scraper --in cluster --for 8760h > skep.token
 #
 # ca.crt is the cluster's; leave tls_config out where skep-web has a certificate that the machine trusts.
 rule_files:
