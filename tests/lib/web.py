@@ -12,6 +12,7 @@ import socket
 import ssl
 import struct
 import threading
+import time
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
@@ -183,6 +184,7 @@ class Peer:
     """Connected to a scheduler with the certificate in a folder, and behind its hello."""
 
     HEARTBEAT, DATA, HEADER = 1, 2, struct.Struct("<IBBHQ")
+    BEAT_SECONDS = 0.2
 
     def __init__(self, address: str, folder: str) -> None:
         context = ssl.create_default_context(cafile=f"{folder}/ca.crt")
@@ -202,6 +204,7 @@ class Peer:
 
     def send(self, payload: bytes, kind: int = DATA) -> None:
         self.sequence += 1
+        self.sent_at = time.monotonic()
         self.socket.sendall(self.HEADER.pack(len(payload), kind, 0, 0, self.sequence) + payload)
 
     @contextlib.contextmanager
@@ -210,7 +213,7 @@ class Peer:
         done = threading.Event()
 
         def beat() -> None:
-            while not done.wait(0.2):
+            while not done.wait(self.BEAT_SECONDS):
                 self.send(b"", self.HEARTBEAT)
 
         thread = threading.Thread(target=beat)
@@ -226,7 +229,7 @@ class Peer:
         while True:
             size, kind, _, _, _ = self.HEADER.unpack(self.file.read(self.HEADER.size))
             payload = self.file.read(size)
-            if kind == self.HEARTBEAT or size > 1 << 20:  # Heartbeats may wait far behind large answers.
-                self.send(b"", self.HEARTBEAT)
             if kind == self.DATA and (message := decode(payload)).get(2) == request:
                 return decode(message[max(message)])
+            if time.monotonic() - self.sent_at > self.BEAT_SECONDS:  # The leader's heartbeats may wait far behind large answers.
+                self.send(b"", self.HEARTBEAT)

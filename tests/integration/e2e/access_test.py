@@ -103,7 +103,7 @@ class Team(ClusterCase):
         self.assertEqual(self.by("dana", "call", "shop/work", "--data", "one"), "shop/work")
         own = self.by("dana", "spawn", "shop/work", "--data", "two").strip()
         self.assertEqual(self.by("dana", "result", own, "--wait"), "shop/work")
-        self.assertIn("heard", self.by("dana", "logs", "shop/work"))
+        wait_for(lambda: "heard" in self.by("dana", "logs", "shop/work"), "its log")
         self.assertEqual(self.rows("dana", "function", "show", "shop/work")[0]["anti_affinity"], "shop/other")
         fired = wait_for(lambda: [r["invocation"] for r in self.rows("dana", "invocation", "list", "shop/work")
                                   if r["tenant"] == "schedules" and r["state"] == "done"], "the schedule has fired")

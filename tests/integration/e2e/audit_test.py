@@ -35,7 +35,7 @@ class Audit(ClusterCase):
                 f.write(f'backup: {{every: 48h, to: "file:{cls.heads}"}}\nlog: {{level: debug}}\n')
             cluster.kill(name, signal.SIGTERM)
             cluster.restart(name)
-        wait_for(cluster.leader, "a leader")
+        wait_for(lambda: [row["connected"] for row in cluster.status()] == [True] * 3 and cluster.leader(), "a leader of all three")
         cluster.skep("setting", "set", "audit.sign_every", "1s")
         cluster.deploy_python("echo", CODE, env=f"{{COLOR: {MARKER}-variable}}")
         token = cluster.skep("ca", "token", "--role", "user", "--name", "bob", "--grant", "invoker@default").stdout
@@ -173,7 +173,7 @@ class Audit(ClusterCase):
         try:
             wait_for(lambda: cluster.skep("result", invocation, check=False).returncode != DONE, "the read is refused")
             self.fails(UNREACHABLE, "logs", "echo", says="the audit log cannot be written")
-            self.assertIn("audit_unwritten", str(cluster.rows("alerts")))
+            wait_for(lambda: "audit_unwritten" in str(cluster.rows("alerts")), "the alert")
             self.assertEqual(cluster.call("echo", "on", env=self.bob), b"on")
             self.spawned_by_bob()
             cluster.skep("setting", "set", "audit.keep", "8760h")

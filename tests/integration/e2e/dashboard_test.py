@@ -46,6 +46,7 @@ class Dashboard(ClusterCase):
     def setUp(self) -> None:
         self.browser.screen(1280, 900)
         self.browser.open(f"{self.web['url']}/#token={self.web['token']}")
+        wait_for(lambda: self.address() == "#/", "the page has taken the token")  # Until then it is the last test's.
         self.browser.shows("#pause", "Live")
 
     def tearDown(self) -> None:
@@ -121,8 +122,10 @@ class Dashboard(ClusterCase):
 
     def test_filters_are_in_the_address_and_outlive_a_reload(self) -> None:
         b = self.browser
+        b.shows(ROWS, "mailer", "team/report")
         b.press("/rep")
         wait_for(lambda: self.address() == "#/functions?q=rep" and "mailer" not in b.text(ROWS), "one function is found")
+        b.shows(ROWS, "team/report")
         b.press(ENTER)
         b.shows("h1", "team/report")
         b.click(".side a", "Invocations")
@@ -191,7 +194,7 @@ class Dashboard(ClusterCase):
         starts = self.cluster.metric_of("skep_function_cold_starts_total", 'function="team/report"')
         b.shows(".tiles", f"\n{starts:.0f} in 15 min")  # Not those of others.
         self.assertNotIn("mailer", b.text("body"))
-        self.assertNotIn("Nodes", b.text(".side"))
+        wait_for(lambda: "Nodes" not in b.text(".side"), "no link to the nodes")
         b.click(".need a", "team/report")
         b.shows("main", "current", "lacks the permission log.read")
         self.go("#/nodes")

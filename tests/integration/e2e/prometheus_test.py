@@ -49,7 +49,7 @@ class Prometheus(ClusterCase):
         cls.cluster.call("divide", '"a"')
         cls.cluster.skep("spawn", "divide", "--data", '""', "--wait", check=False)
         wait_for(lambda: "Server is ready" in read(cls.folder, "log"), "Prometheus is ready")
-        cls.address = re.search(r'msg="Listening on" address=(\S+)', read(cls.folder, "log"))[1]
+        cls.address = wait_for(lambda: re.search(r'msg="Listening on" address=(\S+)\s', read(cls.folder, "log")), "its address")[1]
 
     @classmethod
     def tearDownClass(cls) -> None:

@@ -3,6 +3,7 @@
 import glob
 import json
 import os
+import re
 import shutil
 import signal
 import unittest
@@ -60,6 +61,11 @@ class Retention(ClusterCase):
         self.assertEqual(answer.returncode, FAILED if found else DONE, answer.stderr)
         return found
 
+    def good_survey(self) -> list[dict[str, object]]:
+        """Surveys follow each other, and a busy machine or an election spoils some."""
+        rows: list[dict[str, object]] = self.cluster.rows("retention", "status")
+        return rows if all(r["verdict"] == "ok" for r in rows) else []
+
     def alerts(self) -> list[dict[str, object]]:
         return [row for row in self.cluster.rows("alerts", check=False) if row["kind"] == "kept_too_long"]
 
@@ -111,7 +117,7 @@ class Retention(ClusterCase):
         wait_for(lambda: not glob.glob(f"{self.backups}/*.since-*"), "backups with invocations go", PATIENCE)
         wait_for(lambda: not self.holding(TEXT), "the text is nowhere", PATIENCE)
         wait_for(lambda: not self.findings(), "the survey agrees", PATIENCE)
-        rows = cluster.rows("retention", "status")
+        rows = wait_for(self.good_survey, "the last survey is good", PATIENCE)
         self.assertEqual({r["where"] for r in rows}, {"agent/n1", *(f"scheduler/{name}" for name in SCHEDULERS)})
         self.assertEqual({r["kind"] for r in rows}, {"invocations", "log", "snapshots", "payloads", "files", "backups", "results", "logs"})
         for path in (glob.glob(f"{self.backups}/*.no-payloads.*")[0], max(glob.glob(f"{self.backups}/*[0-9].skepbackup"))):
@@ -124,7 +130,9 @@ class Retention(ClusterCase):
                 f.write(data)
         wanted = {("agent/n1", "marker", "old-logs"), ("scheduler/s1", "marker", "old-segments"), ("scheduler/s2", "marker", "old-snapshot")}
         wait_for(lambda: self.findings() == wanted, "each copy is found", PATIENCE)
-        self.fails(FAILED, "retention", "verify", says="a marker outlives the limit: agent/n1: .*/kept/old-logs")
+        named = re.compile(b"a marker outlives the limit: agent/n1: .*/kept/old-logs")
+        told = wait_for(lambda: named.search((r := cluster.skep("retention", "verify", check=False)).stderr) and r, "the first is named", PATIENCE)
+        self.assertEqual(told.returncode, FAILED)
         wait_for(lambda: self.alerts() and cluster.metric("skep_retention_found", cluster.leader()) == 3, "the alert and the metric", PATIENCE)
 
         for daemon, _ in copies:

@@ -212,7 +212,7 @@ class Restored(ClusterCase):
             f.truncate()
             f.writelines([seal, *lines])
         cluster.restart("s1")
-        wait_for(cluster.leader, "a leader", DEADLINE)
+        wait_for(lambda: any(row["leader"] and row["access_mode"] == "enforce" for row in cluster.status()), "its version and roles", DEADLINE)
 
     def test_a_backup_brings_them_into_a_sealed_cluster_only(self) -> None:
         cluster = self.cluster

@@ -364,6 +364,7 @@ class Security(ClusterCase):
         """Its configured certificate may lie where it cannot write, and runs out."""
         cluster = self.cluster
         cluster.leave_enforce()  # in mode enforce a follower sends the asker to the leader
+        index = cluster.metric("skep_raft_applied_index", wait_for(cluster.leader, "a leader"))
         folder = os.path.join(cluster.data, "s3")
         cert = os.path.join(folder, "cert.pem")
         cluster.kill("s3", signal.SIGTERM)
@@ -379,6 +380,7 @@ class Security(ClusterCase):
         environ = cluster.context("s3-alone", os.path.join(cluster.data, "user"), ("s3",))
         for when in ("before", "after"):
             saved = os.path.join(cluster.folder, f"{when}-the-restart")
+            wait_for(lambda: cluster.metric("skep_raft_applied_index", "s3", check=False) >= index, "s3 knows the mode")
             wait_for(lambda: cluster.skep("backup", "create", saved, "--stale", env=environ, check=False).returncode == DONE,
                      "a backup by s3")
             self.assertEqual(cluster.rows("backup", "verify", saved, "--cluster-key", f"{cluster.data}/cluster.key")[0]["signed_by"], "s3")

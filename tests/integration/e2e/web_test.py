@@ -111,6 +111,7 @@ class WebTest(WebCase):
         self.assertEqual(self.call(b"say first\n", path), b"say first\n")
         self.assertEqual(api.ok("GET", path).keys(), self.cluster.rows("function", "show", name)[0].keys())
         self.assertEqual({row["function"] for row in api.ok("GET", f"{path}/instances")["items"]}, {name})
+        wait_for(lambda: b"first" in self.cluster.skep("logs", name, check=False).stdout, "the line is in the log")
         with api.events(f"{path}/logs") as lines:
             self.assertIn("first", [data.get("text") for _, data in lines])
         ids = [api.ok("POST", f"{path}/spawn", b"a")["invocation"], api.ok("POST", f"{path}/spawns", {"items": [{}]})["items"][0]["invocation"]]
@@ -143,7 +144,7 @@ class WebTest(WebCase):
         self.assertIn("not wanted!", api.ok("POST", "/outcomes", {"ids": [late]})["items"][0]["message"])
 
         for path in ("/invocations", "/instances", "/nodes", "/isolation", "/cluster", "/why", "/why?subject=hello", "/whoami"):
-            self.assertTrue(api.ok("GET", path)["items"], path)
+            wait_for(lambda: api.ok("GET", path)["items"], path)
         self.assertEqual(len(api.ok("GET", "/why?limit=2")["items"]), 2)
         self.assertEqual(api.ok("GET", "/nodes/n1")["state"], "ready")
         self.assertEqual(api.ok("GET", "/gpus?node=n1")["items"], [])
@@ -244,11 +245,12 @@ class WebTest(WebCase):
     # -- Streams --
 
     def test_a_log_stays_text_and_is_followed_until_the_token_ends(self):
-        self.call(b"")
-        with self.api.events("/functions/hello/logs?follow=true&tail_bytes=1", self.token("reader", "developer", "default")) as lines:
+        self.call(b"say before\n")
+        with self.api.events("/functions/hello/logs?follow=true&tail_bytes=100", self.token("reader", "developer", "default")) as lines:
+            texts = (data["text"] for _, data in lines)
+            self.assertIn("before", texts)  # A stream may begin before the node follows.
             self.call(b"say \xff\r\x00event: end")
             self.call(b"say <img src=x>\n" + b"y" * 70000 + b"\n")
-            texts = (data["text"] for _, data in lines)
             self.assertEqual(next(text for text in texts if "img" in text), "\ufffd\r\0event: end<img src=x>")
             self.assertEqual([len(next(texts)), len(next(texts))], [65536, 70000 - 65536])
             self.cluster.skep("token", "end", "reader")
@@ -397,7 +399,7 @@ class WebTest(WebCase):
 
             def piled(line):
                 with peer.deaf():
-                    wait_for(lambda: self.printed(line), "more is answered than the link's queue holds")
+                    wait_for(lambda: self.printed(line), "more is answered than the link's queue holds", COMMAND_SECONDS)
 
             piled("all piled up")
             for request in range(100, 200):
@@ -452,7 +454,7 @@ class FailoverTest(WebCase):
         late = self.api.ok("POST", "/functions/hello/spawn?delay_ms=3600000")["invocation"]
         result = f"/api/v1/invocations/{late}/result?wait_ms=60000"
         waits, runs = self.api.send("GET", result), self.hold("once")
-        self.cluster.kill(self.cluster.leader())
+        self.cluster.kill(wait_for(self.cluster.leader, "a leader"))
         lost = self.api.receive(runs, "POST", "/api/v1/functions/hello/call")
         self.assertEqual((lost.status, lost.json["code"]), (504, "UNKNOWN"))
         self.assertEqual(self.call(b"after"), b"after")
