@@ -310,11 +310,16 @@ static void fetch_take(struct audit_files *a, const struct message *m)
 static void leader_tell(struct audit_files *a, bool counts)
 {
     struct server *s = a->server;
-    struct session *to = member_session(s, replica_status(s->replica).leader_id, false);
+    const struct replica_status st = replica_status(s->replica);
+    struct session *to = member_session(s, st.leader_id, false);
+    a->leaderless_commit = st.leader_id == 0 ? st.commit_index : a->leaderless_commit;
     if (to == NULL) {
         return;
     }
-    audit_owed_hand(a, to);
+    /* A leader that has committed nothing yet may not have its state, and would drop them. */
+    if (st.commit_index > a->leaderless_commit) {
+        audit_owed_hand(a, to);
+    }
     struct arena arena = {0};
     struct message m = {.type = MESSAGE_AUDIT_HAVE,
                         .audit_have = {.stored = audit_files_stored(a)}};

@@ -61,8 +61,9 @@ struct audit_files {
         struct audit_file file;
         struct buffer lines; /* wait to be written */
     } fetch;
-    uint64_t counts_us; /* when a follower hands its counts over next */
-    struct buffer owed; /* audit_owed.c */
+    uint64_t counts_us;         /* when a follower hands its counts over next */
+    struct buffer owed;         /* audit_owed.c */
+    uint64_t leaderless_commit; /* the commit index when no leader was known last */
     /* The leader's. */
     struct audit_have_row {
         uint64_t member, stored, until_us;
