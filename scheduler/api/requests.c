@@ -62,17 +62,18 @@ static void timeout_query(struct server *s, struct session *from, const struct m
 
 static void on_query(struct server *s, struct session *from, const struct message *m)
 {
-    if (question_of(&m->query) == QUESTION_CLUSTER) {
+    const enum question asked = question_of(&m->query);
+    if (asked == QUESTION_CLUSTER) {
         members_status(s, from, m);
-    } else if (question_of(&m->query) == QUESTION_TIMEOUT) {
+    } else if (asked == QUESTION_TIMEOUT) {
         timeout_query(s, from, m);
-    } else if (question_of(&m->query) == QUESTION_KEYS) {
+    } else if (asked == QUESTION_KEYS) {
         seals_query(s, from, m);
-    } else if (question_of(&m->query) == QUESTION_BACKUPS) {
+    } else if (asked == QUESTION_BACKUPS) {
         backups_query(s, from, m);
-    } else if (question_of(&m->query) == QUESTION_RETENTION) {
+    } else if (asked == QUESTION_RETENTION) {
         surveys_query(s, from, m, false);
-    } else if (question_of(&m->query) == QUESTION_RETENTION_VERIFY) {
+    } else if (asked == QUESTION_RETENTION_VERIFY) {
         surveys_query(s, from, m, true);
     } else {
         to_core(s, from, m);
