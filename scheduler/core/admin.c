@@ -335,6 +335,17 @@ static void on_done(void *data, struct status s, const char *message, uint64_t i
     mem_free(p);
 }
 
+static struct pending *pending_new(struct core *c, uint64_t peer, uint64_t request)
+{
+    return mem_must(mem_dup(&(struct pending){c, peer, request}, sizeof(struct pending)));
+}
+
+void admin_submit(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
+                  const struct command *cmd)
+{
+    core_submit(c, now, cmd, on_done, pending_new(c, peer, request));
+}
+
 /* Soft: a round of checks changes nothing that is replicated. */
 static void isolation_asked(struct core *c, uint64_t peer, const struct message *m)
 {
@@ -376,12 +387,11 @@ static void command_asked(struct core *c, struct core_time now, const struct pee
         many_start(c, now, p, m, p->by, cmd.type);
         return;
     }
-    struct pending *pending = mem_must(mem_zalloc(1, sizeof *pending));
-    *pending = (struct pending){c, p->handle, m->request};
     if (durable) {
-        core_submit_work(c, now, &cmd, p->who.name.text, on_done, pending);
+        core_submit_work(c, now, &cmd, p->who.name.text, on_done,
+                         pending_new(c, p->handle, m->request));
     } else {
-        core_submit(c, now, &cmd, on_done, pending);
+        admin_submit(c, now, p->handle, m->request, &cmd);
     }
 }
 

@@ -28,25 +28,6 @@ enum {
 
 /* ---- Users ---- */
 
-struct putting {
-    struct core *core;
-    uint64_t peer, request;
-};
-
-static void on_put(void *data, struct status s, const char *message, uint64_t index)
-{
-    struct putting *p = data;
-    const struct message answer = {
-        .type = MESSAGE_REPLY,
-        .request = p->request,
-        .reply = {.code = s.code,
-                  .message = message,
-                  .index = index,
-                  .leader = s.code == STATUS_NOT_LEADER ? p->core->leader_address : ""}};
-    p->core->env.send(p->core->env.data, p->peer, &answer);
-    mem_free(p);
-}
-
 void rotation_put(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     const struct secret_put *put = &m->secret_put;
@@ -61,14 +42,10 @@ void rotation_put(struct core *c, struct core_time now, uint64_t peer, const str
         send_reply(c, peer, m->request, s.code, msg.text);
         return;
     }
-    char by[SECRET_BY_BYTES];
-    (void)snprintf(by, sizeof by, "%s/%s", role_name(from->who.role), from->who.name.text);
     const struct command cmd = {.type = COMMAND_SECRET_PUT,
-                                .by = by,
+                                .by = from->by,
                                 .command_secret_put = {.name = put->name, .value = put->value}};
-    struct putting *p = mem_must(mem_zalloc(1, sizeof *p));
-    *p = (struct putting){.core = c, .peer = peer, .request = m->request};
-    core_submit(c, now, &cmd, on_put, p);
+    admin_submit(c, now, peer, m->request, &cmd);
 }
 
 /* ---- Who is to have what ---- */
