@@ -8,6 +8,7 @@ skep_program(skep
     dev.c
     dev_config.c
     dev_folder.c
+    dev_process.c
     dev_users.c
     dev_walls.c
     dev_web.c
