@@ -7,6 +7,7 @@ skep_program(skep
     completion.c
     dev.c
     dev_config.c
+    dev_context.c
     dev_folder.c
     dev_process.c
     dev_users.c
