@@ -5,6 +5,8 @@ skep_library(skep_function
     egress_rule.c
     image_ref.c
     manifest.c
+    manifest_canonical.c
+    manifest_check.c
     manifest_secrets.c
     zone.c
   LINK skep_common)
