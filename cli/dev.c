@@ -223,13 +223,12 @@ static struct status web_wait(struct dev *d, struct daemon *k, struct errmsg *ms
 static void web_tell(const struct dev *d, const struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
-    struct web_file file = {.url = ""};
     const struct context *k = NULL;
     if (!d->web) {
         (void)puts("no HTTPS API: there is no skep-web beside skep");
     } else if (status_is_ok(context_find(cli->contexts, d->context, &k, &msg)) &&
-               status_is_ok(dev_web_open(d, &d->daemons[d->count - 1], k, &file, &msg))) {
-        dev_web_print(&file);
+               status_is_ok(dev_web_open(d, &d->daemons[d->count - 1], k, &msg))) {
+        dev_web_print(d, &d->daemons[d->count - 1]);
     } else {
         (void)fprintf(stderr, "skep: no token for the HTTPS API was saved: %s\n", msg.text);
     }

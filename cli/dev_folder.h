@@ -3,7 +3,8 @@
  *     DATA/dev.state           one line a daemon: KIND NAME PID STARTTIME (start time as in
  *     /proc/PID/stat, against reused pids)
  *     DATA/ca, DATA/user       the authority, and the certificate of the context "dev";
- *                              user/contexts.yaml has the contexts that were there before
+ *                              user/contexts.yaml has the contexts that were there before,
+ *                              user/authorization and user/web.json the token of the API
  *     DATA/cluster.key         the key that the schedulers seal their disks under
  *     DATA/NAME/               config.yaml, cert.pem, key.pem, ca.crt, log, data/
  *

@@ -10,6 +10,9 @@
 #include <unistd.h>
 
 #define TOKEN_FOR_MS (UINT64_C(30) * 24 * 3600 * 1000)
+#define HEADER_FILE "authorization"
+#define HEADER_START "Authorization: Bearer "
+#define URL_FORMAT "https://127.0.0.1:%d"
 #define CA_OF_DEV "/user/ca.crt"
 
 bool dev_web_listens(const struct dev *d, struct daemon *k)
@@ -61,34 +64,67 @@ static void former_keep(void)
     mem_wipe(f.token, sizeof f.token);
 }
 
+/* The file that curl takes the header from: no output and no command line shows the token. */
+static struct status header_write(const struct dev *d, const char *token, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1], line[sizeof HEADER_START + API_TOKEN_STRING_BYTES];
+    dev_path(d, "user", HEADER_FILE, path);
+    (void)snprintf(line, sizeof line, HEADER_START "%s\n", token);
+    struct status s = pki_write(path, true, line, msg);
+    mem_wipe(line, sizeof line);
+    return s;
+}
+
+static struct status files_write(const struct dev *d, const struct web_file *f, struct errmsg *msg)
+{
+    char copy[CONFIG_PATH_BYTES_MAX + 1];
+    dev_path(d, "user", WEB_FILE, copy);
+    TRY(header_write(d, f->token, msg));
+    TRY(web_file_write(copy, f, msg));
+    former_keep();
+    return web_file_save(f, msg);
+}
+
 struct status dev_web_open(const struct dev *d, const struct daemon *k,
-                           const struct context *context, struct web_file *out, struct errmsg *msg)
+                           const struct context *context, struct errmsg *msg)
 {
     const struct api_token_wish wish = {
         .name = DEV_NAME, .role = "root", .scope = "cluster", .for_ms = TOKEN_FOR_MS};
+    struct web_file f = {.url = ""};
+    (void)snprintf(f.url, sizeof f.url, URL_FORMAT, k->port);
+    dev_path(d, "user", "ca.crt", f.ca);
     struct client *c = NULL;
     TRY(client_open(&c, context, msg));
-    struct status s = api_token_create(c, &wish, out->token, msg);
+    struct status s = api_token_create(c, &wish, f.token, msg);
     client_close(c);
-    TRY(s);
-    (void)snprintf(out->url, sizeof out->url, "https://127.0.0.1:%d", k->port);
-    dev_path(d, "user", "ca.crt", out->ca);
-    char copy[CONFIG_PATH_BYTES_MAX + 1];
-    dev_path(d, "user", WEB_FILE, copy);
-    TRY(web_file_write(copy, out, msg));
-    former_keep();
-    return web_file_save(out, msg);
+    if (status_is_ok(s)) {
+        s = files_write(d, &f, msg);
+    }
+    mem_wipe(f.token, sizeof f.token);
+    return s;
 }
 
-void dev_web_print(const struct web_file *f)
+/* A file of the folder "user", as one word of a shell. */
+static void path_print(const struct dev *d, const char *file)
 {
-    (void)fputs("to call the function hello over HTTPS:\n  curl --cacert '", stdout);
-    for (const char *at = f->ca; *at != '\0'; at++) {
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    dev_path(d, "user", file, path);
+    (void)putchar('\'');
+    for (const char *at = path; *at != '\0'; at++) {
         (void)(*at == '\'' ? fputs("'\\''", stdout) : putchar(*at));
     }
-    (void)printf("' -H 'Authorization: Bearer %s' -d world %s/api/v1/functions/hello/call\n"
-                 "the page: skep dashboard, or %s/#token=%s\n",
-                 f->token, f->url, f->url, f->token);
+    (void)putchar('\'');
+}
+
+void dev_web_print(const struct dev *d, const struct daemon *k)
+{
+    (void)fputs("to call the function hello over HTTPS:\n  curl --cacert ", stdout);
+    path_print(d, "ca.crt");
+    (void)fputs(" -H @", stdout);
+    path_print(d, HEADER_FILE);
+    (void)printf(" -d world " URL_FORMAT "/api/v1/functions/hello/call\n"
+                 "the page: skep dashboard, or " URL_FORMAT "/ with the token in that file\n",
+                 k->port, k->port);
 }
 
 static bool is_own(const struct dev *d, const char *ca)

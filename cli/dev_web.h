@@ -11,13 +11,12 @@
 
 /* Has it said which port it took? Then that is the daemon's. */
 bool dev_web_listens(const struct dev *d, struct daemon *k);
-/* Makes the token "dev", which may do everything, and writes web.json, with a copy in its own
- * folder. */
+/* Makes the token "dev", which may do everything, and writes web.json. The cluster's folder gets a
+ * copy of that, and the token as a header for curl. */
 NODISCARD struct status dev_web_open(const struct dev *d, const struct daemon *k,
-                                     const struct context *context, struct web_file *out,
-                                     struct errmsg *msg);
-/* A curl line, and the page's address. */
-void dev_web_print(const struct web_file *f);
+                                     const struct context *context, struct errmsg *msg);
+/* A curl line, and the page's address. Neither holds the token. */
+void dev_web_print(const struct dev *d, const struct daemon *k);
 /* Removes web.json if it leads to this cluster. That of another development cluster among the
  * contexts takes its place, or else the former one. */
 void dev_web_forget(const struct dev *d, const struct context_config *c);

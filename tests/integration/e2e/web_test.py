@@ -498,6 +498,8 @@ class ServiceTest(unittest.TestCase):
         self.assertEqual(run([*line, "--noproxy", "*", "-w", " %{http_version}"]).stdout, b"world 2")
         with open(saved, encoding="utf-8") as f:
             file = json.load(f)
+        self.assertNotIn(file["token"], printed)
+        self.assertEqual(os.stat(line[line.index("-H") + 1].removeprefix("@")).st_mode & 0o777, 0o600)
 
         # It joins as an agent does; its name is its host.
         folder = os.path.join(cluster.data, "w2")
