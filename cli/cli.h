@@ -32,7 +32,7 @@ struct options {
     long long check_index; /* -1: not given */
     int watch, times, all;
     char *sort, *since, *user, *object, *to;
-    int no_browser;
+    int no_browser, no_web;
     char *in, *lasting, *owner, *may, *grant, *url;
     int save, apply, days;
 };

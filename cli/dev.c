@@ -238,7 +238,7 @@ static struct status start_all(struct dev *d, struct cli *cli, struct errmsg *ms
 {
     char web[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(web, sizeof web, "%s/skep-web", d->bin);
-    d->web = access(web, X_OK) == 0;
+    d->web = cli->options.no_web == 0 && access(web, X_OK) == 0;
     TRY(dev_prepare(d, msg));
     for (size_t i = 0; i < d->count; i++) {
         TRY(dev_process_start(d, &d->daemons[i], msg));
@@ -482,7 +482,9 @@ int verb_dev(struct cli *cli)
     }
     (void)printf("%d scheduler%s and %d agent%s run; context %s is the current one\n", d.schedulers,
                  d.schedulers == 1 ? "" : "s", d.agents, d.agents == 1 ? "" : "s", d.context);
-    web_tell(&d, cli);
+    if (cli->options.no_web == 0) {
+        web_tell(&d, cli);
+    }
     (void)fflush(stdout);
     if (d.weaker[0] != '\0') {
         (void)fprintf(stderr, "skep: %s\n", d.weaker);

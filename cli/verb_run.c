@@ -252,7 +252,7 @@ static struct status cluster_start(struct run *r, struct errmsg *msg)
             (void)fputs("skep: starting a cluster on this machine\n", stderr);
         }
         cluster_stop(r); /* What a machine that was switched off has left. */
-        const char *const start[] = {"dev", "--detach", "--data", r->dev.data, NULL};
+        const char *const start[] = {"dev", "--detach", "--no-web", "--data", r->dev.data, NULL};
         if (run_skep(r, start, STDERR_FILENO) != CLI_DONE) {
             return status_fail(msg, STATUS_UNAVAILABLE, "no cluster could be started here");
         }

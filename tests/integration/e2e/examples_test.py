@@ -1,6 +1,8 @@
 """The shipped examples on a cluster of three schedulers and two agents."""
 
+import fcntl
 import glob
+import json
 import os
 import pathlib
 import shutil
@@ -109,6 +111,15 @@ class TriedOut(unittest.TestCase):
             # A line reaches the log by another way than the result: on a starved machine it may come too late for its run.
             wait_for(lambda: b"for 0\n" in self.skep_run(self.code, "--data", "0").stderr, "the line of a short run", 120)
             self.assertEqual(path.read_bytes().count(b"for 290"), 1)
+            # Its cluster has no skep-web, and only a stop that names its folder ends it.
+            dev, data = [os.path.join(BIN, "skep"), "dev"], f"{self.folder}/skep/run/dev"
+            self.assertEqual(run([*dev, "stop"], env=self.environ).returncode, FAILED)
+            daemons = json.loads(run([*dev, "status", "--data", data, "-o", "json"], env=self.environ).stdout)
+            self.assertEqual([(d["kind"], d["running"]) for d in daemons], [("scheduler", True), ("agent", True)])
+            with open(f"{self.folder}/skep/run/users", "rb") as users:
+                fcntl.flock(users, fcntl.LOCK_SH)  # The first run ends meanwhile; the keeper shall not stop the cluster, too.
+                self.assertEqual(run([*dev, "stop", "--data", data], env=self.environ).returncode, 0)
+            self.assertFalse(os.path.exists(data))
         finally:
             os.killpg(sleeper.pid, signal.SIGTERM)
             sleeper.wait()
