@@ -94,6 +94,17 @@ int cli_query(struct cli *cli, const char *what, const char *name, const char *c
 typedef void (*cli_tell)(struct records *r, struct arena *a);
 int cli_query_told(struct cli *cli, const char *what, const char *name, const char *const *columns,
                    cli_tell tell);
+/* Connects, asks a question, and hands the answer to a function, whose exit code it returns. All of
+ * the answer is borrowed until that function returns. */
+struct cli_answer {
+    struct client *client;
+    struct records records;
+    struct arena arena; /* of the records */
+    const void *data;   /* the caller's */
+};
+typedef int (*cli_then)(struct cli *cli, struct cli_answer *answer);
+int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then then,
+                   const void *data);
 /* Asks it over a connection that is there; the answer's records are borrowed from the arena. False
  * when that failed, which was printed then, with *code set. */
 bool cli_records(struct cli *cli, struct client *c, const char *what, const char *name,

@@ -295,33 +295,46 @@ int cli_query(struct cli *cli, const char *what, const char *name, const char *c
     return cli_query_told(cli, what, name, columns, NULL);
 }
 
-static bool sort(const struct cli *cli, struct records *r, const char *const *columns, int *code)
+int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then then,
+                   const void *data)
 {
+    int code = CLI_DONE;
+    struct cli_answer answer = {.client = cli_connect(cli, &code), .data = data};
+    if (answer.client == NULL) {
+        return code;
+    }
+    if (cli_records(cli, answer.client, what, name, &answer.arena, &answer.records, &code)) {
+        code = then(cli, &answer);
+    }
+    arena_close(&answer.arena);
+    client_close(answer.client);
+    return code;
+}
+
+struct listing {
+    const char *const *columns;
+    cli_tell tell;
+};
+
+static int listing_print(struct cli *cli, struct cli_answer *answer)
+{
+    const struct listing *l = answer->data;
     struct errmsg msg = {.text = ""};
-    struct status s = records_sort(r, columns, cli->options.sort, &msg);
-    *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);
-    return status_is_ok(s);
+    struct status s = records_sort(&answer->records, l->columns, cli->options.sort, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    if (l->tell != NULL && !cli->json) {
+        l->tell(&answer->records, &answer->arena);
+    }
+    return output_records(stdout, cli->json, &answer->records, l->columns);
 }
 
 int cli_query_told(struct cli *cli, const char *what, const char *name, const char *const *columns,
                    cli_tell tell)
 {
-    int code = CLI_DONE;
-    struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
-        return code;
-    }
-    struct arena a = {0};
-    struct records r;
-    if (cli_records(cli, c, what, name, &a, &r, &code) && sort(cli, &r, columns, &code)) {
-        if (tell != NULL && !cli->json) {
-            tell(&r, &a);
-        }
-        code = output_records(stdout, cli->json, &r, columns);
-    }
-    arena_close(&a);
-    client_close(c);
-    return code;
+    const struct listing l = {.columns = columns, .tell = tell};
+    return cli_query_then(cli, what, name, listing_print, &l);
 }
 
 void cli_reply(const struct cli *cli, const struct admin *asked, const struct reply *r,

@@ -28,25 +28,6 @@ static bool words_join(const struct cli *cli, char out[WORDS_BYTES])
     return true;
 }
 
-/* Asks, and hands the answer to a function, whose exit code it returns. */
-static int ask_then(struct cli *cli, const char *what, const char *name,
-                    int (*then)(struct cli *cli, struct client *c, const struct records *r))
-{
-    int code = CLI_DONE;
-    struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
-        return code;
-    }
-    struct arena a = {0};
-    struct records r;
-    if (cli_records(cli, c, what, name, &a, &r, &code)) {
-        code = then(cli, c, &r);
-    }
-    arena_close(&a);
-    client_close(c);
-    return code;
-}
-
 /* ---- Namespaces and roles ---- */
 
 int verb_namespace_create(struct cli *cli)
@@ -176,9 +157,9 @@ int verb_access_who(struct cli *cli)
     return words_join(cli, words) ? cli_query(cli, "access_who", words, columns) : CLI_USAGE;
 }
 
-static int can_print(struct cli *cli, struct client *c, const struct records *r)
+static int can_print(struct cli *cli, struct cli_answer *answer)
 {
-    (void)c;
+    const struct records *r = &answer->records;
     if (r->rows_count != 1) {
         return cli_fail(status_of(STATUS_INTERNAL), "an answer of another kind came");
     }
@@ -192,7 +173,8 @@ static int can_print(struct cli *cli, struct client *c, const struct records *r)
 int verb_access_can(struct cli *cli)
 {
     char words[WORDS_BYTES];
-    return words_join(cli, words) ? ask_then(cli, "access_can", words, can_print) : CLI_USAGE;
+    return words_join(cli, words) ? cli_query_then(cli, "access_can", words, can_print, NULL)
+                                  : CLI_USAGE;
 }
 
 int verb_whoami(struct cli *cli)
@@ -202,9 +184,9 @@ int verb_whoami(struct cli *cli)
 
 /* ---- The mode ---- */
 
-static int mode_print(struct cli *cli, struct client *c, const struct records *r)
+static int mode_print(struct cli *cli, struct cli_answer *answer)
 {
-    (void)c;
+    const struct records *r = &answer->records;
     struct pair field = {.key = "mode",
                          .value = r->rows_count == 0 ? "" : record_value(&r->rows[0], "mode")};
     return output_done(cli, &field, 1, "%s", field.value);
@@ -213,15 +195,16 @@ static int mode_print(struct cli *cli, struct client *c, const struct records *r
 int verb_access_mode(struct cli *cli)
 {
     if (cli->argc == 0) {
-        return ask_then(cli, "whoami", "", mode_print);
+        return cli_query_then(cli, "whoami", "", mode_print, NULL);
     }
     struct pair force = {.key = "force", .value = cli->options.force != 0 ? "yes" : ""};
     return cli_admin(cli, "access.mode", cli->args[0], &force, 1, "set");
 }
 
 /* Prints the proposals, and grants them if asked to. One that is refused holds up no other. */
-static int adopt_proposals(struct cli *cli, struct client *c, const struct records *r)
+static int adopt_proposals(struct cli *cli, struct cli_answer *answer)
 {
+    const struct records *r = &answer->records;
     static const char *const columns[] = {"user", "role", "scope", "used", "?unused", NULL};
     int code = output_records(stdout, cli->json, r, columns);
     (void)fflush(stdout);
@@ -232,7 +215,7 @@ static int adopt_proposals(struct cli *cli, struct client *c, const struct recor
                                 .scope = record_value(&r->rows[i], "scope"),
                                 .reason = "adopted"};
         uint64_t id;
-        granted += grant_ask(cli, c, &g, &id, &code);
+        granted += grant_ask(cli, answer->client, &g, &id, &code);
         if (code == CLI_UNREACHABLE) {
             break;
         }
@@ -252,7 +235,7 @@ int verb_access_adopt(struct cli *cli)
     char days[16];
     (void)snprintf(days, sizeof days, "%d",
                    cli->options.days > 0 ? cli->options.days : ADOPT_DAYS_DEFAULT);
-    return ask_then(cli, "access_adopt", days, adopt_proposals);
+    return cli_query_then(cli, "access_adopt", days, adopt_proposals, NULL);
 }
 
 int verb_access_emergency(struct cli *cli)

@@ -30,22 +30,15 @@ static int print_status(struct cli *cli, struct client *c, const char *node,
     return code;
 }
 
+static int print_answer(struct cli *cli, struct cli_answer *answer)
+{
+    return print_status(cli, answer->client, answer->data, &answer->records);
+}
+
 int verb_isolation_status(struct cli *cli)
 {
     const char *node = cli->argc > 0 ? cli->args[0] : "";
-    int code = CLI_DONE;
-    struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
-        return code;
-    }
-    struct arena a = {0};
-    struct records nodes;
-    if (cli_records(cli, c, "isolation", node, &a, &nodes, &code)) {
-        code = print_status(cli, c, node, &nodes);
-    }
-    arena_close(&a);
-    client_close(c);
-    return code;
+    return cli_query_then(cli, "isolation", node, print_answer, node);
 }
 
 /* How many of the nodes are in that state. */

@@ -38,24 +38,18 @@ static int print_rows(const struct cli *cli, const struct records *r, const char
     return CLI_DONE;
 }
 
+static int print_answer(struct cli *cli, struct cli_answer *answer)
+{
+    const char *const *columns = answer->data;
+    only_node(cli, &answer->records);
+    return columns == NULL && answer->records.rows_count == 0
+               ? cli_fail(status_of(STATUS_NOT_FOUND), "that node has none")
+               : print_rows(cli, &answer->records, columns);
+}
+
 static int ask(struct cli *cli, const char *what, const char *const *columns)
 {
-    int code = CLI_DONE;
-    struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
-        return code;
-    }
-    struct arena a = {0};
-    struct records r;
-    if (cli_records(cli, c, what, cli->argc > 0 ? cli->args[0] : "", &a, &r, &code)) {
-        only_node(cli, &r);
-        code = columns == NULL && r.rows_count == 0
-                   ? cli_fail(status_of(STATUS_NOT_FOUND), "that node has none")
-                   : print_rows(cli, &r, columns);
-    }
-    arena_close(&a);
-    client_close(c);
-    return code;
+    return cli_query_then(cli, what, cli->argc > 0 ? cli->args[0] : "", print_answer, columns);
 }
 
 int verb_snapshot_list(struct cli *cli)
