@@ -312,6 +312,20 @@ int output_records(FILE *to, bool json, const struct records *r, const char *con
     return CLI_DONE;
 }
 
+int output_list(bool json, const struct records *r, const char *const *columns, const char *none)
+{
+    if (json || columns == NULL || r->rows_count > 0) {
+        return output_records(stdout, json, r, columns);
+    }
+    bool terminal = isatty(STDOUT_FILENO) != 0;
+    if (!terminal) {
+        output_table(stdout, r, columns);
+        (void)fflush(stdout);
+    }
+    (void)fprintf(terminal ? stdout : stderr, "%s\n", none);
+    return CLI_DONE;
+}
+
 int output_whole(FILE *to, bool json, const struct records *whole, const char *key,
                  const struct records *parts, const char *const *columns)
 {

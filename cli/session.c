@@ -311,7 +311,43 @@ int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then
     return code;
 }
 
+/* What people are told when the answer to a question has no rows. */
+static const char *none_of(const char *what)
+{
+    static const struct {
+        const char *what, *none;
+    } rows[] = {
+        {"access_who", "nobody may do that"},
+        {"alerts", "no alerts"},
+        {"api_tokens", "no tokens"},
+        {"backups", "no backups"},
+        {"bindings", "no bindings"},
+        {"dead", "no dead letters"},
+        {"functions", "no functions"},
+        {"images", "no images"},
+        {"instances", "no instances"},
+        {"invocations", "no invocations"},
+        {"keys", "no keys"},
+        {"namespaces", "no namespaces"},
+        {"nodes", "no nodes"},
+        {"revoked", "no revocations"},
+        {"schedules", "no schedules"},
+        {"secrets", "no secrets"},
+        {"tenants", "no tenants"},
+        {"tokens", "no join tokens"},
+        {"users", "no users"},
+        {"why", "no decisions"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        if (strcmp(rows[i].what, what) == 0) {
+            return rows[i].none;
+        }
+    }
+    return "nothing to list";
+}
+
 struct listing {
+    const char *none;
     const char *const *columns;
     cli_tell tell;
 };
@@ -327,13 +363,13 @@ static int listing_print(struct cli *cli, struct cli_answer *answer)
     if (l->tell != NULL && !cli->json) {
         l->tell(&answer->records, &answer->arena);
     }
-    return output_records(stdout, cli->json, &answer->records, l->columns);
+    return output_list(cli->json, &answer->records, l->columns, l->none);
 }
 
 int cli_query_told(struct cli *cli, const char *what, const char *name, const char *const *columns,
                    cli_tell tell)
 {
-    const struct listing l = {.columns = columns, .tell = tell};
+    const struct listing l = {.none = none_of(what), .columns = columns, .tell = tell};
     return cli_query_then(cli, what, name, listing_print, &l);
 }
 

@@ -18,7 +18,7 @@ static int print_status(struct cli *cli, struct client *c, const char *node,
                         const struct records *nodes)
 {
     if (node[0] == '\0') {
-        return output_records(stdout, cli->json, nodes, node_columns);
+        return output_list(cli->json, nodes, node_columns, "no nodes");
     }
     int code = CLI_DONE;
     struct arena a = {0};

@@ -26,7 +26,7 @@ static void only_node(const struct cli *cli, struct records *r)
 static int print_rows(const struct cli *cli, const struct records *r, const char *const *columns)
 {
     if (cli->json || columns != NULL) {
-        return output_records(stdout, cli->json, r, columns);
+        return output_list(cli->json, r, columns, "no snapshots");
     }
     for (size_t i = 0; i < r->rows_count; i++) {
         const struct records one = {.rows = &r->rows[i], .rows_count = 1};

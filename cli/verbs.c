@@ -352,7 +352,7 @@ int verb_context_list(struct cli *cli)
     }
     static const char *const columns[] = {"name", "scheduler", "current", NULL};
     const struct records r = {.rows = rows, .rows_count = cli->contexts->contexts_count};
-    return output_records(stdout, cli->json, &r, columns);
+    return output_list(cli->json, &r, columns, "no contexts");
 }
 
 int verb_context_use(struct cli *cli)

@@ -215,6 +215,17 @@ class Logs(ClusterCase):
         self.assertIn(b"end of bytes", text)
         self.assertNotIn(b"\x1b", text)
 
+    def test_a_list_without_rows_says_so(self) -> None:
+        piped = self.cluster.skep("image", "list")
+        self.assertEqual((len(piped.stdout.splitlines()), piped.stderr), (1, b"no images\n"))
+        main, terminal = os.openpty()
+        with open(main, "rb") as screen, open(terminal, "wb") as output:
+            with self.cluster.start_skep("image", "list", stdout=output, stderr=subprocess.DEVNULL) as shown:
+                self.assertEqual(shown.wait(60), 0)
+            output.write(b"end\n")
+            output.flush()
+            self.assertEqual([screen.readline(), screen.readline()], [b"no images\r\n", b"end\r\n"])
+
     def test_error_texts_hold_no_escapes(self):
         cluster = self.cluster
         cluster.deploy_python("painter", "def handle(p):\n    raise ValueError('\\x1b[2J\\x07 paint \\u009b1m')\n")
