@@ -121,9 +121,21 @@ static void tell_share(struct record *row, struct arena *a, const char *used, co
     }
 }
 
-static void tell_calls(struct records *r, struct arena *a)
+/* No process is without memory: 0 means that its node has not reported it. */
+static void tell_memory(struct record *row)
+{
+    for (size_t k = 0; k < row->fields_count; k++) {
+        struct pair *p = &row->fields[k];
+        if (strcmp(p->key, "memory_bytes") == 0 && strcmp(p->value, "0") == 0) {
+            *p = (struct pair){.key = p->key, .value = "-"};
+        }
+    }
+}
+
+static void tell_instances(struct records *r, struct arena *a)
 {
     for (size_t i = 0; i < r->rows_count; i++) {
+        tell_memory(&r->rows[i]);
         tell_share(&r->rows[i], a, "running", "concurrency");
     }
 }
@@ -133,7 +145,7 @@ int verb_ps(struct cli *cli)
     static const char *const columns[] = {
         "instance", "function", "node", "state", "origin", "calls=running", "memory=memory_bytes",
         NULL};
-    return cli_query_told(cli, "instances", first_arg(cli), columns, tell_calls);
+    return cli_query_told(cli, "instances", first_arg(cli), columns, tell_instances);
 }
 
 /* "21:07:55", of today or another day. */

@@ -226,6 +226,15 @@ class Logs(ClusterCase):
             output.flush()
             self.assertEqual([screen.readline(), screen.readline()], [b"no images\r\n", b"end\r\n"])
 
+    def test_memory_that_is_not_known_is_no_amount(self) -> None:
+        cluster = self.cluster
+        cluster.deploy_python("fresh", WRITER, resources="{cpu: 100m, memory: 64Mi}")
+        self.addCleanup(cluster.skep, "function", "delete", "fresh", "--yes")
+        cluster.call("fresh", "1")
+        rows = wait_for(lambda: cluster.skep("ps", "fresh").stdout.decode().splitlines()[1:], "its row")
+        self.assertRegex(rows[0], r"  (-|[1-9]\S*)\Z")
+        self.assertIsInstance(wait_for(lambda: cluster.ps("fresh"), "its record")[0]["memory_bytes"], int)
+
     def test_error_texts_hold_no_escapes(self):
         cluster = self.cluster
         cluster.deploy_python("painter", "def handle(p):\n    raise ValueError('\\x1b[2J\\x07 paint \\u009b1m')\n")
