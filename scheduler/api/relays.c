@@ -218,7 +218,9 @@ static void last_end(const struct relay *r, struct log_data *d)
 {
     if (r->last && d->end) {
         d->code = STATUS_NOT_FOUND;
-        d->message = none_runs;
+        d->message =
+            "end of the log: no instance of it runs; skep why names those that ended, and why. "
+            "That is normal for an idle function: its next call starts one";
     }
 }
 
