@@ -3,7 +3,8 @@
  *
  * Start: walls -> certificates -> configurations -> processes -> wait until the leader sees all
  * nodes ready -> context -> a token for skep-web. Whatever fails before the token, all that was
- * made until then goes again. Stop: the processes (cli/dev_process.h), then the folder and the context.
+ * made until then goes again. Stop: the processes (cli/dev_process.h), then the folder and the
+ * context.
  *
  * Root has every wall of cells unless --walls-not-needed names it. Another user, who may not make
  * control groups, has those that stand, and is told what is weaker. */
