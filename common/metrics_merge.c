@@ -25,14 +25,39 @@ struct merged_family {
 struct pass {
     struct metrics_merge *merge;
     bool writes;
+    bool agent;
     char labels[LABELS_BYTES];
     size_t labels_size;
     size_t bytes;                          /* that the merge grows by */
     char name[METRICS_NAME_BYTES_MAX + 1]; /* of the family that is being read */
     bool typed, histogram;
+    bool dropped;                 /* the role may not tell it */
     bool first;                   /* no text before had this family */
     struct merged_family *family; /* while writing */
 };
+
+/* ---- Whose a family is ---- */
+
+/* By the beginning of the name; the first row that fits counts. */
+static const struct {
+    const char *begin;
+    bool agent, scheduler;
+} owners[] = {
+    {"skep_agent_", true, false},        {"skep_node_", true, false},
+    {"skep_gpu_", true, false},          {"skep_link_dialled_", true, false},
+    {"skep_link_frames_", true, false},  {"skep_link_accepted_", false, true},
+    {"skep_link_refused_", false, true}, {"skep_link_", true, true},
+    {"skep_metrics_", true, true},       {"", false, true},
+};
+
+static bool may_tell(bool agent, const char *name)
+{
+    size_t i = 0;
+    while (strncmp(name, owners[i].begin, strlen(owners[i].begin)) != 0) {
+        i++;
+    }
+    return agent ? owners[i].agent : owners[i].scheduler;
+}
 
 /* ---- The grammar ---- */
 
@@ -119,6 +144,9 @@ static bool skip_labels(const char **at)
 
 static void emit(struct pass *p, const char *text, size_t size)
 {
+    if (p->dropped) {
+        return;
+    }
     p->bytes += size;
     if (p->writes && !p->merge->broken) {
         p->merge->broken = !status_is_ok(buffer_append(&p->family->text, text, size));
@@ -136,7 +164,8 @@ static void family_begin(struct pass *p)
     HASH_FIND_STR(p->merge->families, p->name, p->family);
     p->first = p->family == NULL;
     p->typed = false;
-    if (!p->first || !p->writes) {
+    p->dropped = !may_tell(p->agent, p->name);
+    if (!p->first || !p->writes || p->dropped) {
         return;
     }
     p->family = mem_zalloc(1, sizeof *p->family);
@@ -247,7 +276,7 @@ static struct status pass_run(struct pass *p, struct bytes text, struct errmsg *
 struct status metrics_merge_add(struct metrics_merge *m, const char *daemon, const char *role,
                                 struct bytes text, struct errmsg *msg)
 {
-    struct pass judging = {.merge = m};
+    struct pass judging = {.merge = m, .agent = strcmp(role, "scheduler") != 0};
     (void)snprintf(judging.labels, sizeof judging.labels, "{daemon=\"%s\",role=\"%s\"", daemon,
                    role);
     judging.labels_size = strlen(judging.labels);

@@ -2,7 +2,8 @@
  * all, and each series gains the labels `daemon` and `role`.
  *
  * The texts come from other machines. One is taken whole or not at all, and only in the form that
- * metrics_print writes, so that no daemon can spoil the result or speak for another.
+ * metrics_print writes, so that no daemon can spoil the result or speak for another. A family
+ * that belongs to the other role is dropped.
  *
  * Thread: the owner's. */
 #ifndef COMMON_METRICS_MERGE_H
@@ -19,8 +20,9 @@ struct metrics_merge {
     bool broken; /* memory ran out in the middle of a text */
 };
 
-/* daemon and role are names (common/ids.h). INVALID, with the line; LIMIT when the result could
- * grow over bytes_max: the merge is unchanged then. After NOMEM it cannot be printed. */
+/* daemon is a name (common/ids.h), role "agent" or "scheduler". INVALID, with the line; LIMIT when
+ * the result could grow over bytes_max: the merge is unchanged then. After NOMEM it cannot be
+ * printed. */
 NODISCARD struct status metrics_merge_add(struct metrics_merge *m, const char *daemon,
                                           const char *role, struct bytes text, struct errmsg *msg);
 
