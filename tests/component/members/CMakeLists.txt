@@ -3,3 +3,4 @@ skep_test(waiting_scheduler_test SOURCES waiting_scheduler_test.c LINK server_fi
 skep_test(founding_test SOURCES founding_test.c LINK server_fixture)
 skep_test(authority_test SOURCES authority_test.c LINK server_fixture)
 skep_test(memory_test SOURCES memory_test.c LINK server_fixture)
+skep_test(forwards_test SOURCES forwards_test.c LINK server_fixture)

@@ -1,5 +1,6 @@
 #include "tests/component/members/server_fixture.h"
 
+#include "common/store/chunks.h"
 #include "proto/version.h"
 
 #include <setjmp.h>
@@ -11,6 +12,8 @@
 #include <sys/stat.h>
 
 #include <cmocka.h>
+
+#define WAIT_NS (UINT64_C(20) * 1000 * 1000 * 1000)
 
 void server_fixture_file(const struct server_fixture *f, const char *name, const char *text)
 {
@@ -121,4 +124,44 @@ void server_fixture_connect(struct server_fixture *f, struct end *e, const char 
                                                        .version_max = version_own.max,
                                                        .build = "test",
                                                        .address = address}});
+}
+
+void server_fixture_ask(struct server_fixture *f, struct message *m, enum message_type type,
+                        struct message *answer)
+{
+    m->request = ++f->request;
+    server_fixture_send(&f->net.client, m);
+    RUN_UNTIL(&f->net, server_fixture_last(f, &f->net.client, type, answer) != NULL &&
+                           answer->request == m->request);
+}
+
+void server_fixture_deploy(struct server_fixture *f)
+{
+    struct message answer;
+    const struct bytes code = bytes_of("code", 4);
+    struct digest digest;
+    assert_true(status_is_ok(digest_of(&code, 1, &digest)));
+    struct function_spec spec = {.name = "f",
+                                 .runtime = "python",
+                                 .handler = "f.py:f",
+                                 .chunks = bytes_of(&digest, sizeof digest),
+                                 .package_bytes = code.size,
+                                 .cpu_millis = 100,
+                                 .memory_bytes = 64 << 20,
+                                 .processes_max = 10,
+                                 .scale_max = 1,
+                                 .concurrency = 1,
+                                 .queue_max = 1,
+                                 .idle_ms = 1000,
+                                 .timeout_ms = 1000,
+                                 .startup_timeout_ms = 1000};
+    struct message put = {.type = MESSAGE_CHUNK_PUT, .chunk_put = {.digest = digest, .data = code}};
+    struct message m = {.type = MESSAGE_DEPLOY, .deploy = {.spec = &spec}};
+    server_fixture_ask(f, &put, MESSAGE_REPLY, &answer);
+    uint64_t begun = uv_hrtime();
+    do {
+        assert_true(uv_hrtime() - begun < WAIT_NS);
+        server_fixture_ask(f, &m, MESSAGE_REPLY, &answer);
+    } while (answer.reply.code == STATUS_NOT_LEADER);
+    assert_string_equal(answer.reply.message, "");
 }

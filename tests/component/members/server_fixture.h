@@ -35,5 +35,10 @@ void server_fixture_send(struct end *e, const struct message *m);
 /* The last message that e got, when it is of that type; NULL otherwise. */
 const struct message *server_fixture_last(struct server_fixture *f, const struct end *e,
                                           enum message_type type, struct message *m);
+/* Sends m as the net fixture's client, and waits for its answer, a message of that type. */
+void server_fixture_ask(struct server_fixture *f, struct message *m, enum message_type type,
+                        struct message *answer);
+/* That client deploys "f", once the scheduler leads. */
+void server_fixture_deploy(struct server_fixture *f);
 
 #endif
