@@ -3,6 +3,10 @@ skep_library(scheduler_web_json
   SOURCES json_in.c json_out.c params.c
   LINK skep_message skep_common)
 
+skep_library(scheduler_web_errands
+  SOURCES errands.c
+  LINK skep_net skep_proto skep_config skep_common PkgConfig::libuv)
+
 file(GLOB_RECURSE page CONFIGURE_DEPENDS page/*)
 add_custom_command(OUTPUT page_files.c
   COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR}/page -D OUT=page_files.c -P ${CMAKE_CURRENT_SOURCE_DIR}/page_files.cmake
@@ -11,7 +15,6 @@ add_custom_command(OUTPUT page_files.c
 skep_program(skep-web
   SOURCES
     dashboard.c
-    errands.c
     exchange.c
     main.c
     openapi.c
@@ -26,5 +29,5 @@ skep_program(skep-web
     shapes.c
     web.c
     ${CMAKE_CURRENT_BINARY_DIR}/page_files.c
-  LINK scheduler_web_json skep_http skep_join skep_net skep_pki skep_proto skep_config skep_common PkgConfig::popt PkgConfig::libuv
+  LINK scheduler_web_errands scheduler_web_json skep_http skep_join skep_net skep_pki skep_proto skep_config skep_common PkgConfig::popt PkgConfig::libuv
     PkgConfig::openssl)

@@ -22,6 +22,8 @@ enum {
     SHARES = 4096, /* by the hashes of credentials, so that none is kept; few have one in common */
 };
 
+#define DETAIL_STRANGER "credential"
+
 struct errand_load {
     size_t count, bytes;
 };
@@ -41,6 +43,7 @@ struct errands {
     size_t count, configured;
     size_t leader; /* as far as is known */
     char obstacle[ERRMSG_BYTES_MAX];
+    const char *expired; /* NULL: our certificate has not */
     uint64_t request_last;
     struct errand *by_request;
     struct errand *waiting;
@@ -73,8 +76,9 @@ struct verdict verdict_of(const struct message *answer, enum message_type expect
     default:
         break;
     }
-    v.stranger = answer->type == MESSAGE_REPLY && v.code == STATUS_DENIED &&
-                 bytes_equal(answer->reply.detail, bytes_of("credential", strlen("credential")));
+    v.stranger =
+        answer->type == MESSAGE_REPLY && v.code == STATUS_DENIED &&
+        bytes_equal(answer->reply.detail, bytes_of(DETAIL_STRANGER, strlen(DETAIL_STRANGER)));
     if (v.code == STATUS_OK && answer->type != expected) {
         v.code = STATUS_INTERNAL;
         v.text = "an answer of another kind came";
@@ -103,6 +107,9 @@ static struct errand_scheduler *scheduler_choose(struct errands *all, unsigned t
 
 const char *errands_obstacle(const struct errands *all)
 {
+    if (all->expired != NULL) {
+        return all->expired;
+    }
     for (size_t i = 0; i < all->count; i++) {
         if (all->schedulers[i].ready) {
             return NULL;
@@ -197,11 +204,25 @@ static void errand_move(struct errand *e, struct errand **list)
     }
 }
 
+/* A question that waits for an end is made anew, with what is left of its time. */
+static bool errand_write(struct errand *e, struct link *l)
+{
+    uint64_t waited_ms = uv_now(e->errands->loop) - e->started_ms;
+    if (e->question.wait_ms == 0 || waited_ms == 0) {
+        const struct bytes part = bytes_of(e->encoded.data, e->encoded.size);
+        return status_is_ok(link_send(l, &part, 1));
+    }
+    struct message m = {.type = e->type, .request = e->request, .outcome_query = e->question};
+    m.outcome_query.wait_ms =
+        waited_ms < e->question.wait_ms ? e->question.wait_ms - (uint32_t)waited_ms : 0;
+    e->answer_ms = ERRAND_ANSWER_MS + m.outcome_query.wait_ms;
+    return send_now(e->errands, l, e->credential, &m);
+}
+
 static bool errand_send(struct errand *e)
 {
     struct errand_scheduler *to = scheduler_choose(e->errands, e->turn);
-    const struct bytes part = bytes_of(e->encoded.data, e->encoded.size);
-    if (to == NULL || !status_is_ok(link_send(to->link, &part, 1))) {
+    if (to == NULL || e->errands->expired != NULL || !errand_write(e, to->link)) {
         return false;
     }
     errand_move(e, NULL);
@@ -259,14 +280,15 @@ struct status errand_start(struct errands *all, struct errand *e, const struct m
     }
     bool endless = m->type == MESSAGE_CALL || (m->type == MESSAGE_LOGS && m->logs.follow);
     bool hurried = e->hurry_ms != 0 && e->hurry_ms < ERRAND_PATIENCE_MS;
-    uint32_t wait_ms = m->type == MESSAGE_OUTCOME_QUERY ? m->outcome_query.wait_ms : 0;
+    e->question = m->type == MESSAGE_OUTCOME_QUERY ? m->outcome_query : (struct outcome_query){0};
+    e->started_ms = uv_now(all->loop);
     e->errands = all;
     e->request = numbered.request;
     e->type = m->type;
     e->repeatable = only_reads(m->type) || (m->type == MESSAGE_SPAWN && m->spawn.key[0] != '\0');
     e->maybe = false;
     e->hops = 0;
-    e->answer_ms = endless ? 0 : ERRAND_ANSWER_MS + wait_ms;
+    e->answer_ms = endless ? 0 : ERRAND_ANSWER_MS + e->question.wait_ms;
     e->patience_end_ms = uv_now(all->loop) + (hurried ? e->hurry_ms : ERRAND_PATIENCE_MS);
     all->bytes += e->encoded.size;
     e->share->count++;
@@ -316,10 +338,14 @@ static void lost_answer(struct errands *all)
         char text[2 * ERRMSG_BYTES_MAX];
         (void)snprintf(text, sizeof text, "%s%s", e->why,
                        e->maybe ? "; it may have been done" : "");
-        const struct message m = {.type = MESSAGE_REPLY,
-                                  .reply = {.code = e->maybe ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
-                                            .message = text,
-                                            .leader = ""}};
+        struct message m = {.type = MESSAGE_REPLY,
+                            .reply = {.code = e->maybe ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
+                                      .message = text,
+                                      .leader = ""}};
+        if (e->why == all->expired && !e->maybe) {
+            m.reply.code = STATUS_DENIED;
+            m.reply.detail = bytes_of(DETAIL_STRANGER, strlen(DETAIL_STRANGER));
+        }
         errand_forget(e);
         e->answered(e, &m);
     }
@@ -329,7 +355,7 @@ static void waiting_send(struct errands *all)
 {
     struct errand *e, *next;
     DL_FOREACH_SAFE(all->waiting, e, next) {
-        if (uv_now(all->loop) >= e->patience_end_ms) {
+        if (all->expired != NULL || uv_now(all->loop) >= e->patience_end_ms) {
             const char *obstacle = errands_obstacle(all);
             errand_lose(e, obstacle != NULL ? obstacle : "no leader took the request in time");
         } else {
@@ -348,6 +374,18 @@ static void late_sweep(struct errands *all)
         }
     }
     lost_answer(all);
+}
+
+void errands_expire(struct errands *all, const char *why)
+{
+    all->expired = why;
+    for (struct errand *e = all->by_request; e != NULL; e = e->hh.next) {
+        if (only_reads(e->type)) {
+            leader_tell(e);
+            errand_lose(e, why);
+        }
+    }
+    waiting_send(all);
 }
 
 static void on_tick(uv_timer_t *timer)

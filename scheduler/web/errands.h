@@ -49,8 +49,9 @@ struct errand {
     bool repeatable;
     bool maybe; /* it may have been done */
     unsigned hops;
-    uint32_t answer_ms; /* 0: the leader ends it */
-    uint64_t sent_ms;
+    uint32_t answer_ms;            /* 0: the leader ends it */
+    struct outcome_query question; /* where it is one; sent again, it waits what is left */
+    uint64_t started_ms, sent_ms;
     uint64_t patience_end_ms;
     const char *why; /* it was lost */
     struct errand **list, *prev, *next;
@@ -66,6 +67,10 @@ void errands_close(struct errands *all);
 /* For connections from now on. */
 NODISCARD struct status errands_renew(struct errands *all, const struct tls_identity *own,
                                       struct errmsg *msg);
+/* Our certificate has expired, which a scheduler looks at only when a connection opens. From now on
+ * each errand is answered as one whose token has ended, with `why`, which is borrowed. Only a call
+ * or a change that the leader has already goes on. Answers come from inside. */
+void errands_expire(struct errands *all, const char *why);
 /* NULL while a scheduler is connected; else why none is. */
 const char *errands_obstacle(const struct errands *all);
 

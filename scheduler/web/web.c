@@ -103,6 +103,14 @@ static void renewal_ask(struct web *w)
 static void on_look(uv_timer_t *timer)
 {
     struct web *w = timer->data;
+    if (w->plan->own_token != NULL && now_s() > w->certificate.identity.not_after_s) {
+        static const char why[] =
+            "the certificate of this skep dashboard has expired: start it again with a valid one";
+        LOG_WARN(why);
+        CHECK(uv_timer_stop(timer) == 0);
+        errands_expire(w->front.errands, why);
+        return;
+    }
     const char *obstacle = errands_obstacle(w->front.errands);
     w->lonely_looks = obstacle == NULL ? 0 : w->lonely_looks + 1;
     if (w->lonely_looks % LONELY_LOOKS == LONELY_LOOKS - 1) {

@@ -446,6 +446,36 @@ class WebTest(WebCase):
                 process.send_signal(signal.SIGINT)
         self.assertEqual((process.returncode, os.path.exists(door)), (0, False))
 
+    def outlives(self, seconds, result):
+        """How a stream, a wait and a new request of a dashboard end with its certificate. None: that expired before they were open."""
+        folder = os.path.join(self.cluster.folder, f"brief{seconds}")
+        os.mkdir(folder)
+        with open(f"{folder}/contexts.yaml", "w", encoding="utf-8") as f:
+            f.write(f"current: c\ncontexts:\n  - {{name: c, schedulers: ['{self.cluster.address('s1')}'], ca: {self.file['ca']}, "
+                    f"cert: {folder}/cert.pem, key: {folder}/key.pem}}\n")
+        self.cluster.skep("ca", "issue", "user", "dev", "--cluster", "dev", "--dir", f"{self.cluster.data}/ca", "--out", folder, "--valid", f"{seconds}s")
+        with subprocess.Popen([os.path.join(BIN, "skep-web"), "dashboard", "--contexts", f.name, "--no-browser"],
+                              stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+            try:
+                url, _, token = process.stdout.readline().decode().strip().partition("/#token=")
+                if not token:
+                    return None
+                api = Api(url, token, self.file["ca"])
+                with contextlib.closing(api.send("GET", "/api/v1/events?topics=nodes")) as events, events.getresponse() as stream:
+                    if stream.status != 200:
+                        return None
+                    waited = api.ask("GET", result)
+                    return stream.read().decode().split("event: ")[-1], waited, api.ask("GET", "/api/v1/whoami")
+            finally:
+                process.send_signal(signal.SIGINT)
+
+    def test_the_dashboard_ends_what_is_open_when_the_certificate_expires(self):
+        late = self.api.ok("POST", "/functions/hello/spawn?delay_ms=3600000")["invocation"]
+        last, *answers = next(filter(None, (self.outlives(seconds, f"/api/v1/invocations/{late}/result?wait_ms=60000") for seconds in (1, 4, 20))))
+        self.assertRegex(last, '^end\ndata: {"code":"DENIED".*has expired')
+        for answer in answers:
+            self.assertEqual((answer.status, "has expired" in answer.json["detail"]), (401, True))
+
 
 class FailoverTest(WebCase):
     SCHEDULERS, AGENTS = 3, 1
