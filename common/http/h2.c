@@ -1,6 +1,7 @@
 /* HTTP/2 by nghttp2: an exchange lives from the end of its head until nghttp2 closes its stream.
  *
  * nghttp2 judges the frames and what RFC 9113 calls malformed, and answers by RST_STREAM or GOAWAY.
+ * Its API has no way to a status there, so GOAWAY's debug data names the cause.
  * Windows open by themselves: the limits of bodies bound the memory. */
 #include "common/http/session.h"
 
@@ -8,6 +9,7 @@
 
 #include <endian.h>
 #include <nghttp2/nghttp2.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,6 +20,9 @@ enum {
     FRAMES_QUEUED_MAX = 1024, /* no more is read then */
 };
 
+#define TEXT_HEAD_SIZE "the request's headers have more than 16 KiB"
+_Static_assert(HTTP_HEAD_BYTES_MAX == 16 << 10, "the text");
+
 enum pseudo { PSEUDO_METHOD, PSEUDO_PATH, PSEUDO_AUTHORITY, PSEUDO_MAX_ };
 
 /* The head that is arriving: a connection has one at a time. */
@@ -27,6 +32,8 @@ struct gathered {
     size_t headers_at, count;   /* the others follow from there on, name and value in turn */
     size_t bytes;               /* as HTTP/1.1 would count */
     bool invalid;
+    bool length_bad; /* the last header that nghttp2 did not take was Content-Length */
+    bool refused;    /* for its size, before its end: the rest is dropped */
 };
 
 struct h2 {
@@ -34,6 +41,8 @@ struct h2 {
     struct gathered head;
     struct buffer text;
     struct buffer cookie; /* clients split the header; the owner gets it whole */
+    bool leaving;         /* GOAWAY is submitted */
+    int32_t last_id;      /* the last stream that it names */
 };
 
 static nghttp2_session *nghttp2_of(const struct http_session *s)
@@ -46,18 +55,35 @@ static void submitted(struct http_session *s, int rv)
     s->broken |= rv != 0;
 }
 
+static int32_t last_id_of(const struct h2 *h)
+{
+    return h->leaving ? h->last_id : nghttp2_session_get_last_proc_stream_id(h->nghttp2);
+}
+
+/* Not nghttp2_session_terminate_session, which cuts what runs. */
+static void goaway_submit(struct http_session *s, uint32_t code, const char *text)
+{
+    struct h2 *h = s->state;
+    if (!h->leaving) {
+        h->last_id = last_id_of(h);
+        h->leaving = true;
+        submitted(s, nghttp2_submit_goaway(h->nghttp2, 0, h->last_id, code, (const uint8_t *)text,
+                                           strlen(text)));
+    }
+}
+
 /* The last frame of a connection with which nghttp2 cannot go on. */
 static void goaway_put(struct http_session *s, enum http_cause cause, uint32_t code,
                        const char *text)
 {
+    const struct h2 *h = s->state;
     size_t size = strlen(text);
     uint8_t header[9] = {0, 0, (uint8_t)(8 + size), NGHTTP2_GOAWAY};
-    uint32_t words[] = {htobe32((uint32_t)nghttp2_session_get_last_proc_stream_id(nghttp2_of(s))),
-                        htobe32(code)};
+    uint32_t words[] = {htobe32((uint32_t)last_id_of(h)), htobe32(code)};
     http_session_put(s, header, sizeof header);
     http_session_put(s, words, sizeof words);
     http_session_put(s, text, size);
-    s->shared->stats.refusals_total[cause]++;
+    s->shared->stats.refusals_total[cause] += !h->head.refused; /* That one is counted. */
     s->over = true;
 }
 
@@ -81,7 +107,11 @@ static int on_begin_headers(nghttp2_session *nghttp2, const nghttp2_frame *frame
 {
     struct http_session *s = data;
     struct h2 *h = s->state;
-    (void)nghttp2;
+    if (is_request(frame) && h->leaving) { /* GOAWAY tells the client that it has not run. */
+        submitted(
+            s, nghttp2_submit_rst_stream(nghttp2, 0, frame->hd.stream_id, NGHTTP2_REFUSED_STREAM));
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+    }
     if (is_request(frame)) {
         head_forget(s);
         h->head.id = frame->hd.stream_id;
@@ -121,13 +151,15 @@ static int on_header(nghttp2_session *nghttp2, const nghttp2_frame *frame, nghtt
     struct h2 *h = ((struct http_session *)data)->state;
     (void)nghttp2;
     (void)flags;
-    if (!is_request(frame)) { /* Trailers are ignored. */
+    if (!is_request(frame) || h->head.refused) { /* Trailers are ignored. */
         return 0;
     }
     nghttp2_vec n = nghttp2_rcbuf_get_buf(name), v = nghttp2_rcbuf_get_buf(value);
     h->head.bytes += n.len + v.len + 4;
-    if (h->head.bytes > HTTP_HEAD_BYTES_MAX ||
-        status_is_ok(header_keep(h, bytes_of(n.base, n.len), bytes_of(v.base, v.len)))) {
+    if (h->head.bytes > HTTP_HEAD_BYTES_MAX) {
+        return NGHTTP2_ERR_PAUSE; /* h2_feed answers. */
+    }
+    if (status_is_ok(header_keep(h, bytes_of(n.base, n.len), bytes_of(v.base, v.len)))) {
         return 0;
     }
     return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
@@ -142,6 +174,18 @@ static int on_invalid_header(nghttp2_session *nghttp2, const nghttp2_frame *fram
     (void)value;
     (void)flags;
     h->head.invalid |= is_request(frame);
+    return 0;
+}
+
+/* Only the message tells which header nghttp2 does not take. It has the value too, which may be a
+ * secret, and so goes nowhere. */
+static int on_error(nghttp2_session *nghttp2, int error, const char *text, size_t size, void *data)
+{
+    static const char length[] = "name: [content-length]";
+    struct h2 *h = ((struct http_session *)data)->state;
+    (void)nghttp2;
+    h->head.length_bad =
+        error == NGHTTP2_ERR_HTTP_HEADER && memmem(text, size, length, strlen(length)) != NULL;
     return 0;
 }
 
@@ -176,9 +220,7 @@ static void head_judge(const struct gathered *head, struct http_exchange *x)
     char *target = pseudo_find(head, x, PSEUDO_PATH);
     r->method = method != NULL ? method : "";
     if (head->bytes > HTTP_HEAD_BYTES_MAX) {
-        http_exchange_refuse(x, HTTP_CAUSE_HEAD_SIZE, 431,
-                             "the request's headers have more than %d KiB",
-                             HTTP_HEAD_BYTES_MAX >> 10);
+        http_exchange_refuse(x, HTTP_CAUSE_HEAD_SIZE, 431, TEXT_HEAD_SIZE);
     } else if (r->headers_count > HTTP_HEADERS_MAX) {
         http_exchange_refuse(x, HTTP_CAUSE_HEAD_SIZE, 431, "the request has more than %d headers",
                              HTTP_HEADERS_MAX);
@@ -216,6 +258,18 @@ static void head_take(struct http_session *s, bool whole)
     head_judge(&head, x);
 }
 
+/* The 431 leaves before the head's end, which nghttp2 may refuse to wait for. The head's time goes
+ * on. */
+static void head_refuse_early(struct http_session *s)
+{
+    struct h2 *h = s->state;
+    int32_t id = h->head.id;
+    int64_t head_ms = s->head_ms;
+    head_take(s, false);
+    h->head = (struct gathered){.id = id, .refused = true};
+    s->head_ms = head_ms;
+}
+
 /* --- the other frames --- */
 
 static bool ends_stream(const nghttp2_frame *frame)
@@ -228,6 +282,9 @@ static int on_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *
 {
     struct http_session *s = data;
     const struct h2 *h = s->state;
+    if (is_request(frame) && h->head.refused) {
+        head_forget(s);
+    }
     if (is_request(frame) && h->head.id == frame->hd.stream_id) {
         head_take(s, ends_stream(frame));
     } else if (ends_stream(frame)) {
@@ -244,10 +301,16 @@ static int on_invalid_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame
                             void *data)
 {
     struct http_session *s = data;
+    const struct h2 *h = s->state;
     (void)nghttp2;
-    (void)frame;
-    (void)error;
     s->shared->stats.refusals_total[HTTP_CAUSE_MALFORMED]++;
+    if (is_request(frame) &&
+        (error == NGHTTP2_ERR_HTTP_HEADER || error == NGHTTP2_ERR_HTTP_MESSAGING)) {
+        goaway_submit(s, NGHTTP2_PROTOCOL_ERROR,
+                      h->head.length_bad
+                          ? "the request has two Content-Length headers, or one that is no number"
+                          : "a header of the request is missing, repeated or forbidden in HTTP/2");
+    }
     return 0;
 }
 
@@ -261,6 +324,18 @@ static int on_data(nghttp2_session *nghttp2, uint8_t flags, int32_t id, const ui
         http_exchange_body(x, bytes_of(piece, size));
     }
     return 0;
+}
+
+/* nghttp2 decodes no header of more than 64 KiB, and its GOAWAY does not say so. */
+static int on_frame_ready(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *data)
+{
+    (void)nghttp2;
+    if (frame->hd.type != NGHTTP2_GOAWAY || frame->goaway.error_code != NGHTTP2_COMPRESSION_ERROR) {
+        return 0;
+    }
+    goaway_put(data, HTTP_CAUSE_HEAD_SIZE, NGHTTP2_COMPRESSION_ERROR,
+               TEXT_HEAD_SIZE ", or their compression is broken");
+    return NGHTTP2_ERR_CANCEL;
 }
 
 static int on_frame_sent(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *data)
@@ -296,12 +371,12 @@ static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t error,
 static void h2_pump(struct http_session *s)
 {
     nghttp2_session *nghttp2 = nghttp2_of(s);
-    while (!s->broken && s->out.size + s->unsent < HTTP_UNSENT_BYTES_MAX) {
+    while (!s->broken && !s->over && s->out.size + s->unsent < HTTP_UNSENT_BYTES_MAX) {
         const uint8_t *frame;
         ssize_t size = nghttp2_session_mem_send(nghttp2, &frame);
         if (size <= 0) {
             s->broken |= size < 0;
-            s->over = !nghttp2_session_want_read(nghttp2) && !nghttp2_session_want_write(nghttp2);
+            s->over |= !nghttp2_session_want_read(nghttp2) && !nghttp2_session_want_write(nghttp2);
             return;
         }
         http_session_put(s, frame, (size_t)size);
@@ -312,11 +387,23 @@ static void h2_feed(struct http_session *s, struct bytes plain)
 {
     const struct h2 *h = s->state;
     ssize_t rv = nghttp2_session_mem_recv(h->nghttp2, plain.data, plain.size);
+    while (rv >= 0 && h->head.bytes > HTTP_HEAD_BYTES_MAX) { /* on_header has paused. */
+        head_refuse_early(s);
+        h2_pump(s);
+        if (s->broken || s->over) {
+            return;
+        }
+        plain = bytes_of(plain.data + rv, plain.size - (size_t)rv);
+        rv = nghttp2_session_mem_recv(h->nghttp2, plain.data, plain.size);
+    }
     if (rv < 0 && !s->broken) {
+        char text[160];
+        (void)snprintf(text, sizeof text, "%s%s", h->head.refused ? TEXT_HEAD_SIZE ": " : "",
+                       nghttp2_strerror((int)rv));
         goaway_put(s, h->head.id != 0 ? HTTP_CAUSE_HEAD_SIZE : HTTP_CAUSE_MALFORMED,
                    rv == NGHTTP2_ERR_BAD_CLIENT_MAGIC ? NGHTTP2_PROTOCOL_ERROR
                                                       : NGHTTP2_ENHANCE_YOUR_CALM,
-                   nghttp2_strerror((int)rv));
+                   text);
     }
 }
 
@@ -330,12 +417,9 @@ static void h2_head_late(struct http_session *s)
     goaway_put(s, HTTP_CAUSE_SLOW, NGHTTP2_ENHANCE_YOUR_CALM, "a head comes too slowly");
 }
 
-/* Not nghttp2_session_terminate_session, which cuts what runs. */
 static void h2_stop(struct http_session *s)
 {
-    nghttp2_session *nghttp2 = nghttp2_of(s);
-    submitted(s, nghttp2_submit_goaway(nghttp2, 0, nghttp2_session_get_last_proc_stream_id(nghttp2),
-                                       NGHTTP2_NO_ERROR, NULL, 0));
+    goaway_submit(s, NGHTTP2_NO_ERROR, "");
 }
 
 static nghttp2_session *nghttp2_new(struct http_session *s)
@@ -350,6 +434,8 @@ static nghttp2_session *nghttp2_new(struct http_session *s)
         nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
         nghttp2_session_callbacks_set_on_invalid_frame_recv_callback(callbacks, on_invalid_frame);
         nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
+        nghttp2_session_callbacks_set_error_callback2(callbacks, on_error);
+        nghttp2_session_callbacks_set_before_frame_send_callback(callbacks, on_frame_ready);
         nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
         nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_close);
         nghttp2_option_set_max_outbound_ack(option, ACKS_QUEUED_MAX);

@@ -298,11 +298,31 @@ class BadRequests(Case):
             self.assertEqual((answer.status, client.goaway[1] if client.goaway else answer.reset), (0, PROTOCOL_ERROR))
         self.reaches(requests=0)
 
+    def test_http2_names_the_cause_where_it_has_no_status(self) -> None:
+        self.serve()
+        for fields, words in (
+            ([("content-length", "1"), ("content-length", "2")], b"two Content-Length"),
+            ([("transfer-encoding", "chunked")], b"forbidden in HTTP/2"),
+            ([("a", "b" * 1_000_000)], b"more than 16 KiB"),
+        ):
+            client = self.h2()
+            client.begin("POST", "/echo", fields, end=False)
+            self.assertIn(words, client.farewell()[2])
+        self.reaches(requests=0, malformed=2, head_size=1)
+
+    def test_http2_runs_no_request_that_goaway_leaves_out(self) -> None:
+        self.serve()
+        client = self.h2()
+        client.send(wire.head_frames(1, "GET", "/hello", [("content-length", "0")] * 2) + wire.head_frames(3, "GET", "/hold"))
+        self.assertEqual(client.farewell()[0], 1)
+        client.rest()
+        self.reaches(requests=0, gone=0)
+
     def test_http2_ends_a_connection_over_a_megabyte_of_headers_or_too_many_streams(self) -> None:
         self.serve()
         client = self.h2()
-        client.begin("GET", "/hello", [("a", "b" * 1000)] * 1000)
-        self.assertIn(b"CONTINUATION", client.farewell()[2])
+        self.assert_refused(client.answer(client.begin("GET", "/hello", [("a", "b" * 1000)] * 1000)), 431, "more than 16 KiB")
+        self.assertRegex(client.farewell()[2], b"more than 16 KiB.*CONTINUATION")
         client = self.h2()
         for _ in range(128):
             client.begin("GET", "/hold")
@@ -317,6 +337,8 @@ class Limits(Case):
         self.serve(head_ms=2000)
         two = self.h2()
         two.send(wire.head_frames(1, "GET", "/hello")[:-3])
+        large = self.h2()
+        large.send(wire.head_frames(1, "GET", "/hello", [("a", "b" * 1000)] * 20)[:-3])
         slow = self.h1()
         slow.send(head("GET", "/hello") + b"GET /hello HTTP/1.1\r\nHo")
         silent, no_handshake = self.h1(), H1(self.dial(self.tls_port))
@@ -324,6 +346,7 @@ class Limits(Case):
         self.assertEqual(slow.answer().status, 200)
         self.assert_refused(slow.answer(), 408, "not whole after 2000 ms")
         self.assertIn(b"too slowly", two.farewell()[2])
+        self.assertIn(b"too slowly", large.farewell()[2])
         self.assertEqual([client.rest() for client in (slow, silent, no_handshake, two)], [b""] * 4)
 
     def test_idle_connections_end_but_not_those_that_wait(self) -> None:
