@@ -18,6 +18,7 @@ skep_library(agent_instance
     log_ages.c
     log_keys.c
     log_server.c
+    packet_batch.c
     runner_channel.c
     start_line.c
   LINK agent_artifact agent_cell agent_core agent_egress agent_gpu agent_runners agent_snapshot

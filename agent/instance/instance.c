@@ -399,8 +399,8 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
 static struct status channel_open(struct instance *i, int fd, struct errmsg *msg)
 {
     const struct runner_channel_events events = {i, on_frame, on_cut, on_sent, on_channel_end};
-    TRY(runner_channel_open(&i->channel, i->table->config.loop, fd, &i->table->batch, &events,
-                            msg));
+    TRY(runner_channel_open(&i->channel, i->table->config.loop, fd, i->id, &i->table->batch,
+                            &events, msg));
     i->channel_open = true;
     i->handles++;
     return status_ok();

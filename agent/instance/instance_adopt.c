@@ -23,6 +23,22 @@ static bool meta_is_own(const struct instance_meta *m)
 
 /* ---- Adoption ---- */
 
+/* The former agent may have been killed with frames in its hands, and no frame comes twice. Takes
+ * the attempts of such results out of the file; returns whether a READY was among the frames. */
+static bool received_forget(struct instance *i)
+{
+    struct runner_header frames[PACKET_BATCH_MAX];
+    size_t count = packet_batch_last(&i->table->batch, i->id, frames);
+    bool ready = false;
+    for (size_t k = 0; k < count; k++) {
+        if (frames[k].type == RUNNER_RESULT) {
+            attempt_file_remove(&i->attempts, frames[k].id);
+        }
+        ready = ready || frames[k].type == RUNNER_READY;
+    }
+    return ready;
+}
+
 static void attempts_adopt(struct instance *i, const struct instance_table_adoption *a)
 {
     uint64_t now_ms = clock_unix_ms(clock_real());
@@ -107,6 +123,7 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
         instance_free(i);
         return false;
     }
+    bool ready_received = received_forget(i);
     spec_remove(i);
     i->has_net = net_is_there(t, id);
     if (!status_is_ok(instance_attach(i, msg))) {
@@ -129,8 +146,10 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
         f.gpus[f.gpus_count].text = i->meta.gpus[f.gpus_count];
     }
     f.ready = attempt_file_ready(&i->attempts, &f.concurrency, &f.startup_us);
-    /* One that was being restored waits for a word of the agent that is gone. */
-    if ((!f.ready && i->meta.restored) || !a->found(a->data, &f)) {
+    /* It would never be ready: it has said so to the agent that is gone, or, being restored, waits
+     * for a word of that agent. */
+    bool stuck = !f.ready && (ready_received || i->meta.restored);
+    if (stuck || !a->found(a->data, &f)) {
         instance_signal(i, true);
         return true;
     }

@@ -355,7 +355,9 @@ struct status instance_table_open(struct instance_table **out,
         s = log_keys_open(&t->log_keys, config->data, msg);
     }
     if (status_is_ok(s)) {
-        s = packet_batch_open(&t->batch);
+        char path[INSTANCE_PATH_BYTES_MAX];
+        (void)snprintf(path, sizeof path, "%s/received", config->data);
+        s = packet_batch_open(&t->batch, path);
     }
     if (status_is_ok(s)) {
         s = cell_pool_open(&t->pool, &pool, msg);

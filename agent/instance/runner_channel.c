@@ -21,21 +21,6 @@ struct runner_channel_frame {
     uint8_t data[];
 };
 
-/* One byte more than a packet may have: a longer one is seen as such. */
-enum { SLOT_BYTES = RUNNER_PACKET_BYTES_MAX + 1 };
-
-struct status packet_batch_open(struct packet_batch *b)
-{
-    b->memory = mem_alloc((size_t)RUNNER_CHANNEL_BATCH_MAX * SLOT_BYTES);
-    return status_of(b->memory == NULL ? STATUS_NOMEM : STATUS_OK);
-}
-
-void packet_batch_close(struct packet_batch *b)
-{
-    mem_free(b->memory);
-    b->memory = NULL;
-}
-
 static void on_poll(uv_poll_t *poll, int status, int events);
 
 static void poll_want(struct runner_channel *c)
@@ -107,13 +92,8 @@ static void packet_take(struct runner_channel *c, struct bytes packet)
 /* One batch. Returns whether more may be there. */
 static bool receive(struct runner_channel *c)
 {
-    struct mmsghdr messages[RUNNER_CHANNEL_BATCH_MAX];
-    struct iovec vectors[RUNNER_CHANNEL_BATCH_MAX];
-    for (size_t i = 0; i < RUNNER_CHANNEL_BATCH_MAX; i++) {
-        vectors[i] = (struct iovec){c->batch->memory + i * SLOT_BYTES, SLOT_BYTES};
-        messages[i] = (struct mmsghdr){.msg_hdr = {.msg_iov = &vectors[i], .msg_iovlen = 1}};
-    }
-    int n = recvmmsg(c->fd, messages, RUNNER_CHANNEL_BATCH_MAX, MSG_DONTWAIT, NULL);
+    struct packet packets[PACKET_BATCH_MAX];
+    int n = packet_batch_receive(c->batch, c->fd, c->instance, packets);
     if (n < 0 && errno == ECONNRESET) {
         return true; /* The runner has left input unread. That is told once, before its packets. */
     }
@@ -124,22 +104,22 @@ static bool receive(struct runner_channel *c)
         return false;
     }
     for (int i = 0; i < n; i++) {
-        if (messages[i].msg_len == 0) {
+        if (packets[i].bytes.size == 0) {
             end(c); /* no packet of the protocol is empty: the other end is closed */
             return false;
         }
-        if ((messages[i].msg_hdr.msg_flags & MSG_CTRUNC) != 0) {
+        if (packets[i].descriptors) {
             /* Closing them has cost the loop's time; once is enough. */
             LOG_WARN("runner passed descriptors: its instance ends");
             end(c);
             return false;
         }
-        packet_take(c, bytes_of(vectors[i].iov_base, messages[i].msg_len));
+        packet_take(c, packets[i].bytes);
         if (c->closing) {
             return false;
         }
     }
-    return n == RUNNER_CHANNEL_BATCH_MAX;
+    return n == PACKET_BATCH_MAX;
 }
 
 void runner_channel_drain(struct runner_channel *c)
@@ -271,11 +251,11 @@ static void on_poll(uv_poll_t *poll, int status, int events)
 }
 
 struct status runner_channel_open(struct runner_channel *c, uv_loop_t *loop, int fd,
-                                  struct packet_batch *batch,
+                                  struct id128 instance, struct packet_batch *batch,
                                   const struct runner_channel_events *events, struct errmsg *msg)
 {
     CHECK(fd >= 0);
-    *c = (struct runner_channel){.fd = fd, .batch = batch, .events = *events};
+    *c = (struct runner_channel){.fd = fd, .instance = instance, .batch = batch, .events = *events};
     int rc = uv_poll_init(loop, &c->poll, fd);
     if (rc != 0) {
         return status_fail(msg, STATUS_IO, "poll the runner's channel: %s", uv_strerror(rc));

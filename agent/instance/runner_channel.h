@@ -9,22 +9,15 @@
 #ifndef AGENT_INSTANCE_RUNNER_CHANNEL_H
 #define AGENT_INSTANCE_RUNNER_CHANNEL_H
 
+#include "agent/instance/packet_batch.h"
 #include "common/runner/runner_frames.h"
 
 #include <uv.h>
 
 enum {
     RUNNER_CHANNEL_QUEUE_BYTES_MAX = 16 << 20, /* waiting for the runner to read */
-    RUNNER_CHANNEL_BATCH_MAX = 16,             /* packets of one receive */
     RUNNER_CHANNEL_GATHER_BYTES_MAX = 4 << 10, /* of a frame's data; copies of more cost too much */
 };
-
-/* Room for one batch, shared by all channels of a loop. All zeros is a valid closed one. */
-struct packet_batch {
-    uint8_t *memory;
-};
-NODISCARD struct status packet_batch_open(struct packet_batch *b);
-void packet_batch_close(struct packet_batch *b);
 
 struct runner_channel_frame;
 
@@ -48,6 +41,7 @@ struct runner_channel {
     int fd; /* owned; -1 when closed */
     bool ended;
     bool closing; /* the handles' close is under way */
+    struct id128 instance;
     struct packet_batch *batch;
     struct runner_frames frames;
     struct runner_channel_events events;
@@ -59,7 +53,7 @@ struct runner_channel {
 
 /* Takes fd on success. *c must stay in place until closed. IO. */
 NODISCARD struct status runner_channel_open(struct runner_channel *c, uv_loop_t *loop, int fd,
-                                            struct packet_batch *batch,
+                                            struct id128 instance, struct packet_batch *batch,
                                             const struct runner_channel_events *events,
                                             struct errmsg *msg);
 /* Closes the channel. `closed` is called from the loop, once, with the events' data; no event

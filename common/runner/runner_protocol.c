@@ -50,20 +50,19 @@ static struct status name_read(struct runner_header *h, struct reader *r, struct
     return status_ok();
 }
 
-struct status runner_packet_decode(struct bytes packet, struct runner_header *h, struct bytes *data,
-                                   struct errmsg *msg)
+struct status runner_header_read(struct reader *r, struct runner_header *h, struct errmsg *msg)
 {
-    struct reader r = reader_of(packet);
+    size_t size = r->rest.size;
     struct runner_header read = {0};
-    read.type = reader_u8(&r);
-    read.flags = reader_u8(&r);
-    read.status = reader_u16(&r);
-    read.size = reader_u32(&r);
-    read.id = reader_u64(&r);
-    read.arg = reader_u64(&r);
-    if (r.failed) {
+    read.type = reader_u8(r);
+    read.flags = reader_u8(r);
+    read.status = reader_u16(r);
+    read.size = reader_u32(r);
+    read.id = reader_u64(r);
+    read.arg = reader_u64(r);
+    if (r->failed) {
         return status_fail(msg, STATUS_INVALID, "packet of %zu bytes is shorter than its header",
-                           packet.size);
+                           size);
     }
     if (read.type < RUNNER_READY || read.type > RUNNER_WARM) {
         return status_fail(msg, STATUS_INVALID, "packet has unknown type %u", read.type);
@@ -75,6 +74,16 @@ struct status runner_packet_decode(struct bytes packet, struct runner_header *h,
         return status_fail(msg, STATUS_INVALID, "packet of %u data bytes is over the limit of %d",
                            read.size, RUNNER_PACKET_DATA_MAX);
     }
+    *h = read;
+    return status_ok();
+}
+
+struct status runner_packet_decode(struct bytes packet, struct runner_header *h, struct bytes *data,
+                                   struct errmsg *msg)
+{
+    struct reader r = reader_of(packet);
+    struct runner_header read = {0};
+    TRY(runner_header_read(&r, &read, msg));
     if (read.size != r.rest.size) {
         return status_fail(msg, STATUS_INVALID, "packet says %u data bytes and has %zu", read.size,
                            r.rest.size);

@@ -85,6 +85,9 @@ struct runner_header {
 
 /* Writes the header, and the name if there is one; returns how many bytes that are. */
 size_t runner_header_encode(const struct runner_header *h, uint8_t out[RUNNER_HEADER_BYTES_MAX]);
+/* Takes a header off r, without what follows it. INVALID as runner_packet_decode. */
+NODISCARD struct status runner_header_read(struct reader *r, struct runner_header *h,
+                                           struct errmsg *msg);
 /* Decodes one packet; *data borrows from packet. INVALID for an unknown type or flags, a size that
  * is not the rest of the packet, or a size over the limit. */
 NODISCARD struct status runner_packet_decode(struct bytes packet, struct runner_header *h,

@@ -8,7 +8,7 @@ set_target_properties(test_agent_guest PROPERTIES
   RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 
 skep_test(test_agent_daemon
-  SOURCES test_agent_daemon.c fake_scheduler.c
+  SOURCES test_agent_daemon.c fake_scheduler.c kill_after.c
   LINK skep_net skep_pki skep_config skep_store skep_proto
   LABELS agent sandbox)
 target_compile_definitions(test_agent_daemon PRIVATE

@@ -394,7 +394,7 @@ void fake_agent_start(struct fake *f)
     f->agent = spawn(args);
 }
 
-static bool has_ended(pid_t pid, int *code)
+bool fake_has_ended(pid_t pid, int *code)
 {
     int status;
     if (waitpid(pid, &status, WNOHANG) != pid) {
@@ -408,7 +408,7 @@ int fake_agent_end(struct fake *f, int number)
 {
     int code = -1;
     assert_int_equal(kill(f->agent, number), 0);
-    FAKE_UNTIL(f, has_ended(f->agent, &code));
+    FAKE_UNTIL(f, fake_has_ended(f->agent, &code));
     f->agent = 0;
     return code;
 }
@@ -417,7 +417,7 @@ int fake_agent_verb(struct fake *f, const char *const *args)
 {
     int code = -1;
     pid_t pid = spawn(args);
-    FAKE_UNTIL(f, has_ended(pid, &code));
+    FAKE_UNTIL(f, fake_has_ended(pid, &code));
     return code;
 }
 

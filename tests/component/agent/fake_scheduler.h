@@ -82,6 +82,8 @@ void fake_agent_start(struct fake *f);
 /* Sends the signal and waits for the process's end; returns its exit code, 128 + signal when
  * killed. */
 int fake_agent_end(struct fake *f, int signal);
+/* Whether a child has ended; *code is as of fake_agent_end then. */
+bool fake_has_ended(pid_t pid, int *code);
 /* Runs one of skep-agent's other verbs while the loop runs; its exit code. */
 int fake_agent_verb(struct fake *f, const char *const *args);
 

@@ -8,11 +8,13 @@
 
 #include "common/pki/pki.h"
 #include "tests/component/agent/fake_scheduler.h"
+#include "tests/component/agent/kill_after.h"
 
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -134,6 +136,41 @@ static void instances_and_invocations_outlive_the_agent(void **state)
     fake_invoke(f, 3, 1, "again", 10000);
     FAKE_UNTIL(f, fake_result(f, 3) != NULL);
     assert_output(fake_result(f, 3), "again");
+}
+
+static void successor_start(struct fake *f, pid_t killer)
+{
+    int code = -1;
+    FAKE_UNTIL(f, fake_has_ended(killer, &code));
+    assert_int_equal(code, 0);
+    assert_int_equal(fake_agent_end(f, SIGKILL), 128 + SIGKILL);
+    FAKE_UNTIL(f, f->link == NULL);
+    fake_agent_start(f);
+    FAKE_UNTIL(f, f->registered);
+}
+
+/* The leader would wait for the attempt's timeout, and the instance would be killed then. */
+static void a_result_that_died_with_the_agent_is_not_awaited(void **state)
+{
+    struct fake *f = *state;
+    fake_ready(f, 1, 2);
+    fake_invoke(f, 1, 1, "hold", 600000);
+    pid_t killer = kill_after(f->agent, SYS_recvmmsg);
+    fake_invoke(f, 2, 1, "hello", 600000);
+    successor_start(f, killer);
+    assert_null(fake_result(f, 2));
+    assert_int_equal(f->registered_instances, 1);
+    assert_int_equal(f->registered_attempts, 1);
+}
+
+static void a_ready_that_died_with_the_agent_is_not_awaited(void **state)
+{
+    struct fake *f = *state;
+    pid_t killer = kill_after(f->agent, SYS_recvmmsg);
+    fake_start(f, 1, 1);
+    successor_start(f, killer);
+    assert_int_equal(f->registered_instances, 0);
+    fake_ready(f, 2, 1);
 }
 
 static void sigterm_leaves_instances_running(void **state)
@@ -397,6 +434,8 @@ int main(void)
         REGISTERED(a_crash_is_answered_with_its_cause),
         REGISTERED(a_timeout_kills_what_does_not_give_up),
         REGISTERED(instances_and_invocations_outlive_the_agent),
+        REGISTERED(a_result_that_died_with_the_agent_is_not_awaited),
+        REGISTERED(a_ready_that_died_with_the_agent_is_not_awaited),
         REGISTERED(sigterm_leaves_instances_running),
         REGISTERED(an_instance_that_died_meanwhile_is_not_adopted),
         REGISTERED(results_wait_for_the_next_leader),

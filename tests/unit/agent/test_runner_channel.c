@@ -6,14 +6,21 @@
 #include <cmocka.h>
 
 #include "agent/instance/runner_channel.h"
+#include "common/cleanup.h"
 #include "common/mem.h"
+#include "tests/unit/config/folder.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+static const struct id128 instance = {1, 1};
+
 struct fixture {
+    struct folder folder;
+    char path[PATH_BYTES];
     uv_loop_t loop;
     uv_timer_t deadline;
     struct packet_batch batch;
@@ -80,10 +87,12 @@ static int setup(void **state)
     assert_int_equal(uv_timer_init(&f->loop, &f->deadline), 0);
     f->deadline.data = f;
     assert_int_equal(uv_timer_start(&f->deadline, on_deadline, 30000, 0), 0);
-    assert_true(status_is_ok(packet_batch_open(&f->batch)));
+    folder_open(&f->folder);
+    assert_true(
+        status_is_ok(packet_batch_open(&f->batch, folder_path(&f->folder, "received", f->path))));
     const struct runner_channel_events events = {f, on_frame, on_cut, on_sent, on_end};
     assert_true(status_is_ok(
-        runner_channel_open(&f->channel, &f->loop, ends[0], &f->batch, &events, NULL)));
+        runner_channel_open(&f->channel, &f->loop, ends[0], instance, &f->batch, &events, NULL)));
     f->fd = ends[1];
     *state = f;
     return 0;
@@ -111,6 +120,7 @@ static int teardown(void **state)
     runner_frames_close(&f->remote);
     buffer_close(&f->data);
     packet_batch_close(&f->batch);
+    folder_close(&f->folder);
     mem_free(f);
     return 0;
 }
@@ -155,7 +165,7 @@ static void frames_arrive_whole(void **state)
 static void more_than_a_batch_arrives(void **state)
 {
     struct fixture *f = *state;
-    enum { COUNT = 3 * RUNNER_CHANNEL_BATCH_MAX + 1 };
+    enum { COUNT = 3 * PACKET_BATCH_MAX + 1 };
     for (unsigned i = 0; i < COUNT; i++) {
         packet(f, RUNNER_FLAG_FIRST, i, "x");
     }
@@ -171,6 +181,51 @@ static void the_tail_of_a_lost_frame_is_told(void **state)
     UNTIL(f, f->cuts == 1);
     assert_int_equal(f->cut_id, 7);
     assert_int_equal(f->frames, 0);
+}
+
+static void the_next_agent_sees_the_frames_that_the_last_receive_ended(void **state)
+{
+    struct fixture *f = *state;
+    packet(f, RUNNER_FLAG_FIRST, 1, "one");
+    packet(f, 0, 2, "end");
+    packet(f, RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE, 3, "begun");
+    struct packet packets[PACKET_BATCH_MAX];
+    assert_int_equal(packet_batch_receive(&f->batch, f->channel.fd, instance, packets), 3);
+    packet_batch_close(&f->batch);
+
+    assert_true(status_is_ok(packet_batch_open(&f->batch, f->path)));
+    struct runner_header frames[PACKET_BATCH_MAX];
+    assert_int_equal(packet_batch_last(&f->batch, instance, frames), 2);
+    assert_int_equal(frames[0].id, 1);
+    assert_int_equal(frames[1].id, 2);
+
+    const struct id128 other = {2, 2};
+    assert_int_equal(packet_batch_last(&f->batch, other, frames), 0);
+    assert_int_equal(packet_batch_receive(&f->batch, f->channel.fd, other, packets), -1);
+    assert_int_equal(packet_batch_last(&f->batch, other, frames), 0);
+}
+
+static void no_data_of_a_frame_gets_into_the_file(void **state)
+{
+    struct fixture *f = *state;
+    packet(f, RUNNER_FLAG_FIRST, 1, "zzzz");
+    UNTIL(f, f->frames == 1);
+    char content[1024];
+    AUTO_CLOSE int fd = open(f->path, O_RDONLY | O_CLOEXEC);
+    ssize_t size = read(fd, content, sizeof content);
+    assert_in_range(size, 1, sizeof content - 1);
+    assert_null(memchr(content, 'z', (size_t)size));
+}
+
+static void frames_arrive_without_the_file(void **state)
+{
+    struct fixture *f = *state;
+    packet_batch_close(&f->batch);
+    assert_true(
+        status_is_ok(packet_batch_open(&f->batch, folder_path(&f->folder, "no/file", f->path))));
+    packet(f, RUNNER_FLAG_FIRST, 7, "one");
+    UNTIL(f, f->frames == 1);
+    assert_int_equal(f->last.id, 7);
 }
 
 static void garbage_is_passed_over(void **state)
@@ -472,6 +527,9 @@ int main(void)
         T(frames_arrive_whole),
         T(more_than_a_batch_arrives),
         T(the_tail_of_a_lost_frame_is_told),
+        T(the_next_agent_sees_the_frames_that_the_last_receive_ended),
+        T(no_data_of_a_frame_gets_into_the_file),
+        T(frames_arrive_without_the_file),
         T(garbage_is_passed_over),
         T(a_small_frame_goes_at_once),
         T(what_does_not_fit_waits_and_arrives_in_order),
