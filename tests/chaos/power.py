@@ -200,7 +200,7 @@ def live(kind, rounds, seed):
     except AssertionError as why:
         wrong = [str(why)]
     if wrong:
-        print(life.machine.logs(), file=sys.stderr)
+        print("WRONG: " + "\n  ".join(wrong) + "\n" + life.machine.logs(), file=sys.stderr)
     life.stop()
     wait_for(lambda: not left(), "nothing is left", 30)
     shutil.rmtree(folder)
