@@ -1,6 +1,7 @@
 /* Access in the state's snapshot, and in its digest. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/state_hash.h"
 
 #include <string.h>
 
@@ -187,14 +188,14 @@ void access_adopt(struct access *a, const struct state *s)
 
 static uint64_t texts(uint64_t h, const char *one, const char *two, const char *three)
 {
-    h = hash_fnv1a(h, one, strlen(one) + 1);
-    return hash_fnv1a(hash_fnv1a(h, two, strlen(two) + 1), three, strlen(three) + 1);
+    h = state_hash(h, one, strlen(one) + 1);
+    return state_hash(state_hash(h, two, strlen(two) + 1), three, strlen(three) + 1);
 }
 
 static uint64_t numbers(uint64_t h, uint64_t one, uint64_t two, uint64_t three)
 {
     const uint64_t all[] = {one, two, three};
-    return hash_fnv1a(h, all, sizeof all);
+    return state_hash(h, all, sizeof all);
 }
 
 uint64_t access_digest(uint64_t h, const struct access *a)
@@ -216,10 +217,10 @@ uint64_t access_digest(uint64_t h, const struct access *a)
     }
     for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
         h = texts(texts(h, k->user, k->role->name, k->scope.text), k->by, "", "");
-        h = numbers(hash_fnv1a(h, &k->hash, sizeof k->hash), k->until_ms, k->time_ms, k->used_ms);
+        h = numbers(state_hash(h, &k->hash, sizeof k->hash), k->until_ms, k->time_ms, k->used_ms);
     }
     for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
-        h = numbers(hash_fnv1a(h, &u->key, sizeof u->key), u->time_ms, 0, 0);
+        h = numbers(state_hash(h, &u->key, sizeof u->key), u->time_ms, 0, 0);
     }
     return h;
 }

@@ -2,6 +2,7 @@
 
 #include "common/mem.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/state_hash.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -167,10 +168,10 @@ struct status audit_chain_import(struct audit_chain *a, const struct state *s, s
 uint64_t audit_chain_digest(const struct audit_chain *a, uint64_t hash)
 {
     const uint64_t numbers[] = {a->number, a->first, a->bytes};
-    hash = hash_fnv1a(hash_fnv1a(hash, numbers, sizeof numbers), &a->head, sizeof a->head);
+    hash = state_hash(state_hash(hash, numbers, sizeof numbers), &a->head, sizeof a->head);
     for (const struct audit_segment *s = a->segments; s != NULL; s = s->next) {
         const uint64_t ends[] = {s->span.last, s->closed};
-        hash = hash_fnv1a(hash, ends, sizeof ends);
+        hash = state_hash(hash, ends, sizeof ends);
     }
     return hash;
 }

@@ -2,23 +2,24 @@
 #include "scheduler/state/catalog_internal.h"
 
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/state_hash.h"
 
 #include <string.h>
 
-static uint64_t fnv_text(uint64_t h, const char *text)
+static uint64_t hash_text(uint64_t h, const char *text)
 {
-    return hash_fnv1a(h, text, strlen(text) + 1);
+    return state_hash(h, text, strlen(text) + 1);
 }
 
 /* A specification, made from its rows like the codec, so that no field can be left out. */
-#define ROW_DIGEST_U32(name) h = hash_fnv1a(h, &m->name, sizeof m->name);
-#define ROW_DIGEST_U64(name) h = hash_fnv1a(h, &m->name, sizeof m->name);
-#define ROW_DIGEST_STR(name) h = fnv_text(h, m->name == NULL ? "" : m->name);
+#define ROW_DIGEST_U32(name) h = state_hash(h, &m->name, sizeof m->name);
+#define ROW_DIGEST_U64(name) h = state_hash(h, &m->name, sizeof m->name);
+#define ROW_DIGEST_STR(name) h = hash_text(h, m->name == NULL ? "" : m->name);
 #define ROW_DIGEST_BYTES(name)                                                                     \
-    h = hash_fnv1a(hash_fnv1a(h, &m->name.size, sizeof m->name.size), m->name.data, m->name.size);
+    h = state_hash(state_hash(h, &m->name.size, sizeof m->name.size), m->name.data, m->name.size);
 #define ROW_DIGEST_F(kind, name) ROW_DIGEST_##kind(name)
 #define ROW_DIGEST_L(type, name)                                                                   \
-    h = hash_fnv1a(h, &m->name##_count, sizeof m->name##_count);                                   \
+    h = state_hash(h, &m->name##_count, sizeof m->name##_count);                                   \
     for (size_t i = 0; i < m->name##_count; i++) {                                                 \
         h = digest_##type(h, &m->name[i]);                                                         \
     }
@@ -32,21 +33,21 @@ ROW_DIGESTER(text)
 ROW_DIGESTER(pair)
 ROW_DIGESTER(schedule_spec)
 ROW_DIGESTER(secret_use)
-#define ROW_DIGEST_DIGEST(name) h = hash_fnv1a(h, &m->name, sizeof m->name);
+#define ROW_DIGEST_DIGEST(name) h = state_hash(h, &m->name, sizeof m->name);
 ROW_DIGESTER(function_spec)
 ROW_DIGESTER(image_spec)
 
 /* The number of entries comes first: one table cannot pass for the next. */
-static uint64_t fnv_count(uint64_t h, unsigned count)
+static uint64_t hash_count(uint64_t h, unsigned count)
 {
-    return hash_fnv1a(h, &count, sizeof count);
+    return state_hash(h, &count, sizeof count);
 }
 
-static uint64_t fnv_settings(uint64_t h, const struct catalog_setting *table)
+static uint64_t hash_settings(uint64_t h, const struct catalog_setting *table)
 {
-    h = fnv_count(h, HASH_COUNT(table));
+    h = hash_count(h, HASH_COUNT(table));
     for (const struct catalog_setting *s = table; s != NULL; s = s->hh.next) {
-        h = fnv_text(fnv_text(h, s->key), s->value);
+        h = hash_text(hash_text(h, s->key), s->value);
     }
     return h;
 }
@@ -54,62 +55,62 @@ static uint64_t fnv_settings(uint64_t h, const struct catalog_setting *table)
 /* Field by field: struct padding is not part of the state. */
 uint64_t catalog_digest(const struct catalog *c)
 {
-    uint64_t h = HASH_FNV1A;
-    h = hash_fnv1a(h, &c->index, sizeof c->index);
-    h = hash_fnv1a(h, &c->time_ms, sizeof c->time_ms);
-    h = hash_fnv1a(h, &c->cluster_version, sizeof c->cluster_version);
-    h = hash_fnv1a(h, c->jobs.secret, sizeof c->jobs.secret);
-    h = fnv_count(h, HASH_COUNT(c->functions));
+    uint64_t h = 1;
+    h = state_hash(h, &c->index, sizeof c->index);
+    h = state_hash(h, &c->time_ms, sizeof c->time_ms);
+    h = state_hash(h, &c->cluster_version, sizeof c->cluster_version);
+    h = state_hash(h, c->jobs.secret, sizeof c->jobs.secret);
+    h = hash_count(h, HASH_COUNT(c->functions));
     for (struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
-        h = fnv_text(h, f->name);
-        h = hash_fnv1a(h, &f->current, sizeof f->current);
-        h = hash_fnv1a(h, &f->index, sizeof f->index);
+        h = hash_text(h, f->name);
+        h = state_hash(h, &f->current, sizeof f->current);
+        h = state_hash(h, &f->index, sizeof f->index);
         struct catalog_revision *r;
         DL_FOREACH(f->revisions, r) {
-            h = hash_fnv1a(h, &r->id, sizeof r->id);
-            h = hash_fnv1a(h, &r->index, sizeof r->index);
-            h = hash_fnv1a(h, &r->time_ms, sizeof r->time_ms);
+            h = state_hash(h, &r->id, sizeof r->id);
+            h = state_hash(h, &r->index, sizeof r->index);
+            h = state_hash(h, &r->time_ms, sizeof r->time_ms);
             h = digest_function_spec(h, &r->spec);
         }
     }
-    h = fnv_count(h, HASH_COUNT(c->nodes));
+    h = hash_count(h, HASH_COUNT(c->nodes));
     for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
-        h = fnv_text(h, n->name);
-        h = hash_fnv1a(h, &n->mode, sizeof n->mode);
-        h = hash_fnv1a(h, &n->index, sizeof n->index);
-        h = fnv_text(h, n->reason);
+        h = hash_text(h, n->name);
+        h = state_hash(h, &n->mode, sizeof n->mode);
+        h = state_hash(h, &n->index, sizeof n->index);
+        h = hash_text(h, n->reason);
     }
-    h = fnv_count(h, HASH_COUNT(c->tokens));
+    h = hash_count(h, HASH_COUNT(c->tokens));
     for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
-        h = fnv_text(fnv_text(fnv_text(h, t->id), t->role), t->name);
-        h = fnv_text(fnv_text(fnv_text(h, t->used_by), t->by), t->grant);
-        h = hash_fnv1a(h, &t->expires_ms, sizeof t->expires_ms);
+        h = hash_text(hash_text(hash_text(h, t->id), t->role), t->name);
+        h = hash_text(hash_text(hash_text(h, t->used_by), t->by), t->grant);
+        h = state_hash(h, &t->expires_ms, sizeof t->expires_ms);
     }
-    h = fnv_count(h, HASH_COUNT(c->revoked));
+    h = hash_count(h, HASH_COUNT(c->revoked));
     for (struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
-        h = fnv_text(fnv_text(fnv_text(h, r->what), r->reason), r->kept);
-        h = hash_fnv1a(h, &r->time_ms, sizeof r->time_ms);
+        h = hash_text(hash_text(hash_text(h, r->what), r->reason), r->kept);
+        h = state_hash(h, &r->time_ms, sizeof r->time_ms);
     }
     const uint64_t jobs[] = {HASH_COUNT(c->jobs.jobs), c->jobs.sum, c->jobs.late, c->jobs.bytes};
-    h = hash_fnv1a(h, jobs, sizeof jobs);
+    h = state_hash(h, jobs, sizeof jobs);
     for (const struct job_schedule *s = c->jobs.schedules; s != NULL; s = s->hh.next) {
-        h = hash_fnv1a(fnv_text(h, s->key), &s->fired_ms, sizeof s->fired_ms);
+        h = state_hash(hash_text(h, s->key), &s->fired_ms, sizeof s->fired_ms);
     }
-    h = fnv_count(h, HASH_COUNT(c->images.images));
+    h = hash_count(h, HASH_COUNT(c->images.images));
     for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
         h = digest_image_spec(h, &i->spec);
-        h = hash_fnv1a(hash_fnv1a(h, &i->index, sizeof i->index), &i->time_ms, sizeof i->time_ms);
+        h = state_hash(state_hash(h, &i->index, sizeof i->index), &i->time_ms, sizeof i->time_ms);
     }
     const uint64_t collects[] = {c->images.collect_index, c->images.collect_before_ms};
-    h = hash_fnv1a(h, collects, sizeof collects);
+    h = state_hash(h, collects, sizeof collects);
     h = audit_chain_digest(&c->audit, h);
     h = access_digest(h, &c->access);
     h = secrets_digest(&c->secrets, h);
-    h = hash_fnv1a(h, &c->keys.count, sizeof c->keys.count);
+    h = state_hash(h, &c->keys.count, sizeof c->keys.count);
     for (size_t i = 0; i < c->keys.count; i++) {
         const struct data_key *k = &c->keys.items[i];
-        h = fnv_text(hash_fnv1a(h, k->wrapped, k->wrapped_size), k->wrapped_by);
-        h = hash_fnv1a(hash_fnv1a(h, &k->time_ms, sizeof k->time_ms), &k->index, sizeof k->index);
+        h = hash_text(state_hash(h, k->wrapped, k->wrapped_size), k->wrapped_by);
+        h = state_hash(state_hash(h, &k->time_ms, sizeof k->time_ms), &k->index, sizeof k->index);
     }
-    return fnv_settings(fnv_settings(h, c->settings), c->schedulers);
+    return hash_settings(hash_settings(h, c->settings), c->schedulers);
 }

@@ -2,6 +2,7 @@
 
 #include "common/function/manifest_limits.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/state_hash.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -387,11 +388,11 @@ void secrets_adopt(struct secret_table *t, const struct state *s, uint64_t index
 uint64_t secrets_digest(const struct secret_table *t, uint64_t h)
 {
     for (const struct secret *s = t->secrets; s != NULL; s = s->hh.next) {
-        h = hash_fnv1a(h, s->name, strlen(s->name) + 1);
+        h = state_hash(h, s->name, strlen(s->name) + 1);
         for (size_t i = 0; i < s->count; i++) {
             const struct secret_version *v = &s->versions[i];
             const uint64_t numbers[] = {v->number, v->size, v->index, v->time_ms};
-            h = hash_fnv1a(hash_fnv1a(h, numbers, sizeof numbers), v->by, strlen(v->by) + 1);
+            h = state_hash(state_hash(h, numbers, sizeof numbers), v->by, strlen(v->by) + 1);
         }
     }
     return h;
