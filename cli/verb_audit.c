@@ -4,6 +4,7 @@
 
 #include "common/audit/audit_verify.h"
 #include "common/cleanup.h"
+#include "common/clock.h"
 #include "common/dates.h"
 #include "common/folders.h"
 #include "common/mem.h"
@@ -299,7 +300,13 @@ static int verdict_print(const struct cli *cli, const char *folder, const struct
                        texts[3], v->heads == 1 ? "head agrees" : "heads agree");
 }
 
-static int verify(struct cli *cli, const char *folder)
+static struct status end_check(const char *folder, const struct audit_head *own, uint64_t until_ms,
+                               struct errmsg *msg)
+{
+    return status_prefix(msg, audit_verify_end(own, until_ms, msg), "%s/" HEAD_FILE, folder);
+}
+
+static int verify(struct cli *cli, const char *folder, uint64_t until_ms)
 {
     char *ca = NULL;
     struct heads h = {.count = 0};
@@ -307,15 +314,34 @@ static int verify(struct cli *cli, const char *folder)
     struct errmsg msg = {.text = ""};
     struct status s = signer_ca_read(cli, &ca, &msg);
     s = status_is_ok(s) ? heads_read(folder, ca, &h, &msg) : s;
+    s = status_is_ok(s) ? end_check(folder, &h.own, until_ms, &msg) : s;
     s = status_is_ok(s) ? records_check(folder, &h, &verdict, &msg) : s;
     mem_free(h.others);
     mem_free(ca);
     return status_is_ok(s) ? verdict_print(cli, folder, &h.own, &verdict) : cli_fail(s, msg.text);
 }
 
+/* text NULL: *out stays. */
+static struct status until_parse(const char *text, uint64_t *out, struct errmsg *msg)
+{
+    uint64_t ago_ms = 0, now_ms = clock_unix_ms(clock_real());
+    if (text == NULL) {
+        return status_ok();
+    }
+    if (strpbrk(text, "T-") != NULL) {
+        return status_prefix(msg, date_parse(text, out, msg), "--until");
+    }
+    TRY(duration_of("--until", text, 0, &ago_ms, msg));
+    *out = ago_ms < now_ms ? now_ms - ago_ms : 0;
+    return status_ok();
+}
+
 int verb_audit_verify(struct cli *cli)
 {
-    return verify(cli, cli->args[0]);
+    uint64_t until_ms = 0;
+    struct errmsg msg = {.text = ""};
+    struct status s = until_parse(cli->options.until, &until_ms, &msg);
+    return status_is_ok(s) ? verify(cli, cli->args[0], until_ms) : cli_fail(s, msg.text);
 }
 
 /* ---- export ---- */
@@ -376,5 +402,5 @@ int verb_audit_export(struct cli *cli)
         (void)unlink(e.records_path);
         return code;
     }
-    return verify(cli, cli->options.to);
+    return verify(cli, cli->options.to, 0);
 }

@@ -15,9 +15,9 @@ static struct status signed_digest(const struct audit_head *h, struct digest *ou
 {
     char head[DIGEST_STRING_BYTES], text[SIGNED_BYTES_MAX];
     hex_format(bytes_of(h->head.v, DIGEST_BYTES), head);
-    int size = snprintf(text, sizeof text,
-                        "skep audit head 1\n%s\n%" PRIu64 "\n%" PRIu64 "\n%s\n%" PRIu64 "\n",
-                        h->cluster.text, h->first, h->number, head, h->time_ms);
+    int size = snprintf(
+        text, sizeof text, "skep audit %s 1\n%s\n%" PRIu64 "\n%" PRIu64 "\n%s\n%" PRIu64 "\n",
+        h->of_export ? "export" : "head", h->cluster.text, h->first, h->number, head, h->time_ms);
     const struct bytes all = bytes_of(text, (size_t)size);
     return digest_of(&all, 1, out);
 }
@@ -31,10 +31,10 @@ static struct status text_put(const struct audit_head *h, const char *cert_pem,
     }
     hex_format(bytes_of(h->head.v, DIGEST_BYTES), head);
     hex_format(signature, digits);
-    json_t *all =
-        json_pack("{s:s,s:I,s:I,s:s,s:I,s:s,s:o}", "cluster", h->cluster.text, "first",
-                  (json_int_t)h->first, "number", (json_int_t)h->number, "head", head, "time_ms",
-                  (json_int_t)h->time_ms, "signature", digits, "certificate", json_text(cert_pem));
+    json_t *all = json_pack("{s:s,s:I,s:I,s:s,s:I,s:b,s:s,s:o}", "cluster", h->cluster.text,
+                            "first", (json_int_t)h->first, "number", (json_int_t)h->number, "head",
+                            head, "time_ms", (json_int_t)h->time_ms, "export", (int)h->of_export,
+                            "signature", digits, "certificate", json_text(cert_pem));
     struct status s = buffer_append_json(out, all, JSON_COMPACT);
     json_decref(all);
     return s;
@@ -59,12 +59,13 @@ static struct status check(json_t *all, const char *ca_pem, struct audit_head *o
 {
     const char *cluster = "", *head = "", *digits = "", *cert_pem = "";
     json_int_t first = 0, number = 0, time_ms = 0;
+    int of_export = 0;
     struct audit_head h = {.first = 0};
     uint8_t signature[SIGNATURE_BYTES_MAX];
     if (all == NULL ||
-        json_unpack(all, "{s:s,s:I,s:I,s:s,s:I,s:s,s:s!}", "cluster", &cluster, "first", &first,
-                    "number", &number, "head", &head, "time_ms", &time_ms, "signature", &digits,
-                    "certificate", &cert_pem) != 0 ||
+        json_unpack(all, "{s:s,s:I,s:I,s:s,s:I,s?b,s:s,s:s!}", "cluster", &cluster, "first", &first,
+                    "number", &number, "head", &head, "time_ms", &time_ms, "export", &of_export,
+                    "signature", &digits, "certificate", &cert_pem) != 0 ||
         first < 1 || number < first || time_ms < 0 ||
         !status_is_ok(name_parse("cluster", cluster, strlen(cluster), &h.cluster, NULL)) ||
         strlen(head) != 2 * sizeof h.head.v || !hex_parse(head, h.head.v, DIGEST_BYTES, NULL) ||
@@ -75,6 +76,7 @@ static struct status check(json_t *all, const char *ca_pem, struct audit_head *o
     h.first = (uint64_t)first;
     h.number = (uint64_t)number;
     h.time_ms = (uint64_t)time_ms;
+    h.of_export = of_export != 0;
     struct digest digest;
     TRY(signed_digest(&h, &digest));
     struct status s =

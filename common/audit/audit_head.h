@@ -2,7 +2,9 @@
  * time. It is one line of JSON, with the scheduler's certificate, and is signed as a backup is
  * (common/backup/signature.h), over the SHA-256 of
  *
- *     "skep audit head 1\nCLUSTER\nFIRST\nNUMBER\nHEAD\nTIME_MS\n"
+ *     "skep audit KIND 1\nCLUSTER\nFIRST\nNUMBER\nHEAD\nTIME_MS\n"
+ *
+ * KIND is "export" in the head that ends a user's reading, and "head" in an hourly one.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_AUDIT_AUDIT_HEAD_H
@@ -20,6 +22,7 @@ struct audit_head {
     uint64_t first, number; /* the oldest record that was kept, and the newest */
     struct digest head;     /* of the newest */
     uint64_t time_ms;
+    bool of_export;
     struct name signer; /* set by audit_head_check */
 };
 

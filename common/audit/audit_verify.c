@@ -79,6 +79,24 @@ static struct status take(struct walk *w, const struct audit_span *one, struct e
     return status_ok();
 }
 
+struct status audit_verify_end(const struct audit_head *own, uint64_t until_ms, struct errmsg *msg)
+{
+    char date[DATE_STRING_BYTES], until[DATE_STRING_BYTES];
+    date_format(own->time_ms, date);
+    if (!own->of_export) {
+        return status_fail(msg, STATUS_CORRUPT,
+                           "it is the hourly head of %s, not that of an export: the end may be cut",
+                           date);
+    }
+    if (own->time_ms < until_ms) {
+        date_format(until_ms, until);
+        return status_fail(msg, STATUS_CORRUPT,
+                           "it was signed at %s, and the export must reach %s: the end may be cut",
+                           date, until);
+    }
+    return status_ok();
+}
+
 struct status audit_verify(FILE *records, const struct audit_head *own, struct audit_head *others,
                            size_t count, struct audit_verdict *out, struct errmsg *msg)
 {

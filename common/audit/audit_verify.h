@@ -14,6 +14,11 @@ struct audit_verdict {
     size_t heads; /* that name one of these records; the others are older */
 };
 
+/* Whether a head that has passed audit_head_check can end an export that must reach until_ms; 0:
+ * any time. CORRUPT, with the reason. */
+NODISCARD struct status audit_verify_end(const struct audit_head *own, uint64_t until_ms,
+                                         struct errmsg *msg);
+
 /* own: the export's head, which says where the records begin and end. others: heads from elsewhere;
  * they are sorted here. All heads have passed audit_head_check. CORRUPT, with the line and what is
  * wrong; IO, NOMEM. */

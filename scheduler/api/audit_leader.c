@@ -90,7 +90,8 @@ static uint64_t stored_by_most(const struct audit_files *a, uint64_t now_us)
 
 /* ---- Signed heads ---- */
 
-struct status audit_leader_sign(const struct audit_files *a, struct buffer *out, struct errmsg *msg)
+struct status audit_leader_sign(const struct audit_files *a, bool of_export, struct buffer *out,
+                                struct errmsg *msg)
 {
     const struct server *s = a->server;
     const struct audit_chain *chain = audit_files_chain(a);
@@ -98,7 +99,8 @@ struct status audit_leader_sign(const struct audit_files *a, struct buffer *out,
                                     .first = chain->first,
                                     .number = chain->number,
                                     .head = chain->head,
-                                    .time_ms = server_now(s).unix_ms};
+                                    .time_ms = server_now(s).unix_ms,
+                                    .of_export = of_export};
     TRY(audit_head_sign(&head, s->cert_pem, s->key_pem, out, msg));
     return buffer_put_u8(out, 0);
 }
@@ -156,7 +158,7 @@ static void sign(struct audit_files *a, struct core_time now)
     a->sign_retry_us = 0;
     hex_format(bytes_of(chain->head.v, DIGEST_BYTES), head);
     LOG_INFO("audit head", LOG_UINT("number", chain->number), LOG_STR("head", head));
-    p->status = audit_leader_sign(a, &p->text, &p->msg);
+    p->status = audit_leader_sign(a, false, &p->text, &p->msg);
     if (!status_is_ok(p->status) || s->config->backup.to == NULL) {
         sign_end(a);
         return;

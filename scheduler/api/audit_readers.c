@@ -30,7 +30,7 @@ static void answer(struct audit_files *a, const struct audit_reader *r, const st
     struct buffer head = {0};
     struct errmsg msg = {.text = ""};
     bool ends = !r->member && last == audit_files_chain(a)->number;
-    struct status s = ends ? audit_leader_sign(a, &head, &msg) : status_ok();
+    struct status s = ends ? audit_leader_sign(a, true, &head, &msg) : status_ok();
     if (status_is_ok(s)) {
         send_data(a->server, r,
                   (struct audit_data){.lines = bytes_of(lines->data, lines->size),

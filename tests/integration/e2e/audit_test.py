@@ -106,6 +106,9 @@ class Audit(ClusterCase):
         verify = ("audit", "verify", folder, "--ca", glob.glob(f"{cluster.data}/**/ca.crt", recursive=True)[0])
         whole, = cluster.rows(*verify, env=offline)
         self.assertEqual((whole["first"], whole["last"], whole["heads"]), (1, len(lines), len(heads) + 1))
+        cluster.skep(*verify, "--until", "24h", env=offline)
+        self.fails(FAILED, *verify, "--until", "2999-01-01T00:00:00Z", env=offline, says="must reach 2999-01-01")
+        self.fails(USAGE, *verify, "--until", "soon", env=offline, says="--until")
         for changed, says in (([lines[0].replace(b'"who":"', b'"who":"x'), *lines[1:]], "record 1 .*was changed"),
                               (lines[:1] + lines[2:], "record 2 is missing"),
                               (lines[:2] + lines[1:], "record 2 is there twice"),
@@ -114,6 +117,11 @@ class Audit(ClusterCase):
             with open(path, "wb") as f:
                 f.writelines(changed)
             self.fails(FAILED, *verify, env=offline, says=says)
+        number, newest = max((json.loads(read(head))["number"], head) for head in heads)
+        with open(path, "wb") as f:
+            f.writelines(lines[:number])
+        shutil.copy(newest, os.path.join(folder, "export.skephead"))
+        self.fails(FAILED, *verify, env=offline, says="export.skephead: it is the hourly head")
 
     def test_counts_and_files_outlast_a_stop_a_loss_and_damage(self) -> None:
         cluster = self.cluster

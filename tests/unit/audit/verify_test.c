@@ -213,6 +213,48 @@ static void only_a_scheduler_of_the_cluster_signs_a_head(void **state)
     test_ca_close(&other);
 }
 
+static void only_the_head_of_an_export_that_is_late_enough_ends_one(void **state)
+{
+    (void)state;
+    struct audit_head h = {.time_ms = 5000};
+    struct errmsg msg = {.text = ""};
+    assert_int_equal(audit_verify_end(&h, 0, &msg).code, STATUS_CORRUPT);
+    assert_non_null(strstr(msg.text, "the hourly head of 1970-01-01T00:00:05Z"));
+    h.of_export = true;
+    assert_int_equal(audit_verify_end(&h, 0, NULL).code, STATUS_OK);
+    assert_int_equal(audit_verify_end(&h, 5000, NULL).code, STATUS_OK);
+    assert_int_equal(audit_verify_end(&h, 5001, NULL).code, STATUS_CORRUPT);
+}
+
+static void the_kind_of_a_head_is_signed(void **state)
+{
+    (void)state;
+    struct test_ca ca;
+    struct test_certificate c;
+    test_ca_open(&ca, "prod");
+    test_certificate_for(&c, &ca, "skep://prod/scheduler/s1");
+    for (int kind = 0; kind < 2; kind++) {
+        struct buffer text = {0};
+        struct audit_head h = heads[RECORDS], read;
+        h.time_ms = (uint64_t)time(NULL) * 1000;
+        h.of_export = kind == 1;
+        assert_int_equal(audit_head_sign(&h, c.pem, c.key_pem, &text, NULL).code, STATUS_OK);
+        const struct bytes all = bytes_of(text.data, text.size);
+        assert_int_equal(audit_head_check(all, ca.pem, &read, NULL).code, STATUS_OK);
+        assert_int_equal(read.of_export, h.of_export);
+        if (!h.of_export) {
+            static const char hourly[] = ":false", claimed[] = ": true";
+            char *at = memmem(text.data, text.size, hourly, sizeof hourly - 1);
+            assert_non_null(at);
+            memcpy(at, claimed, sizeof claimed - 1);
+            assert_int_equal(audit_head_check(all, ca.pem, &read, NULL).code, STATUS_CORRUPT);
+        }
+        buffer_close(&text);
+    }
+    test_certificate_close(&c);
+    test_ca_close(&ca);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -223,6 +265,8 @@ int main(void)
         cmocka_unit_test(a_trimmed_log_begins_where_its_head_says),
         cmocka_unit_test(a_head_from_elsewhere_finds_another_history_and_an_old_export),
         cmocka_unit_test(only_a_scheduler_of_the_cluster_signs_a_head),
+        cmocka_unit_test(only_the_head_of_an_export_that_is_late_enough_ends_one),
+        cmocka_unit_test(the_kind_of_a_head_is_signed),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
 }
