@@ -180,12 +180,7 @@ static void demand_spec(struct request *r, const struct function_spec *spec)
 {
     demand_named(r, r->row->rights, spec->name);
     const struct access_scope space = access_scope_namespace(&r->demands[0].scope);
-    bool pushes = spec->priority > MANIFEST_PRIORITY_DEFAULT;
-    for (size_t i = 0; i < spec->anti_affinity_count; i++) {
-        const struct access_scope other = access_scope_of(spec->anti_affinity[i].text);
-        pushes = pushes || !access_scope_holds(&space, &other);
-    }
-    if (pushes) {
+    if (spec->priority > MANIFEST_PRIORITY_DEFAULT) {
         demand(r, MAY(PLACEMENT_PRIORITY), &r->demands[0].scope);
     }
     if (spec->secrets_count > 0) {
