@@ -316,7 +316,7 @@ static void leader_tell(struct audit_files *a, bool counts)
     if (to == NULL) {
         return;
     }
-    /* A leader that has committed nothing yet may not have its state, and would drop them. */
+    /* A leader that has committed nothing yet may never get to write them. */
     if (st.commit_index > a->leaderless_commit) {
         audit_owed_hand(a, to);
     }

@@ -97,6 +97,9 @@ void audit_readers_read(struct audit_files *a, bool again);
 
 /* audit_owed.c */
 void audit_owed_load(struct audit_files *a);
+/* Takes a member's counts and owed records. A scheduler that does not lead, or not yet, owes the
+ * records in its turn. */
+void audit_owed_take(struct audit_files *a, const struct audit_entry *counts, size_t count);
 /* leader NULL: this scheduler leads. */
 void audit_owed_hand(struct audit_files *a, struct session *leader);
 

@@ -38,7 +38,7 @@ static uint64_t setting_ms(const struct server *s, const char *key, uint64_t oth
 void audit_leader_have(struct audit_files *a, uint64_t member, const struct audit_have *have)
 {
     size_t count = have->counts_count < AUDIT_BATCH_MAX ? have->counts_count : AUDIT_BATCH_MAX;
-    audit_counts_add(a->server->core, have->counts, count);
+    audit_owed_take(a, have->counts, count);
     struct audit_have_row *row = &a->haves[0];
     for (size_t i = 1; i < REPLICA_MEMBERS_MAX && row->member != member; i++) {
         if (a->haves[i].member == member || a->haves[i].until_us < row->until_us) {

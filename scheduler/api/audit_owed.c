@@ -1,7 +1,9 @@
 /* Records of backups that were given under mode enforce while no leader was known. They wait in a
  * file too, since `skep cluster recover` takes a restart:
  *
- *     given -> owed, as one encoded audit_have -> handed to the leader's queue -> forgotten */
+ *     given -> owed, as one encoded audit_have -> handed to the leader's queue -> forgotten
+ *
+ * A scheduler that is handed them while it does not lead owes them in its turn. */
 #include "common/cleanup.h"
 #include "common/dates.h"
 #include "common/log.h"
@@ -55,13 +57,39 @@ static bool owed_append(struct audit_files *a, const struct audit_entry *e)
 }
 
 /* The loop waits for the disk here: a scheduler without a leader has nothing else to do. */
+static void owed_write(const struct audit_files *a)
+{
+    char path[PATH_MAX];
+    struct errmsg msg = {.text = ""};
+    path_of(a, path);
+    if (!status_is_ok(pki_write_bytes(path, true, bytes_of(a->owed.data, a->owed.size), &msg))) {
+        LOG_ERROR("an audit record waits in memory only", LOG_STR("why", msg.text));
+    }
+}
+
+void audit_owed_take(struct audit_files *a, const struct audit_entry *counts, size_t count)
+{
+    struct core *c = a->server->core;
+    bool owes = false;
+    for (size_t i = 0; i < count; i++) {
+        const struct audit_entry *e = &counts[i];
+        if (!core_is_leader(c) && e->detail != NULL && e->detail[0] != '\0' && owed_append(a, e)) {
+            owes = true;
+        } else {
+            audit_counts_add(c, e, 1);
+        }
+    }
+    if (owes) {
+        owed_write(a);
+    }
+}
+
 void audit_files_owe(struct server *s, const struct session *to)
 {
     struct audit_files *a = s->audit;
     const char *address = link_address(to->link);
     char who[sizeof "user/" + NAME_BYTES_MAX], date[DATE_STRING_BYTES];
-    char detail[AUDIT_TEXT_BYTES_MAX + 1], path[PATH_MAX];
-    struct errmsg msg = {.text = ""};
+    char detail[AUDIT_TEXT_BYTES_MAX + 1];
     (void)snprintf(who, sizeof who, "user/%s", to->who.name.text);
     LOG_WARN("a backup is given without a leader; its audit record waits for one",
              LOG_STR("user", to->who.name.text), LOG_STR("address", address));
@@ -73,12 +101,10 @@ void audit_files_owe(struct server *s, const struct session *to)
                                   .action = "backup_get",
                                   .detail = detail,
                                   .count = 1};
-    path_of(a, path);
-    if (!owed_append(a, &e)) {
+    if (owed_append(a, &e)) {
+        owed_write(a);
+    } else {
         audit_count(s->core, who, e.action, "", STATUS_OK);
-    } else if (!status_is_ok(
-                   pki_write_bytes(path, true, bytes_of(a->owed.data, a->owed.size), &msg))) {
-        LOG_ERROR("an audit record waits in memory only", LOG_STR("why", msg.text));
     }
 }
 

@@ -22,3 +22,6 @@ endforeach()
 
 skep_test(scheduler_secrets_test SOURCES secrets_test.c LINK scheduler_core)
 skep_test(scheduler_rotation_test SOURCES rotation_test.c LINK scheduler_world)
+
+skep_test(scheduler_owed_test SOURCES owed_test.c LINK scheduler_world scheduler_api)
+target_link_options(scheduler_owed_test PRIVATE LINKER:--wrap=replica_status,--wrap=members_session,--wrap=session_send)
