@@ -380,6 +380,39 @@ class Scheduled(SchedulingCase):
                 f.write(content)
             self.assertEqual(self.verify(saved)["cluster"], "dev")
 
+    def test_a_bucket_takes_signed_heads_and_names_that_tell_the_oldest_spawn(self) -> None:
+        cluster = self.cluster
+        credentials, export = os.path.join(cluster.folder, "locked"), os.path.join(cluster.folder, "export")
+        with open(credentials, "w", encoding="ascii") as f:
+            f.write("aws_access_key_id = AKIATEST\naws_secret_access_key = right\n")
+        os.chmod(credentials, 0o600)
+        waiting = cluster.skep("spawn", "echo", "--data", "1", "--delay", "1h").stdout.decode().strip()
+        cluster.skep("setting", "set", "audit.sign_every", "1s")
+        with Bucket("backups", "AKIATEST", "right") as bucket:
+            def objects(pattern: str) -> dict[str, bytes]:
+                with bucket.lock:
+                    return {key.removeprefix("skep/"): data for key, data in bucket.objects.items() if re.fullmatch(f"skep/{pattern}", key)}
+
+            bucket.checksums = "required"
+            self.configure(f'{{every: 1s, keep: 1, to: "s3://backups/skep", endpoint: "{bucket.endpoint}", credentials: "{credentials}"}}')
+            since = r"dev-\d{8}T\d{6}Z-\d+\.since-\d{8}T\d{6}Z\.skepbackup"
+            first = min(wait_for(lambda: objects(since), "a backup with an invocation", 60))
+            heads = wait_for(lambda: objects(r"audit\.dev-\d{8}T\d{6}Z-\d+\.skephead"), "a signed head", 60)
+            wait_for(lambda: first not in objects(since), "a newer backup has replaced it", 60)
+            names = [row["name"] for row in wait_for(self.listed, "a list")]
+            self.assertEqual([name for name in names if not name.endswith(".skepbackup")], [])
+            self.assertTrue([name for name in names if re.fullmatch(since, name)], names)
+            self.assertLessEqual(heads.items(), objects(".*").items())
+            self.assertEqual((bucket.refused, cluster.metric("skep_audit_head_failures_total")), ([], 0))
+            cluster.skep("setting", "set", "audit.sign_every", "1h")
+            cluster.skep("cancel", waiting)
+            cluster.skep("audit", "export", "--to", export)
+            self.configure(f'{{every: 1h, to: "file:{cluster.folder}"}}')
+        for name, head in heads.items():
+            with open(os.path.join(export, name), "wb") as out:
+                out.write(head)
+        self.assertEqual(cluster.rows("audit", "verify", export)[0]["heads"], len(heads) + 1)
+
     def test_a_wrong_secret_is_told(self):
         cluster = self.cluster
         credentials = os.path.join(cluster.folder, "wrong")
