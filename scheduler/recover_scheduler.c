@@ -1,13 +1,17 @@
 #include "scheduler/recover_scheduler.h"
 
+#include "common/cleanup.h"
 #include "common/config/config.h"
 #include "common/folders.h"
+#include "common/seal/payload_seal.h"
 #include "scheduler/api/server.h"
+#include "scheduler/replica/folder.h"
 #include "scheduler/replica/replica.h"
 
 #include <errno.h>
 #include <grp.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -43,8 +47,8 @@ struct status recover_scheduler(const struct scheduler_config *config, bool yes,
             "Of all schedulers that survive take the one with the highest term, then the "
             "highest entry.\nOn that one alone repeat this with --yes: it becomes the only "
             "member. On every other one run "
-            "skep-scheduler wipe\nbefore it starts again, and add it with skep cluster "
-            "add.\n");
+            "skep-scheduler wipe\n--keep-payloads before it starts again, and add it with skep "
+            "cluster add.\n");
         return status_ok();
     }
     struct replica_member member = {.id = member_id_of(config->id.text), .role = REPLICA_VOTER};
@@ -52,9 +56,9 @@ struct status recover_scheduler(const struct scheduler_config *config, bool yes,
     const struct replica_config replica = {
         .folder = folder, .id = member.id, .address = config->advertise};
     TRY(replica_recover(&replica, &member, msg));
-    (void)printf(
-        "It is the only member now: start it. Run skep-scheduler wipe on the others before "
-        "they start again,\nand add them with skep cluster add.\n");
+    (void)printf("It is the only member now: start it. Run skep-scheduler wipe --keep-payloads on "
+                 "the others\n"
+                 "before they start again, and add them with skep cluster add.\n");
     return status_ok();
 }
 
@@ -71,14 +75,86 @@ static struct status keys_put_aside(const char *data, struct errmsg *msg)
     return status_ok();
 }
 
-struct status wipe_scheduler(const struct scheduler_config *config, bool yes, struct errmsg *msg)
+static struct status delete_failed(const char *path, struct errmsg *msg)
+{
+    int error = errno;
+    return status_fail(msg, status_from_errno(error), "delete %s: %s", path, strerror(error));
+}
+
+typedef struct status (*delete_fn)(const char *path, const char *name, struct errmsg *msg);
+
+/* Calls fn for each entry, and makes the deletions last. A folder that is not there is fine. */
+static struct status each_delete(const char *folder, delete_fn fn, struct errmsg *msg)
+{
+    DIR *dir = opendir(folder);
+    if (dir == NULL) {
+        return errno == ENOENT ? status_ok() : delete_failed(folder, msg);
+    }
+    struct status s = status_ok();
+    while (status_is_ok(s)) {
+        char path[PATH_MAX];
+        errno = 0;
+        const struct dirent *e = readdir(dir);
+        if (e == NULL) {
+            s = errno == 0 && fsync(dirfd(dir)) == 0 ? s : delete_failed(folder, msg);
+            break;
+        }
+        if (snprintf(path, sizeof path, "%s/%s", folder, e->d_name) >= PATH_MAX) {
+            s = status_fail(msg, STATUS_LIMIT, "%.80s...: the path is too long", folder);
+        } else if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0) {
+            s = fn(path, e->d_name, msg);
+        }
+    }
+    (void)closedir(dir);
+    return s;
+}
+
+/* A payload's key is overwritten first, as when its time is over. */
+static struct status file_delete(const char *path, const char *name, struct errmsg *msg)
+{
+    const char *suffix = strrchr(name, '.');
+    if (suffix != NULL && strcmp(suffix, ".key") == 0) {
+        return payload_key_shred(path, msg);
+    }
+    return unlink(path) == 0 ? status_ok() : delete_failed(path, msg);
+}
+
+/* Takes only what the store makes (common/store/payload_store.h): its folder may be a disk of its
+ * own, with a lost+found. */
+static struct status entry_delete(const char *path, const char *name, struct errmsg *msg)
+{
+    if (strncmp(name, "new.", strlen("new.")) == 0) {
+        return file_delete(path, name, msg);
+    }
+    struct stat st;
+    bool fan = strlen(name) == 2 && strspn(name, "0123456789abcdef") == 2;
+    if (fan && lstat(path, &st) != 0) {
+        return delete_failed(path, msg);
+    }
+    return fan && S_ISDIR(st.st_mode) ? each_delete(path, file_delete, msg) : status_ok();
+}
+
+/* Nothing else would delete the payloads if the scheduler never came back. The lock of Raft's
+ * folder shows that it does not run. */
+static struct status payloads_delete(const char *data, const char *raft, struct errmsg *msg)
+{
+    char folder[CONFIG_PATH_BYTES_MAX + 16];
+    AUTO_CLOSE int lock = -1;
+    TRY(folder_lock(raft, &lock, msg));
+    (void)snprintf(folder, sizeof folder, "%s/payloads", data);
+    return each_delete(folder, entry_delete, msg);
+}
+
+struct status wipe_scheduler(const struct scheduler_config *config, bool yes, bool keep_payloads,
+                             struct errmsg *msg)
 {
     char folder[CONFIG_PATH_BYTES_MAX + 16];
     (void)snprintf(folder, sizeof folder, "%s/raft", config->data);
     if (!yes) {
-        (void)printf("With --yes this deletes the log and the state of scheduler %s (%s).\nTake "
+        (void)printf("With --yes this deletes the log and the state of scheduler %s (%s)%s.\nTake "
                      "it out of the cluster first: skep cluster remove %s\n",
-                     config->id.text, folder, config->id.text);
+                     config->id.text, folder, keep_payloads ? "" : ", and its payloads",
+                     config->id.text);
         return status_ok();
     }
     /* On a new disk there is nothing yet, and without the note that a wipe leaves a member with an
@@ -86,13 +162,15 @@ struct status wipe_scheduler(const struct scheduler_config *config, bool yes, st
     TRY(folders_make(config->data, msg));
     TRY(owner_become(config->data, msg));
     TRY(folders_make(folder, msg));
+    if (!keep_payloads) {
+        TRY(payloads_delete(config->data, folder, msg));
+    }
     TRY(replica_wipe(folder, msg));
     TRY(keys_put_aside(config->data, msg));
     (void)printf("Wiped. Start it, then: skep cluster add %s --address %s\n", config->id.text,
                  config->advertise);
-    /* They stay since the survivor of a recovery may lack some. */
-    (void)printf(
-        "Its payloads and audit files are still there. If it does not come back, delete %s.\n",
-        config->data);
+    /* Audit files are evidence, and hold no input or output. */
+    (void)printf("Its %saudit files are still there. If it does not come back, delete %s.\n",
+                 keep_payloads ? "payloads and " : "", config->data);
     return status_ok();
 }

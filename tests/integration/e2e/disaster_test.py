@@ -38,8 +38,8 @@ class Disaster(ClusterCase):
         """Runs skep-scheduler VERB on a scheduler's configuration."""
         return run([os.path.join(BIN, "skep-scheduler"), verb, "--config", self.config(name), *options])
 
-    def wipe(self, name):
-        done = self.scheduler("wipe", name, "--yes")
+    def wipe(self, name, *options):
+        done = self.scheduler("wipe", name, "--yes", *options)
         self.assertEqual(done.returncode, DONE, done.stderr)
 
     def add(self, name):
@@ -54,15 +54,37 @@ class Disaster(ClusterCase):
     def test_a_wiped_member_is_removed_and_added_again(self):
         cluster = self.cluster
         name = self.follower()
+        data = os.path.dirname(self.raft(name))
+
+        def payloads() -> set[str]:
+            return set(glob.glob(f"{data}/payloads/??/*"))
+
+        waiting = cluster.skep("spawn", "hello", "--data", "x" * 40000, "--delay", "1h").stdout.decode().strip()
+        large = wait_for(lambda: {p for p in payloads() if os.path.getsize(p) >= 40000}, "the input is there", REJOINS_SECONDS)
+        self.assertIn(b"in use by another process", self.scheduler("wipe", name, "--yes").stderr)
         cluster.kill(name)
         cluster.skep("cluster", "remove", name, "--yes")
+        self.wipe(name, "--keep-payloads")
+        self.assertLessEqual(large, payloads())
+        planted = [f"{data}/{path}" for path in ("payloads/new.7", "payloads/lost+found/other", "audit/evidence.damaged")]
+        for path in planted:
+            os.makedirs(os.path.dirname(path), exist_ok=True)
+            with open(path, "wb"):
+                pass
         self.wipe(name)
+        self.assertEqual(payloads(), set())
+        self.assertEqual([path for path in planted if os.path.exists(path)], planted[1:])
+        for path in planted[1:]:
+            os.unlink(path)
+        os.rmdir(f"{data}/payloads/lost+found")
         cluster.restart(name)
         # It founds nothing of its own and is nobody until it is added.
         self.assertEqual(len(self.voters()), 2)
         self.add(name)
         wait_for(lambda: len(self.voters()) == 3, "three voters", REJOINS_SECONDS)
         self.assertEqual(cluster.call("hello"), b"hello, world\n")
+        wait_for(lambda: large <= payloads(), "the input is fetched again", REJOINS_SECONDS)
+        cluster.skep("cancel", waiting)
 
     def test_one_that_was_removed_sends_on_to_the_members(self):
         cluster = self.cluster
