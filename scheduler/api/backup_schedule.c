@@ -535,6 +535,14 @@ static bool may_tidy(const struct backup_schedule *c)
     return known && (core_is_leader(s->core) || (is_folder(c) && led));
 }
 
+/* A backup that is made in the second of the founding would pass for an earlier cluster's, and
+ * never be removed. */
+static bool is_founding_second(const struct server *s)
+{
+    uint64_t since_ms = backups_since_ms(s), now_ms = server_now(s).unix_ms;
+    return now_ms < since_ms && since_ms - now_ms <= 1000;
+}
+
 void schedule_tick(struct backups *b, uint64_t now_us)
 {
     struct backup_schedule *c = b->schedule;
@@ -554,7 +562,9 @@ void schedule_tick(struct backups *b, uint64_t now_us)
         c->tried = true;
         run(c, STEP_TRYING, on_tried);
     } else if (c->waiting_count > 0 || (core_is_leader(b->server->core) && now_us >= c->look_us)) {
-        run(c, STEP_LOOKING, on_looked);
+        if (!is_founding_second(b->server)) {
+            run(c, STEP_LOOKING, on_looked);
+        }
     } else if (now_us >= c->tidy_us || elsewhere_ms(b->server) > c->elsewhere_ms) {
         bool may = may_tidy(c);
         c->tidy_us = now_us + (may ? c->retention.step_ms : MOMENT_MS) * 1000;

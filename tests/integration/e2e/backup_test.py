@@ -394,6 +394,9 @@ class Scheduled(SchedulingCase):
                     return {key.removeprefix("skep/"): data for key, data in bucket.objects.items() if re.fullmatch(f"skep/{pattern}", key)}
 
             bucket.checksums = "required"
+            # As a founding sets it: the first backup must count as this cluster's, too.
+            founded = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=1)
+            cluster.skep("setting", "set", "backup.since", f"{founded:%Y-%m-%dT%H:%M:%SZ}")
             self.configure(f'{{every: 1s, keep: 1, to: "s3://backups/skep", endpoint: "{bucket.endpoint}", credentials: "{credentials}"}}')
             since = r"dev-\d{8}T\d{6}Z-\d+\.since-\d{8}T\d{6}Z\.skepbackup"
             first = min(wait_for(lambda: objects(since), "a backup with an invocation", 60))
