@@ -123,8 +123,7 @@ bool cli_confirm(struct cli *cli, const char *format, ...) __attribute__((format
  * '?' in front is left out where no row has anything for it. Columns NULL: each field is a line.
  * Times and sizes are put as people read them, in JSON they stay numbers. */
 int output_records(FILE *to, bool json, const struct records *r, const char *const *columns);
-/* The same on standard output. A table without rows is told by the line `none`: on a terminal in
- * place of the heading, else on standard error, so that scripts get the heading alone. */
+/* The same on standard output. A terminal gets the line `none` for a table without rows. */
 int output_list(bool json, const struct records *r, const char *const *columns, const char *none);
 /* One record and what it consists of: lines and, below them, a table; in JSON the parts are a list
  * in the record, under the key. */

@@ -314,15 +314,10 @@ int output_records(FILE *to, bool json, const struct records *r, const char *con
 
 int output_list(bool json, const struct records *r, const char *const *columns, const char *none)
 {
-    if (json || columns == NULL || r->rows_count > 0) {
+    if (json || columns == NULL || r->rows_count > 0 || isatty(STDOUT_FILENO) == 0) {
         return output_records(stdout, json, r, columns);
     }
-    bool terminal = isatty(STDOUT_FILENO) != 0;
-    if (!terminal) {
-        output_table(stdout, r, columns);
-        (void)fflush(stdout);
-    }
-    (void)fprintf(terminal ? stdout : stderr, "%s\n", none);
+    (void)puts(none);
     return CLI_DONE;
 }
 

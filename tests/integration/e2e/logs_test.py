@@ -217,7 +217,7 @@ class Logs(ClusterCase):
 
     def test_a_list_without_rows_says_so(self) -> None:
         piped = self.cluster.skep("image", "list")
-        self.assertEqual((len(piped.stdout.splitlines()), piped.stderr), (1, b"no images\n"))
+        self.assertEqual((len(piped.stdout.splitlines()), piped.stderr), (1, b""))
         main, terminal = os.openpty()
         with open(main, "rb") as screen, open(terminal, "wb") as output:
             with self.cluster.start_skep("image", "list", stdout=output, stderr=subprocess.DEVNULL) as shown:

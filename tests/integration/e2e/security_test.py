@@ -476,7 +476,7 @@ class OneSigner(ClusterCase):
                      "--out", folder, "--valid", "1m")
         said = cluster.skep("function", "list", env=cluster.context("warned", folder, ("s2",))).stderr
         self.assertRegex(said, b"your certificate for warned ends in 0 hours and could not be renewed: .*holds no CA key")
-        self.assertEqual(cluster.skep("function", "list", env=cluster.context("warned", folder, ("s2", "s1"))).stderr, b"no functions\n")
+        self.assertEqual(cluster.skep("function", "list", env=cluster.context("warned", folder, ("s2", "s1"))).stderr, b"")
 
     def test_the_end_of_a_certificate_that_is_not_renewed_is_told(self):
         def ends(name):

@@ -340,7 +340,7 @@ static void an_empty_list_of_contexts_is_listed(void **state)
     (void)state;
     assert_int_equal(run("context", "list", NULL), CLI_DONE);
     assert_string_equal(out_text, "name  scheduler  current\n");
-    assert_string_equal(error_text, "no contexts\n");
+    assert_string_equal(error_text, "");
     assert_int_equal(run("context", "list", "-o", "json", NULL), CLI_DONE);
     assert_string_equal(error_text, "");
     assert_string_equal(out_text, "[]\n");
