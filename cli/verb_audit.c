@@ -187,7 +187,7 @@ int verb_audit_list(struct cli *cli)
     int code = status_is_ok(s) ? pull(cli, l.since_ms, list_piece, &l) : cli_fail(s, msg.text);
     if (code == CLI_DONE) {
         const struct records all = {.rows = l.rows, .rows_count = l.count};
-        code = output_records(stdout, cli->json, &all, columns);
+        code = output_list(cli->json, &all, columns, "no records");
     }
     mem_free(l.rows);
     arena_close(&l.arena);
