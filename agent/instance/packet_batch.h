@@ -32,7 +32,7 @@ NODISCARD struct status packet_batch_open(struct packet_batch *b, const char *pa
 /* Safe on zeroed memory and twice; the file stays. */
 void packet_batch_close(struct packet_batch *b);
 
-/* Receives what waits in the channel of that instance. Returns how many packets, or -1 and errno. */
+/* Receives what waits in the channel of that instance. Returns a count, or -1 and errno. */
 int packet_batch_receive(struct packet_batch *b, int fd, struct id128 instance,
                          struct packet out[PACKET_BATCH_MAX]);
 /* Returns how many frames of that instance the last receive ended, and their headers. Before this
