@@ -87,7 +87,7 @@ static int run(const struct scheduler_config *config)
 struct options {
     char *config;
     char *token_file, *name, *address, *data, *config_out, *cluster_key;
-    int version, yes, keep_payloads;
+    int version, yes, payloads;
 };
 
 static int usage(const char *what)
@@ -96,7 +96,7 @@ static int usage(const char *what)
                   "skep-scheduler: %s\n"
                   "usage: skep-scheduler --config FILE\n"
                   "       skep-scheduler recover --config FILE [--yes]\n"
-                  "       skep-scheduler wipe --config FILE [--keep-payloads] [--yes]\n"
+                  "       skep-scheduler wipe --config FILE [--payloads] [--yes]\n"
                   "       skep-scheduler join --token-file FILE --name NAME --address HOST:PORT "
                   "--data DIR --config-out FILE [--cluster-key file:PATH]\n",
                   what);
@@ -134,7 +134,7 @@ static int main_recover(const struct options *o, bool wipe)
     log_open("scheduler", LOG_LEVEL_ERROR, LOG_FORMAT_KV, STDERR_FILENO);
     struct status s = scheduler_config_load(o->config, &config, &msg);
     if (status_is_ok(s)) {
-        s = wipe ? wipe_scheduler(config, o->yes != 0, o->keep_payloads != 0, &msg)
+        s = wipe ? wipe_scheduler(config, o->yes != 0, o->payloads != 0, &msg)
                  : recover_scheduler(config, o->yes != 0, &msg);
         scheduler_config_close(config);
     }
@@ -203,8 +203,8 @@ int main(int argc, const char **argv)
         {"config-out", 0, POPT_ARG_STRING, &o.config_out, 0,
          "join: where the configuration is written", "FILE"},
         {"yes", 'y', POPT_ARG_NONE, &o.yes, 0, "recover, wipe: do it, do not only look", NULL},
-        {"keep-payloads", 0, POPT_ARG_NONE, &o.keep_payloads, 0,
-         "wipe: leave inputs and outputs, which a recovered cluster may lack", NULL},
+        {"payloads", 0, POPT_ARG_NONE, &o.payloads, 0,
+         "wipe: delete inputs and outputs too; not after a recovery, which may lack them", NULL},
         {"version", 'V', POPT_ARG_NONE, &o.version, 0, "print the version", NULL},
         POPT_AUTOHELP POPT_TABLEEND};
     poptContext context = poptGetContext("skep-scheduler", argc, argv, table, 0);

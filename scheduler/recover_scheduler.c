@@ -47,8 +47,8 @@ struct status recover_scheduler(const struct scheduler_config *config, bool yes,
             "Of all schedulers that survive take the one with the highest term, then the "
             "highest entry.\nOn that one alone repeat this with --yes: it becomes the only "
             "member. On every other one run "
-            "skep-scheduler wipe\n--keep-payloads before it starts again, and add it with skep "
-            "cluster add.\n");
+            "skep-scheduler wipe\nbefore it starts again, and add it with skep cluster "
+            "add.\n");
         return status_ok();
     }
     struct replica_member member = {.id = member_id_of(config->id.text), .role = REPLICA_VOTER};
@@ -56,9 +56,9 @@ struct status recover_scheduler(const struct scheduler_config *config, bool yes,
     const struct replica_config replica = {
         .folder = folder, .id = member.id, .address = config->advertise};
     TRY(replica_recover(&replica, &member, msg));
-    (void)printf("It is the only member now: start it. Run skep-scheduler wipe --keep-payloads on "
-                 "the others\n"
-                 "before they start again, and add them with skep cluster add.\n");
+    (void)printf(
+        "It is the only member now: start it. Run skep-scheduler wipe on the others before "
+        "they start again,\nand add them with skep cluster add.\n");
     return status_ok();
 }
 
@@ -145,7 +145,7 @@ static struct status payloads_delete(const char *data, const char *raft, struct 
     return each_delete(folder, entry_delete, msg);
 }
 
-struct status wipe_scheduler(const struct scheduler_config *config, bool yes, bool keep_payloads,
+struct status wipe_scheduler(const struct scheduler_config *config, bool yes, bool payloads,
                              struct errmsg *msg)
 {
     char folder[CONFIG_PATH_BYTES_MAX + 16];
@@ -153,7 +153,7 @@ struct status wipe_scheduler(const struct scheduler_config *config, bool yes, bo
     if (!yes) {
         (void)printf("With --yes this deletes the log and the state of scheduler %s (%s)%s.\nTake "
                      "it out of the cluster first: skep cluster remove %s\n",
-                     config->id.text, folder, keep_payloads ? "" : ", and its payloads",
+                     config->id.text, folder, payloads ? ", and its payloads" : "",
                      config->id.text);
         return status_ok();
     }
@@ -162,15 +162,15 @@ struct status wipe_scheduler(const struct scheduler_config *config, bool yes, bo
     TRY(folders_make(config->data, msg));
     TRY(owner_become(config->data, msg));
     TRY(folders_make(folder, msg));
-    if (!keep_payloads) {
+    if (payloads) {
         TRY(payloads_delete(config->data, folder, msg));
     }
     TRY(replica_wipe(folder, msg));
     TRY(keys_put_aside(config->data, msg));
     (void)printf("Wiped. Start it, then: skep cluster add %s --address %s\n", config->id.text,
                  config->advertise);
-    /* Audit files are evidence, and hold no input or output. */
+    /* Audit files are evidence. The survivor of a recovery may lack some payloads. */
     (void)printf("Its %saudit files are still there. If it does not come back, delete %s.\n",
-                 keep_payloads ? "payloads and " : "", config->data);
+                 payloads ? "" : "payloads and ", config->data);
     return status_ok();
 }

@@ -20,9 +20,9 @@ NODISCARD struct status recover_scheduler(const struct scheduler_config *config,
                                           struct errmsg *msg);
 
 /* Empties the part of its data folder that Raft keeps, of a scheduler that is stopped and no more a
- * member; started again it waits to be added. Deletes its payloads unless `keep_payloads`. On a
+ * member; started again it waits to be added. With `payloads` it deletes those, too. On a
  * new disk the folders are made. Without `yes` it only says so. CONFLICT, IO. */
 NODISCARD struct status wipe_scheduler(const struct scheduler_config *config, bool yes,
-                                       bool keep_payloads, struct errmsg *msg);
+                                       bool payloads, struct errmsg *msg);
 
 #endif

@@ -61,17 +61,17 @@ class Disaster(ClusterCase):
 
         waiting = cluster.skep("spawn", "hello", "--data", "x" * 40000, "--delay", "1h").stdout.decode().strip()
         large = wait_for(lambda: {p for p in payloads() if os.path.getsize(p) >= 40000}, "the input is there", REJOINS_SECONDS)
-        self.assertIn(b"in use by another process", self.scheduler("wipe", name, "--yes").stderr)
+        self.assertIn(b"in use by another process", self.scheduler("wipe", name, "--payloads", "--yes").stderr)
         cluster.kill(name)
         cluster.skep("cluster", "remove", name, "--yes")
-        self.wipe(name, "--keep-payloads")
+        self.wipe(name)
         self.assertLessEqual(large, payloads())
         planted = [f"{data}/{path}" for path in ("payloads/new.7", "payloads/lost+found/other", "audit/evidence.damaged")]
         for path in planted:
             os.makedirs(os.path.dirname(path), exist_ok=True)
             with open(path, "wb"):
                 pass
-        self.wipe(name)
+        self.wipe(name, "--payloads")
         self.assertEqual(payloads(), set())
         self.assertEqual([path for path in planted if os.path.exists(path)], planted[1:])
         for path in planted[1:]:
