@@ -28,7 +28,7 @@ static bool meta_is_own(const struct instance_meta *m)
 static bool received_forget(struct instance *i)
 {
     struct runner_header frames[PACKET_BATCH_MAX];
-    size_t count = packet_batch_last(&i->table->batch, i->id, frames);
+    size_t count = packet_batch_former(&i->table->batch, i->id, frames);
     bool ready = false;
     for (size_t k = 0; k < count; k++) {
         if (frames[k].type == RUNNER_RESULT) {

@@ -13,12 +13,6 @@
 /* One byte more than a packet may have: a longer one is seen as such. */
 enum { SLOT_BYTES = RUNNER_PACKET_BYTES_MAX + 1 };
 
-/* The file. Any content is sound: zeros and rubbish name no instance. */
-struct packet_heads {
-    struct id128 instance;
-    uint8_t head[PACKET_BATCH_MAX][RUNNER_HEADER_BYTES]; /* zeros: no packet */
-};
-
 /* MAP_FAILED and errno on failure. */
 static void *heads_map(const char *path)
 {
@@ -47,6 +41,7 @@ struct status packet_batch_open(struct packet_batch *b, const char *path)
         packet_batch_close(b);
         return status_of(STATUS_NOMEM);
     }
+    b->former = *b->heads;
     return status_ok();
 }
 
@@ -87,12 +82,12 @@ int packet_batch_receive(struct packet_batch *b, int fd, struct id128 instance,
     return n;
 }
 
-size_t packet_batch_last(const struct packet_batch *b, struct id128 instance,
-                         struct runner_header out[PACKET_BATCH_MAX])
+size_t packet_batch_former(const struct packet_batch *b, struct id128 instance,
+                           struct runner_header out[PACKET_BATCH_MAX])
 {
     size_t count = 0;
-    for (size_t i = 0; i < PACKET_BATCH_MAX && id_compare(b->heads->instance, instance) == 0; i++) {
-        struct reader r = reader_of(bytes_of(b->heads->head[i], RUNNER_HEADER_BYTES));
+    for (size_t i = 0; i < PACKET_BATCH_MAX && id_compare(b->former.instance, instance) == 0; i++) {
+        struct reader r = reader_of(bytes_of(b->former.head[i], RUNNER_HEADER_BYTES));
         struct runner_header h;
         if (status_is_ok(runner_header_read(&r, &h, NULL)) && (h.flags & RUNNER_FLAG_MORE) == 0) {
             out[count++] = h;

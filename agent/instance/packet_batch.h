@@ -12,13 +12,17 @@
 
 enum { PACKET_BATCH_MAX = 16 }; /* packets of one receive */
 
-/* Private to this module. */
-struct packet_heads;
+/* Private to this module: the file. Any content is sound: zeros and rubbish name no instance. */
+struct packet_heads {
+    struct id128 instance;
+    uint8_t head[PACKET_BATCH_MAX][RUNNER_HEADER_BYTES]; /* zeros: no packet */
+};
 
 /* All zeros is a valid closed one. */
 struct packet_batch {
     uint8_t *memory;
     struct packet_heads *heads;
+    struct packet_heads former; /* a copy: adopting one instance may receive from it */
 };
 
 struct packet {
@@ -35,9 +39,9 @@ void packet_batch_close(struct packet_batch *b);
 /* Receives what waits in the channel of that instance. Returns a count, or -1 and errno. */
 int packet_batch_receive(struct packet_batch *b, int fd, struct id128 instance,
                          struct packet out[PACKET_BATCH_MAX]);
-/* Returns how many frames of that instance the last receive ended, and their headers. Before this
- * process's first receive, the last one is the former agent's. */
-size_t packet_batch_last(const struct packet_batch *b, struct id128 instance,
-                         struct runner_header out[PACKET_BATCH_MAX]);
+/* Returns how many frames of that instance the former agent's last receive ended, and their
+ * headers. */
+size_t packet_batch_former(const struct packet_batch *b, struct id128 instance,
+                           struct runner_header out[PACKET_BATCH_MAX]);
 
 #endif

@@ -195,14 +195,18 @@ static void the_next_agent_sees_the_frames_that_the_last_receive_ended(void **st
 
     assert_true(status_is_ok(packet_batch_open(&f->batch, f->path)));
     struct runner_header frames[PACKET_BATCH_MAX];
-    assert_int_equal(packet_batch_last(&f->batch, instance, frames), 2);
+    assert_int_equal(packet_batch_former(&f->batch, instance, frames), 2);
     assert_int_equal(frames[0].id, 1);
     assert_int_equal(frames[1].id, 2);
 
     const struct id128 other = {2, 2};
-    assert_int_equal(packet_batch_last(&f->batch, other, frames), 0);
+    assert_int_equal(packet_batch_former(&f->batch, other, frames), 0);
     assert_int_equal(packet_batch_receive(&f->batch, f->channel.fd, other, packets), -1);
-    assert_int_equal(packet_batch_last(&f->batch, other, frames), 0);
+    assert_int_equal(packet_batch_former(&f->batch, instance, frames), 2);
+    packet_batch_close(&f->batch);
+
+    assert_true(status_is_ok(packet_batch_open(&f->batch, f->path)));
+    assert_int_equal(packet_batch_former(&f->batch, other, frames), 0);
 }
 
 static void no_data_of_a_frame_gets_into_the_file(void **state)
