@@ -310,6 +310,9 @@ static int on_invalid_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame
                       h->head.length_bad
                           ? "the request has two Content-Length headers, or one that is no number"
                           : "a header of the request is missing, repeated or forbidden in HTTP/2");
+        if (h->head.refused) {
+            head_forget(s); /* Its end will not be told. */
+        }
     }
     return 0;
 }

@@ -147,8 +147,10 @@ void http_session_tick(struct http_session *s)
     DL_FOREACH(s->exchanges, x) {
         if (!x->whole && (!x->answered || x->discard)) {
             body_judge(x, s->protocol->wants_input(s));
-        } else if (x->sent && s->shared->now_ms - x->written_ms > HTTP_RESET_MS) {
-            http_exchange_abort(x); /* Not at once: curl 7.88 would drop the answer. */
+        } else if (x->sent && s->head_ms < 0 && s->shared->now_ms - x->written_ms > HTTP_RESET_MS) {
+            /* Not at once: curl 7.88 would drop the answer. Not within a head: its end would go
+             * unseen. */
+            http_exchange_abort(x);
         }
         if (x->events && !x->ended && s->shared->now_ms - x->written_ms >= HTTP_SILENCE_MS) {
             http_stream_write(&x->request, bytes_of(":\n\n", 3));

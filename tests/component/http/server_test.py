@@ -335,6 +335,10 @@ class BadRequests(Case):
 class Limits(Case):
     def test_slow_heads_get_408_and_silent_clients_are_closed(self) -> None:
         self.serve(head_ms=2000)
+        leaving = self.h2()
+        held = leaving.begin("GET", "/hold")
+        leaving.begin("GET", "/hello", [("a", "b" * 1000)] * 20 + [("connection", "close")])
+        self.assertIn(b"forbidden in HTTP/2", leaving.farewell()[2])
         two = self.h2()
         two.send(wire.head_frames(1, "GET", "/hello")[:-3])
         large = self.h2()
@@ -348,6 +352,9 @@ class Limits(Case):
         self.assertIn(b"too slowly", two.farewell()[2])
         self.assertIn(b"too slowly", large.farewell()[2])
         self.assertEqual([client.rest() for client in (slow, silent, no_handshake, two)], [b""] * 4)
+        # Its bad head was whole, so that what ran before may end.
+        self.ask("/release")
+        self.assertEqual(leaving.answer(held).status, 200)
 
     def test_idle_connections_end_but_not_those_that_wait(self) -> None:
         self.serve(idle_ms=100)
