@@ -164,8 +164,9 @@ NODISCARD struct status lasting_of(const char *text, uint64_t otherwise_ms, uint
 /* --timeout of a call or an attempt: at most 24 h. text NULL: 0. */
 NODISCARD struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg);
 
-/* --since: a time from now back, as 10m, or a date. text NULL: *out stays. */
-NODISCARD struct status since_parse(const char *text, uint64_t *out, struct errmsg *msg);
+/* An option such as --since: a time from now back, as 10m, or a date. text NULL: *out stays. */
+NODISCARD struct status when_parse(const char *option, const char *text, uint64_t *out,
+                                   struct errmsg *msg);
 /* The CA that backups and audit logs are signed under: --ca FILE, or the context's. The caller
  * frees it with mem_free. */
 NODISCARD struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg);

@@ -4,7 +4,6 @@
 
 #include "common/audit/audit_verify.h"
 #include "common/cleanup.h"
-#include "common/clock.h"
 #include "common/dates.h"
 #include "common/folders.h"
 #include "common/mem.h"
@@ -182,8 +181,8 @@ int verb_audit_list(struct cli *cli)
                                           "code",   "count",        "?detail", NULL};
     struct listing l = {.options = &cli->options, .arena = {.bytes_max = SIZE_MAX / 2}};
     struct errmsg msg = {.text = ""};
-    struct status s =
-        since_parse(cli->options.since == NULL ? "24h" : cli->options.since, &l.since_ms, &msg);
+    struct status s = when_parse("--since", cli->options.since == NULL ? "24h" : cli->options.since,
+                                 &l.since_ms, &msg);
     int code = status_is_ok(s) ? pull(cli, l.since_ms, list_piece, &l) : cli_fail(s, msg.text);
     if (code == CLI_DONE) {
         const struct records all = {.rows = l.rows, .rows_count = l.count};
@@ -321,26 +320,11 @@ static int verify(struct cli *cli, const char *folder, uint64_t until_ms)
     return status_is_ok(s) ? verdict_print(cli, folder, &h.own, &verdict) : cli_fail(s, msg.text);
 }
 
-/* text NULL: *out stays. */
-static struct status until_parse(const char *text, uint64_t *out, struct errmsg *msg)
-{
-    uint64_t ago_ms = 0, now_ms = clock_unix_ms(clock_real());
-    if (text == NULL) {
-        return status_ok();
-    }
-    if (strpbrk(text, "T-") != NULL) {
-        return status_prefix(msg, date_parse(text, out, msg), "--until");
-    }
-    TRY(duration_of("--until", text, 0, &ago_ms, msg));
-    *out = ago_ms < now_ms ? now_ms - ago_ms : 0;
-    return status_ok();
-}
-
 int verb_audit_verify(struct cli *cli)
 {
     uint64_t until_ms = 0;
     struct errmsg msg = {.text = ""};
-    struct status s = until_parse(cli->options.until, &until_ms, &msg);
+    struct status s = when_parse("--until", cli->options.until, &until_ms, &msg);
     return status_is_ok(s) ? verify(cli, cli->args[0], until_ms) : cli_fail(s, msg.text);
 }
 

@@ -200,16 +200,16 @@ static void view_end(struct log_view *l)
     }
 }
 
-struct status since_parse(const char *text, uint64_t *out, struct errmsg *msg)
+struct status when_parse(const char *option, const char *text, uint64_t *out, struct errmsg *msg)
 {
     uint64_t ago_ms = 0, now_ms = clock_unix_ms(clock_real());
     if (text == NULL) {
         return status_ok();
     }
     if (strchr(text, 'T') != NULL || strchr(text, '-') != NULL) {
-        return status_prefix(msg, date_parse(text, out, msg), "--since");
+        return status_prefix(msg, date_parse(text, out, msg), "%s", option);
     }
-    TRY(duration_of("--since", text, 0, &ago_ms, msg));
+    TRY(duration_of(option, text, 0, &ago_ms, msg));
     *out = ago_ms < now_ms ? now_ms - ago_ms : 1;
     return status_ok();
 }
@@ -219,7 +219,7 @@ int verb_logs(struct cli *cli)
     struct log_view l = {
         .cli = cli, .code = CLI_DONE, .terminal = isatty(STDOUT_FILENO) != 0 && !cli->json};
     struct errmsg msg = {.text = ""};
-    struct status s = since_parse(cli->options.since, &l.since_ms, &msg);
+    struct status s = when_parse("--since", cli->options.since, &l.since_ms, &msg);
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
