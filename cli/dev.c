@@ -14,6 +14,7 @@
 #include "cli/dev_process.h"
 #include "cli/dev_web.h"
 
+#include "common/clock.h"
 #include "scheduler/state/access.h"
 
 #include <errno.h>
@@ -75,8 +76,8 @@ static void wait_version(struct client *c)
 {
     const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "cluster", .name = ""}};
     bool waits = true;
-    for (uint64_t until = dev_process_now_ms() + VERSION_MS;
-         waits && dev_process_now_ms() < until;) {
+    for (uint64_t until = clock_now_ms(clock_real()) + VERSION_MS;
+         waits && clock_now_ms(clock_real()) < until;) {
         struct arena a = {0};
         struct message answer;
         struct errmsg ignored = {.text = ""};
@@ -95,9 +96,9 @@ static struct status wait_ready(const struct dev *d, struct cli *cli, struct err
     const struct context *k = NULL;
     struct client *c = NULL;
     TRY(context_find(cli->contexts, d->context, &k, msg));
-    uint64_t until = dev_process_now_ms() + READY_MS;
+    uint64_t until = clock_now_ms(clock_real()) + READY_MS;
     struct status s = status_of(STATUS_TIMEOUT);
-    while (dev_process_now_ms() < until) {
+    while (clock_now_ms(clock_real()) < until) {
         TRY(dev_process_check_all(d, msg));
         TRY(check_signals(msg));
         struct arena a = {0};
@@ -207,11 +208,11 @@ int verb_dev_status(struct cli *cli)
 
 static struct status web_wait(struct dev *d, struct daemon *k, struct errmsg *msg)
 {
-    for (uint64_t until = dev_process_now_ms() + READY_MS; !dev_web_listens(d, k);
+    for (uint64_t until = clock_now_ms(clock_real()) + READY_MS; !dev_web_listens(d, k);
          dev_process_pause()) {
         TRY(dev_process_check_all(d, msg));
         TRY(check_signals(msg));
-        if (dev_process_now_ms() >= until) {
+        if (clock_now_ms(clock_real()) >= until) {
             return status_fail(msg, STATUS_TIMEOUT, "skep-web did not listen within %d s",
                                READY_MS / 1000);
         }

@@ -1,6 +1,7 @@
 #include "cli/dev_process.h"
 
 #include "common/cleanup.h"
+#include "common/clock.h"
 #include "common/process_stat.h"
 
 #include <fcntl.h>
@@ -22,13 +23,6 @@ void dev_process_pause(void)
 {
     const struct timespec t = {.tv_nsec = POLL_MS * 1000000L};
     (void)nanosleep(&t, NULL);
-}
-
-uint64_t dev_process_now_ms(void)
-{
-    struct timespec t;
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
 /* ---- Starting and watching ---- */
@@ -127,8 +121,8 @@ static void process_end(const struct daemon *k, int signal_first)
         return;
     }
     (void)kill(k->pid, signal_first);
-    uint64_t until = dev_process_now_ms() + STOP_MS;
-    while (dev_alive(k) && dev_process_now_ms() < until) {
+    uint64_t until = clock_now_ms(clock_real()) + STOP_MS;
+    while (dev_alive(k) && clock_now_ms(clock_real()) < until) {
         (void)waitpid(k->pid, NULL, WNOHANG);
         dev_process_pause();
     }

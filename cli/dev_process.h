@@ -7,9 +7,8 @@
 
 #include "cli/dev_folder.h"
 
-/* The pause between two looks at the processes, and the monotonic clock of such waits. */
+/* The pause between two looks at the processes. */
 void dev_process_pause(void);
-uint64_t dev_process_now_ms(void);
 
 /* Starts the daemon in a session of its own, writing to its log, and notes its process in k. */
 NODISCARD struct status dev_process_start(const struct dev *d, struct daemon *k,
