@@ -27,6 +27,7 @@ skep_program(skep
     start_wait.c
     survey.c
     syntax.c
+    syntax_rows.c
     verb_access.c
     verb_audit.c
     verb_backup.c

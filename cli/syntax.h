@@ -1,5 +1,5 @@
-/* What the command line is made of: a table of verbs and one of options (cli/main.c). Parsing,
- * help, completion and man pages all come from these.
+/* What the command line is made of: a table of verbs and one of options (cli/syntax_rows.c).
+ * Parsing, help, completion and man pages all come from these.
  *
  * Thread: one. */
 #ifndef CLI_SYNTAX_H
@@ -29,6 +29,8 @@ struct syntax {
     const struct option_row *options;
     size_t options_count;
 };
+
+extern const struct syntax skep_syntax;
 
 enum { VERB_NAME_BYTES = 48 };
 

@@ -80,7 +80,7 @@ def settings(code):
 
 
 def commands(code):
-    """Each command of cli/main.c and its options, without those that are the same everywhere."""
+    """Each command of cli/syntax_rows.c and its options, without those that are the same everywhere."""
     table = re.search(r"\bverbs\[\] = {(.*?)\n};", code, re.S).group(1)
     row = rf'{{"(\w+)",\s*(?:"(\w+)"|NULL),.*?, \d+, \w+,\s*"[^"]*",\s*({STRINGS}),'
     for noun, verb, options in re.findall(row, table, re.S):
@@ -168,7 +168,7 @@ def findings():
                                                       "scheduler/state/settings.c", "common/retention.h"))))
     yield from compare("docs/configuration.md", "web.yaml", config_keys(read("common/config/config_web.c") + both, "web_fields"),
                        keys_of(sections(read("docs/configuration.md"))["web.yaml"]))
-    yield from check_commands(read("docs/cli.md"), read("cli/main.c"))
+    yield from check_commands(read("docs/cli.md"), read("cli/syntax_rows.c"))
     page = read("docs/metrics.md")
     yield from check_metrics(page, "Schedulers", [read(f"scheduler/api/{name}.c") for name in ("server_metrics", "function_metrics", "gathers")])
     yield from check_metrics(page, "Agents", [read("agent/agent_metrics.c"), read("agent/gpu/gpu_metrics.c")])
