@@ -9,6 +9,7 @@ skep_library(agent_instance
     instance_files.c
     instance_folders.c
     instance_gpus.c
+    instance_runner.c
     instance_secrets.c
     instance_standby.c
     instance_start.c

@@ -1,13 +1,11 @@
-/* One instance's live side: the cell's connection, the runner's channel, the process. */
+/* One instance's live side: the cell's connection and its process. */
 #include "agent/instance/instance.h"
 
 #include "agent/cell/common/cgroup.h"
 #include "agent/cell/common/logring.h"
 #include "common/check.h"
-#include "common/clock.h"
 #include "common/log.h"
 
-#include <endian.h>
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
@@ -16,294 +14,6 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-/* ---- What the runner says ---- */
-
-/* Codes that a runner may give; others would make the leader believe something of the agent, as
- * LIMIT, with which an agent refuses what it has not begun. */
-static enum status_code code_of_runner(uint16_t wire)
-{
-    enum status_code code = status_from_wire(wire);
-    switch (code) {
-    case STATUS_OK:
-    case STATUS_INVALID:
-    case STATUS_TIMEOUT:
-    case STATUS_CANCELED:
-    case STATUS_NOMEM:
-    case STATUS_CRASHED:
-    case STATUS_UNSUPPORTED:
-        return code;
-    default:
-        return STATUS_FAILED;
-    }
-}
-
-/* final: another attempt would fail as well. */
-static void result_tell(struct instance *i, uint64_t token, enum status_code code,
-                        const char *message, struct bytes output, bool final)
-{
-    const struct attempt_slot *slot = attempt_file_find(&i->attempts, token);
-    if (slot == NULL) {
-        return;
-    }
-    const struct result r = {
-        .invocation = slot->invocation,
-        .attempt = slot->attempt,
-        .instance = i->id,
-        .code = (uint32_t)code,
-        .message = message,
-        .output = output,
-        .final = final,
-    };
-    attempt_file_remove(&i->attempts, token);
-    i->table->events.result(i->table->events.data, &r);
-}
-
-/* The error text of a runner, cut to fit. */
-static void frame_text(const struct runner_frame *f, char out[RUNNER_ERROR_BYTES_MAX + 1])
-{
-    size_t size = f->data.size < RUNNER_ERROR_BYTES_MAX ? f->data.size : RUNNER_ERROR_BYTES_MAX;
-    if (size > 0) {
-        memcpy(out, f->data.data, size);
-    }
-    out[size] = '\0';
-}
-
-static void result_take(struct instance *i, const struct runner_frame *f)
-{
-    struct snapshots *all = i->table->config.snapshots;
-    /* One that a former agent restored may live where snapshots are turned off. */
-    if (all != NULL && i->meta.restored && !i->served && i->runner_pid > 0) {
-        i->served = true;
-        snapshots_served(all, &i->meta.revision, i->runner_pid,
-                         (instance_now_us() - i->launched_us) / 1000);
-    }
-    enum status_code code = code_of_runner(f->status);
-    if (code == STATUS_OK) {
-        result_tell(i, f->id, code, "", f->data, false);
-        return;
-    }
-    char text[RUNNER_ERROR_BYTES_MAX + 1];
-    frame_text(f, text);
-    result_tell(i, f->id, code, text[0] != '\0' ? text : status_text(code), (struct bytes){0},
-                f->arg == RUNNER_ARG_FINAL);
-}
-
-static bool client_read(struct instance *i);
-
-/* The parts add up to the whole; all but the first begin where the one before ends. */
-static void phases_fill(const struct instance *i, struct instance_made *made)
-{
-    uint64_t fetch_us = i->launched_us - i->begun_us - i->line_us;
-    uint64_t rest_us = made->startup_us - fetch_us - i->line_us;
-    /* What the runner says is exact; a supervisor that is late counts what came after the cell. */
-    uint64_t up_us = i->took_up_us < rest_us ? i->took_up_us : rest_us;
-    uint64_t cell_us = i->cell_us < rest_us - up_us ? i->cell_us : rest_us - up_us;
-    rest_us -= cell_us + up_us;
-    made->phases[made->phases_count++] = (struct start_phase){.name = "fetch", .us = fetch_us};
-    if (i->line_us > 0) {
-        made->phases[made->phases_count++] = (struct start_phase){.name = "turn", .us = i->line_us};
-    }
-    made->phases[made->phases_count++] = (struct start_phase){.name = "cell", .us = cell_us};
-    if (strcmp(i->origin, "cold") == 0) {
-        made->phases[made->phases_count++] = (struct start_phase){.name = "init", .us = rest_us};
-    } else {
-        made->phases[made->phases_count++] = (struct start_phase){.name = "restore", .us = rest_us};
-        made->phases[made->phases_count++] = (struct start_phase){.name = "init", .us = up_us};
-    }
-}
-
-bool instance_quota_set(struct instance *i)
-{
-    struct errmsg msg = {{0}};
-    struct status s =
-        i->meta.cgroup[0] == '\0'
-            ? status_ok()
-            : cgroup_quota_set(&i->table->mounts, i->meta.cgroup, i->meta.cpu_millis, &msg);
-    if (status_is_ok(s) || s.code == STATUS_NOT_FOUND) {
-        return true; /* A cell that has ended says why itself. */
-    }
-    instance_end_soon(i, s.code, msg.text);
-    instance_signal(i, true);
-    return false;
-}
-
-/* version: of the protocol that the runner speaks. */
-static void ready_take(struct instance *i, uint64_t offered, uint64_t version)
-{
-    uint32_t known;
-    uint64_t startup_us;
-    if (attempt_file_ready(&i->attempts, &known, &startup_us) || i->phase != PHASE_RUNNING) {
-        return;
-    }
-    if (!i->own && !instance_quota_set(i)) {
-        return;
-    }
-    struct instance_made made = {
-        .concurrency = i->meta.concurrency,
-        .origin = i->origin,
-        .why = i->origin_why,
-        .start = i->start.spec != NULL ? &i->start : NULL,
-    };
-    if (offered > 0 && offered < made.concurrency) {
-        made.concurrency = (uint32_t)offered;
-    }
-    if (i->begun_us != 0) {
-        made.startup_us = instance_now_us() - i->begun_us;
-        /* What its cell has to say of the start may still wait to be read. */
-        (void)(i->runner_pid == 0 && i->client.open && client_read(i));
-        phases_fill(i, &made);
-    }
-    instance_turn_end(i);
-    attempt_file_set_ready(&i->attempts, made.concurrency, made.startup_us,
-                           version < RUNNER_VERSION ? (uint32_t)version : RUNNER_VERSION);
-    i->table->events.ready(i->table->events.data, i->id, &made);
-}
-
-/* ---- Restored runners ---- */
-
-enum { RESTORE_REQUEST = 1, ENTROPY_BYTES = 48 };
-
-static uint64_t restore_ms_max(const struct instance *i)
-{
-    return instance_restore_ms(i, i->gvisor ? GVISOR_RESTORE_MS_MAX : RESTORE_MS_MAX);
-}
-
-static void on_restore_late(uv_timer_t *timer)
-{
-    char text[80];
-    (void)snprintf(text, sizeof text, "its runner did not take up within %.1f s",
-                   (double)restore_ms_max(timer->data) / 1000);
-    instance_restore_failed(timer->data, text);
-}
-
-/* The first thing that a restored runner hears: all that came from one snapshot would draw the
- * same random numbers otherwise. */
-void instance_take_up(struct instance *i)
-{
-    uint8_t data[ENTROPY_BYTES + ID_STRING_BYTES + GPUS_MAX * GPU_TEXT_BYTES + NAME_BYTES_MAX + 1];
-    char *text = (char *)data + ENTROPY_BYTES;
-    id_format(i->id, INSTANCE_PREFIX, text);
-    for (size_t k = 0; k < i->meta.gpus_count; k++) {
-        text += strlen(text);
-        (void)snprintf(text, GPU_TEXT_BYTES + 1, "%c%s", k == 0 ? ' ' : ',', i->meta.gpus[k]);
-    }
-    text += strlen(text) + 1;
-    int node_size = snprintf(text, NAME_BYTES_MAX + 1, "%s", i->table->config.node);
-    const struct runner_frame frame = {
-        .type = RUNNER_RESTORED,
-        .id = RESTORE_REQUEST,
-        .arg = clock_real()->unix_us(clock_real()),
-        .data = bytes_of(data, (size_t)(text + node_size - (char *)data)),
-    };
-    bool queued;
-    if (uv_random(NULL, NULL, data, ENTROPY_BYTES, 0, NULL) != 0 ||
-        !status_is_ok(runner_channel_send(&i->channel, &frame, &queued))) {
-        instance_restore_failed(i, "its runner cannot be told");
-        return;
-    }
-    (void)uv_timer_start(&i->end_timer, on_restore_late, restore_ms_max(i), 0);
-}
-
-static void restored_take(struct instance *i, const struct runner_frame *f)
-{
-    if (!i->restoring || f->id != RESTORE_REQUEST) {
-        return;
-    }
-    if (status_from_wire(f->status) != STATUS_OK) {
-        char text[RUNNER_ERROR_BYTES_MAX + 1];
-        char why[SNAPSHOT_TEXT_BYTES];
-        frame_text(f, text);
-        instance_secrets_hide(i, text);
-        (void)snprintf(why, sizeof why, "its runner could not take up%s%s",
-                       text[0] != '\0' ? ": " : "", text);
-        instance_restore_failed(i, why);
-        return;
-    }
-    i->restoring = false;
-    instance_secrets_close(i);
-    (void)uv_timer_stop(&i->end_timer);
-    uint64_t took_us = 0;
-    if (f->data.size == sizeof took_us) {
-        memcpy(&took_us, f->data.data, sizeof took_us);
-    }
-    i->took_up_us = le64toh(took_us);
-    ready_take(i, f->arg, f->data.size == sizeof took_us ? 1 : 0);
-}
-
-static void parked_tell(struct instance *i, const char *why)
-{
-    i->parked = false;
-    if (i->park && i->phase == PHASE_RUNNING) {
-        i->table->events.parked(i->table->events.data, i->id, i->runner_pid, why);
-    }
-}
-
-/* A quick runner is ready before its cell has said which process it is. */
-static void parked_take(struct instance *i, const struct runner_frame *f)
-{
-    char why[RUNNER_ERROR_BYTES_MAX + 1];
-    frame_text(f, why);
-    if (status_from_wire(f->status) != STATUS_OK) {
-        if (i->park && i->phase == PHASE_RUNNING) {
-            i->table->events.parked(i->table->events.data, i->id, 0, why);
-        }
-    } else if (i->runner_pid == 0) {
-        i->parked = true;
-    } else {
-        parked_tell(i, why);
-    }
-}
-
-static void on_frame(void *data, const struct runner_frame *frame)
-{
-    if (frame->type == RUNNER_RESULT) {
-        result_take(data, frame);
-    } else if (frame->type == RUNNER_READY) {
-        ready_take(data, frame->arg, frame->id);
-    } else if (frame->type == RUNNER_RESTORED) {
-        restored_take(data, frame);
-    } else if (frame->type == RUNNER_PARK) {
-        parked_take(data, frame);
-    } else if (frame->type == RUNNER_WARM) {
-        instance_gpus_warm(data);
-    }
-}
-
-static void on_cut(void *data, uint8_t type, uint64_t id)
-{
-    if (type == RUNNER_RESULT) {
-        result_tell(data, id, STATUS_UNKNOWN, "the result was lost when the agent restarted",
-                    (struct bytes){0}, false);
-    }
-}
-
-static void on_sent(void *data, uint8_t type, uint64_t id)
-{
-    struct instance *i = data;
-    struct attempt_slot *slot = type == RUNNER_INVOKE ? attempt_file_find(&i->attempts, id) : NULL;
-    if (slot != NULL) {
-        slot->sent = 1;
-    }
-}
-
-static void on_end_timer(uv_timer_t *timer)
-{
-    instance_signal(timer->data, true);
-}
-
-/* The runner has closed its end: it exits, which the cell will report, or it is of no use any
- * more. */
-static void on_channel_end(void *data)
-{
-    struct instance *i = data;
-    if (i->timer_open && !i->closing && !i->process_gone && !i->kill_sent) {
-        /* One that was asked to end has its function's time to tidy up. */
-        uint64_t grace_ms =
-            i->end_asked ? i->meta.stop_grace_ms + STOP_MARGIN_MS : CHANNEL_END_GRACE_MS;
-        (void)uv_timer_start(&i->end_timer, on_end_timer, grace_ms, 0);
-    }
-}
 
 /* ---- What the cell says ---- */
 
@@ -396,16 +106,6 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
     instance_end_soon(i, orderly ? STATUS_OK : STATUS_CRASHED, text);
 }
 
-static struct status channel_open(struct instance *i, int fd, struct errmsg *msg)
-{
-    const struct runner_channel_events events = {i, on_frame, on_cut, on_sent, on_channel_end};
-    TRY(runner_channel_open(&i->channel, i->table->config.loop, fd, i->id, &i->table->batch,
-                            &events, msg));
-    i->channel_open = true;
-    i->handles++;
-    return status_ok();
-}
-
 static void on_handle_closed(uv_handle_t *handle)
 {
     struct instance *i = handle->data;
@@ -430,22 +130,18 @@ static void hello_take(struct instance *i, int fd)
         return;
     }
     struct errmsg msg = {{0}};
-    if (!status_is_ok(channel_open(i, fd, &msg))) {
+    if (!status_is_ok(instance_channel_open(i, fd, &msg))) {
         (void)close(fd);
         LOG_WARN("cannot use the runner's channel", LOG_STR("why", msg.text));
         instance_signal(i, true);
     } else if (i->standby) {
-        const struct runner_frame warm = {.type = RUNNER_WARM, .id = RESTORE_REQUEST};
-        bool queued;
-        /* it works without */
-        (void)!status_is_ok(runner_channel_send(&i->channel, &warm, &queued));
+        instance_warm_ask(i);
     } else if (i->restoring && !instance_gpus_wait(i)) {
         instance_take_up(i);
     }
 }
 
-/* All that the cell has to say now. False once the connection has ended. */
-static bool client_read(struct instance *i)
+bool instance_cell_read(struct instance *i)
 {
     for (;;) {
         struct cell_message m;
@@ -471,7 +167,7 @@ static bool client_read(struct instance *i)
                                                     : instance_now_us() - i->launched_us;
                 instance_gpus_resume(i);
                 if (i->parked) {
-                    parked_tell(i, "");
+                    instance_parked_tell(i, "");
                 }
             } else if (m.event.kind == CELL_EVENT_EXITED) {
                 i->exit = m.event;
@@ -490,12 +186,17 @@ static void on_client(uv_poll_t *poll, int status, int events)
     struct instance *i = poll->data;
     (void)status;
     (void)events;
-    if (i->client.open && !client_read(i)) {
+    if (i->client.open && !instance_cell_read(i)) {
         client_stop(i);
     }
 }
 
 /* ---- The process ---- */
+
+void instance_on_end_timer(uv_timer_t *timer)
+{
+    instance_signal(timer->data, true);
+}
 
 bool instance_cgroup_sweep(const char *cgroup, int ms_max)
 {
@@ -540,7 +241,7 @@ static void on_process(uv_poll_t *poll, int status, int events)
     (void)events;
     (void)uv_poll_stop(poll);
     if (i->client.open) {
-        (void)client_read(i);
+        (void)instance_cell_read(i);
     }
     if (i->process.pid != 0) {
         siginfo_t info;
@@ -703,8 +404,8 @@ void instance_signal(struct instance *i, bool kill)
         i->end_asked = true;
         /* So that it ends once it has tidied up. */
         (void)!status_is_ok(runner_channel_send(&i->channel, &stop, &queued));
-        (void)uv_timer_start(&i->end_timer, on_end_timer, i->meta.stop_grace_ms + STOP_MARGIN_MS,
-                             0);
+        (void)uv_timer_start(&i->end_timer, instance_on_end_timer,
+                             i->meta.stop_grace_ms + STOP_MARGIN_MS, 0);
         if (!i->client.open || !status_is_ok(cell_client_send(&i->client, CELL_STOP, NULL))) {
             (void)syscall(SYS_pidfd_send_signal, i->pidfd, SIGTERM, NULL, 0);
         }
@@ -717,7 +418,7 @@ void instance_signal(struct instance *i, bool kill)
     bool again = i->kill_sent;
     i->kill_sent = i->kill_sent || kill;
     if (kill && !again && i->timer_open && !i->closing) {
-        (void)uv_timer_start(&i->end_timer, on_end_timer, KILL_GRACE_MS, 0);
+        (void)uv_timer_start(&i->end_timer, instance_on_end_timer, KILL_GRACE_MS, 0);
     }
     if (!again && i->client.open &&
         status_is_ok(cell_client_send(&i->client, kill ? CELL_KILL : CELL_STOP, NULL))) {

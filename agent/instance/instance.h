@@ -155,15 +155,26 @@ bool instance_cgroup_sweep(const char *cgroup, int ms_max);
  * Its timer must be open. */
 void instance_group_end(struct instance *i);
 void instance_timer_open(struct instance *i);
-/* Limits the processor time of an instance that is ready: its start had all that was left. False
- * when that fails, and the instance is ended. */
-bool instance_quota_set(struct instance *i);
+/* For end_timer: the instance's time is over, and it is killed. */
+void instance_on_end_timer(uv_timer_t *timer);
+/* Takes all that the cell has to say now. False once the connection has ended. */
+bool instance_cell_read(struct instance *i);
 /* Closes descriptors and handles; the instance is freed when the last is closed. */
 void instance_let_go(struct instance *i);
 /* Clears the state and the files of a cell that is gone, so that another cell can start in the same
  * folder. All handles are closed. */
 void instance_reset(struct instance *i);
 
+/* ---- instance_runner.c ---- */
+/* Takes fd, the runner's channel, on success. IO. */
+NODISCARD struct status instance_channel_open(struct instance *i, int fd, struct errmsg *msg);
+/* Limits the processor time of an instance that is ready: its start had all that was left. False
+ * when that fails, and the instance is ended. */
+bool instance_quota_set(struct instance *i);
+/* Tells the owner that the runner, whose process is known, waits for its snapshot. */
+void instance_parked_tell(struct instance *i, const char *why);
+/* Has a restored runner that waits to be used touch its memory. */
+void instance_warm_ask(struct instance *i);
 /* Tells a restored runner its instance's id; the runner's answer makes the instance ready. */
 void instance_take_up(struct instance *i);
 
