@@ -4,6 +4,7 @@
 #include "common/config/config.h"
 #include "common/folders.h"
 #include "common/seal/payload_seal.h"
+#include "common/store/payload_store.h"
 #include "scheduler/api/server.h"
 #include "scheduler/replica/folder.h"
 #include "scheduler/replica/replica.h"
@@ -11,7 +12,6 @@
 #include <errno.h>
 #include <grp.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -75,65 +75,6 @@ static struct status keys_put_aside(const char *data, struct errmsg *msg)
     return status_ok();
 }
 
-static struct status delete_failed(const char *path, struct errmsg *msg)
-{
-    int error = errno;
-    return status_fail(msg, status_from_errno(error), "delete %s: %s", path, strerror(error));
-}
-
-typedef struct status (*delete_fn)(const char *path, const char *name, struct errmsg *msg);
-
-/* Calls fn for each entry, and makes the deletions last. A folder that is not there is fine. */
-static struct status each_delete(const char *folder, delete_fn fn, struct errmsg *msg)
-{
-    DIR *dir = opendir(folder);
-    if (dir == NULL) {
-        return errno == ENOENT ? status_ok() : delete_failed(folder, msg);
-    }
-    struct status s = status_ok();
-    while (status_is_ok(s)) {
-        char path[PATH_MAX];
-        errno = 0;
-        const struct dirent *e = readdir(dir);
-        if (e == NULL) {
-            s = errno == 0 && fsync(dirfd(dir)) == 0 ? s : delete_failed(folder, msg);
-            break;
-        }
-        if (snprintf(path, sizeof path, "%s/%s", folder, e->d_name) >= PATH_MAX) {
-            s = status_fail(msg, STATUS_LIMIT, "%.80s...: the path is too long", folder);
-        } else if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0) {
-            s = fn(path, e->d_name, msg);
-        }
-    }
-    (void)closedir(dir);
-    return s;
-}
-
-/* A payload's key is overwritten first, as when its time is over. */
-static struct status file_delete(const char *path, const char *name, struct errmsg *msg)
-{
-    const char *suffix = strrchr(name, '.');
-    if (suffix != NULL && strcmp(suffix, ".key") == 0) {
-        return payload_key_shred(path, msg);
-    }
-    return unlink(path) == 0 ? status_ok() : delete_failed(path, msg);
-}
-
-/* Takes only what the store makes (common/store/payload_store.h): its folder may be a disk of its
- * own, with a lost+found. */
-static struct status entry_delete(const char *path, const char *name, struct errmsg *msg)
-{
-    if (strncmp(name, "new.", strlen("new.")) == 0) {
-        return file_delete(path, name, msg);
-    }
-    struct stat st;
-    bool fan = strlen(name) == 2 && strspn(name, "0123456789abcdef") == 2;
-    if (fan && lstat(path, &st) != 0) {
-        return delete_failed(path, msg);
-    }
-    return fan && S_ISDIR(st.st_mode) ? each_delete(path, file_delete, msg) : status_ok();
-}
-
 /* Nothing else would delete the payloads if the scheduler never came back. The lock of Raft's
  * folder shows that it does not run. */
 static struct status payloads_delete(const char *data, const char *raft, struct errmsg *msg)
@@ -142,7 +83,13 @@ static struct status payloads_delete(const char *data, const char *raft, struct 
     AUTO_CLOSE int lock = -1;
     TRY(folder_lock(raft, &lock, msg));
     (void)snprintf(folder, sizeof folder, "%s/payloads", data);
-    return each_delete(folder, entry_delete, msg);
+    const struct payload_store_config config = {.folder = folder,
+                                                .sealing = {.shred = payload_key_shred}};
+    struct payload_store *store = NULL;
+    TRY(payload_store_open(&store, &config, msg));
+    struct status s = payload_store_clear(store, msg);
+    payload_store_close(store);
+    return s;
 }
 
 struct status wipe_scheduler(const struct scheduler_config *config, bool yes, bool payloads,

@@ -179,6 +179,26 @@ struct status payload_store_each(struct payload_store *s,
     return walk_all(&w, msg);
 }
 
+/* ---- Clearing ---- */
+
+static void clear_file(struct walk *w, const char *name, const struct file_id *id,
+                       const struct stat *st)
+{
+    char path[NAME_BYTES];
+    (void)id;
+    (void)st;
+    path_of(w, name, path);
+    w->status = payload_remove(w->store, path, w->msg);
+    w->stopped = !status_is_ok(w->status);
+}
+
+struct status payload_store_clear(struct payload_store *s, struct errmsg *msg)
+{
+    struct walk w = {.store = s, .file = clear_file, .msg = msg};
+    TRY(walk_all(&w, msg));
+    return payload_store_sync(s, msg);
+}
+
 /* ---- Renaming ---- */
 
 /* The key lies under both names until the payload has the new one: whatever a crash leaves, the

@@ -99,6 +99,9 @@ NODISCARD struct status payload_store_get(struct payload_store *s, const struct 
  * until payload_store_sync. IO. */
 NODISCARD struct status payload_store_delete(struct payload_store *s, const struct digest *digest,
                                              struct errmsg *msg);
+/* Deletes every payload for good, also those whose names no key here can read. Nothing else may use
+ * the store meanwhile. IO: some are left, call it again. */
+NODISCARD struct status payload_store_clear(struct payload_store *s, struct errmsg *msg);
 /* From now on payloads are stored under names that need the key; nothing where files are not
  * sealed. */
 void payload_store_key_names(struct payload_store *s);

@@ -582,6 +582,25 @@ static void files_of_another_cluster_go(void **state)
     assert_int_equal(payload_store_stats(f->store).bytes, 0);
 }
 
+static void clearing_needs_no_key_and_goes_on_after_a_failure(void **state)
+{
+    struct fixture *f = fixture_of(state);
+    seal_on(f);
+    assert_int_equal(put(f, "plain name"), STATUS_OK);
+    names_on(f, 7);
+    payload_store_key_names(f->store);
+    assert_int_equal(put(f, "keyed name"), STATUS_OK);
+    f->config.sealing = (struct payload_sealing){.shred = toy_shred};
+    store_reopen(f);
+    fault_set(f, PAYLOAD_STEP_UNLINK, 1, EIO);
+    assert_int_equal(payload_store_clear(f->store, NULL).code, STATUS_IO);
+    assert_int_equal(payload_store_stats(f->store).count, 2);
+    assert_true(status_is_ok(payload_store_clear(f->store, NULL)));
+    assert_false(has_file(f, "plain name", ".key"));
+    store_reopen(f);
+    assert_int_equal(payload_store_stats(f->store).count, 0);
+}
+
 static void deleting_removes_payload_and_key(void **state)
 {
     struct fixture *f = fixture_of(state);
@@ -692,6 +711,7 @@ int main(void)
         TEST(one_that_cannot_be_renamed_does_not_stop_the_others),
         TEST(a_crash_while_renaming_loses_nothing),
         TEST(files_of_another_cluster_go),
+        TEST(clearing_needs_no_key_and_goes_on_after_a_failure),
         TEST(deleting_removes_payload_and_key),
         TEST(foreign_names_are_left_alone),
         TEST(an_emptied_folder_takes_payloads_again),
