@@ -232,6 +232,22 @@ static void frames_arrive_without_the_file(void **state)
     assert_int_equal(f->last.id, 7);
 }
 
+static void a_batch_opens_without_room_on_disk_but_not_without_memory(void **state)
+{
+    struct fixture *f = *state;
+    packet_batch_close(&f->batch);
+    mem_fault(0, 1);
+    assert_int_equal(packet_batch_open(&f->batch, f->path).code, STATUS_NOMEM);
+    assert_int_equal(mem_fault_clear(), 1);
+    assert_null(f->batch.heads);
+    /* A pipe opens, and no room can be reserved in it. */
+    assert_int_equal(mkfifo(folder_path(&f->folder, "pipe", f->path), 0600), 0);
+    assert_true(status_is_ok(packet_batch_open(&f->batch, f->path)));
+    packet(f, RUNNER_FLAG_FIRST, 7, "one");
+    UNTIL(f, f->frames == 1);
+    assert_int_equal(f->last.id, 7);
+}
+
 static void garbage_is_passed_over(void **state)
 {
     struct fixture *f = *state;
@@ -534,6 +550,7 @@ int main(void)
         T(the_next_agent_sees_the_frames_that_the_last_receive_ended),
         T(no_data_of_a_frame_gets_into_the_file),
         T(frames_arrive_without_the_file),
+        T(a_batch_opens_without_room_on_disk_but_not_without_memory),
         T(garbage_is_passed_over),
         T(a_small_frame_goes_at_once),
         T(what_does_not_fit_waits_and_arrives_in_order),
