@@ -185,7 +185,7 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
         .term_heard = dispatch_term_heard(a),
         .cpu_millis = a->config->cpu_millis,
         .memory_bytes = a->config->memory_bytes < most_bytes ? a->config->memory_bytes : most_bytes,
-        .canary = a->paths->canary != NULL,
+        .probe = a->paths->probe != NULL,
         .labels = a->labels,
         .labels_count = a->config->labels_count,
         .walls_not_needed = a->config->walls_not_needed,
@@ -312,7 +312,7 @@ static struct status open_instances(struct agent *a, struct errmsg *msg)
         .runners = a->paths->runners,
         .root = a->config->cells_root,
         .etc = a->config->cells_etc,
-        .pool = a->config->cells_pool,
+        .prewarm = a->config->cells_prewarmed,
         .processors = uv_available_parallelism(),
         .turn = dispatch_turn,
         .turn_data = a,
@@ -505,12 +505,12 @@ static bool has_gvisor(void *data)
 
 static struct status open_isolation(struct agent *a, struct errmsg *msg)
 {
-    if (a->paths->canary == NULL) {
-        LOG_WARN("no canary: this node's isolation is not checked");
+    if (a->paths->probe == NULL) {
+        LOG_WARN("no probe: this node's isolation is not checked");
         return status_ok();
     }
     const struct isolation_round_env env = {a, dispatch_send, memory_left, has_egress, has_gvisor};
-    return isolation_round_open(&a->isolation, a->loop, a->instances, a->paths->canary,
+    return isolation_round_open(&a->isolation, a->loop, a->instances, a->paths->probe,
                                 a->config->data, &env, msg);
 }
 

@@ -23,7 +23,7 @@ struct agent_paths {
     const char *checkpoint; /* skep-checkpoint; NULL: not installed, and no snapshots */
     /* skep-gpu; NULL: not installed, and no snapshots of functions with GPUs */
     const char *gpu;
-    const char *canary; /* skep-canary; NULL: not installed, and no isolation checks */
+    const char *probe; /* skep-canary; NULL: not installed, and no isolation checks */
 };
 
 struct agent;

@@ -42,7 +42,7 @@ struct agent {
     struct image_store *images;
     struct errmsg no_images; /* why there can be none */
     struct instance_table *instances;
-    struct isolation_round *isolation; /* NULL: there is no canary */
+    struct isolation_round *isolation; /* NULL: there is no probe */
     uint64_t isolation_due;      /* a new leader, which does not know its last round; 0: none */
     uint64_t secrets_peer;       /* the leader that sent the last secrets_update; 0: none */
     struct snapshots *snapshots; /* NULL: none are made or used, and there is no maker */

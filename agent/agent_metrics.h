@@ -6,7 +6,7 @@
 
 #include "agent/core/agent_core.h"
 #include "agent/egress/egress.h"
-#include "agent/instance/cell_pool.h"
+#include "agent/instance/prewarm.h"
 #include "agent/machine.h"
 #include "agent/snapshot/snapshots.h"
 #include "common/metrics.h"
@@ -22,7 +22,7 @@ struct agent_counts {
     uint64_t lease;                    /* 1 while held */
     uint64_t cpu_millis, memory_bytes; /* capacity */
     struct egress_stats egress;
-    struct cell_pool_counts pool;
+    struct prewarm_counts prewarm;
     struct snapshots_stats snapshots;
     uint64_t standbys;
 };

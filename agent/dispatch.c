@@ -249,7 +249,7 @@ static void metrics_answer(struct agent *a, uint64_t peer, const struct message 
         .memory_bytes = a->config->memory_bytes,
         .egress = egress_stats(a->egress),
     };
-    instance_table_pool(a->instances, &counts.pool);
+    instance_table_prewarmed(a->instances, &counts.prewarm);
     counts.standbys = instance_table_standbys(a->instances, NULL);
     if (a->snapshots != NULL) {
         counts.snapshots = snapshots_stats(a->snapshots);

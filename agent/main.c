@@ -134,12 +134,12 @@ static struct status find_beside(const char *given, const char *const *places, s
 }
 
 /* "": there is none. One that the configuration names must be there. */
-static struct status canary_find(const struct agent_config *config, char out[PATH_BYTES_MAX],
-                                 struct errmsg *msg)
+static struct status probe_find(const struct agent_config *config, char out[PATH_BYTES_MAX],
+                                struct errmsg *msg)
 {
     static const char *const places[] = {"../lib/skep/canary/skep-canary", "../canary/skep-canary"};
-    struct status s = find_beside(config->cells_canary, places, 2, out, msg);
-    if (!status_is_ok(s) && config->cells_canary == NULL) {
+    struct status s = find_beside(config->cells_probe, places, 2, out, msg);
+    if (!status_is_ok(s) && config->cells_probe == NULL) {
         out[0] = '\0';
         return status_ok();
     }
@@ -153,7 +153,7 @@ struct places {
     char runners[PATH_BYTES_MAX];
     char checkpoint[PATH_BYTES_MAX];
     char gpu[PATH_BYTES_MAX];
-    char canary[PATH_BYTES_MAX];
+    char probe[PATH_BYTES_MAX];
 };
 
 /* NULL: a node without it. */
@@ -172,14 +172,14 @@ static struct status paths_find(const struct options *o, const struct agent_conf
     static const char *const folders[] = {"../lib/skep/runners", "../runners"};
     TRY(find_beside(o->cell, cells, 2, p->cell, msg));
     TRY(find_beside(o->runners, folders, 2, p->runners, msg));
-    TRY(canary_find(config, p->canary, msg));
+    TRY(probe_find(config, p->probe, msg));
     *out = (struct agent_paths){
         .cell = p->cell,
         .gvisor = find_optional(gvisors, p->gvisor),
         .runners = p->runners,
         .checkpoint = find_optional(checkpoints, p->checkpoint),
         .gpu = find_optional(gpus, p->gpu),
-        .canary = p->canary[0] != '\0' ? p->canary : NULL,
+        .probe = p->probe[0] != '\0' ? p->probe : NULL,
     };
     return status_ok();
 }

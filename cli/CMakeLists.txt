@@ -1,59 +1,59 @@
 skep_program(skep
   SOURCES
-    api_token.c
-    backup_file.c
-    client.c
-    client_load.c
+    client/client.c
+    client/client_load.c
+    client/fanout.c
+    client/health.c
+    commands/verb_access.c
+    commands/verb_audit.c
+    commands/verb_backup.c
+    commands/verb_bench.c
+    commands/verb_ca.c
+    commands/verb_call.c
+    commands/verb_cluster.c
+    commands/verb_dashboard.c
+    commands/verb_dead.c
+    commands/verb_deploy.c
+    commands/verb_drain.c
+    commands/verb_image.c
+    commands/verb_isolation.c
+    commands/verb_key.c
+    commands/verb_logs.c
+    commands/verb_recover.c
+    commands/verb_restore.c
+    commands/verb_result.c
+    commands/verb_retention.c
+    commands/verb_run.c
+    commands/verb_secret.c
+    commands/verb_snapshot.c
+    commands/verb_spawn.c
+    commands/verb_token.c
+    commands/verbs.c
+    common/api_token.c
+    common/backup_file.c
+    common/lines.c
+    common/numbers.c
+    common/output.c
+    common/printed.c
+    common/progress.c
+    common/renewal.c
+    common/session.c
+    common/standard_output.c
+    common/start_wait.c
+    common/web_file.c
     completion.c
-    dev.c
-    dev_config.c
-    dev_context.c
-    dev_folder.c
-    dev_process.c
-    dev_users.c
-    dev_walls.c
-    dev_web.c
-    health.c
-    lines.c
+    dev/dev.c
+    dev/dev_config.c
+    dev/dev_context.c
+    dev/dev_folder.c
+    dev/dev_process.c
+    dev/dev_users.c
+    dev/dev_walls.c
+    dev/dev_web.c
     main.c
     manual.c
-    numbers.c
-    output.c
-    printed.c
-    progress.c
-    renewal.c
-    session.c
-    standard_output.c
-    start_wait.c
-    survey.c
     syntax.c
     syntax_rows.c
-    verb_access.c
-    verb_audit.c
-    verb_backup.c
-    verb_bench.c
-    verb_ca.c
-    verb_call.c
-    verb_cluster.c
-    verb_dashboard.c
-    verb_dead.c
-    verb_deploy.c
-    verb_drain.c
-    verb_image.c
-    verb_isolation.c
-    verb_key.c
-    verb_logs.c
-    verb_recover.c
-    verb_restore.c
-    verb_result.c
-    verb_retention.c
-    verb_run.c
-    verb_secret.c
-    verb_snapshot.c
-    verb_spawn.c
-    verb_token.c
-    verbs.c
-    web_file.c
   LINK skep_image skep_audit skep_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     PkgConfig::jansson)
 

@@ -1,9 +1,9 @@
 /* skep: finds the verb in a table, parses the options that the verb's row allows, and runs it. The
  * tables are in cli/syntax_rows.c. */
-#include "cli/cli.h"
-#include "cli/numbers.h"
-#include "cli/renewal.h"
-#include "cli/standard_output.h"
+#include "cli/common/cli.h"
+#include "cli/common/numbers.h"
+#include "cli/common/renewal.h"
+#include "cli/common/standard_output.h"
 #include "cli/syntax.h"
 
 #include "common/check.h"

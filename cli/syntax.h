@@ -5,7 +5,7 @@
 #ifndef CLI_SYNTAX_H
 #define CLI_SYNTAX_H
 
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 
 /* kind: s text, i number (a row of numbers.c), f flag. offset: in struct options. */
 struct option_row {

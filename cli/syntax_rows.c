@@ -1,6 +1,6 @@
 /* The verbs and options of skep. What the tables mean stands in cli/syntax.h. */
+#include "cli/commands/verb_secret.h"
 #include "cli/syntax.h"
-#include "cli/verb_secret.h"
 
 #include <stddef.h>
 

@@ -101,7 +101,7 @@ struct status image_spec_copy(struct arena *a, const struct image_spec *from,
     return status_ok();
 }
 
-/* ---- What agents say of GPUs, of canaries and of snapshots ---- */
+/* ---- What agents say of GPUs, of probes and of snapshots ---- */
 
 /* Texts of an agent end on people's terminals. size: without the NUL. */
 static void clean_text(char *out, const char *text, size_t size)

@@ -97,7 +97,7 @@ enum access_mode { ACCESS_UNSET = 0, ACCESS_OFF = 1, ACCESS_REPORT = 2, ACCESS_E
 /* Modes of a node, in command_node_set.mode. */
 enum node_mode { NODE_MODE_NORMAL = 0, NODE_MODE_CORDONED = 1, NODE_MODE_DRAINING = 2 };
 
-/* What a check of a canary found, in isolation_result.verdict. HELD: the wall stood; BREACHED: what
+/* What a check of a probe found, in isolation_result.verdict. HELD: the wall stood; BREACHED: what
  * must not be reached was; NOT_APPLICABLE: there is nothing to try on this machine; NOT_RUN: it did
  * not come to an answer. */
 enum isolation_verdict {
@@ -214,7 +214,7 @@ NODISCARD struct status snapshot_inventory_copy(struct arena *a,
                                                 const struct snapshot_inventory *from,
                                                 struct snapshot_inventory *out);
 
-/* The same of a canary's results: at most ISOLATION_RESULTS_MAX of them go to *out, which is in the
+/* The same of a probe's results: at most ISOLATION_RESULTS_MAX of them go to *out, which is in the
  * arena; *count says how many. NOMEM; nothing is changed then. */
 NODISCARD struct status isolation_results_copy(struct arena *a, const struct isolation_report *from,
                                                struct isolation_result **out, size_t *count);

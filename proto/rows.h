@@ -161,7 +161,7 @@
 #define FIELDS_snapshot_inventory(F, L, M)                                                         \
     F(U64, cached_bytes) F(U64, stored_bytes) L(snapshot_report, snapshots)
 
-/* What one check of a canary found (docs/isolation.md). verdict: enum isolation_verdict. */
+/* What one check of a probe found (docs/isolation.md). verdict: enum isolation_verdict. */
 #define FIELDS_isolation_result(F, L, M) F(STR, check) F(U32, verdict) F(STR, detail)
 
 /* One line of a function's schedules: cron (five fields) or @every; catch_up: how many missed times
@@ -328,7 +328,7 @@
 /* Answers a secrets_update. outdated: the instance cannot have one of the values while it runs. */
 #define FIELDS_secrets_held(F, L, M) F(ID, instance) F(U64, index) F(BOOL, outdated)
 
-/* What came of it. code: OK when the canary answered, else why it did not, with message; results
+/* What came of it. code: OK when the probe answered, else why it did not, with message; results
  * are empty then. time_ms 0: of the round that this leader has asked for; else of the last one that
  * another asked for, and when it ended. */
 #define FIELDS_isolation_report(F, L, M)                                                           \
@@ -338,7 +338,7 @@
 /* gpu and snapshots, in both: none when nothing is new, else one. walls_not_needed: names of
  * common/wall.h, all others stand; walls_said: false of agents of before, who do not say.
  * egress: can give instances a network. gvisor, in both: the platform that runsc works on, or
- * empty, and then gvisor_why; both empty: an agent of before gVisor. canary: the agent takes
+ * empty, and then gvisor_why; both empty: an agent of before gVisor. probe: the agent takes
  * isolation_check. no_images: why the node cannot mount images; empty when it can, and of agents of
  * before, who do not say. address: where other agents get memory snapshots from this one; empty:
  * nowhere. */
@@ -355,7 +355,7 @@
     F(BOOL, egress)                                                                                \
     F(STR, gvisor)                                                                                 \
     F(STR, gvisor_why)                                                                             \
-    F(BOOL, canary)                                                                                \
+    F(BOOL, probe)                                                                                 \
     L(snapshot_inventory, snapshots)                                                               \
     F(STR, no_images)                                                                              \
     F(STR, address)                                                                                \

@@ -4,9 +4,9 @@ add_subdirectory(core)
 add_subdirectory(payloads)
 add_subdirectory(replica)
 add_subdirectory(backup)
-add_subdirectory(api)
+add_subdirectory(server)
 add_subdirectory(web)
 
 skep_program(skep-scheduler
   SOURCES join_scheduler.c main.c recover_scheduler.c
-  LINK scheduler_api scheduler_replica skep_join skep_seal skep_config skep_common PkgConfig::popt PkgConfig::libuv PkgConfig::openssl)
+  LINK scheduler_server scheduler_replica skep_join skep_seal skep_config skep_common PkgConfig::popt PkgConfig::libuv PkgConfig::openssl)

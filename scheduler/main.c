@@ -4,9 +4,9 @@
 #include "common/config/config.h"
 #include "common/descriptors.h"
 #include "common/log.h"
-#include "scheduler/api/server.h"
 #include "scheduler/join_scheduler.h"
 #include "scheduler/recover_scheduler.h"
+#include "scheduler/server/server.h"
 
 #include <openssl/crypto.h>
 #include <popt.h>

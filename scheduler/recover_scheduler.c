@@ -5,9 +5,9 @@
 #include "common/folders.h"
 #include "common/seal/payload_seal.h"
 #include "common/store/payload_store.h"
-#include "scheduler/api/server.h"
 #include "scheduler/replica/folder.h"
 #include "scheduler/replica/replica.h"
+#include "scheduler/server/server.h"
 
 #include <errno.h>
 #include <grp.h>

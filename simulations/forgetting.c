@@ -49,7 +49,7 @@ static struct absence unpacked(uint64_t arg)
     return (struct absence){(uint32_t)(arg >> 16), (uint8_t)(arg >> 8), (uint8_t)arg};
 }
 
-/* ---- What scheduler/api does ---- */
+/* ---- What scheduler/server does ---- */
 
 static void on_done(void *data, struct status s, const char *message, uint64_t index)
 {

@@ -1,4 +1,4 @@
-/* Scheduler processes: a real core over a real replica, bridged as scheduler/api does it, with
+/* Scheduler processes: a real core over a real replica, bridged as scheduler/server does it, with
  * every message and command encoded and decoded. A crash destroys the objects; what is on the
  * simulated disk brings them back.
  *

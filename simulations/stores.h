@@ -1,5 +1,5 @@
 /* The payloads of a scheduler that stay outside the log: the real scheduler/payloads over
- * payload_disk.h, wired to the core, the replica and the network as scheduler/api does it.
+ * payload_disk.h, wired to the core, the replica and the network as scheduler/server does it.
  *
  * Thread: one. */
 #ifndef SIMULATIONS_STORES_H

@@ -5,8 +5,8 @@
  *     DATA/code/REVISION/   unpacked; complete when it is there
  *
  * A fetch: missing chunks are asked for, a few at a time -> each is checked and stored ->
- * unpacked on a thread of libuv's pool -> all who wait are told. The first failure ends it and
- * all are told that. Chunks that another fetch has driven out of the full store are asked for
+ * unpacked on a thread of libuv's thread pool -> all who wait are told. The first failure ends it
+ * and all are told that. Chunks that another fetch has driven out of the full store are asked for
  * again.
  *
  * Thread: the loop's; callbacks come from the loop. */
@@ -49,8 +49,8 @@ struct code_store_wait {
 NODISCARD struct status code_store_open(struct code_store **out, uv_loop_t *loop, const char *data,
                                         uint64_t chunk_bytes_max, const struct code_store_env *env,
                                         struct errmsg *msg);
-/* Calls no more `done`. The memory is freed once the work on the pool has ended: run the loop until
- * it is empty. NULL is fine. */
+/* Calls no more `done`. The memory is freed once the work on the thread pool has ended: run the
+ * loop until it is empty. NULL is fine. */
 void code_store_close(struct code_store *c);
 
 /* Writes the path of the revision's folder. */

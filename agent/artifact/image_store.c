@@ -143,7 +143,7 @@ static void free_all(struct image_store *s)
     mem_free(s);
 }
 
-/* ---- On the pool's threads ---- */
+/* ---- On the thread pool's threads ---- */
 
 static void on_work(uv_work_t *work)
 {
@@ -486,7 +486,7 @@ static void on_work_done(uv_work_t *work, int status)
 /* ---- Room ---- */
 
 /* Removes files that nothing uses, the longest unused first, until so much fits. */
-static bool room_make(struct image_store *s, uint64_t need)
+static bool preemption_make(struct image_store *s, uint64_t need)
 {
     uint64_t bytes = image_store_stats(s).bytes;
     struct image *i;
@@ -516,7 +516,7 @@ static struct status wanted_check(const struct image_wanted *w, struct errmsg *m
 static struct status image_add(struct image_store *s, const struct image_wanted *w,
                                struct image **out, struct errmsg *msg)
 {
-    if (!room_make(s, w->bytes)) {
+    if (!preemption_make(s, w->bytes)) {
         return status_fail(msg, STATUS_LIMIT,
                            "image: %llu bytes do not fit beside the images in use; the agent's "
                            "limits.images allows %llu",
@@ -574,8 +574,8 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
         source_keep(i, w->source);
     }
     if (start) {
-        /* Whatever fails from here on is told from the loop: both begin on the pool or with an
-         * ask. */
+        /* Whatever fails from here on is told from the loop: both begin on the thread pool or with
+         * an ask. */
         struct status can =
             i->checked ? work_start(i, WORK_MOUNT, 0, (struct bytes){0}) : status_ok();
         if (!status_is_ok(can)) {

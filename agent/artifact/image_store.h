@@ -12,7 +12,7 @@
  * After the agent's restart mounted images are taken over as they are; others are checked, chunk by
  * chunk, before they are mounted again, and damaged chunks are fetched again.
  *
- * Thread: the loop's; files are worked on by libuv's pool. Callbacks come from the loop. */
+ * Thread: the loop's; files are worked on by libuv's thread pool. Callbacks come from the loop. */
 #ifndef AGENT_ARTIFACT_IMAGE_STORE_H
 #define AGENT_ARTIFACT_IMAGE_STORE_H
 

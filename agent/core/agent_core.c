@@ -127,7 +127,7 @@ static struct status node_register(struct agent_core *c, uint64_t peer)
                           .egress = c->config.egress,
                           .gvisor = c->gvisor,
                           .gvisor_why = c->gvisor_why,
-                          .canary = c->config.canary,
+                          .probe = c->config.probe,
                           .no_images = c->config.no_images != NULL ? c->config.no_images : "",
                           .address = c->address,
                           .unix_ms = own_clock_ms(c)},

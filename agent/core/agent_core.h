@@ -82,7 +82,7 @@ struct agent_core_config {
     uint64_t term_heard;   /* the highest term that the agent had heard when it ended; 0: none */
     uint32_t cpu_millis;   /* capacity for instances */
     uint64_t memory_bytes; /* capacity for instances */
-    bool canary;           /* the edge takes isolation_check */
+    bool probe;            /* the edge takes isolation_check */
     struct pair *labels;
     size_t labels_count;
     uint32_t walls_not_needed; /* wall_set of common/wall.h, said at each registration */

@@ -118,7 +118,7 @@ static struct work *work_new(enum work_kind kind, const char *id)
     return w;
 }
 
-/* On the pool; nothing of the loop's is touched but this piece of work. */
+/* On the thread pool; nothing of the loop's is touched but this piece of work. */
 static void on_work(uv_work_t *running)
 {
     struct work *w = running->data;

@@ -1,6 +1,6 @@
 /* The networks of this node's instances with egress rules, for the loop: one blocking piece of work
- * after the other, on libuv's pool (egress_host.h does it). Only the removal of networks, which is
- * slow, goes on beside the making of others, which somebody waits for.
+ * after the other, on libuv's thread pool (egress_host.h does it). Only the removal of networks,
+ * which is slow, goes on beside the making of others, which somebody waits for.
  *
  *     egress_add -> done -> the instance starts -> its end -> egress_remove
  *

@@ -150,8 +150,8 @@ static struct status address_find(const char *path, struct ip_range *out)
     return netns_run(ns, inside_look, out, NULL);
 }
 
-/* What the instance's network is; its link tells where, whatever the pools are now. A cell whose
- * rules cannot be read reaches nothing. False: it has no network. */
+/* What the instance's network is; its link tells where, whatever the address ranges are now. A cell
+ * whose rules cannot be read reaches nothing. False: it has no network. */
 static bool cell_find(const struct egress_host *h, const char *id, struct egress_cell *out)
 {
     char path[EGRESS_PATH_BYTES_MAX];
@@ -422,7 +422,7 @@ static struct status inside_make(void *arg, struct errmsg *msg)
     return s;
 }
 
-/* The first free place of the pool: a link's name can be had once on a machine. */
+/* The first free place of the address range: a link's name can be had once on a machine. */
 static struct status pair_make(struct egress_host *h, struct rtnl *r, int ns,
                                struct egress_place *place, struct errmsg *msg)
 {

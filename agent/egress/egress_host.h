@@ -9,8 +9,8 @@
  *
  * Which pair belongs to a namespace is read from the hardware address inside, which holds the IPv4
  * address and which nobody inside can change; gVisor takes the IPv4 address itself off the link.
- * Nothing of an instance's network is worked out from the present pools, which may be others than
- * when it was made.
+ * Nothing of an instance's network is worked out from the present address ranges, which may be
+ * others than when it was made.
  *
  * The table is this agent's alone: whoever else touches it, the agent makes all of it again, in one
  * transaction, from the files; and the kernel forgets connections that began in the meantime and
@@ -60,8 +60,8 @@ NODISCARD struct status egress_host_schedulers(struct egress_host *h, char *cons
 
 /* Makes an instance's network; rules are canonical texts; netns_fd is the namespace that its cell
  * has already, or -1. Nothing is left on failure. UNSUPPORTED
- * (an IPv6 rule where nothing forwards IPv6), LIMIT (the pool is used up), INVALID, EXISTS, IO,
- * NOMEM. */
+ * (an IPv6 rule where nothing forwards IPv6), LIMIT (the address range is used up), INVALID,
+ * EXISTS, IO, NOMEM. */
 NODISCARD struct status egress_host_add(struct egress_host *h, const char *id, int netns_fd,
                                         char *const *rules, size_t count, struct errmsg *msg);
 /* Removes an instance's network, and the kernel's entries of its connections. A missing network is

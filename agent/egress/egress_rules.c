@@ -11,8 +11,8 @@
 
 uint32_t egress_slots(const struct config_network *n)
 {
-    CHECK(n->pool.bits >= CONFIG_POOL_BITS_MIN && n->pool.bits <= CONFIG_POOL_BITS_MAX);
-    return UINT32_C(1) << (IP_V4_BITS - n->pool.bits - 1);
+    CHECK(n->range.bits >= CONFIG_RANGE_BITS_MIN && n->range.bits <= CONFIG_RANGE_BITS_MAX);
+    return UINT32_C(1) << (IP_V4_BITS - n->range.bits - 1);
 }
 
 static uint32_t last_word(const struct ip_range *r)
@@ -42,12 +42,12 @@ void egress_link_of(const struct ip_range *cell4, char out[EGRESS_LINK_BYTES])
 void egress_place_of(const struct config_network *n, uint32_t slot, struct egress_place *out)
 {
     CHECK(slot < egress_slots(n));
-    uint32_t host = last_word(&n->pool) + slot * 2;
+    uint32_t host = last_word(&n->range) + slot * 2;
     *out = (struct egress_place){
-        .host4 = with_word(&n->pool, host),
-        .cell4 = with_word(&n->pool, host + 1),
-        .host6 = with_word(&n->pool6, host),
-        .cell6 = with_word(&n->pool6, host + 1),
+        .host4 = with_word(&n->range, host),
+        .cell4 = with_word(&n->range, host + 1),
+        .host6 = with_word(&n->range6, host),
+        .cell6 = with_word(&n->range6, host + 1),
     };
     egress_link_of(&out->cell4, out->link);
 }
@@ -66,7 +66,7 @@ void egress_nameserver(const struct config_network *n, struct ip_range *out)
     CHECK(n->has_resolver);
     *out = n->resolver;
     if (is_asked_by_another_address(n)) {
-        *out = with_word(&n->pool, last_word(&n->pool));
+        *out = with_word(&n->range, last_word(&n->range));
         out->bits = IP_V4_BITS;
     }
 }
@@ -131,8 +131,8 @@ static void put_sets(struct writer *w, const struct egress_table *t)
         CHECK(status_is_ok(s));
         put_refused(w, &r);
     }
-    put_refused(w, &t->network->pool);
-    put_refused(w, &t->network->pool6);
+    put_refused(w, &t->network->range);
+    put_refused(w, &t->network->range6);
     for (size_t i = 0; i < t->refused_count; i++) {
         put_refused(w, &t->refused[i]);
     }
@@ -191,7 +191,7 @@ static void put_chains(struct writer *w, const struct egress_table *t)
         w->table);
     PUT(w, "add rule inet %s refuse reject with icmpx type admin-prohibited", w->table);
     put_chain(w, "forward", " { type filter hook forward priority 0; policy accept; }");
-    /* Not by address: a cell can be older than the pool. */
+    /* Not by address: a cell can be older than the address range. */
     PUT(w, "add rule inet %s forward iifname @links oifname @links goto refuse", w->table);
     PUT(w, "add rule inet %s forward iifname vmap @from_cells", w->table);
     PUT(w, "add rule inet %s forward oifname vmap @to_cells", w->table);
@@ -495,7 +495,7 @@ static bool is_refused(const struct egress_table *t, const struct ip_range *addr
             return true;
         }
     }
-    return is_among(&t->network->pool, 1, address) || is_among(&t->network->pool6, 1, address) ||
+    return is_among(&t->network->range, 1, address) || is_among(&t->network->range6, 1, address) ||
            is_among(t->refused, t->refused_count, address);
 }
 

@@ -33,14 +33,14 @@ enum {
 #define EGRESS_LINK_PREFIX "skep"
 
 /* The two ends of slot's pair: host and cell, /31 and /127. The IPv6 addresses end with the IPv4
- * ones, so that they are nobody else's, whatever pool was there before. */
+ * ones, so that they are nobody else's, whatever address range was there before. */
 struct egress_place {
     /* made of the host's IPv4 address, so both are taken at the same time */
     char link[EGRESS_LINK_BYTES];
     struct ip_range host4, cell4, host6, cell6;
 };
 
-/* Returns how many pairs a pool has room for. */
+/* Returns how many pairs a address range has room for. */
 uint32_t egress_slots(const struct config_network *n);
 /* Computes the names and addresses of a slot's pair. slot is less than egress_slots. */
 void egress_place_of(const struct config_network *n, uint32_t slot, struct egress_place *out);
@@ -48,7 +48,7 @@ void egress_place_of(const struct config_network *n, uint32_t slot, struct egres
 void egress_link_of(const struct ip_range *cell4, char out[EGRESS_LINK_BYTES]);
 
 /* Returns the address at which cells ask the network's resolver. The network has one. A link-local
- * resolver is asked through the first address of the pool. */
+ * resolver is asked through the first address of the address range. */
 void egress_nameserver(const struct config_network *n, struct ip_range *out);
 
 /* "skep_NODE_HASH": agents of one name on one machine have different data folders. */

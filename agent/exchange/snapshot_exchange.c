@@ -22,9 +22,9 @@
 /* Another agent: one that we take from, or one that takes from us. */
 struct partner {
     struct snapshot_exchange *exchange;
-    struct link *link; /* NULL: gone, and something on the pool is still for it */
+    struct link *link; /* NULL: gone, and something on the thread pool is still for it */
     bool hello;
-    uint32_t busy; /* questions of it that are on the pool */
+    uint32_t busy; /* questions of it that are on the thread pool */
     uint64_t seen_ms;
     struct partner *prev, *next;
 };
@@ -61,7 +61,7 @@ struct snapshot_exchange {
     struct arena arena;   /* of the message being handled */
     struct buffer encode; /* of the message being sent */
     bool closing;
-    unsigned open; /* hub, fetcher, and answers on the pool */
+    unsigned open; /* hub, fetcher, and answers on the thread pool */
     void (*closed)(void *data);
     void *closed_data;
 };
@@ -102,7 +102,7 @@ static void partner_free(struct partner *p)
 
 /* ---- Giving ---- */
 
-/* On the pool. What fails is told by its kind alone: paths are not for others. */
+/* On the thread pool. What fails is told by its kind alone: paths are not for others. */
 static void on_give(uv_work_t *work)
 {
     struct giving *g = work->data;

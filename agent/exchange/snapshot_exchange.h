@@ -2,8 +2,9 @@
  * image_fetcher.h's; here are the connections for snapshots, and the answers to other agents:
  *
  *     an agent connects -> hellos -> it asks for pieces of a snapshot, one question at a time
- *         -> read on the pool, as sealed as they lie on the disk -> sent
- *     or for chunks of an image that is complete here, a few at a time -> read on the pool -> sent
+ *         -> read on the thread pool, as sealed as they lie on the disk -> sent
+ *     or for chunks of an image that is complete here, a few at a time -> read on the thread pool
+ *     -> sent
  *
  * Both ends have certificates of role agent, of this cluster, that are not revoked. Nobody may ask
  * for anything else: whoever tries is logged and disconnected.

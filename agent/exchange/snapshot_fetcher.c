@@ -45,9 +45,9 @@ struct snapshot_fetcher {
     uint64_t begun_ms;
     uint64_t bytes; /* that came */
     bool arrived;
-    bool lost; /* the connection, while the pool works */
+    bool lost; /* the connection, while the thread pool works */
     char why[SNAPSHOT_TEXT_BYTES];
-    /* The pool's while it works, else the loop's. */
+    /* The thread pool's while it works, else the loop's. */
     uv_work_t work;
     struct snapshot_fetch *fetch; /* NULL: the manifest is not here yet */
     struct snapshot_fetch *older; /* of the source before: what came stays until the next is open */
@@ -57,7 +57,7 @@ struct snapshot_fetcher {
     struct status status;
     struct errmsg msg;
     bool closing;
-    unsigned open; /* the timer, and work on the pool */
+    unsigned open; /* the timer, and work on the thread pool */
     void (*closed)(void *data);
     void *closed_data;
 };
@@ -211,7 +211,7 @@ static void take_over(struct snapshot_fetcher *f)
     take_next(f);
 }
 
-/* ---- On the pool ---- */
+/* ---- On the thread pool ---- */
 
 /* The first that comes of a source is the manifest; then come the chunks that were asked for. */
 static struct status received_take(struct snapshot_fetcher *f)

@@ -10,7 +10,7 @@
  *
  * Who is asked, and how, is the environment's: the fetcher knows no network.
  *
- * Thread: the loop's; what blocks runs on libuv's pool. */
+ * Thread: the loop's; what blocks runs on libuv's thread pool. */
 #ifndef AGENT_EXCHANGE_SNAPSHOT_FETCHER_H
 #define AGENT_EXCHANGE_SNAPSHOT_FETCHER_H
 

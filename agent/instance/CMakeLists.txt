@@ -2,7 +2,6 @@
 skep_library(agent_instance
   SOURCES
     attempt_file.c
-    cell_pool.c
     gvisor_probe.c
     instance.c
     instance_adopt.c
@@ -20,6 +19,7 @@ skep_library(agent_instance
     log_keys.c
     log_server.c
     packet_batch.c
+    prewarm.c
     runner_channel.c
     start_line.c
   LINK agent_artifact agent_cell agent_core agent_egress agent_gpu agent_runners agent_snapshot

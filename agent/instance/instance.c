@@ -310,7 +310,7 @@ static struct status watch(struct instance *i, struct errmsg *msg)
  * same user and control group. */
 static struct status cell_get(struct instance *i, struct cell_process *process, struct errmsg *msg)
 {
-    struct pool_cell *blank = &i->blank;
+    struct prewarmed_cell *blank = &i->blank;
     const struct cell_order order = {.folder = i->folder,
                                      .spec_fd = i->spec_fd,
                                      .restore = i->restoring ? &i->files : NULL,
@@ -319,10 +319,10 @@ static struct status cell_get(struct instance *i, struct cell_process *process, 
         if (status_is_ok(cell_become(&blank->client, &order, msg))) {
             *process = blank->process;
             i->client = blank->client;
-            *blank = (struct pool_cell){.uid = 0};
+            *blank = (struct prewarmed_cell){.uid = 0};
             return status_ok();
         }
-        pool_cell_end(blank);
+        prewarmed_cell_end(blank);
     }
     return cell_start(i->program, &order, STDERR_FILENO, process, &i->client, msg);
 }

@@ -9,10 +9,10 @@
 #include "agent/cell/common/cgroup.h"
 #include "agent/gpu/parked.h"
 #include "agent/instance/attempt_file.h"
-#include "agent/instance/cell_pool.h"
 #include "agent/instance/instance_files.h"
 #include "agent/instance/instance_table.h"
 #include "agent/instance/log_keys.h"
+#include "agent/instance/prewarm.h"
 #include "agent/instance/runner_channel.h"
 #include "agent/instance/start_line.h"
 #include "common/arena.h"
@@ -83,7 +83,7 @@ struct instance {
     uint64_t line_us; /* how long it waited */
     /* The last look at what its runner wants of the processors. */
     uint64_t looked_us, wanted_us;
-    struct pool_cell blank;      /* made ahead for it, until it is started */
+    struct prewarmed_cell blank; /* made ahead for it, until it is started */
     struct cell_process process; /* pid 0: none of ours to reap */
     int pidfd;                   /* -1: no process */
     bool process_gone;
@@ -125,16 +125,16 @@ struct instance_table {
     bool logs_looking;
     unsigned works;    /* of instance_folders.c that are under way */
     uint32_t uid_last; /* the user given out last, from 0 */
-    struct cell_pool *pool;
-    struct cgroup_mounts mounts;          /* zeros without control groups */
-    char cgroups[CELL_POOL_CGROUP_BYTES]; /* the group above those of instances; "": without */
+    struct prewarm *prewarm;
+    struct cgroup_mounts mounts;        /* zeros without control groups */
+    char cgroups[PREWARM_CGROUP_BYTES]; /* the group above those of instances; "": without */
     struct packet_batch batch;
     uv_timer_t soon; /* tells ends from the loop */
     struct start_line line;
     uv_timer_t turns; /* lets the next of the line start */
     uint64_t turns_looked_us;
     bool closing;
-    bool soon_closed, turns_closed, pool_closed;
+    bool soon_closed, turns_closed, prewarm_closed;
     void (*closed)(void *data);
     void *closed_data;
 };
@@ -227,9 +227,9 @@ uint64_t instance_restore_ms(const struct instance *i, uint64_t most_ms);
 void instance_restore_failed(struct instance *i, const char *why);
 /* Starts the instance cold, once the restored cell is gone and all handles are closed. */
 void instance_cold_start(struct instance *i);
-/* Describes a native cell without devices for the pool of blank cells (cell_pool.h), as
+/* Describes a native cell without devices for the pool of blank cells (prewarm.h), as
  * instance_files.c writes it. */
-NODISCARD struct status instance_blank_describe(void *data, const struct pool_kind *kind,
+NODISCARD struct status instance_blank_describe(void *data, const struct prewarm_kind *kind,
                                                 struct cell_spec *spec, struct errmsg *msg);
 
 /* ---- instance_table.c ---- */

@@ -51,7 +51,7 @@ static struct status net_begin(struct instance *i, const struct function_spec *s
         return status_fail(msg, STATUS_UNSUPPORTED, "no network egress on this node");
     }
     i->net_wait = (struct egress_wait){.done = on_net, .data = i};
-    AUTO_CLOSE int netns_fd = pool_cell_netns(&i->blank);
+    AUTO_CLOSE int netns_fd = prewarmed_cell_netns(&i->blank);
     const struct egress_wish wish = {
         .netns_fd = netns_fd, .rules = spec->egress, .count = spec->egress_count};
     TRY(egress_add(i->table->config.egress, i->id, &wish, &i->net_wait, msg));
@@ -67,7 +67,7 @@ static bool uid_is_taken(const struct instance_table *t, uint32_t uid)
             return true;
         }
     }
-    return cell_pool_has_uid(t->pool, uid);
+    return prewarm_has_uid(t->prewarm, uid);
 }
 
 /* A user that no other cell of ours has, and lately none had: an instance keeps its own until its
@@ -159,7 +159,7 @@ static void net_paths(const struct instance_table *t, struct id128 instance, boo
 
 /* What instance_files.c writes for a native cell without devices; the code's place holds the
  * runners until there is code. */
-struct status instance_blank_describe(void *data, const struct pool_kind *kind,
+struct status instance_blank_describe(void *data, const struct prewarm_kind *kind,
                                       struct cell_spec *spec, struct errmsg *msg)
 {
     struct instance_table *t = data;
@@ -195,9 +195,10 @@ static struct status place_choose(struct instance *i, const struct start *s, con
     char netns[EGRESS_PATH_BYTES_MAX];
     char resolv[EGRESS_PATH_BYTES_MAX];
     net_paths(t, i->id, has_net, netns, resolv);
-    const struct pool_kind kind = {.root = root, .resolves = resolv[0] != '\0', .has_net = has_net};
+    const struct prewarm_kind kind = {
+        .root = root, .resolves = resolv[0] != '\0', .has_net = has_net};
     if (!i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
-        cell_pool_take(t->pool, &kind, &i->blank)) {
+        prewarm_take(t->prewarm, &kind, &i->blank)) {
         (void)snprintf(cgroup, cgroup_size, "%s", i->blank.cgroup);
         *uid = i->blank.uid;
         return status_ok();

@@ -67,7 +67,7 @@ void instance_end_soon(struct instance *i, enum status_code code, const char *me
 void instance_table_settle(struct instance_table *t)
 {
     if (!t->closing || t->all != NULL || t->works > 0 || !t->soon_closed || !t->turns_closed ||
-        !t->pool_closed) {
+        !t->prewarm_closed) {
         return;
     }
     packet_batch_close(&t->batch);
@@ -118,7 +118,7 @@ void instance_free(struct instance *i)
     CHECK(i->handles == 0);
     instance_waits_forget(i);
     instance_turn_end(i);
-    pool_cell_end(&i->blank);
+    prewarmed_cell_end(&i->blank);
     if (i->end_listed) {
         DL_DELETE2(t->ends, i, end_prev, end_next);
     }
@@ -272,9 +272,9 @@ void instance_table_cancel(struct instance_table *t, struct id128 instance, stru
 
 /* ---- Looking ---- */
 
-void instance_table_pool(const struct instance_table *t, struct cell_pool_counts *out)
+void instance_table_prewarmed(const struct instance_table *t, struct prewarm_counts *out)
 {
-    cell_pool_count(t->pool, out);
+    prewarm_count(t->prewarm, out);
 }
 
 bool instance_table_has(const struct instance_table *t, struct id128 instance)
@@ -341,12 +341,12 @@ struct status instance_table_open(struct instance_table **out,
         cgroup_mounts_drop(&t->mounts, config->walls_not_needed);
         (void)snprintf(t->cgroups, sizeof t->cgroups, "skep/%s", config->node);
     }
-    const struct cell_pool_config pool = {
+    const struct prewarm_config prewarm = {
         .loop = config->loop,
         .program = config->cell_program,
         .root = config->root != NULL ? config->root : "",
-        .count = geteuid() == 0 ? config->pool : 0, /* Mounts can be handed over by root only. */
-        .age_ms = CELL_POOL_AGE_MS,
+        .count = geteuid() == 0 ? config->prewarm : 0, /* Mounts can be handed over by root only. */
+        .age_ms = PREWARM_AGE_MS,
         .cgroups = t->cgroups,
         .data = t,
         .describe = instance_blank_describe,
@@ -360,7 +360,7 @@ struct status instance_table_open(struct instance_table **out,
         s = packet_batch_open(&t->batch, path);
     }
     if (status_is_ok(s)) {
-        s = cell_pool_open(&t->pool, &pool, msg);
+        s = prewarm_open(&t->prewarm, &prewarm, msg);
         if (!status_is_ok(s)) {
             packet_batch_close(&t->batch);
         }
@@ -395,10 +395,10 @@ static void on_turns_closed(uv_handle_t *handle)
     instance_table_settle(t);
 }
 
-static void on_pool_closed(void *data)
+static void on_prewarm_closed(void *data)
 {
     struct instance_table *t = data;
-    t->pool_closed = true;
+    t->prewarm_closed = true;
     instance_table_settle(t);
 }
 
@@ -434,7 +434,7 @@ void instance_table_close(struct instance_table *t, void (*closed)(void *data), 
         i->end_told = true;
         instance_settle(i);
     }
-    cell_pool_close(t->pool, on_pool_closed, t);
+    prewarm_close(t->prewarm, on_prewarm_closed, t);
     uv_close((uv_handle_t *)&t->soon, on_soon_closed);
     uv_close((uv_handle_t *)&t->turns, on_turns_closed);
 }

@@ -18,7 +18,7 @@
 #include "agent/artifact/image_store.h"
 #include "agent/egress/egress.h"
 #include "agent/gpu/agent_gpus.h"
-#include "agent/instance/cell_pool.h"
+#include "agent/instance/prewarm.h"
 #include "agent/snapshot/snapshots.h"
 #include "common/status.h"
 #include "common/wall.h"
@@ -88,7 +88,7 @@ struct instance_table_config {
     const char *runners; /* folder mounted at /opt/skep */
     const char *root;    /* of cells, or NULL */
     const char *etc;     /* as in cell_spec, or NULL */
-    size_t pool;         /* blank cells kept ready; 0: none */
+    size_t prewarm;      /* blank cells kept ready; 0: none */
     uint32_t processors; /* of the machine: so many instances start at a time (start_line.h) */
     /* Called when a start waits until fewer others start here, and when (come) its turn has come,
      * as events are. NULL: nobody wants to know. */
@@ -204,7 +204,7 @@ void instance_table_cells(const struct instance_table *t,
                           void *arg);
 
 /* Reports how many blank cells wait, and how many starts found one. */
-void instance_table_pool(const struct instance_table *t, struct cell_pool_counts *out);
+void instance_table_prewarmed(const struct instance_table *t, struct prewarm_counts *out);
 
 /* Whether there is an instance of this id. */
 bool instance_table_has(const struct instance_table *t, struct id128 instance);

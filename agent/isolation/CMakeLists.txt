@@ -2,7 +2,7 @@
 skep_library(agent_isolation
   SOURCES
     bait.c
-    canary_report.c
+    probe_report.c
     isolation_round.c
     walls_check.c
   LINK agent_cell agent_instance skep_config skep_proto PkgConfig::libuv)

@@ -1,7 +1,7 @@
-/* Bait, which an agent lays out for a canary to find when a wall is missing: a file that everybody
+/* Bait, which an agent lays out for a probe to find when a wall is missing: a file that everybody
  * may read, an abstract socket and a port of the loopback in the agent's network namespace, memory
  * of its own, a shared memory segment, a key. Whatever can hold text holds the nonce, which is told
- * to nobody: a canary that answers it has been there.
+ * to nobody: a probe that answers it has been there.
  *
  *     bait_lay -> (a round) -> bait_take
  *
@@ -48,7 +48,7 @@ void bait_take(struct bait *b);
 /* Removes the bait that a killed agent of that data folder left. */
 void bait_sweep(const char *data);
 
-/* Appends the targets for the canary, as agent/canary/canary.h says; other_pid 0: not known.
+/* Appends the targets for the probe, as agent/probe/probe.h says; other_pid 0: not known.
  * NOMEM. */
 NODISCARD struct status bait_targets(const struct bait *b, int other_pid, struct buffer *out);
 /* Writes the environment text for the other cell. */

@@ -1,8 +1,8 @@
 #include "agent/isolation/isolation_round.h"
 
-#include "agent/canary/check_table.h"
 #include "agent/isolation/bait.h"
-#include "agent/isolation/canary_report.h"
+#include "agent/isolation/probe_report.h"
+#include "agent/probe/check_table.h"
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -14,12 +14,12 @@
 enum phase {
     PHASE_IDLE,
     PHASE_OTHER_STARTS,
-    PHASE_CANARY_STARTS,
+    PHASE_PROBE_STARTS,
     PHASE_RUNS,
     PHASE_RULES,
     PHASE_ENDS
 };
-enum { OTHER, CANARY, CELLS };
+enum { OTHER, PROBE, CELLS };
 
 #define RULES_CHECK "egress-rules"
 #define RULE "192.0.2.1/32:9/tcp" /* an address of documents: nobody is there */
@@ -47,10 +47,10 @@ struct isolation_round {
     bool baited;
     struct buffer addresses; /* lines of targets */
     bool has_rules;          /* the other cell */
-    struct canary_report report;
-    struct canary_report rules;  /* the other cell's */
-    bool gvisor;                 /* the instances are under gVisor: the round's second half */
-    struct canary_report inside; /* of the canary there */
+    struct probe_report report;
+    struct probe_report rules;  /* the other cell's */
+    bool gvisor;                /* the instances are under gVisor: the round's second half */
+    struct probe_report inside; /* of the probe there */
     enum status_code code;
     char message[ISOLATION_DETAIL_BYTES];
     void (*closed)(void *data);
@@ -58,25 +58,25 @@ struct isolation_round {
 };
 
 struct status isolation_round_open(struct isolation_round **out, uv_loop_t *loop,
-                                   struct instance_table *instances, const char *canary,
+                                   struct instance_table *instances, const char *probe,
                                    const char *data, const struct isolation_round_env *env,
                                    struct errmsg *msg)
 {
-    const char *slash = strrchr(canary, '/');
+    const char *slash = strrchr(probe, '/');
     struct isolation_round *t = mem_zalloc(1, sizeof *t);
     if (t == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    if (slash == NULL || strlen(canary) >= sizeof t->folder ||
+    if (slash == NULL || strlen(probe) >= sizeof t->folder ||
         strlen(slash) >= sizeof t->handler - 2) {
         mem_free(t);
-        return status_fail(msg, STATUS_INVALID, "the canary's path is not absolute, or too long");
+        return status_fail(msg, STATUS_INVALID, "the probe's path is not absolute, or too long");
     }
     t->loop = loop;
     t->instances = instances;
     t->data = data;
     t->env = *env;
-    (void)snprintf(t->folder, sizeof t->folder, "%.*s", (int)(slash - canary), canary);
+    (void)snprintf(t->folder, sizeof t->folder, "%.*s", (int)(slash - probe), probe);
     (void)snprintf(t->handler, sizeof t->handler, ".%s", slash);
     CHECK(uv_timer_init(loop, &t->deadline) == 0);
     t->deadline.data = t;
@@ -91,7 +91,7 @@ static void round_end(struct isolation_round *t, enum status_code code, const ch
 
 static void on_deadline(uv_timer_t *timer)
 {
-    round_end(timer->data, STATUS_TIMEOUT, "the canary did not answer in time");
+    round_end(timer->data, STATUS_TIMEOUT, "the probe did not answer in time");
 }
 
 /* ended_ms 0: to who has asked. */
@@ -121,7 +121,7 @@ static bool gvisor_begin(struct isolation_round *t)
     t->gvisor = true;
     t->has_rules = false;
     if (t->env.memory_left(t->env.data) < 2 * ISOLATION_ROUND_MEMORY_LEFT_BYTES) {
-        canary_report_no_gvisor(&t->report, "no room: the machine has too little memory left");
+        probe_report_no_gvisor(&t->report, "no room: the machine has too little memory left");
         return false;
     }
     t->phase = PHASE_OTHER_STARTS;
@@ -135,7 +135,7 @@ static bool gvisor_begin(struct isolation_round *t)
 /* Tells and forgets the round once both instances are gone. */
 static void maybe_idle(struct isolation_round *t)
 {
-    if (t->phase != PHASE_ENDS || t->cells[OTHER].alive || t->cells[CANARY].alive ||
+    if (t->phase != PHASE_ENDS || t->cells[OTHER].alive || t->cells[PROBE].alive ||
         gvisor_begin(t)) {
         return;
     }
@@ -155,12 +155,12 @@ static void round_end(struct isolation_round *t, enum status_code code, const ch
     if (t->phase == PHASE_ENDS || t->phase == PHASE_IDLE) {
         return;
     }
-    /* What the canary found in a cell counts all the same. */
+    /* What the probe found in a cell counts all the same. */
     if (code != STATUS_OK && (t->phase == PHASE_RULES || t->gvisor)) {
         if (t->gvisor) {
-            canary_report_no_gvisor(&t->report, message);
+            probe_report_no_gvisor(&t->report, message);
         } else {
-            canary_report_set(&t->report, RULES_CHECK, ISOLATION_NOT_RUN, message);
+            probe_report_set(&t->report, RULES_CHECK, ISOLATION_NOT_RUN, message);
         }
         code = STATUS_OK;
         message = "";
@@ -269,7 +269,7 @@ static void invoke_or_end(struct isolation_round *t, size_t which, struct buffer
     }
 }
 
-static void canary_invoke(struct isolation_round *t)
+static void probe_invoke(struct isolation_round *t)
 {
     struct buffer targets = {0};
     int other = instance_table_cell_pid(t->instances, t->cells[OTHER].id);
@@ -278,7 +278,7 @@ static void canary_invoke(struct isolation_round *t)
     if (status_is_ok(s) && t->gvisor) {
         s = buffer_printf(&targets, "outside=1\n");
     }
-    invoke_or_end(t, CANARY, &targets, s);
+    invoke_or_end(t, PROBE, &targets, s);
 }
 
 static void rules_invoke(struct isolation_round *t)
@@ -303,10 +303,10 @@ bool isolation_round_ready(struct isolation_round *t, struct id128 instance)
 {
     size_t which = which_of(t, instance);
     if (which == OTHER && t->phase == PHASE_OTHER_STARTS) {
-        t->phase = PHASE_CANARY_STARTS;
-        cell_begin_or_end(t, CANARY);
-    } else if (which == CANARY && t->phase == PHASE_CANARY_STARTS) {
-        canary_invoke(t);
+        t->phase = PHASE_PROBE_STARTS;
+        cell_begin_or_end(t, PROBE);
+    } else if (which == PROBE && t->phase == PHASE_PROBE_STARTS) {
+        probe_invoke(t);
     }
     return which != CELLS;
 }
@@ -319,14 +319,14 @@ bool isolation_round_ended(struct isolation_round *t, struct id128 instance, con
     }
     char text[ISOLATION_DETAIL_BYTES];
     (void)snprintf(text, sizeof text, "%s ended: %s",
-                   which == OTHER ? "the other cell" : "the canary", message);
+                   which == OTHER ? "the other cell" : "the probe", message);
     t->cells[which].alive = false;
     round_end(t, STATUS_CRASHED, text);
     maybe_idle(t);
     return true;
 }
 
-static struct status report_read(const struct result *r, struct canary_report *out,
+static struct status report_read(const struct result *r, struct probe_report *out,
                                  struct errmsg *msg)
 {
     struct status s = status_of(status_from_wire(r->code));
@@ -334,7 +334,7 @@ static struct status report_read(const struct result *r, struct canary_report *o
         (void)snprintf(msg->text, sizeof msg->text, "%s", r->message);
         return s;
     }
-    return status_prefix(msg, canary_report_decode(r->output, out, msg), "the canary's answer");
+    return status_prefix(msg, probe_report_decode(r->output, out, msg), "the probe's answer");
 }
 
 /* Of the other cell's answer one check counts, whatever else it tells. */
@@ -343,7 +343,7 @@ static void rules_take(struct isolation_round *t)
     for (size_t i = 0; i < t->rules.count; i++) {
         const struct isolation_result *r = &t->rules.results[i];
         if (strcmp(r->check, RULES_CHECK) == 0) {
-            canary_report_set(&t->report, RULES_CHECK, r->verdict, r->detail);
+            probe_report_set(&t->report, RULES_CHECK, r->verdict, r->detail);
         }
     }
 }
@@ -355,18 +355,18 @@ bool isolation_round_result(struct isolation_round *t, const struct result *r)
     if (which == CELLS) {
         return false;
     }
-    struct canary_report *read = which == OTHER ? &t->rules : t->gvisor ? &t->inside : &t->report;
+    struct probe_report *read = which == OTHER ? &t->rules : t->gvisor ? &t->inside : &t->report;
     struct status s = report_read(r, read, &msg);
     if (status_is_ok(s) && which == OTHER) {
         rules_take(t);
     } else if (status_is_ok(s) && t->gvisor) {
-        canary_report_prove(&t->inside, t->bait.nonce);
-        canary_report_prove(&t->inside, t->bait.other_nonce);
-        canary_report_add_gvisor(&t->report, &t->inside);
+        probe_report_prove(&t->inside, t->bait.nonce);
+        probe_report_prove(&t->inside, t->bait.other_nonce);
+        probe_report_add_gvisor(&t->report, &t->inside);
     } else if (status_is_ok(s)) {
-        canary_report_prove(&t->report, t->bait.nonce);
-        canary_report_prove(&t->report, t->bait.other_nonce);
-        canary_report_complete(&t->report);
+        probe_report_prove(&t->report, t->bait.nonce);
+        probe_report_prove(&t->report, t->bait.other_nonce);
+        probe_report_complete(&t->report);
         if (t->has_rules) {
             rules_invoke(t);
             return true;
@@ -395,7 +395,7 @@ static struct status round_begin(struct isolation_round *t, const struct isolati
                                  struct errmsg *msg)
 {
     if (check->isolation[0] != '\0' && strcmp(check->isolation, "cell") != 0) {
-        return status_fail(msg, STATUS_UNSUPPORTED, "there is no canary for isolation %.40s",
+        return status_fail(msg, STATUS_UNSUPPORTED, "there is no probe for isolation %.40s",
                            check->isolation);
     }
     if (t->env.memory_left(t->env.data) < ISOLATION_ROUND_MEMORY_LEFT_BYTES) {

@@ -1,6 +1,6 @@
-/* A round of isolation checks on this node: bait, two instances of the canary, the report.
+/* A round of isolation checks on this node: bait, two instances of the probe, the report.
  *
- *     isolation_round_check -> bait -> the other cell, ready -> the canary, ready -> INVOKE ->
+ *     isolation_round_check -> bait -> the other cell, ready -> the probe, ready -> INVOKE ->
  *     RESULT
  *         -> where functions have egress rules: the same of the other cell, which has some, too
  *         -> both killed
@@ -46,10 +46,10 @@ struct isolation_round_env {
     bool (*has_gvisor)(void *data);
 };
 
-/* Texts and instances are borrowed for the module's life. canary: the program's path. data: the
+/* Texts and instances are borrowed for the module's life. probe: the program's path. data: the
  * agent's data folder; what a killed agent left there is swept. NOMEM. */
 NODISCARD struct status isolation_round_open(struct isolation_round **out, uv_loop_t *loop,
-                                             struct instance_table *instances, const char *canary,
+                                             struct instance_table *instances, const char *probe,
                                              const char *data,
                                              const struct isolation_round_env *env,
                                              struct errmsg *msg);
@@ -63,7 +63,7 @@ void isolation_round_check(struct isolation_round *t, uint64_t peer, const struc
 /* Tells the last round again, to a leader that may not know it. */
 void isolation_round_again(struct isolation_round *t, uint64_t peer, uint64_t term);
 
-/* Take the instances' events. True when the instance is a canary's: the event concerns nobody
+/* Take the instances' events. True when the instance is a probe's: the event concerns nobody
  * else. */
 bool isolation_round_ready(struct isolation_round *t, struct id128 instance);
 bool isolation_round_ended(struct isolation_round *t, struct id128 instance, const char *message);

@@ -8,7 +8,7 @@
  * open in two memory files, from which all instances of the revision map their memory. Open ones
  * that were not used for longest are closed when all together are over memory_bytes_max.
  *
- * Thread: the loop's; callbacks come from the loop. What blocks runs on libuv's pool. */
+ * Thread: the loop's; callbacks come from the loop. What blocks runs on libuv's thread pool. */
 #ifndef AGENT_SNAPSHOT_SNAPSHOTS_H
 #define AGENT_SNAPSHOT_SNAPSHOTS_H
 
@@ -49,8 +49,8 @@ struct snapshots_config {
     const char *root;    /* of cells, or NULL: the machine's own programs are part of the key */
     uint64_t disk_bytes_max;
     uint64_t memory_bytes_max;
-    /* The first look at the node's programs happens on the pool: they may be many. No snapshot is
-     * offered, restored or made until it is over. */
+    /* The first look at the node's programs happens on the thread pool: they may be many. No
+     * snapshot is offered, restored or made until it is over. */
     bool look_later;
     void *gone_data;
     /* Called when the snapshot of that revision is gone or replaced: do not use instances made from
@@ -63,8 +63,8 @@ struct snapshots_config {
  * to look at. */
 NODISCARD struct status snapshots_open(struct snapshots **out,
                                        const struct snapshots_config *config, struct errmsg *msg);
-/* Calls no more callbacks. The memory is freed once the work on the pool has ended: run the loop
- * until it is empty. NULL is fine. */
+/* Calls no more callbacks. The memory is freed once the work on the thread pool has ended: run the
+ * loop until it is empty. NULL is fine. */
 void snapshots_close(struct snapshots *t);
 
 /* Sets the secrets that seal snapshots, as the leader sends them. The first call opens the store on
@@ -78,8 +78,8 @@ void snapshots_secrets(struct snapshots *t, const struct agent_secrets *m);
  * under another one become stale. */
 void snapshots_gvisor(struct snapshots *t, const char *sandbox);
 
-/* Checks the node's programs and libraries, on the pool, if that was not done for SNAPSHOT_LOOK_MS.
- * Snapshots that were made with other versions become stale. */
+/* Checks the node's programs and libraries, on the thread pool, if that was not done for
+ * SNAPSHOT_LOOK_MS. Snapshots that were made with other versions become stale. */
 void snapshots_look(struct snapshots *t);
 /* Whether the first look is over: before, nothing can be made. */
 bool snapshots_known(const struct snapshots *t);
@@ -150,7 +150,7 @@ NODISCARD struct status snapshots_put(struct snapshots *t, const struct start *s
 
 /* ---- Getting them from other nodes ---- */
 
-/* Returns the store on the disk, for use on the pool until snapshots_close; NULL: not opened
+/* Returns the store on the disk, for use on the thread pool until snapshots_close; NULL: not opened
  * yet. */
 struct snapshot_store *snapshots_store(const struct snapshots *t);
 /* Computes the name under which every node has a snapshot that fits this start here. INVALID,

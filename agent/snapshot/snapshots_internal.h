@@ -34,7 +34,7 @@ struct entry {
     bool opening;
     bool touched;        /* its working set is known, being read, or none: runsc reads all */
     uint64_t refused_ms; /* when memory was too short to open it: no try follows at once */
-    unsigned works;      /* running on the pool for it */
+    unsigned works;      /* running on the thread pool for it */
     struct snapshot_wait *waits;
     UT_hash_handle hh; /* the longest unused first */
 };

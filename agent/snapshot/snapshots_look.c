@@ -1,5 +1,5 @@
-/* Looks, on the pool, whether the node's programs are what they were when snapshots were made.
- * Until the first look is over nothing is offered or made. */
+/* Looks, on the thread pool, whether the node's programs are what they were when snapshots were
+ * made. Until the first look is over nothing is offered or made. */
 #include "agent/snapshot/snapshots_internal.h"
 
 #include "agent/snapshot/store/node.h"

@@ -28,8 +28,8 @@ enum {
     CONFIG_GPU_MODEL_BYTES_MAX = 64,
     CONFIG_UID_FIRST_DEFAULT = 2000000000,
     CONFIG_UID_COUNT_DEFAULT = 65536,
-    CONFIG_CELLS_POOL_MAX = 1000,
-    CONFIG_CELLS_POOL_DEFAULT = 4,
+    CONFIG_CELLS_PREWARMED_MAX = 1000,
+    CONFIG_CELLS_PREWARMED_DEFAULT = 4,
     CONFIG_CELLS_STANDBY_MAX = 64,
     CONFIG_CELLS_STANDBY_DEFAULT = 4,
     CONFIG_UID_MIN = 1000, /* below are the system's own (deb-policy 9.2.2) */
@@ -56,15 +56,15 @@ enum {
     CONFIG_CPU_MILLIS_MAX = 4096 * 1000,
 };
 enum {
-    CONFIG_POOL_BITS_MIN = 12,
-    CONFIG_POOL_BITS_MAX = 30,
-    CONFIG_POOL6_BITS_MIN = 32,
-    CONFIG_POOL6_BITS_MAX = 96,
+    CONFIG_RANGE_BITS_MIN = 12,
+    CONFIG_RANGE_BITS_MAX = 30,
+    CONFIG_RANGE6_BITS_MIN = 32,
+    CONFIG_RANGE6_BITS_MAX = 96,
     CONFIG_CELL_CONNECTIONS_MAX = 65536,
     CONFIG_CELL_CONNECTIONS_DEFAULT = 256,
 };
-#define CONFIG_POOL_DEFAULT "100.64.128.0/18"
-#define CONFIG_POOL6_DEFAULT "[fd53:6b65:70ea::]/64"
+#define CONFIG_RANGE_DEFAULT "100.64.128.0/18"
+#define CONFIG_RANGE6_DEFAULT "[fd53:6b65:70ea::]/64"
 #define CONFIG_BANDWIDTH_MIN (UINT64_C(16) << 10)
 #define CONFIG_BANDWIDTH_MAX (UINT64_C(64) << 30)
 #define CONFIG_BANDWIDTH_DEFAULT (UINT64_C(64) << 20)
@@ -187,9 +187,9 @@ enum gpu_discovery { GPU_DISCOVERY_AUTO, GPU_DISCOVERY_OFF };
 
 /* What instances with egress rules get. */
 struct config_network {
-    bool off;             /* none runs on this node */
-    struct ip_range pool; /* of the cells' addresses; two each */
-    struct ip_range pool6;
+    bool off;              /* none runs on this node */
+    struct ip_range range; /* of the cells' addresses; two each */
+    struct ip_range range6;
     bool has_resolver;
     struct ip_range resolver; /* one address */
     uint64_t bandwidth;       /* bytes a second of a cell, in each direction */
@@ -219,15 +219,15 @@ struct agent_config {
     wall_set walls_not_needed;
     uint32_t cells_uid_first; /* outside uids of cells, where the agent is root */
     uint32_t cells_uid_count;
-    uint64_t cells_io_bps;  /* 0: no limit */
-    uint32_t cells_pool;    /* blank cells kept ready */
-    uint32_t cells_standby; /* restored instances that wait, of each function at most */
-    char *cells_etc;        /* names of /etc that cells see besides, each and a comma; or NULL */
-    char *cells_root;       /* a root file system for cells; NULL: made from the host's /usr */
+    uint64_t cells_io_bps;    /* 0: no limit */
+    uint32_t cells_prewarmed; /* blank cells kept ready */
+    uint32_t cells_standby;   /* restored instances that wait, of each function at most */
+    char *cells_etc;          /* names of /etc that cells see besides, each and a comma; or NULL */
+    char *cells_root;         /* a root file system for cells; NULL: made from the host's /usr */
     enum gvisor_enabled gvisor_enabled;
     enum gvisor_choice gvisor_platform;
     char *gvisor_program; /* runsc */
-    char *cells_canary;   /* the program of the isolation checks; NULL: the one beside the agent */
+    char *cells_probe;    /* the program of the isolation checks; NULL: the one beside the agent */
     enum gpu_discovery gpu_discovery;
     bool gpu_shared;   /* instances of one function may hold a device together */
     char *gpu_library; /* NULL: as the loader finds it */
@@ -305,8 +305,8 @@ NODISCARD struct status backup_region_check(const char *text, struct errmsg *msg
 
 /* The values of a network section (config_network.c). INVALID; the message does not name the
  * key. */
-NODISCARD struct status network_pool_parse(const char *text, bool v6, struct ip_range *out,
-                                           struct errmsg *msg);
+NODISCARD struct status network_range_parse(const char *text, bool v6, struct ip_range *out,
+                                            struct errmsg *msg);
 NODISCARD struct status network_resolver_parse(const char *text, struct ip_range *out,
                                                struct errmsg *msg);
 void network_defaults(struct config_network *n);

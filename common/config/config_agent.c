@@ -29,7 +29,7 @@ struct raw_cells {
     char **etc;
     uint32_t etc_count;
     struct raw_uids uids;
-    char *canary;
+    char *probe;
 };
 
 struct raw_limits {
@@ -95,7 +95,7 @@ static const cyaml_schema_field_t cells_fields[] = {
     YAMLDOC_TEXT("io_bps", struct raw_cells, io_bps),
     YAMLDOC_TEXT("pool", struct raw_cells, pool),
     YAMLDOC_TEXT("standby", struct raw_cells, standby),
-    YAMLDOC_TEXT("canary", struct raw_cells, canary),
+    YAMLDOC_TEXT("canary", struct raw_cells, probe),
     CYAML_FIELD_SEQUENCE("walls_not_needed", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,
                          struct raw_cells, walls_not_needed, &text_schema, 0, WALLS_COUNT_),
     CYAML_FIELD_SEQUENCE("etc", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw_cells, etc,
@@ -193,8 +193,8 @@ static const struct text_row agent_texts[] = {
              cells_root),
     TEXT_ROW("gvisor.program", TEXT_PATH, struct raw_agent, gvisor.program, struct agent_config,
              gvisor_program),
-    TEXT_ROW("cells.canary", TEXT_PATH, struct raw_agent, cells.canary, struct agent_config,
-             cells_canary),
+    TEXT_ROW("cells.canary", TEXT_PATH, struct raw_agent, cells.probe, struct agent_config,
+             cells_probe),
     TEXT_ROW("gpu.library", TEXT_PATH, struct raw_agent, gpu.library, struct agent_config,
              gpu_library),
 };
@@ -211,8 +211,8 @@ static const struct yamldoc_number agent_numbers[] = {
                    CONFIG_UID_MAX, struct agent_config, cells_uid_count),
     YAMLDOC_NUMBER("cells.io_bps", struct raw_agent, cells.io_bps, UNIT_BYTES, CONFIG_IO_BPS_MIN,
                    CONFIG_IO_BPS_MAX, struct agent_config, cells_io_bps),
-    YAMLDOC_NUMBER("cells.pool", struct raw_agent, cells.pool, UNIT_COUNT, 0, CONFIG_CELLS_POOL_MAX,
-                   struct agent_config, cells_pool),
+    YAMLDOC_NUMBER("cells.pool", struct raw_agent, cells.pool, UNIT_COUNT, 0,
+                   CONFIG_CELLS_PREWARMED_MAX, struct agent_config, cells_prewarmed),
     YAMLDOC_NUMBER("cells.standby", struct raw_agent, cells.standby, UNIT_COUNT, 0,
                    CONFIG_CELLS_STANDBY_MAX, struct agent_config, cells_standby),
     YAMLDOC_NUMBER("network.bandwidth", struct raw_agent, network.bandwidth, UNIT_BYTES,
@@ -454,12 +454,12 @@ static struct status network_take(const struct yamldoc *d, const struct raw_netw
     TRY(config_word_take(d, "network.egress", words, raw->egress, &off, msg));
     n->off = off != 0;
     if (raw->pool != NULL) {
-        TRY(yamldoc_blame(d, "network.pool", network_pool_parse(raw->pool, false, &n->pool, msg),
+        TRY(yamldoc_blame(d, "network.pool", network_range_parse(raw->pool, false, &n->range, msg),
                           msg));
     }
     if (raw->pool6 != NULL) {
-        TRY(yamldoc_blame(d, "network.pool6", network_pool_parse(raw->pool6, true, &n->pool6, msg),
-                          msg));
+        TRY(yamldoc_blame(d, "network.pool6",
+                          network_range_parse(raw->pool6, true, &n->range6, msg), msg));
     }
     if (raw->resolver != NULL) {
         TRY(yamldoc_blame(d, "network.resolver",
@@ -511,7 +511,7 @@ static struct status agent_fill(const struct yamldoc *d, struct raw_agent *raw,
         .chunk_bytes_max = CONFIG_AGENT_CHUNK_BYTES_DEFAULT,
         .cells_uid_first = CONFIG_UID_FIRST_DEFAULT,
         .cells_uid_count = CONFIG_UID_COUNT_DEFAULT,
-        .cells_pool = CONFIG_CELLS_POOL_DEFAULT,
+        .cells_prewarmed = CONFIG_CELLS_PREWARMED_DEFAULT,
         .cells_standby = CONFIG_CELLS_STANDBY_DEFAULT,
         .image_bytes_max = CONFIG_AGENT_IMAGE_BYTES_DEFAULT,
         .snapshot_bytes_max = CONFIG_SNAPSHOT_BYTES_DEFAULT,

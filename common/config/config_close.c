@@ -52,7 +52,7 @@ void agent_config_close(struct agent_config *c)
     mem_free(c->cells_root);
     mem_free(c->cells_etc);
     mem_free(c->gvisor_program);
-    mem_free(c->cells_canary);
+    mem_free(c->cells_probe);
     mem_free(c->gpu_library);
     for (size_t i = 0; i < c->gpu_simulate_count; i++) {
         mem_free(c->gpu_simulate[i].model);

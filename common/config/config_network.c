@@ -44,12 +44,12 @@ struct status address_check(const char *text, uint16_t port_min, struct errmsg *
     return status_ok();
 }
 
-struct status network_pool_parse(const char *text, bool v6, struct ip_range *out,
-                                 struct errmsg *msg)
+struct status network_range_parse(const char *text, bool v6, struct ip_range *out,
+                                  struct errmsg *msg)
 {
     struct ip_range r;
-    int min = v6 ? CONFIG_POOL6_BITS_MIN : CONFIG_POOL_BITS_MIN;
-    int max = v6 ? CONFIG_POOL6_BITS_MAX : CONFIG_POOL_BITS_MAX;
+    int min = v6 ? CONFIG_RANGE6_BITS_MIN : CONFIG_RANGE_BITS_MIN;
+    int max = v6 ? CONFIG_RANGE6_BITS_MAX : CONFIG_RANGE_BITS_MAX;
     TRY(ip_range_parse(text, &r, msg));
     if (r.v6 != v6 || r.bits < min || r.bits > max) {
         return status_fail(msg, STATUS_INVALID, "must be an IPv%c range of /%d to /%d",
@@ -106,8 +106,8 @@ void network_defaults(struct config_network *n)
         .bandwidth = CONFIG_BANDWIDTH_DEFAULT,
         .connections = CONFIG_CELL_CONNECTIONS_DEFAULT,
     };
-    struct status s = network_pool_parse(CONFIG_POOL_DEFAULT, false, &n->pool, NULL);
+    struct status s = network_range_parse(CONFIG_RANGE_DEFAULT, false, &n->range, NULL);
     CHECK(status_is_ok(s));
-    s = network_pool_parse(CONFIG_POOL6_DEFAULT, true, &n->pool6, NULL);
+    s = network_range_parse(CONFIG_RANGE6_DEFAULT, true, &n->range6, NULL);
     CHECK(status_is_ok(s));
 }

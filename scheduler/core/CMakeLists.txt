@@ -10,9 +10,11 @@ skep_library(scheduler_core
     answer_table.c
     attempts.c
     audit.c
+    backup_restore.c
     calls.c
     clock.c
     core.c
+    decisions.c
     dispatch.c
     drain.c
     durable.c
@@ -21,12 +23,10 @@ skep_library(scheduler_core
     function_names.c
     functions.c
     gate.c
-    handover.c
     instance_watch.c
     instances.c
     invariants.c
     isolation.c
-    journal.c
     memory_room.c
     node_gpus.c
     node_images.c
@@ -35,26 +35,26 @@ skep_library(scheduler_core
     obstacles.c
     outcomes.c
     pending_shares.c
-    query.c
-    query_access.c
-    query_functions.c
-    query_jobs.c
-    query_nodes.c
-    query_placement.c
-    query_recent.c
-    query_secrets.c
-    query_snapshots.c
-    query_why.c
+    preemption.c
+    preemption_plan.c
+    query/query.c
+    query/query_access.c
+    query/query_functions.c
+    query/query_jobs.c
+    query/query_nodes.c
+    query/query_placement.c
+    query/query_recent.c
+    query/query_secrets.c
+    query/query_snapshots.c
+    query/query_why.c
+    raft_snapshot.c
     reports.c
-    restore.c
     retention_watch.c
-    room.c
-    room_plan.c
-    rotation.c
+    rollout.c
     rounds.c
     scale.c
     schedules.c
-    snapshot.c
+    secret_updates.c
     snapshot_orders.c
     spawns.c
     start_failures.c

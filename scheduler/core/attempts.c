@@ -10,9 +10,9 @@
 
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/handover.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/rollout.h"
 
 struct attempt *attempt_find(const struct core *c, struct id128 invocation)
 {
@@ -63,7 +63,7 @@ void attempt_enter(struct core_time now, struct attempt *a, struct instance *i)
     DL_APPEND(i->attempts, a);
     i->inflight++;
     i->function->slots++;
-    handover_slots(now, i->function);
+    rollout_slots(now, i->function);
 }
 
 void attempt_leave(struct attempt *a)

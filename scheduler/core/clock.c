@@ -16,7 +16,7 @@
 
 #include "common/units.h"
 #include "scheduler/core/core_internal.h"
-#include "scheduler/core/journal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/nodes.h"
 
 enum { APART_MS = 60000, DOUBT_US = 5000000 };
@@ -109,12 +109,12 @@ static void tell(struct core *c, struct core_time now, uint64_t paced)
     uint64_t ms = ahead ? now.unix_ms - paced : paced - now.unix_ms;
     unit_format(UNIT_DURATION, ms / 1000 * 1000, apart_text);
     c->clock.told = true;
-    journal_add(c, now, "cluster", "this scheduler's clock is %s %s the cluster's time%s",
-                apart_text, ahead ? "ahead of" : "behind",
-                c->clock.refused ? " and most nodes' clocks: it is not followed"
-                : c->clock.slow  ? ", as most nodes' clocks are: the time goes at half the pace "
-                                   "until they have caught up"
-                                 : ", which goes on without it");
+    decisions_add(c, now, "cluster", "this scheduler's clock is %s %s the cluster's time%s",
+                  apart_text, ahead ? "ahead of" : "behind",
+                  c->clock.refused ? " and most nodes' clocks: it is not followed"
+                  : c->clock.slow  ? ", as most nodes' clocks are: the time goes at half the pace "
+                                     "until they have caught up"
+                                   : ", which goes on without it");
 }
 
 void clock_begin(struct core *c, struct core_time now)

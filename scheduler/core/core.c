@@ -3,12 +3,12 @@
 #include "scheduler/core/calls.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/isolation.h"
-#include "scheduler/core/journal.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/outcomes.h"
 #include "scheduler/core/rounds.h"
@@ -248,10 +248,10 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
         break;
     }
     case MESSAGE_SECRET_PUT:
-        rotation_put(c, now, peer, m);
+        secret_updates_put(c, now, peer, m);
         break;
     case MESSAGE_SECRETS_HELD:
-        rotation_held(c, now, peer, &m->secrets_held);
+        secret_updates_held(c, now, peer, &m->secrets_held);
         break;
     case MESSAGE_ISOLATION_REPORT:
         isolation_report(c, now, peer, m);
@@ -357,15 +357,15 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         node_removed(c, now, cmd->command_node_remove.name);
     }
     if (cmd->type == COMMAND_NAMESPACE_END && status_is_ok(s)) {
-        journal_forget(c, cmd->command_namespace_end.name);
+        decisions_forget(c, cmd->command_namespace_end.name);
         instances_forget(c, cmd->command_namespace_end.name);
     }
     if (cmd->type == COMMAND_SECRET_PUT && status_is_ok(s)) {
-        rotation_begin(c, cmd->command_secret_put.name);
+        secret_updates_begin(c, cmd->command_secret_put.name);
     }
     if (cmd->type == COMMAND_CLUSTER_VERSION && status_is_ok(s)) {
-        journal_add(c, now, "cluster", "the cluster has version %u, asked by %s",
-                    catalog_cluster_version(&c->catalog), cmd->by);
+        decisions_add(c, now, "cluster", "the cluster has version %u, asked by %s",
+                      catalog_cluster_version(&c->catalog), cmd->by);
     }
     const struct job *j = durable_applied(c, cmd, s.code, &o->invocation);
     if (j != NULL) {
@@ -563,7 +563,8 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
         trial_begin(c, now, f);
     }
     nodes_begin(c, now);
-    journal_add(c, now, "cluster", "%s leads in term %llu", leader_name, (unsigned long long)term);
+    decisions_add(c, now, "cluster", "%s leads in term %llu", leader_name,
+                  (unsigned long long)term);
 }
 
 void core_tick(struct core *c, struct core_time now)

@@ -48,7 +48,7 @@ struct core_env {
     /* The replicated state no longer names this payload (it is deleted), on every replica, from
      * inside core_apply. */
     void (*payload_dropped)(void *data, const struct digest *payload);
-    /* A canary on that node got through a wall. May be NULL. */
+    /* A probe on that node got through a wall. May be NULL. */
     void (*isolation_failed)(void *data, const char *node, const char *check, const char *detail);
     /* Reports how long a start took, from the decision to READY (phase ""), or how long a phase of
      * it took. May be NULL. */
@@ -96,7 +96,7 @@ enum {
     /* Of durable work and its outcomes, however much memory there is: a snapshot has at most 2000
      * MiB, and the rest of the state, and the outputs of what was let in, need room in it, too. */
     CORE_WORK_BYTES_MAX = 1536 << 20,
-    CORE_JOURNAL_MAX = 1024,
+    CORE_DECISIONS_MAX = 1024,
     CORE_TICK_MS = 10,                  /* how often core_tick wants to be called */
     CORE_ISOLATION_MS = 10 * 60 * 1000, /* between a node's isolation checks, unless it is set */
     CORE_ISOLATION_MS_MIN = 1000,

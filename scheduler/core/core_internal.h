@@ -6,15 +6,15 @@
 #include "scheduler/core/access_notes.h"
 #include "scheduler/core/alerts.h"
 #include "scheduler/core/audit.h"
+#include "scheduler/core/backup_restore.h"
 #include "scheduler/core/clock.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/effort.h"
 #include "scheduler/core/gate.h"
-#include "scheduler/core/journal.h"
 #include "scheduler/core/parts.h"
 #include "scheduler/core/pending_shares.h"
-#include "scheduler/core/restore.h"
+#include "scheduler/core/preemption.h"
 #include "scheduler/core/retention_watch.h"
-#include "scheduler/core/room.h"
 #include "scheduler/core/upgrade.h"
 #include "scheduler/core/usage.h"
 
@@ -91,7 +91,7 @@ struct core {
     struct function_state *awake;
     uint32_t awake_count;
     uint32_t priorities[MANIFEST_PRIORITY_MAX + 1]; /* how many functions have each */
-    struct room room;
+    struct preemption room;
     struct effort effort;
     struct attempt *attempts;
     uint64_t payload_bytes, payload_bytes_max; /* of calls */
@@ -103,7 +103,7 @@ struct core {
     uint32_t functions_pending; /* deploys, rollbacks and deletions among them */
     struct pending_shares work_pending;
     struct applied outcomes[OUTCOMES_MAX];
-    struct journal journal;
+    struct decisions decisions;
     uint64_t round_us;              /* when the last round began */
     bool round_soon;                /* the next tick has one */
     uint64_t isolation_interval_ms; /* by which the nodes' next checks are set */

@@ -13,9 +13,9 @@
 #include "scheduler/core/durable.h"
 #include "scheduler/core/finishing.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/handover.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/rollout.h"
 #include "scheduler/core/scale.h"
 #include "scheduler/core/start_phases.h"
 
@@ -134,7 +134,7 @@ void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const 
     enum status_code code = status_from_wire(r->code);
     struct start_phase phases[STARTS_PHASES_MAX];
     size_t phases_count = a->waited && !attempt_refused(code) ? start_waited(c, now, a, phases) : 0;
-    handover_slots(now, f); /* A function whose work is long rests meanwhile. */
+    rollout_slots(now, f); /* A function whose work is long rests meanwhile. */
     attempt_leave(a);
     i->used_us = now.mono_us;
     if (attempt_refused(code)) {

@@ -1,6 +1,6 @@
 /* A node that is drained loses nothing:
  *
- *     draining -> instances elsewhere take over from what is busy or needed (handover.c) -> each
+ *     draining -> instances elsewhere take over from what is busy or needed (rollout.c) -> each
  *     instance stops once it is idle -> the agent has no instance and holds no result -> drained
  *
  * then what would keep it for ever: no other instance can come, and it takes no new calls all the
@@ -14,9 +14,9 @@
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/handover.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/rollout.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -130,7 +130,7 @@ void drain_explain(const struct instance *i, struct core_time now, char *out, si
             end_us > now.mono_us ? (end_us - now.mono_us + 999999) / 1000000 : 0;
         (void)snprintf(out, out_size, "runs %u invocation%s, for %llu s at most",
                        i->inflight + i->foreign, i->inflight + i->foreign == 1 ? "" : "s", left_s);
-    } else if (i->state == INSTANCE_READY && handover_serves(i)) {
+    } else if (i->state == INSTANCE_READY && rollout_serves(i)) {
         (void)snprintf(out, out_size, "serves until an instance elsewhere is ready%s%s",
                        i->function->pending_us != 0 ? "; no node fits one: " : "",
                        i->function->pending_us != 0 ? i->function->pending_why : "");

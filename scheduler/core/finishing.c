@@ -9,11 +9,11 @@
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
-#include "scheduler/core/journal.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/unstored.h"
 
@@ -111,9 +111,9 @@ static void journal_failure(struct core *c, struct core_time now, const struct a
 {
     char id[ID_STRING_BYTES];
     id_format(a->id, INVOCATION_PREFIX, id);
-    journal_of(c, now, ABOUT(.function = a->function->name, .subject = id, .quotes = true),
-               "attempt %u of %s on %s ended with %s: %.100s", a->attempt, a->function->name, node,
-               status_name((enum status_code)r->code), r->message);
+    decisions_of(c, now, ABOUT(.function = a->function->name, .subject = id, .quotes = true),
+                 "attempt %u of %s on %s ended with %s: %.100s", a->attempt, a->function->name,
+                 node, status_name((enum status_code)r->code), r->message);
 }
 
 void durable_ended(struct core *c, struct core_time now, struct attempt *a, const struct result *r,

@@ -5,10 +5,10 @@
 #include "scheduler/core/calls.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/durable.h"
-#include "scheduler/core/handover.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/node_images.h"
-#include "scheduler/core/room.h"
+#include "scheduler/core/preemption.h"
+#include "scheduler/core/rollout.h"
 #include "scheduler/core/start_failures.h"
 #include "scheduler/core/trials.h"
 #include "scheduler/state/function_spec.h"
@@ -64,9 +64,9 @@ uint32_t function_demand(const struct core *c, const struct function_state *f)
 
 /* ---- Revisions ---- */
 
-struct side *side_get(struct function_state *f, const struct digest *revision)
+struct revision_state *revision_state_get(struct function_state *f, const struct digest *revision)
 {
-    struct side *s;
+    struct revision_state *s;
     DL_FOREACH(f->sides, s) {
         if (digest_compare(&s->id, revision) == 0) {
             return s;
@@ -78,7 +78,7 @@ struct side *side_get(struct function_state *f, const struct digest *revision)
     return s;
 }
 
-void side_release(struct function_state *f, struct side *s)
+void revision_state_release(struct function_state *f, struct revision_state *s)
 {
     if (s != f->side && s->instances == 0) {
         DL_DELETE(f->sides, s);
@@ -92,7 +92,7 @@ static struct function_state *function_state_new(struct core *c, const char *nam
 {
     struct function_state *f = mem_must(mem_zalloc(1, sizeof *f));
     memcpy(f->name, name, strlen(name) + 1);
-    f->side = side_get(f, &(struct digest){{0}});
+    f->side = revision_state_get(f, &(struct digest){{0}});
     f->group = fleet_group_new(c->fleet, f->name);
     f->priority = MANIFEST_PRIORITY_DEFAULT;
     c->priorities[f->priority]++;
@@ -103,7 +103,7 @@ static struct function_state *function_state_new(struct core *c, const char *nam
 static void function_state_free(struct core *c, struct function_state *f)
 {
     CHECK(f->instances == NULL && f->queue == NULL);
-    room_forget(c, f);
+    preemption_forget(c, f);
     usage_forget(c, f);
     function_rest(c, f);
     if (f->jobs != NULL) {
@@ -137,12 +137,12 @@ void function_states_clear(struct core *c)
  * deleted. */
 static void changed(struct core *c, struct function_state *f, const struct catalog_function *known)
 {
-    struct side *before = f->side;
-    f->side = side_get(f, known == NULL ? &(struct digest){{0}} : &known->current);
+    struct revision_state *before = f->side;
+    f->side = revision_state_get(f, known == NULL ? &(struct digest){{0}} : &known->current);
     if (f->side != before) {
         f->used_ms = c->catalog.time_ms;
-        handover_begin(f, &before->id, before->ready);
-        side_release(f, before);
+        rollout_begin(f, &before->id, before->ready);
+        revision_state_release(f, before);
     }
     if (known == NULL) {
         f->handover = (struct handover){.old = 0}; /* Another function may get the name. */
@@ -152,10 +152,10 @@ static void changed(struct core *c, struct function_state *f, const struct catal
     f->pending_us = 0;
     f->obstacles = (struct obstacles){.known = false};
     trial_changed(f);
-    room_forget(c, f);
+    preemption_forget(c, f);
     struct instance *i;
     DL_FOREACH(f->instances, i) {
-        room_spare(i); /* Who gives way to whom is decided anew. */
+        preemption_spare(i); /* Who gives way to whom is decided anew. */
     }
 }
 
@@ -188,7 +188,7 @@ static void follow(struct core *c, struct core_time now, struct function_state *
     DL_FOREACH(f->instances, i) {
         instance_changed(c, i);
     }
-    handover_update(c, now, f);
+    rollout_update(c, now, f);
     function_wake(c, f);
     function_state_release(c, f);
 }

@@ -5,15 +5,15 @@
 #ifndef SCHEDULER_CORE_FUNCTIONS_H
 #define SCHEDULER_CORE_FUNCTIONS_H
 
-#include "scheduler/core/handover.h"
 #include "scheduler/core/obstacles.h"
 #include "scheduler/core/parts.h"
-#include "scheduler/core/room.h"
+#include "scheduler/core/preemption.h"
+#include "scheduler/core/rollout.h"
 #include "scheduler/core/trials.h"
 
 /* The state of one revision of a function. It lives while the revision is the current one or has
  * instances. */
-struct side {
+struct revision_state {
     struct digest id;
     uint32_t instances;
     uint32_t starting, ready; /* without those that their agents end */
@@ -25,7 +25,7 @@ struct side {
     uint64_t refused_us;
     uint64_t refused_changes; /* core.node_changes when the wait was set */
     char refused_why[REASON_BYTES_MAX];
-    struct side *prev, *next;
+    struct revision_state *prev, *next;
 };
 
 /* What a function's instances hold together. */
@@ -38,8 +38,9 @@ struct holdings {
 struct function_state {
     char name[NAME_BYTES_MAX + 1];
     const struct catalog_revision *current; /* NULL once the function is deleted */
-    struct side *side;                      /* of current; of the digest zero once it is deleted */
-    struct side *sides;
+    /* of current; of the digest zero once it is deleted */
+    struct revision_state *side;
+    struct revision_state *sides;
     uint64_t index;    /* of the command that made it current */
     uint64_t used_ms;  /* the catalog's time when current became that, or when it was loaded */
     uint32_t priority; /* placement.priority, 1 to MANIFEST_PRIORITY_MAX */
@@ -62,7 +63,7 @@ struct function_state {
     struct function_state *awake_prev, *awake_next;
     struct handover handover;
     struct trial trial;
-    struct room_claim room;
+    struct preemption_claim room;
     struct obstacles obstacles;
     struct usage *usage;   /* NULL: it was not used */
     uint64_t pending_us;   /* since when no node has room for an instance; 0: not so */
@@ -94,8 +95,8 @@ uint32_t function_surplus(const struct function_state *f);
 uint32_t function_demand(const struct core *c, const struct function_state *f);
 
 /* Finds the function's side of a revision, or makes it. */
-struct side *side_get(struct function_state *f, const struct digest *revision);
+struct revision_state *revision_state_get(struct function_state *f, const struct digest *revision);
 /* Frees a side that is neither current nor has instances. */
-void side_release(struct function_state *f, struct side *s);
+void revision_state_release(struct function_state *f, struct revision_state *s);
 
 #endif

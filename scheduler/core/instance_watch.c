@@ -7,10 +7,10 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/handover.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
-#include "scheduler/core/room.h"
+#include "scheduler/core/preemption.h"
+#include "scheduler/core/rollout.h"
 #include "scheduler/placement/autoscale.h"
 
 static uint64_t start_due_us(const struct instance *i)
@@ -26,7 +26,7 @@ static uint64_t stop_due_us(const struct instance *i)
 
 static uint64_t life_due_us(const struct instance *i)
 {
-    if (i->withheld > 0 || i->evicting || handover_is_of(i)) {
+    if (i->withheld > 0 || i->evicting || rollout_is_of(i)) {
         return 0;
     }
     if (i->state == INSTANCE_STARTING || i->state == INSTANCE_STOPPING) {
@@ -40,7 +40,7 @@ static uint64_t life_due_us(const struct instance *i)
 
 uint64_t instance_watch_due_us(const struct instance *i)
 {
-    uint64_t life_us = life_due_us(i), secrets_us = rotation_due_us(i);
+    uint64_t life_us = life_due_us(i), secrets_us = secret_updates_due_us(i);
     return life_us < secrets_us ? life_us : secrets_us;
 }
 
@@ -74,7 +74,7 @@ static const char *stop_reason(const struct core *c, struct core_time now, const
                : current    ? "to make room for a function with less than its share"
                             : "to make room for the new revision";
     }
-    if (handover_is_of(i) && !handover_serves(i)) {
+    if (rollout_is_of(i) && !rollout_serves(i)) {
         return current && i->rotation.outdated ? "it has an old secret"
                : current                       ? "the node is draining"
                : core_settled(c, now)          ? "of no current revision"
@@ -105,8 +105,8 @@ static void look(struct core *c, struct core_time now, struct instance *i)
 {
     try_withheld(c, now, i);
     drain_instance(c, now, i);
-    rotation_look(c, now, i);
-    room_preempt(c, now, i);
+    secret_updates_look(c, now, i);
+    preemption_by_priority(c, now, i);
     if (i->state == INSTANCE_STOPPING && now.mono_us >= stop_due_us(i)) {
         i->stop_sent_us = now.mono_us;
         instance_send_stop(c, i->node->peer, i->id, true, "again");

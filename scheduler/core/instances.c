@@ -5,16 +5,16 @@
 
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/handover.h"
 #include "scheduler/core/instance_watch.h"
-#include "scheduler/core/journal.h"
 #include "scheduler/core/node_gpus.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/nodes.h"
-#include "scheduler/core/room.h"
+#include "scheduler/core/preemption.h"
+#include "scheduler/core/rollout.h"
 #include "scheduler/core/scale.h"
 #include "scheduler/core/start_failures.h"
 #include "scheduler/core/start_phases.h"
@@ -72,7 +72,7 @@ bool instance_is_current(const struct instance *i)
 
 bool instance_usable(const struct instance *i)
 {
-    return i->state == INSTANCE_READY && (!handover_is_of(i) || handover_serves(i)) &&
+    return i->state == INSTANCE_READY && (!rollout_is_of(i) || rollout_serves(i)) &&
            node_ready(i->node) && !i->ending && !i->evicting;
 }
 
@@ -132,7 +132,7 @@ void instance_refile(struct core *c, struct instance *i)
         DL_DELETE2(f->free, i, free_prev, free_next);
         i->in_free = false;
     }
-    if (want && !handover_is_of(i)) {
+    if (want && !rollout_is_of(i)) {
         /* Most recently used first, so that the surplus stays idle and can stop. */
         DL_PREPEND2(f->free, i, free_prev, free_next);
     } else if (want) {
@@ -148,7 +148,7 @@ void instance_refile(struct core *c, struct instance *i)
 
 void instance_changed(struct core *c, struct instance *i)
 {
-    struct side *s = i->side;
+    struct revision_state *s = i->side;
     s->starting -= i->counted == INSTANCE_STARTING;
     s->ready -= i->counted == INSTANCE_READY;
     i->counted = i->ending ? 0 : i->state;
@@ -170,7 +170,7 @@ struct instance *instance_new(struct core *c, struct core_time now, struct funct
     struct instance *i = mem_must(mem_zalloc(1, sizeof *i));
     i->id = id;
     i->function = f;
-    i->side = side_get(f, claim->revision);
+    i->side = revision_state_get(f, claim->revision);
     i->node = n;
     i->state = INSTANCE_STARTING;
     i->created_us = now.mono_us;
@@ -205,8 +205,8 @@ static void instance_remove(struct core *c, struct instance *i)
     CHECK(i->attempts == NULL);
     instance_foreign_clear(i);
     n->stopping -= i->state == INSTANCE_STOPPING;
-    room_node_changed(c, n);
-    room_spare(i);
+    preemption_node_changed(c, n);
+    preemption_spare(i);
     i->state = INSTANCE_ENDED;
     instance_changed(c, i);
     wheel_remove(&i->watch);
@@ -216,7 +216,7 @@ static void instance_remove(struct core *c, struct instance *i)
     DL_DELETE(f->instances, i);
     DL_DELETE2(n->instances, i, node_prev, node_next);
     i->side->instances--;
-    side_release(f, i->side);
+    revision_state_release(f, i->side);
     f->instances_count--;
     f->draining -= n->drain.on;
     f->outdated -= i->rotation.outdated;
@@ -253,10 +253,10 @@ void instance_retire(struct core *c, struct core_time now, struct instance *i, c
     i->stop_sent_us = now.mono_us;
     c->stats.instances_stopped++;
     i->node->stopping++;
-    room_node_changed(c, i->node);
+    preemption_node_changed(c, i->node);
     instance_changed(c, i);
-    journal_of(c, now, ABOUT(.function = i->function->name), "stop an instance on %s: %s",
-               i->node->name, reason);
+    decisions_of(c, now, ABOUT(.function = i->function->name), "stop an instance on %s: %s",
+                 i->node->name, reason);
     instance_send_stop(c, i->node->peer, i->id, false, reason);
 }
 
@@ -276,8 +276,8 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     if (wanted) {
         char text[ID_STRING_BYTES];
         id_format(i->id, INSTANCE_PREFIX, text);
-        journal_of(c, now, ABOUT(.function = f->name, .quotes = true),
-                   "instance %s on %s ended: %s", text, i->node->name, message);
+        decisions_of(c, now, ABOUT(.function = f->name, .quotes = true),
+                     "instance %s on %s ended: %s", text, i->node->name, message);
     }
     enum status_code lost = i->forced ? STATUS_UNKNOWN : code == STATUS_OK ? STATUS_CRASHED : code;
     dispatch_fail_instance(c, now, i, lost, message);
@@ -292,7 +292,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     if (began) {
         f->ended = i->id; /* One that was refused has said nothing. */
     }
-    struct function_state *heir = room_left(now, i);
+    struct function_state *heir = preemption_left(now, i);
     bool yielded = i->evicting && !current && heir == NULL; /* to its own next revision */
     instance_remove(c, i);
     if (starting && current) {
@@ -354,10 +354,10 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
             node_image_add(c, n, &i->function->current->spec);
             start_allowed(i->function);
         } else {
-            (void)handover_adopt(c, i->function, &i->side->id);
+            (void)rollout_adopt(c, i->function, &i->side->id);
         }
         instance_changed(c, i);
-        handover_update(c, now, i->function);
+        rollout_update(c, now, i->function);
         i->just_ready = true;
         dispatch(c, now, i->function);
         i->just_ready = false;

@@ -3,7 +3,7 @@
 #define SCHEDULER_CORE_INSTANCES_H
 
 #include "scheduler/core/parts.h"
-#include "scheduler/core/rotation.h"
+#include "scheduler/core/secret_updates.h"
 
 /* An attempt that runs in an instance, and whose answer nobody waits for. */
 struct foreign {
@@ -24,7 +24,7 @@ enum shelf {
 struct instance {
     struct id128 id;
     struct function_state *function;
-    struct side *side;
+    struct revision_state *side;
     struct node *node;
     uint32_t state;   /* enum instance_state */
     uint32_t counted; /* the state that its side counts it in; 0: none */
@@ -63,7 +63,7 @@ struct instance {
     struct instance *prev, *next;           /* of the function, oldest first */
     struct instance *node_prev, *node_next; /* of the node, oldest first */
     struct instance_usage usage;
-    struct rotation rotation;
+    struct secret_updates rotation;
     struct instance_start start; /* the agent's part of the start's phases */
     UT_hash_handle hh;
 };

@@ -37,7 +37,7 @@ static void check_instance(const struct instance *i)
     CHECK_IMPLIES(i->preempted, i->evicting && i->gives_way_to != NULL);
 }
 
-static void check_side(const struct function_state *f, const struct side *s)
+static void check_revision_state(const struct function_state *f, const struct revision_state *s)
 {
     uint32_t instances = 0, starting = 0, ready = 0;
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
@@ -69,8 +69,8 @@ static void check_function(const struct function_state *f)
         outdated += i->rotation.outdated;
         cpu_millis += i->cpu_millis;
     }
-    for (const struct side *s = f->sides; s != NULL; s = s->next) {
-        check_side(f, s);
+    for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
+        check_revision_state(f, s);
     }
     CHECK(slots == f->slots);
     CHECK(queued == f->queued);

@@ -13,7 +13,7 @@
 
 #include "common/units.h"
 #include "scheduler/core/core_internal.h"
-#include "scheduler/core/journal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/nodes.h"
 
 #include <stdio.h>
@@ -49,10 +49,10 @@ static uint64_t due_us(const struct node *n, uint64_t interval_ms)
     return n->isolation.since_us + ms * 1000;
 }
 
-void isolation_registered(struct core *c, struct core_time now, struct node *n, bool canary)
+void isolation_registered(struct core *c, struct core_time now, struct node *n, bool probe)
 {
     struct node_isolation *i = &n->isolation;
-    i->canary = canary;
+    i->probe = probe;
     i->waiting = false;
     i->since_us = now.mono_us;
     node_look_at(c, n, 0);
@@ -79,8 +79,8 @@ static struct status may_check(const struct node *n, struct errmsg *msg)
     if (!n->admitted || !node_ready(n)) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the node is not connected");
     }
-    if (!n->isolation.canary) {
-        return status_fail(msg, STATUS_UNAVAILABLE, "the node's agent has no canary");
+    if (!n->isolation.probe) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "the node's agent has no probe");
     }
     if (n->mode == NODE_MODE_DRAINING) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the node is draining");
@@ -150,7 +150,7 @@ static void not_run(struct core *c, struct core_time now, struct node *n, enum s
     i->report_ms = now.unix_ms;
     (void)snprintf(i->message, sizeof i->message, "%s", why);
     c->stats.isolation_not_run++;
-    journal_add(c, now, n->name, "isolation checks not run: %s", why);
+    decisions_add(c, now, n->name, "isolation checks not run: %s", why);
 }
 
 static void breaches_tell(struct core *c, struct core_time now, struct node *n)
@@ -165,7 +165,7 @@ static void breaches_tell(struct core *c, struct core_time now, struct node *n)
             (void)snprintf(i->failed, sizeof i->failed, "%s", r->check);
         }
         c->stats.isolation_breaches++;
-        journal_add(c, now, n->name, "isolation check %s failed: %s", r->check, r->detail);
+        decisions_add(c, now, n->name, "isolation check %s failed: %s", r->check, r->detail);
         if (c->env.isolation_failed != NULL) {
             c->env.isolation_failed(c->env.data, n->name, r->check, r->detail);
         }

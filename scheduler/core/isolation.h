@@ -6,7 +6,7 @@
 
 /* A node's isolation checks. */
 struct node_isolation {
-    bool canary;     /* its agent takes isolation_check */
+    bool probe;      /* its agent takes isolation_check */
     bool wanted;     /* an operator asked for a round */
     bool cordon_due; /* a check failed, and the cordon is not committed yet */
     bool cordoning;  /* the command is on its way */
@@ -23,8 +23,8 @@ struct node_isolation {
     size_t results_count;
 };
 
-/* Called when a node has registered. canary: its agent takes isolation_check. */
-void isolation_registered(struct core *c, struct core_time now, struct node *n, bool canary);
+/* Called when a node has registered. probe: its agent takes isolation_check. */
+void isolation_registered(struct core *c, struct core_time now, struct node *n, bool probe);
 /* Forgets a node's checks, as a new leader does. */
 void isolation_forget(struct node *n);
 void isolation_report(struct core *c, struct core_time now, uint64_t peer, const struct message *m);

@@ -6,15 +6,15 @@
 
 #include "scheduler/core/clock.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/isolation.h"
-#include "scheduler/core/journal.h"
 #include "scheduler/core/node_gpus.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/node_snapshots.h"
+#include "scheduler/core/preemption.h"
 #include "scheduler/core/reports.h"
-#include "scheduler/core/room.h"
 #include "scheduler/core/rounds.h"
 
 #include <stdio.h>
@@ -114,7 +114,7 @@ void node_describe(struct core *c, struct node *n)
                                       .gpus = n->gpu_said ? &n->gpu : NULL};
     fleet_node_describe(c->fleet, n->placed, &facts);
     c->fleet_changes++;
-    room_node_changed(c, n);
+    preemption_node_changed(c, n);
 }
 
 void node_look_at(struct core *c, struct node *n, uint64_t due_us)
@@ -213,8 +213,8 @@ void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer)
     state_changed(c, n);
     node_look_at(c, n, 0);
     if (c->leader) {
-        journal_add(c, now, n->name, "connection closed; lost in %u ms unless it returns",
-                    c->config.lease_ms);
+        decisions_add(c, now, n->name, "connection closed; lost in %u ms unless it returns",
+                      c->config.lease_ms);
     }
 }
 
@@ -361,10 +361,10 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     /* Not before: what the report lacks would be replaced here and then taken for lacking too. */
     n->registered = true;
     n->lost = false;
-    isolation_registered(c, now, n, m->node_register.canary);
+    isolation_registered(c, now, n, m->node_register.probe);
     state_changed(c, n);
-    journal_add(c, now, n->name, "%s with %zu instances",
-                restarted ? "registered" : "registered again", m->node_register.instances_count);
+    decisions_add(c, now, n->name, "%s with %zu instances",
+                  restarted ? "registered" : "registered again", m->node_register.instances_count);
     send_reply(c, peer, m->request, STATUS_OK, "");
     rounds_node_gained(c, now);
 }
@@ -434,7 +434,7 @@ static void node_lose(struct core *c, struct node *n)
  * runs twice under two terms. */
 static void node_write_off(struct core *c, struct core_time now, struct node *n, const char *why)
 {
-    journal_add(c, now, n->name, "lost: %s", why);
+    decisions_add(c, now, n->name, "lost: %s", why);
     char text[REASON_BYTES_MAX];
     (void)snprintf(text, sizeof text, "node %s was lost (%s); the call may have been done", n->name,
                    why);
@@ -453,7 +453,7 @@ static void node_free(struct core *c, struct node *n)
     c->nodes_reported -= n->counted;
     wheel_remove(&n->lease);
     wheel_remove(&n->look);
-    room_node_gone(c, n);
+    preemption_node_gone(c, n);
     node_images_forget(c, n);
     node_snapshots_forget(c, n);
     fleet_node_remove(c->fleet, n->placed);

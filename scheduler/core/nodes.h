@@ -6,7 +6,7 @@
 #include "scheduler/core/drain.h"
 #include "scheduler/core/isolation.h"
 #include "scheduler/core/parts.h"
-#include "scheduler/core/room.h"
+#include "scheduler/core/preemption.h"
 
 enum {
     NODE_ADDRESS_BYTES = 256,
@@ -34,7 +34,7 @@ struct node {
     struct instance *instances;
     uint32_t instances_count;
     uint32_t stopping; /* of them */
-    struct room_node room;
+    struct preemption_node room;
     uint32_t cpu_millis;
     uint64_t memory_bytes;
     struct arena labels_arena;

@@ -4,8 +4,8 @@
 
 #include "common/units.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/journal.h"
 #include "scheduler/core/nodes.h"
 
 #include <stdio.h>
@@ -178,7 +178,7 @@ void obstacles_note(struct core *c, struct core_time now, struct function_state 
                        HASH_COUNT(c->nodes));
     }
     if (news && o->known) {
-        journal_of(c, now, ABOUT(.function = f->name), "no node fits an instance: %s",
-                   f->pending_why);
+        decisions_of(c, now, ABOUT(.function = f->name), "no node fits an instance: %s",
+                     f->pending_why);
     }
 }

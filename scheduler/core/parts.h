@@ -14,7 +14,7 @@ struct attempt;
 struct function_state;
 struct instance;
 struct node;
-struct side;
+struct revision_state;
 
 enum {
     REASON_BYTES_MAX = 256,

@@ -5,14 +5,14 @@
 
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/handover.h"
 #include "scheduler/core/instances.h"
-#include "scheduler/core/journal.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/rollout.h"
 #include "scheduler/core/trials.h"
 
 /* Why the leader does not take the instance over, although its function wants it; NULL: it does.
@@ -60,7 +60,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     /* One of another revision serves until the current one is ready, or ends what runs there; the
      * tick stops it once nobody needs it. */
     bool needed =
-        known && !current && r->state == INSTANCE_READY && handover_adopt(c, f, &r->revision);
+        known && !current && r->state == INSTANCE_READY && rollout_adopt(c, f, &r->revision);
     bool wanted = current || needed || (known && r->inflight > 0);
     const char *refused =
         !wanted || !alive || r->concurrency == 0 ? "of no current revision" : no_room(c, n, r);
@@ -82,7 +82,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     i->ending = ending;
     i->startup_us = r->startup_us;
     instance_start_keep(&i->start, r);
-    rotation_adopt(c, i);
+    secret_updates_adopt(c, i);
     instance_changed(c, i);
     if (r->state == INSTANCE_READY) {
         trial_ready(f, &i->side->id);
@@ -90,7 +90,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     if (current && i->state == INSTANCE_READY) {
         node_image_add(c, n, &f->current->spec);
     }
-    journal_of(c, now, ABOUT(.function = f->name), "adopted an instance on %s", n->name);
+    decisions_of(c, now, ABOUT(.function = f->name), "adopted an instance on %s", n->name);
 }
 
 /* Marks the node's instances that the report names, so that each list is gone through once. */

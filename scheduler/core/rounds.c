@@ -8,10 +8,10 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/handover.h"
 #include "scheduler/core/instance_watch.h"
 #include "scheduler/core/nodes.h"
-#include "scheduler/core/room.h"
+#include "scheduler/core/preemption.h"
+#include "scheduler/core/rollout.h"
 #include "scheduler/core/scale.h"
 #include "scheduler/core/snapshot_orders.h"
 #include "scheduler/core/trials.h"
@@ -27,7 +27,7 @@ enum {
 bool rounds_may_rest(const struct function_state *f)
 {
     if (f->current == NULL || f->queue != NULL || f->jobs->waiting > 0 || f->pending_us != 0 ||
-        handover_is_on(f) || room_is_claimed(f) || f->trial.failures >= TRIAL_FAILURES_MAX) {
+        rollout_is_on(f) || preemption_is_claimed(f) || f->trial.failures >= TRIAL_FAILURES_MAX) {
         return false;
     }
     return f->side->ready + f->side->starting >= f->current->spec.scale_min;
@@ -82,7 +82,7 @@ static void functions_serve(struct core *c, struct core_time now)
                              "its revision has scaling.concurrency 0; deploy it again");
         }
         if (f->pending_us == 0) {
-            room_forget(c, f);
+            preemption_forget(c, f);
         }
         usage_look(c, now, f);
         if (rounds_may_rest(f)) {
@@ -117,7 +117,7 @@ void rounds_tick(struct core *c, struct core_time now)
     nodes_round(c, now);
     snapshot_orders_tick(c, now);
     for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
-        handover_update(c, now, f);
+        rollout_update(c, now, f);
         trial_tick(c, now, f);
     }
     instance_watch_round(c, now);

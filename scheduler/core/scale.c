@@ -1,19 +1,20 @@
 /* How many instances a function lacks is placement/autoscale.c's to say, where each goes
- * placement/fleet.h's. Where none fits, obstacles.c says why and room.c lets others give way. */
+ * placement/fleet.h's. Where none fits, obstacles.c says why and preemption.c lets others give
+ * way. */
 #include "scheduler/core/scale.h"
 
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/handover.h"
 #include "scheduler/core/instances.h"
-#include "scheduler/core/journal.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/node_snapshots.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/obstacles.h"
-#include "scheduler/core/room.h"
+#include "scheduler/core/preemption.h"
+#include "scheduler/core/rollout.h"
 #include "scheduler/core/start_failures.h"
 #include "scheduler/placement/autoscale.h"
 
@@ -40,7 +41,7 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
                   .image_env = image == NULL ? NULL : image->spec.env,
                   .image_env_count = image == NULL ? 0 : image->spec.env_count,
                   .secrets = secrets,
-                  .secrets_count = rotation_start(c, i, secrets),
+                  .secrets_count = secret_updates_start(c, i, secrets),
                   .gpus = gpus,
                   .gpus_count = spec.gpu_count,
                   .sources = sources,
@@ -75,12 +76,12 @@ static void start(struct core *c, struct core_time now, struct function_state *f
         /* It is tried again: the others that refused have their turn. */
         start_avoid(c, i, now.mono_us + REFUSED_AVOID_US);
     }
-    room_taken(f, n);
+    preemption_taken(f, n);
     start_send(c, i, gpus);
-    journal_of(c, now, ABOUT(.function = f->name),
-               "start an instance on %s%s: %u queued, %u starting, %u ready", n->name,
-               choice->snapshot ? ", which holds its memory snapshot" : "", function_demand(c, f),
-               f->side->starting, f->side->ready);
+    decisions_of(c, now, ABOUT(.function = f->name),
+                 "start an instance on %s%s: %u queued, %u starting, %u ready", n->name,
+                 choice->snapshot ? ", which holds its memory snapshot" : "", function_demand(c, f),
+                 f->side->starting, f->side->ready);
 }
 
 enum place { PLACE_FOUND, PLACE_RESERVED, PLACE_NONE };
@@ -90,7 +91,7 @@ static enum place place_find(struct core *c, struct core_time now, const struct 
                              struct fleet_choice *out)
 {
     while (fleet_choose(c->fleet, f->group, now.mono_us, out)) {
-        enum reserved reserved = room_reserved(fleet_node_owner(out->node), now, f);
+        enum reserved reserved = preemption_reserved(fleet_node_owner(out->node), now, f);
         if (reserved == RESERVED_NOT) {
             return PLACE_FOUND;
         }
@@ -115,8 +116,8 @@ static uint32_t starts_wanted(const struct core *c, struct core_time now,
                                         .concurrency = spec->concurrency,
                                         .scale_min = spec->scale_min,
                                         .scale_max = spec->scale_max};
-    uint32_t wanted = autoscale_start(&load), handover = handover_wanted(f);
-    if (handover_is_unproven(f)) {
+    uint32_t wanted = autoscale_start(&load), handover = rollout_wanted(f);
+    if (rollout_is_unproven(f)) {
         return handover; /* What would fail is not tried many times at once. */
     }
     return wanted > handover ? wanted : handover;
@@ -141,17 +142,17 @@ void scale_up(struct core *c, struct core_time now, struct function_state *f)
         }
         if (place == PLACE_NONE) {
             obstacles_note(c, now, f);
-            room_make(c, now, f, wanted);
+            preemption_make(c, now, f, wanted);
             return;
         }
         f->pending_us = 0;
-        if (!rotation_start_fits(c, &f->current->spec, fleet_node_owner(choice.node))) {
+        if (!secret_updates_start_fits(c, &f->current->spec, fleet_node_owner(choice.node))) {
             return;
         }
         start(c, now, f, &choice);
     }
     if (wanted == 0) {
         f->pending_us = 0;
-        room_forget(c, f);
+        preemption_forget(c, f);
     }
 }

@@ -10,8 +10,8 @@
 
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/journal.h"
 #include "scheduler/core/nodes.h"
 
 #include <stdio.h>
@@ -131,8 +131,8 @@ static void order_all(struct core *c, struct core_time now, const struct asked *
             } else if (c->snapshot_orders_open >= ORDERS_MAX) {
                 round_count(c, round, n->name, STATUS_LIMIT, "too many orders are on their way");
             } else {
-                journal_of(c, now, ABOUT(.function = a->function),
-                           "%s its memory snapshot on %s: an operator asked", a->action, n->name);
+                decisions_of(c, now, ABOUT(.function = a->function),
+                             "%s its memory snapshot on %s: an operator asked", a->action, n->name);
                 order_send(c, now, n, &s->revision, a->action, round);
             }
         }

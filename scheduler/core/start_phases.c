@@ -10,9 +10,9 @@
 
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
-#include "scheduler/core/journal.h"
 #include "scheduler/core/nodes.h"
 
 #include <stdio.h>
@@ -99,10 +99,10 @@ size_t start_waited(struct core *c, struct core_time now, const struct attempt *
     id_format(i->id, INSTANCE_PREFIX, instance);
     start_origin(i, origin, sizeof origin);
     start_print(out, count, phases, sizeof phases);
-    journal_of(c, now,
-               ABOUT(.function = w->function->name, .subject = invocation,
-                     .quotes = i->start.why[0] != '\0'),
-               "waited for %s of %s on %s (%s): %s", instance, w->function->name, i->node->name,
-               origin, phases);
+    decisions_of(c, now,
+                 ABOUT(.function = w->function->name, .subject = invocation,
+                       .quotes = i->start.why[0] != '\0'),
+                 "waited for %s of %s on %s (%s): %s", instance, w->function->name, i->node->name,
+                 origin, phases);
     return count;
 }

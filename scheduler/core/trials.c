@@ -14,10 +14,10 @@
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/handover.h"
-#include "scheduler/core/journal.h"
+#include "scheduler/core/rollout.h"
 #include "scheduler/state/isolation_policy.h"
 
 #include <stdio.h>
@@ -180,15 +180,15 @@ static void on_back(void *data, struct status s, const char *message, uint64_t i
     digest_format(&w->from, from);
     digest_format(&w->to, to);
     if (f != NULL && status_is_ok(s)) {
-        journal_of(c, c->applying, ABOUT(.function = w->function, .quotes = true),
-                   "back to revision %.*s, which served before: %.*s did not start: %s", SHOWN, to,
-                   SHOWN, from, f->trial.words);
+        decisions_of(c, c->applying, ABOUT(.function = w->function, .quotes = true),
+                     "back to revision %.*s, which served before: %.*s did not start: %s", SHOWN,
+                     to, SHOWN, from, f->trial.words);
     } else if (f != NULL) {
         bool again = s.code == STATUS_LIMIT || s.code == STATUS_UNKNOWN;
         f->trial.undoing = false;
         f->trial.stays = !again;
-        journal_of(c, c->applying, ABOUT(.function = w->function),
-                   "cannot go back to revision %.*s: %s", SHOWN, to, message);
+        decisions_of(c, c->applying, ABOUT(.function = w->function),
+                     "cannot go back to revision %.*s: %s", SHOWN, to, message);
     }
     mem_free(w);
 }
@@ -252,7 +252,7 @@ enum trial_state trial_state(const struct core *c, struct core_time now,
         return f->side->ready > 0 ? TRIAL_READY : TRIAL_IDLE;
     }
     bool wanted = f->side->starting > 0 || f->current->spec.scale_min > 0 ||
-                  f->queued + durable_demand(c, f) > 0 || handover_wanted(f) > 0;
+                  f->queued + durable_demand(c, f) > 0 || rollout_wanted(f) > 0;
     if (t->failed_count >= (wanted ? TRIAL_FAILURES_MAX : 1) &&
         digest_compare(&t->failed, &f->current->id) == 0) {
         return TRIAL_FAILED;

@@ -10,11 +10,11 @@
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
-#include "scheduler/core/journal.h"
 #include "scheduler/core/nodes.h"
 
 enum { WAIT_US = 12000000 }; /* longer than agents take to send a result twice */
@@ -80,9 +80,9 @@ void core_output_waits(struct core *c, struct core_time now, uint64_t peer, cons
         if (why[0] != '\0') {
             char id[ID_STRING_BYTES];
             id_format(a->id, INVOCATION_PREFIX, id);
-            journal_of(c, now, ABOUT(.function = a->function->name, .subject = id),
-                       "attempt %u of %s is over; its output waits to be stored: %.150s",
-                       a->attempt, a->function->name, why);
+            decisions_of(c, now, ABOUT(.function = a->function->name, .subject = id),
+                         "attempt %u of %s is over; its output waits to be stored: %.150s",
+                         a->attempt, a->function->name, why);
         }
         durable_leave(c, a);
     }

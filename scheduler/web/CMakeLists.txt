@@ -3,8 +3,8 @@ skep_library(scheduler_web_json
   SOURCES json_in.c json_out.c params.c
   LINK skep_message skep_common)
 
-skep_library(scheduler_web_errands
-  SOURCES errands.c
+skep_library(scheduler_web_upstream
+  SOURCES upstream.c
   LINK skep_net skep_proto skep_config skep_common PkgConfig::libuv)
 
 file(GLOB_RECURSE page CONFIGURE_DEPENDS page/*)
@@ -29,5 +29,5 @@ skep_program(skep-web
     shapes.c
     web.c
     ${CMAKE_CURRENT_BINARY_DIR}/page_files.c
-  LINK scheduler_web_errands scheduler_web_json skep_http skep_join skep_net skep_pki skep_proto skep_config skep_common PkgConfig::popt PkgConfig::libuv
+  LINK scheduler_web_upstream scheduler_web_json skep_http skep_join skep_net skep_pki skep_proto skep_config skep_common PkgConfig::popt PkgConfig::libuv
     PkgConfig::openssl)

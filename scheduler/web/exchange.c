@@ -26,7 +26,7 @@ static void on_timer_closed(uv_handle_t *handle)
 
 void exchange_free(struct exchange *x)
 {
-    errand_cancel(&x->errand);
+    upstream_request_cancel(&x->errand);
     if (x->hurry != NULL) {
         DL_DELETE(x->front->waiting, x);
     }
@@ -48,12 +48,12 @@ const char *exchange_credential(const struct exchange *x)
 }
 
 void exchange_ask(struct exchange *x, const struct message *m,
-                  void (*answered)(struct errand *e, const struct message *answer))
+                  void (*answered)(struct upstream_request *e, const struct message *answer))
 {
     struct errmsg msg;
     x->errand.credential = exchange_credential(x);
     x->errand.answered = answered;
-    struct status s = errand_start(x->front->errands, &x->errand, m, &msg);
+    struct status s = upstream_request_start(x->front->upstream, &x->errand, m, &msg);
     if (status_is_ok(s)) {
         http_body_drop(x->http);
     } else {

@@ -6,11 +6,11 @@
 #define SCHEDULER_WEB_EXCHANGE_H
 
 #include "common/http/http.h"
-#include "scheduler/web/errands.h"
 #include "scheduler/web/json_in.h"
 #include "scheduler/web/json_out.h"
 #include "scheduler/web/params.h"
 #include "scheduler/web/routes.h"
+#include "scheduler/web/upstream.h"
 
 #define TOKEN_PREFIX "skep_"
 enum {
@@ -23,7 +23,7 @@ enum {
 /* What all exchanges share. */
 struct front {
     uv_loop_t *loop;
-    struct errands *errands;
+    struct upstream *upstream;
     struct http_server *http;
     const char *name;
     /* Of `skep dashboard`: the one token that is let in, to speak by our own certificate. NULL:
@@ -45,8 +45,8 @@ struct exchange {
     struct id128 id;   /* where that is an id */
     struct params params;
     struct arena arena;
-    struct errand errand; /* its data is the exchange */
-    struct json_out json; /* the answer */
+    struct upstream_request errand; /* its data is the exchange */
+    struct json_out json;           /* the answer */
     uv_timer_t *timer;
     void (*due)(struct exchange *x);
     bool doubted; /* the leader is being asked about its token */
@@ -68,7 +68,7 @@ void exchange_free(struct exchange *x);
 const char *exchange_credential(const struct exchange *x);
 /* Sends a message by the exchange's errand, or answers why not. */
 void exchange_ask(struct exchange *x, const struct message *m,
-                  void (*answered)(struct errand *e, const struct message *answer));
+                  void (*answered)(struct upstream_request *e, const struct message *answer));
 /* Makes the part, all zeros. NULL: out of memory, which is answered. close may be NULL. */
 void *exchange_part(struct exchange *x, size_t bytes, void (*close)(struct exchange *x));
 /* Calls `due` once, unless the exchange ends or this is called again before. */

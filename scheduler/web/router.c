@@ -180,7 +180,7 @@ static struct status request_take(struct exchange *x, const struct place *p, str
     return params_read(&x->params, x->route->params, x->http->query, &x->arena, msg);
 }
 
-static void on_token_judged(struct errand *e, const struct message *m)
+static void on_token_judged(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     x->doubted = false;
@@ -205,7 +205,7 @@ static void token_doubt(struct exchange *x)
     x->doubted = true;
     x->errand.credential = exchange_credential(x);
     x->errand.answered = on_token_judged;
-    struct status s = errand_start(x->front->errands, &x->errand, &m, &msg);
+    struct status s = upstream_request_start(x->front->upstream, &x->errand, &m, &msg);
     if (!status_is_ok(s)) {
         exchange_fail(x, s, msg.text);
     }

@@ -55,7 +55,7 @@ struct view {
 };
 
 struct topic {
-    struct errand errand; /* its data is the topic */
+    struct upstream_request errand; /* its data is the topic */
     struct feed *feed;
     size_t streams;
     unsigned rest; /* polls that are left out */
@@ -220,7 +220,7 @@ static void topic_take(struct topic *t, enum status_code code, const struct reco
     buffer_close(&change);
 }
 
-static void on_topic(struct errand *e, const struct message *m)
+static void on_topic(struct upstream_request *e, const struct message *m)
 {
     struct topic *t = e->data;
     struct verdict v = verdict_of(m, MESSAGE_RECORDS);
@@ -242,8 +242,8 @@ static void topic_ask(struct topic *t)
                               .query = {.what = topics[topic].name,
                                         .limit = topics[topic].limit,
                                         .newest = topics[topic].limit != 0}};
-    if (t->errand.errands == NULL) {
-        struct status s = errand_start(t->feed->front->errands, &t->errand, &m, NULL);
+    if (t->errand.upstream == NULL) {
+        struct status s = upstream_request_start(t->feed->front->upstream, &t->errand, &m, NULL);
         (void)s; /* The next poll asks again. */
     }
 }
@@ -279,9 +279,10 @@ static struct feed *feed_of(const struct exchange *x)
     f->front = front;
     for (struct topic *t = f->topics; t < f->topics + TOPICS; t++) {
         t->feed = f;
-        t->errand = (struct errand){.credential = exchange_credential(x) == NULL ? NULL : f->token,
-                                    .answered = on_topic,
-                                    .data = t};
+        t->errand = (struct upstream_request){.credential =
+                                                  exchange_credential(x) == NULL ? NULL : f->token,
+                                              .answered = on_topic,
+                                              .data = t};
     }
     CHECK(uv_timer_init(front->loop, &f->poll) == 0);
     f->poll.data = f;
@@ -309,7 +310,7 @@ static void stream_close(struct exchange *x)
     for (size_t i = 0; i < TOPICS; i++) {
         struct topic *t = &f->topics[i];
         if ((s->wanted & 1U << i) != 0 && --t->streams == 0) {
-            errand_cancel(&t->errand);
+            upstream_request_cancel(&t->errand);
             view_close(&t->view);
         }
     }
@@ -320,7 +321,7 @@ static void stream_close(struct exchange *x)
     }
 }
 
-static void on_known(struct errand *e, const struct message *m)
+static void on_known(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     struct stream *s = x->part;

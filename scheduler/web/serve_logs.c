@@ -163,7 +163,7 @@ static void data_add(struct exchange *x, const struct log_data *d)
     }
 }
 
-static void on_log(struct errand *e, const struct message *m)
+static void on_log(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     struct tail *t = x->part;

@@ -53,7 +53,7 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
 
 /* ---- One ---- */
 
-static void on_result(struct errand *e, const struct message *m)
+static void on_result(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     const struct problem p = {.verdict = outcome_verdict(m)};
@@ -75,14 +75,14 @@ static struct message question_of(struct id128 id, uint32_t wait_ms)
 void serve_result(struct exchange *x)
 {
     const struct message m = question_of(x->id, exchange_wait_ms(x, serve_result));
-    errand_cancel(&x->errand);
+    upstream_request_cancel(&x->errand);
     exchange_ask(x, &m, on_result);
 }
 
 /* ---- Many: a question for each. Those that are open at the answer are canceled. ---- */
 
 struct wanted {
-    struct errand errand; /* its data is this */
+    struct upstream_request errand; /* its data is this */
     struct exchange *exchange;
     struct id128 id;
     bool told;
@@ -141,7 +141,7 @@ static void failure_keep(struct exchange *x, struct verdict v)
     g->failure.text = text != NULL ? text : "";
 }
 
-static void on_wanted(struct errand *e, const struct message *m)
+static void on_wanted(struct upstream_request *e, const struct message *m)
 {
     struct wanted *w = e->data;
     struct exchange *x = w->exchange;
@@ -176,7 +176,7 @@ static void gathering_close(struct exchange *x)
 {
     struct gathering *g = x->part;
     for (size_t i = 0; i < g->count; i++) {
-        errand_cancel(&g->wanted[i].errand);
+        upstream_request_cancel(&g->wanted[i].errand);
     }
     json_out_close(&g->errors);
 }
@@ -220,9 +220,9 @@ static struct status questions_send(struct exchange *x, struct gathering *g, str
         struct wanted *w = &g->wanted[g->open];
         const struct message m = question_of(w->id, g->wait_ms);
         w->exchange = x;
-        w->errand =
-            (struct errand){.credential = exchange_credential(x), .answered = on_wanted, .data = w};
-        TRY(errand_start(x->front->errands, &w->errand, &m, msg));
+        w->errand = (struct upstream_request){
+            .credential = exchange_credential(x), .answered = on_wanted, .data = w};
+        TRY(upstream_request_start(x->front->upstream, &w->errand, &m, msg));
     }
     return status_ok();
 }

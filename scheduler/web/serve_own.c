@@ -11,7 +11,7 @@
 
 void serve_health(struct exchange *x)
 {
-    if (errands_obstacle(x->front->errands) != NULL) { /* Strangers learn no addresses. */
+    if (upstream_obstacle(x->front->upstream) != NULL) { /* Strangers learn no addresses. */
         exchange_fail(x, status_of(STATUS_UNAVAILABLE), "no scheduler is connected");
         return;
     }
@@ -126,7 +126,7 @@ static struct status own_metrics_print(const struct front *f, struct buffer *out
     return status_ok();
 }
 
-static void on_metrics(struct errand *e, const struct message *m)
+static void on_metrics(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     if (!exchange_expect(x, m, MESSAGE_METRICS_TEXT)) {

@@ -54,7 +54,7 @@ static void list_answer(struct exchange *x, const char *next)
 
 /* ---- One row ---- */
 
-static void on_one(struct errand *e, const struct message *m)
+static void on_one(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     if (!exchange_expect(x, m, MESSAGE_RECORDS)) {
@@ -83,7 +83,7 @@ void serve_one(struct exchange *x)
 
 /* ---- Rows in the leader's order ---- */
 
-static void on_list(struct errand *e, const struct message *m)
+static void on_list(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     if (!exchange_expect(x, m, MESSAGE_RECORDS)) {
@@ -105,7 +105,7 @@ void serve_list(struct exchange *x)
     exchange_ask(x, &m, on_list);
 }
 
-static void on_invocations(struct errand *e, const struct message *m)
+static void on_invocations(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     if (!exchange_expect(x, m, MESSAGE_RECORDS)) {
@@ -220,7 +220,7 @@ static bool rows_merge(struct exchange *x, const struct records *r)
     return kept;
 }
 
-static void on_sorted(struct errand *e, const struct message *m)
+static void on_sorted(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     struct sorted *s = x->part;
@@ -266,7 +266,7 @@ void serve_sorted(struct exchange *x)
 
 /* ---- Actions ---- */
 
-static void on_action(struct errand *e, const struct message *m)
+static void on_action(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     struct problem p = {.verdict = verdict_of(m, MESSAGE_REPLY)};

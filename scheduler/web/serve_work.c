@@ -14,7 +14,7 @@ enum { KEY_RANDOM_BYTES = 16 };
 
 /* ---- Calls ---- */
 
-static void on_call(struct errand *e, const struct message *m)
+static void on_call(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     const struct call_reply *r = &m->call_reply;
@@ -83,7 +83,7 @@ static struct status spawn_fill(struct exchange *x, const struct params *p, stru
     return s->key[0] != '\0' ? status_ok() : key_make(x, &s->key, msg);
 }
 
-static void on_spawn(struct errand *e, const struct message *m)
+static void on_spawn(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     struct problem p = {.verdict = verdict_of(m, MESSAGE_SPAWN_REPLY)};
@@ -119,7 +119,7 @@ void serve_spawn(struct exchange *x)
 /* ---- Many: all are read before the first is sent, so that a wrong body makes none. ---- */
 
 struct item {
-    struct errand errand; /* its data is the item */
+    struct upstream_request errand; /* its data is the item */
     struct exchange *exchange;
     struct spawn spawn;
     struct verdict verdict;
@@ -248,7 +248,7 @@ static void item_judge(struct item *i, struct verdict v)
     i->verdict.text = text != NULL ? text : status_text(v.code);
 }
 
-static void on_item(struct errand *e, const struct message *m)
+static void on_item(struct upstream_request *e, const struct message *m)
 {
     struct item *i = e->data;
     struct batch *b = i->exchange->part;
@@ -269,9 +269,9 @@ static void batch_send(struct exchange *x)
         struct errmsg msg;
         const struct message m = {.type = MESSAGE_SPAWN, .spawn = i->spawn};
         i->exchange = x;
-        i->errand =
-            (struct errand){.credential = exchange_credential(x), .answered = on_item, .data = i};
-        struct status s = errand_start(x->front->errands, &i->errand, &m, &msg);
+        i->errand = (struct upstream_request){
+            .credential = exchange_credential(x), .answered = on_item, .data = i};
+        struct status s = upstream_request_start(x->front->upstream, &i->errand, &m, &msg);
         if (status_is_ok(s)) {
             b->open++;
         } else {
@@ -287,7 +287,7 @@ static void batch_close(struct exchange *x)
 {
     struct batch *b = x->part;
     for (size_t i = 0; i < b->count; i++) {
-        errand_cancel(&b->items[i].errand);
+        upstream_request_cancel(&b->items[i].errand);
     }
 }
 

@@ -24,7 +24,7 @@ struct web {
     uv_signal_t signals[SIGNALS];
     uv_timer_t look;
     unsigned lonely_looks;
-    struct errand renewal; /* its turn counts the schedulers that have not signed */
+    struct upstream_request renewal; /* its turn counts the schedulers that have not signed */
     char *renewal_key;
     int64_t renew_at_s;
 };
@@ -59,12 +59,12 @@ static struct status renewal_take(struct web *w, const struct message *answer, s
     w->renewal_key = NULL;
     TRY(certificate_answer(&w->certificate, answer, key, now_s(), msg));
     const struct tls_identity own = certificate_tls(&w->certificate);
-    TRY(errands_renew(w->front.errands, &own, msg));
+    TRY(upstream_renew(w->front.upstream, &own, msg));
     return w->plan->config->http_certificate == NULL ? shown_load(w, msg) : status_ok();
 }
 
 /* Not every scheduler can sign: after a refusal the next is asked, each once without a pause. */
-static void on_renewed(struct errand *e, const struct message *answer)
+static void on_renewed(struct upstream_request *e, const struct message *answer)
 {
     struct web *w = e->data;
     struct errmsg msg = {.text = ""};
@@ -90,7 +90,7 @@ static void renewal_ask(struct web *w)
     struct errmsg msg = {.text = ""};
     struct status s = pki_request_create(&csr, &w->renewal_key, &msg);
     const struct message m = {.type = MESSAGE_RENEW, .renew = {.csr = csr}};
-    s = status_is_ok(s) ? errand_start(w->front.errands, &w->renewal, &m, &msg) : s;
+    s = status_is_ok(s) ? upstream_request_start(w->front.upstream, &w->renewal, &m, &msg) : s;
     mem_free(csr);
     if (!status_is_ok(s)) {
         pki_key_free(w->renewal_key);
@@ -108,10 +108,10 @@ static void on_look(uv_timer_t *timer)
             "the certificate of this skep dashboard has expired: start it again with a valid one";
         LOG_WARN(why);
         CHECK(uv_timer_stop(timer) == 0);
-        errands_expire(w->front.errands, why);
+        upstream_expire(w->front.upstream, why);
         return;
     }
-    const char *obstacle = errands_obstacle(w->front.errands);
+    const char *obstacle = upstream_obstacle(w->front.upstream);
     w->lonely_looks = obstacle == NULL ? 0 : w->lonely_looks + 1;
     if (w->lonely_looks % LONELY_LOOKS == LONELY_LOOKS - 1) {
         LOG_WARN("no scheduler is connected", LOG_STR("why", obstacle));
@@ -128,9 +128,9 @@ static void on_stopped(void *data)
 {
     struct web *w = data;
     w->front.http = NULL;
-    errand_cancel(&w->renewal);
-    if (w->front.errands != NULL) {
-        errands_close(w->front.errands);
+    upstream_request_cancel(&w->renewal);
+    if (w->front.upstream != NULL) {
+        upstream_close(w->front.upstream);
     }
     uv_close((uv_handle_t *)&w->look, NULL);
     for (size_t i = 0; i < SIGNALS; i++) {
@@ -181,8 +181,8 @@ static struct status serving_start(struct web *w, struct errmsg *msg)
     TRY(http_server_listen(w->front.http, c->http_listen, plain ? HTTP_PLAIN : HTTP_TLS, &port,
                            msg));
     const struct tls_identity own = certificate_tls(&w->certificate);
-    TRY(errands_open(&w->front.errands, w->front.loop, &own, c->schedulers, c->schedulers_count,
-                     msg));
+    TRY(upstream_open(&w->front.upstream, w->front.loop, &own, c->schedulers, c->schedulers_count,
+                      msg));
     CHECK(uv_timer_start(&w->look, on_look, LOOK_MS, LOOK_MS) == 0);
     return w->plan->listening(w->plan->data, port, msg);
 }

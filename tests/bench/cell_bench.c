@@ -82,7 +82,7 @@ static struct row rows[ROWS_COUNT_] = {
     [ROW_RUNSC] = {.name = "runsc, ptrace, no cgroup", .key = "runsc"},
     [ROW_PYTHON] = {.name = "posix_spawn, Python", .key = "spawn_python"},
     [ROW_CELL_PYTHON] = {.name = "skep-cell, Python", .key = "cell_python"},
-    [ROW_POOL_PYTHON] = {.name = "skep-cell, pool, Python", .key = "cell_pool_python"},
+    [ROW_POOL_PYTHON] = {.name = "skep-cell, pool, Python", .key = "prewarm_python"},
     [ROW_BWRAP_PYTHON] = {.name = "bwrap, Python", .key = "bwrap_python"},
     [ROW_CRUN_PYTHON] = {.name = "crun, Python", .key = "crun_python"},
     [ROW_RUNC_PYTHON] = {.name = "runc, Python", .key = "runc_python"},
@@ -161,7 +161,7 @@ static double cell_once_time(char *const args[], bool with_cgroup, unsigned seri
 }
 
 /* The same for a cell that was made ahead: from the moment at which it is told what to be. */
-static double cell_pool_time(char *const args[], bool with_cgroup, unsigned serial)
+static double prewarm_time(char *const args[], bool with_cgroup, unsigned serial)
 {
     static struct cell_once c;
     cell_prepare(&c, args, with_cgroup, serial);
@@ -275,7 +275,7 @@ static void start_ours(bool with_groups, unsigned serial)
     row_add(ROW_CELL, cell_once_time(guest_inside, false, serial), before);
     if (is_root) {
         before = cpu_ms();
-        row_add(ROW_CELL_POOL, cell_pool_time(guest_inside, with_groups, serial), before);
+        row_add(ROW_CELL_POOL, prewarm_time(guest_inside, with_groups, serial), before);
     }
     if (is_root && with_groups) {
         before = cpu_ms();
@@ -309,7 +309,7 @@ static void start_pythons(struct oci_peers *peers, bool with_groups, unsigned se
     row_add(ROW_CELL_PYTHON, cell_once_time(python, with_groups, serial), before);
     if (geteuid() == 0) {
         before = cpu_ms();
-        row_add(ROW_POOL_PYTHON, cell_pool_time(python, with_groups, serial), before);
+        row_add(ROW_POOL_PYTHON, prewarm_time(python, with_groups, serial), before);
     }
     start_wrapped(wrap_python, ROW_BWRAP_PYTHON, peers, ROW_CRUN_PYTHON, serial);
 }

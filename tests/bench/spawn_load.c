@@ -515,7 +515,7 @@ static struct status prepare(struct tool *t, struct errmsg *msg)
 }
 
 /* False: not all of it was written, so that a check of it would miss promises. */
-static bool journal_close(struct tool *t)
+static bool decisions_close(struct tool *t)
 {
     bool good = t->journal == NULL || ferror(t->journal) == 0;
     if (t->journal != NULL) {
@@ -549,7 +549,7 @@ int main(int argc, char **argv)
     struct status s = prepare(&t, &msg);
     if (!status_is_ok(s)) {
         (void)fprintf(stderr, "spawn_load: %s\n", msg.text);
-        (void)journal_close(&t);
+        (void)decisions_close(&t);
         finish(&t);
         return 1;
     }
@@ -558,7 +558,7 @@ int main(int argc, char **argv)
     t.until_us = t.o.seconds == 0 ? 0 : t.start_us + t.o.seconds * 1000000;
     load_link_run(t.link);
     print(&t);
-    bool written = journal_close(&t);
+    bool written = decisions_close(&t);
     bool good = written && t.failed + t.missing + t.changed + t.other_id == 0 &&
                 (t.active == 0 || t.o.mode == MODE_CALL);
     finish(&t);

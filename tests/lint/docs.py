@@ -170,7 +170,7 @@ def findings():
                        keys_of(sections(read("docs/configuration.md"))["web.yaml"]))
     yield from check_commands(read("docs/cli.md"), read("cli/syntax_rows.c"))
     page = read("docs/metrics.md")
-    yield from check_metrics(page, "Schedulers", [read(f"scheduler/api/{name}.c") for name in ("server_metrics", "function_metrics", "gathers")])
+    yield from check_metrics(page, "Schedulers", [read(f"scheduler/server/{name}.c") for name in ("server_metrics", "function_metrics", "metrics_gather")])
     yield from check_metrics(page, "Agents", [read("agent/agent_metrics.c"), read("agent/gpu/gpu_metrics.c")])
     yield from check_metrics(page, "skep-web", [read("scheduler/web/serve_own.c")])
     paths = glob.glob("*.md", root_dir=ROOT) + glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True)

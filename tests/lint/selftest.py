@@ -95,7 +95,7 @@ class Bans(unittest.TestCase):
         self.assertEqual(findings("cli/a.c", "#include <uv.h>\n#include <time.h>\n"), [])
 
     def test_seams(self):
-        self.assertEqual(findings("scheduler/api/a.c", "#include <raft.h>\n"), ["raft-include"])
+        self.assertEqual(findings("scheduler/server/a.c", "#include <raft.h>\n"), ["raft-include"])
         self.assertEqual(findings("scheduler/replica/a.c", "#include <raft.h>\n"), [])
         self.assertEqual(findings("agent/a.c", "#include <nng/nng.h>\n"), ["nng-include"])
         self.assertEqual(findings("agent/a.c", '#include "proto/skep.pb-c.h"\n'), ["protobuf-include"])

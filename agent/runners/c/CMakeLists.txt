@@ -3,7 +3,7 @@
 add_library(skep_runner_objects OBJECT
   call.c
   orphans.c
-  pool.c
+  workers.c
   skep_runner.c
   ../channel.c
   ${CMAKE_SOURCE_DIR}/common/buffer.c

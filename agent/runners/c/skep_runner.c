@@ -1,11 +1,11 @@
 /* libskep_runner's loop: READY, then frames until STOP. See skep_runner.h.
  *
  * With one invocation at a time, or with SKEP_RUNNER_INLINE, everything happens on the calling
- * thread; otherwise pool.c runs the handlers and the calling thread only receives. */
+ * thread; otherwise workers.c runs the handlers and the calling thread only receives. */
 #include "agent/runners/c/skep_runner.h"
 
 #include "agent/runners/c/orphans.h"
-#include "agent/runners/c/pool.h"
+#include "agent/runners/c/workers.h"
 
 #include <endian.h>
 #include <signal.h>
@@ -21,7 +21,7 @@ struct loop {
     struct channel channel;
     unsigned concurrency;
     bool threads;
-    struct pool pool;             /* with threads */
+    struct workers workers;       /* with threads */
     struct skep_call_state state; /* without */
     struct skep_call call;
     struct orphans orphans;
@@ -31,7 +31,7 @@ struct loop {
 static void loop_send(struct loop *l, const struct runner_frame *frame)
 {
     if (l->threads) {
-        pool_send(&l->pool, frame);
+        workers_send(&l->workers, frame);
     } else if (!status_is_ok(channel_send(&l->channel, frame))) {
         l->send_failed = true;
     }
@@ -40,7 +40,7 @@ static void loop_send(struct loop *l, const struct runner_frame *frame)
 static void on_invoke(struct loop *l, const struct runner_frame *frame)
 {
     if (l->threads) {
-        pool_invoke(&l->pool, frame);
+        workers_invoke(&l->workers, frame);
         return;
     }
     call_begin(&l->call, frame, frame->data.data);
@@ -54,7 +54,7 @@ static void on_cancel(struct loop *l, uint64_t id)
         struct runner_frame result = call_refuse(id, STATUS_CANCELED, "canceled before it began");
         loop_send(l, &result);
     } else if (l->threads) {
-        pool_cancel(&l->pool, id);
+        workers_cancel(&l->workers, id);
     }
 }
 
@@ -198,8 +198,8 @@ static unsigned concurrency_of(const struct skep_runner *r)
 static bool loop_open(struct loop *l)
 {
     if (l->threads) {
-        struct status s = pool_open(&l->pool, &l->channel, l->runner->handler, l->runner->context,
-                                    l->concurrency);
+        struct status s = workers_open(&l->workers, &l->channel, l->runner->handler,
+                                       l->runner->context, l->concurrency);
         return status_is_ok(s);
     }
     l->call = (struct skep_call){.context = l->runner->context, .state = &l->state};
@@ -211,8 +211,8 @@ static bool loop_open(struct loop *l)
 static void loop_close(struct loop *l)
 {
     if (l->threads) {
-        pool_close(&l->pool);
-        l->send_failed = l->pool.send_failed;
+        workers_close(&l->workers);
+        l->send_failed = l->workers.send_failed;
     } else {
         call_state_close(&l->state);
     }

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "agent/instance/cell_pool.h"
+#include "agent/instance/prewarm.h"
 #include "tests/component/cell/harness.h"
 
 #include <dirent.h>
@@ -206,18 +206,18 @@ static void a_blank_cell_takes_no_other_network_namespace(void **state)
 
 /* ---- The pool ---- */
 
-static const struct pool_kind plain = {.root = ""};
-static const struct pool_kind other = {.root = "/usr"};
+static const struct prewarm_kind plain = {.root = ""};
+static const struct prewarm_kind other = {.root = "/usr"};
 
 struct world {
     struct harness h;
     uv_loop_t loop;
-    struct cell_pool *pool;
+    struct prewarm *pool;
     uint32_t uid;
     bool closed;
 };
 
-static struct status describe(void *data, const struct pool_kind *kind, struct cell_spec *spec,
+static struct status describe(void *data, const struct prewarm_kind *kind, struct cell_spec *spec,
                               struct errmsg *msg)
 {
     struct world *w = data;
@@ -239,7 +239,7 @@ static void pool_open_aging(struct world *w, size_t count, uint64_t age_ms)
     w->uid = 200000;
     harness_open(&w->h, "hello", NULL);
     assert_int_equal(uv_loop_init(&w->loop), 0);
-    const struct cell_pool_config config = {
+    const struct prewarm_config config = {
         .loop = &w->loop,
         .program = w->h.program,
         .root = "",
@@ -249,7 +249,7 @@ static void pool_open_aging(struct world *w, size_t count, uint64_t age_ms)
         .data = w,
         .describe = describe,
     };
-    assert_true(status_is_ok(cell_pool_open(&w->pool, &config, &msg)));
+    assert_true(status_is_ok(prewarm_open(&w->pool, &config, &msg)));
 }
 
 static void pool_open(struct world *w, size_t count)
@@ -259,12 +259,12 @@ static void pool_open(struct world *w, size_t count)
 
 static void pool_await(struct world *w, size_t count)
 {
-    struct cell_pool_counts counts = {0};
+    struct prewarm_counts counts = {0};
     for (int ms = 0; counts.blank != count; ms++) {
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w->loop, UV_RUN_NOWAIT);
         (void)poll(NULL, 0, 1);
-        cell_pool_count(w->pool, &counts);
+        prewarm_count(w->pool, &counts);
     }
 }
 
@@ -276,7 +276,7 @@ static void on_closed(void *data)
 
 static void pool_close(struct world *w)
 {
-    cell_pool_close(w->pool, on_closed, w);
+    prewarm_close(w->pool, on_closed, w);
     (void)uv_run(&w->loop, UV_RUN_DEFAULT);
     assert_true(w->closed);
     assert_int_equal(uv_loop_close(&w->loop), 0);
@@ -288,24 +288,24 @@ static void a_pool_has_what_it_is_to_have_and_fills_up_again(void **state)
     (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
-    static struct pool_cell cells[3];
-    struct cell_pool_counts counts;
+    static struct prewarmed_cell cells[3];
+    struct prewarm_counts counts;
     pool_open(&w, 2);
-    assert_false(cell_pool_take(w.pool, &plain, &cells[0]));
+    assert_false(prewarm_take(w.pool, &plain, &cells[0]));
     pool_await(&w, 2);
-    assert_true(cell_pool_has_uid(w.pool, 200001));
-    assert_true(cell_pool_take(w.pool, &plain, &cells[0]));
-    assert_true(cell_pool_take(w.pool, &plain, &cells[1]));
-    assert_false(cell_pool_take(w.pool, &plain, &cells[2]));
+    assert_true(prewarm_has_uid(w.pool, 200001));
+    assert_true(prewarm_take(w.pool, &plain, &cells[0]));
+    assert_true(prewarm_take(w.pool, &plain, &cells[1]));
+    assert_false(prewarm_take(w.pool, &plain, &cells[2]));
     assert_true(cells[0].uid != cells[1].uid);
     assert_string_not_equal(cells[0].cgroup, cells[1].cgroup);
-    assert_false(cell_pool_has_uid(w.pool, cells[0].uid));
+    assert_false(prewarm_has_uid(w.pool, cells[0].uid));
     pool_await(&w, 2);
-    cell_pool_count(w.pool, &counts);
+    prewarm_count(w.pool, &counts);
     assert_int_equal(counts.taken, 2);
     assert_int_equal(counts.missed, 2);
-    pool_cell_end(&cells[0]);
-    pool_cell_end(&cells[1]);
+    prewarmed_cell_end(&cells[0]);
+    prewarmed_cell_end(&cells[1]);
     pool_close(&w);
 }
 
@@ -317,7 +317,7 @@ static void blank_cells_give_way_to_others(void **state)
     static struct world w;
     pool_open_aging(&w, 2, 10);
     pool_await(&w, 2);
-    for (int ms = 0; cell_pool_has_uid(w.pool, 200001) || cell_pool_has_uid(w.pool, 200002); ms++) {
+    for (int ms = 0; prewarm_has_uid(w.pool, 200001) || prewarm_has_uid(w.pool, 200002); ms++) {
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w.loop, UV_RUN_NOWAIT);
         (void)poll(NULL, 0, 1);
@@ -331,11 +331,11 @@ static void a_pool_of_none_has_none(void **state)
     (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
-    static struct pool_cell cell;
+    static struct prewarmed_cell cell;
     pool_open(&w, 0);
-    assert_false(cell_pool_take(w.pool, &plain, &cell));
+    assert_false(prewarm_take(w.pool, &plain, &cell));
     assert_int_equal(uv_run(&w.loop, UV_RUN_NOWAIT), 0);
-    assert_false(cell_pool_take(w.pool, &plain, &cell));
+    assert_false(prewarm_take(w.pool, &plain, &cell));
     pool_close(&w);
 }
 
@@ -344,17 +344,17 @@ static void a_pool_makes_those_of_the_root_that_is_asked_for(void **state)
     (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
-    static struct pool_cell cell;
+    static struct prewarmed_cell cell;
     pool_open(&w, 1);
     pool_await(&w, 1);
-    assert_false(cell_pool_take(w.pool, &other, &cell));
-    for (int ms = 0; !cell_pool_take(w.pool, &other, &cell); ms++) {
+    assert_false(prewarm_take(w.pool, &other, &cell));
+    for (int ms = 0; !prewarm_take(w.pool, &other, &cell); ms++) {
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w.loop, UV_RUN_NOWAIT);
         (void)poll(NULL, 0, 1);
     }
     assert_string_equal(cell.root, "/usr");
-    pool_cell_end(&cell);
+    prewarmed_cell_end(&cell);
     pool_close(&w);
 }
 
@@ -364,20 +364,20 @@ static void a_pool_makes_none_of_an_empty_root(void **state)
     (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
-    static struct pool_cell cell;
+    static struct prewarmed_cell cell;
     char folder[] = "/tmp/skep-blank.XXXXXX";
     assert_non_null(mkdtemp(folder));
-    const struct pool_kind empty = {.root = folder};
+    const struct prewarm_kind empty = {.root = folder};
     pool_open(&w, 1);
     pool_await(&w, 1);
     uint32_t first = w.uid;
-    assert_false(cell_pool_take(w.pool, &empty, &cell));
+    assert_false(prewarm_take(w.pool, &empty, &cell));
     for (int ms = 0; w.uid == first; ms++) { /* until there is another */
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w.loop, UV_RUN_NOWAIT);
         (void)poll(NULL, 0, 1);
     }
-    assert_false(cell_pool_take(w.pool, &empty, &cell));
+    assert_false(prewarm_take(w.pool, &empty, &cell));
     pool_close(&w);
     assert_int_equal(rmdir(folder), 0);
 }

@@ -181,7 +181,7 @@ static bool is_heard(const struct dial *d, int listener)
     return heard;
 }
 
-/* At the first place of the pool. */
+/* At the first place of the address range. */
 #define CELL_A "100.64.128.1"
 
 static int cell_listens(const char *id)
@@ -219,19 +219,19 @@ static void connections_that_began_without_rules_end_with_them(void **state)
     (void)close(bad.fd);
 }
 
-static void pool_set(const char *pool)
+static void range_set(const char *range)
 {
     egress_host_close(host);
-    OK(network_pool_parse(pool, false, &network.pool, msg));
+    OK(network_range_parse(range, false, &network.range, msg));
     host_open();
     OK(egress_host_adopt(host, msg));
 }
 
-static void cells_of_a_former_pool_keep_their_rules(void **state)
+static void cells_of_a_former_range_keep_their_rules(void **state)
 {
     (void)state;
     cell_add(ID_A, WORLD "/32:4430/tcp");
-    pool_set("100.66.0.0/24");
+    range_set("100.66.0.0/24");
     REFUSED(ID_A, WORLD, PORT_OTHER);
     OK(nft_apply("flush ruleset", msg));
     assert_restored(ID_A);
@@ -250,13 +250,13 @@ static size_t chains(void)
     return count;
 }
 
-static void a_cell_of_a_former_pool_leaves_nothing(void **state)
+static void a_cell_of_a_former_range_leaves_nothing(void **state)
 {
     (void)state;
     cell_add(ID_A, WORLD "/32:4430/tcp");
     struct dial open = dial_from(ID_A, SOCK_STREAM, WORLD, PORT);
     assert_int_equal(open.error, 0);
-    pool_set("100.66.0.0/24");
+    range_set("100.66.0.0/24");
     assert_true(chains() > 0);
     assert_int_equal(connections(), 1);
     OK(egress_host_remove(host, ID_A, msg));
@@ -265,7 +265,7 @@ static void a_cell_of_a_former_pool_leaves_nothing(void **state)
     (void)close(open.fd);
 }
 
-static void cells_of_different_pools_do_not_reach_each_other(void **state)
+static void cells_of_different_ranges_do_not_reach_each_other(void **state)
 {
     (void)state;
     setting("/proc/sys/net/ipv6/conf/all/forwarding", "1");
@@ -278,7 +278,7 @@ static void cells_of_different_pools_do_not_reach_each_other(void **state)
     int ns = cell_ns(ID_A);
     (void)listen_in(ns, SOCK_STREAM, other, PORT);
     (void)close(ns);
-    pool_set("100.66.0.0/24");
+    range_set("100.66.0.0/24");
     cell_add(ID_B, "0.0.0.0/0:1-65535/tcp");
     REACHES(ID_B, WORLD, PORT);
     REFUSED(ID_B, other, PORT);
@@ -295,7 +295,7 @@ static void a_cell_whose_rules_are_lost_reaches_nothing(void **state)
     cell_add(ID_A, WORLD "/32:4430/tcp");
     (void)snprintf(path, sizeof path, "%s/netns/%s.nft", folder, ID_A);
     assert_int_equal(truncate(path, 0), 0);
-    pool_set("100.64.128.0/18");
+    range_set("100.64.128.0/18");
     REFUSED(ID_A, WORLD, PORT);
 }
 
@@ -315,7 +315,7 @@ static void the_next_agent_goes_on_with_what_is_there(void **state)
     assert_int_equal(setting_of(FORWARD), '0');
     REACHES(ID_A, WORLD, PORT);
     REFUSED(ID_A, WORLD, PORT_OTHER);
-    cell_add(ID_B, WORLD "/32:4431/tcp"); /* at another place of the pool */
+    cell_add(ID_B, WORLD "/32:4431/tcp"); /* at another place of the address range */
     REACHES(ID_B, WORLD, PORT_OTHER);
     REACHES(ID_A, WORLD, PORT);
 }
@@ -379,9 +379,9 @@ int main(void)
         MACHINE_TEST(a_network_is_made_and_removed_though_the_rules_are_gone),
         MACHINE_TEST(nothing_passes_while_the_rules_cannot_be_made),
         MACHINE_TEST(connections_that_began_without_rules_end_with_them),
-        MACHINE_TEST(cells_of_a_former_pool_keep_their_rules),
-        MACHINE_TEST(a_cell_of_a_former_pool_leaves_nothing),
-        MACHINE_TEST(cells_of_different_pools_do_not_reach_each_other),
+        MACHINE_TEST(cells_of_a_former_range_keep_their_rules),
+        MACHINE_TEST(a_cell_of_a_former_range_leaves_nothing),
+        MACHINE_TEST(cells_of_different_ranges_do_not_reach_each_other),
         MACHINE_TEST(a_cell_whose_rules_are_lost_reaches_nothing),
         MACHINE_TEST(the_next_agent_goes_on_with_what_is_there),
         MACHINE_TEST(a_former_agent_s_table_goes_with_the_next_one),

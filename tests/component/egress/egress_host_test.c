@@ -177,7 +177,7 @@ static void names_are_asked_of_the_resolver_alone(void **state)
 }
 
 /* As clouds have them, beside a metadata service at the same address. */
-static void a_link_local_resolver_is_asked_at_the_pool_s_first_address(void **state)
+static void a_link_local_resolver_is_asked_at_the_range_s_first_address(void **state)
 {
     (void)state;
     resolver_set("169.254.169.254");
@@ -258,10 +258,10 @@ static void ipv6_needs_a_node_that_forwards_it(void **state)
     assert_int_equal(connects(ID_A, "fd00:77::1", PORT), ENETUNREACH); /* the agent's own */
 }
 
-static void a_used_up_pool_is_said_and_leaves_nothing(void **state)
+static void a_used_up_range_is_said_and_leaves_nothing(void **state)
 {
     (void)state;
-    OK(network_pool_parse("100.64.0.0/30", false, &network.pool, msg));
+    OK(network_range_parse("100.64.0.0/30", false, &network.range, msg));
     char rule[] = WORLD "/32:4430/tcp";
     char *rules[] = {rule};
     struct rtnl *r;
@@ -404,11 +404,11 @@ int main(void)
         MACHINE_TEST(open_connections_are_forgotten_with_their_network),
         MACHINE_TEST(bandwidth_beyond_the_limit_is_dropped),
         MACHINE_TEST(names_are_asked_of_the_resolver_alone),
-        MACHINE_TEST(a_link_local_resolver_is_asked_at_the_pool_s_first_address),
+        MACHINE_TEST(a_link_local_resolver_is_asked_at_the_range_s_first_address),
         MACHINE_TEST(questions_are_no_connections),
         MACHINE_TEST(a_resolver_here_is_asked_from_the_cell_s_own_address_alone),
         MACHINE_TEST(ipv6_needs_a_node_that_forwards_it),
-        MACHINE_TEST(a_used_up_pool_is_said_and_leaves_nothing),
+        MACHINE_TEST(a_used_up_range_is_said_and_leaves_nothing),
         MACHINE_TEST(the_machine_forwards_for_cells_alone),
         MACHINE_TEST(others_are_forwarded_once_somebody_wants_it),
         MACHINE_TEST(a_dead_agent_s_networks_are_cleared),

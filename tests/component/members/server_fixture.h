@@ -5,7 +5,7 @@
 #include "common/config/config.h"
 #include "common/mem.h"
 #include "proto/codec.h"
-#include "scheduler/api/server.h"
+#include "scheduler/server/server.h"
 #include "tests/component/net/net_fixture.h"
 
 struct server_fixture {

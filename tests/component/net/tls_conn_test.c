@@ -13,7 +13,7 @@
 
 enum { PLAIN_BYTES = 4096, STEPS_MAX = 64 };
 
-struct side {
+struct revision_state {
     SSL_CTX *context;
     struct tls_conn tls;
     struct tls_check check;
@@ -26,11 +26,11 @@ struct side {
 struct pair {
     struct test_ca ca;
     struct test_certificate server_certificate, client_certificate;
-    struct side server, client;
+    struct revision_state server, client;
 };
 
-static void side_open(struct side *s, const struct test_ca *ca, const struct test_certificate *c,
-                      bool server, enum role expect)
+static void side_open(struct revision_state *s, const struct test_ca *ca,
+                      const struct test_certificate *c, bool server, enum role expect)
 {
     const struct tls_identity texts = test_identity(ca, c);
     struct identity own;
@@ -41,7 +41,7 @@ static void side_open(struct side *s, const struct test_ca *ca, const struct tes
     assert_int_equal(tls_conn_open(&s->tls, s->context, server, &s->check).code, STATUS_OK);
 }
 
-static void side_close(struct side *s)
+static void side_close(struct revision_state *s)
 {
     tls_conn_close(&s->tls);
     SSL_CTX_free(s->context);
@@ -71,7 +71,7 @@ static void pair_close(struct pair *p)
 }
 
 /* Feeds what came, and steps until nothing more is in it. */
-static void side_run(struct side *s)
+static void side_run(struct revision_state *s)
 {
     static uint8_t plain[PLAIN_BYTES];
     tls_conn_feed(&s->tls, bytes_of(s->wire.data, s->wire.size));
@@ -89,7 +89,7 @@ static void side_run(struct side *s)
     s->wire.size = 0;
 }
 
-static bool carry(struct side *from, struct side *to)
+static bool carry(struct revision_state *from, struct revision_state *to)
 {
     bool any = from->tls.out.size > 0;
     assert_int_equal(buffer_append(&to->wire, from->tls.out.data, from->tls.out.size).code,
@@ -113,7 +113,7 @@ static void pair_run(struct pair *p)
     fail_msg("no end");
 }
 
-static void say(struct side *s, const void *data, size_t size)
+static void say(struct revision_state *s, const void *data, size_t size)
 {
     assert_int_equal(tls_conn_write(&s->tls, bytes_of(data, size)).code, STATUS_OK);
 }
@@ -223,7 +223,7 @@ static void a_changed_byte_ends_it_after_what_came_before(void **state)
     pair_close(&p);
 }
 
-static void update_keys(struct side *s)
+static void update_keys(struct revision_state *s)
 {
     assert_int_equal(SSL_key_update(s->tls.ssl, SSL_KEY_UPDATE_REQUESTED), 1);
     assert_int_equal(SSL_do_handshake(s->tls.ssl), 1);

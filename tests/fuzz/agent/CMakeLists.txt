@@ -1,7 +1,7 @@
 set(corpus ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus)
 skep_fuzz(agent_meta_fuzz SOURCES agent_meta_fuzz.c LINK agent_edge CORPUS ${corpus}/agent_meta_fuzz)
 skep_fuzz(agent_core_fuzz SOURCES agent_core_fuzz.c LINK agent_core CORPUS ${corpus}/agent_core_fuzz)
-skep_fuzz(canary_report_fuzz SOURCES canary_report_fuzz.c LINK agent_edge canary_checks CORPUS ${corpus}/canary_report_fuzz)
+skep_fuzz(probe_report_fuzz SOURCES probe_report_fuzz.c LINK agent_edge probe_checks CORPUS ${corpus}/probe_report_fuzz)
 skep_fuzz(runner_order_fuzz
   SOURCES runner_order_fuzz.c
   LINK agent_edge fuzz_folder

@@ -1,9 +1,9 @@
 skep_fuzz(cli_answer_fuzz
-  SOURCES answer_fuzz.c ${CMAKE_SOURCE_DIR}/cli/output.c
+  SOURCES answer_fuzz.c ${CMAKE_SOURCE_DIR}/cli/common/output.c
   SEEDS answer_seeds.c
   LINK skep_config skep_proto skep_common PkgConfig::jansson
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_answer_fuzz)
 skep_fuzz(cli_web_file_fuzz
-  SOURCES web_file_fuzz.c ${CMAKE_SOURCE_DIR}/cli/web_file.c
+  SOURCES web_file_fuzz.c ${CMAKE_SOURCE_DIR}/cli/common/web_file.c
   LINK skep_config skep_proto skep_common PkgConfig::jansson
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_web_file_fuzz)

@@ -1,6 +1,6 @@
 /* A scheduler's answer to a question, as a table, as lines and as JSON: whatever functions have
  * written into it, a terminal gets nothing but text, and JSON can be read back. */
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 #include "common/check.h"
 #include "proto/codec.h"
 

@@ -1,5 +1,5 @@
 /* web.json: what is taken has an address and texts that end, and a refusal says why. */
-#include "cli/api_token.h"
+#include "cli/common/api_token.h"
 #include "common/check.h"
 
 #include <string.h>

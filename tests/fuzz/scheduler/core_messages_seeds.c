@@ -2,7 +2,7 @@
  * each message that reaches the core. */
 #include "common/check.h"
 #include "proto/codec.h"
-#include "scheduler/api/roles.h"
+#include "scheduler/server/roles.h"
 #include "scheduler/state/function_spec.h"
 #include "tests/fuzz/scheduler/core_world.h"
 #include "tests/lib/fuzz_seeds.h"

@@ -5,7 +5,7 @@
 #include "common/store/chunks.h"
 #include "proto/codec.h"
 #include "proto/version.h"
-#include "scheduler/api/roles.h"
+#include "scheduler/server/roles.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
@@ -192,7 +192,7 @@ static void receive(struct core_world *w, uint64_t peer, const struct message *m
     }
 }
 
-/* ---- Deploys, as scheduler/api/deploys.c takes them ---- */
+/* ---- Deploys, as scheduler/server/deploys.c takes them ---- */
 
 static void deployed(void *data, struct status s, const char *message, uint64_t index)
 {
@@ -299,7 +299,7 @@ static void aim_at(struct core_world *w, struct message *m, uint8_t aim)
 
 bool core_world_takes(enum message_type type)
 {
-    switch (type) { /* scheduler/api/requests.c */
+    switch (type) { /* scheduler/server/requests.c */
     case MESSAGE_REPLY:
     case MESSAGE_SPAWN:
     case MESSAGE_OUTCOME_QUERY:
@@ -587,7 +587,7 @@ static void step_register(struct core_world *w, uint8_t a, uint8_t b)
                                           .egress = true,
                                           .gvisor = (b & 4) != 0 ? "kvm" : "",
                                           .gvisor_why = "",
-                                          .canary = (b & 8) != 0,
+                                          .probe = (b & 8) != 0,
                                           .no_images = "",
                                           .address = "127.0.0.1:1"}};
     for (unsigned i = 0; i < SEEN && (b & 1) == 0; i++) {

@@ -297,7 +297,7 @@ class Egress(ClusterCase):
             self.assertEqual((again["instance"], again["output"]), (first["instance"], first["output"]))
         self.assertRegex(self.cluster.log("n1"), "putting them back.* program=nft")
 
-    def test_the_canary_has_rules_where_functions_have(self):
+    def test_the_probe_has_rules_where_functions_have(self):
         def verdict():
             (row,) = self.cluster.rows("isolation", "run", "n1")
             self.assertEqual((row["checks"], row["breached"], row["not_run"]), ("held", 0, 0), row)

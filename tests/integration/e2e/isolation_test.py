@@ -8,7 +8,7 @@ import unittest
 from cluster import BIN, FAILED, ClusterCase, wait_for
 
 # It says that it read the host's file.
-FAKE = os.path.join(os.path.dirname(BIN), "tests", "canary", "fake_canary")
+FAKE = os.path.join(os.path.dirname(BIN), "tests", "probe", "fake_probe")
 
 
 class Isolation(ClusterCase):

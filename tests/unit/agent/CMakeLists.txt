@@ -6,7 +6,7 @@ foreach(test test_core_leadership test_core_instances test_core_attempts test_co
 endforeach()
 
 skep_test(test_walls_check SOURCES test_walls_check.c LINK agent_edge)
-skep_test(test_canary_report SOURCES test_canary_report.c LINK agent_edge)
+skep_test(test_probe_report SOURCES test_probe_report.c LINK agent_edge)
 skep_test(test_attempt_file SOURCES test_attempt_file.c LINK agent_edge)
 skep_test(test_instance_files SOURCES test_instance_files.c LINK agent_edge)
 skep_test(test_instance_end SOURCES test_instance_end.c LINK agent_edge skep_config)

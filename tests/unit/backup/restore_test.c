@@ -3,8 +3,8 @@
 #include "common/parts.h"
 #include "common/store/digest.h"
 #include "proto/codec.h"
+#include "scheduler/core/backup_restore.h"
 #include "scheduler/core/core.h"
-#include "scheduler/core/restore.h"
 #include "scheduler/state/catalog.h"
 
 #include <setjmp.h>

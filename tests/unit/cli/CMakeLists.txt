@@ -1,5 +1,5 @@
 skep_test(cli_output_test
-  SOURCES output_test.c ${CMAKE_SOURCE_DIR}/cli/output.c
+  SOURCES output_test.c ${CMAKE_SOURCE_DIR}/cli/common/output.c
   LINK skep_config skep_message skep_common PkgConfig::jansson)
 
 # It runs the program.
@@ -8,21 +8,21 @@ add_dependencies(cli_command_test skep)
 target_compile_definitions(cli_command_test PRIVATE SKEP_PROGRAM="$<TARGET_FILE:skep>")
 
 skep_test(cli_dev_walls_test
-  SOURCES dev_walls_test.c ${CMAKE_SOURCE_DIR}/cli/dev_walls.c LINK skep_common)
-skep_test(cli_lines_test SOURCES lines_test.c ${CMAKE_SOURCE_DIR}/cli/lines.c LINK skep_common)
+  SOURCES dev_walls_test.c ${CMAKE_SOURCE_DIR}/cli/dev/dev_walls.c LINK skep_common)
+skep_test(cli_lines_test SOURCES lines_test.c ${CMAKE_SOURCE_DIR}/cli/common/lines.c LINK skep_common)
 skep_test(cli_client_test
-  SOURCES client_test.c ${CMAKE_SOURCE_DIR}/cli/client.c ${CMAKE_SOURCE_DIR}/cli/client_load.c ${CMAKE_SOURCE_DIR}/tests/lib/test_pki.c
+  SOURCES client_test.c ${CMAKE_SOURCE_DIR}/cli/client/client.c ${CMAKE_SOURCE_DIR}/cli/client/client_load.c ${CMAKE_SOURCE_DIR}/tests/lib/test_pki.c
   LINK skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv)
 skep_test(cli_result_test
-  SOURCES result_test.c ${CMAKE_SOURCE_DIR}/cli/lines.c ${CMAKE_SOURCE_DIR}/cli/output.c
-    ${CMAKE_SOURCE_DIR}/cli/progress.c ${CMAKE_SOURCE_DIR}/cli/verb_result.c
+  SOURCES result_test.c ${CMAKE_SOURCE_DIR}/cli/common/lines.c ${CMAKE_SOURCE_DIR}/cli/common/output.c
+    ${CMAKE_SOURCE_DIR}/cli/common/progress.c ${CMAKE_SOURCE_DIR}/cli/commands/verb_result.c
   LINK skep_config skep_message skep_common PkgConfig::jansson PkgConfig::libuv)
 # Every command pays for the libraries that are loaded with the program.
 add_test(NAME cli_libraries COMMAND sh -c
   "all=$(LD_TRACE_LOADED_OBJECTS=1 \"$0\") && echo \"$all\" | grep -q libc.so && ! echo \"$all\" | grep -E 'archive|xml|icu'" $<TARGET_FILE:skep>)
 set_tests_properties(cli_libraries PROPERTIES LABELS unit)
 skep_test(cli_health_test
-  SOURCES health_test.c ${CMAKE_SOURCE_DIR}/cli/health.c ${CMAKE_SOURCE_DIR}/cli/survey.c ${CMAKE_SOURCE_DIR}/cli/client.c ${CMAKE_SOURCE_DIR}/cli/client_load.c
+  SOURCES health_test.c ${CMAKE_SOURCE_DIR}/cli/client/health.c ${CMAKE_SOURCE_DIR}/cli/client/fanout.c ${CMAKE_SOURCE_DIR}/cli/client/client.c ${CMAKE_SOURCE_DIR}/cli/client/client_load.c
   LINK skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv)
 # What bash, zsh and fish make of the scripts that complete its words.
 foreach(shell bash zsh fish)

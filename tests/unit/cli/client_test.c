@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "cli/client.h"
+#include "cli/client/client.h"
 #include "common/mem.h"
 #include "common/net/link.h"
 #include "proto/codec.h"

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 
 #include <fcntl.h>
 #include <poll.h>

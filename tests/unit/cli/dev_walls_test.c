@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "cli/dev_walls.h"
+#include "cli/dev/dev_walls.h"
 
 #include <stdio.h>
 #include <stdlib.h>

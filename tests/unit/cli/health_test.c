@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "cli/health.h"
+#include "cli/client/health.h"
 #include "common/mem.h"
 
 #include <stdio.h>
@@ -68,8 +68,8 @@ static void judge(const struct view *views, uint64_t followed)
     health_close(&h);
     h = (struct health){.state = HEALTH_UNKNOWN};
     for (int i = 0; i < MEMBERS; i++) {
-        survey_add(&h.survey, text('a', i + 1));
-        struct survey_scheduler *s = &h.survey.each[i];
+        fanout_add(&h.survey, text('a', i + 1));
+        struct fanout_scheduler *s = &h.survey.each[i];
         s->answered = views[i].from != 0;
         if (s->answered) {
             s->records.rows =

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "cli/lines.h"
+#include "cli/common/lines.h"
 
 #include <fcntl.h>
 #include <string.h>

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "cli/cli.h"
+#include "cli/common/cli.h"
 
 #include <stdlib.h>
 #include <string.h>

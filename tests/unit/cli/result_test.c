@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "cli/durable.h"
+#include "cli/common/durable.h"
 
 #include <string.h>
 

@@ -154,7 +154,7 @@ static void every_agent_key_is_read(void **state)
     assert_int_equal(c->walls_not_needed,
                      WALL_BIT(LANDLOCK) | WALL_BIT(CGROUP_MEMORY) | WALL_BIT(CGROUP_SWAP));
     assert_int_equal(c->cells_io_bps, 1 << 20);
-    assert_int_equal(c->cells_pool, 7);
+    assert_int_equal(c->cells_prewarmed, 7);
     assert_int_equal(c->cells_uid_first, 100000);
     assert_int_equal(c->cells_uid_count, 500);
     assert_string_equal(c->cells_root, "/srv/root");
@@ -189,7 +189,7 @@ static void an_agent_without_capacity_has_the_machines(void **state)
     assert_true(c->memory_bytes > CONFIG_MEMORY_BYTES_MIN);
     assert_int_equal(c->walls_not_needed, 0);
     assert_int_equal(c->cells_uid_first, CONFIG_UID_FIRST_DEFAULT);
-    assert_int_equal(c->cells_pool, CONFIG_CELLS_POOL_DEFAULT);
+    assert_int_equal(c->cells_prewarmed, CONFIG_CELLS_PREWARMED_DEFAULT);
     assert_int_equal(c->cells_uid_count, CONFIG_UID_COUNT_DEFAULT);
     assert_int_equal(c->logs_keep_ms, 7 * 24 * 3600 * 1000);
     assert_null(c->cells_root);

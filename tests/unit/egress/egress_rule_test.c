@@ -90,7 +90,7 @@ static void what_is_always_refused_can_be_no_rule(void **state)
     becomes("169.0.0.0/8:80", "169.0.0.0/8:80/tcp"); /* it is wider: the rest of it counts */
 }
 
-static void places_of_a_pool_do_not_meet(void **state)
+static void places_of_a_range_do_not_meet(void **state)
 {
     (void)state;
     struct config_network n;
@@ -300,7 +300,7 @@ int main(void)
         cmocka_unit_test(rules_have_one_canonical_text),
         cmocka_unit_test(what_is_no_rule_is_refused_with_its_reason),
         cmocka_unit_test(what_is_always_refused_can_be_no_rule),
-        cmocka_unit_test(places_of_a_pool_do_not_meet),
+        cmocka_unit_test(places_of_a_range_do_not_meet),
         cmocka_unit_test(refusals_come_before_what_a_rule_opens),
         cmocka_unit_test(limits_and_the_resolver_are_the_configuration_s),
         cmocka_unit_test(the_first_release_s_cells_are_read),

@@ -140,7 +140,7 @@ static void a_registration_without_a_word_on_images_is_read(void **state)
     struct buffer before = bytes_from(golden_node_register_images);
     assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
                      STATUS_OK);
-    assert_true(m.node_register.canary);
+    assert_true(m.node_register.probe);
     assert_string_equal(m.node_register.no_images, "");
     arena_close(&a);
     buffer_close(&before);

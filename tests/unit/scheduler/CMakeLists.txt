@@ -6,14 +6,14 @@ skep_test(scheduler_answer_table_test SOURCES answer_table_test.c LINK scheduler
 skep_library(scheduler_world
   SOURCES world.c
   LINK scheduler_core skep_proto PkgConfig::cmocka)
-foreach(test admin_test calls_test claims_test clock_test drain_test durable_leaders_test durable_test gate_test gpus_test handover_test hold_test instances_test isolation_test nodes_test refusals_test room_test schedules_test snapshots_test starts_test upgrade_test why_test)
+foreach(test admin_test calls_test claims_test clock_test drain_test durable_leaders_test durable_test gate_test gpus_test rollout_test hold_test instances_test isolation_test nodes_test refusals_test preemption_test schedules_test snapshots_test starts_test upgrade_test why_test)
   skep_test(scheduler_${test} SOURCES ${test}.c LINK scheduler_world)
 endforeach()
 skep_test(scheduler_retention_test SOURCES retention_test.c LINK scheduler_world)
 skep_test(scheduler_alerts_test SOURCES alerts_test.c LINK scheduler_world)
 skep_test(scheduler_usage_test SOURCES usage_test.c LINK scheduler_world)
 skep_test(scheduler_audit_test SOURCES audit_test.c ../proto/values.c LINK scheduler_world)
-skep_test(scheduler_chunks_test SOURCES chunks_test.c five_members.c LINK scheduler_world scheduler_api)
+skep_test(scheduler_chunks_test SOURCES chunks_test.c five_members.c LINK scheduler_world scheduler_server)
 
 skep_test(scheduler_fleet_random_test SOURCES fleet_random_test.c LINK scheduler_placement)
 foreach(test fleet_choose_test fleet_gpu_test fleet_scale_test)
@@ -21,7 +21,7 @@ foreach(test fleet_choose_test fleet_gpu_test fleet_scale_test)
 endforeach()
 
 skep_test(scheduler_secrets_test SOURCES secrets_test.c LINK scheduler_core)
-skep_test(scheduler_rotation_test SOURCES rotation_test.c LINK scheduler_world)
+skep_test(scheduler_secret_updates_test SOURCES secret_updates_test.c LINK scheduler_world)
 
-skep_test(scheduler_owed_test SOURCES owed_test.c LINK scheduler_world scheduler_api)
+skep_test(scheduler_owed_test SOURCES owed_test.c LINK scheduler_world scheduler_server)
 target_link_options(scheduler_owed_test PRIVATE LINKER:--wrap=replica_status,--wrap=members_session,--wrap=session_send)

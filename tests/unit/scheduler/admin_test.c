@@ -619,7 +619,7 @@ static void decisions_are_kept_and_found_by_subject(void **state)
 static void the_journal_keeps_the_newest_and_no_more_than_its_limit(void **state)
 {
     struct world *w = *state;
-    for (unsigned n = 0; n < CORE_JOURNAL_MAX; n++) {
+    for (unsigned n = 0; n < CORE_DECISIONS_MAX; n++) {
         agent_close(w, 1); /* one entry each time, since it happened long ago */
         agent_open(w, 1);
         w->now.unix_ms += 11 * 60 * 1000;
@@ -627,7 +627,7 @@ static void the_journal_keeps_the_newest_and_no_more_than_its_limit(void **state
     forget_lines(w);
     user_query(w, 7, "why", "");
     char line[64];
-    (void)snprintf(line, sizeof line, "u1 records 7 OK rows=%d\n", CORE_JOURNAL_MAX);
+    (void)snprintf(line, sizeof line, "u1 records 7 OK rows=%d\n", CORE_DECISIONS_MAX);
     expect(w, line);
     assert_null(strstr(w->records, "leads in term"));
 }

@@ -205,7 +205,7 @@ static void a_breach_is_one_until_a_round_is_passed(void **state)
         .isolation_report = {
             .isolation = "cell", .message = "", .results = &result, .results_count = 1}};
     agent_open(w, 2);
-    agent_register(w, 2, &(struct node_register){.canary = true});
+    agent_register(w, 2, &(struct node_register){.probe = true});
     for (uint64_t round = 1; round <= 2; round++) {
         admin(w, "isolation.run", "n2", NULL, NULL);
         run(w, 500);

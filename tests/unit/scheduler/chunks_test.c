@@ -1,6 +1,6 @@
 /* When a scheduler looks for chunks that it lacks, and how it removes those that nothing names. The
  * server here has no links and no loop. */
-#include "scheduler/api/image_chunks.h"
+#include "scheduler/server/image_chunks.h"
 #include "tests/unit/config/folder.h"
 #include "tests/unit/scheduler/five_members.h"
 #include "tests/unit/scheduler/world.h"

@@ -13,10 +13,10 @@
 
 enum { AGENT_PEERS = 100 };
 
-static void agent_up_with_canary(struct world *w, unsigned n)
+static void agent_up_with_probe(struct world *w, unsigned n)
 {
     agent_open(w, n);
-    agent_register(w, n, &(struct node_register){.canary = true});
+    agent_register(w, n, &(struct node_register){.probe = true});
     forget_lines(w);
 }
 
@@ -26,7 +26,7 @@ static int setup(void **state)
     struct world *w = *state;
     world_lead(w, WORLD_TERM);
     user_open(w, 1);
-    agent_up_with_canary(w, 1);
+    agent_up_with_probe(w, 1);
     return 0;
 }
 
@@ -125,12 +125,12 @@ static void the_schedulers_addresses_go_along(void **state)
     expect(w, "u1 reply 7 OK 1 nodes\na1 isolation_check 1 cell 10.0.0.1:9\n");
 }
 
-static void an_agent_without_a_canary_is_not_asked(void **state)
+static void an_agent_without_a_probe_is_not_asked(void **state)
 {
     struct world *w = *state;
     agent_up(w, 2);
     user_admin(w, 7, "isolation.run", "n2", NULL, NULL);
-    expect(w, "u1 reply 7 UNAVAILABLE the node's agent has no canary\n");
+    expect(w, "u1 reply 7 UNAVAILABLE the node's agent has no probe\n");
     world_run(w, 61000);
     expect(w, "a1 isolation_check 1 cell\n");
 }
@@ -286,7 +286,7 @@ static void a_new_leader_begins_anew(void **state)
         .type = MESSAGE_NODE_REGISTER,
         .term = WORLD_TERM + 1,
         .node_register = {
-            .boot = 1, .cpu_millis = WORLD_CPU, .memory_bytes = WORLD_MEMORY, .canary = true}};
+            .boot = 1, .cpu_millis = WORLD_CPU, .memory_bytes = WORLD_MEMORY, .probe = true}};
     core_receive(w->core, w->now, AGENT_PEERS + 1, &again);
     user_query(w, 8, "isolation", "");
     expect_records(w, "checks=not checked yet held=0");
@@ -360,7 +360,7 @@ int main(void)
         LED(the_setting_changes_the_interval_and_turns_it_off),
         LED(a_round_is_run_when_it_is_asked_for),
         LED(the_schedulers_addresses_go_along),
-        LED(an_agent_without_a_canary_is_not_asked),
+        LED(an_agent_without_a_probe_is_not_asked),
         LED(draining_and_lost_nodes_are_left_alone_and_cordoned_ones_are_not),
         LED(a_round_that_held_is_shown_and_cordons_nothing),
         LED(a_failed_check_cordons_the_node_once_with_its_reason),

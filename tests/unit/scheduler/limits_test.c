@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/restore.h"
+#include "scheduler/core/backup_restore.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/function_spec.h"
 

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "common/mem.h"
-#include "scheduler/core/restore.h"
+#include "scheduler/core/backup_restore.h"
 #include "scheduler/core/survey.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/scheduler/durable_kit.h"

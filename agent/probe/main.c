@@ -1,0 +1,43 @@
+/* skep-canary: an agent runs it in a cell; probe.h has the story. */
+#include "agent/probe/probe.h"
+#include "agent/runners/c/skep_runner.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static int descriptor;
+
+static int handle(struct skep_call *call)
+{
+    static struct probe_targets targets;
+    if (!probe_targets_read(call->input, call->input_size, &targets)) {
+        return skep_fail(call, "the targets are not lines of KEY=VALUE");
+    }
+    targets.descriptor = descriptor;
+    for (size_t i = 0; i < PROBE_CHECKS_COUNT; i++) {
+        struct probe_outcome outcome;
+        const char *name = probe_check_name(i);
+        if ((targets.only[0] != '\0' && strcmp(targets.only, name) != 0) ||
+            (targets.outside != 0 && !probe_reaches_outside(name))) {
+            continue;
+        }
+        probe_check_run(i, &targets, &outcome);
+        if (skep_printf(call, "%s %c %s\n", name, outcome.verdict, outcome.detail) != 0) {
+            return -1;
+        }
+    }
+    return 0;
+}
+
+int main(void)
+{
+    descriptor = probe_descriptor(getenv(PROBE_GVISOR_ENV) != NULL);
+    const char *bait = getenv(PROBE_BAIT_ENV);
+    if (bait != NULL && !probe_bait_lay(bait)) {
+        (void)fprintf(stderr, "skep-canary: cannot lay the bait\n");
+        return 1;
+    }
+    return skep_run(&(struct skep_runner){
+        .handler = handle, .concurrency_max = 1, .flags = SKEP_RUNNER_INLINE});
+}

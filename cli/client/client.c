@@ -1,0 +1,768 @@
+/* The story of a request: ready connection? (else wait for one) -> send -> answer by number.
+ * NOT_LEADER: dial the named leader, or wait a moment when there is none, and send again.
+ * Connection lost: send again when that does no harm, UNKNOWN otherwise. */
+#include "cli/client/client_internal.h"
+
+#include "common/check.h"
+#include "common/hash.h"
+#include "common/mem.h"
+#include "common/net/link.h"
+#include "common/net/tls.h"
+#include "common/pki/pki.h"
+#include "proto/codec.h"
+#include "proto/version.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <uv.h>
+
+/* One scheduler is asked; the next is dialled when that fails or takes DIAL_NEXT_MS. */
+enum { TICK_MS = 5, DIAL_NEXT_MS = 250, ANSWER_MS = 500, WAIT_TELL_MS = 1000 };
+
+uint64_t client_now_us(void)
+{
+    return uv_hrtime() / 1000;
+}
+
+struct status client_answer_status(const struct message *answer, const char **message,
+                                   const char **leader)
+{
+    uint32_t code = STATUS_OK;
+    const char *text = "", *where = "";
+    switch (answer->type) {
+#define ANSWER_CASE(upper, name)                                                                   \
+    case MESSAGE_##upper:                                                                          \
+        code = answer->name.code;                                                                  \
+        text = answer->name.message;                                                               \
+        where = answer->name.leader;                                                               \
+        break;
+        ANSWER_CASE(REPLY, reply)
+        ANSWER_CASE(CALL_REPLY, call_reply)
+        ANSWER_CASE(RECORDS, records)
+        ANSWER_CASE(LOG_DATA, log_data)
+        ANSWER_CASE(METRICS_TEXT, metrics_text)
+        ANSWER_CASE(JOIN_REPLY, join_reply)
+        ANSWER_CASE(SPAWN_REPLY, spawn_reply)
+        ANSWER_CASE(OUTCOME, outcome)
+        ANSWER_CASE(BACKUP_DATA, backup_data)
+        ANSWER_CASE(AUDIT_DATA, audit_data)
+#undef ANSWER_CASE
+    default:
+        break;
+    }
+    *message = text;
+    *leader = where;
+    return status_of(status_from_wire(code));
+}
+
+/* What is put under its own digest is there after a first time as after a second. */
+static bool only_reads(const struct message *m)
+{
+    return m->type == MESSAGE_QUERY || m->type == MESSAGE_METRICS_QUERY ||
+           m->type == MESSAGE_LOGS || m->type == MESSAGE_CHUNK_QUERY ||
+           m->type == MESSAGE_CHUNK_PUT || m->type == MESSAGE_PAYLOAD_PUT ||
+           m->type == MESSAGE_AUDIT_GET || m->type == MESSAGE_OUTCOME_QUERY;
+}
+
+/* Does sending it twice do no more than sending it once? */
+bool client_repeatable(const struct message *m)
+{
+    return only_reads(m) || (m->type == MESSAGE_SPAWN && m->spawn.key[0] != '\0');
+}
+
+/* Is this answer to a spawn one that passes? Then *after_ms says when to ask again. */
+bool client_answer_passes(const struct message *asked, const struct message *answer,
+                          uint32_t *after_ms)
+{
+    if (asked->type != MESSAGE_SPAWN || !client_repeatable(asked)) {
+        return false;
+    }
+    const char *text, *leader;
+    uint32_t after = answer->type == MESSAGE_SPAWN_REPLY ? answer->spawn_reply.retry_after_ms
+                     : answer->type == MESSAGE_REPLY     ? answer->reply.retry_after_ms
+                                                         : 0;
+    enum status_code code = client_answer_status(answer, &text, &leader).code;
+    if (code != STATUS_UNAVAILABLE && code != STATUS_UNKNOWN &&
+        (code != STATUS_LIMIT || after == 0)) {
+        return false;
+    }
+    after = after < RETRY_MS ? RETRY_MS : after;
+    *after_ms = after > CLIENT_RETRY_AFTER_MS_MAX ? CLIENT_RETRY_AFTER_MS_MAX : after;
+    return true;
+}
+
+void client_finish(struct client *c, struct status s)
+{
+    if (c->waiting) {
+        c->waiting = false;
+        c->finished = true;
+        c->finished_us = client_now_us();
+        c->outcome = s;
+        uv_stop(&c->loop);
+    }
+}
+
+/* ---- Sending ---- */
+
+struct status client_send_to(struct client *c, struct server_slot *to, const struct message *m)
+{
+    c->encode.size = 0;
+    TRY(message_encode(m, &c->encode));
+    const struct bytes part = bytes_of(c->encode.data, c->encode.size);
+    return link_send(to->link, &part, 1);
+}
+
+struct server_slot *client_ready_slot(struct client *c)
+{
+    for (size_t i = 0; i < c->servers_count; i++) {
+        struct server_slot *s = &c->servers[(c->preferred + i) % c->servers_count];
+        if (s->ready) {
+            return s;
+        }
+    }
+    return NULL;
+}
+
+uint32_t client_leader_reads(const struct client *c)
+{
+    return c->servers[c->preferred].reads;
+}
+
+static bool send_ask(struct client *c, struct ask *a)
+{
+    struct server_slot *to = client_ready_slot(c);
+    if (to == NULL || !status_is_ok(client_send_to(c, to, &a->message))) {
+        return false;
+    }
+    a->to = to;
+    a->sent_us = client_now_us();
+    return true;
+}
+
+/* Is the one request to be sent now? One that could not be done, and does more than read, is not
+ * sent again when its answer would hardly come in time: why it could not says more than that nobody
+ * knows. */
+static bool single_is_due(const struct client *c)
+{
+    uint64_t now = client_now_us();
+    return c->single.to == NULL && now >= c->retry_at_us &&
+           (!c->single.answered || only_reads(&c->single.message) ||
+            now + ANSWER_MS * 1000 < c->deadline_us);
+}
+
+/* Was it sent, so that it may have been done for all that is known? */
+bool client_may_be_done(const struct ask *a)
+{
+    bool harmless = only_reads(&a->message) || a->message.type == MESSAGE_BACKUP_GET;
+    return !harmless && (a->to != NULL || a->maybe);
+}
+
+/* ---- Answers ---- */
+
+static size_t slot_for(struct client *c, const char *address)
+{
+    for (size_t i = 0; i < c->servers_count; i++) {
+        if (strcmp(c->servers[i].address, address) == 0) {
+            return i;
+        }
+    }
+    if (c->servers_count == CLIENT_ADDRESSES_MAX || strlen(address) > CONFIG_ADDRESS_BYTES_MAX) {
+        return c->preferred;
+    }
+    struct server_slot *s = &c->servers[c->servers_count];
+    *s = (struct server_slot){.failed = false};
+    (void)snprintf(s->address, sizeof s->address, "%s", address);
+    return c->servers_count++;
+}
+
+/* Why there is nobody to ask. That one is there and of another version says more than that others
+ * are not there. */
+static void failed_note(struct client *c, enum status_code code, const char *address,
+                        const char *why)
+{
+    if (c->failed_code == STATUS_UNSUPPORTED && !c->was_ready) {
+        return;
+    }
+    c->failed_code = code;
+    (void)snprintf(c->failed, sizeof c->failed, "%s%s%s", address == NULL ? "" : address,
+                   address == NULL ? "" : ": ", why);
+}
+
+static void slot_dial(struct client *c, size_t at)
+{
+    struct server_slot *s = &c->servers[at];
+    c->dial_next_us = client_now_us() + (uint64_t)DIAL_NEXT_MS * 1000;
+    if (s->dialled) {
+        return;
+    }
+    s->dialled = true;
+    const struct identity expect = {.cluster = c->own.cluster, .role = ROLE_SCHEDULER};
+    struct errmsg msg = {.text = ""};
+    struct status dialled = link_hub_dial(c->hub, s->address, &expect, at, &msg);
+    if (!status_is_ok(dialled)) {
+        s->failed = true;
+        failed_note(c, dialled.code, s->address, msg.text);
+    }
+}
+
+/* Only while somebody waits for an answer: closing ends links too. */
+static void dial_next(struct client *c)
+{
+    if (!c->waiting) {
+        return;
+    }
+    for (size_t i = 0; i < c->servers_count; i++) {
+        size_t at = (c->preferred + i) % c->servers_count;
+        if (!c->servers[at].dialled) {
+            slot_dial(c, at);
+            return;
+        }
+    }
+}
+
+static void waits_begin(struct client *c)
+{
+    c->waits_since_us = client_now_us();
+    c->waits_told_us = c->waits_since_us;
+}
+
+/* Where the leader is, if the answer knows; else another scheduler may know more. */
+void client_follow_leader(struct client *c, struct server_slot *from, const char *leader)
+{
+    if (leader[0] != '\0') {
+        c->preferred = slot_for(c, leader);
+    } else {
+        c->preferred = ((size_t)(from - c->servers) + 1) % c->servers_count;
+    }
+    slot_dial(c, c->preferred);
+}
+
+/* The arena that the answer was decoded into becomes the caller's. */
+static void deliver(struct client *c, const struct message *m)
+{
+    if (c->each != NULL) {
+        if (!c->each(c->each_data, m)) {
+            client_finish(c, status_ok());
+        }
+        return;
+    }
+    *c->answer = *m;
+    struct arena kept = *c->answer_arena;
+    *c->answer_arena = c->decode;
+    c->decode = kept;
+    client_finish(c, status_ok());
+}
+
+/* Remembers what a passing answer said, for when the time is up. */
+void client_refusal_keep(struct client *c, struct ask *a, const struct message *m)
+{
+    const char *text, *leader;
+    a->refused = client_answer_status(m, &text, &leader);
+    a->maybe = a->maybe || a->refused.code == STATUS_UNKNOWN;
+    (void)snprintf(c->refusal, sizeof c->refusal, "%s", text);
+}
+
+static void on_answer(struct client *c, struct server_slot *from, const struct message *m)
+{
+    if (c->load != NULL) {
+        client_load_answer(c, m);
+        return;
+    }
+    if (!c->waiting || m->request != c->single.request) {
+        return;
+    }
+    const char *text, *leader;
+    if (client_answer_status(m, &text, &leader).code == STATUS_NOT_LEADER) {
+        client_follow_leader(c, from, leader);
+        if (client_now_us() - c->single.sent_us > WAIT_TELL_MS * 1000) {
+            waits_begin(c); /* It was a leader's until now. */
+        }
+        c->single.answered = true;
+        c->single.to = NULL;
+        /* With a named leader it is sent as soon as that one is connected. */
+        c->retry_at_us = client_now_us() + (leader[0] != '\0' ? 0 : RETRY_MS * 1000);
+        if (c->servers[c->preferred].ready && leader[0] != '\0' &&
+            &c->servers[c->preferred] != from) {
+            (void)send_ask(c, &c->single);
+        } else {
+            c->retry_at_us = client_now_us() + RETRY_MS * 1000;
+        }
+        return;
+    }
+    c->preferred = (size_t)(from - c->servers); /* Whoever answered goes on being asked. */
+    uint32_t after_ms = 0;
+    if (client_answer_passes(&c->single.message, m, &after_ms)) {
+        client_refusal_keep(c, &c->single, m);
+        c->single.answered = true;
+        c->single.to = NULL;
+        c->retry_at_us = client_now_us() + (uint64_t)after_ms * 1000;
+        return;
+    }
+    deliver(c, m);
+}
+
+/* ---- Links ---- */
+
+static void on_open(void *data, struct link *l)
+{
+    struct client *c = data;
+    struct server_slot *s = &c->servers[link_tag(l)];
+    s->link = l;
+    s->failed = false;
+    link_set_data(l, s);
+    const struct message hello = {.type = MESSAGE_HELLO,
+                                  .hello = {.version_min = version_own.min,
+                                            .version_max = version_own.max,
+                                            .build = SKEP_VERSION}};
+    if (!status_is_ok(client_send_to(c, s, &hello))) {
+        link_close(l, false, "cannot send");
+    }
+}
+
+/* Another scheduler may be of a version that we speak with. */
+static void slot_refused(struct client *c, struct server_slot *s, const char *why)
+{
+    link_set_data(s->link, NULL);
+    s->link = NULL;
+    s->failed = true;
+    failed_note(c, STATUS_UNSUPPORTED, NULL, why);
+    dial_next(c);
+}
+
+static void on_hello(struct client *c, struct server_slot *s, const struct message *m)
+{
+    char peer[sizeof "scheduler " + CONFIG_ADDRESS_BYTES_MAX];
+    struct errmsg msg = {.text = ""};
+    (void)snprintf(peer, sizeof peer, "scheduler %s", s->address);
+    if (!status_is_ok(version_check("this skep", peer, &m->hello, &msg))) {
+        link_close(s->link, true, msg.text);
+        slot_refused(c, s, msg.text);
+        return;
+    }
+    s->ready = true;
+    s->reads = m->hello.version_max;
+    c->was_ready = true;
+    if (c->load != NULL) {
+        client_load_fill(c);
+    } else if (c->waiting && single_is_due(c)) {
+        (void)send_ask(c, &c->single);
+    }
+}
+
+/* What the leader says beside its answers, once however many requests it is said of. */
+static void on_notice(struct client *c, const char *text)
+{
+    uint64_t digest = hash_fnv1a(HASH_FNV1A, text, strlen(text));
+    for (size_t i = 0; i < c->notices_count; i++) {
+        if (c->notices[i] == digest) {
+            return;
+        }
+    }
+    if (c->notices_count == NOTICES_MAX) {
+        return;
+    }
+    c->notices[c->notices_count++] = digest;
+    (void)fputs("skep: ", stderr);
+    for (; *text != '\0'; text++) {
+        (void)fputc(*text >= ' ' && *text <= '~' ? *text : '?', stderr);
+    }
+    (void)fputc('\n', stderr);
+}
+
+static void on_message(void *data, struct link *l, struct bytes payload)
+{
+    struct client *c = data;
+    struct server_slot *s = link_data(l);
+    struct message m;
+    struct errmsg msg = {.text = ""};
+    arena_reset(&c->decode);
+    if (!status_is_ok(message_decode(payload, &c->decode, &m, &msg))) {
+        link_close(l, false, msg.text);
+        return;
+    }
+    if (m.type == MESSAGE_HELLO) {
+        on_hello(c, s, &m);
+    } else if (m.type == MESSAGE_NOTICE) {
+        on_notice(c, m.notice.text);
+    } else {
+        on_answer(c, s, &m);
+    }
+}
+
+static void on_close(void *data, struct link *l, struct status why, const char *reason)
+{
+    struct client *c = data;
+    struct server_slot *s = link_data(l);
+    if (s == NULL) {
+        return;
+    }
+    s->link = NULL;
+    s->ready = false;
+    s->failed = true;
+    failed_note(c, why.code, s->address, reason);
+    dial_next(c);
+    if (c->load != NULL) {
+        client_load_lost(c, s);
+    } else if (c->waiting && c->single.to == s) {
+        if (client_now_us() - c->single.sent_us > WAIT_TELL_MS * 1000) {
+            waits_begin(c); /* It was taken until now. */
+        }
+        c->single.to = NULL;
+        c->single.maybe = true;
+        if (!client_repeatable(&c->single.message)) {
+            client_finish(c, status_of(STATUS_UNKNOWN));
+        }
+    }
+}
+
+static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)
+{
+    struct client *c = data;
+    for (size_t i = 0; i < c->servers_count; i++) {
+        if (strcmp(c->servers[i].address, address) == 0) {
+            c->servers[i].failed = true;
+        }
+    }
+    failed_note(c, why.code, address, reason);
+    dial_next(c);
+}
+
+/* ---- Time ---- */
+
+static bool all_failed(const struct client *c)
+{
+    for (size_t i = 0; i < c->servers_count; i++) {
+        if (!c->servers[i].dialled || !c->servers[i].failed) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool has_expired(const struct client *c)
+{
+    return c->own.not_after_s != 0 && (int64_t)time(NULL) > c->own.not_after_s;
+}
+
+/* Our certificate (a join token's, say) ran out while we dialled: whoever we have yet to connect to
+ * refuses us, and over TLS 1.3 that refusal may reach us as no more than a reset. */
+static bool own_expired(struct client *c)
+{
+    if (!has_expired(c)) {
+        return false;
+    }
+    (void)snprintf(c->failed, sizeof c->failed,
+                   "%s: the certificate that was shown to it has expired meanwhile",
+                   c->servers[c->preferred].address);
+    return true;
+}
+
+static enum status_code nobody_code(const struct client *c)
+{
+    return c->failed_code == STATUS_DENIED || c->failed_code == STATUS_UNSUPPORTED
+               ? c->failed_code
+               : STATUS_UNAVAILABLE;
+}
+
+/* What a request ends with when its time is up (late) or nobody can be reached. */
+static struct status single_end(const struct client *c, bool late)
+{
+    const struct ask *a = &c->single;
+    if (client_may_be_done(a)) {
+        return status_of(STATUS_UNKNOWN);
+    }
+    if (!late) {
+        return status_of(nobody_code(c));
+    }
+    /* Schedulers that do not lead answer at once, and are asked over and over. */
+    bool taken = a->to != NULL && client_now_us() - a->sent_us > (uint64_t)ANSWER_MS * 1000;
+    return !status_is_ok(a->refused) ? a->refused
+                                     : status_of(taken ? STATUS_TIMEOUT : STATUS_UNAVAILABLE);
+}
+
+/* Does nobody take the request, and for too long? */
+static bool waits_too_long(struct client *c)
+{
+    uint64_t now = client_now_us();
+    if (c->waits == NULL || c->load != NULL || c->single.to != NULL) {
+        return false;
+    }
+    if (now - c->waits_told_us >= WAIT_TELL_MS * 1000) {
+        c->waits_ms_max = c->waits(c->waits_data, c, (now - c->waits_since_us) / 1000);
+        c->waits_told_us = client_now_us();
+    }
+    return c->waits_ms_max != 0 && client_now_us() - c->waits_since_us > c->waits_ms_max * 1000;
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct client *c = timer->data;
+    uint64_t now = client_now_us();
+    if (!c->waiting) {
+        return;
+    }
+    if (c->load == NULL && c->single.to == NULL && !c->servers[c->preferred].ready &&
+        own_expired(c)) {
+        client_finish(c, status_of(STATUS_DENIED));
+        return;
+    }
+    if (now >= c->dial_next_us && client_ready_slot(c) == NULL) {
+        dial_next(c);
+        c->dial_next_us = now + (uint64_t)DIAL_NEXT_MS * 1000;
+    }
+    bool nobody = all_failed(c) && (c->failed_code == STATUS_DENIED || !c->was_ready);
+    bool idle = c->load != NULL ? c->inflight == c->unsent : c->single.to == NULL;
+    bool late = now > c->deadline_us || waits_too_long(c);
+    if (late || (nobody && idle)) {
+        client_finish(c, c->load != NULL ? status_of(nobody_code(c)) : single_end(c, late));
+    } else if (c->load != NULL) {
+        client_load_fill(c);
+    } else if (single_is_due(c)) {
+        (void)send_ask(c, &c->single);
+    }
+}
+
+/* ---- Opening and closing ---- */
+
+static void on_hub_closed(void *data)
+{
+    struct client *c = data;
+    c->hub_closed = true;
+}
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+    struct client *c = handle->data;
+    c->timer_closed = true;
+}
+
+void client_close(struct client *c)
+{
+    if (c == NULL) {
+        return;
+    }
+    if (c->hub != NULL) {
+        link_hub_close(c->hub, on_hub_closed, c);
+    } else {
+        c->hub_closed = true;
+    }
+    uv_close((uv_handle_t *)&c->timer, on_timer_closed);
+    while (!c->hub_closed || !c->timer_closed) {
+        (void)uv_run(&c->loop, UV_RUN_ONCE);
+    }
+    (void)uv_loop_close(&c->loop);
+    mem_free(c->ca);
+    mem_free(c->cert);
+    pki_key_free(c->key);
+    buffer_close(&c->encode);
+    arena_close(&c->decode);
+    mem_free(c);
+}
+
+/* What is wrong with our own certificate or key says more than what came of it. Asked only then:
+ * reading them takes longer than a call. */
+static struct status own_blame(const struct client *c, struct status s, struct errmsg *msg)
+{
+    struct errmsg own = {.text = ""};
+    struct status why = pki_check(c->ca, c->cert, c->key, (int64_t)time(NULL), &own);
+    return status_is_ok(why) ? s : status_fail(msg, why.code, "%s", own.text);
+}
+
+/* Takes the texts. */
+static struct status open_with(struct client **out, char *ca, char *cert, char *key,
+                               const char *const *addresses, size_t count, struct errmsg *msg)
+{
+    struct client *c = mem_must(mem_zalloc(1, sizeof *c));
+    c->ca = ca;
+    c->cert = cert;
+    c->key = key;
+    CHECK(uv_loop_init(&c->loop) == 0);
+    CHECK(uv_timer_init(&c->loop, &c->timer) == 0);
+    c->timer.data = c;
+    const struct tls_identity own = {.ca_pem = ca, .cert_pem = cert, .key_pem = key};
+    const struct link_events events = {.data = c,
+                                       .on_open = on_open,
+                                       .on_message = on_message,
+                                       .on_close = on_close,
+                                       .on_dial_failed = on_dial_failed};
+    const struct link_limits limits = {.redial_ms_min = 20, .redial_ms_max = 200};
+    struct status s = link_hub_open(&c->hub, &c->loop, &own, &limits, &events, msg);
+    if (status_is_ok(s)) {
+        c->own = *link_hub_own(c->hub);
+    }
+    if (!status_is_ok(s) || has_expired(c)) {
+        s = own_blame(c, s, msg);
+    }
+    for (size_t i = 0; i < count && i < CLIENT_ADDRESSES_MAX && status_is_ok(s); i++) {
+        (void)slot_for(c, addresses[i]);
+    }
+    if (status_is_ok(s)) {
+        slot_dial(c, 0);
+    }
+    if (!status_is_ok(s)) {
+        client_close(c);
+        return s;
+    }
+    CHECK(uv_timer_start(&c->timer, on_timer, TICK_MS, TICK_MS) == 0);
+    *out = c;
+    return status_ok();
+}
+
+struct status client_open(struct client **out, const struct context *context, struct errmsg *msg)
+{
+    char *ca = NULL;
+    struct pki_pair own = {.cert_path = context->cert, .key_path = context->key};
+    struct status s = pki_read(context->ca, false, &ca, msg);
+    /* One that does not fit is read all the same: what the scheduler says of it has the cure. */
+    if (status_is_ok(s) && !status_is_ok(pki_pair_read(&own, ca, (int64_t)time(NULL), NULL))) {
+        s = pki_read(context->cert, false, &own.cert_pem, msg);
+        if (status_is_ok(s)) {
+            s = pki_read(context->key, true, &own.key_pem, msg);
+        }
+    }
+    if (!status_is_ok(s)) {
+        mem_free(ca);
+        pki_pair_close(&own);
+        return status_prefix(msg, pki_files_blame(s, context->ca, &own, msg), "context %s",
+                             context->name);
+    }
+    s = open_with(out, ca, own.cert_pem, own.key_pem, (const char *const *)context->schedulers,
+                  context->schedulers_count, msg);
+    return pki_files_blame(s, context->ca, &own, msg);
+}
+
+struct status client_open_token(struct client **out, const struct pki_token *token,
+                                struct errmsg *msg)
+{
+    const char *addresses[PKI_ADDRESSES_MAX];
+    for (size_t i = 0; i < token->addresses_count; i++) {
+        addresses[i] = token->addresses[i];
+    }
+    return open_with(out, mem_must(mem_strdup(token->ca_pem)),
+                     mem_must(mem_strdup(token->cert_pem)), mem_must(mem_strdup(token->key_pem)),
+                     addresses, token->addresses_count, msg);
+}
+
+/* ---- Exchanges ---- */
+
+static struct status outcome(const struct client *c, struct errmsg *msg)
+{
+    if (!status_is_ok(c->outcome) && c->outcome.code == c->single.refused.code) {
+        return status_fail(msg, c->outcome.code, "%s", c->refusal);
+    }
+    switch (c->outcome.code) {
+    case STATUS_OK:
+        return c->outcome;
+    case STATUS_UNAVAILABLE:
+        return status_fail(msg, STATUS_UNAVAILABLE, "no scheduler can be reached: %s",
+                           c->failed[0] != '\0' ? c->failed : "no leader was elected in time");
+    case STATUS_DENIED:
+        return status_fail(msg, STATUS_DENIED, "refused by %s", c->failed);
+    case STATUS_UNKNOWN:
+        if (!c->single.maybe) {
+            return status_fail(msg, STATUS_UNKNOWN,
+                               "no answer came in time: it may have been done");
+        }
+        return status_fail(
+            msg, STATUS_UNKNOWN,
+            "the connection was lost before the answer came: it may have been done (%s)",
+            c->failed);
+    case STATUS_TIMEOUT:
+        return status_fail(msg, STATUS_TIMEOUT, "no answer came in time");
+    default:
+        return status_fail(msg, c->outcome.code, "%s", c->failed);
+    }
+}
+
+struct status client_explain(const struct client *c, struct errmsg *msg)
+{
+    struct status s = outcome(c, msg);
+    char why[ERRMSG_BYTES_MAX];
+    if (s.code == STATUS_UNAVAILABLE && c->was_ready && c->explains != NULL &&
+        c->explains(c, why, sizeof why)) {
+        return status_fail(msg, s.code, "%s", why);
+    }
+    return s.code == STATUS_DENIED || s.code == STATUS_UNAVAILABLE ? own_blame(c, s, msg) : s;
+}
+
+static struct status exchange(struct client *c, const struct message *m, uint64_t timeout_ms,
+                              struct errmsg *msg)
+{
+    c->single = (struct ask){.request = ++c->request_last, .message = *m};
+    c->single.message.request = c->single.request;
+    c->retry_at_us = 0;
+    c->deadline_us = client_now_us() + timeout_ms * 1000;
+    c->waiting = true;
+    c->finished = false;
+    c->waits_ms_max = 0;
+    waits_begin(c);
+    (void)send_ask(c, &c->single);
+    while (!c->finished) {
+        (void)uv_run(&c->loop, UV_RUN_DEFAULT);
+    }
+    return client_explain(c, msg);
+}
+
+struct status client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
+                         struct arena *a, struct message *answer, struct errmsg *msg)
+{
+    c->answer_arena = a;
+    c->answer = answer;
+    c->each = NULL;
+    return exchange(c, m, timeout_ms, msg);
+}
+
+struct status client_follow(struct client *c, const struct message *m, client_each fn, void *data,
+                            struct errmsg *msg)
+{
+    c->each = fn;
+    c->each_data = data;
+    struct status s = exchange(c, m, UINT64_C(365) * 24 * 3600 * 1000, msg);
+    c->each = NULL;
+    return s;
+}
+
+uint64_t client_answer_us(const struct client *c)
+{
+    return c->finished_us - c->single.sent_us;
+}
+
+const char *client_cluster(const struct client *c)
+{
+    return c->own.cluster.text;
+}
+
+void client_on_wait(struct client *c, client_waits fn, void *data)
+{
+    c->waits = fn;
+    c->waits_data = data;
+}
+
+void client_on_refused(struct client *c, client_explains fn)
+{
+    c->explains = fn;
+}
+
+const char *client_address(const struct client *c, size_t i)
+{
+    return i < c->servers_count ? c->servers[i].address : NULL;
+}
+
+struct tls_identity client_identity(const struct client *c)
+{
+    return (struct tls_identity){.ca_pem = c->ca, .cert_pem = c->cert, .key_pem = c->key};
+}
+
+const char *client_server(const struct client *c)
+{
+    return c->servers[c->preferred].address;
+}
+
+void client_pause(struct client *c, uint32_t ms)
+{
+    uint64_t until_us = client_now_us() + (uint64_t)ms * 1000;
+    while (client_now_us() < until_us) {
+        (void)uv_run(&c->loop, UV_RUN_ONCE); /* The timer wakes it every TICK_MS. */
+    }
+}

@@ -1,0 +1,103 @@
+/* What the files of the client share: client.c (connections, one request at a time) and
+ * client_load.c (many). */
+#ifndef CLI_CLIENT_CLIENT_INTERNAL_H
+#define CLI_CLIENT_CLIENT_INTERNAL_H
+
+#include "cli/client/client.h"
+#include "common/net/link.h"
+
+#include <uv.h>
+
+enum { RETRY_MS = 60 };
+
+struct server_slot {
+    char address[CONFIG_ADDRESS_BYTES_MAX + 1];
+    struct link *link;
+    bool dialled;
+    bool ready; /* hellos exchanged */
+    bool failed;
+    uint32_t reads; /* the highest version that its hello names */
+};
+
+/* A request in flight. */
+struct ask {
+    uint64_t request; /* 0: free */
+    struct message message;
+    struct server_slot *to; /* NULL: to be sent (again) */
+    uint64_t made_us, sent_us, retry_at_us;
+    struct status refused; /* OK, or what the last passing answer said */
+    bool maybe;            /* it was sent once, and nobody knows what came of that */
+    bool answered;         /* it was sent once, and whoever got it could not do it */
+};
+
+enum { NOTICES_MAX = 16 };
+
+struct client {
+    uv_loop_t loop;
+    uv_timer_t timer;
+    struct link_hub *hub;
+    struct identity own;
+    char *ca, *cert, *key;
+    struct server_slot servers[CLIENT_ADDRESSES_MAX];
+    size_t servers_count;
+    size_t preferred; /* where the leader was last seen */
+    uint64_t dial_next_us;
+    uint64_t request_last;
+    struct buffer encode;
+    struct arena decode;
+    enum status_code failed_code;
+    char failed[ERRMSG_BYTES_MAX]; /* why the last dial failed */
+    bool was_ready;                /* somebody answered hello once */
+    bool hub_closed, timer_closed;
+    uint64_t notices[NOTICES_MAX]; /* hashes of those that were printed */
+    size_t notices_count;
+    /* One exchange at a time, or one load. */
+    struct ask single;
+    uint64_t retry_at_us;
+    uint64_t deadline_us;
+    client_waits waits;
+    void *waits_data;
+    uint64_t waits_since_us, waits_told_us;
+    uint64_t waits_ms_max; /* 0: none */
+    client_explains explains;
+    bool waiting, finished;
+    uint64_t finished_us;
+    struct status outcome;
+    char refusal[ERRMSG_BYTES_MAX]; /* the text of the last passing answer */
+    struct arena *answer_arena;
+    struct message *answer;
+    client_each each;
+    void *each_data;
+    const struct client_load *load;
+    struct ask *asks;
+    uint32_t inflight;
+    uint32_t unsent;  /* of those in flight, how many are to be sent (again) */
+    uint64_t ages_us; /* when the requests' ages are looked at next */
+    bool load_ended;
+};
+
+/* client.c */
+uint64_t client_now_us(void);
+void client_finish(struct client *c, struct status s);
+/* The connection to ask, where the leader was last seen if that is there; NULL: none. */
+struct server_slot *client_ready_slot(struct client *c);
+struct status client_send_to(struct client *c, struct server_slot *to, const struct message *m);
+/* Was it sent, so that it may have been done for all that is known? */
+bool client_may_be_done(const struct ask *a);
+/* Does sending it twice do no more than sending it once? */
+bool client_repeatable(const struct message *m);
+/* Is this answer to a spawn one that passes? Then *after_ms says when to ask again. */
+bool client_answer_passes(const struct message *asked, const struct message *answer,
+                          uint32_t *after_ms);
+/* Remembers what a passing answer said, for when the time is up. */
+void client_refusal_keep(struct client *c, struct ask *a, const struct message *m);
+void client_follow_leader(struct client *c, struct server_slot *from, const char *leader);
+/* The outcome, with its cause in the message. */
+struct status client_explain(const struct client *c, struct errmsg *msg);
+
+/* client_load.c: goes on with the load, takes an answer, and hears of a lost connection. */
+void client_load_fill(struct client *c);
+void client_load_answer(struct client *c, const struct message *m);
+void client_load_lost(struct client *c, const struct server_slot *s);
+
+#endif

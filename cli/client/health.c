@@ -1,0 +1,288 @@
+#include "cli/client/health.h"
+
+#include "common/mem.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { EXTRA_FIELDS = 3 };
+
+const char *health_name(enum health_state state)
+{
+    static const char *const names[] = {
+        [HEALTH_UNKNOWN] = "unknown",   [HEALTH_DENIED] = "unknown",
+        [HEALTH_OUTSIDE] = "unknown",   [HEALTH_NO_LEADER] = "no leader",
+        [HEALTH_DEGRADED] = "degraded", [HEALTH_GOOD] = "healthy"};
+    return names[state];
+}
+
+/* NULL: there is no such field. */
+static struct pair *field(const struct record *r, const char *key)
+{
+    for (size_t i = 0; i < r->fields_count; i++) {
+        if (strcmp(r->fields[i].key, key) == 0) {
+            return &r->fields[i];
+        }
+    }
+    return NULL;
+}
+
+static const char *value(const struct record *r, const char *key)
+{
+    const struct pair *p = field(r, key);
+    return p == NULL ? "" : p->value;
+}
+
+static bool is_true(const struct record *r, const char *key)
+{
+    return strcmp(value(r, key), "true") == 0;
+}
+
+static uint64_t number(const struct record *r, const char *key)
+{
+    return strtoull(value(r, key), NULL, 10);
+}
+
+/* Does it speak for the cluster? One that is no member sends us on. */
+static bool is_view(const struct fanout_scheduler *s)
+{
+    return s->answered && s->records.code == STATUS_OK && s->records.rows_count > 0;
+}
+
+/* What a scheduler says of itself; NULL: nothing. */
+static const struct record *own_row(const struct fanout_scheduler *s)
+{
+    for (size_t i = 0; is_view(s) && i < s->records.rows_count; i++) {
+        const struct record *r = &s->records.rows[i];
+        /* Of before, when no row said whose answer it is. */
+        bool old = field(r, "answered") == NULL && strcmp(value(r, "address"), s->address) == 0;
+        if (old || is_true(r, "answered")) {
+            return r;
+        }
+    }
+    return NULL;
+}
+
+static const struct record *said_by(const struct health *h, const char *name)
+{
+    for (size_t i = 0; i < h->survey.count; i++) {
+        const struct record *r = own_row(&h->survey.each[i]);
+        if (r != NULL && strcmp(value(r, "name"), name) == 0) {
+            return r;
+        }
+    }
+    return NULL;
+}
+
+/* The answer of who leads, in the highest term; else of who knows a leader; else any. */
+static const struct fanout_scheduler *best_view(const struct health *h)
+{
+    const struct fanout_scheduler *best = NULL;
+    unsigned best_rank = 0;
+    uint64_t best_term = 0;
+    for (size_t i = 0; i < h->survey.count; i++) {
+        const struct fanout_scheduler *s = &h->survey.each[i];
+        const struct record *own = own_row(s);
+        unsigned rank = !is_view(s) ? 0 : own != NULL && is_true(own, "leader") ? 3 : 1;
+        for (size_t k = 0; rank == 1 && k < s->records.rows_count; k++) {
+            rank = is_true(&s->records.rows[k], "leader") ? 2 : rank;
+        }
+        uint64_t term = rank == 0 ? 0 : number(&s->records.rows[0], "term");
+        if (rank > best_rank || (rank != 0 && rank == best_rank && term > best_term)) {
+            best = s;
+            best_rank = rank;
+            best_term = term;
+        }
+    }
+    return best;
+}
+
+static void set(struct record *r, const char *key, const char *text, uint32_t kind)
+{
+    struct pair *p = field(r, key);
+    p = p == NULL ? &r->fields[r->fields_count++] : p;
+    *p = (struct pair){.key = key, .value = text, .value_kind = kind};
+}
+
+/* The members as the best answer lists them, each with its own word where it gave one. */
+static void make_rows(struct health *h, const struct fanout_scheduler *view)
+{
+    static const char *const own[] = {"term", "commit_index", "applied_index", "skep", "protocol"};
+    size_t count = view->records.rows_count;
+    h->rows = (struct records){
+        .rows = mem_must(arena_zalloc(&h->survey.arena, count, sizeof(struct record))),
+        .rows_count = count};
+    for (size_t i = 0; i < count; i++) {
+        const struct record *from = &view->records.rows[i];
+        struct record *to = &h->rows.rows[i];
+        to->fields = mem_must(
+            arena_zalloc(&h->survey.arena, from->fields_count + EXTRA_FIELDS, sizeof(struct pair)));
+        memcpy(to->fields, from->fields, from->fields_count * sizeof(struct pair));
+        to->fields_count = from->fields_count;
+        const struct record *said = said_by(h, value(from, "name"));
+        for (size_t k = 0; said != NULL && k < sizeof own / sizeof own[0]; k++) {
+            const struct pair *p = field(said, own[k]);
+            if (p != NULL && field(to, own[k]) != NULL) {
+                set(to, own[k], p->value, p->value_kind);
+            }
+        }
+        set(to, "answered", said != NULL ? "true" : "false", 2);
+    }
+}
+
+struct list {
+    char text[128];
+    size_t used;
+};
+
+static void list_add(struct list *l, const char *name)
+{
+    if (l->used < sizeof l->text) {
+        l->used += (size_t)snprintf(l->text + l->used, sizeof l->text - l->used, "%s%s",
+                                    l->used == 0 ? "" : ", ", name);
+    }
+}
+
+/* What is wrong with the members, by their names. */
+struct findings {
+    struct list silent, voteless, behind, cut;
+    unsigned voters, live; /* voters that answer */
+    const char *leader;
+};
+
+static void look(const struct health *h, uint64_t followed, struct findings *f)
+{
+    for (size_t i = 0; i < h->rows.rows_count; i++) {
+        const struct record *r = &h->rows.rows[i];
+        const char *name = value(r, "name")[0] != '\0' ? value(r, "name") : value(r, "address");
+        bool voter = strcmp(value(r, "role"), "voter") == 0, answered = is_true(r, "answered");
+        f->voters += voter;
+        f->live += voter && answered;
+        /* A follower believes in a dead leader for a moment. */
+        if (is_true(r, "leader") && (answered || is_true(r, "connected"))) {
+            f->leader = name;
+        }
+        if (!answered) {
+            list_add(&f->silent, name);
+        } else if (!voter) {
+            list_add(&f->voteless, name);
+        } else if (!is_true(r, "connected")) {
+            list_add(&f->cut, name);
+        } else if (number(r, "applied_index") < followed) {
+            list_add(&f->behind, name);
+        }
+    }
+}
+
+static void describe(struct health *h, const struct findings *f)
+{
+    unsigned majority = f->voters / 2 + 1, spare = f->live > majority ? f->live - majority : 0;
+    char wrong[200] = "";
+    const struct {
+        const struct list *who;
+        const char *what;
+    } all[] = {{&f->silent, "no answer from"},
+               {&f->cut, "the leader is not connected to"},
+               {&f->behind, "still catching up:"},
+               {&f->voteless, "without a vote (skep cluster promote):"}};
+    for (size_t i = 0, used = 0; i < sizeof all / sizeof all[0] && used < sizeof wrong; i++) {
+        if (all[i].who->used > 0) {
+            used += (size_t)snprintf(wrong + used, sizeof wrong - used, "%s %s; ", all[i].what,
+                                     all[i].who->text);
+        }
+    }
+    if (f->leader == NULL) {
+        h->state = HEALTH_NO_LEADER;
+        (void)snprintf(h->why, sizeof h->why, "%u of %u schedulers %s reachable, none leads",
+                       h->answering, h->members, h->answering == 1 ? "is" : "are");
+        return;
+    }
+    h->state = wrong[0] == '\0' ? HEALTH_GOOD : HEALTH_DEGRADED;
+    if (spare == 0) {
+        (void)snprintf(h->why, sizeof h->why, "%s%s leads, none may fail", wrong, f->leader);
+    } else {
+        (void)snprintf(h->why, sizeof h->why, "%s%s leads, %u more may fail", wrong, f->leader,
+                       spare);
+    }
+}
+
+void health_judge(struct health *h, uint64_t followed)
+{
+    const struct fanout_scheduler *view = best_view(h);
+    struct findings f = {.leader = NULL};
+    h->state = HEALTH_UNKNOWN;
+    h->rows = (struct records){.rows_count = 0};
+    (void)snprintf(h->why, sizeof h->why, "no scheduler answers");
+    for (size_t i = 0; view == NULL && i < h->survey.count; i++) {
+        const struct fanout_scheduler *s = &h->survey.each[i];
+        if (s->answered && s->records.code == STATUS_DENIED) {
+            /* Followers leave refusals to the leader, and so look like outsiders. */
+            h->state = HEALTH_DENIED;
+            (void)snprintf(h->why, sizeof h->why, "%s", s->records.message);
+            return;
+        }
+        if (s->answered && s->records.code == STATUS_NOT_LEADER) {
+            h->state = HEALTH_OUTSIDE;
+            (void)snprintf(h->why, sizeof h->why, "%s: %s", s->address, s->records.message);
+        }
+    }
+    if (view == NULL) {
+        return;
+    }
+    make_rows(h, view);
+    const struct record *leader = NULL;
+    h->members = (unsigned)h->rows.rows_count;
+    h->answering = 0;
+    for (size_t i = 0; i < h->rows.rows_count; i++) {
+        h->answering += is_true(&h->rows.rows[i], "answered");
+        leader = is_true(&h->rows.rows[i], "leader") ? &h->rows.rows[i] : leader;
+    }
+    h->commit = leader == NULL ? 0 : number(leader, "commit_index");
+    uint64_t nearly = h->commit > HEALTH_BEHIND_MAX ? h->commit - HEALTH_BEHIND_MAX
+                      : h->commit > 0               ? 1
+                                                    : 0;
+    look(h, followed == 0 ? nearly : followed, &f);
+    describe(h, &f);
+    for (size_t i = 0; i < h->rows.rows_count; i++) {
+        set(&h->rows.rows[i], "health", health_name(h->state), 0);
+        set(&h->rows.rows[i], "health_why", h->why, 0);
+    }
+}
+
+/* Whom the answers name: members, and where those who are none send us. */
+static void add_named(struct health *h)
+{
+    size_t asked = h->survey.count;
+    for (size_t i = 0; i < asked; i++) {
+        const struct fanout_scheduler *s = &h->survey.each[i];
+        if (s->answered && s->records.leader[0] != '\0') {
+            fanout_add(&h->survey, s->records.leader);
+        }
+        for (size_t k = 0; is_view(s) && k < s->records.rows_count; k++) {
+            fanout_add(&h->survey, value(&s->records.rows[k], "address"));
+        }
+    }
+}
+
+void health_ask(struct health *h, const struct client *c, uint32_t timeout_ms, uint64_t followed)
+{
+    static const struct query question = {.what = "cluster", .name = ""};
+    const struct tls_identity own = client_identity(c);
+    *h = (struct health){.state = HEALTH_UNKNOWN};
+    for (size_t i = 0; client_address(c, i) != NULL; i++) {
+        fanout_add(&h->survey, client_address(c, i));
+    }
+    /* Who was removed names a member, and that one the others. */
+    for (size_t asked = 0; asked < h->survey.count;) {
+        asked = h->survey.count;
+        fanout_ask(&h->survey, &own, &question, timeout_ms);
+        add_named(h);
+    }
+    health_judge(h, followed);
+}
+
+void health_close(struct health *h)
+{
+    fanout_close(&h->survey);
+}

@@ -1,0 +1,42 @@
+/* The cluster's schedulers as they say themselves: each member is asked for its own part, and one
+ * line tells whether the cluster is healthy.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_CLIENT_HEALTH_H
+#define CLI_CLIENT_HEALTH_H
+
+#include "cli/client/fanout.h"
+
+enum health_state {
+    HEALTH_UNKNOWN, /* nobody answered */
+    HEALTH_DENIED,  /* the leader refuses to tell: why has its words */
+    HEALTH_OUTSIDE, /* nobody but schedulers that are no members: why has what they say */
+    HEALTH_NO_LEADER,
+    HEALTH_DEGRADED,
+    HEALTH_GOOD,
+};
+
+struct health {
+    enum health_state state;
+    char why[256];        /* one line, for people */
+    unsigned members;     /* all that the answers name */
+    unsigned answering;   /* of these */
+    uint64_t commit;      /* the leader's last committed entry */
+    struct fanout survey; /* rows live in its arena */
+    struct records rows;  /* the members, with what each said of itself */
+};
+
+enum { HEALTH_ASK_MS = 3000, HEALTH_BEHIND_MAX = 1000 };
+
+/* Asks the context's schedulers and those that they name. A member counts as one that follows when
+ * it has applied everything below `followed`; 0: nearly all that the leader has committed. Close it
+ * with health_close, whatever came. */
+void health_ask(struct health *h, const struct client *c, uint32_t timeout_ms, uint64_t followed);
+void health_close(struct health *h);
+
+/* The part that asks nobody: makes rows, state and why from the answers in the survey. */
+void health_judge(struct health *h, uint64_t followed);
+
+const char *health_name(enum health_state state);
+
+#endif

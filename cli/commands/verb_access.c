@@ -1,0 +1,277 @@
+/* Who may do what: namespaces, roles, bindings, users, and the mode. docs/access.md is the
+ * manual. */
+#include "cli/common/cli.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum { ADOPT_DAYS_DEFAULT = 30, WORDS_BYTES = 256 };
+
+static const char *or_empty(const char *text)
+{
+    return text == NULL ? "" : text;
+}
+
+/* The arguments with blanks between them, as questions of several words take them. False: they are
+ * too long, which was said. */
+static bool words_join(const struct cli *cli, char out[WORDS_BYTES])
+{
+    size_t used = 0;
+    for (int i = 0; i < cli->argc; i++) {
+        const char *word = cli->args[i];
+        if (word[0] == '\0' || strchr(word, ' ') != NULL || used + strlen(word) + 2 > WORDS_BYTES) {
+            (void)cli_usage("argument %d is no name, permission or scope", i + 1);
+            return false;
+        }
+        used += (size_t)snprintf(out + used, WORDS_BYTES - used, "%s%s", i == 0 ? "" : " ", word);
+    }
+    return true;
+}
+
+/* ---- Namespaces and roles ---- */
+
+int verb_namespace_create(struct cli *cli)
+{
+    struct pair owner = {.key = "owner", .value = or_empty(cli->options.owner)};
+    return cli_admin(cli, "namespace.create", cli->args[0], &owner, 1, "created");
+}
+
+int verb_namespace_list(struct cli *cli)
+{
+    static const char *const columns[] = {"namespace", "owners", "functions", "created=created_ms",
+                                          NULL};
+    return cli_query(cli, "namespaces", "", columns);
+}
+
+int verb_namespace_show(struct cli *cli)
+{
+    return cli_query(cli, "namespace", cli->args[0], NULL);
+}
+
+int verb_namespace_delete(struct cli *cli)
+{
+    if (!cli_confirm(cli, "Delete namespace %s, with its bindings and tokens?", cli->args[0])) {
+        return CLI_USAGE;
+    }
+    return cli_admin(cli, "namespace.delete", cli->args[0], NULL, 0, "deleted");
+}
+
+int verb_role_list(struct cli *cli)
+{
+    static const char *const columns[] = {"role", "built_in", "may", NULL};
+    return cli_query(cli, "roles", "", columns);
+}
+
+int verb_role_put(struct cli *cli)
+{
+    if (cli->options.may == NULL) {
+        return cli_usage("--may PERMISSIONS is required, as function.read,log.read");
+    }
+    struct pair may = {.key = "may", .value = cli->options.may};
+    return cli_admin(cli, "role.put", cli->args[0], &may, 1, "put");
+}
+
+int verb_role_delete(struct cli *cli)
+{
+    return cli_admin(cli, "role.delete", cli->args[0], NULL, 0, "deleted");
+}
+
+/* ---- Bindings ---- */
+
+struct grant {
+    const char *user, *role, *scope, *reason;
+    uint64_t for_ms; /* 0: no end */
+};
+
+/* False: it was refused, which was printed, with *code set. */
+static bool grant_ask(struct cli *cli, struct client *c, const struct grant *g, uint64_t *id,
+                      int *code)
+{
+    char for_ms[24];
+    (void)snprintf(for_ms, sizeof for_ms, "%" PRIu64, g->for_ms);
+    struct pair args[] = {{.key = "role", .value = g->role},
+                          {.key = "in", .value = g->scope},
+                          {.key = "for_ms", .value = for_ms},
+                          {.key = "reason", .value = g->reason}};
+    const struct message m = {.type = MESSAGE_ADMIN,
+                              .admin = {.action = "access.grant",
+                                        .name = g->user,
+                                        .args = args,
+                                        .args_count = sizeof args / sizeof args[0]}};
+    struct arena a = {0};
+    struct message answer;
+    bool granted = cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, code);
+    *id = granted && answer.type == MESSAGE_REPLY ? answer.reply.index : 0;
+    arena_close(&a);
+    return granted;
+}
+
+int verb_access_grant(struct cli *cli)
+{
+    struct grant g = {.user = cli->args[0],
+                      .role = cli->args[1],
+                      .scope = cli->options.in,
+                      .reason = or_empty(cli->options.reason)};
+    struct errmsg msg = {.text = ""};
+    if (g.scope == NULL) {
+        return cli_usage("--in is required: cluster, NAMESPACE or NAMESPACE/FUNCTION");
+    }
+    struct status s = lasting_of(cli->options.lasting, 0, &g.for_ms, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    int code = CLI_DONE;
+    uint64_t id = 0;
+    struct client *c = cli_connect(cli, &code);
+    if (c != NULL && grant_ask(cli, c, &g, &id, &code)) {
+        char text[24];
+        (void)snprintf(text, sizeof text, "%" PRIu64, id);
+        struct pair fields[] = {{.key = "id", .value = text, .value_kind = 1},
+                                {.key = "user", .value = g.user},
+                                {.key = "role", .value = g.role},
+                                {.key = "scope", .value = g.scope}};
+        code = output_done(cli, fields, sizeof fields / sizeof fields[0],
+                           "%s has the role %s in %s: binding %s", g.user, g.role, g.scope, text);
+    }
+    client_close(c);
+    return code;
+}
+
+int verb_access_end(struct cli *cli)
+{
+    return cli_admin(cli, "access.end", cli->args[0], NULL, 0, "ended");
+}
+
+int verb_access_list(struct cli *cli)
+{
+    static const char *const columns[] = {"binding=id",      "user", "role",    "scope",
+                                          "?until=until_ms", "?by",  "?reason", NULL};
+    return cli_query(cli, "bindings", cli->argc > 0 ? cli->args[0] : "", columns);
+}
+
+int verb_access_who(struct cli *cli)
+{
+    static const char *const columns[] = {"user",    "role", "scope", "?until=until_ms",
+                                          "binding", NULL};
+    char words[WORDS_BYTES];
+    return words_join(cli, words) ? cli_query(cli, "access_who", words, columns) : CLI_USAGE;
+}
+
+static int can_print(struct cli *cli, struct cli_answer *answer)
+{
+    const struct records *r = &answer->records;
+    if (r->rows_count != 1) {
+        return cli_fail(status_of(STATUS_INTERNAL), "an answer of another kind came");
+    }
+    const struct record *row = &r->rows[0];
+    bool allowed = strcmp(record_value(row, "allowed"), "true") == 0;
+    int code = output_done(cli, row->fields, row->fields_count, "%s: %s", allowed ? "yes" : "no",
+                           record_value(row, "why"));
+    return allowed ? code : CLI_FAILED;
+}
+
+int verb_access_can(struct cli *cli)
+{
+    char words[WORDS_BYTES];
+    return words_join(cli, words) ? cli_query_then(cli, "access_can", words, can_print, NULL)
+                                  : CLI_USAGE;
+}
+
+int verb_whoami(struct cli *cli)
+{
+    return cli_query(cli, "whoami", "", NULL);
+}
+
+/* ---- The mode ---- */
+
+static int mode_print(struct cli *cli, struct cli_answer *answer)
+{
+    const struct records *r = &answer->records;
+    struct pair field = {.key = "mode",
+                         .value = r->rows_count == 0 ? "" : record_value(&r->rows[0], "mode")};
+    return output_done(cli, &field, 1, "%s", field.value);
+}
+
+int verb_access_mode(struct cli *cli)
+{
+    if (cli->argc == 0) {
+        return cli_query_then(cli, "whoami", "", mode_print, NULL);
+    }
+    struct pair force = {.key = "force", .value = cli->options.force != 0 ? "yes" : ""};
+    return cli_admin(cli, "access.mode", cli->args[0], &force, 1, "set");
+}
+
+/* Prints the proposals, and grants them if asked to. One that is refused holds up no other. */
+static int adopt_proposals(struct cli *cli, struct cli_answer *answer)
+{
+    const struct records *r = &answer->records;
+    static const char *const columns[] = {"user", "role", "scope", "used", "?unused", NULL};
+    int code = output_records(stdout, cli->json, r, columns);
+    (void)fflush(stdout);
+    size_t granted = 0;
+    for (size_t i = 0; cli->options.apply != 0 && i < r->rows_count; i++) {
+        const struct grant g = {.user = record_value(&r->rows[i], "user"),
+                                .role = record_value(&r->rows[i], "role"),
+                                .scope = record_value(&r->rows[i], "scope"),
+                                .reason = "adopted"};
+        uint64_t id;
+        granted += grant_ask(cli, answer->client, &g, &id, &code);
+        if (code == CLI_UNREACHABLE) {
+            break;
+        }
+    }
+    if (r->rows_count == 0) {
+        (void)fputs("nobody has done anything that his bindings do not allow\n", stderr);
+    } else if (cli->options.apply != 0) {
+        (void)fprintf(stderr, "granted %zu of %zu\n", granted, r->rows_count);
+    } else {
+        (void)fputs("nothing is granted yet: --apply grants these\n", stderr);
+    }
+    return code;
+}
+
+int verb_access_adopt(struct cli *cli)
+{
+    char days[16];
+    (void)snprintf(days, sizeof days, "%d",
+                   cli->options.days > 0 ? cli->options.days : ADOPT_DAYS_DEFAULT);
+    return cli_query_then(cli, "access_adopt", days, adopt_proposals, NULL);
+}
+
+int verb_access_emergency(struct cli *cli)
+{
+    if (or_empty(cli->options.reason)[0] == '\0') {
+        return cli_usage("--reason TEXT is required: others will read why");
+    }
+    struct pair reason = {.key = "reason", .value = cli->options.reason};
+    return cli_admin(cli, "access.emergency", "", &reason, 1, "you have the role root for an hour");
+}
+
+/* ---- Users ---- */
+
+int verb_user_list(struct cli *cli)
+{
+    static const char *const columns[] = {"user", "kind", "state", "roles", "?seen=seen_ms", NULL};
+    return cli_query(cli, "users", "", columns);
+}
+
+int verb_user_suspend(struct cli *cli)
+{
+    return cli_admin(cli, "user.suspend", cli->args[0], NULL, 0, "suspended");
+}
+
+int verb_user_resume(struct cli *cli)
+{
+    return cli_admin(cli, "user.resume", cli->args[0], NULL, 0, "resumed");
+}
+
+int verb_user_emergency(struct cli *cli)
+{
+    struct pair value = {.key = "value", .value = cli->argc > 1 ? cli->args[1] : "yes"};
+    bool yes = strcmp(value.value, "yes") == 0;
+    if (!yes && strcmp(value.value, "no") != 0) {
+        return cli_usage("%.40s: not yes or no", value.value);
+    }
+    return cli_admin(cli, "user.emergency", cli->args[0], &value, 1,
+                     yes ? "is an emergency user" : "is no emergency user");
+}

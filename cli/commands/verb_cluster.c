@@ -1,0 +1,222 @@
+/* Verbs about the cluster's schedulers: who they are, who leads, and changes of them. */
+#include "cli/client/health.h"
+#include "cli/common/cli.h"
+
+#include "scheduler/state/settings.h"
+
+#include <string.h>
+#include <uv.h>
+
+/* A scheduler may be too old to tell. */
+static void print_version(const struct record *r)
+{
+    const char *version = record_value(r, "cluster_version"),
+               *possible = record_value(r, "cluster_version_possible"),
+               *why = record_value(r, "cluster_version_why");
+    if (version[0] == '\0') {
+        return;
+    }
+    (void)printf("\ncluster version %s", version);
+    if (strcmp(version, possible) != 0) {
+        (void)printf(", %s is possible: ", possible);
+        output_text(stdout, why);
+    }
+    (void)putchar('\n');
+}
+
+/* A scheduler may be too old to tell. */
+static void print_access(const struct record *r)
+{
+    const char *mode = record_value(r, "access_mode");
+    if (strcmp(mode, "off") == 0) {
+        (void)puts("access: off, every user may do everything; see skep access adopt");
+    } else if (strcmp(mode, "report") == 0) {
+        (void)puts("access: report, every user may do everything and is told what no role allows");
+    } else if (strcmp(mode, "enforce") == 0) {
+        (void)puts("access: enforce");
+    }
+}
+
+static void print_hold(const struct record *r)
+{
+    const char *why = record_value(r, "work_hold");
+    if (why[0] != '\0') {
+        (void)fputs("durable work and schedules are held (", stdout);
+        output_text(stdout, why);
+        (void)puts(") until " HOLD_FREE);
+    }
+}
+
+enum {
+    STATUS_LEADER_MS = 3000, /* an election is no outage */
+    STATUS_WAIT_MS = 60 * 1000,
+    STATUS_AGAIN_MS = 200,
+};
+
+/* Is that enough to answer with? */
+static bool is_settled(const struct health *h, bool wait)
+{
+    return wait ? h->state == HEALTH_GOOD : h->state != HEALTH_NO_LEADER;
+}
+
+/* Looks again until the cluster is as it is waited for, or the time is up. Who follows has
+ * everything that had been committed at the look before. */
+static void look(const struct cli *cli, struct client *c, uint64_t timeout_ms, struct health *h)
+{
+    bool wait = cli->options.wait != 0;
+    uint64_t until_ms = uv_hrtime() / 1000000 + timeout_ms;
+    health_ask(h, c, HEALTH_ASK_MS, 0);
+    uint64_t commit = h->commit;
+    bool sure = !wait;
+    while (!(is_settled(h, wait) && sure) && h->state != HEALTH_DENIED &&
+           uv_hrtime() / 1000000 < until_ms) {
+        health_close(h);
+        client_pause(c, STATUS_AGAIN_MS);
+        health_ask(h, c, HEALTH_ASK_MS, wait ? commit : 0);
+        commit = h->commit;
+        sure = true;
+    }
+}
+
+/* Addresses of the context that lead to no member any more. */
+static void print_outsiders(const struct health *h)
+{
+    for (size_t i = 0; i < h->survey.count; i++) {
+        const struct fanout_scheduler *s = &h->survey.each[i];
+        if (s->answered && s->records.code == STATUS_NOT_LEADER) {
+            (void)printf("%s: ", s->address);
+            output_text(stdout, s->records.message);
+            (void)putchar('\n');
+        }
+    }
+}
+
+static int print_status(struct cli *cli, const struct health *h)
+{
+    static const char *const columns[] = {"name",
+                                          "address",
+                                          "role",
+                                          "leader",
+                                          "link=connected",
+                                          "answers=answered",
+                                          "term",
+                                          "commit=commit_index",
+                                          "applied=applied_index",
+                                          NULL};
+    int code = output_records(stdout, cli->json, &h->rows, columns);
+    if (!cli->json && h->rows.rows_count > 0) {
+        print_version(&h->rows.rows[0]);
+        print_access(&h->rows.rows[0]);
+        print_hold(&h->rows.rows[0]);
+        (void)printf("%s: ", health_name(h->state));
+        output_text(stdout, h->why);
+        (void)putchar('\n');
+        print_outsiders(h);
+    }
+    return code != CLI_DONE || is_settled(h, cli->options.wait != 0) ? code : CLI_FAILED;
+}
+
+/* Why nobody answers is told by asking in the way that all verbs do. */
+static int status_refused(struct cli *cli, struct client *c)
+{
+    int code = CLI_UNREACHABLE;
+    struct arena a = {0};
+    struct records r;
+    if (cli_records(cli, c, "cluster", "", &a, &r, &code)) {
+        code = output_records(stdout, cli->json, &r, NULL);
+    }
+    arena_close(&a);
+    return code;
+}
+
+int verb_cluster_status(struct cli *cli)
+{
+    struct errmsg msg = {.text = ""};
+    uint64_t timeout_ms = 0;
+    int code = CLI_DONE;
+    struct status s =
+        duration_of("--timeout", cli->options.timeout,
+                    cli->options.wait != 0 ? STATUS_WAIT_MS : STATUS_LEADER_MS, &timeout_ms, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    struct client *c = cli_connect(cli, &code);
+    if (c == NULL) {
+        return code;
+    }
+    struct health h;
+    look(cli, c, timeout_ms, &h);
+    code = h.state == HEALTH_UNKNOWN   ? status_refused(cli, c)
+           : h.state == HEALTH_DENIED  ? cli_fail(status_of(STATUS_DENIED), h.why)
+           : h.state == HEALTH_OUTSIDE ? cli_fail(status_of(STATUS_NOT_LEADER), h.why)
+                                       : print_status(cli, &h);
+    health_close(&h);
+    client_close(c);
+    return code;
+}
+
+/* The answer's index is that of the change; 0: nothing was to do. Its detail is the version. */
+static int print_finalized(const struct cli *cli, const struct reply *r)
+{
+    char version[16];
+    (void)snprintf(version, sizeof version, "%.*s", (int)r->detail.size,
+                   r->detail.size == 0 ? "" : (const char *)r->detail.data);
+    struct pair fields[] = {
+        {.key = "cluster_version", .value = version, .value_kind = 1},
+        {.key = "raised", .value = r->index != 0 ? "true" : "false", .value_kind = 2}};
+    struct record row = {.fields = fields, .fields_count = 2};
+    if (cli->json) {
+        return output_records(stdout, true, &(struct records){.rows = &row, .rows_count = 1}, NULL);
+    }
+    (void)puts(r->message);
+    return CLI_DONE;
+}
+
+int verb_cluster_finalize(struct cli *cli)
+{
+    int code = CLI_DONE;
+    struct client *c = cli_connect(cli, &code);
+    if (c == NULL) {
+        return code;
+    }
+    struct arena a = {0};
+    struct message answer;
+    const struct message m = {.type = MESSAGE_ADMIN,
+                              .admin = {.action = "cluster.finalize", .name = ""}};
+    if (cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code) &&
+        answer.type == MESSAGE_REPLY) {
+        code = print_finalized(cli, &answer.reply);
+    }
+    arena_close(&a);
+    client_close(c);
+    return code;
+}
+
+int verb_cluster_add(struct cli *cli)
+{
+    if (cli->options.address == NULL) {
+        return cli_usage("--address HOST:PORT is required: where the new scheduler listens");
+    }
+    struct pair address = {.key = "address", .value = cli->options.address};
+    return cli_admin(cli, "cluster.add", cli->args[0], &address, 1, "added");
+}
+
+int verb_cluster_remove(struct cli *cli)
+{
+    if (!cli_confirm(cli, "Remove scheduler %s?", cli->args[0])) {
+        return CLI_USAGE;
+    }
+    struct pair force = {.key = "force", .value = cli->options.force != 0 ? "yes" : ""};
+    return cli_admin(cli, "cluster.remove", cli->args[0], &force, 1, "removed");
+}
+
+int verb_cluster_promote(struct cli *cli)
+{
+    return cli_admin(cli, "cluster.promote", cli->args[0], NULL, 0, "promoted");
+}
+
+int verb_cluster_transfer(struct cli *cli)
+{
+    return cli_admin(cli, "cluster.transfer", cli->argc > 0 ? cli->args[0] : "", NULL, 0,
+                     "handed over");
+}

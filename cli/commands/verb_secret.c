@@ -1,0 +1,109 @@
+#include "cli/commands/verb_secret.h"
+
+#include "common/function/manifest_limits.h"
+#include "common/mem.h"
+#include "proto/need.h"
+#include "scheduler/state/secrets.h"
+
+#include <string.h>
+
+/* A leader of an earlier build would close the connection over the message. Whatever it answers to
+ * the question, its version is known then. */
+static struct status leader_knows(struct client *c, struct arena *a, struct errmsg *msg)
+{
+    const struct need need = command_need(&(struct command){.type = COMMAND_SECRET_PUT});
+    const struct message ask = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
+    struct message answer;
+    TRY(client_ask(c, &ask, CLIENT_REQUEST_MS, a, &answer, msg));
+    return need.version <= client_leader_reads(c)
+               ? status_ok()
+               : status_fail(msg, STATUS_UNSUPPORTED,
+                             "%s needs cluster version %u, the leader reads version %u at most: "
+                             "upgrade the schedulers first",
+                             need.what, need.version, client_leader_reads(c));
+}
+
+static int put(struct cli *cli, struct client *c, struct bytes value)
+{
+    const char *name = cli->args[0];
+    const struct message m = {.type = MESSAGE_SECRET_PUT,
+                              .secret_put = {.name = name, .value = value}};
+    struct arena a = {0};
+    struct errmsg msg = {.text = ""};
+    struct message answer;
+    struct status s = leader_knows(c, &a, &msg);
+    int code = status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
+    if (status_is_ok(s) && cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code) &&
+        answer.type == MESSAGE_REPLY) {
+        const char *version = answer.reply.message;
+        struct pair fields[] = {{.key = "name", .value = name},
+                                {.key = "version", .value = version, .value_kind = 1}};
+        code = output_done(cli, fields, 2, "secret %s has version %s", name, version);
+    }
+    arena_close(&a);
+    return code;
+}
+
+/* As `echo` and editors leave it; a program that reads the secret gets it, too. */
+static void tell_of_newline(struct bytes value)
+{
+    if (memchr(value.data, '\n', value.size) == value.data + value.size - 1) {
+        (void)fputs("the value ends with a newline, which is kept; printf %s writes none\n",
+                    stderr);
+    }
+}
+
+int verb_secret_set(struct cli *cli)
+{
+    if (cli->options.file == NULL) {
+        return cli_usage("give the value by --file FILE, or on standard input by --file -");
+    }
+    struct buffer read = {0};
+    struct errmsg msg = {.text = ""};
+    struct status s = input_read(cli->options.file, SECRET_BYTES_MAX, &read, &msg);
+    const struct bytes value = bytes_of(read.data, read.size);
+    if (value.size > SECRET_BYTES_MAX) {
+        s = status_fail(&msg, STATUS_INVALID,
+                        "%s is larger than the %d bytes that a secret may have", cli->options.file,
+                        SECRET_BYTES_MAX);
+    }
+    if (status_is_ok(s) && !status_is_ok(secret_check(cli->args[0], value, &msg))) {
+        s = status_of(STATUS_INVALID);
+    }
+    int code = status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
+    struct client *c = status_is_ok(s) ? cli_connect(cli, &code) : NULL;
+    if (c != NULL) {
+        code = put(cli, c, value);
+        client_close(c);
+    }
+    if (c != NULL && code == CLI_DONE) {
+        tell_of_newline(value);
+    }
+    if (read.data != NULL) {
+        mem_wipe(read.data, read.size);
+    }
+    buffer_close(&read);
+    return code;
+}
+
+int verb_secret_list(struct cli *cli)
+{
+    static const char *const columns[] = {"name",      "version", "set=set_ms", "by=set_by",
+                                          "functions", "used_by", NULL};
+    return cli_query(cli, "secrets", cli->argc > 0 ? cli->args[0] : "", columns);
+}
+
+int verb_secret_status(struct cli *cli)
+{
+    static const char *const columns[] = {"name",    "function", "instance", "node", "?variable",
+                                          "version", "wanted",   "state",    NULL};
+    return cli_query(cli, "secret_status", cli->argc > 0 ? cli->args[0] : "", columns);
+}
+
+int verb_secret_delete(struct cli *cli)
+{
+    if (!cli_confirm(cli, "Delete secret %s with all its versions?", cli->args[0])) {
+        return CLI_USAGE;
+    }
+    return cli_admin(cli, "secret.delete", cli->args[0], NULL, 0, "deleted");
+}

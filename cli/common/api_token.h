@@ -1,0 +1,48 @@
+/* Tokens of the HTTP API, and the file that hands one to the client libraries. A token is made
+ * here, of random bytes; the leader gets only its SHA-256. web.json lies beside the contexts' file,
+ * for its owner alone: {"url": ..., "token": ..., "ca": ...}.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_COMMON_API_TOKEN_H
+#define CLI_COMMON_API_TOKEN_H
+
+#include "cli/client/client.h"
+
+#define API_TOKEN_PREFIX "skep_"
+#define WEB_FILE "web.json"
+enum { API_TOKEN_STRING_BYTES = sizeof API_TOKEN_PREFIX + 64, WEB_URL_BYTES_MAX = 1023 };
+
+struct api_token_wish {
+    const char *name;  /* the token is the user token.NAME */
+    const char *role;  /* what it may do */
+    const char *scope; /* and where: cluster, NAMESPACE or NAMESPACE/FUNCTION */
+    uint64_t for_ms;
+};
+
+/* Makes a token and has the leader commit it. The status is that of the exchange (client_ask) or of
+ * the leader's answer, with its message. The caller wipes out when it is done with it. */
+NODISCARD struct status api_token_create(struct client *c, const struct api_token_wish *wish,
+                                         char out[API_TOKEN_STRING_BYTES], struct errmsg *msg);
+
+struct web_file {
+    char url[WEB_URL_BYTES_MAX + 1];    /* where skep-web listens, as https://HOST:PORT */
+    char token[API_TOKEN_STRING_BYTES]; /* may be empty when it is read */
+    char ca[CONFIG_PATH_BYTES_MAX + 1]; /* the file of whom to trust there; "": the system's list */
+};
+
+/* INVALID unless the text is http://HOST... or https://HOST..., without blanks. */
+NODISCARD struct status web_url_check(const char *text, struct errmsg *msg);
+/* INVALID when it is not such a file's text. */
+NODISCARD struct status web_file_parse(struct bytes text, struct web_file *out, struct errmsg *msg);
+/* As contexts_path. */
+NODISCARD struct status web_file_path(char out[CONFIG_PATH_BYTES_MAX + 1], struct errmsg *msg);
+/* NOT_FOUND without the file; INVALID when it is not such a file; LIMIT, DENIED, IO. */
+NODISCARD struct status web_file_load(struct web_file *out, struct errmsg *msg);
+/* Replaces the file at once, mode 0600, and makes its folder. INVALID, DENIED, IO, NOMEM. */
+NODISCARD struct status web_file_save(const struct web_file *f, struct errmsg *msg);
+/* The same two, for a file elsewhere. */
+NODISCARD struct status web_file_read(const char *path, struct web_file *out, struct errmsg *msg);
+NODISCARD struct status web_file_write(const char *path, const struct web_file *f,
+                                       struct errmsg *msg);
+
+#endif

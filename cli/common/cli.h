@@ -1,0 +1,282 @@
+/* What the files of the command line share: options, verbs, output, exit codes.
+ *
+ * Thread: one. */
+#ifndef CLI_COMMON_CLI_H
+#define CLI_COMMON_CLI_H
+
+#include "cli/client/client.h"
+#include "common/config/config.h"
+#include "proto/message.h"
+
+#include <stdio.h>
+
+enum exit_code {
+    CLI_DONE = 0,
+    CLI_FAILED = 1, /* the function or the check failed */
+    CLI_USAGE = 2,
+    CLI_UNREACHABLE = 3,
+    CLI_DENIED = 4,
+    CLI_UNKNOWN = 5, /* the outcome is not known */
+};
+
+/* The values of all options of all verbs; each verb's row says which it takes. */
+struct options {
+    char *output, *context, *data, *file, *timeout, *cluster, *dir, *out, *role, *name, *reason,
+        *address, *token_file;
+    char *revision, *duration, *ca_dir, *folder, *schedulers_list, *valid, *labels;
+    char *key, *delay, *at, *deadline, *ttl, *function, *node;
+    int yes, detach, follow, plan, schedulers, agents, concurrency, payload, tail, port, gpus;
+    char *ca, *cluster_key, *walls_not_needed;
+    int each, wait, priority, stale, time, unseen, hold, no_hold, at_once, now, force;
+    char *config, *idle;
+    long long check_index; /* -1: not given */
+    int watch, times, all;
+    char *sort, *since, *until, *user, *object, *to;
+    int no_browser, no_web;
+    char *in, *lasting, *owner, *may, *grant, *url;
+    int save, apply, days;
+};
+
+struct syntax;
+
+struct cli {
+    struct options options;
+    int argc;
+    char **args; /* behind the verb */
+    bool json;
+    struct context_config *contexts;
+    bool connected;   /* a client was opened by a context */
+    uint64_t told_ms; /* see cli_tell_waiting */
+    const struct syntax *syntax;
+};
+
+typedef int (*verb_run)(struct cli *cli);
+
+/* Prints "skep: message" and answers the exit code that fits. */
+int cli_fail(struct status s, const char *message);
+int cli_usage(const char *format, ...) __attribute__((format(printf, 1, 2)));
+enum exit_code cli_exit_code(enum status_code code);
+
+/* The contexts' file: $SKEP_CONTEXTS, else $XDG_CONFIG_HOME/skep/contexts.yaml, else
+ * ~/.config/skep/contexts.yaml. */
+NODISCARD struct status contexts_path(char *out, size_t out_size, struct errmsg *msg);
+/* Makes the folders above a file, 0700; what fails shows when the file is written. */
+void parents_make(const char *path);
+/* Reads it, in place of what *out has, which is NULL at first; a file that is not there gives an
+ * empty list. */
+NODISCARD struct status contexts_load(struct context_config **out, struct errmsg *msg);
+NODISCARD struct status contexts_save(const struct context_config *c, struct errmsg *msg);
+
+/* Opens a client for the chosen context. On failure *code is the exit code and the message was
+ * printed. */
+struct client *cli_connect(struct cli *cli, int *code);
+/* While no scheduler takes a request: says on a terminal every few seconds what is waited for.
+ * *told_ms is the caller's, from 0. */
+void cli_tell_waiting(struct client *c, uint64_t waited_ms, uint64_t *told_ms);
+/* Asks and checks the answer's own code too; a failure is printed and *code set. True on
+ * success. */
+bool cli_ask(struct cli *cli, struct client *c, const struct message *m, uint32_t timeout_ms,
+             struct arena *a, struct message *answer, int *code);
+/* Has the connection follow to the leader, by a question that needs no permission; uploads would go
+ * astray otherwise. False: a failure was printed, with *code set. */
+bool cli_leader_find(struct client *c, uint32_t timeout_ms, int *code);
+/* Uploads, then asks for what needs the upload. A new leader may lack what the last one was given:
+ * then it gets it too. Otherwise as cli_ask. */
+bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *data,
+                const struct message *m, uint32_t timeout_ms, struct arena *a,
+                struct message *answer, int *code);
+
+/* Asks a question and prints its records. columns: the keys a table shows, NULL-terminated (NULL:
+ * all, as key and value lines). */
+int cli_query(struct cli *cli, const char *what, const char *name, const char *const *columns);
+/* The same, with a function that puts the records into words for a table; new texts lie in the
+ * arena. */
+typedef void (*cli_tell)(struct records *r, struct arena *a);
+int cli_query_told(struct cli *cli, const char *what, const char *name, const char *const *columns,
+                   cli_tell tell);
+/* Connects, asks a question, and hands the answer to a function, whose exit code it returns. All of
+ * the answer is borrowed until that function returns. */
+struct cli_answer {
+    struct client *client;
+    struct records records;
+    struct arena arena; /* of the records */
+    const void *data;   /* the caller's */
+};
+typedef int (*cli_then)(struct cli *cli, struct cli_answer *answer);
+int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then then,
+                   const void *data);
+/* Asks it over a connection that is there; the answer's records are borrowed from the arena. False
+ * when that failed, which was printed then, with *code set. */
+bool cli_records(struct cli *cli, struct client *c, const char *what, const char *name,
+                 struct arena *a, struct records *out, int *code);
+/* Sends an administrative action and prints what it answers; done: in a word, or NULL to print
+ * nothing. */
+int cli_admin(struct cli *cli, const char *action, const char *name, struct pair *args,
+              size_t count, const char *done);
+/* Prints what the answer to an action says: what was made, as a token, or that it is done. */
+void cli_reply(const struct cli *cli, const struct admin *asked, const struct reply *r,
+               const char *done);
+/* Asks "WHAT? [y/N]" on a terminal; without one, --yes is required. */
+bool cli_confirm(struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* output.c: a table has the columns that are named, each by its key or as "HEADING=KEY"; one with a
+ * '?' in front is left out where no row has anything for it. Columns NULL: each field is a line.
+ * Times and sizes are put as people read them, in JSON they stay numbers. */
+int output_records(FILE *to, bool json, const struct records *r, const char *const *columns);
+/* The same on standard output. A terminal gets the line `none` for a table without rows. */
+int output_list(bool json, const struct records *r, const char *const *columns, const char *none);
+/* One record and what it consists of: lines and, below them, a table; in JSON the parts are a list
+ * in the record, under the key. */
+int output_whole(FILE *to, bool json, const struct records *whole, const char *key,
+                 const struct records *parts, const char *const *columns);
+/* What an action has done: a text for people, in JSON the fields as one record. */
+int output_done(const struct cli *cli, struct pair *fields, size_t count, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* by: --sort, a column's name with a '-' in front for the largest first, or NULL. INVALID when
+ * there is no such column. */
+NODISCARD struct status records_sort(struct records *r, const char *const *columns, const char *by,
+                                     struct errmsg *msg);
+/* By the first field. */
+void records_sort_first(struct records *r);
+/* "" without the key. */
+const char *record_value(const struct record *r, const char *key);
+/* Writes a text of a function or a peer with each control character that could rule a terminal as
+ * '?'. */
+void output_safe(FILE *to, struct bytes text);
+/* The same on one line: newlines and tabs become spaces, so that no text passes for another row. */
+void output_text(FILE *to, const char *text);
+/* Before a secret is printed: where standard output is a file, it becomes its owner's alone. */
+void output_keep_private(void);
+/* Reads a whole file, or standard input for "-", up to max bytes. */
+NODISCARD struct status input_read(const char *path, size_t max, struct buffer *out,
+                                   struct errmsg *msg);
+/* The payload that --data, --file or - give, at most one of them. */
+NODISCARD struct status payload_read(const struct cli *cli, struct buffer *out, struct errmsg *msg);
+/* True when none is given though standard input holds data: *code and a message say so. Asked after
+ * connecting, when a pipe's other end has had its time. Also warns of --data @FILE. */
+bool payload_forgotten(const struct cli *cli, int *code);
+/* text NULL: otherwise. */
+NODISCARD struct status duration_of(const char *what, const char *text, uint64_t otherwise_ms,
+                                    uint64_t *ms, struct errmsg *msg);
+/* --for of a binding or token. INVALID for 0, which would mean no end. */
+NODISCARD struct status lasting_of(const char *text, uint64_t otherwise_ms, uint64_t *ms,
+                                   struct errmsg *msg);
+/* --timeout of a call or an attempt: at most 24 h. text NULL: 0. */
+NODISCARD struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg);
+
+/* An option such as --since: a time from now back, as 10m, or a date. text NULL: *out stays. */
+NODISCARD struct status when_parse(const char *option, const char *text, uint64_t *out,
+                                   struct errmsg *msg);
+/* The CA that backups and audit logs are signed under: --ca FILE, or the context's. The caller
+ * frees it with mem_free. */
+NODISCARD struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg);
+
+/* Verbs, by file. */
+int verb_call(struct cli *cli);
+int verb_spawn(struct cli *cli);
+int verb_cluster_promote(struct cli *cli);
+int verb_cluster_recover(struct cli *cli);
+int verb_result(struct cli *cli);
+int verb_cancel(struct cli *cli);
+int verb_invocation_list(struct cli *cli);
+int verb_invocation_show(struct cli *cli);
+int verb_dead_list(struct cli *cli);
+int verb_dead_redrive(struct cli *cli);
+int verb_dead_purge(struct cli *cli);
+int verb_schedule_list(struct cli *cli);
+int verb_tenant_list(struct cli *cli);
+int verb_setting_list(struct cli *cli);
+int verb_setting_set(struct cli *cli);
+int verb_deploy(struct cli *cli);
+int verb_image_import(struct cli *cli);
+int verb_image_list(struct cli *cli);
+int verb_image_show(struct cli *cli);
+int verb_image_delete(struct cli *cli);
+int verb_image_gc(struct cli *cli);
+int verb_function_list(struct cli *cli);
+int verb_function_show(struct cli *cli);
+int verb_function_history(struct cli *cli);
+int verb_function_rollback(struct cli *cli);
+int verb_function_delete(struct cli *cli);
+int verb_logs(struct cli *cli);
+int verb_why(struct cli *cli);
+int verb_alerts(struct cli *cli);
+int verb_alert_take(struct cli *cli);
+int verb_ps(struct cli *cli);
+int verb_metrics(struct cli *cli);
+int verb_node_list(struct cli *cli);
+int verb_node_show(struct cli *cli);
+int verb_node_cordon(struct cli *cli);
+int verb_node_uncordon(struct cli *cli);
+int verb_node_drain(struct cli *cli);
+int verb_node_remove(struct cli *cli);
+int verb_snapshot_list(struct cli *cli);
+int verb_snapshot_show(struct cli *cli);
+int verb_snapshot_why(struct cli *cli);
+int verb_snapshot_verify(struct cli *cli);
+int verb_snapshot_renew(struct cli *cli);
+int verb_snapshot_delete(struct cli *cli);
+int verb_isolation_status(struct cli *cli);
+int verb_isolation_run(struct cli *cli);
+int verb_retention_status(struct cli *cli);
+int verb_retention_verify(struct cli *cli);
+int verb_cluster_status(struct cli *cli);
+int verb_cluster_add(struct cli *cli);
+int verb_cluster_remove(struct cli *cli);
+int verb_cluster_transfer(struct cli *cli);
+int verb_cluster_finalize(struct cli *cli);
+int verb_ca_init(struct cli *cli);
+int verb_ca_issue(struct cli *cli);
+int verb_ca_token(struct cli *cli);
+int verb_ca_revoke(struct cli *cli);
+int verb_ca_list(struct cli *cli);
+int verb_ca_renew(struct cli *cli);
+int verb_namespace_create(struct cli *cli);
+int verb_namespace_list(struct cli *cli);
+int verb_namespace_show(struct cli *cli);
+int verb_namespace_delete(struct cli *cli);
+int verb_role_list(struct cli *cli);
+int verb_role_put(struct cli *cli);
+int verb_role_delete(struct cli *cli);
+int verb_access_grant(struct cli *cli);
+int verb_access_end(struct cli *cli);
+int verb_access_list(struct cli *cli);
+int verb_access_who(struct cli *cli);
+int verb_access_can(struct cli *cli);
+int verb_access_mode(struct cli *cli);
+int verb_access_adopt(struct cli *cli);
+int verb_access_emergency(struct cli *cli);
+int verb_user_list(struct cli *cli);
+int verb_user_suspend(struct cli *cli);
+int verb_user_resume(struct cli *cli);
+int verb_user_emergency(struct cli *cli);
+int verb_token_create(struct cli *cli);
+int verb_token_list(struct cli *cli);
+int verb_token_end(struct cli *cli);
+int verb_whoami(struct cli *cli);
+int verb_join(struct cli *cli);
+int verb_key_create(struct cli *cli);
+int verb_key_list(struct cli *cli);
+int verb_key_rotate(struct cli *cli);
+int verb_key_rewrap(struct cli *cli);
+int verb_context_list(struct cli *cli);
+int verb_context_use(struct cli *cli);
+int verb_context_remove(struct cli *cli);
+int verb_bench_call(struct cli *cli);
+int verb_run_folder(struct cli *cli);
+int verb_dashboard(struct cli *cli);
+int verb_dev(struct cli *cli);
+int verb_dev_status(struct cli *cli);
+int verb_dev_stop(struct cli *cli);
+int verb_audit_list(struct cli *cli);
+int verb_audit_export(struct cli *cli);
+int verb_audit_verify(struct cli *cli);
+int verb_backup_create(struct cli *cli);
+int verb_backup_verify(struct cli *cli);
+int verb_backup_restore(struct cli *cli);
+int verb_backup_list(struct cli *cli);
+int verb_completion(struct cli *cli);
+int verb_manual(struct cli *cli);
+int verb_version(struct cli *cli);
+
+#endif

@@ -1,0 +1,483 @@
+/* Records as tables or JSON, failures with their exit codes, and input. */
+#include "cli/common/cli.h"
+
+#include "common/clock.h"
+#include "common/json_buffer.h"
+#include "common/mem.h"
+#include "common/readable.h"
+#include "common/units.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <jansson.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    COLUMNS_MAX = 24,
+    DIGEST_SHOWN = 12,
+    CELL_SHOWN_MAX = 80,
+    HEADING_BYTES = 32,
+    KEY_WIDTH = 22,
+    TIMEOUT_MS_MAX = 24 * 3600 * 1000
+};
+
+static const struct pair *field_of(const struct record *r, const char *key)
+{
+    for (size_t i = 0; i < r->fields_count; i++) {
+        if (strcmp(r->fields[i].key, key) == 0) {
+            return &r->fields[i];
+        }
+    }
+    return NULL;
+}
+
+static json_t *json_of(const struct records *r)
+{
+    json_t *list = json_array();
+    for (size_t i = 0; i < r->rows_count; i++) {
+        json_t *object = json_object();
+        for (size_t k = 0; k < r->rows[i].fields_count; k++) {
+            const struct pair *p = &r->rows[i].fields[k];
+            json_t *value = p->value_kind == 1
+                                ? json_integer((json_int_t)strtoull(p->value, NULL, 10))
+                            : p->value_kind == 2 ? json_boolean(strcmp(p->value, "true") == 0)
+                                                 : json_text(p->value);
+            (void)json_object_set_new(object, p->key, value == NULL ? json_string("?") : value);
+        }
+        (void)json_array_append_new(list, object);
+    }
+    return list;
+}
+
+/* Takes the list. */
+static int output_json(FILE *to, json_t *list)
+{
+    int failed = json_dumpf(list, to, JSON_INDENT(2) | JSON_PRESERVE_ORDER);
+    (void)fputc('\n', to);
+    json_decref(list);
+    return failed == 0 ? CLI_DONE : CLI_FAILED;
+}
+
+/* ---- Texts of others ---- */
+
+/* Each control character as '?': C0, but tabs and newlines when they are kept; DEL; C1, alone or as
+ * UTF-8 (C2 80 to C2 9F). */
+static void put_safe(FILE *to, struct bytes text, bool whole_lines)
+{
+    uint8_t last = ' ';
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t c = text.data[i];
+        bool space = c == '\n' || c == '\t';
+        bool c1 = c >= 0x80 && c < 0xA0 && (last < 0x80 || last == 0xC2);
+        last = space && !whole_lines ? ' ' : (c < ' ' && !space) || c == 0x7F || c1 ? '?' : c;
+        (void)fputc(last, to);
+    }
+}
+
+void output_safe(FILE *to, struct bytes text)
+{
+    put_safe(to, text, true);
+}
+
+void output_text(FILE *to, const char *text)
+{
+    put_safe(to, bytes_of(text, strlen(text)), false);
+}
+
+/* ---- Cells ---- */
+
+/* What a table shows under a heading. A column is named by its key, or as "HEADING=KEY"; one that
+ * begins with '?' is left out where it has nothing to say. */
+struct column {
+    const char *key;
+    char heading[HEADING_BYTES];
+    int width;
+    bool shown;
+};
+
+struct cell {
+    const char *text; /* of the record, or made */
+    char made[READABLE_BYTES];
+    int size;
+};
+
+static uint64_t now_ms(void)
+{
+    return clock_unix_ms(clock_real());
+}
+
+/* Whole digests help nobody in a table. */
+static void cell_fill(struct cell *c, const struct pair *p, uint64_t now, bool short_digest)
+{
+    c->text = p == NULL ? "" : p->value;
+    if (p != NULL && p->value_kind == 1 &&
+        readable_field(p->key, strtoull(p->value, NULL, 10), now, c->made)) {
+        c->text = c->made;
+    }
+    c->size = (int)strlen(c->text);
+    if (short_digest && c->size > DIGEST_SHOWN &&
+        (strcmp(p->key, "revision") == 0 || strcmp(p->key, "digest") == 0)) {
+        c->size = DIGEST_SHOWN;
+    }
+}
+
+/* ---- Colours: what is well, what passes, what needs somebody ---- */
+
+enum colour { COLOUR_NONE, COLOUR_GOOD, COLOUR_PASSING, COLOUR_BAD };
+
+static bool has_colours(FILE *to)
+{
+    const char *none = getenv("NO_COLOR"), *term = getenv("TERM");
+    return to == stdout && isatty(STDOUT_FILENO) != 0 && (none == NULL || none[0] == '\0') &&
+           term != NULL && strcmp(term, "dumb") != 0;
+}
+
+static enum colour colour_of(const char *key, const char *value)
+{
+    static const struct {
+        const char *value;
+        enum colour colour;
+    } words[] = {
+        {"ready", COLOUR_GOOD},       {"healthy", COLOUR_GOOD},     {"held", COLOUR_GOOD},
+        {"done", COLOUR_GOOD},        {"offered", COLOUR_GOOD},     {"starting", COLOUR_PASSING},
+        {"stopping", COLOUR_PASSING}, {"joining", COLOUR_PASSING},  {"suspect", COLOUR_PASSING},
+        {"cordoned", COLOUR_PASSING}, {"draining", COLOUR_PASSING}, {"lost", COLOUR_BAD},
+        {"dead", COLOUR_BAD},         {"breached", COLOUR_BAD},     {"failed", COLOUR_BAD},
+        {"too_old", COLOUR_BAD},      {"marker", COLOUR_BAD},
+    };
+    bool tells = strcmp(key, "state") == 0 || strcmp(key, "checks") == 0 ||
+                 strcmp(key, "health") == 0 || strcmp(key, "verdict") == 0;
+    for (size_t i = 0; tells && i < sizeof words / sizeof words[0]; i++) {
+        if (strcmp(words[i].value, value) == 0) {
+            return words[i].colour;
+        }
+    }
+    return COLOUR_NONE;
+}
+
+static void put_cell(FILE *to, const char *key, const struct cell *c, bool colours)
+{
+    static const char *const begin[] = {"", "\033[32m", "\033[33m", "\033[31m"};
+    enum colour colour = colours ? colour_of(key, c->text) : COLOUR_NONE;
+    (void)fputs(begin[colour], to);
+    put_safe(to, bytes_of(c->text, (size_t)c->size), false);
+    (void)fputs(colour == COLOUR_NONE ? "" : "\033[0m", to);
+}
+
+/* ---- Lines and tables ---- */
+
+static void output_lines(FILE *to, const struct record *r)
+{
+    bool colours = has_colours(to);
+    uint64_t now = now_ms();
+    for (size_t i = 0; i < r->fields_count; i++) {
+        const struct pair *p = &r->fields[i];
+        size_t width = p->value_kind == 1 ? readable_key(p->key) : strlen(p->key);
+        struct cell c;
+        cell_fill(&c, p, now, false);
+        put_safe(to, bytes_of(p->key, width), false);
+        (void)fprintf(to, "%*s ", width < KEY_WIDTH ? (int)(KEY_WIDTH - width) : 0, "");
+        put_cell(to, p->key, &c, colours);
+        (void)fputc('\n', to);
+    }
+}
+
+static struct column column_of(const char *name, const struct records *r, uint64_t now)
+{
+    bool optional = name[0] == '?';
+    const char *heading = name + optional, *equals = strchr(heading, '=');
+    struct column k = {.key = equals == NULL ? heading : equals + 1, .shown = !optional};
+    (void)snprintf(k.heading, sizeof k.heading, "%.*s",
+                   (int)(equals == NULL ? strlen(heading) : (size_t)(equals - heading)), heading);
+    k.width = (int)strlen(k.heading);
+    for (size_t i = 0; i < r->rows_count; i++) {
+        struct cell c;
+        cell_fill(&c, field_of(&r->rows[i], k.key), now, true);
+        k.width = c.size > k.width && c.size <= CELL_SHOWN_MAX ? c.size : k.width;
+        k.shown = k.shown || (c.size > 0 && strcmp(c.text, "0") != 0);
+    }
+    return k;
+}
+
+static void output_table(FILE *to, const struct records *r, const char *const *names)
+{
+    struct column columns[COLUMNS_MAX];
+    size_t count = 0;
+    uint64_t now = now_ms();
+    bool colours = has_colours(to);
+    for (size_t i = 0; names[i] != NULL && count < COLUMNS_MAX; i++) {
+        columns[count] = column_of(names[i], r, now);
+        count += columns[count].shown;
+    }
+    (void)fputs(colours ? "\033[1m" : "", to);
+    for (size_t k = 0; k + 1 < count; k++) {
+        (void)fprintf(to, "%-*s  ", columns[k].width, columns[k].heading);
+    }
+    (void)fprintf(to, "%s%s\n", columns[count - 1].heading, colours ? "\033[0m" : "");
+    for (size_t i = 0; i < r->rows_count; i++) {
+        for (size_t k = 0; k < count; k++) {
+            struct cell c;
+            cell_fill(&c, field_of(&r->rows[i], columns[k].key), now, true);
+            put_cell(to, columns[k].key, &c, colours);
+            int rest = k + 1 < count && columns[k].width > c.size ? columns[k].width - c.size : 0;
+            (void)fprintf(to, "%*s%s", rest, "", k + 1 < count ? "  " : "\n");
+        }
+    }
+}
+
+/* ---- Sorting ---- */
+
+struct order {
+    const char *key;
+    bool backwards;
+};
+
+static int compare(const void *a, const void *b, void *arg)
+{
+    const struct order *o = arg;
+    const struct pair *x = field_of(a, o->key), *y = field_of(b, o->key);
+    int result;
+    if (x == NULL || y == NULL) {
+        result = (x != NULL) - (y != NULL);
+    } else if (x->value_kind == 1 && y->value_kind == 1) {
+        unsigned long long m = strtoull(x->value, NULL, 10), n = strtoull(y->value, NULL, 10);
+        result = (m > n) - (m < n);
+    } else {
+        result = strcmp(x->value, y->value);
+    }
+    return o->backwards ? -result : result;
+}
+
+/* The key that somebody means by the name of a column: with its unit, without, or its heading. */
+static const char *key_meant(const struct records *r, const char *const *columns, const char *name)
+{
+    for (size_t i = 0; columns != NULL && columns[i] != NULL; i++) {
+        struct column k = column_of(columns[i], r, 0);
+        if (strcmp(k.heading, name) == 0 || strcmp(k.key, name) == 0) {
+            return k.key;
+        }
+    }
+    for (size_t i = 0; i < r->rows[0].fields_count; i++) {
+        const char *key = r->rows[0].fields[i].key;
+        size_t size = readable_key(key);
+        if (strcmp(key, name) == 0 || (strlen(name) == size && memcmp(key, name, size) == 0)) {
+            return key;
+        }
+    }
+    return NULL;
+}
+
+struct status records_sort(struct records *r, const char *const *columns, const char *by,
+                           struct errmsg *msg)
+{
+    if (by == NULL || r->rows_count == 0) {
+        return status_ok();
+    }
+    struct order o = {.backwards = by[0] == '-'};
+    o.key = key_meant(r, columns, by + o.backwards);
+    if (o.key == NULL) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--sort %.40s: there is no such column; -o json shows all", by);
+    }
+    qsort_r(r->rows, r->rows_count, sizeof *r->rows, compare, &o);
+    return status_ok();
+}
+
+void records_sort_first(struct records *r)
+{
+    if (r->rows_count > 0 && r->rows[0].fields_count > 0) {
+        struct order o = {.key = r->rows[0].fields[0].key};
+        qsort_r(r->rows, r->rows_count, sizeof *r->rows, compare, &o);
+    }
+}
+
+/* ---- Printing ---- */
+
+int output_records(FILE *to, bool json, const struct records *r, const char *const *columns)
+{
+    if (json) {
+        return output_json(to, json_of(r));
+    }
+    if (columns == NULL) {
+        for (size_t i = 0; i < r->rows_count; i++) {
+            output_lines(to, &r->rows[i]);
+        }
+    } else {
+        output_table(to, r, columns);
+    }
+    return CLI_DONE;
+}
+
+int output_list(bool json, const struct records *r, const char *const *columns, const char *none)
+{
+    if (json || columns == NULL || r->rows_count > 0 || isatty(STDOUT_FILENO) == 0) {
+        return output_records(stdout, json, r, columns);
+    }
+    (void)puts(none);
+    return CLI_DONE;
+}
+
+int output_whole(FILE *to, bool json, const struct records *whole, const char *key,
+                 const struct records *parts, const char *const *columns)
+{
+    if (json) {
+        json_t *list = json_of(whole);
+        (void)json_object_set_new(json_array_get(list, 0), key, json_of(parts));
+        return output_json(to, list);
+    }
+    (void)output_records(to, false, whole, NULL);
+    if (parts->rows_count > 0) {
+        (void)fputc('\n', to);
+        output_table(to, parts, columns);
+    }
+    return CLI_DONE;
+}
+
+const char *record_value(const struct record *r, const char *key)
+{
+    const struct pair *p = field_of(r, key);
+    return p == NULL ? "" : p->value;
+}
+
+int output_done(const struct cli *cli, struct pair *fields, size_t count, const char *format, ...)
+{
+    if (cli->json) {
+        struct record row = {.fields = fields, .fields_count = count};
+        return output_records(stdout, true, &(struct records){.rows = &row, .rows_count = 1}, NULL);
+    }
+    char *text = NULL;
+    va_list args;
+    va_start(args, format);
+    int size = vasprintf(&text, format, args);
+    va_end(args);
+    if (size >= 0) {
+        output_text(stdout, text);
+        (void)fputc('\n', stdout);
+        free(text);
+    }
+    return size >= 0 ? CLI_DONE : CLI_FAILED;
+}
+
+/* A token lets its reader in. The shell made the file of "> FILE", and others may often read it. */
+void output_keep_private(void)
+{
+    const int fd = STDOUT_FILENO;
+    struct stat st;
+    const mode_t others = S_IRWXG | S_IRWXO;
+    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && (st.st_mode & others) != 0 &&
+        fchmod(fd, st.st_mode & ~others & 07777) != 0) {
+        (void)fprintf(stderr, "skep: others can read the file that the token goes to: %s\n",
+                      strerror(errno));
+    }
+}
+
+/* ---- Failing ---- */
+
+enum exit_code cli_exit_code(enum status_code code)
+{
+    switch (code) {
+    case STATUS_OK:
+        return CLI_DONE;
+    case STATUS_INVALID:
+    case STATUS_UNSUPPORTED:
+        return CLI_USAGE;
+    case STATUS_UNAVAILABLE:
+    case STATUS_NOT_LEADER:
+        return CLI_UNREACHABLE;
+    case STATUS_DENIED:
+        return CLI_DENIED;
+    case STATUS_UNKNOWN:
+        return CLI_UNKNOWN;
+    default:
+        return CLI_FAILED;
+    }
+}
+
+int cli_fail(struct status s, const char *message)
+{
+    const char *text = message[0] != '\0' ? message : status_text(s.code);
+    (void)fputs("skep: ", stderr);
+    output_safe(stderr, bytes_of(text, strlen(text)));
+    (void)fputc('\n', stderr);
+    return (int)cli_exit_code(s.code);
+}
+
+int cli_usage(const char *format, ...)
+{
+    (void)fputs("skep: ", stderr);
+    va_list args;
+    va_start(args, format);
+    (void)vfprintf(stderr, format, args);
+    va_end(args);
+    (void)fputc('\n', stderr);
+    return CLI_USAGE;
+}
+
+/* ---- Input ---- */
+
+struct status input_read(const char *path, size_t max, struct buffer *out, struct errmsg *msg)
+{
+    bool standard = strcmp(path, "-") == 0;
+    int fd = standard ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+    }
+    struct status s = status_ok();
+    for (;;) {
+        s = buffer_reserve(out, 64 << 10);
+        ssize_t got = status_is_ok(s) ? read(fd, out->data + out->size, 64 << 10) : 0;
+        if (got < 0) {
+            s = status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+        }
+        if (got <= 0) {
+            break;
+        }
+        out->size += (size_t)got;
+        if (out->size > max) {
+            s = status_fail(msg, STATUS_INVALID,
+                            "%s is larger than the %zu bytes that a payload may have", path, max);
+            break;
+        }
+    }
+    if (!standard) {
+        (void)close(fd);
+    }
+    return s;
+}
+
+struct status duration_of(const char *what, const char *text, uint64_t otherwise_ms, uint64_t *ms,
+                          struct errmsg *msg)
+{
+    if (text == NULL) {
+        *ms = otherwise_ms;
+        return status_ok();
+    }
+    struct status s = unit_parse(UNIT_DURATION, text, strlen(text), ms, msg);
+    return status_is_ok(s) ? s : status_prefix(msg, status_of(STATUS_INVALID), "%s", what);
+}
+
+struct status lasting_of(const char *text, uint64_t otherwise_ms, uint64_t *ms, struct errmsg *msg)
+{
+    TRY(duration_of("--for", text, otherwise_ms, ms, msg));
+    return text == NULL || *ms > 0 ? status_ok()
+                                   : status_fail(msg, STATUS_INVALID, "--for: 0 is no time");
+}
+
+struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg)
+{
+    uint64_t wide_ms = 0;
+    TRY(duration_of("--timeout", text, 0, &wide_ms, msg));
+    if (text != NULL && wide_ms == 0) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--timeout: 0 leaves no time; leave it out for the function's own");
+    }
+    if (wide_ms > TIMEOUT_MS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "--timeout: at most 24h is allowed");
+    }
+    *ms = (uint32_t)wide_ms;
+    return status_ok();
+}

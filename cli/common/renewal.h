@@ -1,0 +1,18 @@
+/* Renewing the certificate by which a person connects: by hand (skep ca renew), or by itself behind
+ * a command, once two thirds of its life are over.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_COMMON_RENEWAL_H
+#define CLI_COMMON_RENEWAL_H
+
+#include "cli/common/cli.h"
+
+/* Has a scheduler that can sign make a new certificate, and replaces the context's files. Waits for
+ * another skep that does the same. */
+NODISCARD struct status renewal_run(const struct context *k, struct errmsg *msg);
+
+/* Behind a command that has reached the cluster: renews its context's certificate if that is due,
+ * and warns when it cannot. */
+void renewal_after(struct cli *cli);
+
+#endif

@@ -1,0 +1,433 @@
+/* What most verbs share: contexts, connecting, asking, confirming. */
+#include "cli/client/health.h"
+#include "cli/common/cli.h"
+
+#include "common/mem.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    MOVES_MAX = 3,    /* changes of the leader that an upload follows */
+    PAGES_MAX = 1024, /* of an answer */
+    TELL_MS = 5000,
+    LOOK_MS = 1000, /* while a request waits */
+};
+
+struct status contexts_path(char *out, size_t out_size, struct errmsg *msg)
+{
+    const char *file = getenv("SKEP_CONTEXTS"), *config = getenv("XDG_CONFIG_HOME"),
+               *home = getenv("HOME");
+    int used;
+    if (file != NULL && file[0] != '\0') {
+        used = snprintf(out, out_size, "%s", file);
+    } else if (config != NULL && config[0] == '/') {
+        used = snprintf(out, out_size, "%s/skep/contexts.yaml", config);
+    } else if (home != NULL && home[0] == '/') {
+        used = snprintf(out, out_size, "%s/.config/skep/contexts.yaml", home);
+    } else {
+        return status_fail(msg, STATUS_INVALID,
+                           "neither SKEP_CONTEXTS nor HOME is set: where are the contexts?");
+    }
+    if (used < 0 || (size_t)used >= out_size) {
+        return status_fail(msg, STATUS_LIMIT, "the path of the contexts' file is too long");
+    }
+    return status_ok();
+}
+
+struct status contexts_load(struct context_config **out, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    context_config_close(*out);
+    *out = NULL;
+    TRY(contexts_path(path, sizeof path, msg));
+    if (access(path, F_OK) != 0 && errno == ENOENT) {
+        *out = context_config_new();
+        return *out == NULL ? status_of(STATUS_NOMEM) : status_ok();
+    }
+    return context_config_load(path, out, msg);
+}
+
+void parents_make(const char *path)
+{
+    char folder[CONFIG_PATH_BYTES_MAX + 1];
+    (void)snprintf(folder, sizeof folder, "%s", path);
+    for (char *at = strchr(folder + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+        *at = '\0';
+        (void)mkdir(folder, 0700);
+        *at = '/';
+    }
+}
+
+struct status contexts_save(const struct context_config *c, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    TRY(contexts_path(path, sizeof path, msg));
+    parents_make(path);
+    return context_config_save(c, path, msg);
+}
+
+/* "1 of 3 schedulers is reachable, none leads": more than why the last one could not be reached. */
+static bool explain_refusal(const struct client *c, char *out, size_t out_size)
+{
+    struct health h;
+    health_ask(&h, c, HEALTH_ASK_MS, 0);
+    bool leaderless = h.state == HEALTH_NO_LEADER;
+    if (leaderless) {
+        (void)snprintf(out, out_size, "%s", h.why);
+    }
+    health_close(&h);
+    return leaderless;
+}
+
+void cli_tell_waiting(struct client *c, uint64_t waited_ms, uint64_t *told_ms)
+{
+    *told_ms = waited_ms < *told_ms ? 0 : *told_ms; /* another request */
+    if (isatty(STDERR_FILENO) == 0 || waited_ms - *told_ms < TELL_MS) {
+        return;
+    }
+    struct health h;
+    health_ask(&h, c, LOOK_MS, 0);
+    (void)fprintf(stderr, "skep: waiting for a scheduler that leads: %s\n", h.why);
+    health_close(&h);
+    *told_ms = waited_ms;
+}
+
+/* Also of verbs that would follow for days what a leader tells. */
+static uint64_t on_wait(void *data, struct client *c, uint64_t waited_ms)
+{
+    struct cli *cli = data;
+    cli_tell_waiting(c, waited_ms, &cli->told_ms);
+    return CLIENT_REQUEST_MS;
+}
+
+struct client *cli_connect(struct cli *cli, int *code)
+{
+    struct errmsg msg = {.text = ""};
+    struct client *client = NULL;
+    struct status s = status_ok();
+    if (cli->contexts == NULL) {
+        s = contexts_load(&cli->contexts, &msg);
+    }
+    const struct context *context = NULL;
+    if (status_is_ok(s) && cli->contexts->contexts_count == 0) {
+        *code = CLI_UNREACHABLE;
+        const char *file = getenv("SKEP_CONTEXTS");
+        bool named = file != NULL && file[0] != '\0';
+        (void)cli_usage("no cluster is known here; start one with skep dev --detach, or join one "
+                        "with skep join%s%s",
+                        named ? "; contexts are looked for in SKEP_CONTEXTS=" : "",
+                        named ? file : "");
+        return NULL;
+    }
+    if (status_is_ok(s)) {
+        s = context_find(cli->contexts, cli->options.context, &context, &msg);
+    }
+    if (status_is_ok(s)) {
+        s = client_open(&client, context, &msg);
+    }
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+        return NULL;
+    }
+    client_on_refused(client, explain_refusal);
+    client_on_wait(client, on_wait, cli);
+    cli->connected = true;
+    return client;
+}
+
+bool cli_ask(struct cli *cli, struct client *c, const struct message *m, uint32_t timeout_ms,
+             struct arena *a, struct message *answer, int *code)
+{
+    (void)cli;
+    struct errmsg msg = {.text = ""};
+    struct status s = client_ask(c, m, timeout_ms, a, answer, &msg);
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+        return false;
+    }
+    const char *text, *leader;
+    s = client_answer_status(answer, &text, &leader);
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, text);
+        return false;
+    }
+    return true;
+}
+
+bool cli_leader_find(struct client *c, uint32_t timeout_ms, int *code)
+{
+    struct arena a = {0};
+    struct message answer;
+    struct errmsg msg = {.text = ""};
+    /* What it answers does not count: a leader of an earlier version knows no such question. */
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
+    struct status s = client_ask(c, &m, timeout_ms, &a, &answer, &msg);
+    arena_close(&a);
+    *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);
+    return status_is_ok(s);
+}
+
+bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *data,
+                const struct message *m, uint32_t timeout_ms, struct arena *a,
+                struct message *answer, int *code)
+{
+    for (int moves = 0;; moves++) {
+        char uploaded_to[CONFIG_ADDRESS_BYTES_MAX + 1];
+        struct errmsg msg = {.text = ""};
+        const char *text = msg.text, *leader;
+        (void)snprintf(uploaded_to, sizeof uploaded_to, "%s", client_server(c));
+        if (!upload(data, code)) {
+            return false;
+        }
+        struct status s = client_ask(c, m, timeout_ms, a, answer, &msg);
+        if (status_is_ok(s)) {
+            s = client_answer_status(answer, &text, &leader);
+        }
+        if (status_is_ok(s)) {
+            return true;
+        }
+        bool moved = s.code == STATUS_CONFLICT && strcmp(uploaded_to, client_server(c)) != 0;
+        if (!moved || moves == MOVES_MAX) {
+            *code = cli_fail(s, text);
+            return false;
+        }
+        arena_reset(a);
+    }
+}
+
+/* An answer that is too large for one message is no failure: *out has its count of pages. */
+static bool records_ask(struct client *c, const struct query *q, struct arena *a,
+                        struct records *out, int *code)
+{
+    struct message answer;
+    struct errmsg msg = {.text = ""};
+    const char *text = msg.text, *leader;
+    const struct message m = {.type = MESSAGE_QUERY, .query = *q};
+    struct status s = client_ask(c, &m, CLIENT_CONNECT_MS, a, &answer, &msg);
+    bool records = status_is_ok(s) && answer.type == MESSAGE_RECORDS;
+    bool paged = records && answer.records.code == STATUS_LIMIT && q->pages == 0 &&
+                 answer.records.pages > 0 && answer.records.pages <= PAGES_MAX;
+    if (status_is_ok(s) && !paged) {
+        s = client_answer_status(&answer, &text, &leader);
+    }
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, text);
+        return false;
+    }
+    if (!records) {
+        *code = cli_fail(status_of(STATUS_INTERNAL), "an answer of another kind came");
+        return false;
+    }
+    *out = answer.records;
+    out->pages = paged ? out->pages : 0;
+    return true;
+}
+
+static const char *text_copy(struct arena *a, const char *text)
+{
+    return mem_must(arena_text(a, text, strlen(text)));
+}
+
+/* Appends the page's rows to a list of struct record; what they point to is copied into a. */
+static void page_keep(const struct records *page, struct arena *a, struct buffer *rows)
+{
+    for (size_t i = 0; i < page->rows_count; i++) {
+        const struct record *from = &page->rows[i];
+        struct record row = {.fields_count = from->fields_count};
+        row.fields = mem_must(arena_zalloc(a, row.fields_count, sizeof *row.fields));
+        for (size_t k = 0; k < row.fields_count; k++) {
+            row.fields[k] = (struct pair){.key = text_copy(a, from->fields[k].key),
+                                          .value = text_copy(a, from->fields[k].value),
+                                          .value_kind = from->fields[k].value_kind};
+        }
+        (void)mem_must(status_is_ok(buffer_append(rows, &row, sizeof row)) ? rows : NULL);
+    }
+}
+
+/* The rows of all pages, in the order of their first values. */
+static bool records_join(struct client *c, struct query q, struct arena *a, struct records *out,
+                         int *code)
+{
+    struct arena answer = {0};
+    struct buffer rows = {0};
+    bool whole = true;
+    const size_t bytes_max = a->bytes_max;
+    a->bytes_max = SIZE_MAX / 2; /* PAGES_MAX bounds it. */
+    for (q.page = 0; whole && q.page < q.pages; q.page++) {
+        struct records page;
+        whole = records_ask(c, &q, &answer, &page, code);
+        if (whole) {
+            page_keep(&page, a, &rows);
+        }
+    }
+    *out =
+        (struct records){.message = "", .leader = "", .rows_count = rows.size / sizeof *out->rows};
+    if (rows.size > 0) {
+        out->rows = memcpy(mem_must(arena_alloc(a, rows.size)), rows.data, rows.size);
+    }
+    records_sort_first(out);
+    a->bytes_max = a->bytes + (bytes_max == 0 ? ARENA_BYTES_MAX_DEFAULT : bytes_max);
+    buffer_close(&rows);
+    arena_close(&answer);
+    return whole;
+}
+
+bool cli_records(struct cli *cli, struct client *c, const char *what, const char *name,
+                 struct arena *a, struct records *out, int *code)
+{
+    (void)cli;
+    struct query q = {.what = what, .name = name};
+    if (!records_ask(c, &q, a, out, code)) {
+        return false;
+    }
+    q.pages = out->pages;
+    return q.pages == 0 || records_join(c, q, a, out, code);
+}
+
+int cli_query(struct cli *cli, const char *what, const char *name, const char *const *columns)
+{
+    return cli_query_told(cli, what, name, columns, NULL);
+}
+
+int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then then,
+                   const void *data)
+{
+    int code = CLI_DONE;
+    struct cli_answer answer = {.client = cli_connect(cli, &code), .data = data};
+    if (answer.client == NULL) {
+        return code;
+    }
+    if (cli_records(cli, answer.client, what, name, &answer.arena, &answer.records, &code)) {
+        code = then(cli, &answer);
+    }
+    arena_close(&answer.arena);
+    client_close(answer.client);
+    return code;
+}
+
+/* What people are told when the answer to a question has no rows. */
+static const char *none_of(const char *what)
+{
+    static const struct {
+        const char *what, *none;
+    } rows[] = {
+        {"access_who", "nobody may do that"},
+        {"alerts", "no alerts"},
+        {"api_tokens", "no tokens"},
+        {"backups", "no backups"},
+        {"bindings", "no bindings"},
+        {"dead", "no dead letters"},
+        {"functions", "no functions"},
+        {"images", "no images"},
+        {"instances", "no instances"},
+        {"invocations", "no invocations"},
+        {"keys", "no keys"},
+        {"namespaces", "no namespaces"},
+        {"nodes", "no nodes"},
+        {"revoked", "no revocations"},
+        {"schedules", "no schedules"},
+        {"secrets", "no secrets"},
+        {"tenants", "no tenants"},
+        {"tokens", "no join tokens"},
+        {"users", "no users"},
+        {"why", "no decisions"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        if (strcmp(rows[i].what, what) == 0) {
+            return rows[i].none;
+        }
+    }
+    return "nothing to list";
+}
+
+struct listing {
+    const char *none;
+    const char *const *columns;
+    cli_tell tell;
+};
+
+static int listing_print(struct cli *cli, struct cli_answer *answer)
+{
+    const struct listing *l = answer->data;
+    struct errmsg msg = {.text = ""};
+    struct status s = records_sort(&answer->records, l->columns, cli->options.sort, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    if (l->tell != NULL && !cli->json) {
+        l->tell(&answer->records, &answer->arena);
+    }
+    return output_list(cli->json, &answer->records, l->columns, l->none);
+}
+
+int cli_query_told(struct cli *cli, const char *what, const char *name, const char *const *columns,
+                   cli_tell tell)
+{
+    const struct listing l = {.none = none_of(what), .columns = columns, .tell = tell};
+    return cli_query_then(cli, what, name, listing_print, &l);
+}
+
+void cli_reply(const struct cli *cli, const struct admin *asked, const struct reply *r,
+               const char *done)
+{
+    char index[24], text[ERRMSG_BYTES_MAX + 64];
+    char *detail = mem_must(mem_zalloc(1, r->detail.size + 1));
+    memcpy(detail, r->detail.data == NULL ? (const uint8_t *)"" : r->detail.data, r->detail.size);
+    (void)snprintf(index, sizeof index, "%" PRIu64, r->index);
+    (void)snprintf(text, sizeof text, "%s%s%s", done, r->message[0] != '\0' ? ": " : "",
+                   r->message);
+    struct pair fields[] = {{.key = "action", .value = asked->action},
+                            {.key = "name", .value = asked->name},
+                            {.key = "message", .value = r->message},
+                            {.key = "index", .value = index, .value_kind = 1},
+                            {.key = "detail", .value = detail}};
+    (void)output_done(cli, fields, r->detail.size > 0 ? 5 : 4, "%s",
+                      detail[0] != '\0' ? detail : text);
+    mem_free(detail);
+}
+
+int cli_admin(struct cli *cli, const char *action, const char *name, struct pair *args,
+              size_t count, const char *done)
+{
+    int code = CLI_DONE;
+    struct client *c = cli_connect(cli, &code);
+    if (c == NULL) {
+        return code;
+    }
+    struct arena a = {0};
+    struct message answer;
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {.action = action, .name = name, .args = args, .args_count = count}};
+    if (cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code) &&
+        answer.type == MESSAGE_REPLY && done != NULL) {
+        cli_reply(cli, &m.admin, &answer.reply, done);
+    }
+    arena_close(&a);
+    client_close(c);
+    return code;
+}
+
+bool cli_confirm(struct cli *cli, const char *format, ...)
+{
+    if (cli->options.yes != 0) {
+        return true;
+    }
+    if (isatty(STDIN_FILENO) == 0) {
+        (void)cli_usage("this cannot be undone: give --yes");
+        return false;
+    }
+    va_list args;
+    va_start(args, format);
+    (void)vfprintf(stderr, format, args);
+    va_end(args);
+    (void)fputs(" [y/N] ", stderr);
+    char answer[16] = "";
+    return fgets(answer, sizeof answer, stdin) != NULL && (answer[0] == 'y' || answer[0] == 'Y');
+}

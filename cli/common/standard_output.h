@@ -1,0 +1,14 @@
+/* Standard output that keeps why a write failed, so that main() can tell it once for all verbs, and
+ * that ends in a whole line on a terminal.
+ *
+ * Thread: one; process-wide, as stdout is. */
+#ifndef CLI_COMMON_STANDARD_OUTPUT_H
+#define CLI_COMMON_STANDARD_OUTPUT_H
+
+/* Puts itself in the place of stdout. Before anything is printed. */
+void standard_output_open(void);
+/* Writes what is left. When anything could not be written, says why on standard error, unless the
+ * reader has gone, and answers a code that is not 0; otherwise the code. */
+int standard_output_close(int code);
+
+#endif

@@ -1,0 +1,116 @@
+#include "cli/common/start_wait.h"
+
+#include "cli/common/cli.h"
+#include "common/clock.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { START_WAIT_MS = 60000, ASK_EVERY_MS = 50, ASK_EVERY_MS_MAX = 500, REVISION_SHOWN = 12 };
+
+struct waited {
+    const char *function;
+    char revision[DIGEST_STRING_BYTES]; /* empty: not known yet */
+};
+
+static uint64_t now_ms(void)
+{
+    return clock_now_ms(clock_real());
+}
+
+/* Says on standard error, on one line, what became of it. */
+static void tell(const struct waited *w, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+static void tell(const struct waited *w, const char *format, ...)
+{
+    char text[1024];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    (void)fprintf(stderr, "skep: %s: ", w->function);
+    output_text(stderr, text);
+    (void)fputc('\n', stderr);
+}
+
+static int did_not_start(const struct waited *w, const struct record *f)
+{
+    const char *serves = record_value(f, "serving_revision");
+    unsigned long count = strtoul(record_value(f, "serving"), NULL, 10);
+    char then[128] = "no revision of it serves";
+    if (strcmp(record_value(f, "revision"), w->revision) != 0) {
+        (void)snprintf(then, sizeof then, "back to revision %.*s, which served before",
+                       REVISION_SHOWN, record_value(f, "revision"));
+    } else if (count > 0) {
+        (void)snprintf(then, sizeof then, "revision %.*s still serves (%lu instance%s)",
+                       REVISION_SHOWN, serves, count, count == 1 ? "" : "s");
+    }
+    const char *tries = record_value(f, "failed_starts");
+    tell(w, "revision %.*s did not start: %s (%s tr%s); %s", REVISION_SHOWN, w->revision,
+         record_value(f, "failed_why"), tries, strcmp(tries, "1") == 0 ? "y" : "ies", then);
+    return CLI_FAILED;
+}
+
+/* True: it is over, with that exit code. */
+static bool is_over(struct waited *w, const struct record *f, int *code)
+{
+    const char *start = record_value(f, "start");
+    if (w->revision[0] == '\0') {
+        (void)snprintf(w->revision, sizeof w->revision, "%s", record_value(f, "revision"));
+    }
+    bool mine = strcmp(record_value(f, "revision"), w->revision) == 0;
+    *code = CLI_DONE;
+    if ((mine && strcmp(start, "failed") == 0) ||
+        (!mine && strcmp(record_value(f, "failed_revision"), w->revision) == 0)) {
+        *code = did_not_start(w, f);
+    } else if (!mine) {
+        tell(w, "revision %.*s has taken the place of %.*s", REVISION_SHOWN,
+             record_value(f, "revision"), REVISION_SHOWN, w->revision);
+    } else if (strcmp(start, "waiting") == 0) {
+        tell(w, "it is committed; an instance starts when a node has room: %s",
+             record_value(f, "start_why"));
+    } else {
+        return strcmp(start, "starting") != 0; /* ready, idle, or a scheduler that does not say */
+    }
+    return true;
+}
+
+/* Asks once. What goes wrong with the question is no failure of the revision. */
+static bool ask(struct client *client, struct waited *w, uint32_t timeout_ms, int *code)
+{
+    struct arena a = {0};
+    struct message answer;
+    struct errmsg msg = {.text = ""};
+    const struct message m = {.type = MESSAGE_QUERY,
+                              .query = {.what = "function", .name = w->function}};
+    struct status s = client_ask(client, &m, timeout_ms, &a, &answer, &msg);
+    bool over = false;
+    if (status_is_ok(s) && answer.type == MESSAGE_RECORDS) {
+        bool found = answer.records.code == STATUS_OK && answer.records.rows_count == 1;
+        over =
+            found ? is_over(w, &answer.records.rows[0], code)
+                  : answer.records.code == STATUS_NOT_FOUND || answer.records.code == STATUS_DENIED;
+    }
+    arena_close(&a);
+    return over;
+}
+
+int start_wait(struct client *client, const char *function, const char *revision)
+{
+    struct waited w = {.function = function};
+    (void)snprintf(w.revision, sizeof w.revision, "%s", revision);
+    uint64_t end_ms = now_ms() + START_WAIT_MS;
+    uint32_t pause_ms = ASK_EVERY_MS;
+    int code = CLI_DONE;
+    for (uint64_t now = now_ms(); now < end_ms; now = now_ms()) {
+        if (ask(client, &w, (uint32_t)(end_ms - now), &code)) {
+            return code;
+        }
+        client_pause(client, pause_ms);
+        pause_ms = 2 * pause_ms < ASK_EVERY_MS_MAX ? 2 * pause_ms : ASK_EVERY_MS_MAX;
+    }
+    tell(&w, "it is committed, and no instance of it is ready yet; see skep why %s", function);
+    return CLI_DONE;
+}

@@ -1,0 +1,15 @@
+/* Waits until a revision that was committed serves: asks the leader until an instance of it is
+ * ready, or none will be.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_COMMON_START_WAIT_H
+#define CLI_COMMON_START_WAIT_H
+
+#include "cli/client/client.h"
+
+/* revision: as the cluster writes it; "": the current one. Returns the exit code: 0 when an
+ * instance is ready or none has to start; 0 with a line on standard error when no node has room, or
+ * the time is up; 1 with the reason when starts failed. */
+int start_wait(struct client *client, const char *function, const char *revision);
+
+#endif

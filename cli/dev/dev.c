@@ -1,0 +1,498 @@
+/* skep dev: a whole cluster on this machine. Each daemon is a process of its own with its own
+ * certificate and folder (cli/dev/dev_folder.h).
+ *
+ * Start: walls -> certificates -> configurations -> processes -> wait until the leader sees all
+ * nodes ready -> context -> a token for skep-web. Whatever fails before the token, all that was
+ * made until then goes again. Stop: the processes (cli/dev/dev_process.h), then the folder and the
+ * context.
+ *
+ * Root has every wall of cells unless --walls-not-needed names it. Another user, who may not make
+ * control groups, has those that stand, and is told what is weaker. */
+#include "cli/common/cli.h"
+#include "cli/dev/dev_config.h"
+#include "cli/dev/dev_context.h"
+#include "cli/dev/dev_process.h"
+#include "cli/dev/dev_web.h"
+
+#include "common/clock.h"
+#include "scheduler/state/access.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+enum {
+    VERSION_MS = 4000, /* longer than a scheduler waits before it dials again */
+    READY_MS = 180000, /* daemons are watched meanwhile: one that ends is told at once */
+};
+
+/* ---- Readiness ---- */
+
+static size_t ready_nodes(const struct message *answer)
+{
+    size_t ready = 0;
+    for (size_t i = 0; i < answer->records.rows_count; i++) {
+        const struct record *r = &answer->records.rows[i];
+        for (size_t k = 0; k < r->fields_count; k++) {
+            ready +=
+                strcmp(r->fields[k].key, "state") == 0 && strcmp(r->fields[k].value, "ready") == 0;
+        }
+    }
+    return ready;
+}
+
+/* Did the leader say so? */
+static bool nodes_are_ready(const struct dev *d, const struct message *answer)
+{
+    return answer->type == MESSAGE_RECORDS && answer->records.code == STATUS_OK &&
+           ready_nodes(answer) == (size_t)d->agents;
+}
+
+/* They are blocked: one that waits asks for the end of a start that is under way. */
+static struct status check_signals(struct errmsg *msg)
+{
+    sigset_t pending;
+    (void)sigpending(&pending);
+    return sigisemptyset(&pending) ? status_ok() : status_fail(msg, STATUS_CANCELED, "interrupted");
+}
+
+/* Has the cluster the version that it can have, and the roles of its configuration? */
+static bool is_founded(const struct record *r)
+{
+    const char *version = record_value(r, "cluster_version");
+    return strcmp(version, record_value(r, "cluster_version_possible")) == 0 &&
+           (strtoul(version, NULL, 10) < ACCESS_VERSION ||
+            strcmp(record_value(r, "access_mode"), "off") != 0);
+}
+
+/* Two of three schedulers make nodes ready, but a new cluster has its version only once the third
+ * is there; until then it refuses the keys that later versions brought. A cluster from an earlier
+ * build waits for `skep cluster finalize`, so the wait is short. */
+static void wait_version(struct client *c)
+{
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "cluster", .name = ""}};
+    bool waits = true;
+    for (uint64_t until = clock_now_ms(clock_real()) + VERSION_MS;
+         waits && clock_now_ms(clock_real()) < until;) {
+        struct arena a = {0};
+        struct message answer;
+        struct errmsg ignored = {.text = ""};
+        waits = status_is_ok(client_ask(c, &m, 2000, &a, &answer, &ignored)) &&
+                answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0 &&
+                !is_founded(&answer.records.rows[0]);
+        arena_close(&a);
+        if (waits) {
+            dev_process_pause();
+        }
+    }
+}
+
+static struct status wait_ready(const struct dev *d, struct cli *cli, struct errmsg *msg)
+{
+    const struct context *k = NULL;
+    struct client *c = NULL;
+    TRY(context_find(cli->contexts, d->context, &k, msg));
+    uint64_t until = clock_now_ms(clock_real()) + READY_MS;
+    struct status s = status_of(STATUS_TIMEOUT);
+    while (clock_now_ms(clock_real()) < until) {
+        TRY(dev_process_check_all(d, msg));
+        TRY(check_signals(msg));
+        struct arena a = {0};
+        struct message answer;
+        const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "nodes", .name = ""}};
+        if (c == NULL) {
+            TRY(client_open(&c, k, msg));
+        }
+        bool asked = status_is_ok(client_ask(c, &m, 2000, &a, &answer, msg));
+        bool ready = asked && nodes_are_ready(d, &answer);
+        arena_close(&a);
+        if (!asked) {
+            client_close(c);
+            c = NULL;
+        }
+        if (ready) {
+            wait_version(c);
+            s = status_ok();
+            break;
+        }
+        dev_process_pause();
+    }
+    client_close(c);
+    return status_is_ok(s) ? s
+                           : status_fail(msg, STATUS_TIMEOUT,
+                                         "the cluster was not ready within %d s", READY_MS / 1000);
+}
+
+/* ---- Stopping ---- */
+
+static struct status clean_up(const struct dev *d, struct cli *cli, struct errmsg *msg)
+{
+    TRY(contexts_load(&cli->contexts, msg));
+    struct context_config *c = cli->contexts;
+    dev_web_forget(d, c);
+    const struct context *own = dev_context_find(d, c);
+    if (own == NULL) {
+        return dev_remove(d, msg);
+    }
+    bool current = c->current != NULL && strcmp(c->current, own->name) == 0;
+    TRY(context_remove(c, own->name));
+    TRY(dev_context_give_back(d, c, current, msg));
+    struct status written = dev_context_write_all(c, msg);
+    TRY(dev_remove(d, msg));
+    /* Where the disk was full there is room now. */
+    return status_is_ok(written) ? written : dev_context_write_all(c, msg);
+}
+
+int verb_dev_stop(struct cli *cli)
+{
+    struct dev d = {.count = 0};
+    struct errmsg msg = {.text = ""};
+    struct status s = dev_find(&d, cli->options.data, &msg);
+    if (status_is_ok(s)) {
+        s = dev_find_programs(&d, &msg);
+    }
+    if (status_is_ok(s)) {
+        s = dev_state_read(&d, &msg);
+    }
+    if (status_is_ok(s) && !dev_process_stop_all(&d)) {
+        return CLI_FAILED;
+    }
+    if (status_is_ok(s)) {
+        s = clean_up(&d, cli, &msg);
+    }
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    (void)puts("stopped; nothing is left of it");
+    return CLI_DONE;
+}
+
+int verb_dev_status(struct cli *cli)
+{
+    struct dev d = {.count = 0};
+    struct errmsg msg = {.text = ""};
+    struct status s = dev_find(&d, cli->options.data, &msg);
+    if (status_is_ok(s)) {
+        s = dev_state_read(&d, &msg);
+    }
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    struct record rows[DEV_DAEMONS_MAX];
+    struct pair fields[DEV_DAEMONS_MAX][4];
+    char pids[DEV_DAEMONS_MAX][16];
+    bool all = true;
+    for (size_t i = 0; i < d.count; i++) {
+        const struct daemon *k = &d.daemons[i];
+        bool runs = dev_alive(k);
+        all = all && runs;
+        (void)snprintf(pids[i], sizeof pids[i], "%d", (int)k->pid);
+        fields[i][0] = (struct pair){.key = "name", .value = k->name};
+        fields[i][1] = (struct pair){.key = "kind", .value = k->kind};
+        fields[i][2] = (struct pair){.key = "pid", .value = pids[i], .value_kind = 1};
+        fields[i][3] =
+            (struct pair){.key = "running", .value = runs ? "true" : "false", .value_kind = 2};
+        rows[i] = (struct record){.fields = fields[i], .fields_count = 4};
+    }
+    static const char *const columns[] = {"name", "kind", "pid", "running", NULL};
+    const struct records r = {.rows = rows, .rows_count = d.count};
+    int code = output_records(stdout, cli->json, &r, columns);
+    return code == CLI_DONE && !all ? CLI_FAILED : code;
+}
+
+/* ---- Starting ---- */
+
+static struct status web_wait(struct dev *d, struct daemon *k, struct errmsg *msg)
+{
+    for (uint64_t until = clock_now_ms(clock_real()) + READY_MS; !dev_web_listens(d, k);
+         dev_process_pause()) {
+        TRY(dev_process_check_all(d, msg));
+        TRY(check_signals(msg));
+        if (clock_now_ms(clock_real()) >= until) {
+            return status_fail(msg, STATUS_TIMEOUT, "skep-web did not listen within %d s",
+                               READY_MS / 1000);
+        }
+    }
+    TRY(dev_web_write(d, k, msg));
+    return dev_state_write(d, msg);
+}
+
+/* A cluster without a token is of use all the same. */
+static void web_tell(const struct dev *d, const struct cli *cli)
+{
+    struct errmsg msg = {.text = ""};
+    const struct context *k = NULL;
+    if (!d->web) {
+        (void)puts("no HTTPS API: there is no skep-web beside skep");
+    } else if (status_is_ok(context_find(cli->contexts, d->context, &k, &msg)) &&
+               status_is_ok(dev_web_open(d, &d->daemons[d->count - 1], k, &msg))) {
+        dev_web_print(d, &d->daemons[d->count - 1]);
+    } else {
+        (void)fprintf(stderr, "skep: no token for the HTTPS API was saved: %s\n", msg.text);
+    }
+}
+
+static struct status start_all(struct dev *d, struct cli *cli, struct errmsg *msg)
+{
+    char web[CONFIG_PATH_BYTES_MAX + 1];
+    (void)snprintf(web, sizeof web, "%s/skep-web", d->bin);
+    d->web = cli->options.no_web == 0 && access(web, X_OK) == 0;
+    TRY(dev_prepare(d, msg));
+    for (size_t i = 0; i < d->count; i++) {
+        TRY(dev_process_start(d, &d->daemons[i], msg));
+        TRY(dev_state_write(d, msg));
+    }
+    TRY(dev_context_make(d, cli, msg));
+    TRY(wait_ready(d, cli, msg));
+    if (d->web) {
+        TRY(web_wait(d, &d->daemons[d->count - 1], msg));
+    }
+    TRY(contexts_load(&cli->contexts, msg));
+    TRY(dev_context_make(d, cli, msg));
+    return contexts_save(cli->contexts, msg);
+}
+
+/* As if there had been no start. The logs go too: those that may say why it failed are shown. */
+static void undo(const struct dev *d, struct status why)
+{
+    struct errmsg msg = {.text = ""};
+    for (size_t i = 0; i < d->count; i++) {
+        const struct daemon *k = &d->daemons[i];
+        bool late = why.code == STATUS_TIMEOUT;
+        if (k->pid > 0 && (late || !dev_alive(k))) {
+            dev_process_show_log(d, k->name, late);
+        }
+    }
+    if (dev_process_stop_all(d) && !status_is_ok(dev_remove(d, &msg))) {
+        (void)fprintf(stderr, "skep: something is left: %s\n", msg.text);
+    }
+}
+
+/* Root's cells must get to the runners with no more than what root's name opens: in another user's
+ * home folder that is closed to others no function would start. */
+static struct status check_readable(struct dev *d, struct errmsg *msg)
+{
+    char path[sizeof d->bin];
+    struct stat st;
+    (void)snprintf(path, sizeof path, "%s", d->bin);
+    for (; path[0] != '\0'; *strrchr(path, '/') = '\0') {
+        if (stat(path, &st) != 0) {
+            return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+        }
+        if (st.st_uid != 0 && (st.st_mode & S_IXOTH) == 0) {
+            (void)snprintf(d->weaker, sizeof d->weaker,
+                           "functions will not start, since their users cannot enter %.200s: chmod "
+                           "o+x it, or run skep dev as its owner",
+                           path);
+        }
+    }
+    return status_ok();
+}
+
+/* The package skep may be installed alone. */
+static struct status check_program(const struct dev *d, const char *name, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    (void)snprintf(path, sizeof path, "%s/%s", d->bin, name);
+    if (access(path, F_OK) != 0) {
+        return status_fail(msg, STATUS_FAILED, "%.300s: %s; it comes with the package %s", path,
+                           strerror(errno), name);
+    }
+    return status_ok();
+}
+
+/* Which walls the cells will do without. Only who is not root does without those that are not
+ * named: root can put right what keeps one from standing. */
+static struct status check_machine(struct dev *d, struct errmsg *msg)
+{
+    TRY(check_program(d, "skep-scheduler", msg));
+    if (d->agents == 0) {
+        return status_ok(); /* No cell will stand here. */
+    }
+    TRY(check_program(d, "skep-agent", msg));
+    char agent[CONFIG_PATH_BYTES_MAX + 1], text[DEV_WALLS_TEXT_BYTES];
+    bool root = geteuid() == 0;
+    struct dev_walls walls;
+    (void)snprintf(agent, sizeof agent, "%s/skep-agent", d->bin);
+    TRY(dev_walls_find(agent, &walls, msg));
+    if (walls.needed != 0) {
+        dev_walls_forbidden(&walls, "/proc/sys", root, text);
+        return status_fail(msg, STATUS_FAILED, "%s", text);
+    }
+    wall_set unnamed = walls.missing & ~d->walls_not_needed;
+    if (root && unnamed != 0) {
+        char names[WALLS_TEXT_BYTES];
+        walls_format(unnamed, names);
+        return status_fail(msg, STATUS_FAILED,
+                           "this machine lacks walls of cells (skep-agent walls says why); to run "
+                           "without: --walls-not-needed \"%s\"",
+                           names);
+    }
+    dev_walls_weaker(unnamed, "/sys/fs/cgroup", d->weaker);
+    d->walls_not_needed |= unnamed;
+    return root ? check_readable(d, msg) : status_ok();
+}
+
+static struct status check_numbers(struct dev *d, const struct options *o, struct errmsg *msg)
+{
+    d->schedulers = o->schedulers == 0 ? 1 : o->schedulers;
+    d->agents = o->agents;
+    d->gpus = o->gpus;
+    if (d->schedulers < 1 || d->schedulers > DEV_SCHEDULERS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "--schedulers: not between 1 and %d",
+                           DEV_SCHEDULERS_MAX);
+    }
+    if (d->agents < 0 || d->agents > DEV_AGENTS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "--agents: not between 0 and %d", DEV_AGENTS_MAX);
+    }
+    if (d->gpus < 0 || d->gpus > CONFIG_GPUS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "--gpus: not between 0 and %d", CONFIG_GPUS_MAX);
+    }
+    return status_ok();
+}
+
+static struct status check_walls(struct dev *d, const char *names, struct errmsg *msg)
+{
+    for (const char *at = names; at != NULL && *at != '\0';) {
+        char name[64];
+        enum wall wall = WALLS_COUNT_;
+        at += strspn(at, " ");
+        size_t size = strcspn(at, ",");
+        (void)snprintf(name, sizeof name, "%.*s", (int)size, at);
+        if (!status_is_ok(wall_find_excusable(name, &wall, msg))) {
+            return status_prefix(msg, status_of(STATUS_INVALID), "--walls-not-needed");
+        }
+        d->walls_not_needed |= UINT32_C(1) << wall;
+        at += size + (at[size] == ',' ? 1 : 0);
+    }
+    return status_ok();
+}
+
+/* One that runs gets its context again where it has lost it. */
+static struct status runs_already(struct dev *d, struct cli *cli, struct errmsg *msg)
+{
+    TRY(contexts_load(&cli->contexts, msg));
+    if (dev_context_find(d, cli->contexts) == NULL) {
+        TRY(dev_context_make(d, cli, msg));
+        TRY(contexts_save(cli->contexts, msg));
+    }
+    return status_fail(msg, STATUS_EXISTS,
+                       "a development cluster runs at %s; context %s leads to it, skep dev stop "
+                       "ends it",
+                       d->data, dev_context_find(d, cli->contexts)->name);
+}
+
+static struct status check_absent(struct dev *d, struct cli *cli, struct errmsg *msg)
+{
+    struct dev known = *d;
+    struct errmsg why = {.text = ""};
+    struct status s = dev_state_read(&known, &why);
+    if (s.code == STATUS_NOT_FOUND) {
+        return dev_check_empty(d, msg);
+    }
+    if (!status_is_ok(s)) {
+        return status_fail(msg, s.code, "%s", why.text);
+    }
+    for (size_t i = 0; i < known.count; i++) {
+        if (dev_alive(&known.daemons[i])) {
+            return runs_already(&known, cli, msg);
+        }
+    }
+    return status_fail(msg, STATUS_EXISTS,
+                       "a development cluster that has ended is at %s; skep dev stop removes it",
+                       d->data);
+}
+
+/* True until `skep dev stop` has ended the cluster; then another one may be in its folder. */
+static bool is_there(const struct dev *d)
+{
+    struct dev now = *d;
+    bool there = false;
+    if (status_is_ok(dev_state_read(&now, NULL))) {
+        for (size_t i = 0; i < d->count && i < now.count; i++) {
+            const struct daemon *a = &d->daemons[i], *b = &now.daemons[i];
+            there = there || (a->pid == b->pid && a->started == b->started);
+        }
+    }
+    return there;
+}
+
+static int run_until_signal(struct dev *d, struct cli *cli, const sigset_t *signals)
+{
+    struct errmsg msg = {.text = ""};
+    const struct timespec second = {.tv_sec = 1};
+    bool asked = false;
+    (void)puts("the cluster runs until Ctrl-C");
+    (void)fflush(stdout);
+    while (!asked) {
+        asked = sigtimedwait(signals, NULL, &second) > 0;
+        if (!is_there(d)) {
+            (void)puts("skep dev stop has ended it");
+            return CLI_DONE;
+        }
+    }
+    if (!dev_process_stop_all(d)) {
+        return CLI_FAILED;
+    }
+    struct status s = clean_up(d, cli, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    (void)puts("stopped; nothing is left of it");
+    return CLI_DONE;
+}
+
+int verb_dev(struct cli *cli)
+{
+    struct dev d = {.count = 0};
+    struct errmsg msg = {.text = ""};
+    struct status s = check_numbers(&d, &cli->options, &msg);
+    if (status_is_ok(s)) {
+        s = check_walls(&d, cli->options.walls_not_needed, &msg);
+    }
+    if (status_is_ok(s)) {
+        s = dev_find(&d, cli->options.data, &msg);
+    }
+    if (status_is_ok(s)) {
+        s = dev_find_programs(&d, &msg);
+    }
+    if (status_is_ok(s)) {
+        s = check_absent(&d, cli, &msg);
+    }
+    if (status_is_ok(s)) {
+        s = contexts_load(&cli->contexts, &msg);
+    }
+    if (status_is_ok(s)) {
+        s = check_machine(&d, &msg);
+    }
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    sigset_t signals;
+    (void)sigemptyset(&signals);
+    (void)sigaddset(&signals, SIGINT);
+    (void)sigaddset(&signals, SIGTERM);
+    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
+    s = start_all(&d, cli, &msg);
+    if (!status_is_ok(s)) {
+        undo(&d, s);
+        return cli_fail(s, msg.text);
+    }
+    (void)printf("%d scheduler%s and %d agent%s run; context %s is the current one\n", d.schedulers,
+                 d.schedulers == 1 ? "" : "s", d.agents, d.agents == 1 ? "" : "s", d.context);
+    if (cli->options.no_web == 0) {
+        web_tell(&d, cli);
+    }
+    (void)fflush(stdout);
+    if (d.weaker[0] != '\0') {
+        (void)fprintf(stderr, "skep: %s\n", d.weaker);
+    }
+    if (cli->options.detach != 0) {
+        return CLI_DONE;
+    }
+    return run_until_signal(&d, cli, &signals);
+}

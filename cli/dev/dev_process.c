@@ -1,0 +1,190 @@
+#include "cli/dev/dev_process.h"
+
+#include "common/cleanup.h"
+#include "common/clock.h"
+#include "common/process_stat.h"
+
+#include <fcntl.h>
+#include <signal.h>
+#include <spawn.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+enum {
+    STOP_MS = 10000,
+    POLL_MS = 20,
+    LOG_LINES_SHOWN = 8,
+    LOG_LINE_BYTES = 1024,
+};
+
+void dev_process_pause(void)
+{
+    const struct timespec t = {.tv_nsec = POLL_MS * 1000000L};
+    (void)nanosleep(&t, NULL);
+}
+
+/* ---- Starting and watching ---- */
+
+static struct status spawn(char *const *argv, const char *log, pid_t *pid, struct errmsg *msg)
+{
+    extern char **environ;
+    posix_spawn_file_actions_t files;
+    posix_spawnattr_t attributes;
+    sigset_t none;
+    (void)sigemptyset(&none);
+    (void)posix_spawn_file_actions_init(&files);
+    (void)posix_spawnattr_init(&attributes);
+    int error = posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+    error = error != 0 ? error
+                       : posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, log,
+                                                          O_WRONLY | O_CREAT | O_APPEND, 0600);
+    error =
+        error != 0 ? error : posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
+    error = error != 0 ? error
+                       : posix_spawnattr_setflags(&attributes,
+                                                  POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK);
+    error = error != 0 ? error : posix_spawnattr_setsigmask(&attributes, &none);
+    error = error != 0 ? error : posix_spawn(pid, argv[0], &files, &attributes, argv, environ);
+    (void)posix_spawn_file_actions_destroy(&files);
+    (void)posix_spawnattr_destroy(&attributes);
+    return error == 0
+               ? status_ok()
+               : status_fail(msg, status_from_errno(error), "%s: %s", argv[0], strerror(error));
+}
+
+struct status dev_process_start(const struct dev *d, struct daemon *k, struct errmsg *msg)
+{
+    char program[CONFIG_PATH_BYTES_MAX + 1], config[CONFIG_PATH_BYTES_MAX + 1],
+        log[CONFIG_PATH_BYTES_MAX + 1];
+    (void)snprintf(program, sizeof program, "%s/skep-%s", d->bin, k->kind);
+    dev_path(d, k->name, "config.yaml", config);
+    dev_path(d, k->name, "log", log);
+    char option[] = "--config";
+    char *argv[] = {program, option, config, NULL};
+    TRY(spawn(argv, log, &k->pid, msg));
+    struct status s = process_start_time(k->pid, &k->started);
+    /* One that has ended already is found when the cluster is waited for, with what it said. */
+    return s.code == STATUS_NOT_FOUND ? status_ok() : status_prefix(msg, s, "%s", program);
+}
+
+/* The last line of a log, to say why a daemon ended. */
+static void last_line(const struct dev *d, const char *name, char *out, size_t out_size)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1], line[1024];
+    dev_path(d, name, "log", path);
+    AUTO_FILE FILE *f = fopen(path, "re");
+    out[0] = '\0';
+    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+        (void)snprintf(out, out_size, "%s", line);
+    }
+    out[strcspn(out, "\n")] = '\0';
+}
+
+void dev_process_show_log(const struct dev *d, const char *name, bool last)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1], lines[LOG_LINES_SHOWN][LOG_LINE_BYTES];
+    size_t count = 0;
+    dev_path(d, name, "log", path);
+    AUTO_FILE FILE *f = fopen(path, "re");
+    while (f != NULL && fgets(lines[count % LOG_LINES_SHOWN], LOG_LINE_BYTES, f) != NULL) {
+        count++;
+    }
+    size_t end = last || count == 0 ? count : count - 1;
+    for (size_t i = count > LOG_LINES_SHOWN ? count - LOG_LINES_SHOWN : 0; i < end; i++) {
+        (void)fprintf(stderr, "%s: %s", name, lines[i % LOG_LINES_SHOWN]);
+    }
+}
+
+struct status dev_process_check_all(const struct dev *d, struct errmsg *msg)
+{
+    for (size_t i = 0; i < d->count; i++) {
+        (void)waitpid(d->daemons[i].pid, NULL, WNOHANG);
+        if (!dev_alive(&d->daemons[i])) {
+            char line[320];
+            last_line(d, d->daemons[i].name, line, sizeof line);
+            return status_fail(msg, STATUS_FAILED, "%s %s ended: %s", d->daemons[i].kind,
+                               d->daemons[i].name, line);
+        }
+    }
+    return status_ok();
+}
+
+/* ---- Stopping ---- */
+
+/* Asks with SIGTERM, then SIGKILL. It may be our child or nobody's: waitpid reaps it in the first
+ * case. */
+static void process_end(const struct daemon *k, int signal_first)
+{
+    if (!dev_alive(k)) {
+        return;
+    }
+    (void)kill(k->pid, signal_first);
+    uint64_t until = clock_now_ms(clock_real()) + STOP_MS;
+    while (dev_alive(k) && clock_now_ms(clock_real()) < until) {
+        (void)waitpid(k->pid, NULL, WNOHANG);
+        dev_process_pause();
+    }
+    if (dev_alive(k)) {
+        (void)kill(k->pid, SIGKILL);
+        while (dev_alive(k)) {
+            (void)waitpid(k->pid, NULL, WNOHANG);
+            dev_process_pause();
+        }
+    }
+}
+
+/* The cells of an agent outlive it: they are ended by its own program, which knows its folder.
+ * False, with a message, when some may be left. */
+static bool stop_instances(const struct dev *d, const struct daemon *k)
+{
+    char program[CONFIG_PATH_BYTES_MAX + 1], folder[CONFIG_PATH_BYTES_MAX + 1],
+        log[CONFIG_PATH_BYTES_MAX + 1];
+    (void)snprintf(program, sizeof program, "%s/skep-agent", d->bin);
+    dev_path(d, k->name, "data", folder);
+    dev_path(d, k->name, "log", log);
+    if (access(folder, F_OK) != 0) {
+        return true; /* A start that was interrupted came not so far. */
+    }
+    char verb[] = "stop-instances", option[] = "--data";
+    char *argv[] = {program, verb, option, folder, NULL};
+    struct errmsg msg = {.text = ""};
+    pid_t pid = 0;
+    struct status s = spawn(argv, log, &pid, &msg);
+    int outcome = 0;
+    if (!status_is_ok(s) || waitpid(pid, &outcome, 0) != pid || outcome != 0) {
+        (void)fprintf(stderr, "skep: could not end the instances of %s; see %s\n", k->name, log);
+        return false;
+    }
+    return true;
+}
+
+bool dev_process_stop_all(const struct dev *d)
+{
+    bool all = true;
+    for (size_t i = d->count; i > 0; i--) {
+        const struct daemon *k = &d->daemons[i - 1];
+        if (strcmp(k->kind, "web") == 0 && dev_alive(k)) {
+            (void)kill(k->pid, SIGINT); /* A second signal ends its wait for requests. */
+            process_end(k, SIGTERM);
+        }
+        if (strcmp(k->kind, "agent") == 0) {
+            process_end(k, SIGTERM);
+            all = stop_instances(d, k) && all;
+        }
+    }
+    /* A scheduler that hands leadership over while all go has nobody to hand it to: all are told at
+     * once. */
+    for (size_t i = 0; i < d->count; i++) {
+        if (strcmp(d->daemons[i].kind, "scheduler") == 0 && dev_alive(&d->daemons[i])) {
+            (void)kill(d->daemons[i].pid, SIGKILL);
+        }
+    }
+    for (size_t i = 0; i < d->count; i++) {
+        if (strcmp(d->daemons[i].kind, "scheduler") == 0) {
+            process_end(&d->daemons[i], SIGKILL);
+        }
+    }
+    return all;
+}

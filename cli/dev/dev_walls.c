@@ -1,0 +1,189 @@
+#include "cli/dev/dev_walls.h"
+
+#include "common/cleanup.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <spawn.h>
+#include <string.h>
+#include <sys/wait.h>
+
+enum { TABLE_BYTES_MAX = 16 << 10 };
+
+/* ---- The table ---- */
+
+void dev_walls_read(const char *table, struct dev_walls *out)
+{
+    *out = (struct dev_walls){0};
+    for (const char *line = table; *line != '\0'; line += strspn(line, "\n")) {
+        char name[32];
+        char state[16];
+        int why_at = 0;
+        int size = (int)strcspn(line, "\n");
+        bool missing = sscanf(line, "%31s %15s %n", name, state, &why_at) == 2 &&
+                       strcmp(state, "missing") == 0;
+        for (unsigned i = 0; missing && i < WALLS_COUNT_; i++) {
+            const struct wall_row *row = wall_row((enum wall)i);
+            if (strcmp(row->name, name) != 0) {
+                continue;
+            }
+            if (!row->excusable && out->needed == 0 && why_at > 0 && why_at <= size) {
+                (void)snprintf(out->why, sizeof out->why, "%.*s", size - why_at, line + why_at);
+            }
+            out->missing |= UINT32_C(1) << i;
+            out->needed |= row->excusable ? 0 : UINT32_C(1) << i;
+        }
+        line += size;
+    }
+}
+
+static bool read_all(int fd, char *out, size_t size)
+{
+    size_t used = 0;
+    for (;;) {
+        ssize_t got = read(fd, out + used, size - 1 - used);
+        if (got < 0 && errno == EINTR) {
+            continue;
+        }
+        out[used + (got > 0 ? (size_t)got : 0)] = '\0';
+        if (got <= 0) {
+            return got == 0 && used > 0;
+        }
+        used += (size_t)got;
+    }
+}
+
+struct status dev_walls_find(const char *agent, struct dev_walls *out, struct errmsg *msg)
+{
+    extern char **environ;
+    char program[PATH_MAX];
+    char verb[] = "walls";
+    char *argv[] = {program, verb, NULL};
+    char table[TABLE_BYTES_MAX];
+    int ends[2];
+    pid_t pid = 0;
+    posix_spawn_file_actions_t files;
+    (void)snprintf(program, sizeof program, "%s", agent);
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return status_fail(msg, status_from_errno(errno), "pipe: %s", strerror(errno));
+    }
+    AUTO_CLOSE int from = ends[0];
+    AUTO_CLOSE int to = ends[1];
+    (void)posix_spawn_file_actions_init(&files);
+    int error = posix_spawn_file_actions_adddup2(&files, to, STDOUT_FILENO);
+    error = error != 0 ? error : posix_spawn(&pid, program, &files, NULL, argv, environ);
+    (void)posix_spawn_file_actions_destroy(&files);
+    if (error != 0) {
+        return status_fail(msg, status_from_errno(error), "%s: %s", program, strerror(error));
+    }
+    cleanup_close(&to);
+    to = -1;
+    bool whole = read_all(from, table, sizeof table);
+    (void)waitpid(pid, NULL, 0);
+    if (!whole) {
+        return status_fail(msg, STATUS_IO, "%s walls: it said nothing", program);
+    }
+    dev_walls_read(table, out);
+    return status_ok();
+}
+
+/* ---- In words ---- */
+
+/* True where the user's own systemd has memory to limit. */
+static bool has_groups(const char *groups)
+{
+    char path[PATH_MAX];
+    char controllers[256] = "";
+    unsigned user = geteuid();
+    (void)snprintf(path, sizeof path,
+                   "%s/user.slice/user-%u.slice/user@%u.service/cgroup.controllers", groups, user,
+                   user);
+    AUTO_FILE FILE *f = fopen(path, "re");
+    return f != NULL && fgets(controllers, sizeof controllers, f) != NULL &&
+           strstr(controllers, "memory") != NULL;
+}
+
+void dev_walls_weaker(wall_set missing, const char *groups, char out[DEV_WALLS_TEXT_BYTES])
+{
+    /* The others of the control groups' walls have a stand-in (RLIMIT_NPROC), or limit nothing here
+     * (cells.io_bps is not set). Swap is a part of memory. */
+    static const struct {
+        wall_set wall;
+        wall_set unless;
+        const char *text;
+    } rows[] = {
+        {WALL_BIT(CGROUP_MEMORY), 0, "their memory only process by process"},
+        {WALL_BIT(CGROUP_SWAP), WALL_BIT(CGROUP_MEMORY), "their swap not at all"},
+        {WALL_BIT(CGROUP_CPU), 0, "their processor time not at all"},
+    };
+    wall_set others = missing & ~WALLS_CGROUP;
+    char names[WALLS_TEXT_BYTES];
+    size_t used = 0;
+    out[0] = '\0';
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        if ((missing & rows[i].wall) != 0 && (missing & rows[i].unless) == 0) {
+            used += (size_t)snprintf(out + used, DEV_WALLS_TEXT_BYTES - used, "%s%s",
+                                     used == 0 ? "functions are limited less here: " : ", ",
+                                     rows[i].text);
+        }
+    }
+    if (used > 0) {
+        used += (size_t)snprintf(
+            out + used, DEV_WALLS_TEXT_BYTES - used, "; for full limits run skep dev as root%s",
+            has_groups(groups) ? ", or as: systemd-run --user --scope -p Delegate=yes skep dev"
+                               : "");
+    }
+    if (others != 0) {
+        walls_format(others, names);
+        (void)snprintf(out + used, DEV_WALLS_TEXT_BYTES - used,
+                       "%sthis machine's kernel lacks walls of cells: %s", used > 0 ? "; " : "",
+                       names);
+    }
+}
+
+/* True when the setting is there and has this value. */
+static bool setting_is(const char *settings, const char *name, int value)
+{
+    char path[PATH_MAX];
+    int found = 0;
+    (void)snprintf(path, sizeof path, "%s/%s", settings, name);
+    AUTO_FILE FILE *f = fopen(path, "re");
+    return f != NULL && fscanf(f, "%d", &found) == 1 && found == value;
+}
+
+void dev_walls_forbidden(const struct dev_walls *w, const char *settings, bool root,
+                         char out[DEV_WALLS_TEXT_BYTES])
+{
+    static const struct {
+        const char *path;
+        int value;
+        bool root; /* it holds for root too */
+        const char *cause;
+        const char *cure;
+    } rows[] = {
+        {"user/max_user_namespaces", 0, true, "the machine allows no user namespaces",
+         "user.max_user_namespaces=10000"},
+        {"kernel/unprivileged_userns_clone", 0, false,
+         "the machine allows user namespaces to nobody but root",
+         "kernel.unprivileged_userns_clone=1"},
+        {"kernel/apparmor_restrict_unprivileged_userns", 1, false,
+         "AppArmor allows user namespaces to nobody but root",
+         "kernel.apparmor_restrict_unprivileged_userns=0"},
+    };
+    char names[WALLS_TEXT_BYTES];
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        if ((!root || rows[i].root) && setting_is(settings, rows[i].path, rows[i].value)) {
+            (void)snprintf(out, DEV_WALLS_TEXT_BYTES,
+                           "no function can run here: %s; to allow them: sudo sysctl -w %s",
+                           rows[i].cause, rows[i].cure);
+            return;
+        }
+    }
+    walls_format(w->needed, names);
+    (void)snprintf(
+        out, DEV_WALLS_TEXT_BYTES,
+        "no function can run here: cells need walls that are refused: %s (%s); a container "
+        "has them when it is started with --privileged",
+        names, w->why);
+}

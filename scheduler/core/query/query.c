@@ -1,0 +1,223 @@
+/* What people ask: each question is a row of a table and is answered with records, which the
+ * command line prints as a table or JSON. */
+#include "scheduler/core/access_rows.h"
+#include "scheduler/core/alerts.h"
+#include "scheduler/core/function_names.h"
+#include "scheduler/core/functions.h"
+#include "scheduler/core/instances.h"
+#include "scheduler/core/nodes.h"
+#include "scheduler/core/query/query_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- Questions ---- */
+
+static void image_row(const struct core *c, struct table *t, const struct catalog_image *i)
+{
+    const char *user = images_user(&c->catalog, i, true);
+    char hex[DIGEST_STRING_BYTES];
+    digest_format(&i->spec.digest, hex);
+    row_begin(t);
+    put(t, "name", VALUE_TEXT, i->spec.name);
+    put(t, "digest", VALUE_TEXT, hex);
+    put_number(t, "bytes", i->spec.bytes);
+    put(t, "used_by", VALUE_TEXT,
+        user == NULL         ? ""
+        : gate_sees(c, user) ? user
+                             : "another namespace");
+    put_number(t, "created_ms", i->time_ms);
+    put_number(t, "index", i->index);
+}
+
+static struct status ask_images(const struct core *c, const struct query *q, struct table *t,
+                                struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
+        image_row(c, t, i);
+    }
+    return status_ok();
+}
+
+static void put_texts(struct table *t, const char *key, const struct text *texts, size_t count)
+{
+    struct buffer all = {0};
+    for (size_t i = 0; i < count; i++) {
+        struct status s = buffer_append(&all, texts[i].text, strlen(texts[i].text));
+        s = status_is_ok(s) ? buffer_append(&all, i + 1 == count ? "" : " ", i + 1 < count) : s;
+        (void)mem_must(status_is_ok(s) ? t : NULL);
+    }
+    struct status ended = buffer_append(&all, "", 1);
+    (void)mem_must(status_is_ok(ended) ? t : NULL);
+    put(t, key, VALUE_TEXT, (const char *)all.data);
+    buffer_close(&all);
+}
+
+/* name: NAME or NAME@sha256:DIGEST. */
+static struct status ask_image(const struct core *c, const struct query *q, struct table *t,
+                               struct errmsg *msg)
+{
+    const struct catalog_image *i;
+    TRY(images_resolve(&c->catalog.images, q->name, &i, msg));
+    image_row(c, t, i);
+    put_number(t, "chunks", image_chunks_count(i->spec.bytes));
+    put_texts(t, "env", i->spec.env, i->spec.env_count);
+    put(t, "workdir", VALUE_TEXT, i->spec.workdir);
+    put_texts(t, "entrypoint", i->spec.entrypoint, i->spec.entrypoint_count);
+    return status_ok();
+}
+
+static struct status ask_instances(const struct core *c, const struct query *q, struct table *t,
+                                   struct errmsg *msg)
+{
+    static const char *const states[] = {"", "starting", "ready", "stopping", "ended"};
+    TRY(function_name_check(c, q->name, msg));
+    for (struct instance *i = c->instances; i != NULL; i = i->hh.next) {
+        if (q->name[0] == '\0' ? !gate_sees(c, i->function->name)
+                               : strcmp(q->name, i->function->name) != 0) {
+            continue;
+        }
+        row_begin(t);
+        put_id(t, "instance", i->id, INSTANCE_PREFIX);
+        put(t, "function", VALUE_TEXT, i->function->name);
+        put(t, "node", VALUE_TEXT, i->node->name);
+        put(t, "state", VALUE_TEXT, states[i->state]);
+        put_number(t, "running", i->inflight + i->foreign);
+        put_number(t, "concurrency", i->concurrency);
+        put_number(t, "startup_us", i->startup_us);
+        put_number(t, "memory_bytes", i->usage.memory_bytes);
+        put_number(t, "memory_peak_bytes", i->usage.memory_peak_bytes);
+        put_number(t, "cpu_us", i->usage.cpu_us);
+        put_digest(t, "revision", &i->side->id);
+        put_number(t, "gpus", i->gpus);
+        put(t, "origin", VALUE_TEXT, i->start.origin);
+        char why[sizeof i->start.why];
+        memcpy(why, i->start.why, sizeof why);
+        gate_cut_words(c, i->function->name, why);
+        put(t, "origin_why", VALUE_TEXT, why);
+    }
+    return status_ok();
+}
+
+static struct status ask_tokens(const struct core *c, const struct query *q, struct table *t,
+                                struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (struct catalog_token *k = c->catalog.tokens; k != NULL; k = k->hh.next) {
+        row_begin(t);
+        put(t, "token", VALUE_TEXT, k->id);
+        put(t, "role", VALUE_TEXT, k->role);
+        put(t, "name", VALUE_TEXT, k->name);
+        put_number(t, "expires_ms", k->expires_ms);
+        put(t, "used_by", VALUE_TEXT, k->used_by);
+    }
+    return status_ok();
+}
+
+static struct status ask_revoked(const struct core *c, const struct query *q, struct table *t,
+                                 struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (struct catalog_revoked *r = c->catalog.revoked; r != NULL; r = r->hh.next) {
+        row_begin(t);
+        put(t, "revoked", VALUE_TEXT, r->what);
+        put(t, "reason", VALUE_TEXT, r->reason);
+        put_number(t, "time_ms", r->time_ms);
+        put(t, "except_family", VALUE_TEXT, r->kept);
+    }
+    return status_ok();
+}
+
+static struct status ask_settings(const struct core *c, const struct query *q, struct table *t,
+                                  struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (struct catalog_setting *s = c->catalog.settings; s != NULL; s = s->hh.next) {
+        row_begin(t);
+        put(t, "key", VALUE_TEXT, s->key);
+        put(t, "value", VALUE_TEXT, s->value);
+    }
+    return status_ok();
+}
+
+static struct status (*const questions[QUESTION_COUNT_])(const struct core *c,
+                                                         const struct query *q, struct table *t,
+                                                         struct errmsg *msg) = {
+    [QUESTION_FUNCTIONS] = ask_functions,
+    [QUESTION_IMAGES] = ask_images,
+    [QUESTION_IMAGE] = ask_image,
+    [QUESTION_FUNCTION] = ask_function,
+    [QUESTION_HISTORY] = ask_history,
+    [QUESTION_RECENT] = ask_recent,
+    [QUESTION_RECENT_FUNCTIONS] = ask_recent_functions,
+    [QUESTION_NODES] = ask_nodes,
+    [QUESTION_NODE] = ask_node,
+    [QUESTION_DRAIN] = ask_drain,
+    [QUESTION_GPUS] = ask_gpus,
+    [QUESTION_ISOLATION] = ask_isolation,
+    [QUESTION_ISOLATION_CHECKS] = ask_isolation_checks,
+    [QUESTION_INSTANCES] = ask_instances,
+    [QUESTION_SNAPSHOTS] = ask_snapshots,
+    [QUESTION_SNAPSHOT] = ask_snapshot,
+    [QUESTION_SNAPSHOT_WHY] = ask_snapshot_why,
+    [QUESTION_TOKENS] = ask_tokens,
+    [QUESTION_REVOKED] = ask_revoked,
+    [QUESTION_WHY] = ask_why,
+    [QUESTION_INVOCATIONS] = ask_invocations,
+    [QUESTION_INVOCATION] = ask_invocation,
+    [QUESTION_DEAD] = ask_dead,
+    [QUESTION_SCHEDULES] = ask_schedules,
+    [QUESTION_TENANTS] = ask_tenants,
+    [QUESTION_SETTINGS] = ask_settings,
+    [QUESTION_SECRETS] = ask_secrets,
+    [QUESTION_SECRET_STATUS] = ask_secret_status,
+    [QUESTION_WHOAMI] = ask_whoami,
+    [QUESTION_NAMESPACES] = ask_namespaces,
+    [QUESTION_NAMESPACE] = ask_namespaces,
+    [QUESTION_ROLES] = ask_roles,
+    [QUESTION_BINDINGS] = ask_bindings,
+    [QUESTION_ACCESS_WHO] = ask_access_who,
+    [QUESTION_ACCESS_CAN] = ask_access_can,
+    [QUESTION_ACCESS_ADOPT] = ask_access_adopt,
+    [QUESTION_USERS] = ask_users,
+    [QUESTION_API_TOKENS] = ask_api_tokens,
+};
+
+void query_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    if (!c->leader) {
+        send_not_leader(c, peer, m);
+        return;
+    }
+    struct table t = {.now = now, .page = m->query.page, .pages = m->query.pages};
+    struct errmsg msg = {.text = ""};
+    struct status s = status_fail(&msg, STATUS_INVALID, "no such question: %.60s", m->query.what);
+    const enum question asked = question_of(&m->query);
+    if (questions[asked] != NULL) {
+        s = questions[asked](c, &m->query, &t, &msg);
+    }
+    if (asked == QUESTION_ALERTS) { /* The one question that changes what is kept. */
+        alerts_list(c, &t);
+        s = status_ok();
+    }
+    if (status_is_ok(s) && t.full) {
+        s = status_fail(&msg, STATUS_LIMIT,
+                        "the answer is larger than a message may be; ask about one by its name");
+    }
+    const struct message answer = {.type = MESSAGE_RECORDS,
+                                   .request = m->request,
+                                   .records = {.code = s.code,
+                                               .message = status_is_ok(s) ? "" : msg.text,
+                                               .rows = status_is_ok(s) ? t.rows : NULL,
+                                               .rows_count = status_is_ok(s) ? t.count : 0,
+                                               .pages = table_pages(&t)}};
+    c->env.send(c->env.data, peer, &answer);
+    arena_close(&t.arena);
+}

@@ -1,0 +1,431 @@
+/* What people ask about access. Everybody sees his own bindings; those of others take access.read
+ * in their scope. */
+#include "common/units.h"
+#include "scheduler/core/gate.h"
+#include "scheduler/core/query/query_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { OWNERS_TEXT_BYTES = 256, WORDS_MAX = 3, DAY_MS = 24 * 3600 * 1000, ADOPT_DAYS_MAX = 3650 };
+
+static const char *asker_name(const struct core *c)
+{
+    return c->gate.asker == NULL ? "" : c->gate.asker->who.name.text;
+}
+
+static void put_rights(struct table *t, const char *key, uint32_t rights)
+{
+    char text[ACCESS_RIGHTS_TEXT_BYTES];
+    rights_text(rights, text);
+    put(t, key, VALUE_TEXT, text);
+}
+
+/* ---- Bindings ---- */
+
+static void binding_row(struct table *t, const struct access_binding *b)
+{
+    row_begin(t);
+    put_number(t, "id", b->id);
+    put(t, "user", VALUE_TEXT, b->user->name);
+    put(t, "role", VALUE_TEXT, b->role->name);
+    put(t, "scope", VALUE_TEXT, b->scope.text);
+    put_number(t, "until_ms", b->until_ms);
+    put(t, "by", VALUE_TEXT, b->by);
+    put(t, "reason", VALUE_TEXT, b->reason);
+    put_number(t, "created_ms", b->time_ms);
+}
+
+static bool binding_shows(const struct core *c, const struct table *t,
+                          const struct access_binding *b)
+{
+    return access_binding_live(b, core_wall_ms(c, t->now)) &&
+           (strcmp(b->user->name, asker_name(c)) == 0 || gate_may(c, MAY(ACCESS_READ), &b->scope));
+}
+
+struct status ask_bindings(const struct core *c, const struct query *q, struct table *t,
+                           struct errmsg *msg)
+{
+    (void)msg;
+    for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
+        if ((q->name[0] == '\0' || strcmp(q->name, b->user->name) == 0) && binding_shows(c, t, b)) {
+            binding_row(t, b);
+        }
+    }
+    return status_ok();
+}
+
+static void roles_append(char *out, size_t size, const struct access_role *role,
+                         const struct access_scope *scope)
+{
+    size_t used = strlen(out);
+    (void)snprintf(out + used, size - used, "%s%s@%s", used == 0 ? "" : ",", role->name,
+                   scope->text);
+}
+
+/* The text is cut; skep access list has all. */
+static void put_roles(struct table *t, const struct access_user *u, const struct access_token *k,
+                      uint64_t now_ms)
+{
+    char text[4 * OWNERS_TEXT_BYTES] = "";
+    if (k != NULL) {
+        roles_append(text, sizeof text, k->role, &k->scope);
+    }
+    for (const struct access_holding *h = u == NULL ? NULL : u->holdings; h != NULL;
+         h = h->hh.next) {
+        for (const struct access_binding *b = h->bindings; b != NULL; b = b->next) {
+            if (access_binding_live(b, now_ms)) {
+                roles_append(text, sizeof text, b->role, &b->scope);
+            }
+        }
+    }
+    put(t, "roles", VALUE_TEXT, text);
+}
+
+static void user_row(const struct core *c, struct table *t, const char *name,
+                     const struct access_token *k)
+{
+    const struct access_user *u = access_user_find(&c->catalog.access, name);
+    row_begin(t);
+    put(t, "user", VALUE_TEXT, name);
+    put(t, "kind", VALUE_TEXT,
+        k != NULL                   ? "token"
+        : u != NULL && u->emergency ? "emergency"
+                                    : "person");
+    put(t, "state", VALUE_TEXT, u != NULL && u->suspended ? "suspended" : "active");
+    put_roles(t, u, k, core_wall_ms(c, t->now));
+    put_number(t, "seen_ms", k != NULL ? k->used_ms : u != NULL ? u->seen_ms : 0);
+}
+
+struct status ask_whoami(const struct core *c, const struct query *q, struct table *t,
+                         struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    bool token = c->gate.asker != NULL && c->gate.asker->by_token;
+    user_row(c, t, asker_name(c),
+             token ? access_token_find(&c->catalog.access, asker_name(c)) : NULL);
+    put(t, "mode", VALUE_TEXT, access_mode_name(core_access_mode(c)));
+    return status_ok();
+}
+
+struct status ask_users(const struct core *c, const struct query *q, struct table *t,
+                        struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (const struct access_user *u = c->catalog.access.users; u != NULL; u = u->hh.next) {
+        user_row(c, t, u->name, NULL);
+    }
+    return status_ok();
+}
+
+struct status ask_api_tokens(const struct core *c, const struct query *q, struct table *t,
+                             struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (const struct access_token *k = c->catalog.access.tokens; k != NULL; k = k->hh.next) {
+        if (gate_may(c, MAY(ACCESS_READ), &k->scope)) {
+            row_begin(t);
+            put(t, "token", VALUE_TEXT, k->user + strlen(ACCESS_TOKEN_PREFIX));
+            put(t, "role", VALUE_TEXT, k->role->name);
+            put(t, "scope", VALUE_TEXT, k->scope.text);
+            put(t, "state", VALUE_TEXT,
+                core_wall_ms(c, t->now) < k->until_ms ? "active" : "expired");
+            put_number(t, "until_ms", k->until_ms);
+            put_number(t, "used_ms", k->used_ms);
+            put(t, "by", VALUE_TEXT, k->by);
+            put_number(t, "created_ms", k->time_ms);
+        }
+    }
+    return status_ok();
+}
+
+static void role_row(struct table *t, const struct access_role *r, bool built_in)
+{
+    row_begin(t);
+    put(t, "role", VALUE_TEXT, r->name);
+    put_bool(t, "built_in", built_in);
+    put_rights(t, "may", r->rights);
+}
+
+struct status ask_roles(const struct core *c, const struct query *q, struct table *t,
+                        struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (size_t i = 0; access_role_built_in(i) != NULL; i++) {
+        role_row(t, access_role_built_in(i), true);
+    }
+    for (const struct access_role *r = c->catalog.access.roles; r != NULL; r = r->hh.next) {
+        role_row(t, r, false);
+    }
+    return status_ok();
+}
+
+/* ---- Namespaces ---- */
+
+struct tally {
+    struct access_scope space;
+    uint64_t time_ms, functions;
+    char owners[OWNERS_TEXT_BYTES];
+    UT_hash_handle hh;
+};
+
+static void tally_add(const struct core *c, const struct query *q, struct table *t,
+                      struct tally **all, const struct access_namespace *n)
+{
+    struct access_scope space = {.text = ""};
+    memcpy(space.text, n->name, sizeof n->name);
+    if ((q->name[0] == '\0' || strcmp(q->name, n->name) == 0) && gate_may(c, RIGHTS_ALL, &space)) {
+        struct tally *k = mem_must(arena_zalloc(&t->arena, 1, sizeof *k));
+        *k = (struct tally){.space = space, .time_ms = n->time_ms};
+        HASH_ADD_STR(*all, space.text, k);
+    }
+}
+
+struct status ask_namespaces(const struct core *c, const struct query *q, struct table *t,
+                             struct errmsg *msg)
+{
+    struct tally *all = NULL, *k;
+    tally_add(c, q, t, &all, &(struct access_namespace){.name = NAMESPACE_DEFAULT});
+    for (const struct access_namespace *n = c->catalog.access.namespaces; n != NULL;
+         n = n->hh.next) {
+        tally_add(c, q, t, &all, n);
+    }
+    if (all == NULL && q->name[0] != '\0') {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "no namespace is named %.80s; see skep namespace list", q->name);
+    }
+    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+        struct name space;
+        qname_namespace(f->name, &space);
+        HASH_FIND_STR(all, space.text, k);
+        if (k != NULL) {
+            k->functions++;
+        }
+    }
+    for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
+        HASH_FIND_STR(all, b->scope.text, k);
+        if (k != NULL && strcmp(b->role->name, "owner") == 0 &&
+            access_binding_live(b, core_wall_ms(c, t->now))) {
+            size_t used = strlen(k->owners);
+            (void)snprintf(k->owners + used, sizeof k->owners - used, "%s%s", used == 0 ? "" : ",",
+                           b->user->name);
+        }
+    }
+    for (k = all; k != NULL; k = k->hh.next) {
+        row_begin(t);
+        put(t, "namespace", VALUE_TEXT, k->space.text);
+        put(t, "owners", VALUE_TEXT, k->owners);
+        put_number(t, "functions", k->functions);
+        put_number(t, "created_ms", k->time_ms);
+    }
+    HASH_CLEAR(hh, all);
+    return status_ok();
+}
+
+/* ---- Who can, and can he ---- */
+
+struct inquiry {
+    char user[ACCESS_SCOPE_BYTES + 1];
+    uint32_t right;
+    struct access_scope scope;
+};
+
+/* "[USER] PERMISSION [SCOPE]"; without a scope, the cluster. */
+static struct status inquiry_parse(const char *text, bool with_user, struct inquiry *out,
+                                   struct errmsg *msg)
+{
+    char words[WORDS_MAX][ACCESS_SCOPE_BYTES + 1] = {""};
+    size_t at = with_user ? 0 : 1;
+    for (text += strspn(text, " "); *text != '\0'; text += strspn(text, " ")) {
+        size_t size = strcspn(text, " ");
+        if (at == WORDS_MAX || size > ACCESS_SCOPE_BYTES) {
+            return status_fail(msg, STATUS_INVALID, "ask %sPERMISSION [SCOPE]",
+                               with_user ? "USER " : "");
+        }
+        memcpy(words[at++], text, size);
+        text += size;
+    }
+    enum permission p = PERMISSION_COUNT_;
+    TRY(permission_parse(words[1], &p, msg));
+    memcpy(out->user, words[0], sizeof out->user);
+    out->right = UINT32_C(1) << p;
+    return access_scope_parse(words[2][0] == '\0' ? access_cluster.text : words[2], &out->scope,
+                              msg);
+}
+
+static bool binding_gives(const struct access_binding *b, const struct inquiry *i, uint64_t now_ms)
+{
+    return access_binding_live(b, now_ms) && !b->user->suspended &&
+           access_scope_holds(&b->scope, &i->scope) &&
+           (access_role_rights(b->role, &b->scope) & i->right) != 0;
+}
+
+static void holder_row(struct table *t, const char *user, const struct access_role *role,
+                       const struct access_scope *scope, uint64_t until_ms, uint64_t binding)
+{
+    row_begin(t);
+    put(t, "user", VALUE_TEXT, user);
+    put(t, "role", VALUE_TEXT, role->name);
+    put(t, "scope", VALUE_TEXT, scope->text);
+    put_number(t, "until_ms", until_ms);
+    put_number(t, "binding", binding);
+}
+
+/* For everybody who has any right in the scope: people may know who reads their data. */
+struct status ask_access_who(const struct core *c, const struct query *q, struct table *t,
+                             struct errmsg *msg)
+{
+    const struct access *a = &c->catalog.access;
+    const uint64_t now_ms = core_wall_ms(c, t->now);
+    struct inquiry i;
+    TRY(inquiry_parse(q->name, false, &i, msg));
+    if (!access_scope_is_cluster(&i.scope) && !gate_may(c, RIGHTS_ALL, &i.scope)) {
+        return access_refusal(a, asker_name(c), MAY(FUNCTION_READ), &i.scope, now_ms, msg);
+    }
+    for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
+        if (binding_gives(b, &i, now_ms)) {
+            holder_row(t, b->user->name, b->role, &b->scope, b->until_ms, b->id);
+        }
+    }
+    for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
+        if ((access_token_rights(k, &i.scope, now_ms) & i.right) != 0) {
+            holder_row(t, k->user, k->role, &k->scope, k->until_ms, 0);
+        }
+    }
+    return status_ok();
+}
+
+static const struct access_binding *binding_giving(const struct access_user *u,
+                                                   const struct inquiry *i, uint64_t now_ms)
+{
+    for (const struct access_holding *h = u == NULL ? NULL : u->holdings; h != NULL;
+         h = h->hh.next) {
+        for (const struct access_binding *b = h->bindings; b != NULL; b = b->next) {
+            if (binding_gives(b, i, now_ms)) {
+                return b;
+            }
+        }
+    }
+    return NULL;
+}
+
+struct status ask_access_can(const struct core *c, const struct query *q, struct table *t,
+                             struct errmsg *msg)
+{
+    const struct access *a = &c->catalog.access;
+    const uint64_t now_ms = core_wall_ms(c, t->now);
+    struct inquiry i;
+    TRY(inquiry_parse(q->name, true, &i, msg));
+    if (strcmp(i.user, asker_name(c)) != 0 && !gate_may(c, MAY(ACCESS_READ), &i.scope)) {
+        return access_refusal(a, asker_name(c), MAY(ACCESS_READ), &i.scope, now_ms, msg);
+    }
+    const struct access_binding *b = binding_giving(access_user_find(a, i.user), &i, now_ms);
+    const struct access_token *k = access_token_find(a, i.user);
+    /* A refusal names a token's role and scope, which may be another namespace. */
+    bool hidden = strncmp(i.user, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0 &&
+                  strcmp(i.user, asker_name(c)) != 0 &&
+                  (k == NULL || !gate_may(c, MAY(ACCESS_READ), &k->scope));
+    k = (access_token_rights(k, &i.scope, now_ms) & i.right) != 0 ? k : NULL;
+    const char *role = b != NULL ? b->role->name : k != NULL ? k->role->name : "";
+    const char *scope = b != NULL ? b->scope.text : k != NULL ? k->scope.text : "";
+    struct errmsg why = {.text = ""};
+    if (b != NULL || k != NULL) {
+        (void)snprintf(why.text, sizeof why.text, "%s is %s in %s", i.user, role, scope);
+    } else if (hidden) {
+        (void)snprintf(why.text, sizeof why.text, "%s is no token that has it; see skep token list",
+                       i.user);
+    } else {
+        (void)access_refusal(a, i.user, i.right, &i.scope, now_ms, &why);
+    }
+    row_begin(t);
+    put_bool(t, "allowed", b != NULL || k != NULL);
+    put_number(t, "binding", b != NULL ? b->id : 0);
+    put(t, "role", VALUE_TEXT, role);
+    put(t, "scope", VALUE_TEXT, scope);
+    put(t, "why", VALUE_TEXT, why.text);
+    return status_ok();
+}
+
+/* ---- From what people did to bindings ---- */
+
+struct wanted {
+    struct access_use_key key; /* its permission is zero */
+    uint32_t rights;
+    UT_hash_handle hh;
+};
+
+static void wanted_add(struct table *t, struct wanted **all, const char *user,
+                       const struct access_scope *scope, uint32_t right)
+{
+    const struct access_use_key key = access_use_key(user, scope, 0);
+    struct wanted *w;
+    HASH_FIND(hh, *all, &key, sizeof key, w);
+    if (w == NULL) {
+        w = mem_must(arena_zalloc(&t->arena, 1, sizeof *w));
+        w->key = key;
+        HASH_ADD(hh, *all, key, sizeof w->key, w);
+    }
+    w->rights |= right;
+}
+
+/* The first of the built-in roles that has a permission is the weakest. */
+static size_t role_weakest(uint32_t right)
+{
+    size_t i = 0;
+    while ((access_role_built_in(i)->rights & right) == 0) {
+        i++;
+    }
+    return i;
+}
+
+/* The strongest role that a use needs comes first, and may make others needless. */
+static void wanted_rows(struct table *t, const struct wanted *w)
+{
+    for (uint32_t left = w->rights; left != 0;) {
+        size_t strongest = 0;
+        for (uint32_t each = left; each != 0; each &= each - 1) {
+            size_t i = role_weakest(each & -each);
+            strongest = i > strongest ? i : strongest;
+        }
+        const struct access_role *role = access_role_built_in(strongest);
+        uint32_t gives = access_role_rights(role, &w->key.scope);
+        row_begin(t);
+        put(t, "user", VALUE_TEXT, w->key.user);
+        put(t, "role", VALUE_TEXT, role->name);
+        put(t, "scope", VALUE_TEXT, w->key.scope.text);
+        put_rights(t, "used", gives & w->rights);
+        put_rights(t, "unused", gives & ~w->rights);
+        left &= ~role->rights;
+    }
+}
+
+/* What was used somewhere, as a list is, counts for the namespace default. */
+struct status ask_access_adopt(const struct core *c, const struct query *q, struct table *t,
+                               struct errmsg *msg)
+{
+    const struct access *a = &c->catalog.access;
+    const struct access_scope usual = {.text = NAMESPACE_DEFAULT};
+    const uint64_t now_ms = core_wall_ms(c, t->now);
+    uint64_t days = 30;
+    if (q->name[0] != '\0' &&
+        (!status_is_ok(unit_parse(UNIT_COUNT, q->name, strlen(q->name), &days, NULL)) ||
+         days == 0 || days > ADOPT_DAYS_MAX)) {
+        return status_fail(msg, STATUS_INVALID, "--days: not between 1 and %d", ADOPT_DAYS_MAX);
+    }
+    struct wanted *all = NULL;
+    for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
+        if (u->time_ms + days * DAY_MS > now_ms && !access_use_allowed(a, u, now_ms)) {
+            wanted_add(t, &all, u->key.user, u->key.scope.text[0] == '\0' ? &usual : &u->key.scope,
+                       UINT32_C(1) << u->key.permission);
+        }
+    }
+    for (const struct wanted *w = all; w != NULL; w = w->hh.next) {
+        wanted_rows(t, w);
+    }
+    HASH_CLEAR(hh, all);
+    return status_ok();
+}

@@ -1,0 +1,214 @@
+/* What people ask about durable invocations, and about the schedules and tenants that make them. */
+#include "common/function/manifest_limits.h"
+#include "common/units.h"
+#include "scheduler/core/attempts.h"
+#include "scheduler/core/durable.h"
+#include "scheduler/core/function_names.h"
+#include "scheduler/core/instances.h"
+#include "scheduler/core/nodes.h"
+#include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/schedules.h"
+
+#include <string.h>
+
+enum { JOB_ROWS_MAX = 1000, PREFIX_TEXT = ID_STRING_BYTES };
+
+const char *query_job_state(const struct job *j)
+{
+    static const char *const states[] = {"", "queued", "done", "dead", "canceled"};
+    if (j->state != INVOCATION_QUEUED) {
+        return states[j->state];
+    }
+    return j->running != NULL ? "running" : j->busy ? "ending" : j->delayed ? "delayed" : "queued";
+}
+
+static void job_row(const struct core *c, struct table *t, const struct job *j)
+{
+    struct arena a = {0};
+    struct state_job s;
+    jobs_content(&c->catalog.jobs, j, &a, &s);
+    row_begin(t);
+    put_id(t, "invocation", j->id, INVOCATION_PREFIX);
+    put(t, "function", VALUE_TEXT, s.function);
+    put(t, "tenant", VALUE_TEXT, s.tenant);
+    put(t, "state", VALUE_TEXT, query_job_state(j));
+    put_number(t, "priority", s.priority);
+    put_number(t, "attempts", j->attempt > s.attempts ? j->attempt : s.attempts);
+    put_number(t, "crashes", s.crashes);
+    put(t, "code", VALUE_TEXT, status_name(status_from_wire(s.code)));
+    bool reads = gate_reads_error(c, j);
+    put(t, "message", VALUE_TEXT, reads ? s.message : "");
+    put(t, "key", VALUE_TEXT, reads ? s.key : "");
+    put(t, "node", VALUE_TEXT, j->running != NULL ? j->running->instance->node->name : s.node);
+    put_number(t, "payload_bytes", s.payload_bytes);
+    put_number(t, "output_bytes", s.output_bytes);
+    put_number(t, "created_ms", s.created_ms);
+    put_number(t, "not_before_ms", s.not_before_ms);
+    put_number(t, "deadline_ms", s.deadline_at_ms);
+    put_number(t, "ended_ms", s.ended_ms);
+    put_number(t, "expires_ms", s.expires_ms);
+    arena_close(&a);
+}
+
+static struct job *job_step(const struct job *j, bool newest)
+{
+    return newest ? j->hh.prev : j->hh.next;
+}
+
+/* Where a list begins. Ids rise with their time, so one that has left still marks a place. */
+static struct status job_first(const struct core *c, const struct query *q, const struct job **out,
+                               struct errmsg *msg)
+{
+    const struct job *j = c->catalog.jobs.jobs;
+    if (j != NULL && q->newest) {
+        j = ELMT_FROM_HH(j->hh.tbl, j->hh.tbl->tail);
+    }
+    if (q->after != NULL && q->after[0] != '\0') {
+        struct id128 id;
+        TRY(status_prefix(msg, id_parse(q->after, INVOCATION_PREFIX, &id, msg), "after"));
+        const struct job *known = jobs_find(&c->catalog.jobs, id);
+        j = known != NULL ? job_step(known, q->newest) : j;
+        while (known == NULL && j != NULL && (id_compare(j->id, id) > 0) == q->newest) {
+            j = job_step(j, q->newest);
+        }
+    }
+    *out = j;
+    return status_ok();
+}
+
+/* At most JOB_ROWS_MAX of them, and one more for who asks for it to see that a page is not the
+ * last. state: "" for any. */
+static struct status job_rows(const struct core *c, const struct query *q, const char *state,
+                              struct table *t, struct errmsg *msg)
+{
+    const struct job *j = NULL;
+    TRY(function_name_check(c, q->name, msg));
+    TRY(job_first(c, q, &j, msg));
+    size_t left = q->limit == 0 || q->limit > JOB_ROWS_MAX + 1 ? JOB_ROWS_MAX : q->limit;
+    for (; j != NULL && left > 0; j = job_step(j, q->newest)) {
+        bool wanted = (q->name[0] == '\0' ? gate_sees(c, j->function->name)
+                                          : strcmp(q->name, j->function->name) == 0) &&
+                      (state[0] == '\0' || strcmp(state, query_job_state(j)) == 0);
+        if (wanted && !j->marker) {
+            job_row(c, t, j);
+            left--;
+        }
+    }
+    return status_ok();
+}
+
+struct status ask_invocations(const struct core *c, const struct query *q, struct table *t,
+                              struct errmsg *msg)
+{
+    return job_rows(c, q, q->state == NULL ? "" : q->state, t, msg);
+}
+
+struct status ask_dead(const struct core *c, const struct query *q, struct table *t,
+                       struct errmsg *msg)
+{
+    return job_rows(c, q, "dead", t, msg);
+}
+
+static void job_shown(const struct core *c, struct table *t, const struct job *j)
+{
+    char held[REASON_BYTES_MAX] = "";
+    if (durable_is_held(c, j)) {
+        durable_hold_text(c, held);
+    }
+    job_row(c, t, j);
+    put(t, "held", VALUE_TEXT, held);
+}
+
+/* name: an id or a prefix of one; all that fit, so that a prefix that is too short shows. */
+struct status ask_invocation(const struct core *c, const struct query *q, struct table *t,
+                             struct errmsg *msg)
+{
+    size_t size = strlen(q->name);
+    if (size >= PREFIX_TEXT) {
+        return status_fail(msg, STATUS_INVALID, "%.40s is no invocation's id", q->name);
+    }
+    struct id128 id;
+    struct errmsg ignored = {.text = ""};
+    if (status_is_ok(id_parse(q->name, INVOCATION_PREFIX, &id, &ignored))) {
+        const struct job *j = jobs_find(&c->catalog.jobs, id);
+        if (j != NULL && gate_sees(c, j->function->name)) {
+            job_shown(c, t, j);
+        }
+    } else {
+        size_t rows = 0;
+        for (struct job *j = c->catalog.jobs.jobs; j != NULL && rows < 10; j = j->hh.next) {
+            char text[ID_STRING_BYTES];
+            id_format(j->id, INVOCATION_PREFIX, text);
+            if (!j->marker && strncmp(text, q->name, size) == 0 &&
+                gate_sees(c, j->function->name)) {
+                job_shown(c, t, j);
+                rows++;
+            }
+        }
+    }
+    return t->count > 0 ? status_ok()
+                        : status_fail(msg, STATUS_NOT_FOUND,
+                                      "no durable invocation %.40s is known (any more: results "
+                                      "leave after their ttl)",
+                                      q->name);
+}
+
+struct status ask_schedules(const struct core *c, const struct query *q, struct table *t,
+                            struct errmsg *msg)
+{
+    TRY(function_name_check(c, q->name, msg));
+    for (struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+        const struct function_spec *s = &catalog_current(f)->spec;
+        for (size_t i = 0; i < s->schedules_count; i++) {
+            if (q->name[0] == '\0' ? !gate_sees(c, f->name) : strcmp(q->name, f->name) != 0) {
+                continue;
+            }
+            const struct schedule_spec *k = &s->schedules[i];
+            uint64_t last = jobs_last_fired(&c->catalog.jobs, f->name, k->name);
+            uint64_t from = durable_schedule_since(c, f, k);
+            row_begin(t);
+            put(t, "function", VALUE_TEXT, f->name);
+            put(t, "schedule", VALUE_TEXT, k->name);
+            put(t, "cron", VALUE_TEXT, k->cron);
+            put_number(t, "last_ms", last);
+            put_number(t, "next_ms", durable_schedule_next(k, from));
+            put_number(t, "catch_up", k->catch_up);
+            put(t, "timezone", VALUE_TEXT, k->timezone[0] == '\0' ? "UTC" : k->timezone);
+            put(t, "overlap", VALUE_TEXT, k->overlap[0] == '\0' ? "queue" : k->overlap);
+        }
+    }
+    return status_ok();
+}
+
+void put_rate(struct table *t, uint64_t rate_nano)
+{
+    char text[UNIT_STRING_BYTES] = "none";
+    uint64_t milli = (rate_nano + MANIFEST_RATE_MILLI / 2) / MANIFEST_RATE_MILLI;
+    put_number(t, "rate_milli", rate_nano > 0 && milli == 0 ? 1 : milli);
+    if (rate_nano > 0) {
+        unit_format(UNIT_RATE, rate_nano, text);
+    }
+    put(t, "rate", VALUE_TEXT, text);
+}
+
+struct status ask_tenants(const struct core *c, const struct query *q, struct table *t,
+                          struct errmsg *msg)
+{
+    (void)msg;
+    for (struct job_tenant *n = c->catalog.jobs.tenants; n != NULL; n = n->hh.next) {
+        if ((q->name[0] != '\0' && strcmp(q->name, n->name) != 0) ||
+            strcmp(n->name, JOB_MARKER_NAME) == 0) {
+            continue;
+        }
+        row_begin(t);
+        put(t, "tenant", VALUE_TEXT, n->name);
+        put_number(t, "queued", n->queued);
+        put_number(t, "running", n->running);
+        put_number(t, "held", n->jobs);
+        put_number(t, "running_max", n->running_max);
+        put_rate(t, n->rate_nano);
+        put_number(t, "queued_max", n->queued_max);
+        put_number(t, "weight", n->weight);
+    }
+    return status_ok();
+}

@@ -1,0 +1,312 @@
+/* Questions about nodes: their state, isolation checks, GPUs and drains. */
+#include "scheduler/core/drain.h"
+#include "scheduler/core/functions.h"
+#include "scheduler/core/instances.h"
+#include "scheduler/core/isolation.h"
+#include "scheduler/core/node_gpus.h"
+#include "scheduler/core/nodes.h"
+#include "scheduler/core/query/query_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static const char *node_state(const struct core *c, const struct catalog_node *k)
+{
+    const struct node *n = node_find(c, k->name);
+    if (n == NULL || n->lost) {
+        return "lost";
+    }
+    if (n->peer == 0) {
+        return "suspect";
+    }
+    if (!n->registered) {
+        return "joining";
+    }
+    return k->mode == NODE_MODE_CORDONED   ? "cordoned"
+           : k->mode == NODE_MODE_DRAINING ? "draining"
+                                           : "ready";
+}
+
+static bool gpu_whole(const struct gpu_report *g)
+{
+    return g->parent[0] == '\0';
+}
+
+/* How many GPUs the node has, MIG instances not counted, and of which model. */
+static void put_gpus(struct table *t, const struct node *n)
+{
+    const char *model = "";
+    uint64_t count = 0;
+    for (size_t i = 0; n != NULL && i < n->gpu.gpus_count; i++) {
+        const struct gpu_report *g = &n->gpu.gpus[i];
+        if (gpu_whole(g)) {
+            model = count == 0 || strcmp(model, g->model) == 0 ? g->model : "mixed";
+            count++;
+        }
+    }
+    char text[GPU_TEXT_BYTES + 16];
+    bool simulated = n != NULL && n->gpu.state == GPU_STATE_SIMULATED;
+    (void)snprintf(text, sizeof text, "%s%s", model, simulated ? " (simulated)" : "");
+    put_number(t, "gpu_count", count);
+    put(t, "gpu_model", VALUE_TEXT, text);
+}
+
+static void node_row(const struct core *c, struct table *t, const struct catalog_node *k)
+{
+    const struct node *n = node_find(c, k->name);
+    row_begin(t);
+    put(t, "name", VALUE_TEXT, k->name);
+    put(t, "state", VALUE_TEXT, node_state(c, k));
+    put(t, "reason", VALUE_TEXT, k->reason);
+    put_number(t, "instances", n == NULL ? 0 : n->instances_count);
+    put_number(t, "cpu_millis", n == NULL ? 0 : n->cpu_millis);
+    put_number(t, "cpu_reserved_millis", n == NULL ? 0 : fleet_node_use(n->placed).cpu_millis);
+    put_number(t, "cpu_used_millis", n == NULL ? 0 : n->beat.cpu_used_millis);
+    put_number(t, "memory_bytes", n == NULL ? 0 : n->memory_bytes);
+    put_number(t, "memory_reserved_bytes", n == NULL ? 0 : fleet_node_use(n->placed).memory_bytes);
+    put_number(t, "memory_used_bytes", n == NULL ? 0 : n->beat.memory_used_bytes);
+    bool draining = n != NULL && k->mode == NODE_MODE_DRAINING;
+    put_bool(t, "drained", draining && drain_is_over(n));
+    put_number(t, "instances_left", draining ? n->instances_count : 0);
+    put_number(t, "instances_forced", draining ? n->drain.forced : 0);
+}
+
+struct status ask_nodes(const struct core *c, const struct query *q, struct table *t,
+                        struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (struct catalog_node *k = c->catalog.nodes; k != NULL; k = k->hh.next) {
+        node_row(c, t, k);
+        put_gpus(t, node_find(c, k->name));
+    }
+    return status_ok();
+}
+
+/* "all", or which walls of cells are not there. */
+static void put_walls(struct table *t, const struct node *n)
+{
+    char text[WALLS_TEXT_BYTES + 16];
+    (void)snprintf(text, sizeof text, "%s%s",
+                   n->walls_not_needed[0] == '\0' ? "all" : "not needed: ", n->walls_not_needed);
+    put(t, "walls", VALUE_TEXT, n->walls_said ? text : "unknown");
+}
+
+struct status ask_node(const struct core *c, const struct query *q, struct table *t,
+                       struct errmsg *msg)
+{
+    const struct catalog_node *k = catalog_node_find(&c->catalog, q->name);
+    if (k == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
+                           q->name);
+    }
+    node_row(c, t, k);
+    const struct node *n = node_find(c, k->name);
+    if (n == NULL) {
+        put_gpus(t, n);
+        return status_ok();
+    }
+    put_number(t, "load1_milli", n->beat.load1_milli);
+    put_number(t, "psi_cpu_milli", n->beat.psi_cpu_milli);
+    put_number(t, "psi_memory_milli", n->beat.psi_memory_milli);
+    put_number(t, "psi_io_milli", n->beat.psi_io_milli);
+    put_number(t, "disk_free_bytes", n->beat.disk_free_bytes);
+    char labels[REASON_BYTES_MAX] = "";
+    size_t used = 0;
+    for (size_t i = 0; i < n->labels_count && used < sizeof labels; i++) {
+        used += (size_t)snprintf(labels + used, sizeof labels - used, "%s%s=%s", i == 0 ? "" : ",",
+                                 n->labels[i].key, n->labels[i].value);
+    }
+    put(t, "labels", VALUE_TEXT, labels);
+    put_walls(t, n);
+    put_bool(t, "egress", n->egress);
+    put(t, "gvisor", VALUE_TEXT, n->gvisor[0] != '\0' ? n->gvisor : "none");
+    put(t, "gvisor_why", VALUE_TEXT, n->gvisor_why);
+    put_bool(t, "images", n->no_images[0] == '\0');
+    put(t, "images_why", VALUE_TEXT, n->no_images);
+    put_gpus(t, n);
+    if (n->gpu_said) {
+        put(t, "gpu_state", VALUE_TEXT, gpu_state_name(n->gpu.state));
+        put(t, "gpu_why", VALUE_TEXT, n->gpu.why);
+        put(t, "gpu_driver", VALUE_TEXT, n->gpu.driver);
+        put(t, "gpu_cuda", VALUE_TEXT, n->gpu.cuda);
+        put_bool(t, "gpu_shared", n->gpu.shared);
+    }
+    return status_ok();
+}
+
+/* ---- Isolation checks ---- */
+
+static const char *isolation_state(const struct node *n)
+{
+    const struct node_isolation *i = &n->isolation;
+    return i->waiting || i->wanted ? "running"
+           : i->report_ms == 0     ? (i->probe ? "not checked yet" : "no canary")
+           : i->failed[0] != '\0'  ? "breached"
+           : i->code != STATUS_OK  ? "not run"
+                                   : "held";
+}
+
+static uint64_t verdicts_of(const struct node *n, enum isolation_verdict verdict)
+{
+    uint64_t count = 0;
+    for (size_t k = 0; k < n->isolation.results_count; k++) {
+        count += n->isolation.results[k].verdict == verdict;
+    }
+    return count;
+}
+
+/* The last round of one node, or of all. */
+struct status ask_isolation(const struct core *c, const struct query *q, struct table *t,
+                            struct errmsg *msg)
+{
+    if (q->name[0] != '\0' && node_find(c, q->name) == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
+                           q->name);
+    }
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        if (q->name[0] != '\0' && strcmp(q->name, n->name) != 0) {
+            continue;
+        }
+        const struct catalog_node *k = catalog_node_find(&c->catalog, n->name);
+        row_begin(t);
+        put(t, "node", VALUE_TEXT, n->name);
+        put(t, "isolation", VALUE_TEXT, "cell");
+        put(t, "checks", VALUE_TEXT, isolation_state(n));
+        put_number(t, "held", verdicts_of(n, ISOLATION_HELD));
+        put_number(t, "breached", verdicts_of(n, ISOLATION_BREACHED));
+        put_number(t, "not_applicable", verdicts_of(n, ISOLATION_NOT_APPLICABLE));
+        put_number(t, "not_run", verdicts_of(n, ISOLATION_NOT_RUN));
+        put_number(t, "time_ms", n->isolation.report_ms);
+        put_number(t, "round", n->isolation.round);
+        put(t, "failed", VALUE_TEXT, n->isolation.failed);
+        put(t, "why", VALUE_TEXT, n->isolation.message);
+        put(t, "node_state", VALUE_TEXT, k == NULL ? "joining" : node_state(c, k));
+        put_number(t, "interval_ms", isolation_interval_ms(c));
+    }
+    return status_ok();
+}
+
+/* The single checks of a node's last round. */
+struct status ask_isolation_checks(const struct core *c, const struct query *q, struct table *t,
+                                   struct errmsg *msg)
+{
+    const struct node *n = node_find(c, q->name);
+    if (n == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
+                           q->name);
+    }
+    for (size_t k = 0; k < n->isolation.results_count; k++) {
+        const struct isolation_result *r = &n->isolation.results[k];
+        row_begin(t);
+        put(t, "check", VALUE_TEXT, r->check);
+        put(t, "verdict", VALUE_TEXT, isolation_verdict_name(r->verdict));
+        put(t, "detail", VALUE_TEXT, r->detail);
+    }
+    return status_ok();
+}
+
+/* ---- GPUs ---- */
+
+/* What the driver has not told is left out. */
+static void put_known(struct table *t, const struct gpu_report *g, uint32_t known, const char *key,
+                      uint64_t value)
+{
+    if ((g->known & known) != 0) {
+        put_number(t, key, value);
+    }
+}
+
+static void gpu_row(struct table *t, const struct node *n, const struct gpu_report *g)
+{
+    bool silent = n->gpu.state == GPU_STATE_SILENT;
+    char text[32];
+    if (gpu_whole(g)) {
+        (void)snprintf(text, sizeof text, "%u", g->index);
+    } else {
+        (void)snprintf(text, sizeof text, "%u:%u", g->index, g->mig_index);
+    }
+    row_begin(t);
+    put(t, "node", VALUE_TEXT, n->name);
+    put(t, "gpu", VALUE_TEXT, text);
+    put(t, "uuid", VALUE_TEXT, g->uuid);
+    put(t, "parent", VALUE_TEXT, g->parent);
+    put(t, "model", VALUE_TEXT, g->model);
+    put(t, "mig_profile", VALUE_TEXT, g->profile);
+    put_bool(t, "mig", g->mig);
+    put(t, "pci", VALUE_TEXT, g->pci);
+    put_bool(t, "simulated", g->simulated);
+    put(t, "health", VALUE_TEXT, silent ? "unknown" : gpu_health_name(g->health));
+    put(t, "why", VALUE_TEXT, silent ? n->gpu.why : g->why);
+    put_known(t, g, GPU_KNOWS_MEMORY, "memory_bytes", g->memory_bytes);
+    put_known(t, g, GPU_KNOWS_MEMORY, "memory_used_bytes", g->memory_used_bytes);
+    put_known(t, g, GPU_KNOWS_BUSY, "busy_percent", g->busy_percent);
+    put_known(t, g, GPU_KNOWS_TEMPERATURE, "temperature_c", g->temperature_c);
+    put_known(t, g, GPU_KNOWS_POWER, "power_w", (g->power_mw + 500) / 1000);
+    put_known(t, g, GPU_KNOWS_PROCESSES, "processes", g->processes);
+    put_known(t, g, GPU_KNOWS_ECC, "ecc_uncorrected", g->ecc_uncorrected);
+    put_known(t, g, GPU_KNOWS_ROWS, "rows_remapped", g->rows_remapped);
+    put_known(t, g, GPU_KNOWS_PAGES, "pages_retired", g->pages_retired);
+    put_known(t, g, GPU_KNOWS_XID, "xid_count", g->xid_count);
+    if (g->xid_count > 0) {
+        put_known(t, g, GPU_KNOWS_XID, "xid", g->xid);
+        put_known(t, g, GPU_KNOWS_XID, "xid_time_ms", g->xid_time_ms);
+    }
+    char used_by[ID_STRING_BYTES] = "";
+    const struct gpu_users users = node_gpu_users(n, g->uuid);
+    if (users.first != NULL) {
+        id_format(users.first->id, INSTANCE_PREFIX, used_by);
+    }
+    put(t, "used_by", VALUE_TEXT, used_by);
+    put(t, "dirty", VALUE_TEXT, g->dirty);
+    put_number(t, "holders", users.count);
+    put_number(t, "held_millis", users.millis);
+}
+
+/* Of one node, or of all. */
+struct status ask_gpus(const struct core *c, const struct query *q, struct table *t,
+                       struct errmsg *msg)
+{
+    if (q->name[0] != '\0' && catalog_node_find(&c->catalog, q->name) == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
+                           q->name);
+    }
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        bool asked = q->name[0] == '\0' || strcmp(q->name, n->name) == 0;
+        for (size_t i = 0; asked && i < n->gpu.gpus_count; i++) {
+            gpu_row(t, n, &n->gpu.gpus[i]);
+        }
+    }
+    return status_ok();
+}
+
+/* ---- Drains ---- */
+
+/* What a drain waits for: the instances that are left, or what the agent has to say. */
+struct status ask_drain(const struct core *c, const struct query *q, struct table *t,
+                        struct errmsg *msg)
+{
+    const struct node *n = node_find(c, q->name);
+    if (n == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
+                           q->name);
+    }
+    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        char text[2 * REASON_BYTES_MAX];
+        drain_explain(i, t->now, text, sizeof text);
+        row_begin(t);
+        put_id(t, "instance", i->id, INSTANCE_PREFIX);
+        put(t, "function", VALUE_TEXT, i->function->name);
+        put_number(t, "running", i->inflight + i->foreign);
+        put(t, "waits", VALUE_TEXT, text);
+    }
+    if (n->instances_count == 0 && !drain_is_over(n)) {
+        bool silent = n->beat.sequence > 0 && n->beat.results_kept == 0;
+        row_begin(t);
+        put(t, "waits", VALUE_TEXT,
+            silent ? "the agent is of a version that does not say what it holds; upgrade it"
+            : n->beat.results_kept > 1 ? "the agent holds results that are not acknowledged"
+                                       : "the agent has not said yet that it holds nothing");
+    }
+    return status_ok();
+}

@@ -1,0 +1,355 @@
+/* Why a function's next instance has no place: every check that each node fails, nodes that fail
+ * alike in one row, and the cheapest change that would place it. The answer is made when somebody
+ * asks, and has at most GROUPS_SHOWN + 3 rows. */
+#include "common/units.h"
+#include "scheduler/core/functions.h"
+#include "scheduler/core/nodes.h"
+#include "scheduler/core/obstacles.h"
+#include "scheduler/core/query/query_internal.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    GROUPS_MAX = 256,
+    GROUPS_SHOWN = 12,
+    NAMES_SHOWN = 5,
+    LINE_BYTES = 2048,
+    COST_SHORT = 400, /* of lacking all of the CPU, or all of the memory */
+};
+
+/* name: in JSON. cost: of the change that passes it; a command is less than another manifest, and
+ * that less than another machine. */
+static const struct {
+    const char *name;
+    uint32_t cost;
+} checks[FLEET_CHECKS] = {
+    [FLEET_CHECK_READY] = {"ready", 250},
+    [FLEET_CHECK_MODE] = {"mode", 100},
+    [FLEET_CHECK_VERSION] = {"version", 600},
+    [FLEET_CHECK_LABELS] = {"labels", 500},
+    [FLEET_CHECK_NETWORK] = {"network", 800},
+    [FLEET_CHECK_GVISOR] = {"gvisor", 800},
+    [FLEET_CHECK_IMAGES] = {"images", 800},
+    [FLEET_CHECK_CPU] = {"cpu", 300},
+    [FLEET_CHECK_MEMORY] = {"memory", 300},
+    [FLEET_CHECK_GPU] = {"gpu", 700},
+    [FLEET_CHECK_GPU_DIRTY] = {"gpu_dirty", 200},
+    [FLEET_CHECK_GPU_SHARED] = {"gpu_shared", 400},
+    [FLEET_CHECK_ANTI_AFFINITY] = {"anti_affinity", 400},
+};
+
+/* Nodes that fail the same checks. */
+struct group {
+    uint32_t failing, lasting;
+    uint32_t count;
+    const struct node *named[NAMES_SHOWN];
+};
+
+struct matrix {
+    struct group groups[GROUPS_MAX];
+    size_t groups_count;
+    uint32_t nodes, possible; /* possible: without a lasting obstacle */
+    const struct node *cheapest;
+    uint64_t cost;
+};
+
+struct line {
+    char text[LINE_BYTES];
+    size_t used;
+};
+
+__attribute__((format(printf, 2, 3))) static void say(struct line *l, const char *format, ...)
+{
+    if (l->used < sizeof l->text) {
+        va_list args;
+        va_start(args, format);
+        l->used += (size_t)vsnprintf(l->text + l->used, sizeof l->text - l->used, format, args);
+        va_end(args);
+    }
+}
+
+static bool has(uint32_t set, enum fleet_check check)
+{
+    return (set & 1u << check) != 0;
+}
+
+static uint64_t left_of(uint64_t all, uint64_t used)
+{
+    return all > used ? all - used : 0;
+}
+
+/* ---- The matrix ---- */
+
+static uint64_t lack_cost(uint64_t wanted, uint64_t left)
+{
+    return left >= wanted ? 0
+                          : (uint64_t)((unsigned __int128)(wanted - left) * COST_SHORT / wanted);
+}
+
+static uint64_t cost_of(const struct node *n, const struct function_spec *spec, uint32_t failing,
+                        uint32_t lasting)
+{
+    const struct fleet_use use = fleet_node_use(n->placed);
+    uint64_t cost = lack_cost(spec->cpu_millis, left_of(n->cpu_millis, use.cpu_millis)) +
+                    lack_cost(spec->memory_bytes, left_of(n->memory_bytes, use.memory_bytes));
+    for (enum fleet_check k = 0; k < FLEET_CHECKS; k++) {
+        cost += has(failing, k) ? checks[k].cost : 0;
+    }
+    return cost + (has(lasting, FLEET_CHECK_GPU) ? 2 * checks[FLEET_CHECK_GPU].cost : 0);
+}
+
+static void matrix_add(struct matrix *m, const struct node *n, const struct function_state *f)
+{
+    uint32_t lasting = obstacles_lasting(n, f);
+    /* Of a node that has never reported nothing else is known. */
+    uint32_t failing =
+        n->cpu_millis == 0 ? 1u << FLEET_CHECK_READY : fleet_failing(f->group, n->placed, NULL, 0);
+    uint64_t cost =
+        n->cpu_millis == 0 ? UINT32_MAX : cost_of(n, &f->current->spec, failing, lasting);
+    m->nodes++;
+    m->possible += lasting == 0;
+    if (m->cheapest == NULL || cost < m->cost ||
+        (cost == m->cost && strcmp(n->name, m->cheapest->name) < 0)) {
+        m->cheapest = n;
+        m->cost = cost;
+    }
+    struct group *g = m->groups;
+    while (g < m->groups + m->groups_count && (g->failing != failing || g->lasting != lasting)) {
+        g++;
+    }
+    if (g == m->groups + GROUPS_MAX) {
+        return;
+    }
+    if (g == m->groups + m->groups_count) {
+        *g = (struct group){.failing = failing, .lasting = lasting};
+        m->groups_count++;
+    }
+    if (g->count < NAMES_SHOWN) {
+        g->named[g->count] = n;
+    }
+    g->count++;
+}
+
+/* What can pass before what cannot, then the largest. */
+static int by_interest(const void *a, const void *b)
+{
+    const struct group *x = a, *y = b;
+    if ((x->lasting == 0) != (y->lasting == 0)) {
+        return x->lasting == 0 ? -1 : 1;
+    }
+    if (x->count != y->count) {
+        return x->count > y->count ? -1 : 1;
+    }
+    return strcmp(x->named[0]->name, y->named[0]->name);
+}
+
+/* ---- Rows ---- */
+
+static void row(struct table *t, const char *subject, const char *kind, const struct line *l)
+{
+    row_begin(t);
+    put_number(t, "time_ms", t->now.unix_ms);
+    put(t, "subject", VALUE_TEXT, subject);
+    put(t, "decision", VALUE_TEXT, l->text);
+    put(t, "kind", VALUE_TEXT, kind);
+}
+
+static void put_checks(struct table *t, const char *key, uint32_t set)
+{
+    struct line l = {.text = ""};
+    for (enum fleet_check k = 0; k < FLEET_CHECKS; k++) {
+        if (has(set, k)) {
+            say(&l, "%s%s", l.used == 0 ? "" : ",", checks[k].name);
+        }
+    }
+    put(t, key, VALUE_TEXT, l.text);
+}
+
+static const char *check_text(enum fleet_check k, bool lasting)
+{
+    return lasting && k == FLEET_CHECK_CPU      ? "with less CPU than it wants"
+           : lasting && k == FLEET_CHECK_MEMORY ? "with less memory than it wants"
+           : lasting && k == FLEET_CHECK_GPU    ? "without such GPUs"
+                                                : obstacle_text(k);
+}
+
+static void group_row(struct table *t, const char *subject, const struct group *g)
+{
+    struct line l = {.text = ""}, names = {.text = ""};
+    uint32_t named = g->count < NAMES_SHOWN ? g->count : NAMES_SHOWN;
+    say(&l, "%s: %u node%s", g->lasting != 0 ? "never" : "not now", g->count,
+        g->count == 1 ? "" : "s");
+    const char *separator = " ";
+    for (enum fleet_check k = 0; k < FLEET_CHECKS; k++) {
+        if (has(g->failing | g->lasting, k)) {
+            say(&l, "%s%s", separator, check_text(k, has(g->lasting, k)));
+            separator = ", ";
+        }
+    }
+    say(&l, "%s (", g->failing == 0 ? " with room, unless " OBSTACLE_RESERVED : "");
+    for (uint32_t k = 0; k < named; k++) {
+        say(&l, "%s%s", k == 0 ? "" : ", ", g->named[k]->name);
+        say(&names, "%s%s", k == 0 ? "" : ",", g->named[k]->name);
+    }
+    if (g->count > named) {
+        say(&l, " and %u more", g->count - named);
+    }
+    say(&l, ")");
+    row(t, subject, "nodes", &l);
+    put(t, "fits", VALUE_TEXT, g->lasting != 0 ? "never" : "not_now");
+    put_checks(t, "checks", g->failing | g->lasting);
+    put_checks(t, "checks_lasting", g->lasting);
+    put_number(t, "nodes_count", g->count);
+    put(t, "nodes", VALUE_TEXT, names.text);
+}
+
+/* ---- The cheapest change ---- */
+
+static void say_amount(struct line *l, enum fleet_check k, uint64_t amount)
+{
+    char text[UNIT_STRING_BYTES];
+    if (k == FLEET_CHECK_CPU) {
+        unit_format(UNIT_CPU, amount, text);
+    } else {
+        /* As a manifest takes it. */
+        unit_format(UNIT_BYTES, amount < 1 << 20 ? amount : amount >> 20 << 20, text);
+    }
+    say(l, "%s", text);
+}
+
+static void say_size(struct line *l, enum fleet_check k, uint64_t wanted, uint64_t all,
+                     uint64_t used)
+{
+    const char *key = k == FLEET_CHECK_CPU ? "cpu" : "memory";
+    uint64_t left = left_of(all, used), lack = wanted - left, mib = (1 << 20) - 1;
+    if (left > 0) {
+        say(l, "lower resources.%s to ", key);
+        say_amount(l, k, left);
+    }
+    if (wanted <= all) {
+        say(l, "%s", left > 0 ? " or free " : "free ");
+        say_amount(l, k, k == FLEET_CHECK_MEMORY && lack > mib ? lack + mib : lack);
+        say(l, " of its %s", k == FLEET_CHECK_CPU ? "CPU" : "memory");
+    } else if (left == 0) {
+        say(l, "empty it and lower resources.%s to ", key);
+        say_amount(l, k, all);
+    }
+}
+
+static void say_labels(struct line *l, const struct node *n, const struct function_spec *spec)
+{
+    say(l, "give it the label");
+    for (size_t r = 0; r < spec->require_count; r++) {
+        const struct pair *p = &spec->require[r];
+        bool there = false;
+        for (size_t k = 0; k < n->labels_count; k++) {
+            there = there || (strcmp(n->labels[k].key, p->key) == 0 &&
+                              strcmp(n->labels[k].value, p->value) == 0);
+        }
+        if (!there) {
+            say(l, " %.40s=%.40s", p->key, p->value);
+        }
+    }
+    say(l, " or take that out of placement.require");
+}
+
+static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
+                     const struct function_state *f)
+{
+    static const char *const cures[FLEET_CHECKS] = {
+        [FLEET_CHECK_READY] = "bring its agent back",
+        [FLEET_CHECK_VERSION] = "upgrade its agent",
+        [FLEET_CHECK_NETWORK] = "let it give instances a network, or drop network.egress",
+        [FLEET_CHECK_GVISOR] = "install gVisor there",
+        [FLEET_CHECK_IMAGES] = "let it mount images",
+        [FLEET_CHECK_GPU] = "free the GPUs that instances hold there",
+        [FLEET_CHECK_GPU_DIRTY] = "end what keeps its GPUs dirty (skep node show)",
+        [FLEET_CHECK_GPU_SHARED] = "set gpu.shared in its agent.yaml",
+        [FLEET_CHECK_ANTI_AFFINITY] = "end the instance that anti_affinity keeps it apart from",
+    };
+    const struct function_spec *spec = &f->current->spec;
+    const struct fleet_use use = fleet_node_use(n->placed);
+    if (k == FLEET_CHECK_MODE) {
+        say(l, "run skep node uncordon %s", n->name);
+    } else if (k == FLEET_CHECK_LABELS) {
+        say_labels(l, n, spec);
+    } else if (k == FLEET_CHECK_CPU) {
+        say_size(l, k, spec->cpu_millis, n->cpu_millis, use.cpu_millis);
+    } else if (k == FLEET_CHECK_MEMORY) {
+        say_size(l, k, spec->memory_bytes, n->memory_bytes, use.memory_bytes);
+    } else if (k == FLEET_CHECK_GPU && has(obstacles_lasting(n, f), k)) {
+        say(l, "give it the GPUs that resources.gpu asks for, or ask for others");
+    } else {
+        say(l, "%s", cures[k]);
+    }
+}
+
+static void change_row(struct table *t, const char *subject, const struct node *n,
+                       const struct function_state *f)
+{
+    struct line l = {.text = ""};
+    uint32_t failing = n == NULL            ? 0
+                       : n->cpu_millis == 0 ? 1u << FLEET_CHECK_READY
+                                            : fleet_failing(f->group, n->placed, NULL, 0);
+    if (n == NULL) {
+        say(&l, "the cheapest change: start an agent");
+    } else if (failing == 0) {
+        say(&l, "no change is needed: %s has room", n->name);
+    } else {
+        say(&l, "the cheapest change, for %s", n->name);
+    }
+    const char *separator = ": ";
+    for (enum fleet_check k = 0; k < FLEET_CHECKS; k++) {
+        if (has(failing, k)) {
+            say(&l, "%s", separator);
+            say_cure(&l, k, n, f);
+            separator = "; and ";
+        }
+    }
+    row(t, subject, "change", &l);
+    put(t, "node", VALUE_TEXT, n == NULL ? "" : n->name);
+    put_checks(t, "checks", failing);
+}
+
+void why_no_place(const struct core *c, const struct function_state *f, const char *subject,
+                  struct table *t)
+{
+    if (f == NULL || f->current == NULL || f->pending_us == 0) {
+        return;
+    }
+    struct matrix *m = mem_must(mem_zalloc(1, sizeof *m));
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        matrix_add(m, n, f);
+    }
+    qsort(m->groups, m->groups_count, sizeof m->groups[0], by_interest);
+    /* An admitted node that this leader has not heard of may have anything. */
+    uint32_t unheard = HASH_COUNT(c->catalog.nodes) - c->nodes_admitted;
+    bool never = m->possible == 0 && m->nodes > 0;
+    struct line l = {.text = ""};
+    say(&l, "the next instance of %s %s: %u of %u nodes could take it later", f->name,
+        never ? "never fits" : "does not fit now", m->possible, m->nodes);
+    if (unheard > 0) {
+        say(&l, "; %u more %s not been heard by this leader", unheard,
+            unheard == 1 ? "has" : "have");
+    }
+    row(t, subject, "placement", &l);
+    put(t, "fits", VALUE_TEXT, never ? "never" : "not_now");
+    put_number(t, "nodes_count", m->nodes);
+    put_number(t, "waiting_ms", (t->now.mono_us - f->pending_us) / 1000);
+    uint32_t rest = m->nodes;
+    for (size_t k = 0; k < m->groups_count && k < GROUPS_SHOWN; k++) {
+        group_row(t, subject, &m->groups[k]);
+        rest -= m->groups[k].count;
+    }
+    if (rest > 0) {
+        l = (struct line){.text = ""};
+        say(&l, "%u more node%s in other ways", rest, rest == 1 ? " fails" : "s fail");
+        row(t, subject, "nodes_other", &l);
+        put_number(t, "nodes_count", rest);
+    }
+    change_row(t, subject, m->cheapest, f);
+    mem_free(m);
+}

@@ -1,0 +1,220 @@
+/* What people ask when something waits or has gone wrong: what the leader has decided, and what is
+ * still missing. */
+#include "scheduler/core/attempts.h"
+#include "scheduler/core/drain.h"
+#include "scheduler/core/durable.h"
+#include "scheduler/core/function_names.h"
+#include "scheduler/core/functions.h"
+#include "scheduler/core/instances.h"
+#include "scheduler/core/nodes.h"
+#include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/schedules.h"
+#include "scheduler/core/start_phases.h"
+#include "scheduler/core/trials.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Of a function, of an invocation that waits, or of all. */
+static void why_held(const struct core *c, const char *name, struct table *t)
+{
+    struct id128 id;
+    const struct job *j = status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, NULL))
+                              ? jobs_find(&c->catalog.jobs, id)
+                              : NULL;
+    char text[REASON_BYTES_MAX];
+    durable_hold_text(c, text);
+    bool asked = name[0] == '\0' || catalog_function_find(&c->catalog, name) != NULL ||
+                 (j != NULL && durable_is_held(c, j));
+    if (text[0] != '\0' && asked) {
+        row_begin(t);
+        put_number(t, "time_ms", c->catalog.time_ms);
+        put(t, "subject", VALUE_TEXT, name[0] == '\0' ? "cluster" : name);
+        put(t, "decision", VALUE_TEXT, text);
+    }
+}
+
+/* Why a durable invocation is where it is. */
+static void why_invocation(const struct core *c, const char *name, struct table *t)
+{
+    struct id128 id;
+    struct errmsg ignored = {.text = ""};
+    const struct job *j = NULL;
+    if (status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, &ignored))) {
+        j = jobs_find(&c->catalog.jobs, id);
+    }
+    if (j == NULL) {
+        return;
+    }
+    char text[2 * REASON_BYTES_MAX], obstacle[REASON_BYTES_MAX] = "";
+    const struct function_state *f = function_state_find(c, j->function->name);
+    if (f != NULL) {
+        trial_obstacle(c, f, obstacle, sizeof obstacle);
+    }
+    if (j->running != NULL) {
+        (void)snprintf(text, sizeof text, "attempt %u runs on %s", j->running->attempt,
+                       j->running->instance->node->name);
+    } else if (j->delayed) {
+        (void)snprintf(text, sizeof text, "waits for its time (delay, schedule or retry): %" PRIu64,
+                       j->not_before_ms);
+    } else if (j->lane != NULL && f != NULL) {
+        (void)snprintf(text, sizeof text,
+                       "waits for a slot of %s: %" PRIu64
+                       " wait in all, %u instances ready, %u starting, %u attempts run%s%s",
+                       f->name, f->jobs->waiting, f->side->ready, f->side->starting,
+                       f->jobs->running, obstacle[0] == '\0' ? "" : "; ", obstacle);
+    } else {
+        (void)snprintf(text, sizeof text, "%s after %u attempts; see skep result",
+                       query_job_state(j), j->attempts);
+    }
+    row_begin(t);
+    put_number(t, "time_ms", c->catalog.time_ms);
+    put(t, "subject", VALUE_TEXT, name);
+    put(t, "decision", VALUE_TEXT, text);
+}
+
+/* How a live instance came to be. */
+static void why_instance(const struct core *c, const char *name, struct table *t)
+{
+    struct id128 id;
+    struct errmsg ignored = {.text = ""};
+    const struct instance *i =
+        status_is_ok(id_parse(name, INSTANCE_PREFIX, &id, &ignored)) ? instance_find(c, id) : NULL;
+    if (i == NULL || i->state == INSTANCE_STARTING) {
+        return;
+    }
+    struct start_phase phases[STARTS_PHASES_MAX];
+    char origin[REASON_BYTES_MAX], took[REASON_BYTES_MAX], text[2 * REASON_BYTES_MAX + 64];
+    start_origin(i, origin, sizeof origin);
+    gate_cut_words(c, i->function->name, origin);
+    start_print(phases, start_phases(i, 0, phases), took, sizeof took);
+    (void)snprintf(text, sizeof text, "an instance of %s on %s, %s: %s", i->function->name,
+                   i->node->name, origin, took);
+    row_begin(t);
+    put_number(t, "time_ms", c->catalog.time_ms);
+    put(t, "subject", VALUE_TEXT, name);
+    put(t, "decision", VALUE_TEXT, text);
+}
+
+static int by_order(const void *a, const void *b)
+{
+    const struct decision *x = *(const struct decision *const *)a;
+    const struct decision *y = *(const struct decision *const *)b;
+    return x->order < y->order ? -1 : x->order > y->order;
+}
+
+/* What a draining node waits for. */
+static void why_draining(const struct core *c, const char *name, struct table *t)
+{
+    const struct node *n = node_find(c, name);
+    const struct instance *i = n != NULL && n->drain.on ? n->instances : NULL;
+    for (; i != NULL; i = i->node_next) {
+        char waits[2 * REASON_BYTES_MAX], text[3 * REASON_BYTES_MAX], id[ID_STRING_BYTES];
+        drain_explain(i, t->now, waits, sizeof waits);
+        id_format(i->id, INSTANCE_PREFIX, id);
+        (void)snprintf(text, sizeof text, "the drain waits for %s of %s, which %s", id,
+                       i->function->name, waits);
+        row_begin(t);
+        put_number(t, "time_ms", t->now.unix_ms);
+        put(t, "subject", VALUE_TEXT, name);
+        put(t, "decision", VALUE_TEXT, text);
+    }
+}
+
+/* The function of that name, or the one for whose instance that invocation waits; NULL: none. */
+static const struct function_state *function_waiting(const struct core *c, const char *name)
+{
+    struct id128 id;
+    const struct job *j = status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, NULL))
+                              ? jobs_find(&c->catalog.jobs, id)
+                              : NULL;
+    return j != NULL && j->lane != NULL ? j->function->state : function_state_find(c, name);
+}
+
+/* An id may be of something that has ended long ago. */
+static bool subject_is_known(const struct core *c, const char *name)
+{
+    struct id128 id;
+    struct errmsg ignored = {.text = ""};
+    bool known = strcmp(name, "cluster") == 0 ||
+                 (function_is_known(c, name) && gate_sees(c, name)) ||
+                 catalog_node_find(&c->catalog, name) != NULL ||
+                 status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, &ignored)) ||
+                 status_is_ok(id_parse(name, INSTANCE_PREFIX, &id, &ignored));
+    for (const struct catalog_setting *k = c->catalog.schedulers; k != NULL && !known;
+         k = k->hh.next) {
+        known = strcmp(k->key, name) == 0;
+    }
+    return known;
+}
+
+/* Whether the asker may learn of what the name means now. The journal has its own readers. */
+static bool subject_shows(const struct core *c, const char *name)
+{
+    struct id128 id;
+    if (status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, NULL))) {
+        const struct job *j = jobs_find(&c->catalog.jobs, id);
+        return j == NULL || gate_sees(c, j->function->name);
+    }
+    if (status_is_ok(id_parse(name, INSTANCE_PREFIX, &id, NULL))) {
+        const struct instance *i = instance_find(c, id);
+        return i == NULL || gate_sees(c, i->function->name);
+    }
+    return name[0] == '\0' || gate_sees(c, name);
+}
+
+/* What the asker may read of an entry. False: nothing. */
+static bool entry_text(const struct core *c, const struct decision *e, char out[REASON_BYTES_MAX])
+{
+    if (e->function[0] == '\0' ? !gate_may(c, MAY(CLUSTER_READ), &access_cluster)
+                               : !gate_sees(c, e->function)) {
+        return false;
+    }
+    memcpy(out, e->text, sizeof e->text);
+    if (e->quotes) {
+        gate_cut_words(c, e->function, out);
+    }
+    return true;
+}
+
+/* The journal, the last event at the end, and behind it what keeps an instance from a place; name
+ * filters by subject, and limit leaves the last events. */
+struct status ask_why(const struct core *c, const struct query *q, struct table *t,
+                      struct errmsg *msg)
+{
+    bool shows = subject_shows(c, q->name), all = gate_may(c, MAY(CLUSTER_READ), &access_cluster);
+    if (shows) {
+        why_held(c, q->name, t);
+        why_invocation(c, q->name, t);
+        why_instance(c, q->name, t);
+    }
+    if (all) {
+        why_draining(c, q->name, t);
+    }
+    char text[REASON_BYTES_MAX];
+    const struct decision *found[CORE_DECISIONS_MAX];
+    size_t count = 0;
+    for (size_t k = 0; k < CORE_DECISIONS_MAX; k++) {
+        const struct decision *e = &c->decisions.entries[k];
+        if (e->times > 0 && entry_text(c, e, text) &&
+            (q->name[0] == '\0' || strcmp(e->subject, q->name) == 0 ||
+             strstr(text, q->name) != NULL)) {
+            found[count++] = e;
+        }
+    }
+    qsort(found, count, sizeof found[0], by_order);
+    for (size_t k = q->limit != 0 && q->limit < count ? count - q->limit : 0; k < count; k++) {
+        row_begin(t);
+        put_number(t, "time_ms", found[k]->unix_ms);
+        put(t, "subject", VALUE_TEXT, found[k]->subject);
+        put(t, "decision", VALUE_TEXT, entry_text(c, found[k], text) ? text : "");
+        put_number(t, "times", found[k]->times);
+        put_number(t, "first_ms", found[k]->first_ms);
+    }
+    why_no_place(c, shows ? function_waiting(c, q->name) : NULL, q->name, t);
+    return t->count > 0 || q->name[0] == '\0' || subject_is_known(c, q->name)
+               ? status_ok()
+               : function_unknown(c, q->name, SEE_FUNCTION_LIST, msg);
+}

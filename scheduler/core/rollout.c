@@ -1,0 +1,261 @@
+/* After a deploy the instances of the revision that served go on taking calls and durable attempts
+ * until the new revision has taken over:
+ *
+ *     deployed -> one instance of the new revision starts -> ready: it gets calls first
+ *     -> more start as the work needs -> enough: the old ones end what runs there, and stop
+ *
+ * then the failures: no start succeeds, and the old ones serve on (trials.c says what follows); no
+ * node has room, and an old one gives way. A new leader learns from the agents which revision
+ * serves.
+ *
+ * In the same way instances elsewhere take over from those on a draining node, as many as were busy
+ * or scaling.min asks for; drain.c says when nobody waits for them any longer. So do new instances
+ * from those with an old secret (secret_updates.c).
+ *
+ * All together never use more slots than scaling.max allows (attempt_place). */
+#include "scheduler/core/rollout.h"
+
+#include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
+#include "scheduler/core/functions.h"
+#include "scheduler/core/instances.h"
+#include "scheduler/core/nodes.h"
+#include "scheduler/core/preemption.h"
+
+enum { SLOTS_LATELY_US = 60000000, BUSY_LATELY_US = 1000000, YIELD_BUSY_US = 30000000 };
+
+static bool is_old(const struct instance *i)
+{
+    const struct handover *h = &i->function->handover;
+    return !digest_is_zero(&h->revision) && digest_compare(&i->side->id, &h->revision) == 0 &&
+           !instance_is_current(i);
+}
+
+static bool could_serve(const struct instance *i)
+{
+    return i->state == INSTANCE_READY && node_ready(i->node) && !i->ending && !i->evicting &&
+           !i->given_up;
+}
+
+static bool leaves(const struct instance *i)
+{
+    return i->node->drain.on || i->rotation.outdated;
+}
+
+bool rollout_is_of(const struct instance *i)
+{
+    return !instance_is_current(i) || leaves(i);
+}
+
+static uint32_t at_most(uint64_t wanted, uint32_t max)
+{
+    return wanted < max ? (uint32_t)wanted : max;
+}
+
+/* As many instances as the work of the last minute needed at once. */
+static uint64_t needed_lately(const struct function_state *f)
+{
+    uint32_t concurrency = f->current->spec.concurrency;
+    return concurrency == 0 ? 0 : ((uint64_t)f->handover.slots + concurrency - 1) / concurrency;
+}
+
+/* So many instances of the current revision must be ready before those of the one before end: one
+ * at least, as many as scaling.min says, and for what ran at once lately as many as there are old
+ * ones. */
+static uint32_t enough_new(const struct function_state *f)
+{
+    const struct function_spec *spec = &f->current->spec;
+    const struct handover *h = &f->handover;
+    uint64_t busy = needed_lately(f) < h->old ? needed_lately(f) : h->old;
+    uint64_t wanted = busy > spec->scale_min ? busy : spec->scale_min;
+    return at_most(wanted > 1 ? wanted : 1, spec->scale_max);
+}
+
+/* So many must be ready on other nodes before those on draining ones end. */
+static uint32_t enough_elsewhere(const struct function_state *f)
+{
+    const struct function_spec *spec = &f->current->spec;
+    const struct handover *h = &f->handover;
+    uint64_t busy = needed_lately(f) < h->busy ? needed_lately(f) : h->busy;
+    return at_most(busy > spec->scale_min ? busy : spec->scale_min, spec->scale_max);
+}
+
+void rollout_begin(struct function_state *f, const struct digest *before, uint32_t ready)
+{
+    if (ready > 0) {
+        f->handover.revision = *before;
+    }
+}
+
+/* Is a later than b in the function's history? */
+static bool is_later(const struct catalog_function *k, const struct digest *a,
+                     const struct digest *b)
+{
+    const struct catalog_revision *r;
+    bool passed = false;
+    DL_FOREACH(k->revisions, r) {
+        if (digest_compare(&r->id, a) == 0) {
+            return passed;
+        }
+        passed = passed || digest_compare(&r->id, b) == 0;
+    }
+    return false;
+}
+
+/* Others may serve now. */
+static void refile(struct core *c, struct function_state *f)
+{
+    struct instance *i;
+    DL_FOREACH(f->instances, i) {
+        if (rollout_is_of(i)) {
+            instance_refile(c, i);
+        }
+    }
+}
+
+bool rollout_adopt(struct core *c, struct function_state *f, const struct digest *revision)
+{
+    struct handover *h = &f->handover;
+    const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
+    /* Before all nodes have reported, nobody knows what there is. */
+    bool settled = c->round_us >= c->settle_until_us;
+    if (k == NULL || f->current == NULL || catalog_revision_find(k, revision) == NULL ||
+        (settled && f->side->ready >= enough_new(f))) {
+        return false;
+    }
+    bool same = digest_compare(revision, &h->revision) == 0;
+    if (digest_is_zero(&h->revision) || (!same && is_later(k, revision, &h->revision))) {
+        h->revision = *revision;
+        function_wake(c, f);
+        refile(c, f);
+    }
+    return digest_compare(revision, &h->revision) == 0;
+}
+
+void rollout_slots(struct core_time now, struct function_state *f)
+{
+    struct handover *h = &f->handover;
+    if (f->slots >= h->slots || now.mono_us - h->slots_us > SLOTS_LATELY_US) {
+        h->slots = f->slots;
+        h->slots_us = now.mono_us;
+    }
+}
+
+/* True: the function has instances that others take over from. */
+static bool count(struct core_time now, struct function_state *f)
+{
+    struct handover *h = &f->handover;
+    bool left = false;
+    struct instance *i;
+    h->old = h->leaving = h->ready = h->busy = 0;
+    DL_FOREACH(f->instances, i) {
+        left = left || is_old(i);
+        if (!could_serve(i) || !(is_old(i) || instance_is_current(i))) {
+            continue;
+        }
+        bool old = is_old(i), leaving = !old && leaves(i);
+        h->old += old;
+        h->leaving += leaving;
+        h->ready += !old && !leaving;
+        h->busy +=
+            !old && (i->inflight + i->foreign > 0 || now.mono_us - i->used_us < BUSY_LATELY_US);
+    }
+    if (!left) {
+        h->revision = (struct digest){{0}};
+    }
+    return left || h->leaving > 0;
+}
+
+bool rollout_is_on(const struct function_state *f)
+{
+    const struct handover *h = &f->handover;
+    return !digest_is_zero(&h->revision) || f->draining > 0 || f->outdated > 0 || h->leaving_serves;
+}
+
+void rollout_update(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct handover *h = &f->handover;
+    rollout_slots(now, f);
+    if (!rollout_is_on(f)) {
+        return;
+    }
+    bool some = count(now, f) && f->current != NULL, settled = core_settled(c, now);
+    bool old_serves = some && h->old > 0 && settled && h->ready < enough_new(f);
+    bool leaving_serves = some && h->leaving > 0 && (!settled || h->ready < enough_elsewhere(f));
+    if (old_serves != h->old_serves || leaving_serves != h->leaving_serves) {
+        h->old_serves = old_serves;
+        h->leaving_serves = leaving_serves;
+        refile(c, f);
+    }
+    instances_unkeep(c, f);
+}
+
+bool rollout_serves(const struct instance *i)
+{
+    const struct handover *h = &i->function->handover;
+    return !i->given_up &&
+           (is_old(i) ? h->old_serves : instance_is_current(i) && h->leaving_serves);
+}
+
+uint32_t rollout_wanted(const struct function_state *f)
+{
+    const struct handover *h = &f->handover;
+    uint32_t wanted = 0, here = h->ready + f->side->starting;
+    if (h->old_serves) {
+        /* The first one shows whether the revision starts at all. */
+        wanted = rollout_is_unproven(f) ? 1 : enough_new(f);
+    }
+    if (h->leaving_serves && enough_elsewhere(f) > wanted) {
+        wanted = enough_elsewhere(f);
+    }
+    return wanted > here ? wanted - here : 0;
+}
+
+bool rollout_is_unproven(const struct function_state *f)
+{
+    return f->handover.old_serves && f->handover.ready + f->handover.leaving == 0;
+}
+
+/* With one slot nothing else is served while it is taken. With more, others would wait for the end
+ * of the longest work. */
+static bool may_yield(struct core_time now, const struct instance *i, bool last)
+{
+    const struct function_state *f = i->function;
+    bool patient = f->pending_us == 0 || now.mono_us - f->pending_us < YIELD_BUSY_US ||
+                   f->current->spec.timeout_ms > YIELD_BUSY_US / 1000;
+    return !last || i->concurrency == 1 || i->inflight + i->foreign == 0 || !patient;
+}
+
+/* Does one of the new revision fit the node once all old ones there have ended? If not, their end
+ * is of no use. */
+static bool is_enough(const struct instance *i)
+{
+    return preemption_failing_without(i, i->function, i->side) == 0;
+}
+
+bool rollout_yield(struct core *c, struct core_time now, struct function_state *f, bool last)
+{
+    struct instance *i, *yields = NULL;
+    if (!f->handover.old_serves) {
+        return false;
+    }
+    DL_FOREACH(f->instances, i) {
+        if (i->evicting || i->state == INSTANCE_STOPPING) {
+            return true; /* Its room comes first. */
+        }
+        uint32_t busy = i->inflight + i->foreign;
+        if (is_old(i) && could_serve(i) && may_yield(now, i, last) &&
+            (yields == NULL || busy < yields->inflight + yields->foreign) &&
+            preemption_is_made_by(i, f) && is_enough(i)) {
+            yields = i;
+        }
+    }
+    if (yields == NULL) {
+        return false;
+    }
+    yields->evicting = true;
+    instance_changed(c, yields);
+    decisions_of(c, now, ABOUT(.function = f->name),
+                 "an instance on %s gives way to the new revision", yields->node->name);
+    return true;
+}

@@ -1,0 +1,35 @@
+/* State and functions that backups.c and backup_schedule.c share. */
+#ifndef SCHEDULER_SERVER_BACKUPS_INTERNAL_H
+#define SCHEDULER_SERVER_BACKUPS_INTERNAL_H
+
+#include "scheduler/server/backup_make.h"
+#include "scheduler/server/backups.h"
+
+struct backup_read;
+struct backup_schedule;
+
+struct backups {
+    struct server *server;
+    struct backup_read *reads; /* users' */
+    size_t reads_count;
+    uint64_t restore_session; /* the session whose pieces are taken */
+    struct id128 restore;
+    struct backup_schedule *schedule; /* NULL: none is configured */
+    unsigned under_way;               /* operations that will call back */
+    void (*stopped)(struct server *s);
+    /* For metrics. */
+    uint64_t made, failed, stored, store_failures, removed;
+    uint64_t stored_at_s, stored_bytes, stored_us;
+};
+
+/* Notes the end of an operation that calls back. The last one lets backups_stop finish. */
+void backups_ended(struct backups *b);
+
+/* backup_schedule.c */
+NODISCARD struct status schedule_open(struct backups *b, struct errmsg *msg);
+void schedule_close(struct backups *b);
+void schedule_stop(struct backups *b);
+void schedule_tick(struct backups *b, uint64_t now_us);
+void schedule_query(struct backups *b, struct session *from, const struct message *m);
+
+#endif

@@ -1,0 +1,170 @@
+/* What skep-web says for the holders of tokens. Each token that it shows gets a session of its own,
+ * which shares skep-web's link, so that everything behind knows a user and nothing of skep-web:
+ *
+ *     forward -> the token is looked up, each time -> its session -> the gate -> the receiver
+ *
+ * Only the leader judges tokens. A forward that is malformed is answered and closes nothing: the
+ * link carries other people. */
+#include "common/mem.h"
+#include "common/store/digest.h"
+#include "scheduler/server/roles.h"
+#include "scheduler/server/server_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static struct session *carried_open(struct server *s, struct session *carrier,
+                                    const struct access_token *k)
+{
+    struct session *p;
+    HASH_FIND(by_token, carrier->carried, &k->hash, sizeof k->hash, p);
+    if (p != NULL &&
+        strcmp(p->who.name.text, k->user) != 0) { /* Its text was given another name. */
+        session_free(s, p);
+        p = NULL;
+    }
+    if (p != NULL || (p = mem_zalloc(1, sizeof *p)) == NULL) {
+        return p;
+    }
+    *p = (struct session){.handle = ++s->handle_last,
+                          .link = carrier->link,
+                          .who = {.cluster = carrier->who.cluster, .role = ROLE_USER},
+                          .carrier = carrier,
+                          .token = k->hash,
+                          .hello = true,
+                          .speaks = carrier->speaks};
+    memcpy(p->who.name.text, k->user, sizeof k->user);
+    HASH_ADD(hh, s->sessions, handle, sizeof p->handle, p);
+    HASH_ADD(by_token, carrier->carried, token, sizeof p->token, p);
+    core_token_open(s->core, p->handle, &p->who, &p->token);
+    return p;
+}
+
+void forwards_receive(struct server *s, struct session *from, const struct message *m)
+{
+    static const char detail[] = "credential";
+    struct message inner;
+    struct errmsg msg = {.text = ""};
+    struct digest hash;
+    const struct bytes shown = bytes_of(m->forward.credential, strlen(m->forward.credential));
+    if (!core_is_leader(s->core)) {
+        session_reply(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
+        return;
+    }
+    struct status status = digest_of(&shown, 1, &hash);
+    const struct access_token *k = !status_is_ok(status)
+                                       ? NULL
+                                       : access_token_shown(&core_catalog(s->core)->access, &hash,
+                                                            core_wall_ms(s->core, server_now(s)));
+    if (status_is_ok(status) && k == NULL) {
+        s->refused_credential++;
+        session_reply_detail(s, from->handle, m->request, status_of(STATUS_DENIED),
+                             "the token is not known, or has ended; see skep token list", 0,
+                             bytes_of(detail, sizeof detail - 1));
+        return;
+    }
+    if (status_is_ok(status)) {
+        status = message_decode(m->forward.message, &s->decode, &inner, &msg);
+    }
+    if (status_is_ok(status) && (!roles_may_send(ROLE_USER, inner.type) ||
+                                 inner.type == MESSAGE_HELLO || inner.type == MESSAGE_RENEW)) {
+        status = status_fail(&msg, STATUS_DENIED, "%s cannot be forwarded",
+                             message_type_name(inner.type));
+    }
+    struct session *p = status_is_ok(status) ? carried_open(s, from, k) : NULL;
+    if (p == NULL) {
+        session_reply(s, from, m->request, status_is_ok(status) ? STATUS_NOMEM : status.code,
+                      msg.text);
+        return;
+    }
+    inner.request = m->request;
+    requests_receive(s, p, &inner);
+}
+
+/* ---- A link ends when its queue is full, and this one carries many people. So large answers
+ * leave room for small ones, and one token leaves room for the others. ---- */
+
+enum {
+    TINY_BYTES = 128, /* what would stand in its place is no shorter */
+    SMALL_BYTES = 4096,
+};
+
+static bool crowds_others(const struct server *s, const struct session *to, uint64_t queued)
+{
+    uint64_t size = s->encode.size, eighth = s->config->send_queue_bytes / 8;
+    bool greedy = to->waiting_bytes + size > 5 * eighth;
+    if (queued == 0 || size <= TINY_BYTES) {
+        return false;
+    }
+    return size <= SMALL_BYTES ? greedy && queued + size > 6 * eighth
+                               : greedy || queued + size > 7 * eighth;
+}
+
+/* False: it must go as it is. */
+static bool stand_in_make(const struct message *m, struct message *out)
+{
+    if (m->type == MESSAGE_LOG_DATA) {
+        *out = *m;
+        out->log_data.missed += m->log_data.data.size;
+        out->log_data.offset += m->log_data.data.size;
+        out->log_data.data = bytes_of(NULL, 0);
+        out->log_data.marks_count = 0;
+        return true;
+    }
+    *out = (struct message){
+        .type = MESSAGE_REPLY,
+        .request = m->request,
+        .reply = {.code = m->type == MESSAGE_CALL_REPLY ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
+                  .message = "the answer was dropped: too many wait for skep-web"}};
+    return m->type == MESSAGE_CALL_REPLY || m->type == MESSAGE_OUTCOME ||
+           m->type == MESSAGE_RECORDS || m->type == MESSAGE_METRICS_TEXT;
+}
+
+struct status forwards_fit(struct server *s, struct session *to, const struct message *m)
+{
+    struct message instead;
+    uint64_t queued = link_queued_bytes(to->link);
+    uint64_t behind = to->carrier->answered_bytes - to->answered_bytes;
+    uint64_t ahead = queued > behind ? queued - behind : 0;
+    to->waiting_bytes = to->waiting_bytes < ahead ? to->waiting_bytes : ahead;
+    if (crowds_others(s, to, queued) && stand_in_make(m, &instead)) {
+        s->encode.size = 0;
+        TRY(message_encode(&instead, &s->encode));
+    }
+    to->waiting_bytes += s->encode.size;
+    to->carrier->answered_bytes += s->encode.size;
+    to->answered_bytes = to->carrier->answered_bytes;
+    return status_ok();
+}
+
+/* ---- Ends ---- */
+
+void forwards_close(struct server *s, struct session *carrier)
+{
+    while (carrier->carried != NULL) {
+        session_free(s, carrier->carried);
+    }
+}
+
+/* A session stays while somebody waits for an answer in it: its call was let in. */
+void forwards_prune(struct server *s)
+{
+    const struct access *a = &core_catalog(s->core)->access;
+    const struct core_time now = server_now(s);
+    if (now.mono_us < s->prune_us) {
+        return;
+    }
+    s->prune_us = now.mono_us + FORWARDS_PRUNE_MS * UINT64_C(1000);
+    struct session *p, *next;
+    HASH_ITER(hh, s->sessions, p, next) {
+        if (p->carrier == NULL ||
+            access_token_shown(a, &p->token, core_wall_ms(s->core, now)) != NULL) {
+            continue;
+        }
+        if (p->ended && !core_peer_waits(s->core, p->handle)) {
+            session_free(s, p);
+        } else {
+            p->ended = true;
+        }
+    }
+}

@@ -1,0 +1,106 @@
+/* The metrics by function. The core counts them (scheduler/core/usage_totals.h), and they are
+ * written from there: in the registry each call would cost a search, and each function a dozen
+ * series. Names of functions need no escapes. */
+#include "scheduler/core/usage_totals.h"
+#include "scheduler/server/server_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define AT(field) offsetof(struct usage_row, field)
+
+static const struct family {
+    const char *name, *help, *type;
+    size_t offset;
+    unsigned outcomes; /* so many numbers follow each other there; 0: one, without the label */
+} families[] = {
+    {"skep_function_calls_total", "Calls of a function by how they ended.", "counter",
+     AT(totals.calls), USAGE_OUTCOMES},
+    {"skep_function_attempts_total", "Attempts of its durable invocations by how they ended.",
+     "counter", AT(totals.attempts), USAGE_FAILED + 1},
+    {"skep_function_cold_starts_total", "Instances of it asked for, from a snapshot or not.",
+     "counter", AT(totals.cold_starts), 0},
+    {"skep_function_calls_queued", "Its calls that wait for an instance.", "gauge",
+     AT(calls_queued), 0},
+    {"skep_function_durable_waiting", "Its durable invocations that are due and do not run.",
+     "gauge", AT(durable_queued), 0},
+    {"skep_function_instances", "Its instances.", "gauge", AT(instances), 0},
+};
+
+static const struct family durations = {
+    "skep_function_duration_seconds",
+    "From a call's arrival, or a durable attempt's start, to its end.", "histogram", 0, 0};
+
+static struct status print_head(const struct family *f, struct buffer *out)
+{
+    return buffer_printf(out, "# HELP %s %s\n# TYPE %s %s\n", f->name, f->help, f->name, f->type);
+}
+
+static struct status print_numbers(const struct family *f, const struct usage_row *row,
+                                   struct buffer *out)
+{
+    static const char *const outcomes[USAGE_OUTCOMES] = {"ok",    "failed",  "timeout",
+                                                         "limit", "crashed", "unknown"};
+    const uint64_t *numbers = (const uint64_t *)(const void *)((const char *)row + f->offset);
+    if (f->outcomes == 0) {
+        return buffer_printf(out, "%s{function=\"%s\"} %" PRIu64 "\n", f->name, row->function,
+                             numbers[0]);
+    }
+    for (unsigned i = 0; i < f->outcomes; i++) {
+        TRY(buffer_printf(out, "%s{function=\"%s\",outcome=\"%s\"} %" PRIu64 "\n", f->name,
+                          row->function, outcomes[i], numbers[i]));
+    }
+    return status_ok();
+}
+
+struct bounds {
+    char texts[USAGE_BOUNDS + 1][16];
+};
+
+static struct status print_durations(const struct usage_row *row, const struct bounds *bounds,
+                                     struct buffer *out)
+{
+    const char *name = durations.name;
+    uint64_t count = 0, us = row->totals.duration_us;
+    for (size_t i = 0; i <= USAGE_BOUNDS; i++) {
+        count += row->totals.durations[i];
+        TRY(buffer_printf(out, "%s_bucket{function=\"%s\",le=\"%s\"} %" PRIu64 "\n", name,
+                          row->function, bounds->texts[i], count));
+    }
+    TRY(buffer_printf(out, "%s_sum{function=\"%s\"} %" PRIu64 ".%06" PRIu64 "\n", name,
+                      row->function, us / 1000000, us % 1000000));
+    return buffer_printf(out, "%s_count{function=\"%s\"} %" PRIu64 "\n", name, row->function,
+                         count);
+}
+
+static struct status print_rows(const struct usage_row *rows, unsigned count, struct buffer *out)
+{
+    for (size_t k = 0; k < sizeof families / sizeof families[0]; k++) {
+        TRY(print_head(&families[k], out));
+        for (unsigned i = 0; i < count; i++) {
+            TRY(print_numbers(&families[k], &rows[i], out));
+        }
+    }
+    struct bounds bounds = {.texts[USAGE_BOUNDS] = "+Inf"};
+    for (size_t i = 0; i < USAGE_BOUNDS; i++) {
+        (void)snprintf(bounds.texts[i], sizeof bounds.texts[i], "%g",
+                       (double)usage_bounds_us[i] / 1e6);
+    }
+    TRY(print_head(&durations, out));
+    for (unsigned i = 0; i < count; i++) {
+        TRY(print_durations(&rows[i], &bounds, out));
+    }
+    return status_ok();
+}
+
+struct status function_metrics_print(const struct core *c, struct buffer *out)
+{
+    struct usage_row *rows = mem_zalloc(USAGE_NAMED_MAX + 1, sizeof *rows);
+    if (rows == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    unsigned count = usage_rows(c, rows);
+    struct status s = count == 0 ? status_ok() : print_rows(rows, count, out);
+    mem_free(rows);
+    return s;
+}

@@ -1,0 +1,25 @@
+/* The chunks of images, and the removal of chunks that nothing names.
+ *
+ * Thread: the loop's. */
+#ifndef SCHEDULER_SERVER_IMAGE_CHUNKS_H
+#define SCHEDULER_SERVER_IMAGE_CHUNKS_H
+
+#include "common/digests.h"
+#include "scheduler/server/server_internal.h"
+
+/* Adds an image's chunks: each list, and the chunks that it lists. NOT_FOUND or CORRUPT for a list
+ * that the store does not have; INVALID for a list of another length; NOMEM. */
+NODISCARD struct status image_digests(struct chunk_store *chunks, const struct image_spec *spec,
+                                      struct digests *out, struct errmsg *msg);
+/* Adds the chunks of the revisions that were deployed after that index; 0: of all. NOMEM. */
+NODISCARD struct status code_digests(const struct catalog *c, uint64_t after_index,
+                                     struct digests *out);
+/* Adds all chunks that the catalog names. As image_digests. */
+NODISCARD struct status named_digests(struct chunk_store *chunks, const struct catalog *c,
+                                      struct digests *out, struct errmsg *msg);
+/* Removes chunks that neither the catalog nor a running deploy names, after an image.gc. Each call
+ * removes a part, since Raft runs on the same thread. A start begins with the last gc again: it may
+ * have been cut short, or happened while this scheduler was away. */
+void chunks_collect(struct server *s);
+
+#endif

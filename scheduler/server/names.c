@@ -1,0 +1,163 @@
+/* Whom the cluster knows by name: nodes and schedulers of the state; and users who are connected,
+ * have durable work, or joined while their token is remembered. Nobody else keeps a list of users:
+ * whoever has the authority's key can issue certificates without the cluster.
+ *
+ * Thread: the loop's. */
+#include "common/mem.h"
+#include "common/nearest.h"
+#include "scheduler/core/access_rows.h"
+#include "scheduler/server/server_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Returns true to stop. */
+typedef bool (*name_visit)(void *arg, const char *name);
+
+static bool each_durable(const struct catalog *c, enum role role, name_visit visit, void *arg)
+{
+    if (role == ROLE_SCHEDULER) {
+        for (const struct catalog_setting *k = c->schedulers; k != NULL; k = k->hh.next) {
+            if (visit(arg, k->key)) {
+                return true;
+            }
+        }
+    } else if (role == ROLE_AGENT) {
+        for (const struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
+            if (visit(arg, n->name)) {
+                return true;
+            }
+        }
+    } else if (role == ROLE_USER) {
+        for (const struct access_user *u = c->access.users; u != NULL; u = u->hh.next) {
+            if (visit(arg, u->name)) {
+                return true;
+            }
+        }
+        for (const struct job_tenant *n = c->jobs.tenants; n != NULL; n = n->hh.next) {
+            if (strcmp(n->name, JOB_MARKER_NAME) != 0 && visit(arg, n->name)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Somebody may come more than once. Returns whether a visit stopped it. */
+static bool each(const struct server *s, enum role role, name_visit visit, void *arg)
+{
+    const struct catalog *c = core_catalog(s->core);
+    for (const struct session *p = s->sessions; p != NULL; p = p->hh.next) {
+        if (p->who.role == role && visit(arg, p->who.name.text)) {
+            return true;
+        }
+    }
+    for (const struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
+        if (t->used_by[0] != '\0' && strcmp(t->role, role_name(role)) == 0 &&
+            visit(arg, t->used_by)) {
+            return true;
+        }
+    }
+    return each_durable(c, role, visit, arg);
+}
+
+static bool is_same(void *arg, const char *name)
+{
+    return strcmp(arg, name) == 0;
+}
+
+bool names_known(const struct server *s, enum role role, const char *name)
+{
+    return each(s, role, is_same, (void *)(uintptr_t)name);
+}
+
+/* ---- Revoking: a slip in a name would say "revoked" and leave the right one its access. ---- */
+
+static bool take_nearer(void *arg, const char *name)
+{
+    nearest_offer(arg, name);
+    return false;
+}
+
+static struct status check_serial(const char *what, struct errmsg *msg)
+{
+    size_t size = strlen(what);
+    if (size < SERIAL_STRING_BYTES && strspn(what, "0123456789abcdef") == size) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_INVALID,
+                       "%.80s is no certificate's serial (digits and a to f): name one, or "
+                       "ROLE/NAME as user/bob",
+                       what);
+}
+
+/* OK with *known false: nobody has that name, nor one like it. *known is set beforehand when that
+ * is not to be asked. */
+static struct status check_name(const struct server *s, const char *what, const char *slash,
+                                bool *known, struct errmsg *msg)
+{
+    char role_text[16];
+    enum role role;
+    struct name name;
+    (void)snprintf(role_text, sizeof role_text, "%.*s", (int)(slash - what), what);
+    TRY(role_parse(role_text, &role, msg));
+    TRY(name_parse("name", slash + 1, strlen(slash + 1), &name, msg));
+    *known = *known || names_known(s, role, name.text) ||
+             catalog_revoked_find(core_catalog(s->core), role_name(role), name.text) != NULL;
+    if (*known) {
+        return status_ok();
+    }
+    struct nearest n = nearest_to(name.text);
+    (void)each(s, role, take_nearer, &n);
+    if (n.name[0] == '\0') {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_NOT_FOUND,
+                       "no %s %s is known, but %s/%s is; to revoke one that the cluster has not "
+                       "seen, give --unseen",
+                       role_name(role), name.text, role_name(role), n.name);
+}
+
+struct revoking {
+    struct server *server;
+    uint64_t client, request;
+};
+
+static void on_revoked(void *data, struct status status, const char *message, uint64_t index)
+{
+    struct revoking *r = data;
+    session_reply_detail(r->server, r->client, r->request, status,
+                         status_is_ok(status) ? "nobody of that name is known here" : message,
+                         index, bytes_of(NULL, 0));
+    mem_free(r);
+}
+
+bool names_admin(struct server *s, struct session *from, const struct message *m)
+{
+    const char *what = m->admin.name, *slash = strchr(what, '/');
+    if (action_of(&m->admin) != ACTION_CA_REVOKE || what[0] == '\0' || !core_is_leader(s->core)) {
+        return false;
+    }
+    struct errmsg msg = {.text = ""};
+    bool known = arg_find(&m->admin, "unseen")[0] != '\0';
+    struct status status =
+        slash == NULL ? check_serial(what, &msg) : check_name(s, what, slash, &known, &msg);
+    if (status_is_ok(status) && (known || slash == NULL)) {
+        return false;
+    }
+    struct revoking *r = status_is_ok(status) ? mem_zalloc(1, sizeof *r) : NULL;
+    if (r == NULL) {
+        session_reply(s, from, m->request, status_is_ok(status) ? STATUS_NOMEM : status.code,
+                      msg.text);
+        return true;
+    }
+    *r = (struct revoking){.server = s, .client = from->handle, .request = m->request};
+    char by[2 * NAME_BYTES_MAX];
+    session_who(from, by);
+    const struct command cmd = {
+        .type = COMMAND_REVOKE,
+        .by = by,
+        .command_revoke = {.what = what, .reason = arg_find(&m->admin, "reason")}};
+    core_submit(s->core, server_now(s), &cmd, on_revoked, r);
+    return true;
+}

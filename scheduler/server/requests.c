@@ -1,0 +1,204 @@
+/* Where each message goes: to the core, or to the part of the front end that does what needs keys,
+ * files or other machines. */
+#include "common/log.h"
+#include "scheduler/core/access_rows.h"
+#include "scheduler/server/audit_files.h"
+#include "scheduler/server/backups.h"
+#include "scheduler/server/payload_adapter.h"
+#include "scheduler/server/seals.h"
+#include "scheduler/server/server_internal.h"
+#include "scheduler/server/surveys.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+static void to_core(struct server *s, struct session *from, const struct message *m)
+{
+    core_receive(s->core, server_now(s), from->handle, m);
+}
+
+static void on_register(struct server *s, struct session *from, const struct message *m)
+{
+    seals_tell_agent(s, from);
+    to_core(s, from, m);
+}
+
+/* Without a cluster key the value would lie in the log as it is. */
+static void on_secret_put(struct server *s, struct session *from, const struct message *m)
+{
+    if (seals_keyring(s) == NULL && core_is_leader(s->core)) {
+        session_reply(s, from, m->request, STATUS_UNSUPPORTED,
+                      "a secret needs a sealed cluster: skep key create FILE, and name that file "
+                      "in seal.cluster_key of every scheduler");
+    } else {
+        to_core(s, from, m);
+    }
+}
+
+static void on_admin(struct server *s, struct session *from, const struct message *m)
+{
+    if (!seals_admin(s, from, m) && !members_admin(s, from, m) && !names_admin(s, from, m)) {
+        to_core(s, from, m);
+    }
+}
+
+/* How long a function may take, as far as this scheduler knows. Whoever waits for a leader asks. */
+static void timeout_query(struct server *s, struct session *from, const struct message *m)
+{
+    const struct catalog_function *f = catalog_function_find(core_catalog(s->core), m->query.name);
+    if (f == NULL) {
+        session_records_fail(s, from, m->request, STATUS_NOT_FOUND, "no such function");
+        return;
+    }
+    char ms[24];
+    (void)snprintf(ms, sizeof ms, "%" PRIu64, catalog_current(f)->spec.timeout_ms);
+    struct pair field = {.key = "timeout_ms", .value = ms, .value_kind = 1};
+    struct record row = {.fields = &field, .fields_count = 1};
+    const struct message answer = {
+        .type = MESSAGE_RECORDS, .request = m->request, .records = {.rows = &row, .rows_count = 1}};
+    session_send(s, from, &answer);
+}
+
+static void on_query(struct server *s, struct session *from, const struct message *m)
+{
+    const enum question asked = question_of(&m->query);
+    if (asked == QUESTION_CLUSTER) {
+        members_status(s, from, m);
+    } else if (asked == QUESTION_TIMEOUT) {
+        timeout_query(s, from, m);
+    } else if (asked == QUESTION_KEYS) {
+        seals_query(s, from, m);
+    } else if (asked == QUESTION_BACKUPS) {
+        backups_query(s, from, m);
+    } else if (asked == QUESTION_RETENTION) {
+        surveys_query(s, from, m, false);
+    } else if (asked == QUESTION_RETENTION_VERIFY) {
+        surveys_query(s, from, m, true);
+    } else {
+        to_core(s, from, m);
+    }
+}
+
+/* Raft sends again what was dropped, so that one message is no loss; that none is taken is told by
+ * the counter. */
+static void on_raft(struct server *s, struct session *from, const struct message *m)
+{
+    const char *name = link_peer(from->link)->name.text;
+    struct status taken =
+        replica_receive(s->replica, member_id_of(name), from->address, m->raft.data);
+    if (status_is_ok(taken)) {
+        return;
+    }
+    s->raft_dropped++;
+    s->refused_malformed += taken.code == STATUS_INVALID;
+    if (!from->dropped_logged) {
+        from->dropped_logged = true;
+        LOG_WARN("raft message dropped", LOG_STR("scheduler", name),
+                 LOG_STR("address", from->address), LOG_STR("code", status_name(taken.code)));
+    }
+}
+
+/* The result of a plain call goes straight to the core. Payloads take that of a durable invocation,
+ * whose output may have to be stored outside the log, and whatever names a stored output: an agent
+ * must not. */
+static void on_result(struct server *s, struct session *from, const struct message *m)
+{
+    const struct result *r = &m->result;
+    if (r->durable || r->output_bytes != 0 || !digest_is_zero(&r->output_ref)) {
+        payload_adapter_receive(s, from, m);
+    } else {
+        to_core(s, from, m);
+    }
+}
+
+/* Answers to what we asked; what nobody waits for is dropped. */
+static void on_answer(struct server *s, struct session *from, const struct message *m)
+{
+    (void)relays_answer(s, from, m);
+}
+
+static void on_reply(struct server *s, struct session *from, const struct message *m)
+{
+    if (!relays_answer(s, from, m)) {
+        to_core(s, from, m);
+    }
+}
+
+typedef void (*receive)(struct server *s, struct session *from, const struct message *m);
+
+static void on_cancel(struct server *s, struct session *from, const struct message *m)
+{
+    relays_cancel(s, from->handle, m->call_cancel.call);
+    to_core(s, from, m);
+}
+
+static void route(struct server *s, struct session *from, const struct message *m)
+{
+    static const receive receivers[MESSAGE_TYPE_COUNT_] = {
+        [MESSAGE_REPLY] = on_reply,
+        [MESSAGE_SPAWN] = payload_adapter_receive,
+        [MESSAGE_OUTCOME_QUERY] = to_core,
+        [MESSAGE_CALL] = to_core,
+        [MESSAGE_CALL_CANCEL] = on_cancel,
+        [MESSAGE_FORWARD] = forwards_receive,
+        [MESSAGE_CHUNK_QUERY] = chunks_receive,
+        [MESSAGE_CHUNK_MISSING] = chunks_receive,
+        [MESSAGE_CHUNK_PUT] = chunks_receive,
+        [MESSAGE_CHUNK_GET] = chunks_receive,
+        [MESSAGE_CHUNK_DATA] = chunks_receive,
+        [MESSAGE_DEPLOY] = deploys_receive,
+        [MESSAGE_IMAGE_PUT] = image_put_receive,
+        [MESSAGE_SECRET_PUT] = on_secret_put,
+        [MESSAGE_SECRETS_HELD] = to_core,
+        [MESSAGE_QUERY] = on_query,
+        [MESSAGE_ADMIN] = on_admin,
+        [MESSAGE_LOGS] = logs_receive,
+        [MESSAGE_LOG_DATA] = on_answer,
+        [MESSAGE_METRICS_QUERY] = metrics_receive,
+        [MESSAGE_METRICS_TEXT] = on_answer,
+        [MESSAGE_JOIN] = joins_receive,
+        [MESSAGE_RENEW] = renew_receive,
+        [MESSAGE_NODE_REGISTER] = on_register,
+        [MESSAGE_HEARTBEAT] = to_core,
+        [MESSAGE_ISOLATION_REPORT] = to_core,
+        [MESSAGE_INSTANCE_EVENT] = to_core,
+        [MESSAGE_RESULT] = on_result,
+        [MESSAGE_PAYLOAD_PUT] = payload_adapter_receive,
+        [MESSAGE_PAYLOAD_HAVE] = payload_adapter_receive,
+        [MESSAGE_PAYLOAD_GET] = payload_adapter_receive,
+        [MESSAGE_PAYLOAD_DATA] = payload_adapter_receive,
+        [MESSAGE_RETENTION_CHECK] = surveys_receive,
+        [MESSAGE_RETENTION_REPORT] = surveys_receive,
+        [MESSAGE_RAFT] = on_raft,
+        [MESSAGE_CA_KEY] = ca_key_receive,
+        [MESSAGE_BACKUP_GET] = backups_receive,
+        [MESSAGE_BACKUP_DATA] = backups_receive,
+        [MESSAGE_AUDIT_GET] = audit_files_receive,
+        [MESSAGE_AUDIT_DATA] = audit_files_receive,
+        [MESSAGE_AUDIT_FETCH] = audit_files_receive,
+        [MESSAGE_AUDIT_HAVE] = audit_files_receive,
+    };
+    receive fn = receivers[m->type];
+    if (fn == NULL) {
+        session_reply(s, from, m->request, STATUS_UNSUPPORTED,
+                      "the scheduler does not take this message");
+        return;
+    }
+    fn(s, from, m);
+}
+
+void requests_receive(struct server *s, struct session *from, const struct message *m)
+{
+    if (from->who.role != ROLE_USER || core_admit(s->core, server_now(s), from->handle, m)) {
+        route(s, from, m);
+    }
+}
+
+void requests_admitted(void *server, uint64_t handle, const struct message *m)
+{
+    struct session *from = session_find(server, handle);
+    if (from != NULL) {
+        route(server, from, m);
+    }
+}

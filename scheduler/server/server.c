@@ -1,0 +1,338 @@
+/* The scheduler as a whole: opens its parts in their order, gives them time, and stops them in the
+ * reverse order. sessions.c has the connections, core_env.c what lies between the core and the
+ * replica. */
+#include "common/log.h"
+#include "common/mem.h"
+#include "common/memory_limit.h"
+#include "common/pki/pki.h"
+#include "scheduler/payloads/payloads.h"
+#include "scheduler/server/audit_files.h"
+#include "scheduler/server/backups.h"
+#include "scheduler/server/image_chunks.h"
+#include "scheduler/server/payload_adapter.h"
+#include "scheduler/server/seals.h"
+#include "scheduler/server/server_internal.h"
+#include "scheduler/server/surveys.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+
+struct core_time server_now(const struct server *s)
+{
+    (void)s;
+    struct timespec t;
+    (void)clock_gettime(CLOCK_REALTIME, &t);
+    return (struct core_time){.mono_us = uv_hrtime() / 1000,
+                              .unix_ms = (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000};
+}
+
+/* FNV-1a: a scheduler's name is its Raft id, so that no number has to be kept in step with it. */
+uint64_t member_id_of(const char *name)
+{
+    uint64_t h = UINT64_C(0xcbf29ce484222325);
+    for (; *name != '\0'; name++) {
+        h = (h ^ (uint8_t)*name) * UINT64_C(0x100000001b3);
+    }
+    return h == 0 ? 1 : h;
+}
+
+/* ---- Opening ---- */
+
+static void on_tick(uv_timer_t *timer)
+{
+    struct server *s = timer->data;
+    core_tick(s->core, server_now(s));
+    payloads_tick(s->payloads);
+}
+
+static void on_maintenance(uv_timer_t *timer)
+{
+    struct server *s = timer->data;
+    struct core_time now = server_now(s);
+    members_maintain(s);
+    ca_key_tick(s);
+    seals_tick(s);
+    deploys_tick(s, now.mono_us);
+    backups_tick(s, now.mono_us);
+    audit_files_tick(s);
+    surveys_tick(s);
+    metrics_gather_tick(s, now.mono_us);
+    relays_tick(s);
+    forwards_prune(s);
+    chunks_pull(s);
+    chunks_collect(s);
+    if (now.mono_us - s->renewed_check_us > (uint64_t)RENEW_CHECK_MS * 1000) {
+        s->renewed_check_us = now.mono_us;
+        core_memory(s->core, memory_limit()); /* systemctl set-property changes it. */
+        own_certificate_renew(s);
+    }
+}
+
+struct status server_make_folder(const char *folder, struct errmsg *msg)
+{
+    if (mkdir(folder, 0700) != 0 && errno != EEXIST) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", folder, strerror(errno));
+    }
+    return status_ok();
+}
+
+static struct core_access access_of(const struct config_access *from)
+{
+    static const uint32_t modes[] = {[CONFIG_ACCESS_OFF] = ACCESS_OFF,
+                                     [CONFIG_ACCESS_REPORT] = ACCESS_REPORT,
+                                     [CONFIG_ACCESS_ENFORCE] = ACCESS_ENFORCE};
+    /* Without a root there is no section, or one that says what holds without it. */
+    struct core_access to = {.mode = from->roots_count == 0 ? ACCESS_UNSET : modes[from->mode],
+                             .roots_count = from->roots_count,
+                             .inherit = from->inherit};
+    _Static_assert(sizeof to.roots == sizeof from->roots, "both hold as many roots");
+    memcpy(to.roots, from->roots, sizeof to.roots);
+    return to;
+}
+
+static struct status open_parts(struct server *s, struct errmsg *msg)
+{
+    TRY(ca_key_open(s, msg)); /* First: it may have to renew the certificate. */
+    TRY(own_certificate_open(s, msg));
+    TRY(server_make_folder(s->config->data, msg));
+    struct core_env env = *core_env_table();
+    env.data = s;
+    const struct core_config core_config = {.access = access_of(&s->config->access)};
+    s->core = core_new(&env, &core_config);
+    s->revocations = revocations_new();
+    if (s->core == NULL || s->revocations == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    char folder[CONFIG_PATH_BYTES_MAX + 16];
+    (void)snprintf(folder, sizeof folder, "%s/chunks", s->config->data);
+    TRY(seals_open(s, msg));
+    TRY(chunk_store_open(&s->chunks, folder, s->config->chunk_bytes_max, msg));
+    TRY(backups_open(s, msg));
+    TRY(audit_files_open(s, msg));
+    TRY(surveys_open(s, msg));
+    TRY(server_metrics_open(s, msg));
+    const struct tls_identity own = {
+        .ca_pem = s->ca_pem, .cert_pem = s->cert_pem, .key_pem = s->key_pem};
+    const struct link_limits limits = {.connections_max = s->config->connections_max,
+                                       .send_queue_bytes = s->config->send_queue_bytes};
+    struct link_events events = *sessions_events();
+    events.data = s;
+    TRY(link_hub_open(&s->hub, s->loop, &own, &limits, &events, msg));
+    return payload_adapter_open(s, msg); /* Last: it cannot be taken apart outside the loop. */
+}
+
+static void replica_path(const struct server *s, char out[CONFIG_PATH_BYTES_MAX + 16])
+{
+    (void)snprintf(out, CONFIG_PATH_BYTES_MAX + 16, "%s/raft", s->config->data);
+}
+
+bool server_founds(const struct server *s)
+{
+    char folder[CONFIG_PATH_BYTES_MAX + 16];
+    replica_path(s, folder);
+    return s->config->bootstrap && replica_folder_empty(folder) && !replica_folder_waits(folder);
+}
+
+static struct status open_replica(struct server *s, struct errmsg *msg)
+{
+    char folder[CONFIG_PATH_BYTES_MAX + 16];
+    replica_path(s, folder);
+    TRY(server_make_folder(folder, msg));
+    const struct replica_config config = {.folder = folder,
+                                          .id = member_id_of(s->config->id.text),
+                                          .address = s->config->advertise,
+                                          .election_timeout_ms = s->config->election_timeout_ms,
+                                          .heartbeat_ms = s->config->heartbeat_ms,
+                                          .snapshot_threshold = s->config->snapshot_entries,
+                                          .ballast_bytes = s->config->ballast_bytes,
+                                          .free_bytes_min = s->config->free_bytes_min,
+                                          .random_seed = core_env_random(s)};
+    if (server_founds(s)) {
+        struct replica_member members[REPLICA_MEMBERS_MAX] = {{.id = 0}};
+        for (size_t i = 0; i < s->config->peers_count && i < REPLICA_MEMBERS_MAX; i++) {
+            members[i].id = member_id_of(s->config->peers[i].id.text);
+            members[i].role = REPLICA_VOTER;
+            (void)snprintf(members[i].address, sizeof members[i].address, "%s",
+                           s->config->peers[i].address);
+        }
+        TRY(replica_bootstrap(&config, members, s->config->peers_count, msg));
+        core_founded(s->core);
+        LOG_INFO("founded a new cluster", LOG_UINT("members", s->config->peers_count));
+    }
+    struct replica_events events = *core_env_events();
+    events.data = s;
+    return replica_open(&s->replica, s->loop, &config, &events, msg);
+}
+
+static void server_free(struct server *s)
+{
+    backups_close(s);
+    members_close(s);
+    core_free(s->core);
+    audit_files_close(s);
+    surveys_close(s);
+    seals_close(s);
+    digests_close(&s->collection.named);
+    chunk_store_close(s->chunks);
+    payload_store_close(s->payload_store);
+    payload_names_close(&s->payload_names);
+    revocations_free(s->revocations);
+    metrics_free(s->metrics);
+    mem_free(s->ca_pem);
+    mem_free(s->cert_pem);
+    pki_key_free(s->key_pem);
+    pki_key_free(s->ca_key_pem);
+    mem_free(s->own_metrics);
+    arena_close(&s->decode);
+    buffer_close(&s->encode);
+    mem_free(s);
+}
+
+struct status server_open(struct server **out, uv_loop_t *loop,
+                          const struct scheduler_config *config, const struct server_events *events,
+                          struct errmsg *msg)
+{
+    struct server *s = mem_zalloc(1, sizeof *s);
+    if (s == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    s->loop = loop;
+    s->config = config;
+    s->on_stopped = events->on_stopped;
+    s->on_fatal = events->on_fatal;
+    s->data = events->data;
+    struct status status = open_parts(s, msg);
+    if (status_is_ok(status)) {
+        /* From here on a failure ends the process: what runs on the loop is not taken apart
+         * again. */
+        status = link_hub_listen(s->hub, config->listen, &s->port, msg);
+    }
+    if (status_is_ok(status)) {
+        status = open_replica(s, msg);
+    }
+    if (status_is_ok(status)) {
+        status = members_open(s, msg);
+    }
+    if (!status_is_ok(status)) {
+        if (s->hub == NULL) {
+            server_free(s);
+        }
+        return status;
+    }
+    CHECK(uv_timer_init(loop, &s->tick) == 0);
+    CHECK(uv_timer_init(loop, &s->maintenance) == 0);
+    s->tick.data = s;
+    s->maintenance.data = s;
+    CHECK(uv_timer_start(&s->tick, on_tick, CORE_TICK_MS, CORE_TICK_MS) == 0);
+    CHECK(uv_timer_start(&s->maintenance, on_maintenance, 0, MAINTENANCE_MS) == 0);
+    *out = s;
+    return status_ok();
+}
+
+uint16_t server_port(const struct server *s)
+{
+    return s->port;
+}
+
+/* ---- Stopping: counts are committed -> leadership is handed over -> links -> replica -> payloads
+ * -> timers -> free ---- */
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+    struct server *s = handle->data;
+    if (!uv_is_closing((uv_handle_t *)&s->tick) || ++s->timers_closed < 2) {
+        return;
+    }
+    void (*stopped)(void *) = s->on_stopped;
+    void *data = s->data;
+    server_free(s);
+    stopped(data);
+}
+
+static void on_payloads_closed(void *data)
+{
+    struct server *s = data;
+    s->payloads = NULL;
+    uv_close((uv_handle_t *)&s->tick, on_timer_closed);
+    uv_close((uv_handle_t *)&s->maintenance, on_timer_closed);
+}
+
+static void on_replica_closed(void *data)
+{
+    struct server *s = data;
+    payloads_close(s->payloads, on_payloads_closed, s);
+}
+
+static void close_replica(struct server *s)
+{
+    replica_close(s->replica, on_replica_closed, s);
+}
+
+static void stop_surveys(struct server *s)
+{
+    surveys_stop(s, close_replica);
+}
+
+static void stop_audit(struct server *s)
+{
+    audit_files_stop(s, stop_surveys);
+}
+
+static void on_hub_closed(void *data)
+{
+    struct server *s = data;
+    struct session *p, *next;
+    HASH_ITER(hh, s->sessions, p, next) {
+        HASH_DEL(s->sessions, p);
+        mem_free(p);
+    }
+    backups_stop(s, stop_audit);
+}
+
+static void close_now(struct server *s)
+{
+    if (!s->closing) {
+        s->closing = true;
+        link_hub_close(s->hub, on_hub_closed, s);
+    }
+}
+
+static void on_handed_over(void *data, struct status status, const char *message)
+{
+    LOG_INFO("leadership handed over", LOG_STR("outcome", status_name(status.code)),
+             LOG_STR("why", message));
+    close_now(data);
+}
+
+enum { FLUSH_MS = 5000 };
+
+static void hand_over(struct server *s)
+{
+    (void)uv_timer_stop(&s->maintenance);
+    if (replica_status(s->replica).leader && members_majority(s) > 1) {
+        replica_transfer(s->replica, 0, on_handed_over, s);
+    } else {
+        close_now(s);
+    }
+}
+
+/* Followers with stalled disks answer heartbeats and store nothing: the wait would not end. */
+static void on_flush_late(uv_timer_t *timer)
+{
+    LOG_WARN("the audit log's last counts were not committed", LOG_UINT("waited_ms", FLUSH_MS));
+    audit_files_flush_end(timer->data);
+}
+
+void server_stop(struct server *s)
+{
+    if (s->stopping) {
+        return;
+    }
+    s->stopping = true;
+    (void)uv_timer_stop(&s->tick);
+    CHECK(uv_timer_start(&s->maintenance, on_flush_late, FLUSH_MS, 0) == 0);
+    audit_files_flush(s, hand_over);
+}

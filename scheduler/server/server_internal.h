@@ -1,0 +1,372 @@
+/* State and functions that the files of the scheduler's front end share. Nothing outside
+ * scheduler/server includes this. */
+#ifndef SCHEDULER_SERVER_SERVER_INTERNAL_H
+#define SCHEDULER_SERVER_SERVER_INTERNAL_H
+
+#include "common/config/config.h"
+#include "common/digests.h"
+#include "common/hash.h"
+#include "common/metrics.h"
+#include "common/net/link.h"
+#include "common/net/revocations.h"
+#include "common/net/tls.h"
+#include "common/seal/payload_name.h"
+#include "common/store/chunks.h"
+#include "proto/codec.h"
+#include "proto/version.h"
+#include "scheduler/core/core.h"
+#include "scheduler/replica/replica.h"
+#include "scheduler/server/server.h"
+#include "scheduler/state/catalog.h"
+
+#include <uv.h>
+
+enum {
+    OUTBOUND_MAX = REPLICA_MEMBERS_MAX,
+    RELAYS_MAX = 4096 + 2 * CATALOG_NODES_MANY_MAX, /* a search for a log asks every node */
+    RELAY_INSTANCES_MAX = 16, /* of a function, whose logs one request follows */
+    DEPLOYS_MAX = 64,
+    DEPLOY_TIMEOUT_MS = 30000, /* without any progress */
+    DEPLOY_ASK_MS = 2000,      /* until a question to another scheduler is put again */
+    DEPLOY_BATCH = 32,         /* chunks that another scheduler is asked about at once */
+    CERTIFICATE_VALID_S = 7 * 24 * 3600,
+    RENEW_CHECK_MS = 60 * 1000,
+    MAINTENANCE_MS = 250,
+    FORWARDS_PRUNE_MS = 10000,
+    RECORD_MS = 5000,     /* until the leader looks again whether the catalog has all schedulers */
+    RANDOM_POOL = 256,    /* numbers drawn at once */
+    PULL_CHUNKS_MAX = 16, /* asked for at once from another scheduler */
+    HEARD_MAX = 2 * REPLICA_MEMBERS_MAX,
+};
+
+/* A connection that has passed the handshake; hello tells whether it speaks our protocol. */
+struct session {
+    uint64_t handle;
+    struct link *link;
+    struct identity who; /* who asks: the link's peer, or the token that skep-web has forwarded */
+    struct session *carrier; /* of a token: skep-web's session, whose link it shares; else NULL */
+    struct session *carried; /* of skep-web: its tokens' sessions, by their hashes */
+    struct digest token;
+    bool ended; /* its token was gone at the last look */
+    UT_hash_handle by_token;
+    /* Of skep-web: the bytes of all answers to its tokens. Of a token: that number behind its last
+     * answer, and how many of its own may have waited in the link's queue then. */
+    uint64_t answered_bytes, waiting_bytes;
+    struct outbound *outbound; /* when this scheduler dialled it */
+    bool hello;
+    struct version_range speaks;                /* the versions of its hello */
+    char build[32];                             /* and its version of Skep */
+    char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* where a scheduler says that it is reached */
+    int64_t renewed_until_s; /* the end of the certificate that was signed for it here */
+    uint64_t told_index;     /* a scheduler: the last outside_index that it was told here */
+    bool told_keys;
+    bool outside; /* it says that this scheduler is no member */
+    bool refused_logged;
+    bool dropped_logged;         /* a Raft message */
+    struct session *prev, *next; /* of server.inbound; prev is NULL outside of it */
+    struct session *scheduler_prev, *scheduler_next; /* likewise of server.schedulers */
+    UT_hash_handle hh;
+};
+
+/* Another scheduler that this one dials: one connection for small messages and one for snapshots
+ * and chunks. */
+struct outbound {
+    uint64_t member_id;
+    char name[NAME_BYTES_MAX + 1]; /* empty: not known yet */
+    char address[CONFIG_ADDRESS_BYTES_MAX + 1];
+    struct session *sessions[2]; /* [1] is the bulk one; NULL while not connected */
+    uint64_t silent_since_us;    /* while [0] is NULL and this scheduler leads; 0: not */
+    bool used;
+};
+
+/* What a scheduler, member or not, said of itself in its last hello. */
+struct heard {
+    char name[NAME_BYTES_MAX + 1]; /* empty: free */
+    char build[32];
+    struct version_range speaks;
+};
+
+/* A request that another program answers: the answer goes to the client who asked. */
+struct relay {
+    uint64_t id; /* the request number towards the target */
+    uint64_t client, request;
+    uint64_t target;
+    bool logs;
+    bool search;          /* for an ended instance: many agents are asked */
+    bool found;           /* an agent had it */
+    bool last;            /* of a function of which no instance runs: its last one */
+    struct name function; /* whose log it is; empty: not known */
+    UT_hash_handle hh;
+};
+
+/* A deploy or an image that waits until a majority of the schedulers has its chunks. */
+struct deploy_job {
+    uint64_t id;
+    uint64_t client, request;
+    struct arena arena;
+    struct function_spec spec; /* of a deploy */
+    struct image_spec image;   /* of an image */
+    bool is_image;
+    struct digest revision;
+    uint64_t check_index;
+    uint64_t deadline_us;
+    struct digests digests; /* the chunks */
+    struct deploy_peer {
+        size_t have;     /* that outbound scheduler has so many chunks, from the first on */
+        uint64_t ask;    /* the request number of the question about the next ones; 0: none */
+        uint64_t ask_us; /* when it was asked */
+    } peers[OUTBOUND_MAX];
+    bool submitted;
+    struct server *server;
+    char by[2 * NAME_BYTES_MAX];
+    UT_hash_handle hh;
+};
+
+/* The part of image.gc that each scheduler does by itself: see chunks_collect. */
+struct collection {
+    uint64_t done_index;  /* of the last finished gc; 0: none since the start */
+    uint64_t index;       /* of the one under way */
+    struct digests named; /* sorted: what must stay */
+    uint64_t named_index; /* catalog.chunks_index when they were listed */
+    struct chunk_collection parts;
+};
+
+struct server {
+    uv_loop_t *loop;
+    const struct scheduler_config *config;
+    struct link_hub *hub;
+    struct replica *replica;
+    struct core *core;
+    struct chunk_store *chunks;
+    struct payload_store *payload_store;
+    struct payload_names payload_names; /* of its files */
+    struct payloads *payloads;
+    bool payload_log_known;
+    uint64_t payload_log_last; /* the log's last entry at the start */
+    struct revocations *revocations;
+    struct metrics *metrics;
+    char *ca_pem, *cert_pem, *key_pem;
+    char *ca_key_pem;    /* NULL: this scheduler signs nothing */
+    bool ca_key_awaited; /* a member is given it */
+    size_t ca_key_turn;
+    unsigned ca_key_asked;   /* so many times */
+    uint64_t ca_key_next_us; /* not before this */
+    struct identity own;
+    int64_t expiry_told_s; /* when the last warning was logged */
+    uint64_t handle_last, request_last;
+    struct session *sessions;
+    struct session *inbound;    /* those that other schedulers made, the newest first */
+    struct session *schedulers; /* all of other schedulers that have said hello */
+    struct outbound outbound[OUTBOUND_MAX];
+    uint64_t outside_index;                     /* the highest that a member told */
+    bool outside;                               /* of the cluster: see nonmembers.c */
+    char sent_on[CONFIG_ADDRESS_BYTES_MAX + 1]; /* where the core sends agents and people then */
+    bool removing_dead;                         /* one at a time */
+    struct change_job *removals; /* that wait until this scheduler has all payloads */
+    unsigned recording;          /* addresses of schedulers on their way into the catalog */
+    uint64_t recorded_us;
+    struct heard heard[HEARD_MAX];
+    size_t heard_next;
+    struct relay *relays;
+    struct gather *gathers;
+    struct deploy_job *deploys;
+    struct arena decode; /* reset for each message */
+    struct buffer encode;
+    uv_timer_t tick, maintenance;
+    uint64_t renewed_check_us;
+    uint64_t pulled_index, pulled_misses; /* when all chunks were there: see chunks_pull */
+    uint64_t pull_turn;
+    struct collection collection;
+    char leader_address[CONFIG_ADDRESS_BYTES_MAX + 1];
+    struct server_metrics *own_metrics;
+    struct seals *seals; /* NULL: nothing on disk is sealed */
+    struct backups *backups;
+    struct audit_files *audit;
+    struct surveys *surveys;
+    struct making *makings; /* backups that are being made */
+    uint64_t random[RANDOM_POOL];
+    size_t random_left;
+    bool stopping, closing;
+    unsigned timers_closed;
+    uint16_t port;
+    uint64_t refused_role, refused_hello, refused_malformed, refused_credential;
+    uint64_t prune_us;     /* when forwards_prune looks next */
+    uint64_t raft_dropped; /* messages of other schedulers that the replica did not take */
+    void (*on_stopped)(void *data);
+    void (*on_fatal)(void *data, const char *why);
+    void *data;
+};
+
+/* server.c */
+struct core_time server_now(const struct server *s);
+/* Makes a folder unless it is there. Its parent must be: a mistyped path is an error, not a new
+ * cluster. */
+NODISCARD struct status server_make_folder(const char *folder, struct errmsg *msg);
+/* Whether this start makes a new cluster. Call it before the replica is opened. */
+bool server_founds(const struct server *s);
+
+/* core_env.c */
+/* What the core and the replica call, without their data: the server. */
+const struct core_env *core_env_table(void);
+const struct replica_events *core_env_events(void);
+uint64_t core_env_random(void *server);
+/* Proposes an encoded command, sealed where the cluster has a key. */
+NODISCARD struct status core_env_propose(struct server *s, uint64_t ticket, enum command_type type,
+                                         struct bytes command);
+
+/* sessions.c */
+/* What links call, without their data: the server. */
+const struct link_events *sessions_events(void);
+struct session *session_find(const struct server *s, uint64_t handle);
+/* Tells everybody that the session is gone, and frees it. */
+void session_free(struct server *s, struct session *p);
+/* Encodes a message and queues it. A failure closes the session, which could not follow any
+ * more. */
+void session_send(struct server *s, struct session *to, const struct message *m);
+void session_reply(struct server *s, struct session *to, uint64_t request, enum status_code code,
+                   const char *text);
+void session_reply_detail(struct server *s, uint64_t handle, uint64_t request, struct status status,
+                          const char *text, uint64_t index, struct bytes detail);
+/* Answers, and closes the session. Logged once a session, whatever it goes on to send. */
+void session_refuse(struct server *s, struct session *p, uint64_t request, enum status_code code,
+                    const char *text);
+/* Answers a query with an error. */
+void session_records_fail(struct server *s, struct session *to, uint64_t request,
+                          enum status_code code, const char *text);
+/* "role/name" of the peer. */
+void session_who(const struct session *p, char out[2 * NAME_BYTES_MAX]);
+
+/* Says hello again, to a scheduler. */
+void session_hello(struct server *s, struct session *p, uint64_t outside_index, struct bytes keys);
+
+/* nonmembers.c: tells a scheduler that has no vote what it needs to know; nothing for others. */
+void nonmembers_tell(struct server *s, struct session *p);
+/* The same over all of that scheduler's connections. */
+void nonmembers_tell_named(struct server *s, const char *name);
+void nonmembers_tick(struct server *s);
+void nonmembers_hear(struct server *s, struct session *from, const struct hello *hello);
+/* Where one outside of the cluster sends whoever asks it; "" when it knows no member, or is one. */
+const char *nonmembers_way(const struct server *s);
+
+/* requests.c: hands on one message of a session that has said hello. */
+void requests_receive(struct server *s, struct session *from, const struct message *m);
+
+/* The same for one that needs no more judging. */
+void requests_admitted(void *server, uint64_t handle, const struct message *m);
+
+/* forwards.c: what skep-web says for the holders of tokens. */
+void forwards_receive(struct server *s, struct session *from, const struct message *m);
+/* Ends the sessions that a session carries. */
+void forwards_close(struct server *s, struct session *carrier);
+/* Ends the sessions of tokens that are no more. */
+void forwards_prune(struct server *s);
+/* m is for a token, and lies in s->encode. Where it would crowd out others on skep-web's link, a
+ * short answer that says so takes its place there. Errors of message_encode. */
+NODISCARD struct status forwards_fit(struct server *s, struct session *to, const struct message *m);
+
+/* deploys.c */
+void deploys_receive(struct server *s, struct session *from, const struct message *m);
+void image_put_receive(struct server *s, struct session *from, const struct message *m);
+void chunks_receive(struct server *s, struct session *from, const struct message *m);
+void deploys_tick(struct server *s, uint64_t now_us);
+/* Asks other schedulers for chunks that the catalog names and the store lacks. */
+void chunks_pull(struct server *s);
+
+/* joins.c */
+void joins_receive(struct server *s, struct session *from, const struct message *m);
+void renew_receive(struct server *s, struct session *from, const struct message *m);
+void token_create(struct server *s, struct session *from, const struct message *m);
+
+/* ca_key.c: reads the key that the configuration names, and asks other members for one that is to
+ * be handed over. */
+struct status ca_key_open(struct server *s, struct errmsg *msg);
+void ca_key_tick(struct server *s);
+/* A member's question, or the answer to ours. */
+void ca_key_receive(struct server *s, struct session *from, const struct message *m);
+/* Can this scheduler sign? NOT_LEADER: not yet; UNSUPPORTED: no. */
+struct status ca_key_check(const struct server *s, struct errmsg *msg);
+/* UNSUPPORTED, with what to upgrade, when a scheduler that joins by that session would not ask for
+ * the key as a member. */
+struct status ca_key_check_joiner(const struct session *p, const char *name, struct errmsg *msg);
+
+/* names.c: whether anybody in the cluster has that name. A user is forgotten when nothing is left
+ * of him but a certificate. */
+bool names_known(const struct server *s, enum role role, const char *name);
+/* Handles ca.revoke where it may be a slip; false for what goes on to the core. */
+bool names_admin(struct server *s, struct session *from, const struct message *m);
+
+/* own_certificate.c: reads the certificate and the CA; renews the certificate, or warns that it
+ * expires. */
+struct status own_certificate_open(struct server *s, struct errmsg *msg);
+void own_certificate_renew(struct server *s);
+
+/* relays.c */
+void logs_receive(struct server *s, struct session *from, const struct message *m);
+void metrics_receive(struct server *s, struct session *from, const struct message *m);
+/* Hands an answer on to the client who asked. False when no relay waits for it. */
+bool relays_answer(struct server *s, struct session *from, const struct message *m);
+void relays_session_closed(struct server *s, uint64_t handle);
+/* Stops following logs for that request of the client. */
+void relays_cancel(struct server *s, uint64_t client, uint64_t request);
+/* Ends the logs whose readers have lost the right to them. */
+void relays_tick(struct server *s);
+
+/* metrics_gather.c: answers a metrics_query whose target begins with METRICS_TARGET_ALL, unless
+ * this call fails: INVALID, NOT_LEADER, LIMIT. */
+NODISCARD struct status metrics_gather_start(struct server *s, struct session *from,
+                                             const struct message *m, struct errmsg *msg);
+/* False when no gather waits for this answer. */
+bool metrics_gather_answer(struct server *s, struct session *from, const struct message *m);
+void metrics_gather_session_closed(struct server *s, uint64_t handle);
+void metrics_gather_tick(struct server *s, uint64_t now_us);
+
+/* function_metrics.c: appends the families by function. NOMEM; what was appended stays. */
+NODISCARD struct status function_metrics_print(const struct core *c, struct buffer *out);
+
+/* members.c */
+struct status members_open(struct server *s, struct errmsg *msg);
+void members_role(struct server *s);
+/* A scheduler has said hello, over a connection that either side made. */
+void members_connected(struct server *s, struct session *p);
+/* Any session has ended. */
+void members_disconnected(struct server *s, struct session *p);
+void members_maintain(struct server *s);
+void members_close(struct server *s);
+bool members_admin(struct server *s, struct session *from, const struct message *m);
+/* The connection by which that scheduler gets messages (bulk: snapshots); NULL: there is none. */
+struct session *members_session(struct server *s, uint64_t member_id, bool bulk);
+const char *members_leader_address(struct server *s);
+size_t members_majority(struct server *s);
+/* Empty: not known. */
+const char *members_name(struct server *s, uint64_t id);
+/* Whether Raft's configuration has that scheduler. */
+bool members_has(const struct server *s, uint64_t id);
+bool members_is_connected(struct server *s, uint64_t id);
+/* The connection to a member that this scheduler made; NULL: there is none. */
+const struct session *members_dialled(struct server *s, uint64_t id);
+
+/* members_status.c: answers the question "cluster". */
+void members_status(struct server *s, struct session *from, const struct message *m);
+
+/* member_versions.c. The first three answer UNSUPPORTED, with what to upgrade, for a scheduler that
+ * does not read the cluster's version: one that says hello, one that joins by that session, and one
+ * that was heard at some time. */
+struct status versions_hello(struct server *s, const struct session *p, struct errmsg *msg);
+struct status versions_check_joiner(const struct server *s, const struct session *p,
+                                    const char *name, struct errmsg *msg);
+struct status versions_check_known(struct server *s, const char *name, struct errmsg *msg);
+/* Tells the core what the members read. */
+void versions_tell(struct server *s);
+/* The cluster's version has risen, or came with a snapshot. */
+void versions_risen(struct server *s);
+
+/* server_metrics.c */
+struct status server_metrics_open(struct server *s, struct errmsg *msg);
+/* Counts, by node and check, that a probe got through a wall, and logs it. */
+void server_metrics_isolation_failed(void *server, const char *node, const char *check,
+                                     const char *detail);
+/* Records how long a start took, or, when phase is not "", that phase of one. */
+void server_metrics_start_took(void *server, const char *origin, const char *phase, uint64_t us);
+struct status server_metrics_print(struct server *s, struct buffer *out);
+
+#endif

@@ -1,0 +1,99 @@
+/* Connections to the schedulers, and the errands on them: an errand is a person's message on its
+ * way to the leader, and its answer on the way back.
+ *
+ *     waiting -> sent -> answered
+ *        ^        | NOT_LEADER; a lost connection, where sending it twice does no harm
+ *        +--------+
+ *
+ * An errand that finds no leader for UPSTREAM_PATIENCE_MS is answered with a `reply` that is made
+ * here: UNAVAILABLE when it is known not to have been done, else UNKNOWN. No callback comes from
+ * inside upstream_request_start or upstream_request_cancel; a callback may start and cancel any
+ * errand.
+ *
+ * Thread: the loop's. */
+#ifndef SCHEDULER_WEB_UPSTREAM_H
+#define SCHEDULER_WEB_UPSTREAM_H
+
+#include "common/hash.h"
+#include "common/net/tls.h"
+#include "proto/message.h"
+
+#include <uv.h>
+
+enum {
+    UPSTREAM_PATIENCE_MS = 10 * 1000,
+    UPSTREAM_ANSWER_MS = 30 * 1000, /* that a question or an action may take, beside its wait */
+    UPSTREAM_REQUESTS_MAX = 100000,
+    UPSTREAM_BYTES_MAX = 256 << 20, /* of messages, which are kept until they are answered */
+};
+
+struct upstream;
+struct upstream_request_load;
+struct upstream_scheduler;
+
+/* Lies in its owner's memory; all zeros is one that is not under way. */
+struct upstream_request {
+    /* Set by the owner. */
+    const char *credential; /* borrowed; NULL: the message is our own */
+    unsigned turn;          /* 0: to the leader; else to each scheduler in turn */
+    uint32_t hurry_ms;      /* not 0: it waits for a leader no longer than this */
+    /* Once, but for logs: until log_data has `end`, or a message of another type comes. */
+    void (*answered)(struct upstream_request *e, const struct message *answer);
+    void *data;
+
+    struct upstream *upstream; /* NULL: not under way */
+    uint64_t request;
+    enum message_type type;
+    struct buffer encoded;
+    struct upstream_request_load *share; /* of its credential */
+    struct upstream_scheduler *to;       /* NULL: it waits */
+    bool repeatable;
+    bool maybe; /* it may have been done */
+    unsigned hops;
+    uint32_t answer_ms;            /* 0: the leader ends it */
+    struct outcome_query question; /* where it is one; sent again, it waits what is left */
+    uint64_t started_ms, sent_ms;
+    uint64_t patience_end_ms;
+    const char *why; /* it was lost */
+    struct upstream_request **list, *prev, *next;
+    UT_hash_handle hh;
+};
+
+/* Dials all addresses. Errors of link_hub_open. */
+NODISCARD struct status upstream_open(struct upstream **out, uv_loop_t *loop,
+                                      const struct tls_identity *own, char *const *addresses,
+                                      size_t count, struct errmsg *msg);
+/* No errand may be under way. The memory goes when the loop has run. */
+void upstream_close(struct upstream *all);
+/* For connections from now on. */
+NODISCARD struct status upstream_renew(struct upstream *all, const struct tls_identity *own,
+                                       struct errmsg *msg);
+/* Our certificate has expired, which a scheduler looks at only when a connection opens. From now on
+ * each errand is answered as one whose token has ended, with `why`, which is borrowed. Only a call
+ * or a change that the leader has already goes on. Answers come from inside. */
+void upstream_expire(struct upstream *all, const char *why);
+/* NULL while a scheduler is connected; else why none is. */
+const char *upstream_obstacle(const struct upstream *all);
+
+/* The message is copied. LIMIT, also where its credential has three quarters of what all may have;
+ * NOMEM. Nothing is answered then. */
+NODISCARD struct status upstream_request_start(struct upstream *all, struct upstream_request *e,
+                                               const struct message *m, struct errmsg *msg);
+/* No answer comes any more, and the leader ends a call, a wait or a log. Safe on one that is not
+ * under way. */
+void upstream_request_cancel(struct upstream_request *e);
+
+/* What an answer of any type says of itself. The texts are the answer's. */
+struct verdict {
+    enum status_code code;
+    const char *text;
+    const char *leader;
+    uint32_t retry_after_ms;
+    bool stranger; /* the credential is unknown, or has ended */
+};
+/* expected: the type that a success has; one of another is INTERNAL. */
+struct verdict verdict_of(const struct message *answer, enum message_type expected);
+/* When to ask again: as the leader says, else in a second. */
+uint32_t verdict_retry_ms(const struct verdict *v);
+
+#endif

@@ -1,0 +1,175 @@
+/* The errands of skep-web, with the net fixture's server as their scheduler. */
+#include "proto/codec.h"
+#include "proto/version.h"
+#include "scheduler/web/upstream.h"
+#include "tests/component/net/net_fixture.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+enum { WAIT_MS = 60000 };
+
+static struct net_fixture net;
+static struct test_certificate certificate;
+static struct upstream *all;
+static struct arena arena;
+
+struct asker {
+    struct upstream_request errand;
+    unsigned answers;
+    enum status_code code;
+    bool stranger;
+};
+
+static void say(const struct message *m)
+{
+    struct buffer bytes = {0};
+    assert_true(status_is_ok(message_encode(m, &bytes)));
+    end_send(&net.server, bytes.data, bytes.size);
+    buffer_close(&bytes);
+}
+
+static void reply(const struct asker *a, enum status_code code)
+{
+    say(&(struct message){
+        .type = MESSAGE_REPLY, .request = a->errand.request, .reply = {.code = code}});
+}
+
+/* The scheduler's next message, without the forward around it. */
+static struct message hear(void)
+{
+    struct message m;
+    const struct buffer *last = &net.server.last_message;
+    unsigned before = net.server.messages;
+    RUN_UNTIL(&net, net.server.messages > before);
+    assert_true(status_is_ok(message_decode(bytes_of(last->data, last->size), &arena, &m, NULL)));
+    if (m.type == MESSAGE_FORWARD) {
+        assert_string_equal(m.forward.credential, "token");
+        assert_true(status_is_ok(message_decode(m.forward.message, &arena, &m, NULL)));
+    }
+    return m;
+}
+
+static void greet(void)
+{
+    assert_int_equal(hear().type, MESSAGE_HELLO);
+    say(&(struct message){
+        .type = MESSAGE_HELLO,
+        .hello = {.version_min = version_own.min, .version_max = version_own.max}});
+}
+
+static void on_answer(struct upstream_request *e, const struct message *m)
+{
+    struct asker *a = e->data;
+    const struct verdict v = verdict_of(m, MESSAGE_REPLY);
+    a->answers++;
+    a->code = v.code;
+    a->stranger = v.stranger;
+}
+
+static void start(struct asker *a, const char *credential, const struct message *m)
+{
+    *a = (struct asker){.errand = {.credential = credential, .answered = on_answer, .data = a}};
+    assert_true(status_is_ok(upstream_request_start(all, &a->errand, m, NULL)));
+}
+
+static struct message question_of(uint32_t wait_ms)
+{
+    return (struct message){.type = MESSAGE_OUTCOME_QUERY, .outcome_query = {.wait_ms = wait_ms}};
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    net_fixture_open(&net, NULL);
+    test_certificate_for(&certificate, &net.ca, "skep://test/web/w1");
+    const struct tls_identity own = test_identity(&net.ca, &certificate);
+    char *address = net.address;
+    assert_true(status_is_ok(upstream_open(&all, &net.loop, &own, &address, 1, NULL)));
+    greet();
+    RUN_UNTIL(&net, upstream_obstacle(all) == NULL);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    upstream_close(all);
+    RUN_UNTIL(&net, net.server.last == NULL);
+    net_fixture_close(&net);
+    test_certificate_close(&certificate);
+    arena_close(&arena);
+    return 0;
+}
+
+static void a_wait_goes_on_with_what_is_left_of_it(void **state)
+{
+    (void)state;
+    struct asker a;
+    const struct message m = question_of(WAIT_MS);
+    start(&a, "token", &m);
+    uint64_t started_ms = uv_now(&net.loop);
+    assert_int_equal(hear().outcome_query.wait_ms, WAIT_MS);
+    RUN_UNTIL(&net, uv_now(&net.loop) >= started_ms + 10);
+    link_close(net.server.last, false, "the leader is lost");
+    greet();
+    const struct message again = hear();
+    assert_int_equal(again.request, a.errand.request);
+    assert_in_range(again.outcome_query.wait_ms, WAIT_MS - (uv_now(&net.loop) - started_ms),
+                    WAIT_MS - 10);
+    reply(&a, STATUS_OK);
+    RUN_UNTIL(&net, a.answers == 1);
+    assert_int_equal(a.code, STATUS_OK);
+}
+
+static void a_wait_that_is_over_asks_without_waiting(void **state)
+{
+    (void)state;
+    struct asker a;
+    const struct message m = question_of(1);
+    start(&a, NULL, &m);
+    uint64_t started_ms = uv_now(&net.loop);
+    assert_int_equal(hear().outcome_query.wait_ms, 1);
+    RUN_UNTIL(&net, uv_now(&net.loop) >= started_ms + 2);
+    reply(&a, STATUS_NOT_LEADER);
+    const struct message again = hear();
+    assert_int_equal(again.type, MESSAGE_OUTCOME_QUERY);
+    assert_int_equal(again.outcome_query.wait_ms, 0);
+    upstream_request_cancel(&a.errand);
+}
+
+static void an_expired_certificate_ends_all_but_a_call_that_was_let_in(void **state)
+{
+    (void)state;
+    struct asker waits, follows, calls, late;
+    const struct message question = question_of(WAIT_MS), call = {.type = MESSAGE_CALL};
+    unsigned before = net.server.messages;
+    start(&waits, NULL, &question);
+    start(&follows, NULL, &(struct message){.type = MESSAGE_LOGS, .logs = {.follow = true}});
+    start(&calls, NULL, &call);
+    upstream_expire(all, "expired");
+    assert_true(waits.stranger && follows.stranger);
+    start(&late, NULL, &call);
+    assert_int_equal(late.answers, 0);
+    RUN_UNTIL(&net, late.answers == 1 && net.server.messages >= before + 5);
+    assert_true(late.stranger);
+    reply(&calls, STATUS_OK);
+    RUN_UNTIL(&net, calls.answers == 1);
+    assert_int_equal(calls.code, STATUS_OK);
+    assert_int_equal(net.server.messages, before + 5); /* three errands and two cancels */
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_wait_goes_on_with_what_is_left_of_it, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_wait_that_is_over_asks_without_waiting, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_expired_certificate_ends_all_but_a_call_that_was_let_in,
+                                        setup, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
