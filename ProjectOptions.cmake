@@ -8,8 +8,14 @@ if(NOT SKEP_COVERAGE)
   target_compile_options(project_options INTERFACE -ffile-prefix-map=${CMAKE_SOURCE_DIR}=.)
 endif()
 
+# Test code compiles in a third of the time without optimization. A directory sets this property for its targets.
+define_property(TARGET PROPERTY SKEP_TEST_CODE INHERITED)
+define_property(DIRECTORY PROPERTY SKEP_TEST_CODE INHERITED)
+set(is_test_code $<BOOL:$<TARGET_PROPERTY:SKEP_TEST_CODE>>)
+target_compile_options(project_options INTERFACE "$<${is_test_code}:-O0;-g1>")
+
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
-  target_compile_options(project_options INTERFACE -O2 -g -fstack-protector-strong -D_FORTIFY_SOURCE=2)
+  target_compile_options(project_options INTERFACE "$<$<NOT:${is_test_code}>:-O2;-g;-fstack-protector-strong;-D_FORTIFY_SOURCE=2>")
   target_link_options(project_options INTERFACE -Wl,-z,relro,-z,now)
 else()
   target_compile_definitions(project_options INTERFACE SKEP_CHECK_SLOW)

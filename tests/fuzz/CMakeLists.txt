@@ -1,3 +1,6 @@
+if(NOT SKEP_FUZZ)
+  set_property(DIRECTORY PROPERTY SKEP_TEST_CODE ON)
+endif()
 add_subdirectory(pki)
 add_subdirectory(replica)
 add_subdirectory(runners)

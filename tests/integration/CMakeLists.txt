@@ -1,3 +1,4 @@
+set_property(DIRECTORY PROPERTY SKEP_TEST_CODE ON)
 add_subdirectory(compat)
 add_subdirectory(bad_input)
 add_subdirectory(e2e)

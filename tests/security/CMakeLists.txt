@@ -1,3 +1,4 @@
+set_property(DIRECTORY PROPERTY SKEP_TEST_CODE ON)
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/net/CMakeLists.txt)
   add_subdirectory(net)
 endif()

@@ -1,3 +1,4 @@
+set_property(DIRECTORY PROPERTY SKEP_TEST_CODE ON)
 add_subdirectory(pki)
 add_subdirectory(agent)
 add_subdirectory(config)

@@ -228,7 +228,7 @@ static void files_are_not_watched_or_leased(void **state)
 static void huge_pages_are_not_for_cells(void **state)
 {
     (void)state;
-    const int flags = MAP_PRIVATE | MAP_ANONYMOUS;
+    const uint64_t flags = MAP_PRIVATE | MAP_ANONYMOUS;
     struct seccomp_data data = {.nr = SYS_mmap, .arch = ARCH, .args = {0, 4096, 3, flags}};
     assert_int_equal(run(&data), ALLOWED);
     data.args[3] = flags | MAP_HUGETLB;
