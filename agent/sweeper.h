@@ -1,5 +1,5 @@
-/* Retention on a node (docs/retention.md): erases old lines of logs every step of the sweep, keeps
- * the leader's markers as logs, and answers its surveys.
+/* Retention on a node (docs/concepts/retention.md): erases old lines of logs every step of the
+ * sweep, keeps the leader's markers as logs, and answers its surveys.
  *
  *     a tick or a retention_check -> what is due, on a thread -> a retention_report, if asked for
  *

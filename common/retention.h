@@ -1,5 +1,5 @@
-/* How long inputs and outputs stay (docs/retention.md): the times that follow from the limit, and
- * the text of markers.
+/* How long inputs and outputs stay (docs/concepts/retention.md): the times that follow from the
+ * limit, and the text of markers.
  *
  *     spawn ........................ | end | sweep |
  *                                          ^ kept  ^ limit

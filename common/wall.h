@@ -5,7 +5,7 @@
  * A wall that is named there is not built and not probed. Any other that cannot be built is an
  * error, of the agent's start and of the cell's.
  *
- * docs/security.md has the table for people; a test compares them.
+ * docs/concepts/sandbox.md has the table for people; a test compares them.
  *
  * Thread: any; no state. */
 #ifndef COMMON_WALL_H

@@ -4,7 +4,7 @@
 #   deploy/install-deps.sh --dev       also to lint, test and fuzz
 #   deploy/install-deps.sh --gvisor    also runsc, for functions with isolation: gvisor
 #   deploy/install-deps.sh --bench     also the systems and runtimes that tests/bench works with
-#   deploy/install-deps.sh --examples  also the languages and programs of docs/languages.md
+#   deploy/install-deps.sh --examples  also the languages and programs of docs/guides/other-languages.md
 #   deploy/install-deps.sh --packages  also to make Debian packages
 #   deploy/install-deps.sh --run       no more than programs that were built elsewhere need
 # With --list it installs nothing and prints the packages' names, one a line.

@@ -161,7 +161,8 @@
 #define FIELDS_snapshot_inventory(F, L, M)                                                         \
     F(U64, cached_bytes) F(U64, stored_bytes) L(snapshot_report, snapshots)
 
-/* What one check of a probe found (docs/isolation.md). verdict: enum isolation_verdict. */
+/* What one check of a probe found (docs/operate/isolation-checks.md). verdict: enum
+ * isolation_verdict. */
 #define FIELDS_isolation_result(F, L, M) F(STR, check) F(U32, verdict) F(STR, detail)
 
 /* One line of a function's schedules: cron (five fields) or @every; catch_up: how many missed times

@@ -4,7 +4,7 @@
 #   tests/run.sh --preset NAME    one preset: release debug asan tsan clang fuzz coverage
 #   tests/run.sh --lint           lint only
 #   tests/run.sh --clean          deploy/quickstart.sh from a fresh clone on the smallest Debian 12 and 13; takes root and 2 GiB of memory each
-#   tests/run.sh --examples       the commands of docs/languages.md; installs four languages, Chromium and LibreOffice
+#   tests/run.sh --examples       the commands of docs/guides/other-languages.md; installs four languages, Chromium and LibreOffice
 # A step that fails does not stop the others; the exit status tells whether all of them passed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."

@@ -42,7 +42,8 @@ static const struct host_entry host_entries[] = {
 
 /* What installed programs read below /etc, and which holds no secrets: never accounts, keys or what
  * tells of the machine's services. A name that ends with "*" stands for all that begin so. The
- * cell's user reads there what everybody may read. docs/contract.md lists them. */
+ * cell's user reads there what everybody may read. docs/reference/runtime-environment.md lists
+ * them. */
 static const char *const host_etc[] = {
     "ImageMagick-*", "OpenCL",     "R",          "crypto-policies", "debian_version", "fonts",
     "ghostscript",   "gnucobol",   "gtk-*",      "host.conf",       "java*",          "libreoffice",

@@ -1,5 +1,5 @@
 /* The age of the lines in a node's logs, of instances that live and of those that have ended. A
- * function may print its input, so its lines go in time, too (docs/retention.md).
+ * function may print its input, so its lines go in time, too (docs/concepts/retention.md).
  *
  * Thread: any, blocking; no shared state. */
 #ifndef AGENT_INSTANCE_LOG_AGES_H

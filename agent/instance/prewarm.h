@@ -19,7 +19,7 @@
 enum {
     PREWARM_REFILL_MS = 2,      /* from the last blank cell to the next one */
     PREWARM_START_MS = 20,      /* from a start to the next one, while others wait */
-    PREWARM_AGE_MS = 50 * 1000, /* of a blank cell: docs/snapshots.md promises a minute */
+    PREWARM_AGE_MS = 50 * 1000, /* of a blank cell: docs/guides/cold-starts.md promises a minute */
     PREWARM_RETRY_MS = 10000,   /* after a blank cell that could not be made */
     PREWARM_END_MS = 2000,      /* the loop waits so long for blank cells to end, at the most */
     PREWARM_CGROUP_BYTES = 256, /* of a group's path */

@@ -25,7 +25,7 @@ enum {
     SNAPSHOT_AGAIN_MS = 10 * 60 * 1000, /* from a failure to the next try, doubled each time */
     /* since all clones share the layout of their addresses */
     SNAPSHOT_RENEW_MS = 24 * 60 * 60 * 1000,
-    /* from one check of the node to the next: docs/snapshots.md promises a minute */
+    /* from one check of the node to the next: docs/guides/cold-starts.md promises a minute */
     SNAPSHOT_LOOK_MS = 50 * 1000,
     SNAPSHOT_LOOK_NICE = 10,
     /* how long starts wait for the first one; then they are cold */

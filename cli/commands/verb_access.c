@@ -1,5 +1,5 @@
-/* Who may do what: namespaces, roles, bindings, users, and the mode. docs/access.md is the
- * manual. */
+/* Who may do what: namespaces, roles, bindings, users, and the mode. docs/operate/access-control.md
+ * is the manual. */
 #include "cli/common/cli.h"
 
 #include <inttypes.h>

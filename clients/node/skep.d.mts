@@ -1,4 +1,4 @@
-// The types of skep.mjs; docs/clients.md is its manual.
+// The types of skep.mjs; docs/guides/clients.md is its manual.
 
 export const version: string;
 

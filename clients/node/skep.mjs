@@ -1,4 +1,4 @@
-// The client of Skep's HTTPS API. One file, Node 18 or later; docs/clients.md is its manual, and skep.d.mts has its types.
+// The client of Skep's HTTPS API. One file, Node 18 or later; docs/guides/clients.md is its manual, and skep.d.mts has its types.
 //
 //     import { fn } from "skep";
 //     const f = fn("thumbnail");

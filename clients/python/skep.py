@@ -1,4 +1,4 @@
-"""The client of Skep's HTTPS API. One file, standard library only; docs/clients.md is its manual.
+"""The client of Skep's HTTPS API. One file, standard library only; docs/guides/clients.md is its manual.
 
     import skep
     f = skep.function("thumbnail")

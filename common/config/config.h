@@ -2,7 +2,7 @@
  * once at start; errors are one line, FILE:LINE: KEY: what is wrong. Unknown keys are errors. Paths
  * are absolute, addresses HOST:PORT ([HOST]:PORT for IPv6).
  *
- * docs/configuration.md describes every key; lint compares them.
+ * docs/reference/configuration.md describes every key; lint compares them.
  *
  * Thread: the owner's; no shared state. */
 #ifndef COMMON_CONFIG_CONFIG_H

@@ -1,6 +1,6 @@
 /* Reads skep.yaml into a manifest. Errors are one line: FILE:LINE: KEY: what is wrong. Keys whose
  * effect this release does not have are refused (UNSUPPORTED) unless they ask for what happens
- * anyway; docs/manifest.md lists all keys.
+ * anyway; docs/reference/manifest.md lists all keys.
  *
  *     name: thumbnail                       required
  *     runtime: python | c                   and handler, or

@@ -1,6 +1,6 @@
 # An agent. Its service starts once there is /etc/skep/agent.yaml.
 # `skep-agent join` gets a certificate and writes that file; this one shows what may be added.
-# /usr/share/skep/docs/configuration.md has every key.
+# /usr/share/skep/docs/reference/configuration.md has every key.
 
 # As in the certificate.
 cluster: prod

@@ -1,6 +1,6 @@
 # skep-web: the HTTPS API and the dashboard. Its service starts once there is /etc/skep/web.yaml.
 # `skep-web join` gets a certificate and writes that file; this one shows what may be added.
-# /usr/share/skep/docs/configuration.md has every key.
+# /usr/share/skep/docs/reference/configuration.md has every key.
 
 # As in the certificate. The name is the host by which clients reach it.
 cluster: prod

@@ -1,5 +1,5 @@
 /* What goes into the audit log without a command of its own: reads, counts and notes. They wait in
- * one queue, and one command_audit at a time takes them into the log (docs/audit.md).
+ * one queue, and one command_audit at a time takes them into the log (docs/operate/audit-log.md).
  *
  *     a read under enforce: held -> committed -> gate_resume
  *     any other read, a note: queued; nobody waits

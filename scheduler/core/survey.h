@@ -1,4 +1,5 @@
-/* One survey (docs/retention.md): who was asked, what each has found, and what that means. Pure.
+/* One survey (docs/concepts/retention.md): who was asked, what each has found, and what that means.
+ * Pure.
  *
  *     survey_expect (each daemon) -> survey_take (its report) -> survey_end -> survey_rows
  *

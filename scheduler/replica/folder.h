@@ -71,6 +71,6 @@ void folder_newest_snapshot(const char *folder, char *out, size_t capacity);
 #define FOLDER_CURE                                                                                \
     "this copy is damaged: take the scheduler out with skep cluster remove, run skep-scheduler "   \
     "wipe "                                                                                        \
-    "on it, start it and add it again (docs/disasters.md, \"A damaged disk\")"
+    "on it, start it and add it again (docs/operate/disaster-recovery.md, \"A damaged disk\")"
 
 #endif

@@ -1,4 +1,4 @@
-/* Backups, as users and the schedule ask for them (docs/backup.md).
+/* Backups, as users and the schedule ask for them (docs/operate/backup.md).
  *
  * A user's, in order: backup_get at offset 0 -> the state is pinned and written to a file
  * (backup_make.h) -> backup_data, piece by piece at the user's pull -> the end: the file goes.

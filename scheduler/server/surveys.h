@@ -1,4 +1,5 @@
-/* Retention at the scheduler's edge (docs/retention.md): the pace of the sweep, markers, surveys.
+/* Retention at the scheduler's edge (docs/concepts/retention.md): the pace of the sweep, markers,
+ * surveys.
  *
  * A marker, by the leader, once a day: its text is stored as a payload, on a thread -> spawned ->
  * the agents are given it.

@@ -1,5 +1,5 @@
 /* Who may do what, as replicated: namespaces, roles, bindings, users, tokens of programs, and which
- * permissions people have used. docs/access.md is the manual.
+ * permissions people have used. docs/operate/access-control.md is the manual.
  *
  * A **scope** is the cluster, a namespace, or a function. A **binding** gives a person a role in a
  * scope and all that lies in it. A token carries one role and one scope itself. Nothing denies: the

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/languages.md as they stand there, on a copy of the examples and a cluster of its own.
+"""Runs the commands of docs/guides/other-languages.md as they stand there, on a copy of the examples and a cluster of its own.
 
 usage: languages_test.py BUILD [TEST...]      a build folder of the release preset; tests/run.sh --examples does the rest
 """
@@ -17,7 +17,7 @@ from pathlib import Path
 from cluster import wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "docs/languages.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs/guides/other-languages.md").read_text(encoding="utf-8")
 DEADLINE_SECONDS = 300
 
 DOCX = {

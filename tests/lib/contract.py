@@ -1,4 +1,4 @@
-"""What docs/contract.md promises to programs: the commands of its table, and their answers."""
+"""What docs/reference/runtime-environment.md promises to programs: the commands of its table, and their answers."""
 
 import os
 import re
@@ -15,9 +15,9 @@ def handle(commands):
 
 def promises(gvisor=False):
     """Command and answer of each row; gvisor: of those that hold there, too."""
-    path = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/contract.md")
+    path = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/reference/runtime-environment.md")
     with open(path, encoding="utf-8") as f:
         rows = re.findall(r"^\| .+? \| `(.+?)` \| `(.+?)` \| (.+?) \|$", f.read(), re.M)
     if not rows:
-        raise AssertionError("docs/contract.md has no table")
+        raise AssertionError("docs/reference/runtime-environment.md has no table")
     return {command: answer for command, answer, there in rows if there == "same" or not gvisor}

@@ -12,7 +12,7 @@ import sys
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 
 COLUMNS_MAX = 160
-PAGES_ON_CODE = ("ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals.md", "docs/decisions.md")
+PAGES_ON_CODE = ("ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/overview.md", "docs/internals/decisions.md")
 
 STRINGS = r'(?:"(?:[^"\\]|\\.)*"\s*)+'
 
@@ -99,7 +99,7 @@ def metrics(code):
 
 def check_configuration(page, scheduler, agent, contexts, set_by_command):
     part = sections(page)
-    path = "docs/configuration.md"
+    path = "docs/reference/configuration.md"
     for heading, code, fields in (("scheduler.yaml", scheduler, "scheduler_fields"), ("agent.yaml", agent, "agent_fields"),
                                   ("contexts.yaml", contexts, "contexts_fields")):
         yield from compare(path, heading, config_keys(code, fields), keys_of(part[heading]))
@@ -110,17 +110,17 @@ def check_commands(page, main):
     """A row a command, with its options somewhere in it."""
     known = {" ".join(re.match(r"`([a-z ]*[a-z])", cells[0]).group(1).split()): " ".join(cells) for cells in rows(page)}
     code = dict(commands(main))
-    yield from compare("docs/cli.md", "the page", code, known)
+    yield from compare("docs/reference/cli.md", "the page", code, known)
     for command, options in code.items():
         for option in options:
             if not re.search(rf"`--{option}\b(?!-)", known.get(command, f"`--{option}")):
-                yield f"docs/cli.md: {command} lacks --{option}"
+                yield f"docs/reference/cli.md: {command} lacks --{option}"
 
 
 def check_metrics(page, part, codes):
     have = {(re.match(r"`(\w+)`", cells[0]).group(1), cells[-1]) for cells in rows(sections(page)[part])}
     wanted = {pair for code in codes for pair in metrics(code)}
-    yield from compare("docs/metrics.md", part, (f"`{n}` | {h}" for n, h in wanted), (f"`{n}` | {h}" for n, h in have))
+    yield from compare("docs/reference/metrics.md", part, (f"`{n}` | {h}" for n, h in wanted), (f"`{n}` | {h}" for n, h in have))
 
 
 def anchors(page):
@@ -162,14 +162,14 @@ def check_paths(pages, folders):
 
 def findings():
     both = read("common/config/config_values.c")
-    yield from check_configuration(read("docs/configuration.md"), read("common/config/config_scheduler.c") + both,
+    yield from check_configuration(read("docs/reference/configuration.md"), read("common/config/config_scheduler.c") + both,
                                    read("common/config/config_agent.c") + both, read("common/config/config_context.c"),
                                    "".join(map(read, ("scheduler/state/isolation_policy.h", "scheduler/state/settings.h",
                                                       "scheduler/state/settings.c", "common/retention.h"))))
-    yield from compare("docs/configuration.md", "web.yaml", config_keys(read("common/config/config_web.c") + both, "web_fields"),
-                       keys_of(sections(read("docs/configuration.md"))["web.yaml"]))
-    yield from check_commands(read("docs/cli.md"), read("cli/syntax_rows.c"))
-    page = read("docs/metrics.md")
+    yield from compare("docs/reference/configuration.md", "web.yaml", config_keys(read("common/config/config_web.c") + both, "web_fields"),
+                       keys_of(sections(read("docs/reference/configuration.md"))["web.yaml"]))
+    yield from check_commands(read("docs/reference/cli.md"), read("cli/syntax_rows.c"))
+    page = read("docs/reference/metrics.md")
     yield from check_metrics(page, "Schedulers", [read(f"scheduler/server/{name}.c") for name in ("server_metrics", "function_metrics", "metrics_gather")])
     yield from check_metrics(page, "Agents", [read("agent/agent_metrics.c"), read("agent/gpu/gpu_metrics.c")])
     yield from check_metrics(page, "skep-web", [read("scheduler/web/serve_own.c")])

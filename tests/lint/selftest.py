@@ -185,8 +185,8 @@ static const cyaml_schema_field_t scheduler_fields[] = {
         row = "| `skep job end ID` | `--now`, `--after-all` | ends one |\n"
         self.assertEqual(list(docs.check_commands(row, self.MAIN)), [])
         self.assertEqual(list(docs.check_commands(row.replace("`--now`, ", ""), self.MAIN)),
-                         ["docs/cli.md: skep job end lacks --now"])
-        self.assertEqual(list(docs.check_commands("", self.MAIN)), ["docs/cli.md: the page lacks skep job end"])
+                         ["docs/reference/cli.md: skep job end lacks --now"])
+        self.assertEqual(list(docs.check_commands("", self.MAIN)), ["docs/reference/cli.md: the page lacks skep job end"])
 
     def test_metrics_with_their_texts(self):
         code = '#define B_HELP "Bs."\n{"skep_a", "As, "\n "all.", 1}, {"skep_b", B_HELP, 1}\n'

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What vm_systemd runs on a Debian that started with systemd: Skep installed, and a scheduler and an agent as services, as docs/operations.md has it.
+# What vm_systemd runs on a Debian that started with systemd: Skep installed, and a scheduler and an agent as services, as docs/operate/install.md has it.
 #
 #     tests/vm/service.sh BUILD
 set -euo pipefail

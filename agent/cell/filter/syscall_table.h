@@ -1,5 +1,5 @@
 /* The system calls of a cell, each with its class. The filter (filter_table.c), the sentry and the
- * table in docs/syscalls.md are made from these rows.
+ * table in docs/reference/syscalls.md are made from these rows.
  *
  * Thread: any; constant. */
 #ifndef AGENT_CELL_FILTER_SYSCALL_TABLE_H

@@ -5,7 +5,7 @@
  * A file is made anew whenever it is opened or asked about: a memory file that the process gets a
  * descriptor of, read-only, like any file that the sentry opens.
  *
- * docs/contract.md has the list for people.
+ * docs/reference/runtime-environment.md has the list for people.
  *
  * Thread: the sentry's only one. */
 #ifndef AGENT_CELL_SENTRY_MADE_H

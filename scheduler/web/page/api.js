@@ -1,4 +1,4 @@
-// Requests to skep-web (docs/api.md). The token stays in this tab's sessionStorage, and is sent as
+// Requests to skep-web (docs/reference/http-api.md). The token stays in this tab's sessionStorage, and is sent as
 // a header; so streams are read by fetch, since EventSource can send none.
 
 const TOKEN = "skep.token";

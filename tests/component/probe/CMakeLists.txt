@@ -2,5 +2,5 @@
 skep_test(probe_test SOURCES probe_test.c LINK probe_checks cell_harness agent_edge agent_runners_channel LABELS component sandbox)
 target_compile_definitions(probe_test PRIVATE
   PROBE_PROGRAM="$<TARGET_FILE:skep-canary>"
-  ISOLATION_DOC="${CMAKE_SOURCE_DIR}/docs/isolation.md")
+  ISOLATION_DOC="${CMAKE_SOURCE_DIR}/docs/operate/isolation-checks.md")
 add_dependencies(probe_test skep-canary)

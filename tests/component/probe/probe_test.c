@@ -319,7 +319,7 @@ static void the_docs_have_a_row_for_each_check(void **state)
                        probe_check_what(i));
         at = strstr(at, row);
         if (at == NULL) {
-            fail_msg("docs/isolation.md lacks, in this order: %s", row);
+            fail_msg("docs/operate/isolation-checks.md lacks, in this order: %s", row);
         }
         at += strlen(row);
     }

@@ -16,7 +16,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 
-#define CURE "docs/disasters.md"
+#define CURE "docs/operate/disaster-recovery.md"
 enum { WAIT_MS_MAX = 60000, PULSE_MS = 2 };
 
 struct packet {

@@ -187,7 +187,7 @@ static void a_damaged_folder_is_not_recovered(void **state)
     size_t files = files_in(n);
     assert_int_equal(replica_recover(&config, &m, &msg).code, STATUS_CORRUPT);
     assert_non_null(strstr(msg.text, strrchr(path, '/') + 1));
-    assert_non_null(strstr(msg.text, "docs/disasters.md"));
+    assert_non_null(strstr(msg.text, "docs/operate/disaster-recovery.md"));
     assert_int_equal(files_in(n), files);
     assert_lock_is_free(n);
     cluster_close(&cluster);

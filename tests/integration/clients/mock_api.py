@@ -1,4 +1,4 @@
-"""A stand-in for skep-web on loopback that fails on request, for the tests of both clients. It follows docs/api.md.
+"""A stand-in for skep-web on loopback that fails on request, for the tests of both clients. It follows docs/reference/http-api.md.
 
 A function echoes its payload. Its name, up to the first dot, says what goes wrong:
 

@@ -1,4 +1,4 @@
-"""Roles hold on a real cluster, and docs/access.md tells the truth: its commands are read from the page and run."""
+"""Roles hold on a real cluster, and docs/operate/access-control.md tells the truth: its commands are read from the page and run."""
 
 import hashlib
 import json
@@ -14,7 +14,7 @@ from typing import Any
 from cluster import BIN, BROKEN, DENIED, DONE, FAILED, USAGE, ClusterCase, free_ports, run, spawn, wait_for
 
 ROOT = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../.."))
-with open(os.path.join(ROOT, "docs/access.md"), encoding="utf-8") as page:
+with open(os.path.join(ROOT, "docs/operate/access-control.md"), encoding="utf-8") as page:
     _, *parts = re.split(r"^## (.*)$", page.read(), flags=re.M)
 SECTIONS = dict(zip(parts[::2], parts[1::2]))
 

@@ -1,4 +1,4 @@
-"""Makes the pictures of docs/dashboard.md: a small cluster under load, in which a bad revision is deployed and a node is cordoned.
+"""Makes the pictures of docs/operate/monitoring.md: a small cluster under load, in which a bad revision is deployed and a node is cordoned.
 
 usage: dashboard_pictures.py FOLDER [SECONDS]      as root, with PYTHONPATH=tests/lib and SKEP_BIN; the charts are full after 900 s
 """

@@ -111,7 +111,7 @@ class Rolling(ClusterCase):
         wait_for(lambda: self.is_back(name, programs), f"{name} is back", CONNECTED_SECONDS)
 
     def replace_schedulers(self, programs, stream):
-        """As docs/day-two.md says: the leader last, after a transfer; and each is back before the next one goes."""
+        """As docs/operate/upgrade.md says: the leader last, after a transfer; and each is back before the next one goes."""
         leader = wait_for(self.cluster.leader, "a leader")
         order = sorted(self.NAMES, key=lambda name: name == leader)
         for name in order:

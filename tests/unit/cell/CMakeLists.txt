@@ -13,4 +13,4 @@ skep_test(cell_zeros_test SOURCES zeros_test.c LINK cell_sentry LABELS unit)
 add_executable(syscall_list syscall_list.c)
 target_link_libraries(syscall_list PRIVATE project_options project_warnings cell_syscalls)
 add_test(NAME cell_syscalls_doc
-  COMMAND sh -c "$<TARGET_FILE:syscall_list> | diff - ${PROJECT_SOURCE_DIR}/docs/syscalls.md")
+  COMMAND sh -c "$<TARGET_FILE:syscall_list> | diff - ${PROJECT_SOURCE_DIR}/docs/reference/syscalls.md")

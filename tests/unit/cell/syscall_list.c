@@ -1,6 +1,7 @@
-/* Prints docs/syscalls.md from the table of system calls. A test compares it with the file:
+/* Prints docs/reference/syscalls.md from the table of system calls. A test compares it with the
+ * file:
  *
- *     build/release/bin/syscall_list > docs/syscalls.md */
+ *     build/release/bin/syscall_list > docs/reference/syscalls.md */
 #include "agent/cell/filter/syscall_table.h"
 
 #include <stdbool.h>

@@ -45,7 +45,7 @@ static void sets_are_printed(void **state)
     walls_format((UINT32_C(1) << WALLS_COUNT_) - 1, text); /* All fit. */
 }
 
-/* docs/security.md has each row of the code, in its order, and no other. */
+/* docs/concepts/sandbox.md has each row of the code, in its order, and no other. */
 static void the_documentation_has_the_table(void **state)
 {
     (void)state;
