@@ -200,7 +200,7 @@ static const cyaml_schema_field_t scheduler_fields[] = {
                          ["docs/a.md: b.md#the-last leads nowhere", "docs/a.md: c.md leads nowhere"])
 
     def test_named_files_are_there(self):
-        page = "`tests/lint/docs.py`, `tests/lint/`, `tests/lint/*.py`, `tests/fuzz/corpus/NAME`, `cli/verb_NOUN.c`, `role/name`"
+        page = "`tests/lint/docs.py`, `tests/lint/`, `tests/lint/*.py`, `tests/fuzz/corpus/NAME`, `cli/commands/verb_NOUN.c`, `role/name`"
         self.assertEqual(list(docs.check_paths({"a.md": page}, {"tests", "cli"})), [])
         self.assertEqual(list(docs.check_paths({"a.md": "`tests/gone.py`"}, {"tests"})), ["a.md: there is no tests/gone.py"])
 
