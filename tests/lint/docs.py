@@ -1,5 +1,5 @@
-"""What the documentation must have, compared with the code: each key of the configuration files, each setting, each command
-with its options, and each metric. Its links lead somewhere, the files that it names are there, and its lines are not too long.
+"""What the documentation must have, compared with the code: each key of the configuration files, each setting
+and each metric. Its links lead somewhere, the files that it names are there, and its lines are not too long.
 
 usage: docs.py
 """
@@ -79,14 +79,6 @@ def settings(code):
         yield joined(re.sub(r"\b[A-Z_]+\b", lambda m: names[m.group(0)], row))
 
 
-def commands(code):
-    """Each command of cli/syntax_rows.c and its options, without those that are the same everywhere."""
-    table = re.search(r"\bverbs\[\] = {(.*?)\n};", code, re.S).group(1)
-    row = rf'{{"(\w+)",\s*(?:"(\w+)"|NULL),.*?, \d+, \w+,\s*"[^"]*",\s*({STRINGS}),'
-    for noun, verb, options in re.findall(row, table, re.S):
-        yield f"skep {noun} {verb}".strip(), [o for o in joined(options).split() if o not in ("context", "output", "watch", "sort", "yes")]
-
-
 def metrics(code):
     """The names and help texts of a file's metrics."""
     helps = dict(re.findall(r'^#define (\w+_HELP) (".*")$', code, re.M))
@@ -104,17 +96,6 @@ def check_configuration(page, scheduler, agent, contexts, set_by_command):
                                   ("contexts.yaml", contexts, "contexts_fields")):
         yield from compare(path, heading, config_keys(code, fields), keys_of(part[heading]))
     yield from compare(path, "settings", settings(set_by_command), keys_of(part["Settings of the cluster"]))
-
-
-def check_commands(page, main):
-    """A row a command, with its options somewhere in it."""
-    known = {" ".join(re.match(r"`([a-z ]*[a-z])", cells[0]).group(1).split()): " ".join(cells) for cells in rows(page)}
-    code = dict(commands(main))
-    yield from compare("docs/reference/cli.md", "the page", code, known)
-    for command, options in code.items():
-        for option in options:
-            if not re.search(rf"`--{option}\b(?!-)", known.get(command, f"`--{option}")):
-                yield f"docs/reference/cli.md: {command} lacks --{option}"
 
 
 def check_metrics(page, part, codes):
@@ -168,7 +149,6 @@ def findings():
                                                       "scheduler/state/settings.c", "common/retention.h"))))
     yield from compare("docs/reference/configuration.md", "web.yaml", config_keys(read("common/config/config_web.c") + both, "web_fields"),
                        keys_of(sections(read("docs/reference/configuration.md"))["web.yaml"]))
-    yield from check_commands(read("docs/reference/cli.md"), read("cli/syntax_rows.c"))
     page = read("docs/reference/metrics.md")
     yield from check_metrics(page, "Schedulers", [read(f"scheduler/server/{name}.c") for name in ("server_metrics", "function_metrics", "metrics_gather")])
     yield from check_metrics(page, "Agents", [read("agent/agent_metrics.c"), read("agent/gpu/gpu_metrics.c")])

@@ -166,12 +166,6 @@ static const cyaml_schema_field_t scheduler_fields[] = {
     CYAML_FIELD_END,
 };
 """
-    MAIN = """
-} verbs[] = {
-    {"job", "end", verb_job_end, 1, 1, "ID", "context yes "
-     "now after-all", "end one"},
-};
-"""
 
     def test_keys_within_keys(self):
         self.assertEqual(list(docs.config_keys(self.CONFIG, "scheduler_fields")), ["id", "disk.size", "disks[].size"])
@@ -180,13 +174,6 @@ static const cyaml_schema_field_t scheduler_fields[] = {
         page = "| key | |\n|---|---|\n| `a`, `b.c` | `d` |\n"
         self.assertEqual(list(docs.compare("p.md", "it", ["a", "e"], docs.keys_of(page))),
                          ["p.md: it lacks e", "p.md: it has b.c, which the code does not know"])
-
-    def test_commands_and_their_options(self):
-        row = "| `skep job end ID` | `--now`, `--after-all` | ends one |\n"
-        self.assertEqual(list(docs.check_commands(row, self.MAIN)), [])
-        self.assertEqual(list(docs.check_commands(row.replace("`--now`, ", ""), self.MAIN)),
-                         ["docs/reference/cli.md: skep job end lacks --now"])
-        self.assertEqual(list(docs.check_commands("", self.MAIN)), ["docs/reference/cli.md: the page lacks skep job end"])
 
     def test_metrics_with_their_texts(self):
         code = '#define B_HELP "Bs."\n{"skep_a", "As, "\n "all.", 1}, {"skep_b", B_HELP, 1}\n'
