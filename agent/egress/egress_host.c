@@ -435,7 +435,7 @@ static struct status pair_make(struct egress_host *h, struct rtnl *r, int ns,
             return s;
         }
     }
-    return status_fail(msg, STATUS_LIMIT, "network.pool: all %u addresses are in use", slots);
+    return status_fail(msg, STATUS_LIMIT, "network.range: all %u addresses are in use", slots);
 }
 
 static struct status pair_fill(struct rtnl *r, int ns, const struct inside *in, struct errmsg *msg)

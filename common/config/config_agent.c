@@ -22,14 +22,14 @@ struct raw_cells {
     char *cgroup;
     char *root;
     char *io_bps;
-    char *pool;
+    char *prewarmed, *prewarmed_alias;
     char *standby;
     char **walls_not_needed;
     uint32_t walls_not_needed_count;
     char **etc;
     uint32_t etc_count;
     struct raw_uids uids;
-    char *probe;
+    char *probe, *probe_alias;
 };
 
 struct raw_limits {
@@ -49,7 +49,7 @@ struct raw_gpu {
 };
 
 struct raw_network {
-    char *egress, *pool, *pool6, *resolver, *bandwidth, *connections;
+    char *egress, *range, *range_alias, *range6, *range6_alias, *resolver, *bandwidth, *connections;
 };
 
 struct raw_gvisor {
@@ -93,9 +93,11 @@ static const cyaml_schema_field_t cells_fields[] = {
     YAMLDOC_TEXT("cgroup", struct raw_cells, cgroup),
     YAMLDOC_TEXT("root", struct raw_cells, root),
     YAMLDOC_TEXT("io_bps", struct raw_cells, io_bps),
-    YAMLDOC_TEXT("pool", struct raw_cells, pool),
+    YAMLDOC_TEXT("prewarmed", struct raw_cells, prewarmed),
+    YAMLDOC_TEXT("pool", struct raw_cells, prewarmed_alias),
     YAMLDOC_TEXT("standby", struct raw_cells, standby),
-    YAMLDOC_TEXT("canary", struct raw_cells, probe),
+    YAMLDOC_TEXT("probe", struct raw_cells, probe),
+    YAMLDOC_TEXT("canary", struct raw_cells, probe_alias),
     CYAML_FIELD_SEQUENCE("walls_not_needed", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,
                          struct raw_cells, walls_not_needed, &text_schema, 0, WALLS_COUNT_),
     CYAML_FIELD_SEQUENCE("etc", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw_cells, etc,
@@ -133,8 +135,10 @@ static const cyaml_schema_field_t gpu_fields[] = {
 
 static const cyaml_schema_field_t network_fields[] = {
     YAMLDOC_TEXT("egress", struct raw_network, egress),
-    YAMLDOC_TEXT("pool", struct raw_network, pool),
-    YAMLDOC_TEXT("pool6", struct raw_network, pool6),
+    YAMLDOC_TEXT("range", struct raw_network, range),
+    YAMLDOC_TEXT("pool", struct raw_network, range_alias),
+    YAMLDOC_TEXT("range6", struct raw_network, range6),
+    YAMLDOC_TEXT("pool6", struct raw_network, range6_alias),
     YAMLDOC_TEXT("resolver", struct raw_network, resolver),
     YAMLDOC_TEXT("bandwidth", struct raw_network, bandwidth),
     YAMLDOC_TEXT("connections", struct raw_network, connections),
@@ -193,7 +197,9 @@ static const struct text_row agent_texts[] = {
              cells_root),
     TEXT_ROW("gvisor.program", TEXT_PATH, struct raw_agent, gvisor.program, struct agent_config,
              gvisor_program),
-    TEXT_ROW("cells.canary", TEXT_PATH, struct raw_agent, cells.probe, struct agent_config,
+    TEXT_ROW("cells.probe", TEXT_PATH, struct raw_agent, cells.probe, struct agent_config,
+             cells_probe),
+    TEXT_ROW("cells.canary", TEXT_PATH, struct raw_agent, cells.probe_alias, struct agent_config,
              cells_probe),
     TEXT_ROW("gpu.library", TEXT_PATH, struct raw_agent, gpu.library, struct agent_config,
              gpu_library),
@@ -211,7 +217,9 @@ static const struct yamldoc_number agent_numbers[] = {
                    CONFIG_UID_MAX, struct agent_config, cells_uid_count),
     YAMLDOC_NUMBER("cells.io_bps", struct raw_agent, cells.io_bps, UNIT_BYTES, CONFIG_IO_BPS_MIN,
                    CONFIG_IO_BPS_MAX, struct agent_config, cells_io_bps),
-    YAMLDOC_NUMBER("cells.pool", struct raw_agent, cells.pool, UNIT_COUNT, 0,
+    YAMLDOC_NUMBER("cells.prewarmed", struct raw_agent, cells.prewarmed, UNIT_COUNT, 0,
+                   CONFIG_CELLS_PREWARMED_MAX, struct agent_config, cells_prewarmed),
+    YAMLDOC_NUMBER("cells.pool", struct raw_agent, cells.prewarmed_alias, UNIT_COUNT, 0,
                    CONFIG_CELLS_PREWARMED_MAX, struct agent_config, cells_prewarmed),
     YAMLDOC_NUMBER("cells.standby", struct raw_agent, cells.standby, UNIT_COUNT, 0,
                    CONFIG_CELLS_STANDBY_MAX, struct agent_config, cells_standby),
@@ -233,6 +241,28 @@ static const struct yamldoc_number agent_numbers[] = {
     YAMLDOC_NUMBER("logs.keep", struct raw_agent, logs.keep, UNIT_DURATION, CONFIG_LOGS_KEEP_MS_MIN,
                    CONFIG_LOGS_KEEP_MS_MAX, struct agent_config, logs_keep_ms),
 };
+
+/* An alias has rows of its own in the tables above, so that an error names the key in the file. */
+static const struct {
+    const char *key, *alias;
+} aliases[] = {
+    {"cells.prewarmed", "cells.pool"},
+    {"cells.probe", "cells.canary"},
+    {"network.range", "network.pool"},
+    {"network.range6", "network.pool6"},
+};
+
+static struct status aliases_check(const struct yamldoc *d, struct errmsg *msg)
+{
+    for (size_t i = 0; i < sizeof aliases / sizeof aliases[0]; i++) {
+        if (yamldoc_find(d, aliases[i].key) != NULL && yamldoc_find(d, aliases[i].alias) != NULL) {
+            return yamldoc_fail(d, aliases[i].alias, STATUS_INVALID, msg,
+                                "is an alias of %s, which is also set; remove one of the two keys",
+                                aliases[i].key);
+        }
+    }
+    return status_ok();
+}
 
 static struct status schedulers_take(const struct yamldoc *d, struct raw_agent *raw,
                                      struct agent_config *c, struct errmsg *msg)
@@ -446,6 +476,13 @@ static struct status cells_take(const struct yamldoc *d, struct raw_cells *raw,
     return status_ok();
 }
 
+static struct status range_take(const struct yamldoc *d, const char *path, const char *text,
+                                bool ipv6, struct ip_range *out, struct errmsg *msg)
+{
+    return text != NULL ? yamldoc_blame(d, path, network_range_parse(text, ipv6, out, msg), msg)
+                        : status_ok();
+}
+
 static struct status network_take(const struct yamldoc *d, const struct raw_network *raw,
                                   struct config_network *n, struct errmsg *msg)
 {
@@ -453,14 +490,10 @@ static struct status network_take(const struct yamldoc *d, const struct raw_netw
     unsigned off = 0;
     TRY(config_word_take(d, "network.egress", words, raw->egress, &off, msg));
     n->off = off != 0;
-    if (raw->pool != NULL) {
-        TRY(yamldoc_blame(d, "network.pool", network_range_parse(raw->pool, false, &n->range, msg),
-                          msg));
-    }
-    if (raw->pool6 != NULL) {
-        TRY(yamldoc_blame(d, "network.pool6",
-                          network_range_parse(raw->pool6, true, &n->range6, msg), msg));
-    }
+    TRY(range_take(d, "network.range", raw->range, false, &n->range, msg));
+    TRY(range_take(d, "network.pool", raw->range_alias, false, &n->range, msg));
+    TRY(range_take(d, "network.range6", raw->range6, true, &n->range6, msg));
+    TRY(range_take(d, "network.pool6", raw->range6_alias, true, &n->range6, msg));
     if (raw->resolver != NULL) {
         TRY(yamldoc_blame(d, "network.resolver",
                           network_resolver_parse(raw->resolver, &n->resolver, msg), msg));
@@ -520,6 +553,7 @@ static struct status agent_fill(const struct yamldoc *d, struct raw_agent *raw,
     };
     capacity_default(c);
     network_defaults(&c->network);
+    TRY(aliases_check(d, msg));
     TRY(config_texts_take(d, agent_texts, sizeof agent_texts / sizeof agent_texts[0], raw, c, msg));
     const char *fault = agent_advertise_fault(c);
     if (fault != NULL) {

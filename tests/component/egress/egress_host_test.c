@@ -272,7 +272,7 @@ static void a_used_up_range_is_said_and_leaves_nothing(void **state)
     struct errmsg why = {{0}};
     struct status s = egress_host_add(host, ID_B, -1, rules, 1, &why);
     assert_int_equal(s.code, STATUS_LIMIT);
-    assert_non_null(strstr(why.text, "network.pool"));
+    assert_non_null(strstr(why.text, "network.range"));
     OK(rtnl_link_delete(r, "skep64400002", msg));
     rtnl_close(r);
     cell_add(ID_B, rule);

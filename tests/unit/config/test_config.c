@@ -19,7 +19,7 @@ static const char agent[] =
     "capacity: {cpu: 7.5, memory: 3Gi}\nlabels: {zone: eu-1, arch: x86}\n"
     "gvisor: {enabled: No, platform: ptrace, program: /opt/runsc}\n"
     "cells: {root: /srv/root, etc: [gitconfig, R], walls_not_needed: [landlock, cgroup_memory], "
-    "io_bps: 1Mi, pool: 7,\n"
+    "io_bps: 1Mi, prewarmed: 7,\n"
     "  uids: {first: 100000, count: 500}}\nlimits: {chunks: 2Gi}\n"
     "gpu: {shared: yes,\n"
     "  discovery: off, cdi: [/a, /b], library: /opt/libnvidia-ml.so.1, simulate: [{model: "
@@ -213,6 +213,27 @@ static void cgroup_off_names_the_walls_that_limit(void **state)
     agent_config_close(c);
 }
 
+static void an_alias_sets_what_its_key_sets(void **state)
+{
+    static const char *const texts[] = {
+        SMALL_AGENT "cells: {prewarmed: 9, probe: /p}\n"
+                    "network: {range: 10.9.0.0/16, range6: \"[fd09::]/48\"}\n",
+        SMALL_AGENT "cells: {pool: 9, canary: /p}\n"
+                    "network: {pool: 10.9.0.0/16, pool6: \"[fd09::]/48\"}\n",
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        struct agent_config *c = agent_of(texts[i]);
+        assert_int_equal(c->cells_prewarmed, 9);
+        assert_string_equal(c->cells_probe, "/p");
+        assert_memory_equal(c->network.range.address, "\x0a\x09", 2);
+        assert_int_equal(c->network.range.bits, 16);
+        assert_memory_equal(c->network.range6.address, "\xfd\x09", 2);
+        assert_int_equal(c->network.range6.bits, 48);
+        agent_config_close(c);
+    }
+}
+
 static void nothing_needs_no_unit(void **state)
 {
     static const char start[] =
@@ -250,7 +271,22 @@ static void values_that_cannot_be_are_refused(void **state)
         {"cells: {uids: {first: 0}}\n", "a:8: cells.uids.first: "},
         {"cells: {uids: {count: 0}}\n", "a:8: cells.uids.count: "},
         {"cells: {io_bps: 1}\n", "a:8: cells.io_bps: "},
+        {"cells: {prewarmed: 1001}\n", "a:8: cells.prewarmed: "},
         {"cells: {pool: 1001}\n", "a:8: cells.pool: "},
+        {"cells: {probe: relative}\n", "a:8: cells.probe: "},
+        {"cells: {canary: relative}\n", "a:8: cells.canary: "},
+        {"network: {range: 10.0.0.0/8}\n", "a:8: network.range: "},
+        {"network: {pool: 10.0.0.0/8}\n", "a:8: network.pool: "},
+        {"network: {range6: 10.0.0.0/16}\n", "a:8: network.range6: "},
+        {"network: {pool6: 10.0.0.0/16}\n", "a:8: network.pool6: "},
+        {"cells:\n  prewarmed: 1\n  pool: 1\n",
+         "a:10: cells.pool: is an alias of cells.prewarmed, which is also set; remove one of the "
+         "two keys"},
+        {"cells: {canary: /a, probe: /b}\n", "a:8: cells.canary: is an alias of cells.probe,"},
+        {"network: {range: 10.0.0.0/16, pool: 10.1.0.0/16}\n",
+         "a:8: network.pool: is an alias of network.range,"},
+        {"network: {range6: \"[fd00::]/64\", pool6: \"[fd01::]/64\"}\n",
+         "a:8: network.pool6: is an alias of network.range6,"},
         {"logs: {keep: 999ms}\n", "a:8: logs.keep: "},
         {"logs: {keep: 8785h}\n", "a:8: logs.keep: "},
         {"cells: {io_bps: 1Mi, cgroup: off}\n", "a:8: cells.io_bps: needs the wall cgroup_io"},
@@ -524,6 +560,7 @@ int main(void)
         cmocka_unit_test(every_agent_key_is_read),
         cmocka_unit_test(an_agent_without_capacity_has_the_machines),
         cmocka_unit_test(cgroup_off_names_the_walls_that_limit),
+        cmocka_unit_test(an_alias_sets_what_its_key_sets),
         cmocka_unit_test(nothing_needs_no_unit),
         cmocka_unit_test(values_that_cannot_be_are_refused),
         cmocka_unit_test(out_of_memory_in_a_daemon_file_leaks_nothing),
