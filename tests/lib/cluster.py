@@ -18,6 +18,7 @@ import glob
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import socket
@@ -37,6 +38,7 @@ MNT_DETACH = 2
 POLL_SECONDS = 0.03
 DEADLINE_SECONDS = 20
 COMMAND_SECONDS = 60
+START_TRIES = 3
 
 DONE, FAILED, USAGE, UNREACHABLE, DENIED, UNKNOWN = 0, 1, 2, 3, 4, 5
 
@@ -59,15 +61,21 @@ def wait_for(condition: Callable[[], Answer], what: str, deadline: float = DEADL
         time.sleep(POLL_SECONDS)
 
 
+def reserve_port(port=0):
+    """Reserves a port of 127.0.0.1 until this process exits, and returns it. The socket is bound but does not listen: the
+    kernel gives the port to no other socket as an ephemeral port, connections to it are refused, and a server that sets
+    SO_REUSEADDR can listen on it, also after a restart."""
+    with socket.socket() as s:
+        s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        s.bind(("127.0.0.1", port))
+        port = s.getsockname()[1]
+        s.detach()
+    return port
+
+
 def free_ports(count):
-    """Ports of 127.0.0.1 that are free now."""
-    sockets = [socket.socket() for _ in range(count)]
-    for s in sockets:
-        s.bind(("127.0.0.1", 0))
-    ports = [s.getsockname()[1] for s in sockets]
-    for s in sockets:
-        s.close()
-    return ports
+    """Unused ports of 127.0.0.1, reserved for this process's servers."""
+    return [reserve_port() for _ in range(count)]
 
 
 def numbers(text):
@@ -192,8 +200,10 @@ def cgroup_folders(names):
 
 
 class Cluster:
-    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None):
-        """programs: their folder; parent: of the cluster's folder, the temporary folder by default."""
+    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None):
+        """programs: their directory; parent: of the cluster's directory, the temporary directory by default;
+        election_timeout: of the schedulers, such as "2s", instead of the product's default."""
+        self.election_timeout = election_timeout
         self.schedulers, self.agents, self.programs = schedulers, agents, programs
         self.folder = tempfile.mkdtemp(prefix="skep-e2e.", dir=parent)
         self.data = os.path.join(self.folder, "data")
@@ -206,19 +216,41 @@ class Cluster:
 
     # -- Starting and stopping --
 
-    def start(self):
+    def start(self, needs_root=True):
         """Returns what skep dev has printed."""
-        if os.geteuid() != 0:
+        if needs_root and os.geteuid() != 0:
             raise unittest.SkipTest("cells need root")
         if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) != 0:
             raise OSError(ctypes.get_errno(), "PR_SET_CHILD_SUBREAPER")
         self._collector = threading.Thread(target=self._collect, daemon=True)
         self._collector.start()
         args = ["dev", "--schedulers", self.schedulers, "--agents", self.agents, "--data", self.data, "--detach"]
-        started = self.skep(*args, check=False)
+        command = [os.path.join(self._launcher(), "skep"), *args]
+        for _ in range(START_TRIES):
+            started = run(command, env=self.environ)
+            # skep dev picks the schedulers' ports before they listen, so a parallel test can take a port in between.
+            if b"address already in use" not in started.stderr.lower():
+                break
         if started.returncode != DONE:
             raise AssertionError(f"skep dev: {started.stderr.decode()}\n{self.logs()}")
         return started.stdout.decode()
+
+    def _launcher(self):
+        """The directory of the skep that starts the cluster. skep dev has no option for the election timeout and runs the
+        daemons beside its own executable, so a script there adds the timeout to the configuration before the first start."""
+        if self.election_timeout is None:
+            return self.programs
+        programs, launcher = os.path.abspath(self.programs), os.path.join(self.folder, "launcher")
+        os.mkdir(launcher)
+        shutil.copy(os.path.join(programs, "skep"), launcher)
+        for name in set(os.listdir(programs)) - {"skep", "skep-scheduler"}:
+            os.symlink(os.path.join(programs, name), os.path.join(launcher, name))
+        script = os.path.join(launcher, "skep-scheduler")
+        with open(script, "w", encoding="utf-8") as f:
+            f.write(f"#!/bin/sh\necho 'raft: {{election_timeout: {self.election_timeout}}}' >>\"$2\"\n"
+                    f'exec {shlex.quote(os.path.join(programs, "skep-scheduler"))} "$@"\n')
+        os.chmod(script, 0o755)
+        return launcher
 
     def _collect(self):
         while not self._collector_ends.wait(POLL_SECONDS):
@@ -432,10 +464,13 @@ class Cluster:
         return next(int(row[2]) for row in self._state() if row[1] == name)
 
     def kill(self, name, number=signal.SIGKILL):
-        """Ends a daemon and waits until it has ended."""
-        pid = self.pid(name)
+        """Ends a daemon, waits until it has ended, and reserves its port for a restart."""
+        pid, port = next((int(row[2]), int(row[4])) for row in self._state() if row[1] == name)
         os.kill(pid, number)
         wait_for(lambda: not pid_alive(pid), f"{name} ended")
+        if port != 0:
+            with contextlib.suppress(OSError):  # The test's own server may listen there by now.
+                reserve_port(port)
         collect_orphans()
 
     def restart(self, name):
