@@ -133,7 +133,7 @@ static void free_all(struct code_store *c)
     mem_free(c);
 }
 
-/* ---- On the thread pool's threads ---- */
+/* ---- On the thread pool ---- */
 
 static bool keep_of_revision(void *data, const struct digest *digest)
 {

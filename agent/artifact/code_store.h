@@ -5,7 +5,7 @@
  *     DATA/code/REVISION/   unpacked; complete when it is there
  *
  * A fetch: missing chunks are asked for, a few at a time -> each is checked and stored ->
- * unpacked on a thread of libuv's thread pool -> all who wait are told. The first failure ends it
+ * unpacked on libuv's thread pool -> all who wait are told. The first failure ends it
  * and all are told that. Chunks that another fetch has driven out of the full store are asked for
  * again.
  *

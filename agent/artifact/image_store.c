@@ -143,7 +143,7 @@ static void free_all(struct image_store *s)
     mem_free(s);
 }
 
-/* ---- On the thread pool's threads ---- */
+/* ---- On the thread pool ---- */
 
 static void on_work(uv_work_t *work)
 {

@@ -40,7 +40,7 @@ struct egress_place {
     struct ip_range host4, cell4, host6, cell6;
 };
 
-/* Returns how many pairs a address range has room for. */
+/* Returns how many pairs fit into an address range. */
 uint32_t egress_slots(const struct config_network *n);
 /* Computes the names and addresses of a slot's pair. slot is less than egress_slots. */
 void egress_place_of(const struct config_network *n, uint32_t slot, struct egress_place *out);

@@ -47,7 +47,7 @@ struct snapshot_fetcher {
     bool arrived;
     bool lost; /* the connection, while the thread pool works */
     char why[SNAPSHOT_TEXT_BYTES];
-    /* The thread pool's while it works, else the loop's. */
+    /* Owned by the thread pool while work runs there, else by the loop. */
     uv_work_t work;
     struct snapshot_fetch *fetch; /* NULL: the manifest is not here yet */
     struct snapshot_fetch *older; /* of the source before: what came stays until the next is open */

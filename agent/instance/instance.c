@@ -306,7 +306,7 @@ static struct status watch(struct instance *i, struct errmsg *msg)
     return status_ok();
 }
 
-/* By the cell made ahead, if there is one and it still lives; else by one made now, which has the
+/* By the pre-warmed cell, if there is one and it still lives; else by a new cell, which has the
  * same user and control group. */
 static struct status cell_get(struct instance *i, struct cell_process *process, struct errmsg *msg)
 {

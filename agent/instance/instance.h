@@ -83,7 +83,7 @@ struct instance {
     uint64_t line_us; /* how long it waited */
     /* The last look at what its runner wants of the processors. */
     uint64_t looked_us, wanted_us;
-    struct prewarmed_cell blank; /* made ahead for it, until it is started */
+    struct prewarmed_cell blank; /* reserved for it, until it is started */
     struct cell_process process; /* pid 0: none of ours to reap */
     int pidfd;                   /* -1: no process */
     bool process_gone;
@@ -227,7 +227,7 @@ uint64_t instance_restore_ms(const struct instance *i, uint64_t most_ms);
 void instance_restore_failed(struct instance *i, const char *why);
 /* Starts the instance cold, once the restored cell is gone and all handles are closed. */
 void instance_cold_start(struct instance *i);
-/* Describes a native cell without devices for the pool of blank cells (prewarm.h), as
+/* Describes a native cell without devices for pre-warming (prewarm.h), as
  * instance_files.c writes it. */
 NODISCARD struct status instance_blank_describe(void *data, const struct prewarm_kind *kind,
                                                 struct cell_spec *spec, struct errmsg *msg);

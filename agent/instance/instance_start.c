@@ -138,7 +138,7 @@ static struct status program_choose(struct instance *i, const struct start *s, s
                              gvisor_why(t->config.gvisor));
 }
 
-/* ---- Cells made ahead ---- */
+/* ---- Pre-warmed cells ---- */
 
 static void mount_describe(struct cell_mount *m, const char *source, const char *target)
 {
@@ -185,7 +185,7 @@ struct status instance_blank_describe(void *data, const struct prewarm_kind *kin
     return uid_choose(t, &spec->uid, msg);
 }
 
-/* The instance's user and group: those of a cell made ahead where one of its kind is there. */
+/* The instance's user and group: those of a pre-warmed cell where one of its kind is there. */
 static struct status place_choose(struct instance *i, const struct start *s, const char *root,
                                   char *cgroup, size_t cgroup_size, uint32_t *uid,
                                   struct errmsg *msg)

@@ -39,7 +39,7 @@ enum {
     KILL_GRACE_MS = 5 * 1000,
     /* beyond a function's stop_grace, for its runner to tell how it ended */
     STOP_MARGIN_MS = 500,
-    CGROUP_SWEEP_MS_MAX = 100, /* the loop waits: only after a blank skep-cell was killed */
+    CGROUP_SWEEP_MS_MAX = 100, /* the loop waits: only after a pre-warmed cell was killed */
     /* until the loop looks at a control group again that is not empty yet */
     CGROUP_AGAIN_MS = 100,
     CHANNEL_END_GRACE_MS = 2000,       /* from the end of the channel to a kill */
@@ -88,7 +88,7 @@ struct instance_table_config {
     const char *runners; /* folder mounted at /opt/skep */
     const char *root;    /* of cells, or NULL */
     const char *etc;     /* as in cell_spec, or NULL */
-    size_t prewarm;      /* blank cells kept ready; 0: none */
+    size_t prewarm;      /* pre-warmed cells kept ready; 0: none */
     uint32_t processors; /* of the machine: so many instances start at a time (start_line.h) */
     /* Called when a start waits until fewer others start here, and when (come) its turn has come,
      * as events are. NULL: nobody wants to know. */
@@ -203,7 +203,7 @@ void instance_table_cells(const struct instance_table *t,
                           void (*fn)(void *arg, struct id128 instance, const char *cgroup),
                           void *arg);
 
-/* Reports how many blank cells wait, and how many starts found one. */
+/* Reports how many pre-warmed cells wait, and how many starts found one. */
 void instance_table_prewarmed(const struct instance_table *t, struct prewarm_counts *out);
 
 /* Whether there is an instance of this id. */

@@ -20,7 +20,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Groups of blank cells begin with it, and keep their name when they become an instance's. */
+/* The prefix of a pre-warmed cell's cgroup, which keeps its name when an instance takes it. */
 #define GROUP_PREFIX "cell-"
 
 enum { MOUNTS_MAX = 4 };
@@ -259,7 +259,7 @@ void prewarm_count(const struct prewarm *p, struct prewarm_counts *out)
 
 /* ---- Opening and closing ---- */
 
-/* Of a blank cell, or of a trial of the walls (walls_probe.c) whose process has ended. */
+/* Of a pre-warmed cell, or of a trial of the walls (walls_probe.c) whose process has ended. */
 static bool is_left_behind(const char *name)
 {
     int pid = 0;

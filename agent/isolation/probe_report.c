@@ -65,7 +65,7 @@ static struct status line_take(struct probe_report *r, const char *line, size_t 
     size_t name_size = space == NULL ? 0 : (size_t)(space - line);
     if (space == NULL || size < name_size + 3 || space[2] != ' ' || verdict_of(space[1]) == 0 ||
         !name_is_good(line, name_size)) {
-        return status_fail(msg, STATUS_INVALID, "line %zu is none of a probe", r->count + 1);
+        return status_fail(msg, STATUS_INVALID, "line %zu is not a probe result", r->count + 1);
     }
     size_t detail_size = size - name_size - 3;
     if (report_has(r, line, name_size)) {

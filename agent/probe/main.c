@@ -1,4 +1,4 @@
-/* skep-canary: an agent runs it in a cell; probe.h has the story. */
+/* The isolation probe, installed as skep-canary. An agent runs it in a cell: see probe.h. */
 #include "agent/probe/probe.h"
 #include "agent/runners/c/skep_runner.h"
 

@@ -1,7 +1,7 @@
 /* The work with snapshots that blocks: one piece at a time, on libuv's thread pool, with fields
  * that snapshots.c has filled in. A snapshot is open in two files in memory.
  *
- * Thread: one of the thread pool's; nobody else touches the work meanwhile. */
+ * Thread: a worker of the thread pool; nobody else touches the work meanwhile. */
 #ifndef AGENT_SNAPSHOT_SNAPSHOT_WORK_H
 #define AGENT_SNAPSHOT_SNAPSHOT_WORK_H
 

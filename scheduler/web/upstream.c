@@ -24,7 +24,7 @@ enum {
 
 #define DETAIL_STRANGER "credential"
 
-struct upstream_request_load {
+struct upstream_share {
     size_t count, bytes;
 };
 
@@ -49,7 +49,7 @@ struct upstream {
     struct upstream_request *waiting;
     struct upstream_request *lost; /* to be answered from here, before the loop goes on */
     size_t bytes;
-    struct upstream_request_load shares[SHARES];
+    struct upstream_share shares[SHARES];
     struct buffer inner;
     struct arena decoded;
     bool closing;
@@ -94,10 +94,10 @@ uint32_t verdict_retry_ms(const struct verdict *v)
 /* ---- Schedulers ---- */
 
 /* NULL: none is connected. */
-static struct upstream_scheduler *scheduler_choose(struct upstream *all, unsigned turn)
+static struct upstream_scheduler *scheduler_choose(struct upstream *u, unsigned turn)
 {
-    for (size_t i = 0; i < all->count; i++) {
-        struct upstream_scheduler *s = &all->schedulers[(all->leader + turn + i) % all->count];
+    for (size_t i = 0; i < u->count; i++) {
+        struct upstream_scheduler *s = &u->schedulers[(u->leader + turn + i) % u->count];
         if (s->ready) {
             return s;
         }
@@ -105,58 +105,58 @@ static struct upstream_scheduler *scheduler_choose(struct upstream *all, unsigne
     return NULL;
 }
 
-const char *upstream_obstacle(const struct upstream *all)
+const char *upstream_obstacle(const struct upstream *u)
 {
-    if (all->expired != NULL) {
-        return all->expired;
+    if (u->expired != NULL) {
+        return u->expired;
     }
-    for (size_t i = 0; i < all->count; i++) {
-        if (all->schedulers[i].ready) {
+    for (size_t i = 0; i < u->count; i++) {
+        if (u->schedulers[i].ready) {
             return NULL;
         }
     }
-    return all->obstacle;
+    return u->obstacle;
 }
 
-static void obstacle_note(struct upstream *all, const char *address, const char *why)
+static void obstacle_note(struct upstream *u, const char *address, const char *why)
 {
-    (void)snprintf(all->obstacle, sizeof all->obstacle, "no scheduler can be reached: %s: %s",
-                   address, why);
+    (void)snprintf(u->obstacle, sizeof u->obstacle, "no scheduler can be reached: %s: %s", address,
+                   why);
 }
 
 /* A free place, or that of a former leader that is away. SCHEDULERS_MAX: there is none. */
-static size_t place_make(struct upstream *all)
+static size_t place_make(struct upstream *u)
 {
-    if (all->count < SCHEDULERS_MAX) {
-        return all->count++;
+    if (u->count < SCHEDULERS_MAX) {
+        return u->count++;
     }
-    size_t at = all->configured;
-    while (at < SCHEDULERS_MAX && all->schedulers[at].link != NULL) {
+    size_t at = u->configured;
+    while (at < SCHEDULERS_MAX && u->schedulers[at].link != NULL) {
         at++;
     }
     if (at < SCHEDULERS_MAX) {
-        link_hub_undial(all->hub, all->schedulers[at].address, at);
+        link_hub_undial(u->hub, u->schedulers[at].address, at);
     }
     return at;
 }
 
 /* Dials the address unless it is known. Returns its place, as place_make. */
-static size_t scheduler_put(struct upstream *all, const char *address)
+static size_t scheduler_put(struct upstream *u, const char *address)
 {
-    for (size_t i = 0; i < all->count; i++) {
-        if (strcmp(all->schedulers[i].address, address) == 0) {
+    for (size_t i = 0; i < u->count; i++) {
+        if (strcmp(u->schedulers[i].address, address) == 0) {
             return i;
         }
     }
-    size_t at = place_make(all);
+    size_t at = place_make(u);
     if (at < SCHEDULERS_MAX) {
-        struct upstream_scheduler *s = &all->schedulers[at];
-        const struct identity expect = {.cluster = link_hub_own(all->hub)->cluster,
+        struct upstream_scheduler *s = &u->schedulers[at];
+        const struct identity expect = {.cluster = link_hub_own(u->hub)->cluster,
                                         .role = ROLE_SCHEDULER};
         struct errmsg msg = {.text = ""};
         (void)snprintf(s->address, sizeof s->address, "%s", address);
-        if (!status_is_ok(link_hub_dial(all->hub, s->address, &expect, at, &msg))) {
-            obstacle_note(all, s->address, msg.text);
+        if (!status_is_ok(link_hub_dial(u->hub, s->address, &expect, at, &msg))) {
+            obstacle_note(u, s->address, msg.text);
         }
     }
     return at;
@@ -165,27 +165,26 @@ static size_t scheduler_put(struct upstream *all, const char *address)
 /* ---- Sending ---- */
 
 /* Appends the message as it goes over the link. */
-static struct status envelope_make(struct upstream *all, const char *credential,
+static struct status envelope_make(struct upstream *u, const char *credential,
                                    const struct message *m, struct buffer *out)
 {
     if (credential == NULL) {
         return message_encode(m, out);
     }
-    all->inner.size = 0;
-    TRY(message_encode(m, &all->inner));
+    u->inner.size = 0;
+    TRY(message_encode(m, &u->inner));
     const struct message forward = {
         .type = MESSAGE_FORWARD,
         .request = m->request,
-        .forward = {.credential = credential,
-                    .message = bytes_of(all->inner.data, all->inner.size)}};
+        .forward = {.credential = credential, .message = bytes_of(u->inner.data, u->inner.size)}};
     return message_encode(&forward, out);
 }
 
-static bool send_now(struct upstream *all, struct link *l, const char *credential,
+static bool send_now(struct upstream *u, struct link *l, const char *credential,
                      const struct message *m)
 {
     struct buffer encoded = {0};
-    struct status s = envelope_make(all, credential, m, &encoded);
+    struct status s = envelope_make(u, credential, m, &encoded);
     const struct bytes part = bytes_of(encoded.data, encoded.size);
     s = status_is_ok(s) ? link_send(l, &part, 1) : s;
     buffer_close(&encoded);
@@ -193,66 +192,66 @@ static bool send_now(struct upstream *all, struct link *l, const char *credentia
 }
 
 /* list: NULL for none. */
-static void upstream_request_move(struct upstream_request *e, struct upstream_request **list)
+static void request_move(struct upstream_request *r, struct upstream_request **list)
 {
-    if (e->list != NULL) {
-        DL_DELETE(*e->list, e);
+    if (r->list != NULL) {
+        DL_DELETE(*r->list, r);
     }
-    e->list = list;
+    r->list = list;
     if (list != NULL) {
-        DL_APPEND(*list, e);
+        DL_APPEND(*list, r);
     }
 }
 
 /* A question that waits for an end is made anew, with what is left of its time. */
-static bool upstream_request_write(struct upstream_request *e, struct link *l)
+static bool request_write(struct upstream_request *r, struct link *l)
 {
-    uint64_t waited_ms = uv_now(e->upstream->loop) - e->started_ms;
-    if (e->question.wait_ms == 0 || waited_ms == 0) {
-        const struct bytes part = bytes_of(e->encoded.data, e->encoded.size);
+    uint64_t waited_ms = uv_now(r->upstream->loop) - r->started_ms;
+    if (r->question.wait_ms == 0 || waited_ms == 0) {
+        const struct bytes part = bytes_of(r->encoded.data, r->encoded.size);
         return status_is_ok(link_send(l, &part, 1));
     }
-    struct message m = {.type = e->type, .request = e->request, .outcome_query = e->question};
+    struct message m = {.type = r->type, .request = r->request, .outcome_query = r->question};
     m.outcome_query.wait_ms =
-        waited_ms < e->question.wait_ms ? e->question.wait_ms - (uint32_t)waited_ms : 0;
-    e->answer_ms = UPSTREAM_ANSWER_MS + m.outcome_query.wait_ms;
-    return send_now(e->upstream, l, e->credential, &m);
+        waited_ms < r->question.wait_ms ? r->question.wait_ms - (uint32_t)waited_ms : 0;
+    r->answer_ms = UPSTREAM_ANSWER_MS + m.outcome_query.wait_ms;
+    return send_now(r->upstream, l, r->credential, &m);
 }
 
-static bool upstream_request_send(struct upstream_request *e)
+static bool request_send(struct upstream_request *r)
 {
-    struct upstream_scheduler *to = scheduler_choose(e->upstream, e->turn);
-    if (to == NULL || e->upstream->expired != NULL || !upstream_request_write(e, to->link)) {
+    struct upstream_scheduler *to = scheduler_choose(r->upstream, r->turn);
+    if (to == NULL || r->upstream->expired != NULL || !request_write(r, to->link)) {
         return false;
     }
-    upstream_request_move(e, NULL);
-    e->to = to;
-    e->sent_ms = uv_now(e->upstream->loop);
+    request_move(r, NULL);
+    r->to = to;
+    r->sent_ms = uv_now(r->upstream->loop);
     return true;
 }
 
 /* The patience begins anew for one that a leader had taken on: a follower refuses at once. */
-static void upstream_request_wait(struct upstream_request *e)
+static void request_wait(struct upstream_request *r)
 {
-    uint64_t now_ms = uv_now(e->upstream->loop);
-    if (e->to != NULL && now_ms - e->sent_ms > TAKEN_MS) {
-        e->patience_end_ms = now_ms + UPSTREAM_PATIENCE_MS;
+    uint64_t now_ms = uv_now(r->upstream->loop);
+    if (r->to != NULL && now_ms - r->sent_ms > TAKEN_MS) {
+        r->patience_end_ms = now_ms + UPSTREAM_PATIENCE_MS;
     }
-    e->to = NULL;
-    upstream_request_move(e, &e->upstream->waiting);
+    r->to = NULL;
+    request_move(r, &r->upstream->waiting);
 }
 
-static void upstream_request_forget(struct upstream_request *e)
+static void request_forget(struct upstream_request *r)
 {
-    struct upstream *all = e->upstream;
-    upstream_request_move(e, NULL);
-    HASH_DEL(all->by_request, e);
-    all->bytes -= e->encoded.size;
-    e->share->count--;
-    e->share->bytes -= e->encoded.size;
-    buffer_close(&e->encoded);
-    e->upstream = NULL;
-    e->to = NULL;
+    struct upstream *u = r->upstream;
+    request_move(r, NULL);
+    HASH_DEL(u->by_request, r);
+    u->bytes -= r->encoded.size;
+    r->share->count--;
+    r->share->bytes -= r->encoded.size;
+    buffer_close(&r->encoded);
+    r->upstream = NULL;
+    r->to = NULL;
 }
 
 static bool only_reads(enum message_type type)
@@ -260,199 +259,198 @@ static bool only_reads(enum message_type type)
     return type != MESSAGE_CALL && type != MESSAGE_SPAWN && type != MESSAGE_ADMIN;
 }
 
-struct status upstream_request_start(struct upstream *all, struct upstream_request *e,
+struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
                                      const struct message *m, struct errmsg *msg)
 {
-    CHECK(e->upstream == NULL);
+    CHECK(r->upstream == NULL);
     struct message numbered = *m;
-    numbered.request = ++all->request_last;
-    if (HASH_COUNT(all->by_request) >= UPSTREAM_REQUESTS_MAX || all->bytes >= UPSTREAM_BYTES_MAX) {
+    numbered.request = ++u->request_last;
+    if (HASH_COUNT(u->by_request) >= UPSTREAM_REQUESTS_MAX || u->bytes >= UPSTREAM_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "skep-web holds as many requests as it may");
     }
-    const char *credential = e->credential != NULL ? e->credential : "";
-    e->share = &all->shares[hash_fnv1a(HASH_FNV1A, credential, strlen(credential)) % SHARES];
-    if (e->share->count >= UPSTREAM_REQUESTS_MAX / 4 * 3 ||
-        e->share->bytes >= UPSTREAM_BYTES_MAX / 4 * 3) {
+    const char *credential = r->credential != NULL ? r->credential : "";
+    r->share = &u->shares[hash_fnv1a(HASH_FNV1A, credential, strlen(credential)) % SHARES];
+    if (r->share->count >= UPSTREAM_REQUESTS_MAX / 4 * 3 ||
+        r->share->bytes >= UPSTREAM_BYTES_MAX / 4 * 3) {
         return status_fail(msg, STATUS_LIMIT, "skep-web holds as many requests as one token may");
     }
-    if (!status_is_ok(envelope_make(all, e->credential, &numbered, &e->encoded))) {
-        buffer_close(&e->encoded);
+    if (!status_is_ok(envelope_make(u, r->credential, &numbered, &r->encoded))) {
+        buffer_close(&r->encoded);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     bool endless = m->type == MESSAGE_CALL || (m->type == MESSAGE_LOGS && m->logs.follow);
-    bool hurried = e->hurry_ms != 0 && e->hurry_ms < UPSTREAM_PATIENCE_MS;
-    e->question = m->type == MESSAGE_OUTCOME_QUERY ? m->outcome_query : (struct outcome_query){0};
-    e->started_ms = uv_now(all->loop);
-    e->upstream = all;
-    e->request = numbered.request;
-    e->type = m->type;
-    e->repeatable = only_reads(m->type) || (m->type == MESSAGE_SPAWN && m->spawn.key[0] != '\0');
-    e->maybe = false;
-    e->hops = 0;
-    e->answer_ms = endless ? 0 : UPSTREAM_ANSWER_MS + e->question.wait_ms;
-    e->patience_end_ms = uv_now(all->loop) + (hurried ? e->hurry_ms : UPSTREAM_PATIENCE_MS);
-    all->bytes += e->encoded.size;
-    e->share->count++;
-    e->share->bytes += e->encoded.size;
-    HASH_ADD(hh, all->by_request, request, sizeof e->request, e);
-    if (!upstream_request_send(e)) {
-        upstream_request_wait(e);
+    bool hurried = r->hurry_ms != 0 && r->hurry_ms < UPSTREAM_PATIENCE_MS;
+    r->question = m->type == MESSAGE_OUTCOME_QUERY ? m->outcome_query : (struct outcome_query){0};
+    r->started_ms = uv_now(u->loop);
+    r->upstream = u;
+    r->request = numbered.request;
+    r->type = m->type;
+    r->repeatable = only_reads(m->type) || (m->type == MESSAGE_SPAWN && m->spawn.key[0] != '\0');
+    r->maybe = false;
+    r->hops = 0;
+    r->answer_ms = endless ? 0 : UPSTREAM_ANSWER_MS + r->question.wait_ms;
+    r->patience_end_ms = uv_now(u->loop) + (hurried ? r->hurry_ms : UPSTREAM_PATIENCE_MS);
+    u->bytes += r->encoded.size;
+    r->share->count++;
+    r->share->bytes += r->encoded.size;
+    HASH_ADD(hh, u->by_request, request, sizeof r->request, r);
+    if (!request_send(r)) {
+        request_wait(r);
     }
     return status_ok();
 }
 
 /* Where not even this fits into the link's queue, the leader ends it at its time. */
-static void leader_tell(struct upstream_request *e)
+static void leader_tell(struct upstream_request *r)
 {
     bool lasts =
-        e->type == MESSAGE_CALL || e->type == MESSAGE_OUTCOME_QUERY || e->type == MESSAGE_LOGS;
-    if (lasts && e->to != NULL) {
+        r->type == MESSAGE_CALL || r->type == MESSAGE_OUTCOME_QUERY || r->type == MESSAGE_LOGS;
+    if (lasts && r->to != NULL) {
         const struct message m = {.type = MESSAGE_CALL_CANCEL,
-                                  .request = ++e->upstream->request_last,
-                                  .call_cancel = {.call = e->request}};
-        (void)send_now(e->upstream, e->to->link, e->credential, &m);
+                                  .request = ++r->upstream->request_last,
+                                  .call_cancel = {.call = r->request}};
+        (void)send_now(r->upstream, r->to->link, r->credential, &m);
     }
 }
 
-void upstream_request_cancel(struct upstream_request *e)
+void upstream_request_cancel(struct upstream_request *r)
 {
-    if (e->upstream != NULL) {
-        leader_tell(e);
-        upstream_request_forget(e);
+    if (r->upstream != NULL) {
+        leader_tell(r);
+        request_forget(r);
     }
 }
 
 /* ---- Answers that are made here ---- */
 
-static void upstream_request_lose(struct upstream_request *e, const char *why)
+static void request_lose(struct upstream_request *r, const char *why)
 {
-    e->maybe = e->maybe || (e->to != NULL && !only_reads(e->type));
-    e->to = NULL;
-    e->why = why;
-    upstream_request_move(e, &e->upstream->lost);
+    r->maybe = r->maybe || (r->to != NULL && !only_reads(r->type));
+    r->to = NULL;
+    r->why = why;
+    request_move(r, &r->upstream->lost);
 }
 
-static void lost_answer(struct upstream *all)
+static void lost_answer(struct upstream *u)
 {
-    while (all->lost != NULL) {
-        struct upstream_request *e = all->lost;
+    while (u->lost != NULL) {
+        struct upstream_request *r = u->lost;
         char text[2 * ERRMSG_BYTES_MAX];
-        (void)snprintf(text, sizeof text, "%s%s", e->why,
-                       e->maybe ? "; it may have been done" : "");
+        (void)snprintf(text, sizeof text, "%s%s", r->why,
+                       r->maybe ? "; it may have been done" : "");
         struct message m = {.type = MESSAGE_REPLY,
-                            .reply = {.code = e->maybe ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
+                            .reply = {.code = r->maybe ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
                                       .message = text,
                                       .leader = ""}};
-        if (e->why == all->expired && !e->maybe) {
+        if (r->why == u->expired && !r->maybe) {
             m.reply.code = STATUS_DENIED;
             m.reply.detail = bytes_of(DETAIL_STRANGER, strlen(DETAIL_STRANGER));
         }
-        upstream_request_forget(e);
-        e->answered(e, &m);
+        request_forget(r);
+        r->answered(r, &m);
     }
 }
 
-static void waiting_send(struct upstream *all)
+static void waiting_send(struct upstream *u)
 {
-    struct upstream_request *e, *next;
-    DL_FOREACH_SAFE(all->waiting, e, next) {
-        if (all->expired != NULL || uv_now(all->loop) >= e->patience_end_ms) {
-            const char *obstacle = upstream_obstacle(all);
-            upstream_request_lose(e, obstacle != NULL ? obstacle
-                                                      : "no leader took the request in time");
+    struct upstream_request *r, *next;
+    DL_FOREACH_SAFE(u->waiting, r, next) {
+        if (u->expired != NULL || uv_now(u->loop) >= r->patience_end_ms) {
+            const char *obstacle = upstream_obstacle(u);
+            request_lose(r, obstacle != NULL ? obstacle : "no leader took the request in time");
         } else {
-            (void)upstream_request_send(e);
+            (void)request_send(r);
         }
     }
-    lost_answer(all);
+    lost_answer(u);
 }
 
-static void late_sweep(struct upstream *all)
+static void late_sweep(struct upstream *u)
 {
-    for (struct upstream_request *e = all->by_request; e != NULL; e = e->hh.next) {
-        if (e->to != NULL && e->answer_ms != 0 && uv_now(all->loop) - e->sent_ms > e->answer_ms) {
-            leader_tell(e);
-            upstream_request_lose(e, "the leader did not answer in time");
+    for (struct upstream_request *r = u->by_request; r != NULL; r = r->hh.next) {
+        if (r->to != NULL && r->answer_ms != 0 && uv_now(u->loop) - r->sent_ms > r->answer_ms) {
+            leader_tell(r);
+            request_lose(r, "the leader did not answer in time");
         }
     }
-    lost_answer(all);
+    lost_answer(u);
 }
 
-void upstream_expire(struct upstream *all, const char *why)
+void upstream_expire(struct upstream *u, const char *why)
 {
-    all->expired = why;
-    for (struct upstream_request *e = all->by_request; e != NULL; e = e->hh.next) {
-        if (only_reads(e->type)) {
-            leader_tell(e);
-            upstream_request_lose(e, why);
+    u->expired = why;
+    for (struct upstream_request *r = u->by_request; r != NULL; r = r->hh.next) {
+        if (only_reads(r->type)) {
+            leader_tell(r);
+            request_lose(r, why);
         }
     }
-    waiting_send(all);
+    waiting_send(u);
 }
 
 static void on_tick(uv_timer_t *timer)
 {
-    struct upstream *all = timer->data;
-    waiting_send(all);
-    if (++all->ticks % TICKS_A_SWEEP == 0) {
-        late_sweep(all);
+    struct upstream *u = timer->data;
+    waiting_send(u);
+    if (++u->ticks % TICKS_A_SWEEP == 0) {
+        late_sweep(u);
     }
 }
 
 /* ---- Answers of schedulers ---- */
 
-static void leader_follow(struct upstream_request *e, const char *leader)
+static void leader_follow(struct upstream_request *r, const char *leader)
 {
-    struct upstream *all = e->upstream;
-    size_t from = (size_t)(e->to - all->schedulers);
-    size_t named = leader[0] != '\0' ? scheduler_put(all, leader) : SCHEDULERS_MAX;
+    struct upstream *u = r->upstream;
+    size_t from = (size_t)(r->to - u->schedulers);
+    size_t named = leader[0] != '\0' ? scheduler_put(u, leader) : SCHEDULERS_MAX;
     bool known = named < SCHEDULERS_MAX && named != from;
-    all->leader = known ? named : (from + 1) % all->count;
-    upstream_request_wait(e);
-    if (known && all->schedulers[named].ready && e->hops++ < HOPS_MAX) {
-        (void)upstream_request_send(e);
+    u->leader = known ? named : (from + 1) % u->count;
+    request_wait(r);
+    if (known && u->schedulers[named].ready && r->hops++ < HOPS_MAX) {
+        (void)request_send(r);
     }
 }
 
-static void answer_take(struct upstream *all, struct upstream_scheduler *from,
+static void answer_take(struct upstream *u, struct upstream_scheduler *from,
                         const struct message *m)
 {
-    struct upstream_request *e;
-    HASH_FIND(hh, all->by_request, &m->request, sizeof m->request, e);
-    if (e == NULL || e->to != from) {
+    struct upstream_request *r;
+    HASH_FIND(hh, u->by_request, &m->request, sizeof m->request, r);
+    if (r == NULL || r->to != from) {
         return;
     }
     struct verdict v = verdict_of(m, m->type);
-    if (v.code == STATUS_NOT_LEADER && (e->repeatable || e->type != MESSAGE_LOGS)) {
-        leader_follow(e, v.leader);
+    if (v.code == STATUS_NOT_LEADER && (r->repeatable || r->type != MESSAGE_LOGS)) {
+        leader_follow(r, v.leader);
         return;
     }
-    if (v.code == STATUS_UNKNOWN && e->repeatable && !e->maybe) {
-        e->maybe = true;
-        upstream_request_wait(e);
+    if (v.code == STATUS_UNKNOWN && r->repeatable && !r->maybe) {
+        r->maybe = true;
+        request_wait(r);
         return;
     }
-    if (e->turn == 0) {
-        all->leader = (size_t)(from - all->schedulers);
+    if (r->turn == 0) {
+        u->leader = (size_t)(from - u->schedulers);
     }
     if (m->type == MESSAGE_LOG_DATA && !m->log_data.end) {
-        e->repeatable = false; /* Its lines would come twice. */
-        e->sent_ms = uv_now(all->loop);
-    } else if (e->maybe && (v.code == STATUS_LIMIT || v.code == STATUS_UNAVAILABLE)) {
-        upstream_request_wait(e); /* "Nothing was done" would be said of the second try alone. */
+        r->repeatable = false; /* Its lines would come twice. */
+        r->sent_ms = uv_now(u->loop);
+    } else if (r->maybe && (v.code == STATUS_LIMIT || v.code == STATUS_UNAVAILABLE)) {
+        request_wait(r); /* "Nothing was done" would be said of the second try alone. */
         return;
-    } else if (e->maybe && e->type == MESSAGE_SPAWN &&
+    } else if (r->maybe && r->type == MESSAGE_SPAWN &&
                (v.code == STATUS_DENIED || v.code == STATUS_NOT_FOUND)) {
-        upstream_request_lose(e, "the first try's answer was lost, and the second was refused");
-        lost_answer(all);
+        request_lose(r, "the first try's answer was lost, and the second was refused");
+        lost_answer(u);
         return;
     } else {
-        upstream_request_forget(e);
+        request_forget(r);
     }
-    e->answered(e, m);
+    r->answered(r, m);
 }
 
-static void hello_take(struct upstream *all, struct upstream_scheduler *from, const struct hello *h)
+static void hello_take(struct upstream *u, struct upstream_scheduler *from, const struct hello *h)
 {
     struct errmsg msg = {.text = ""};
     struct status s = version_check("this skep-web", "the scheduler", h, &msg);
@@ -466,59 +464,59 @@ static void hello_take(struct upstream *all, struct upstream_scheduler *from, co
     } else if (!from->ready) {
         LOG_INFO("scheduler connected", LOG_STR("address", from->address));
         from->ready = true;
-        waiting_send(all);
+        waiting_send(u);
     }
 }
 
 static void on_open(void *data, struct link *l)
 {
-    struct upstream *all = data;
-    all->schedulers[link_tag(l)].link = l;
+    struct upstream *u = data;
+    u->schedulers[link_tag(l)].link = l;
     const struct message m = {.type = MESSAGE_HELLO,
                               .hello = {.version_min = version_own.min,
                                         .version_max = version_own.max,
                                         .build = SKEP_VERSION}};
-    if (!send_now(all, l, NULL, &m)) {
+    if (!send_now(u, l, NULL, &m)) {
         link_close(l, false, "cannot send");
     }
 }
 
 static void on_message(void *data, struct link *l, struct bytes payload)
 {
-    struct upstream *all = data;
-    struct upstream_scheduler *from = &all->schedulers[link_tag(l)];
+    struct upstream *u = data;
+    struct upstream_scheduler *from = &u->schedulers[link_tag(l)];
     struct message m;
     struct errmsg msg = {.text = ""};
-    if (!status_is_ok(message_decode(payload, &all->decoded, &m, &msg))) {
+    if (!status_is_ok(message_decode(payload, &u->decoded, &m, &msg))) {
         link_close(l, false, msg.text);
     } else if (m.type == MESSAGE_HELLO) {
-        hello_take(all, from, &m.hello);
+        hello_take(u, from, &m.hello);
     } else {
-        answer_take(all, from, &m);
+        answer_take(u, from, &m);
     }
-    arena_reset(&all->decoded);
+    arena_reset(&u->decoded);
 }
 
 static void on_close(void *data, struct link *l, struct status why, const char *reason)
 {
     (void)why;
-    struct upstream *all = data;
-    struct upstream_scheduler *from = &all->schedulers[link_tag(l)];
-    if (from->ready && !all->closing) {
+    struct upstream *u = data;
+    struct upstream_scheduler *from = &u->schedulers[link_tag(l)];
+    if (from->ready && !u->closing) {
         LOG_WARN("scheduler lost", LOG_STR("address", from->address), LOG_STR("why", reason));
     }
     from->link = NULL;
     from->ready = false;
-    obstacle_note(all, from->address, reason);
-    for (struct upstream_request *e = all->by_request; e != NULL; e = e->hh.next) {
-        if (e->to == from && e->repeatable) {
-            e->maybe = !only_reads(e->type);
-            upstream_request_wait(e);
-        } else if (e->to == from) {
-            upstream_request_lose(e, "the connection to the leader was lost");
+    obstacle_note(u, from->address, reason);
+    for (struct upstream_request *r = u->by_request; r != NULL; r = r->hh.next) {
+        if (r->to == from && r->repeatable) {
+            r->maybe = !only_reads(r->type);
+            request_wait(r);
+        } else if (r->to == from) {
+            request_lose(r, "the connection to the leader was lost");
         }
     }
-    lost_answer(all);
+    lost_answer(u);
 }
 
 static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)
@@ -532,54 +530,53 @@ static void on_dial_failed(void *data, const char *address, struct status why, c
 struct status upstream_open(struct upstream **out, uv_loop_t *loop, const struct tls_identity *own,
                             char *const *addresses, size_t count, struct errmsg *msg)
 {
-    struct upstream *all = mem_must(mem_zalloc(1, sizeof *all));
-    const struct link_events events = {.data = all,
+    struct upstream *u = mem_must(mem_zalloc(1, sizeof *u));
+    const struct link_events events = {.data = u,
                                        .on_open = on_open,
                                        .on_message = on_message,
                                        .on_close = on_close,
                                        .on_dial_failed = on_dial_failed};
     const struct link_limits limits = {.redial_ms_max = 1000};
-    struct status s = link_hub_open(&all->hub, loop, own, &limits, &events, msg);
+    struct status s = link_hub_open(&u->hub, loop, own, &limits, &events, msg);
     if (!status_is_ok(s)) {
-        mem_free(all);
+        mem_free(u);
         return s;
     }
-    all->loop = loop;
-    (void)snprintf(all->obstacle, sizeof all->obstacle, "no scheduler has answered yet");
+    u->loop = loop;
+    (void)snprintf(u->obstacle, sizeof u->obstacle, "no scheduler has answered yet");
     for (size_t i = 0; i < count; i++) {
-        (void)scheduler_put(all, addresses[i]);
+        (void)scheduler_put(u, addresses[i]);
     }
-    all->configured = all->count;
-    CHECK(uv_timer_init(loop, &all->tick) == 0);
-    all->tick.data = all;
-    CHECK(uv_timer_start(&all->tick, on_tick, TICK_MS, TICK_MS) == 0);
-    *out = all;
+    u->configured = u->count;
+    CHECK(uv_timer_init(loop, &u->tick) == 0);
+    u->tick.data = u;
+    CHECK(uv_timer_start(&u->tick, on_tick, TICK_MS, TICK_MS) == 0);
+    *out = u;
     return status_ok();
 }
 
-struct status upstream_renew(struct upstream *all, const struct tls_identity *own,
-                             struct errmsg *msg)
+struct status upstream_renew(struct upstream *u, const struct tls_identity *own, struct errmsg *msg)
 {
-    return link_hub_renew(all->hub, own, msg);
+    return link_hub_renew(u->hub, own, msg);
 }
 
 static void on_tick_closed(uv_handle_t *handle)
 {
-    struct upstream *all = handle->data;
-    buffer_close(&all->inner);
-    arena_close(&all->decoded);
-    mem_free(all);
+    struct upstream *u = handle->data;
+    buffer_close(&u->inner);
+    arena_close(&u->decoded);
+    mem_free(u);
 }
 
 static void on_hub_closed(void *data)
 {
-    struct upstream *all = data;
-    uv_close((uv_handle_t *)&all->tick, on_tick_closed);
+    struct upstream *u = data;
+    uv_close((uv_handle_t *)&u->tick, on_tick_closed);
 }
 
-void upstream_close(struct upstream *all)
+void upstream_close(struct upstream *u)
 {
-    CHECK(all->by_request == NULL);
-    all->closing = true;
-    link_hub_close(all->hub, on_hub_closed, all);
+    CHECK(u->by_request == NULL);
+    u->closing = true;
+    link_hub_close(u->hub, on_hub_closed, u);
 }

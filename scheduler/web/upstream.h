@@ -1,14 +1,14 @@
-/* Connections to the schedulers, and the errands on them: an errand is a person's message on its
- * way to the leader, and its answer on the way back.
+/* Connections to the schedulers, and the upstream requests on them. An upstream request carries a
+ * user's message to the leader, and the answer back.
  *
  *     waiting -> sent -> answered
  *        ^        | NOT_LEADER; a lost connection, where sending it twice does no harm
  *        +--------+
  *
- * An errand that finds no leader for UPSTREAM_PATIENCE_MS is answered with a `reply` that is made
- * here: UNAVAILABLE when it is known not to have been done, else UNKNOWN. No callback comes from
- * inside upstream_request_start or upstream_request_cancel; a callback may start and cancel any
- * errand.
+ * A request that finds no leader for UPSTREAM_PATIENCE_MS is answered with a `reply` that this
+ * module creates: UNAVAILABLE when it is known to have had no effect, else UNKNOWN. No callback
+ * comes from inside upstream_request_start or upstream_request_cancel; a callback may start and
+ * cancel any request.
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_WEB_UPSTREAM_H
@@ -28,25 +28,25 @@ enum {
 };
 
 struct upstream;
-struct upstream_request_load;
+struct upstream_share;
 struct upstream_scheduler;
 
-/* Lies in its owner's memory; all zeros is one that is not under way. */
+/* Stored in its owner's memory. A zeroed request is not under way. */
 struct upstream_request {
     /* Set by the owner. */
     const char *credential; /* borrowed; NULL: the message is our own */
     unsigned turn;          /* 0: to the leader; else to each scheduler in turn */
     uint32_t hurry_ms;      /* not 0: it waits for a leader no longer than this */
     /* Once, but for logs: until log_data has `end`, or a message of another type comes. */
-    void (*answered)(struct upstream_request *e, const struct message *answer);
+    void (*answered)(struct upstream_request *r, const struct message *answer);
     void *data;
 
     struct upstream *upstream; /* NULL: not under way */
     uint64_t request;
     enum message_type type;
     struct buffer encoded;
-    struct upstream_request_load *share; /* of its credential */
-    struct upstream_scheduler *to;       /* NULL: it waits */
+    struct upstream_share *share;  /* of its credential */
+    struct upstream_scheduler *to; /* NULL: it waits */
     bool repeatable;
     bool maybe; /* it may have been done */
     unsigned hops;
@@ -63,25 +63,25 @@ struct upstream_request {
 NODISCARD struct status upstream_open(struct upstream **out, uv_loop_t *loop,
                                       const struct tls_identity *own, char *const *addresses,
                                       size_t count, struct errmsg *msg);
-/* No errand may be under way. The memory goes when the loop has run. */
-void upstream_close(struct upstream *all);
+/* No request may be under way. The memory goes when the loop has run. */
+void upstream_close(struct upstream *u);
 /* For connections from now on. */
-NODISCARD struct status upstream_renew(struct upstream *all, const struct tls_identity *own,
+NODISCARD struct status upstream_renew(struct upstream *u, const struct tls_identity *own,
                                        struct errmsg *msg);
 /* Our certificate has expired, which a scheduler looks at only when a connection opens. From now on
- * each errand is answered as one whose token has ended, with `why`, which is borrowed. Only a call
+ * each request is answered as if its token had expired, with `why`, which is borrowed. Only a call
  * or a change that the leader has already goes on. Answers come from inside. */
-void upstream_expire(struct upstream *all, const char *why);
+void upstream_expire(struct upstream *u, const char *why);
 /* NULL while a scheduler is connected; else why none is. */
-const char *upstream_obstacle(const struct upstream *all);
+const char *upstream_obstacle(const struct upstream *u);
 
 /* The message is copied. LIMIT, also where its credential has three quarters of what all may have;
  * NOMEM. Nothing is answered then. */
-NODISCARD struct status upstream_request_start(struct upstream *all, struct upstream_request *e,
+NODISCARD struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
                                                const struct message *m, struct errmsg *msg);
 /* No answer comes any more, and the leader ends a call, a wait or a log. Safe on one that is not
  * under way. */
-void upstream_request_cancel(struct upstream_request *e);
+void upstream_request_cancel(struct upstream_request *r);
 
 /* What an answer of any type says of itself. The texts are the answer's. */
 struct verdict {

@@ -19,7 +19,7 @@ void workers_send(struct workers *p, const struct runner_frame *frame)
     }
 }
 
-/* Under the lock: the next job of the queue, NULL when the pool stops. */
+/* Under the lock: the next job of the queue, NULL when the workers stop. */
 static struct job *queue_take(struct workers *p)
 {
     while (p->head == NULL && !p->stopping) {

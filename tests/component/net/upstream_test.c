@@ -1,4 +1,4 @@
-/* The errands of skep-web, with the net fixture's server as their scheduler. */
+/* The upstream requests of skep-web, with the net fixture's server as their scheduler. */
 #include "proto/codec.h"
 #include "proto/version.h"
 #include "scheduler/web/upstream.h"
@@ -19,7 +19,7 @@ static struct upstream *all;
 static struct arena arena;
 
 struct asker {
-    struct upstream_request errand;
+    struct upstream_request upstream;
     unsigned answers;
     enum status_code code;
     bool stranger;
@@ -36,7 +36,7 @@ static void say(const struct message *m)
 static void reply(const struct asker *a, enum status_code code)
 {
     say(&(struct message){
-        .type = MESSAGE_REPLY, .request = a->errand.request, .reply = {.code = code}});
+        .type = MESSAGE_REPLY, .request = a->upstream.request, .reply = {.code = code}});
 }
 
 /* The scheduler's next message, without the forward around it. */
@@ -73,8 +73,8 @@ static void on_answer(struct upstream_request *e, const struct message *m)
 
 static void start(struct asker *a, const char *credential, const struct message *m)
 {
-    *a = (struct asker){.errand = {.credential = credential, .answered = on_answer, .data = a}};
-    assert_true(status_is_ok(upstream_request_start(all, &a->errand, m, NULL)));
+    *a = (struct asker){.upstream = {.credential = credential, .answered = on_answer, .data = a}};
+    assert_true(status_is_ok(upstream_request_start(all, &a->upstream, m, NULL)));
 }
 
 static struct message question_of(uint32_t wait_ms)
@@ -118,7 +118,7 @@ static void a_wait_goes_on_with_what_is_left_of_it(void **state)
     link_close(net.server.last, false, "the leader is lost");
     greet();
     const struct message again = hear();
-    assert_int_equal(again.request, a.errand.request);
+    assert_int_equal(again.request, a.upstream.request);
     assert_in_range(again.outcome_query.wait_ms, WAIT_MS - (uv_now(&net.loop) - started_ms),
                     WAIT_MS - 10);
     reply(&a, STATUS_OK);
@@ -139,7 +139,7 @@ static void a_wait_that_is_over_asks_without_waiting(void **state)
     const struct message again = hear();
     assert_int_equal(again.type, MESSAGE_OUTCOME_QUERY);
     assert_int_equal(again.outcome_query.wait_ms, 0);
-    upstream_request_cancel(&a.errand);
+    upstream_request_cancel(&a.upstream);
 }
 
 static void an_expired_certificate_ends_all_but_a_call_that_was_let_in(void **state)
@@ -160,7 +160,7 @@ static void an_expired_certificate_ends_all_but_a_call_that_was_let_in(void **st
     reply(&calls, STATUS_OK);
     RUN_UNTIL(&net, calls.answers == 1);
     assert_int_equal(calls.code, STATUS_OK);
-    assert_int_equal(net.server.messages, before + 5); /* three errands and two cancels */
+    assert_int_equal(net.server.messages, before + 5); /* three requests and two cancels */
 }
 
 int main(void)
