@@ -68,12 +68,9 @@ else()
   set(SKEP_TEST_TIMEOUT 120)
 endif()
 
-# The target that builds the programs of the tests that the tsan preset runs, and no others.
-add_custom_target(thread_tests)
-
 # skep_test(NAME SOURCES ... LINK ... [LABELS ...]): a cmocka program, run by ctest. Its folder under tests/ (unit, component,
-# integration, security) is always one of its labels. Give `sandbox` to a test that makes namespaces, traces processes or forks
-# from threads, and `no-tsan` to one that is meaningless under the thread sanitizer: the tsan preset leaves both out.
+# integration, security) is always one of its labels. Give `sandbox` to a test that creates namespaces, traces processes or forks
+# from threads. tests/tiers.toml selects tests by these labels.
 function(skep_test name)
   cmake_parse_arguments(ARG "" "" "SOURCES;LINK;LABELS" ${ARGN})
   file(RELATIVE_PATH folder ${CMAKE_SOURCE_DIR}/tests ${CMAKE_CURRENT_SOURCE_DIR})
@@ -84,9 +81,6 @@ function(skep_test name)
   target_link_libraries(${name} PRIVATE project_options project_warnings ${ARG_LINK} PkgConfig::cmocka)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   add_test(NAME ${name} COMMAND ${name})
-  if(NOT ARG_LABELS MATCHES "sandbox|no-tsan" AND NOT name MATCHES "^cell_")
-    add_dependencies(thread_tests ${name})
-  endif()
   set_tests_properties(${name} PROPERTIES TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS "${ARG_LABELS}")
 endfunction()
 

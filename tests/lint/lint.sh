@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Everything a machine can check without building: the bans of rules.py, the order of folders (folders.py), the documentation
-# against the code (docs.py), layout by clang-format, flake8, the clients' types, shellcheck; and that these
+# against the code (docs.py), the test tiers (budgets.py), layout by clang-format, flake8, the clients' types, shellcheck; and that these
 # checks can fail (selftest.py).
 #   tests/lint/lint.sh             checks
 #   tests/lint/lint.sh --tighten   also lowers ratchet.txt to what the tree reached
@@ -15,6 +15,7 @@ selftest=$(python3 tests/lint/selftest.py 2>&1) || {
 python3 tests/lint/rules.py "$@" || bad=1
 python3 tests/lint/folders.py || bad=1
 python3 tests/lint/docs.py || bad=1
+python3 -B tests/lint/budgets.py || bad=1
 tests/lint/format.sh || bad=1
 
 mapfile -t modules < <(tests/lint/files.sh python)

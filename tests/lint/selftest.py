@@ -1,4 +1,4 @@
-"""A check is trusted once it has been seen to fail: each rule of lint and each guard of tests/run.sh, on a small sample.
+"""A check is trusted once it has been seen to fail: each rule of lint, on a small sample.
 
 Run by lint.sh; standard library only.
 """
@@ -11,14 +11,13 @@ import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path[:0] = [HERE, os.path.join(ROOT, "tests", "lib")]
+sys.path[:0] = [HERE]
 sys.dont_write_bytecode = True
 
 import docs  # noqa: E402
 import folders  # noqa: E402
 import packages  # noqa: E402
 import rules  # noqa: E402
-import run_skips  # noqa: E402
 import wrap_comments  # noqa: E402
 
 
@@ -272,56 +271,6 @@ class Packages(unittest.TestCase):
 
 
 class Guards(unittest.TestCase):
-    LOG = [
-        "1/3 Test: cells_test\n", "[  SKIPPED ] needs_kvm\n", "[  SKIPPED ] 1 test(s), listed below:\n", "[  SKIPPED ] needs_kvm\n",
-        "2/3 Test: cluster_test\n", "test_failover (cluster.Failover.test_failover) ... skipped 'no root'\n", "OK (skipped=1)\n",
-        "3/3 Test: quiet_test\n", "OK (skipped=2)\n",
-    ]
-
-    def test_skips_are_seen(self):
-        self.assertEqual(run_skips.skipped_cases(self.LOG), ["cells_test:needs_kvm", "cluster_test:test_failover", "quiet_test:*"])
-
-    def run_skips(self, rows, cases='<testcase name="cells_test" status="run"/>'):
-        with tempfile.TemporaryDirectory() as folder:
-            log, junit, skips = (os.path.join(folder, name) for name in ("log", "junit", "skips"))
-            with open(log, "w", encoding="utf-8") as f:
-                f.writelines(self.LOG[:4])
-            with open(junit, "w", encoding="utf-8") as f:
-                f.write(f'<testsuite>{cases}</testsuite>')
-            with open(skips, "w", encoding="utf-8") as f:
-                f.write(rows)
-            command = [sys.executable, os.path.join(ROOT, "tests/lib/run_skips.py"), log, junit, skips]
-            return subprocess.run(command, capture_output=True, check=False).returncode
-
-    def test_a_skip_needs_a_reason_that_holds_here(self):
-        self.assertEqual(self.run_skips(""), 1)
-        self.assertEqual(self.run_skips("cells_test:needs_* | true | no virtualisation\n"), 0)
-        self.assertEqual(self.run_skips("cells_test:needs_* | false | no virtualisation\n"), 1)
-        self.assertEqual(self.run_skips("cells_test:needs_*\n"), 1)
-
-    def test_a_test_that_does_not_run_is_a_skip(self):
-        row, case = "cells_test:* | true | no virtualisation\n", '<testcase name="{}" status="{}"/>'
-        self.assertEqual(self.run_skips(row, case.format("other_test", "notrun")), 1)
-        self.assertEqual(self.run_skips(row, case.format("other_test", "disabled")), 1)
-        self.assertEqual(self.run_skips(row, case.format("cells_test", "notrun")), 0)
-
-    def run_contained(self, script):
-        command = [sys.executable, os.path.join(ROOT, "tests/lib/run_contained.py"), "bash", "-c", script]
-        env = {**os.environ, "SKEP_SETTLE_SECONDS": "0.2"}
-        return subprocess.run(command, env=env, capture_output=True, text=True, check=False)
-
-    def test_clean_commands_pass_and_keep_their_status(self):
-        self.assertEqual(self.run_contained("true").returncode, 0)
-        self.assertEqual(self.run_contained("exit 7").returncode, 7)
-
-    def test_leftovers_are_named(self):
-        done = self.run_contained("touch $TMPDIR/forgotten")
-        self.assertEqual(done.returncode, 1)
-        self.assertIn("forgotten", done.stderr)
-        done = self.run_contained("(setsid sleep 1000 >/dev/null 2>&1 </dev/null &)")
-        self.assertEqual(done.returncode, 1)
-        self.assertIn("sleep 1000", done.stderr)
-
     def test_other_systems_are_refused(self):
         with tempfile.NamedTemporaryFile("w", suffix=".release", encoding="utf-8") as f:
             f.write('ID=ubuntu\nVERSION_ID="24.04"\n')

@@ -16,18 +16,18 @@ target_compile_definitions(cell_harness
     CELL_GUEST="$<TARGET_FILE:cell_guest>")
 add_dependencies(cell_harness skep-cell cell_guest)
 
-skep_test(cell_run_test SOURCES cell_run_test.c LINK cell_harness LABELS component)
-skep_test(cell_same_test SOURCES same_test.c LINK cell_harness LABELS component)
+skep_test(cell_run_test SOURCES cell_run_test.c LINK cell_harness LABELS sandbox)
+skep_test(cell_same_test SOURCES same_test.c LINK cell_harness LABELS sandbox)
 target_compile_definitions(cell_same_test PRIVATE SAME_GUEST="$<TARGET_FILE:cell_same_guest>")
 add_dependencies(cell_same_test cell_same_guest)
-skep_test(cell_agent_test SOURCES agent_test.c LINK cell_harness LABELS component)
+skep_test(cell_agent_test SOURCES agent_test.c LINK cell_harness LABELS sandbox)
 target_compile_definitions(cell_agent_test PRIVATE CELL_PROGRAM="$<TARGET_FILE:skep-cell>")
-skep_test(cell_walls_test SOURCES walls_test.c LINK cell_harness LABELS component)
-skep_test(cell_blank_test SOURCES blank_test.c LINK cell_harness agent_edge LABELS component)
+skep_test(cell_walls_test SOURCES walls_test.c LINK cell_harness LABELS sandbox)
+skep_test(cell_blank_test SOURCES blank_test.c LINK cell_harness agent_edge LABELS sandbox)
 
 # The same for cells made ahead.
 foreach(name run agent walls)
   add_test(NAME cell_${name}_blank_test COMMAND cell_${name}_test)
   set_tests_properties(cell_${name}_blank_test PROPERTIES
-    TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS component ENVIRONMENT CELL_BLANK=1)
+    TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS "component;sandbox" ENVIRONMENT CELL_BLANK=1)
 endforeach()

@@ -8,5 +8,5 @@ add_test(NAME http_test
   WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
 set_tests_properties(http_test PROPERTIES
   TIMEOUT ${SKEP_TEST_TIMEOUT}
-  LABELS "component;no-tsan"
+  LABELS component
   ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;HTTP_SUBJECT=$<TARGET_FILE:http_subject>")

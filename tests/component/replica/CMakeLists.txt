@@ -38,11 +38,10 @@ skep_test(test_replica_wire
   SOURCES test_wire.c
   LINK scheduler_replica
   LABELS component)
-# One thread.
 skep_test(test_sim_io
   SOURCES test_sim_io.c
   LINK sim_raft
-  LABELS component no-tsan)
+  LABELS component)
 skep_test(test_guard_rules
   SOURCES test_guard_rules.c
   LINK sim_raft

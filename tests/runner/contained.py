@@ -82,9 +82,9 @@ def mounts():
 def main():
     command = sys.argv[1:]
     if not command:
-        sys.exit("usage: run_contained.py COMMAND...")
+        sys.exit("usage: contained.py COMMAND...")
     if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) != 0:
-        sys.exit("run_contained: PR_SET_CHILD_SUBREAPER is refused")
+        sys.exit("contained: PR_SET_CHILD_SUBREAPER is refused")
     # Short, because Unix socket paths are; open to all, because cells run as other users.
     scratch = tempfile.mkdtemp(prefix="skep-t.", dir="/tmp")
     os.chmod(scratch, 0o1777)
@@ -97,7 +97,7 @@ def main():
         left += [f"mount {path}" for path in sorted(mounts() - mounts_before)]
     shutil.rmtree(scratch, ignore_errors=True)
     for item in left:
-        print(f"run_contained: left behind: {item}", file=sys.stderr)
+        print(f"contained: left behind: {item}", file=sys.stderr)
     sys.exit(code if code != 0 else (1 if left else 0))
 
 

@@ -1,16 +1,16 @@
-"""Fails when a test was skipped that this machine could run.
+"""Finds skipped tests, and decides whether this machine may skip them.
 
-usage: run_skips.py LastTest.log junit.xml skips.txt
-
-Reads ctest's log for skipped cases: cmocka's skip(), Python's unittest, lines that start with "SKIP"; and ctest's JUnit
-report for tests that ctest itself counts as skipped or disabled. skips.txt says which may be skipped, where, and why (its head tells the form).
+ctest's log has the skipped cases: cmocka's skip(), Python's unittest, lines that start with "SKIP". ctest's JUnit report has the tests that
+ctest itself counts as skipped or disabled. tests/skips.txt says which may be skipped, where, and why.
 """
 
 import fnmatch
+import functools
 import re
 import subprocess
 import sys
-import xml.etree.ElementTree
+from collections.abc import Iterable, Sequence
+from xml.etree.ElementTree import Element
 
 TEST = re.compile(r"^\d+/\d+ Test: (.*)$")
 CASES = [
@@ -21,9 +21,9 @@ CASES = [
 UNNAMED = re.compile(r"\(.*\bskipped=\d+\)$")
 
 
-def skipped_cases(log):
+def skipped_cases(log: Iterable[str]) -> list[str]:
     """The skipped cases as "test:case", in order, once each."""
-    found = {}
+    found: dict[str, None] = {}
     named = set()
     test = "?"
     for line in log:
@@ -42,12 +42,12 @@ def skipped_cases(log):
     return list(found)
 
 
-def skipped_tests(report):
+def skipped_tests(report: Element) -> list[str]:
     """The tests that ctest did not run or that said so by their exit status, as "test:*"."""
     return [f"{case.get('name')}:*" for case in report.iter("testcase") if case.get("status") in ("notrun", "disabled")]
 
 
-def read_allowed(path):
+def read_allowed(path: str) -> list[list[str]]:
     rows = []
     with open(path, encoding="utf-8") as f:
         for number, line in enumerate(f, 1):
@@ -60,30 +60,10 @@ def read_allowed(path):
     return rows
 
 
-def machine_lacks(command, cache):
-    if command not in cache:
-        done = subprocess.run(["bash", "-c", command], stdin=subprocess.DEVNULL, capture_output=True, check=False)
-        cache[command] = done.returncode == 0
-    return cache[command]
+@functools.cache
+def machine_lacks(command: str) -> bool:
+    return subprocess.run(["bash", "-c", command], stdin=subprocess.DEVNULL, capture_output=True, check=False).returncode == 0
 
 
-def main():
-    if len(sys.argv) != 4:
-        sys.exit("usage: run_skips.py LastTest.log junit.xml skips.txt")
-    with open(sys.argv[1], encoding="utf-8", errors="replace") as f:
-        skipped = skipped_cases(f)
-    skipped += skipped_tests(xml.etree.ElementTree.parse(sys.argv[2]).getroot())
-    allowed = read_allowed(sys.argv[3])
-    cache = {}
-    bad = [
-        case
-        for case in skipped
-        if not any(fnmatch.fnmatchcase(case, pattern) and machine_lacks(command, cache) for pattern, command, _ in allowed)
-    ]
-    for case in bad:
-        print(f"run_skips: {case} was skipped, and tests/skips.txt has no reason that holds here", file=sys.stderr)
-    sys.exit(1 if bad else 0)
-
-
-if __name__ == "__main__":
-    main()
+def is_allowed(case: str, allowed: Sequence[Sequence[str]]) -> bool:
+    return any(fnmatch.fnmatchcase(case, pattern) and machine_lacks(command) for pattern, command, _ in allowed)

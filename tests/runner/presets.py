@@ -1,0 +1,123 @@
+"""Configures and builds a CMake preset, and runs some of its tests with ctest."""
+
+import functools
+import json
+import math
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import xml.etree.ElementTree
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+import skips
+from tiers import JOBS, Costs, Test
+
+NOISE = re.compile(r"^ *Start +\d+: |^Label Time Summary|sec\*proc|^Test project |^$")
+
+
+@dataclass
+class Results:
+    passed: dict[str, int] = field(default_factory=dict)  # seconds, by test
+    failed: dict[str, str] = field(default_factory=dict)  # output, by test or check
+    skipped: list[str] = field(default_factory=list)  # TEST:CASE
+
+
+@functools.cache
+def configure(preset: str) -> None:
+    # In a directory that another clang configured, CMake would forget the rest of the preset.
+    cache = pathlib.Path(f"build/{preset}/CMakeCache.txt")
+    if cache.exists() and re.search(r"^CMAKE_C_COMPILER:.*/clang-14$", cache.read_text(encoding="utf-8"), re.M):
+        cache.unlink()
+    subprocess.run(["cmake", "--preset", preset, "--log-level=WARNING"], stdout=subprocess.DEVNULL, check=True)
+
+
+@functools.cache
+def tests_of(preset: str) -> list[Test]:
+    configure(preset)
+    listing = subprocess.run(["ctest", "--test-dir", f"build/{preset}", "--show-only=json-v1"], capture_output=True, text=True, check=True)
+    tests = []
+    for row in json.loads(listing.stdout)["tests"]:
+        properties = {each["name"]: each["value"] for each in row.get("properties", [])}
+        jobs = JOBS if properties.get("RUN_SERIAL") else min(JOBS, properties.get("PROCESSORS", 1))
+        tests.append(Test(row["name"], tuple(properties.get("LABELS", ())), jobs))
+    return tests
+
+
+def build(preset: str, targets: Sequence[str] | None, tests: Sequence[Test]) -> bool:
+    """Builds the targets and the programs of the tests; with targets None, the whole preset."""
+    configure(preset)
+    command = ["cmake", "--build", "--preset", preset]
+    if targets is not None:
+        listing = subprocess.run(["ninja", "-C", f"build/{preset}", "-t", "targets", "all"], stdout=subprocess.PIPE, text=True, check=True)
+        known = {line.partition(":")[0] for line in listing.stdout.splitlines()}
+        command += ["--target", *targets, *(test.name for test in tests if test.name in known)]
+    log = pathlib.Path(f"build/{preset}/ccache.log").absolute()
+    log.unlink(missing_ok=True)
+    environment = {**os.environ, "CCACHE_STATSLOG": str(log)}
+    built = subprocess.run([*command, "--", "--quiet"], env=environment, check=False).returncode == 0
+    if log.exists():
+        stats = subprocess.run(["ccache", "--show-log-stats"], env=environment, stdout=subprocess.PIPE, text=True, check=False).stdout
+        if hits := re.search(r"Hits: *(\d+) */ *(\d+)", stats):
+            print(f"ccache had {hits[1]} of {hits[2]} compilations")
+    return built
+
+
+def launcher(preset: str) -> list[str]:
+    """gcc 12's thread sanitizer does not know the address layout of kernels that randomize more than 28 bits."""
+    if preset == "tsan" and int(pathlib.Path("/proc/sys/vm/mmap_rnd_bits").read_text(encoding="ascii")) > 28:
+        return ["setarch", "--addr-no-randomize"]
+    return []
+
+
+def outputs(log: str) -> dict[str, str]:
+    """What each test wrote, from ctest's LastTest.log."""
+    parts = re.split(r"^\d+/\d+ Test: (.*)$", log, flags=re.M)
+    return dict(zip(parts[1::2], parts[2::2]))
+
+
+def read_results(log: str, report: xml.etree.ElementTree.Element, allowed_skips: Sequence[Sequence[str]]) -> Results:
+    results = Results()
+    written = outputs(log)
+    for case in report.iter("testcase"):
+        name = case.attrib["name"]
+        if case.get("status") == "run":
+            results.passed[name] = math.ceil(float(case.attrib["time"]))
+        elif case.get("status") == "fail":
+            results.failed[name] = written.get(name, "")
+    for skip in dict.fromkeys(skips.skipped_cases(log.splitlines()) + skips.skipped_tests(report)):
+        if skips.is_allowed(skip, allowed_skips):
+            results.skipped.append(skip)
+        else:
+            results.failed[f"{skip} (skipped, and no reason in tests/skips.txt holds here)"] = ""
+    return results
+
+
+def run_tests(preset: str, tests: Sequence[Test], costs: Costs) -> Results:
+    """A skip that tests/skips.txt does not allow is a failure, and so is anything that the tests leave behind."""
+    directory = pathlib.Path(f"build/{preset}/Testing").absolute()
+    (directory / "Temporary").mkdir(parents=True, exist_ok=True)
+    # ctest starts the longest tests first, by this file.
+    known = "".join(f"{test} 1 {seconds}\n" for (where, test), seconds in costs.items() if where == preset)
+    (directory / "Temporary/CTestCostData.txt").write_text(known + "---\n", encoding="utf-8")
+    report = directory / "junit.xml"
+    report.unlink(missing_ok=True)
+    command = [sys.executable, "tests/runner/contained.py", *launcher(preset), "ctest", "--preset", preset, "--output-junit", str(report),
+               "-R", "^(" + "|".join(test.name for test in tests) + ")$"]
+    left_behind = False
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace") as ctest:
+        for line in ctest.stdout or ():
+            left_behind |= line.startswith("contained: left behind")
+            if not NOISE.search(line):
+                print(line, end="")
+    if not report.exists():
+        return Results(failed={"ctest": ""})
+    log = (directory / "Temporary/LastTest.log").read_text(encoding="utf-8", errors="replace")
+    results = read_results(log, xml.etree.ElementTree.parse(report).getroot(), skips.read_allowed("tests/skips.txt"))
+    if left_behind:
+        results.failed["processes, files or mounts left behind"] = ""
+    elif ctest.returncode != 0 and not results.failed:
+        results.failed["ctest"] = ""
+    return results

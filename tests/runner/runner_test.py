@@ -1,0 +1,176 @@
+"""The runner of tests/run.sh on small samples: each of its guards is seen to fail."""
+
+import contextlib
+import io
+import os
+import subprocess
+import sys
+import tempfile
+import unittest
+from unittest import mock
+from xml.etree import ElementTree
+
+import presets
+import session
+import skips
+import tiers
+import tree
+from tiers import Test
+
+TIERS = tiers.parse("""
+[quick]
+about = ""
+budget_s = 10
+release = ["@unit", "!slow_*"]
+[ci]
+about = ""
+budget_s = 100
+release = ["@unit", "@component+sandbox"]
+asan = ["e2e_web"]
+[vm]
+about = ""
+budget_s = 100
+paths = ["agent/cell/"]
+release = ["vm"]
+[chaos]
+about = ""
+paths = ["scheduler/"]
+[rest]
+about = ""
+budget_s = 100
+rest = true
+release = ["*"]
+""")
+WEB = Test("e2e_web", ("e2e", "sandbox"))
+TESTS = [Test("arena", ("unit",)), Test("slow_one", ("unit",)), Test("cell", ("component", "sandbox")), WEB, Test("vm", jobs=3)]
+COSTS = {("release", "cell"): 30, ("asan", "e2e_web"): 60, ("release", "vm"): 90}
+
+
+class Tiers(unittest.TestCase):
+    def problems(self, tests=TESTS, costs=COSTS):
+        return list(tiers.problems(TIERS, {"release": tests, "asan": tests}, costs))
+
+    def test_a_test_belongs_to_the_first_tier_that_selects_it(self):
+        self.assertEqual([tiers.tier_of(TIERS, "release", test).name for test in TESTS], ["quick", "ci", "ci", "rest", "vm"])
+        self.assertEqual(self.problems(), [])
+
+    def test_a_test_without_a_tier_is_refused_though_the_rest_would_run_it(self):
+        self.assertEqual(self.problems([*TESTS, Test("e2e_new", ("e2e", "sandbox"))]), ["tests/tiers.toml: the test e2e_new has no tier"])
+
+    def test_a_tier_over_its_budget_is_refused(self):
+        self.assertEqual(self.problems(costs={**COSTS, ("release", "vm"): 100}), [])
+        self.assertEqual(self.problems(costs={**COSTS, ("release", "vm"): 101}),
+                         ["tests/tiers.toml: [vm] takes 101 s by tests/costs.txt, over its budget of 100 s"])
+
+    def test_many_short_tests_add_up(self):
+        more = [Test(f"unit_{n}", ("unit",)) for n in range(30)]
+        self.assertEqual(self.problems(TESTS + more[:29]), [])
+        self.assertIn("[quick] takes 11 s", *self.problems(TESTS + more))
+
+    def test_a_long_test_must_be_measured(self):
+        self.assertIn("cell is not measured in the preset release", *self.problems(costs={k: v for k, v in COSTS.items() if k[1] != "cell"}))
+
+    def test_a_pattern_that_matches_nothing_is_refused(self):
+        self.assertEqual(self.problems(TESTS[:-1]), ["tests/tiers.toml: [vm]: vm matches no test of the preset release"])
+
+    def test_an_unknown_key_is_named(self):
+        with self.assertRaisesRegex(SystemExit, r"\[quick\].*relaese"):
+            tiers.parse('[quick]\nabout = ""\nrelaese = []\n')
+
+
+class Suites(unittest.TestCase):
+    FILES = {"agent/cell/plan.c": "1", "scheduler/main.c": "2", "cli/main.c": "3"}
+    PASSED = {"vm": tree.digest(FILES, ["agent/cell/"]), "chaos": tree.digest(FILES, ["scheduler/"])}
+
+    def chosen(self, path):
+        return {tree.choose_suite(TIERS, {**self.FILES, path: str(n)}, self.PASSED)[0].name for n in range(10, 30)}
+
+    def test_a_change_picks_the_suite_of_its_path(self):
+        self.assertEqual(self.chosen("agent/cell/plan.c"), {"vm"})
+        self.assertEqual(self.chosen("scheduler/new.c"), {"chaos"})
+
+    def test_other_changes_give_each_suite_its_turn(self):
+        self.assertEqual(self.chosen("cli/main.c"), {"vm", "chaos"})
+
+    def test_the_seed_follows_the_content_and_not_the_order(self):
+        self.assertEqual(tree.seed(self.FILES), tree.seed(dict(reversed(self.FILES.items()))))
+        self.assertNotEqual(tree.seed(self.FILES), tree.seed({**self.FILES, "cli/main.c": "4"}))
+
+
+class Skips(unittest.TestCase):
+    LOG = [
+        "1/3 Test: cells_test\n", "[  SKIPPED ] needs_kvm\n", "[  SKIPPED ] 1 test(s), listed below:\n", "[  SKIPPED ] needs_kvm\n",
+        "2/3 Test: cluster_test\n", "test_failover (cluster.Failover.test_failover) ... skipped 'no root'\n", "OK (skipped=1)\n",
+        "3/3 Test: quiet_test\n", "OK (skipped=2)\n",
+    ]
+
+    def results(self, rows, name="cells_test", status="run"):
+        with tempfile.NamedTemporaryFile("w", encoding="utf-8") as f:
+            f.write(rows)
+            f.flush()
+            report = ElementTree.fromstring(f'<testsuite><testcase name="{name}" status="{status}" time="0.2"/></testsuite>')
+            return presets.read_results("".join(self.LOG[:4]), report, skips.read_allowed(f.name))
+
+    def test_skips_are_seen(self):
+        self.assertEqual(skips.skipped_cases(self.LOG), ["cells_test:needs_kvm", "cluster_test:test_failover", "quiet_test:*"])
+
+    def test_a_skip_needs_a_reason_that_holds_here(self):
+        self.assertTrue(self.results("").failed)
+        self.assertEqual(self.results("cells_test:needs_* | true | no KVM\n"), presets.Results({"cells_test": 1}, {}, ["cells_test:needs_kvm"]))
+        self.assertTrue(self.results("cells_test:needs_* | false | no KVM\n").failed)
+        self.assertRaises(SystemExit, self.results, "cells_test:needs_*\n")
+
+    def test_a_test_that_does_not_run_is_a_skip(self):
+        row = "cells_test:* | true | no KVM\n"
+        self.assertTrue(self.results(row, "other_test", "notrun").failed)
+        self.assertTrue(self.results(row, "other_test", "disabled").failed)
+        self.assertFalse(self.results(row, "cells_test", "notrun").failed)
+
+    def test_a_failure_keeps_its_output(self):
+        self.assertIn("needs_kvm", self.results("", "cells_test", "fail").failed["cells_test"])
+
+
+class Retries(unittest.TestCase):
+    def summary(self, test=WEB, output="timed out", retries=True, second_passes=True):
+        """The exit status and the last lines of a run in which the test fails at first."""
+        first = presets.Results(failed={test.name: output})
+        second = presets.Results(passed={test.name: 1}) if second_passes else presets.Results(failed={test.name: output})
+        printed = io.StringIO()
+        with mock.patch("presets.run_tests", side_effect=[first, second]), mock.patch("tiers.write_costs"), contextlib.redirect_stdout(printed):
+            run = session.Session(TIERS, retries=retries, only=None)
+            run.test("asan", [test])
+            return run.finish(), [line for line in printed.getvalue().splitlines() if "SKEP_NEW_SEED" not in line][-2:]
+
+    def test_a_theme_that_passes_alone_is_named_as_flaky(self):
+        self.assertEqual(self.summary(), (0, ["FLAKY: e2e_web (asan)", "1 passed, 0 failed, 0 skipped"]))
+
+    def test_a_theme_that_fails_twice_fails(self):
+        self.assertEqual(self.summary(second_passes=False), (1, ["FAILED: e2e_web (asan)", "0 passed, 1 failed, 0 skipped"]))
+
+    def test_only_ci_retries_and_only_themes(self):
+        self.assertEqual(self.summary(retries=False)[0], 1)
+        self.assertEqual(self.summary(test=TESTS[0])[0], 1)
+
+    def test_a_possible_fault_of_the_product_is_never_retried(self):
+        for output in ("ERROR: AddressSanitizer", "calls.c:7: check failed: x", "a.c:1:2: runtime error: overflow", "event=fatal"):
+            self.assertEqual(self.summary(output=output)[0], 1, output)
+        self.assertEqual(self.summary(test=Test("e2e_durable", ("e2e",)))[0], 1)
+
+
+class Leftovers(unittest.TestCase):
+    def contained(self, script):
+        command = [sys.executable, "contained.py", "bash", "-c", script]
+        env = {**os.environ, "SKEP_SETTLE_SECONDS": "0.2", "CI": ""}  # the mounts of other tests are not these commands'
+        return subprocess.run(command, env=env, capture_output=True, text=True, check=False)
+
+    def test_clean_commands_pass_and_keep_their_status(self):
+        self.assertEqual(self.contained("true").returncode, 0)
+        self.assertEqual(self.contained("exit 7").returncode, 7)
+
+    def test_leftovers_are_named(self):
+        done = self.contained("touch $TMPDIR/forgotten")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("forgotten", done.stderr)
+        done = self.contained("(setsid sleep 1000 >/dev/null 2>&1 </dev/null &)")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("sleep 1000", done.stderr)
