@@ -4,6 +4,7 @@
 #     tests/clean/clean.sh run       the programs of build/release, installed, with the packages of `install-deps.sh --run` alone;
 #                                    then their Debian packages (packages.sh)
 #     tests/clean/clean.sh build     deploy/quickstart.sh from a fresh clone: packages, build, cluster, first answer
+#     tests/clean/clean.sh test      tests/run.sh from a fresh clone, as an ordinary user with sudo
 #
 # CCACHE_DIR=FOLDER lets the build take from there what ccache has; the clean machine gets that one package more.
 # SUITES="bookworm trixie" says which. Both at once, since half of the time is waiting; what each wrote is shown when it ends.
@@ -67,8 +68,20 @@ build)
         grep -qx "hello, world" /said
         PATH=/skep/build/release/bin:$PATH'
     ;;
+test)
+    mkdir "$folder/root"
+    git clone --quiet --depth 1 "file://$PWD" "$folder/root/skep"
+    options=(--network)
+    answers=
+    command='
+        apt-get -q update && apt-get -y -q install --no-install-recommends sudo
+        useradd --create-home tester
+        echo "tester ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/tester
+        chown -R tester: /skep
+        runuser -u tester -- /skep/tests/run.sh'
+    ;;
 *)
-    echo "usage: tests/clean/clean.sh run|build" >&2
+    echo "usage: tests/clean/clean.sh run|build|test" >&2
     exit 2
     ;;
 esac
@@ -83,7 +96,8 @@ for i in "${!suites[@]}"; do
     status=0
     wait "${children[i]}" || status=$?
     if [ "$status" -eq 0 ]; then
-        echo "clean ${suites[i]}: answers"
+        sed -n '/^Steps, in seconds:/,$p' "$folder/${suites[i]}"
+        echo "clean ${suites[i]}: passed"
     else
         failed=1
         tail -n 60 "$folder/${suites[i]}" >&2

@@ -35,16 +35,16 @@ static void print_class(enum syscall_class class, const char *what)
 
 int main(void)
 {
-    printf("# System calls of a cell\n\nMade from `agent/cell/filter/syscall_table.c` by "
+    printf("# System calls of a cell\n\nGenerated from `agent/cell/filter/syscall_table.c` by "
            "`syscall_list`; a "
-           "test compares them. [security](security.md) says what the classes are for.\n");
+           "test compares them. [The sandbox](../concepts/sandbox.md) explains the classes.\n");
     print_class(
         SYSCALL_NATIVE,
         "Done by the kernel as they are: on descriptors that the cell holds, "
         "memory, time, signals and processes inside the cell.\nIn a cell that was restored "
         "from a snapshot the sentry looks first at `mremap`, and at `madvise` when it "
         "promises zeros,\nof memory that the snapshot had (`agent/cell/sentry/zeros.c`). It also "
-        "answers how much\nprocessor time was used (`clock_gettime` of such clocks, "
+        "answers how much\nCPU time was used (`clock_gettime` of such clocks, "
         "`getrusage`, `times`; `agent/cell/sentry/cpu_time.c`).");
     print_class(
         SYSCALL_CHECKED,
