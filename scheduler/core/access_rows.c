@@ -1,6 +1,7 @@
-/* Finds the rows of the access table. */
+/* Finds a request's row in the table, and runs the handler that the row names in the core. */
 #include "scheduler/core/access_rows.h"
 
+#include "scheduler/core/core_internal.h"
 #include "scheduler/state/access.h"
 
 #include <string.h>
@@ -13,40 +14,49 @@ enum {
     RIGHTS_ANYBODY = 0,
 };
 
-#define ROW(name, permission, object, audit)                                                       \
-    {name, RIGHTS_##permission, OBJECT_##object, AUDITED_##audit},
-#define MESSAGE_ROW(upper, ...) [MESSAGE_##upper] = ROW(__VA_ARGS__)
-#define QUESTION_ROW(upper, ...) [QUESTION_##upper] = ROW(__VA_ARGS__)
-#define ACTION_ROW(upper, ...) [ACTION_##upper] = ROW(__VA_ARGS__)
+#define ROW_QUERY(fn) .handler = HANDLER_QUERY, .query = (fn)
+#define ROW_COMMAND(fn) .handler = HANDLER_COMMAND, .command = (fn)
+#define ROW_CORE(fn) .handler = HANDLER_CORE, .core = (fn)
+#define ROW_SERVER(fn) .handler = HANDLER_NOT_IN_CORE
+#define ROW_LOCAL(fn) .handler = HANDLER_NOT_IN_CORE
+#define ROW_CHECKED(check, fn) ROW_COMMAND(fn)
+#define ROW(name, permission, object, audit, handler)                                              \
+    {name, RIGHTS_##permission, OBJECT_##object, AUDITED_##audit, ROW_##handler},
+#define MESSAGE_ROW(upper, ...) [MESSAGE_##upper] = ROW(__VA_ARGS__, LOCAL(none))
 
 static const struct access_row messages[MESSAGE_TYPE_COUNT_] = {USER_MESSAGES(MESSAGE_ROW)};
-static const struct access_row questions[QUESTION_COUNT_] = {QUESTIONS(QUESTION_ROW)};
-static const struct access_row actions[ACTION_COUNT_] = {ACTIONS(ACTION_ROW)};
+static const struct access_row queries[] = {QUERIES(ROW){0}};
+static const struct access_row actions[] = {ACTIONS(ROW){0}};
 
-/* 0: none. */
-static size_t row_named(const struct access_row *rows, size_t count, const char *name)
+/* Returns the empty row at the end when no row has that name. */
+static const struct access_row *row_named(const struct access_row *row, const char *name)
 {
-    size_t i = count - 1;
-    while (i > 0 && strcmp(rows[i].name, name) != 0) {
-        i--;
+    while (row->name != NULL && strcmp(row->name, name) != 0) {
+        row++;
     }
-    return i;
-}
-
-enum question question_of(const struct query *q)
-{
-    return (enum question)row_named(questions, QUESTION_COUNT_, q->what);
-}
-
-enum action action_of(const struct admin *a)
-{
-    return (enum action)row_named(actions, ACTION_COUNT_, a->action);
+    return row;
 }
 
 const struct access_row *access_row_of(const struct message *m)
 {
-    const struct access_row *row = m->type == MESSAGE_QUERY   ? &questions[question_of(&m->query)]
-                                   : m->type == MESSAGE_ADMIN ? &actions[action_of(&m->admin)]
+    const struct access_row *row = m->type == MESSAGE_QUERY   ? row_named(queries, m->query.what)
+                                   : m->type == MESSAGE_ADMIN ? row_named(actions, m->admin.action)
                                                               : &messages[m->type];
     return row->name != NULL ? row : NULL;
+}
+
+void access_row_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    const struct access_row *row = access_row_of(m);
+    if (!c->leader) {
+        send_not_leader(c, peer, m);
+    } else if (row == NULL || row->handler == HANDLER_NOT_IN_CORE) {
+        gate_refuse_unknown(c, peer, m);
+    } else if (row->handler == HANDLER_QUERY) {
+        query_run(c, now, peer, m, row->query);
+    } else if (row->handler == HANDLER_COMMAND) {
+        admin_run(c, now, peer, m, row->command);
+    } else {
+        row->core(c, now, peer, m);
+    }
 }

@@ -1,9 +1,10 @@
-/* The access table: a row for each message, question and action of a user. The gate (gate.h)
- * judges by it, and it is the one place that knows their names: receivers know a question or an
- * action by the constant that its row makes, and roles.c lets users send the messages of these
- * rows. What has no row has no constant.
+/* The table of requests: a row for each message, query and action that a user can send. The gate
+ * (gate.h) authorizes a request by its row, and roles.c lets users send the messages of these rows.
+ * The row of a query or an action also declares its handler, so no handler runs without a
+ * permission. The table is macros only: expanding some of its columns links nothing.
  *
- *     A(CONSTANT, name, permission, object, audit)
+ *     USER_MESSAGES       A(TYPE, name, permission, object, audit)
+ *     QUERIES, ACTIONS    A(name, permission, object, audit, handler)
  *
  * permission: one of scheduler/state/access.h; UPLOAD: any that brings code or images; SOME: any at
  *     all, or to be an emergency user; ANYBODY: none.
@@ -23,11 +24,20 @@
  *     NOTED        a record when it is let in, since no command tells of it
  *     COUNTED      counted by user and object
  *     READ         a record, committed before the first byte; COUNTED for what is one's own
- *     NONE         names and states; only refusals are counted */
+ *     NONE         names and states; only refusals are counted
+ * handler, which runs only on the leader unless noted:
+ *     QUERY(fn)    in the core; fills the table that is sent as the answer
+ *     COMMAND(fn)  in the core; builds one log command, whose result is sent as the answer
+ *     CORE(fn)     in the core; sends its own answer
+ *     SERVER(fn)   in scheduler/server, for what needs keys, files or Raft; sends its own answer.
+ *                  gate_may and gate_sees always allow there, so the row must do all authorization
+ *     LOCAL(fn)    as SERVER, but on any scheduler, so the answer may be stale
+ *     CHECKED(check, fn)  check runs as LOCAL; it answers, or passes the request to COMMAND(fn) */
 #ifndef SCHEDULER_CORE_ACCESS_ROWS_H
 #define SCHEDULER_CORE_ACCESS_ROWS_H
 
-#include "proto/message.h"
+#include "common/arena.h"
+#include "scheduler/core/core.h"
 
 /* Beside query and admin, which have the tables below. */
 #define USER_MESSAGES(A)                                                                           \
@@ -48,110 +58,127 @@
     A(AUDIT_GET, "audit_get", AUDIT_READ, CLUSTER, READ)                                           \
     A(BACKUP_DATA, "backup_data", BACKUP_RESTORE, CLUSTER, APPLIED)
 
-#define QUESTIONS(A)                                                                               \
-    A(CLUSTER, "cluster", SOME, SOMEWHERE, NONE)                                                   \
-    A(TIMEOUT, "timeout", SOME, NAMED, NONE)                                                       \
-    A(FUNCTIONS, "functions", FUNCTION_READ, NAMED, NONE)                                          \
-    A(FUNCTION, "function", FUNCTION_READ, NAMED, NONE)                                            \
-    A(HISTORY, "history", FUNCTION_READ, NAMED, NONE)                                              \
-    A(RECENT, "recent", FUNCTION_READ, NAMED, NONE)                                                \
-    A(RECENT_FUNCTIONS, "recent_functions", FUNCTION_READ, NAMED, NONE)                            \
-    A(INSTANCES, "instances", FUNCTION_READ, NAMED, NONE)                                          \
-    A(SNAPSHOTS, "snapshots", FUNCTION_READ, NAMED, NONE)                                          \
-    A(SNAPSHOT, "snapshot", FUNCTION_READ, NAMED, NONE)                                            \
-    A(SNAPSHOT_WHY, "snapshot_why", FUNCTION_READ, NAMED, NONE)                                    \
-    A(WHY, "why", FUNCTION_READ, SOMEWHERE, NONE)                                                  \
-    A(INVOCATIONS, "invocations", FUNCTION_READ, NAMED, NONE)                                      \
-    A(INVOCATION, "invocation", FUNCTION_READ, SOMEWHERE, NONE)                                    \
-    A(DEAD, "dead", FUNCTION_READ, NAMED, NONE)                                                    \
-    A(SCHEDULES, "schedules", FUNCTION_READ, NAMED, NONE)                                          \
-    A(SECRETS, "secrets", FUNCTION_READ, NAMED, NONE)                                              \
-    A(SECRET_STATUS, "secret_status", FUNCTION_READ, NAMED, NONE)                                  \
-    A(IMAGES, "images", FUNCTION_READ, SOMEWHERE, NONE)                                            \
-    A(IMAGE, "image", FUNCTION_READ, SOMEWHERE, NONE)                                              \
-    A(NODES, "nodes", CLUSTER_READ, CLUSTER, NONE)                                                 \
-    A(NODE, "node", CLUSTER_READ, CLUSTER, NONE)                                                   \
-    A(DRAIN, "drain", CLUSTER_READ, CLUSTER, NONE)                                                 \
-    A(GPUS, "gpus", CLUSTER_READ, CLUSTER, NONE)                                                   \
-    A(ISOLATION, "isolation", CLUSTER_READ, CLUSTER, NONE)                                         \
-    A(ISOLATION_CHECKS, "isolation_checks", CLUSTER_READ, CLUSTER, NONE)                           \
-    A(RETENTION, "retention", CLUSTER_READ, CLUSTER, NONE)                                         \
-    A(RETENTION_VERIFY, "retention_verify", CLUSTER_READ, CLUSTER, NOTED)                          \
-    A(ALERTS, "alerts", CLUSTER_READ, CLUSTER, NONE)                                               \
-    A(TENANTS, "tenants", CLUSTER_READ, CLUSTER, NONE)                                             \
-    A(SETTINGS, "settings", CLUSTER_READ, CLUSTER, NONE)                                           \
-    A(KEYS, "keys", CLUSTER_READ, CLUSTER, NONE)                                                   \
-    A(BACKUPS, "backups", CLUSTER_READ, CLUSTER, NONE)                                             \
-    A(TOKENS, "tokens", CLUSTER_READ, CLUSTER, NONE)                                               \
-    A(REVOKED, "revoked", CLUSTER_READ, CLUSTER, NONE)                                             \
-    A(WHOAMI, "whoami", ANYBODY, CLUSTER, NONE)                                                    \
-    A(NAMESPACES, "namespaces", SOME, SOMEWHERE, NONE)                                             \
-    A(NAMESPACE, "namespace", SOME, SOMEWHERE, NONE)                                               \
-    A(ROLES, "roles", SOME, SOMEWHERE, NONE)                                                       \
-    A(BINDINGS, "bindings", SOME, SOMEWHERE, NONE)                                                 \
-    A(ACCESS_WHO, "access_who", SOME, SOMEWHERE, NONE)                                             \
-    A(ACCESS_CAN, "access_can", SOME, SOMEWHERE, NONE)                                             \
-    A(ACCESS_ADOPT, "access_adopt", ACCESS_READ, CLUSTER, NONE)                                    \
-    A(USERS, "users", ACCESS_READ, CLUSTER, NONE)                                                  \
-    A(API_TOKENS, "api_tokens", ACCESS_READ, SOMEWHERE, NONE)
+#define QUERIES(A)                                                                                 \
+    A("cluster", SOME, SOMEWHERE, NONE, LOCAL(members_status))                                     \
+    A("timeout", SOME, NAMED, NONE, LOCAL(timeout_query))                                          \
+    A("functions", FUNCTION_READ, NAMED, NONE, QUERY(ask_functions))                               \
+    A("function", FUNCTION_READ, NAMED, NONE, QUERY(ask_function))                                 \
+    A("history", FUNCTION_READ, NAMED, NONE, QUERY(ask_history))                                   \
+    A("recent", FUNCTION_READ, NAMED, NONE, QUERY(ask_recent))                                     \
+    A("recent_functions", FUNCTION_READ, NAMED, NONE, QUERY(ask_recent_functions))                 \
+    A("instances", FUNCTION_READ, NAMED, NONE, QUERY(ask_instances))                               \
+    A("snapshots", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshots))                               \
+    A("snapshot", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshot))                                 \
+    A("snapshot_why", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshot_why))                         \
+    A("why", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_why))                                       \
+    A("invocations", FUNCTION_READ, NAMED, NONE, QUERY(ask_invocations))                           \
+    A("invocation", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_invocation))                         \
+    A("dead", FUNCTION_READ, NAMED, NONE, QUERY(ask_dead))                                         \
+    A("schedules", FUNCTION_READ, NAMED, NONE, QUERY(ask_schedules))                               \
+    A("secrets", FUNCTION_READ, NAMED, NONE, QUERY(ask_secrets))                                   \
+    A("secret_status", FUNCTION_READ, NAMED, NONE, QUERY(ask_secret_status))                       \
+    A("images", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_images))                                 \
+    A("image", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_image))                                   \
+    A("nodes", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_nodes))                                      \
+    A("node", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_node))                                        \
+    A("drain", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_drain))                                      \
+    A("gpus", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_gpus))                                        \
+    A("isolation", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_isolation))                              \
+    A("isolation_checks", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_isolation_checks))                \
+    A("retention", CLUSTER_READ, CLUSTER, NONE, SERVER(surveys_query))                             \
+    A("retention_verify", CLUSTER_READ, CLUSTER, NOTED, SERVER(surveys_verify))                    \
+    A("alerts", CLUSTER_READ, CLUSTER, NONE, CORE(alerts_query))                                   \
+    A("tenants", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_tenants))                                  \
+    A("settings", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_settings))                                \
+    A("keys", CLUSTER_READ, CLUSTER, NONE, SERVER(seals_query))                                    \
+    A("backups", CLUSTER_READ, CLUSTER, NONE, SERVER(backups_query))                               \
+    A("tokens", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_tokens))                                    \
+    A("revoked", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_revoked))                                  \
+    A("whoami", ANYBODY, CLUSTER, NONE, QUERY(ask_whoami))                                         \
+    A("namespaces", SOME, SOMEWHERE, NONE, QUERY(ask_namespaces))                                  \
+    A("namespace", SOME, SOMEWHERE, NONE, QUERY(ask_namespaces))                                   \
+    A("roles", SOME, SOMEWHERE, NONE, QUERY(ask_roles))                                            \
+    A("bindings", SOME, SOMEWHERE, NONE, QUERY(ask_bindings))                                      \
+    A("access_who", SOME, SOMEWHERE, NONE, QUERY(ask_access_who))                                  \
+    A("access_can", SOME, SOMEWHERE, NONE, QUERY(ask_access_can))                                  \
+    A("access_adopt", ACCESS_READ, CLUSTER, NONE, QUERY(ask_access_adopt))                         \
+    A("users", ACCESS_READ, CLUSTER, NONE, QUERY(ask_users))                                       \
+    A("api_tokens", ACCESS_READ, SOMEWHERE, NONE, QUERY(ask_api_tokens))
 
 #define ACTIONS(A)                                                                                 \
-    A(FUNCTION_DELETE, "function.delete", FUNCTION_DEPLOY, NAMED, APPLIED)                         \
-    A(FUNCTION_ROLLBACK, "function.rollback", FUNCTION_DEPLOY, NAMED, APPLIED)                     \
-    A(SNAPSHOT_DELETE, "snapshot.delete", FUNCTION_DEPLOY, NAMED, NOTED)                           \
-    A(SNAPSHOT_VERIFY, "snapshot.verify", FUNCTION_DEPLOY, NAMED, NOTED)                           \
-    A(SNAPSHOT_RENEW, "snapshot.renew", FUNCTION_DEPLOY, NAMED, NOTED)                             \
-    A(INVOCATION_CANCEL, "invocation.cancel", INVOCATION_CHANGE, OWN, APPLIED)                     \
-    A(DEAD_REDRIVE, "dead.redrive", INVOCATION_CHANGE, INVOCATION, APPLIED)                        \
-    A(DEAD_PURGE, "dead.purge", INVOCATION_CHANGE, INVOCATION, APPLIED)                            \
-    A(SECRET_DELETE, "secret.delete", SECRET_WRITE, NAMED, APPLIED)                                \
-    A(IMAGE_DELETE, "image.delete", IMAGE_CHANGE, CLUSTER, APPLIED)                                \
-    A(IMAGE_GC, "image.gc", IMAGE_CHANGE, CLUSTER, APPLIED)                                        \
-    A(NODE_CORDON, "node.cordon", NODE_CHANGE, CLUSTER, APPLIED)                                   \
-    A(NODE_UNCORDON, "node.uncordon", NODE_CHANGE, CLUSTER, APPLIED)                               \
-    A(NODE_DRAIN, "node.drain", NODE_CHANGE, CLUSTER, APPLIED)                                     \
-    A(NODE_REMOVE, "node.remove", NODE_CHANGE, CLUSTER, APPLIED)                                   \
-    A(ISOLATION_RUN, "isolation.run", NODE_CHANGE, CLUSTER, NOTED)                                 \
-    A(ALERT_TAKE, "alert.take", NODE_CHANGE, CLUSTER, NOTED)                                       \
-    A(SETTING_SET, "setting.set", SETTING_CHANGE, SETTING, APPLIED)                                \
-    A(CLUSTER_ADD, "cluster.add", MEMBER_JOIN, CLUSTER, NOTED)                                     \
-    A(CLUSTER_PROMOTE, "cluster.promote", MEMBER_CHANGE, CLUSTER, NOTED)                           \
-    A(CLUSTER_REMOVE, "cluster.remove", MEMBER_CHANGE, CLUSTER, NOTED)                             \
-    A(CLUSTER_TRANSFER, "cluster.transfer", MEMBER_CHANGE, CLUSTER, NOTED)                         \
-    A(CLUSTER_FINALIZE, "cluster.finalize", MEMBER_CHANGE, CLUSTER, APPLIED)                       \
-    A(KEY_ROTATE, "key.rotate", KEY_CHANGE, CLUSTER, APPLIED)                                      \
-    A(KEY_REWRAP, "key.rewrap", KEY_CHANGE, CLUSTER, APPLIED)                                      \
-    A(TOKEN_CREATE, "token.create", MEMBER_JOIN, JOINER, APPLIED)                                  \
-    A(CA_REVOKE, "ca.revoke", ACCESS_CHANGE, CLUSTER, APPLIED)                                     \
-    A(NAMESPACE_CREATE, "namespace.create", ACCESS_CHANGE, CLUSTER, APPLIED)                       \
-    A(NAMESPACE_DELETE, "namespace.delete", ACCESS_CHANGE, CLUSTER, APPLIED)                       \
-    A(ROLE_PUT, "role.put", ACCESS_CHANGE, CLUSTER, APPLIED)                                       \
-    A(ROLE_DELETE, "role.delete", ACCESS_CHANGE, CLUSTER, APPLIED)                                 \
-    A(ACCESS_GRANT, "access.grant", ACCESS_GRANT, SOMEWHERE, APPLIED)                              \
-    A(ACCESS_END, "access.end", ACCESS_GRANT, SOMEWHERE, APPLIED)                                  \
-    A(ACCESS_MODE, "access.mode", ACCESS_CHANGE, CLUSTER, APPLIED)                                 \
-    A(ACCESS_EMERGENCY, "access.emergency", SOME, SOMEWHERE, APPLIED)                              \
-    A(USER_EMERGENCY, "user.emergency", ACCESS_CHANGE, CLUSTER, APPLIED)                           \
-    A(USER_SUSPEND, "user.suspend", ACCESS_CHANGE, CLUSTER, APPLIED)                               \
-    A(USER_RESUME, "user.resume", ACCESS_CHANGE, CLUSTER, APPLIED)                                 \
-    A(API_TOKEN_CREATE, "api_token.create", ACCESS_GRANT, SOMEWHERE, APPLIED)                      \
-    A(API_TOKEN_END, "api_token.end", ACCESS_GRANT, SOMEWHERE, APPLIED)
+    A("function.delete", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_function_delete))           \
+    A("function.rollback", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_function_rollback))       \
+    A("snapshot.delete", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_delete))              \
+    A("snapshot.verify", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_verify))              \
+    A("snapshot.renew", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_renew))                \
+    A("invocation.cancel", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_cancel))                    \
+    A("dead.redrive", INVOCATION_CHANGE, INVOCATION, APPLIED, CORE(admin_redrive))                 \
+    A("dead.purge", INVOCATION_CHANGE, INVOCATION, APPLIED, CORE(admin_purge))                     \
+    A("secret.delete", SECRET_WRITE, NAMED, APPLIED, COMMAND(make_secret_delete))                  \
+    A("image.delete", IMAGE_CHANGE, CLUSTER, APPLIED, COMMAND(make_image_delete))                  \
+    A("image.gc", IMAGE_CHANGE, CLUSTER, APPLIED, COMMAND(make_image_gc))                          \
+    A("node.cordon", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_cordon))                     \
+    A("node.uncordon", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_uncordon))                 \
+    A("node.drain", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_drain))                       \
+    A("node.remove", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_remove))                     \
+    A("isolation.run", NODE_CHANGE, CLUSTER, NOTED, CORE(admin_isolation_run))                     \
+    A("alert.take", NODE_CHANGE, CLUSTER, NOTED, CORE(alerts_take))                                \
+    A("setting.set", SETTING_CHANGE, SETTING, APPLIED, COMMAND(make_setting_set))                  \
+    A("cluster.add", MEMBER_JOIN, CLUSTER, NOTED, SERVER(members_add))                             \
+    A("cluster.promote", MEMBER_CHANGE, CLUSTER, NOTED, SERVER(members_promote))                   \
+    A("cluster.remove", MEMBER_CHANGE, CLUSTER, NOTED, SERVER(members_remove))                     \
+    A("cluster.transfer", MEMBER_CHANGE, CLUSTER, NOTED, SERVER(members_transfer))                 \
+    A("cluster.finalize", MEMBER_CHANGE, CLUSTER, APPLIED, CORE(upgrade_finalize))                 \
+    A("key.rotate", KEY_CHANGE, CLUSTER, APPLIED, SERVER(seals_rotate))                            \
+    A("key.rewrap", KEY_CHANGE, CLUSTER, APPLIED, SERVER(seals_rewrap))                            \
+    A("token.create", MEMBER_JOIN, JOINER, APPLIED, SERVER(token_create))                          \
+    A("ca.revoke", ACCESS_CHANGE, CLUSTER, APPLIED, CHECKED(names_check_revoke, make_ca_revoke))   \
+    A("namespace.create", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_namespace_create))         \
+    A("namespace.delete", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_namespace_delete))         \
+    A("role.put", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_role_put))                         \
+    A("role.delete", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_role_delete))                   \
+    A("access.grant", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_access_grant))                \
+    A("access.end", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_access_end))                    \
+    A("access.mode", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_access_mode))                   \
+    A("access.emergency", SOME, SOMEWHERE, APPLIED, COMMAND(make_access_emergency))                \
+    A("user.emergency", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_user_emergency))             \
+    A("user.suspend", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_user_suspend))                 \
+    A("user.resume", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_user_resume))                   \
+    A("api_token.create", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_create))        \
+    A("api_token.end", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_end))
 
-enum question {
-    QUESTION_NONE,
-#define QUESTION_ENUM(upper, name, permission, object, audit) QUESTION_##upper,
-    QUESTIONS(QUESTION_ENUM)
-#undef QUESTION_ENUM
-        QUESTION_COUNT_
+struct core;
+struct server;
+struct session;
+struct table;
+
+/* The input of a COMMAND handler. Everything stays valid until the command is proposed. */
+struct action {
+    struct core *core;
+    struct core_time now;
+    const struct admin *admin;
+    struct arena *arena;
+    struct errmsg *msg;
 };
 
-enum action {
-    ACTION_NONE,
-#define ACTION_ENUM(upper, name, permission, object, audit) ACTION_##upper,
-    ACTIONS(ACTION_ENUM)
-#undef ACTION_ENUM
-        ACTION_COUNT_
-};
+/* lint: allow struct-typedef: the type of a function */
+typedef struct status query_handler(const struct core *c, const struct query *q, struct table *t,
+                                    struct errmsg *msg);
+/* lint: allow struct-typedef: the type of a function */
+typedef struct status command_handler(const struct action *a, struct command *out);
+typedef void core_handler(struct core *c, struct core_time now, uint64_t peer,
+                          const struct message *m);
+typedef void server_handler(struct server *s, struct session *from, const struct message *m);
+
+#define DECLARE_QUERY(fn) query_handler fn;
+#define DECLARE_COMMAND(fn) command_handler fn;
+#define DECLARE_CORE(fn) core_handler fn;
+#define DECLARE_SERVER(fn) server_handler fn;
+#define DECLARE_LOCAL(fn) server_handler fn;
+#define DECLARE_CHECKED(check, fn) DECLARE_LOCAL(check) DECLARE_COMMAND(fn)
+#define DECLARE_HANDLER(name, permission, object, audit, handler) DECLARE_##handler
+QUERIES(DECLARE_HANDLER)
+ACTIONS(DECLARE_HANDLER)
 
 enum access_object {
     OBJECT_CLUSTER,
@@ -171,12 +198,22 @@ struct access_row {
     uint32_t rights; /* one of them is needed */
     enum access_object object;
     enum access_audit audit;
+    enum { HANDLER_NOT_IN_CORE, HANDLER_QUERY, HANDLER_COMMAND, HANDLER_CORE } handler;
+    union {
+        query_handler *query;
+        command_handler *command;
+        core_handler *core;
+    };
 };
 
-/* The row of a user's message, or of its question or action; NULL: there is none. */
+/* The row of a user's message, or of its query or action; NULL: there is none. */
 const struct access_row *access_row_of(const struct message *m);
-/* NONE for a name without a row. */
-enum question question_of(const struct query *q);
-enum action action_of(const struct admin *a);
+/* Runs the core's handler of a query or an action. A follower answers NOT_LEADER. */
+void access_row_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
+/* Run a QUERY handler (query/query.c) and a COMMAND handler (admin.c), and answer the peer. */
+void query_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m,
+               query_handler *ask);
+void admin_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m,
+               command_handler *make);
 
 #endif

@@ -1,11 +1,10 @@
-/* What operators change: each action is a row of a table and becomes one replicated command. */
+/* Handlers of the actions that become log commands, except those of access control, which are in
+ * admin_access.c. */
 #include "scheduler/core/access_rows.h"
-#include "scheduler/core/admin_access.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/isolation.h"
-#include "scheduler/core/snapshot_orders.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/settings.h"
@@ -21,10 +20,6 @@ struct pending {
     uint64_t peer, request;
 };
 
-/* out->by is set. */
-typedef struct status (*admin_make)(const struct core *c, const struct admin *a,
-                                    struct command *out, struct errmsg *msg);
-
 /* The argument if_index; 0 without it. */
 static struct status if_index_take(const struct admin *a, uint64_t *out, struct errmsg *msg)
 {
@@ -37,13 +32,11 @@ static struct status if_index_take(const struct admin *a, uint64_t *out, struct 
                : status_fail(msg, STATUS_INVALID, "if_index: not an index of the log");
 }
 
-static struct status make_function_delete(const struct core *c, const struct admin *a,
-                                          struct command *out, struct errmsg *msg)
+struct status make_function_delete(const struct action *a, struct command *out)
 {
-    (void)c;
     out->type = COMMAND_FUNCTION_DELETE;
-    out->command_function_delete.name = a->name;
-    return if_index_take(a, &out->command_function_delete.check_index, msg);
+    out->command_function_delete.name = a->admin->name;
+    return if_index_take(a->admin, &out->command_function_delete.check_index, a->msg);
 }
 
 /* An earlier revision is no way back to a priority that was taken away. */
@@ -61,14 +54,13 @@ static struct status priority_check(const struct core *c, const struct catalog_f
 }
 
 /* revision: a digest or a unique prefix of one; empty: the one before the current one. */
-static struct status make_function_rollback(const struct core *c, const struct admin *a,
-                                            struct command *out, struct errmsg *msg)
+struct status make_function_rollback(const struct action *a, struct command *out)
 {
-    const struct catalog_function *f = catalog_function_find(&c->catalog, a->name);
+    const struct catalog_function *f = catalog_function_find(&a->core->catalog, a->admin->name);
     if (f == NULL) {
-        return function_unknown(c, a->name, "", msg);
+        return function_unknown(a->core, a->admin->name, "", a->msg);
     }
-    const char *wanted = arg_find(a, "revision");
+    const char *wanted = arg_find(a->admin, "revision");
     const struct catalog_revision *found = NULL;
     struct catalog_revision *r;
     DL_FOREACH(f->revisions, r) {
@@ -83,59 +75,50 @@ static struct status make_function_rollback(const struct core *c, const struct a
         digest_format(&r->id, text);
         if (strncmp(text, wanted, strlen(wanted)) == 0) {
             if (found != NULL) {
-                return status_fail(msg, STATUS_INVALID,
+                return status_fail(a->msg, STATUS_INVALID,
                                    "revision %.20s is ambiguous; give more digits", wanted);
             }
             found = r;
         }
     }
     if (found == NULL) {
-        return status_fail(msg, STATUS_NOT_FOUND,
+        return status_fail(a->msg, STATUS_NOT_FOUND,
                            "function %s has no %s; see skep function history %s", f->name,
                            wanted[0] == '\0' ? "earlier revision" : "such revision", f->name);
     }
     const char *slash = strchr(out->by, '/'); /* ROLE/NAME */
-    TRY(isolation_allow(&c->catalog, &found->spec, slash != NULL ? slash + 1 : "", msg));
-    TRY(priority_check(c, f, &found->spec, msg));
+    TRY(isolation_allow(&a->core->catalog, &found->spec, slash != NULL ? slash + 1 : "", a->msg));
+    TRY(priority_check(a->core, f, &found->spec, a->msg));
     out->type = COMMAND_FUNCTION_ROLLBACK;
     out->command_function_rollback =
-        (struct command_function_rollback){.name = a->name, .revision = found->id};
-    return if_index_take(a, &out->command_function_rollback.check_index, msg);
+        (struct command_function_rollback){.name = a->admin->name, .revision = found->id};
+    return if_index_take(a->admin, &out->command_function_rollback.check_index, a->msg);
 }
 
 /* name: NAME, or NAME@sha256:DIGEST. */
-static struct status make_image_delete(const struct core *c, const struct admin *a,
-                                       struct command *out, struct errmsg *msg)
+struct status make_image_delete(const struct action *a, struct command *out)
 {
-    (void)c;
-    (void)msg;
     out->type = COMMAND_IMAGE_DELETE;
-    out->command_image_delete.name = a->name;
+    out->command_image_delete.name = a->admin->name;
     return status_ok();
 }
 
-static struct status make_image_gc(const struct core *c, const struct admin *a, struct command *out,
-                                   struct errmsg *msg)
+struct status make_image_gc(const struct action *a, struct command *out)
 {
-    (void)c;
     (void)a;
-    (void)msg;
     out->type = COMMAND_IMAGE_GC;
     out->command_image_gc.grace_ms = IMAGE_GRACE_MS;
     return status_ok();
 }
 
-static struct status make_secret_delete(const struct core *c, const struct admin *a,
-                                        struct command *out, struct errmsg *msg)
+struct status make_secret_delete(const struct action *a, struct command *out)
 {
-    (void)c;
-    (void)msg;
     out->type = COMMAND_SECRET_DELETE;
-    out->command_secret_delete.name = a->name;
+    out->command_secret_delete.name = a->admin->name;
     return status_ok();
 }
 
-static struct status make_node_mode(const struct admin *a, uint32_t mode, struct command *out)
+static struct status node_mode_set(const struct admin *a, uint32_t mode, struct command *out)
 {
     out->type = COMMAND_NODE_SET;
     out->command_node_set =
@@ -143,99 +126,132 @@ static struct status make_node_mode(const struct admin *a, uint32_t mode, struct
     return status_ok();
 }
 
-static struct status make_node_cordon(const struct core *c, const struct admin *a,
-                                      struct command *out, struct errmsg *msg)
+struct status make_node_cordon(const struct action *a, struct command *out)
 {
-    (void)c;
-    (void)msg;
-    return make_node_mode(a, NODE_MODE_CORDONED, out);
+    return node_mode_set(a->admin, NODE_MODE_CORDONED, out);
 }
 
-static struct status make_node_uncordon(const struct core *c, const struct admin *a,
-                                        struct command *out, struct errmsg *msg)
+struct status make_node_uncordon(const struct action *a, struct command *out)
 {
-    (void)c;
-    (void)msg;
-    return make_node_mode(a, NODE_MODE_NORMAL, out);
+    return node_mode_set(a->admin, NODE_MODE_NORMAL, out);
 }
 
-static struct status make_node_drain(const struct core *c, const struct admin *a,
-                                     struct command *out, struct errmsg *msg)
+struct status make_node_drain(const struct action *a, struct command *out)
 {
-    (void)c;
-    (void)msg;
-    return make_node_mode(a, NODE_MODE_DRAINING, out);
+    TRY(drain_ask(a->core, a->now, a->admin, a->msg));
+    return node_mode_set(a->admin, NODE_MODE_DRAINING, out);
 }
 
-static struct status make_node_remove(const struct core *c, const struct admin *a,
-                                      struct command *out, struct errmsg *msg)
+struct status make_node_remove(const struct action *a, struct command *out)
 {
-    (void)c;
-    (void)msg;
     out->type = COMMAND_NODE_REMOVE;
-    out->command_node_remove.name = a->name;
+    out->command_node_remove.name = a->admin->name;
     return status_ok();
 }
 
 /* name: a certificate's serial (hex), or role/name. */
-static struct status make_revoke(const struct core *c, const struct admin *a, struct command *out,
-                                 struct errmsg *msg)
+struct status make_ca_revoke(const struct action *a, struct command *out)
 {
-    (void)c;
-    if (a->name[0] == '\0') {
-        return status_fail(msg, STATUS_INVALID,
+    if (a->admin->name[0] == '\0') {
+        return status_fail(a->msg, STATUS_INVALID,
                            "name what to revoke: a certificate's serial, or role/name");
     }
     out->type = COMMAND_REVOKE;
-    out->command_revoke = (struct command_revoke){.what = a->name, .reason = arg_find(a, "reason")};
+    out->command_revoke =
+        (struct command_revoke){.what = a->admin->name, .reason = arg_find(a->admin, "reason")};
     return status_ok();
 }
 
-static struct status make_setting(const struct core *c, const struct admin *a, struct command *out,
-                                  struct errmsg *msg)
+struct status make_setting_set(const struct action *a, struct command *out)
 {
-    (void)c;
-    if (a->name[0] == '\0') {
-        return status_fail(msg, STATUS_INVALID, "name the setting");
+    if (a->admin->name[0] == '\0') {
+        return status_fail(a->msg, STATUS_INVALID, "name the setting");
     }
-    const char *value = arg_find(a, "value");
-    TRY(setting_check(a->name, value, msg));
+    const char *value = arg_find(a->admin, "value");
+    TRY(setting_check(a->admin->name, value, a->msg));
+    value =
+        setting_written(a->admin->name, value, mem_must(arena_alloc(a->arena, UNIT_STRING_BYTES)));
     out->type = COMMAND_SETTING;
-    out->command_setting = (struct command_setting){.key = a->name, .value = value};
+    out->command_setting = (struct command_setting){.key = a->admin->name, .value = value};
     return status_ok();
 }
 
-static struct status invocation_of(const struct admin *a, struct id128 *out, struct errmsg *msg)
+/* ---- Proposing and answering ---- */
+
+static void on_done(void *data, struct status s, const char *message, uint64_t index)
 {
-    return id_parse(a->name, INVOCATION_PREFIX, out, msg);
+    struct pending *p = data;
+    const struct message answer = {
+        .type = MESSAGE_REPLY,
+        .request = p->request,
+        .reply = {.code = s.code,
+                  .message = message,
+                  .index = index,
+                  .leader = s.code == STATUS_NOT_LEADER ? p->core->leader_address : ""}};
+    p->core->env.send(p->core->env.data, p->peer, &answer);
+    mem_free(p);
 }
 
-static struct status make_cancel(const struct core *c, const struct admin *a, struct command *out,
-                                 struct errmsg *msg)
+static struct pending *pending_new(struct core *c, uint64_t peer, uint64_t request)
 {
-    (void)c;
-    out->type = COMMAND_INVOCATION_CANCEL;
-    out->command_invocation_cancel.reason = arg_find(a, "reason");
-    return invocation_of(a, &out->command_invocation_cancel.invocation, msg);
+    return mem_must(mem_dup(&(struct pending){c, peer, request}, sizeof(struct pending)));
 }
 
-static struct status make_redrive(const struct core *c, const struct admin *a, struct command *out,
-                                  struct errmsg *msg)
+void admin_submit(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
+                  const struct command *cmd)
 {
-    (void)c;
-    out->type = COMMAND_REDRIVE;
-    return invocation_of(a, &out->command_redrive.invocation, msg);
+    core_submit(c, now, cmd, on_done, pending_new(c, peer, request));
 }
 
-static struct status make_purge(const struct core *c, const struct admin *a, struct command *out,
-                                struct errmsg *msg)
+void admin_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m,
+               command_handler *make)
 {
-    (void)c;
-    out->type = COMMAND_PURGE;
-    return invocation_of(a, &out->command_purge.invocation, msg);
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL) {
+        return;
+    }
+    struct arena arena = {0};
+    struct errmsg msg = {.text = ""};
+    struct command cmd = {.by = p->by};
+    struct status s = make(&(struct action){c, now, &m->admin, &arena, &msg}, &cmd);
+    if (status_is_ok(s)) {
+        admin_submit(c, now, peer, m->request, &cmd);
+    } else {
+        send_reply(c, peer, m->request, s.code, msg.text);
+    }
+    arena_close(&arena);
 }
 
-/* ---- All of a function's at once ---- */
+/* Soft: a round of checks changes nothing that is replicated. */
+void admin_isolation_run(struct core *c, struct core_time now, uint64_t peer,
+                         const struct message *m)
+{
+    (void)now;
+    uint32_t count;
+    struct errmsg msg = {.text = ""};
+    struct status s = isolation_run(c, m->admin.name, &count, &msg);
+    if (status_is_ok(s)) {
+        (void)snprintf(msg.text, sizeof msg.text, "%u nodes", count);
+    }
+    send_reply(c, peer, m->request, s.code, msg.text);
+}
+
+/* ---- Durable invocations: one by its id, or all of a function ---- */
+
+static struct command work_command(enum command_type type, const struct peer *from,
+                                   const struct admin *a, struct id128 id)
+{
+    struct command cmd = {.type = type, .by = from->by};
+    if (type == COMMAND_INVOCATION_CANCEL) {
+        cmd.command_invocation_cancel =
+            (struct command_invocation_cancel){.invocation = id, .reason = arg_find(a, "reason")};
+    } else if (type == COMMAND_REDRIVE) {
+        cmd.command_redrive.invocation = id;
+    } else {
+        cmd.command_purge.invocation = id;
+    }
+    return cmd;
+}
 
 enum { MANY_MAX = 1000 };
 
@@ -269,7 +285,7 @@ static void many_done(void *data, struct status s, const char *message, uint64_t
 }
 
 static void many_start(struct core *c, struct core_time now, const struct peer *from,
-                       const struct message *m, const char *by, enum command_type type)
+                       const struct message *m, enum command_type type)
 {
     struct many *k = mem_must(mem_zalloc(1, sizeof *k));
     *k = (struct many){.core = c, .peer = from->handle, .request = m->request, .open = 1};
@@ -285,15 +301,7 @@ static void many_start(struct core *c, struct core_time now, const struct peer *
             k->more = true;
             break;
         }
-        struct command cmd = {.type = type, .by = by};
-        if (type == COMMAND_INVOCATION_CANCEL) {
-            cmd.command_invocation_cancel = (struct command_invocation_cancel){
-                .invocation = j->id, .reason = arg_find(&m->admin, "reason")};
-        } else if (type == COMMAND_REDRIVE) {
-            cmd.command_redrive.invocation = j->id;
-        } else {
-            cmd.command_purge.invocation = j->id;
-        }
+        const struct command cmd = work_command(type, from, &m->admin, j->id);
         k->open++;
         started++;
         core_submit_work(c, now, &cmd, from->who.name.text, many_done, k);
@@ -303,123 +311,40 @@ static void many_start(struct core *c, struct core_time now, const struct peer *
     }
 }
 
-/* Those of access are made by admin_access.c. */
-static const admin_make actions[ACTION_COUNT_] = {
-    [ACTION_FUNCTION_DELETE] = make_function_delete,
-    [ACTION_FUNCTION_ROLLBACK] = make_function_rollback,
-    [ACTION_IMAGE_DELETE] = make_image_delete,
-    [ACTION_IMAGE_GC] = make_image_gc,
-    [ACTION_SECRET_DELETE] = make_secret_delete,
-    [ACTION_NODE_CORDON] = make_node_cordon,
-    [ACTION_NODE_UNCORDON] = make_node_uncordon,
-    [ACTION_NODE_DRAIN] = make_node_drain,
-    [ACTION_NODE_REMOVE] = make_node_remove,
-    [ACTION_CA_REVOKE] = make_revoke,
-    [ACTION_SETTING_SET] = make_setting,
-    [ACTION_INVOCATION_CANCEL] = make_cancel,
-    [ACTION_DEAD_REDRIVE] = make_redrive,
-    [ACTION_DEAD_PURGE] = make_purge,
-};
-
-static void on_done(void *data, struct status s, const char *message, uint64_t index)
+static void work_change(struct core *c, struct core_time now, uint64_t peer,
+                        const struct message *m, enum command_type type)
 {
-    struct pending *p = data;
-    const struct message answer = {
-        .type = MESSAGE_REPLY,
-        .request = p->request,
-        .reply = {.code = s.code,
-                  .message = message,
-                  .index = index,
-                  .leader = s.code == STATUS_NOT_LEADER ? p->core->leader_address : ""}};
-    p->core->env.send(p->core->env.data, p->peer, &answer);
-    mem_free(p);
-}
-
-static struct pending *pending_new(struct core *c, uint64_t peer, uint64_t request)
-{
-    return mem_must(mem_dup(&(struct pending){c, peer, request}, sizeof(struct pending)));
-}
-
-void admin_submit(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
-                  const struct command *cmd)
-{
-    core_submit(c, now, cmd, on_done, pending_new(c, peer, request));
-}
-
-/* Soft: a round of checks changes nothing that is replicated. */
-static void isolation_asked(struct core *c, uint64_t peer, const struct message *m)
-{
-    uint32_t count;
-    struct errmsg msg = {.text = ""};
-    struct status s = isolation_run(c, m->admin.name, &count, &msg);
-    if (status_is_ok(s)) {
-        (void)snprintf(msg.text, sizeof msg.text, "%u nodes", count);
-    }
-    send_reply(c, peer, m->request, s.code, msg.text);
-}
-
-static void command_asked(struct core *c, struct core_time now, const struct peer *p,
-                          const struct message *m, struct arena *arena)
-{
-    const enum action action = action_of(&m->admin);
-    struct command cmd = {.by = p->by};
-    struct errmsg msg = {.text = ""};
-    struct status s = actions[action] != NULL ? actions[action](c, &m->admin, &cmd, &msg)
-                                              : admin_access_make(&m->admin, arena, &cmd, &msg);
-    char amount[UNIT_STRING_BYTES];
-    if (status_is_ok(s) && cmd.type == COMMAND_SETTING) {
-        struct command_setting *set = &cmd.command_setting;
-        set->value = setting_written(set->key, set->value, amount);
-    }
-    if (status_is_ok(s) && action == ACTION_NODE_DRAIN) {
-        s = drain_ask(c, now, &m->admin, &msg);
-    }
-    bool durable = cmd.type == COMMAND_INVOCATION_CANCEL || cmd.type == COMMAND_REDRIVE ||
-                   cmd.type == COMMAND_PURGE;
-    const char *function = arg_find(&m->admin, "function");
-    bool many = durable && m->admin.name[0] == '\0' && function[0] != '\0';
-    s = many ? function_name_check(c, function, &msg) : s;
-    if (!status_is_ok(s)) {
-        send_reply(c, p->handle, m->request, s.code, msg.text);
-        return;
-    }
-    if (many) {
-        many_start(c, now, p, m, p->by, cmd.type);
-        return;
-    }
-    if (durable) {
-        core_submit_work(c, now, &cmd, p->who.name.text, on_done,
-                         pending_new(c, p->handle, m->request));
-    } else {
-        admin_submit(c, now, p->handle, m->request, &cmd);
-    }
-}
-
-void admin_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
-{
-    if (!c->leader) {
-        send_not_leader(c, peer, m);
-        return;
-    }
-    if (action_of(&m->admin) == ACTION_ISOLATION_RUN) {
-        isolation_asked(c, peer, m);
-        return;
-    }
-    if (action_of(&m->admin) == ACTION_ALERT_TAKE) {
-        alerts_take(c, now, peer, m);
-        return;
-    }
-    if (action_of(&m->admin) == ACTION_CLUSTER_FINALIZE) {
-        upgrade_finalize(c, now, peer, m);
-        return;
-    }
-    if (snapshot_orders_admin(c, now, peer, m, arg_find(&m->admin, "node"))) {
-        return;
-    }
     const struct peer *p = peer_find(c, peer);
-    if (p != NULL) {
-        struct arena arena = {0};
-        command_asked(c, now, p, m, &arena);
-        arena_close(&arena);
+    if (p == NULL) {
+        return;
     }
+    const char *function = arg_find(&m->admin, "function");
+    bool many = m->admin.name[0] == '\0' && function[0] != '\0';
+    struct errmsg msg = {.text = ""};
+    struct id128 id = {0};
+    struct status s = many ? function_name_check(c, function, &msg)
+                           : id_parse(m->admin.name, INVOCATION_PREFIX, &id, &msg);
+    if (!status_is_ok(s)) {
+        send_reply(c, peer, m->request, s.code, msg.text);
+    } else if (many) {
+        many_start(c, now, p, m, type);
+    } else {
+        const struct command cmd = work_command(type, p, &m->admin, id);
+        core_submit_work(c, now, &cmd, p->who.name.text, on_done, pending_new(c, peer, m->request));
+    }
+}
+
+void admin_cancel(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    work_change(c, now, peer, m, COMMAND_INVOCATION_CANCEL);
+}
+
+void admin_redrive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    work_change(c, now, peer, m, COMMAND_REDRIVE);
+}
+
+void admin_purge(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    work_change(c, now, peer, m, COMMAND_PURGE);
 }

@@ -2,6 +2,7 @@
 
 #include "common/mem.h"
 #include "common/units.h"
+#include "scheduler/core/access_rows.h"
 #include "scheduler/core/alert_checks.h"
 #include "scheduler/core/answer_table.h"
 #include "scheduler/core/core_internal.h"
@@ -293,6 +294,7 @@ static struct alert *shown_find(const struct alerts *s, const char *id, struct c
     return NULL;
 }
 
+/* The user's name is shown with the alert until the alert ends or another user acknowledges it. */
 void alerts_take(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     pass_whole(c, now);

@@ -80,10 +80,7 @@ void alert_raise(struct core *c, struct core_time now, const struct alert_found 
 void alerts_tick(struct core *c, struct core_time now);
 /* Forgets all, as whoever stops leading does. */
 void alerts_clear(struct core *c);
-/* Answers the question "alerts", after a whole pass. */
+/* Fills the answer to the query "alerts", after a whole pass. */
 void alerts_list(struct core *c, struct table *t);
-/* Answers the action alert.take: the peer's name stands beside the alert until that is over, or
- * another takes it. NOT_FOUND. */
-void alerts_take(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
 
 #endif

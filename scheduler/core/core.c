@@ -1,3 +1,4 @@
+#include "scheduler/core/access_rows.h"
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/calls.h"
@@ -260,10 +261,8 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
         snapshot_orders_reply(c, peer, m);
         break;
     case MESSAGE_ADMIN:
-        admin_receive(c, now, peer, m);
-        break;
     case MESSAGE_QUERY:
-        query_receive(c, now, peer, m);
+        access_row_run(c, now, peer, m);
         break;
     default:
         c->stats.messages_refused++;

@@ -153,11 +153,8 @@ bool core_settled(const struct core *c, struct core_time now);
 /* A node has reported to this leader. */
 void core_settle_longer(struct core *c, struct core_time now);
 
-/* admin.c and query.c */
-void admin_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
 /* Proposes the command, and answers the request with what comes of it. */
 void admin_submit(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
                   const struct command *cmd);
-void query_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
 
 #endif

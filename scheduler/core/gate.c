@@ -335,6 +335,19 @@ void gate_refuse(struct core *c, uint64_t peer, const struct message *m, enum st
     c->env.send(c->env.data, peer, &answer);
 }
 
+void gate_refuse_unknown(struct core *c, uint64_t peer, const struct message *m)
+{
+    char text[REASON_BYTES_MAX];
+    (void)snprintf(text, sizeof text, "no such %s: %.60s",
+                   m->type == MESSAGE_QUERY   ? "question"
+                   : m->type == MESSAGE_ADMIN ? "action"
+                                              : "request",
+                   m->type == MESSAGE_QUERY   ? m->query.what
+                   : m->type == MESSAGE_ADMIN ? m->admin.action
+                                              : message_type_name(m->type));
+    gate_refuse(c, peer, m, STATUS_INVALID, text);
+}
+
 /* ---- Judging ---- */
 
 /* The one that a refusal names: of an invocation, the permission for everybody's. */
@@ -463,15 +476,7 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
     }
     struct request r = {.row = access_row_of(m)};
     if (r.row == NULL) {
-        char text[REASON_BYTES_MAX];
-        (void)snprintf(text, sizeof text, "no such %s: %.60s",
-                       m->type == MESSAGE_QUERY   ? "question"
-                       : m->type == MESSAGE_ADMIN ? "action"
-                                                  : "request",
-                       m->type == MESSAGE_QUERY   ? m->query.what
-                       : m->type == MESSAGE_ADMIN ? m->admin.action
-                                                  : message_type_name(m->type));
-        gate_refuse(c, peer, m, STATUS_INVALID, text);
+        gate_refuse_unknown(c, peer, m);
         return false;
     }
     const struct asker k = asker_of(c, p);

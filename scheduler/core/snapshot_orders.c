@@ -139,45 +139,53 @@ static void order_all(struct core *c, struct core_time now, const struct asked *
     }
 }
 
-/* The order that an action gives; NULL: none. */
-static const char *order_of(const struct admin *a)
+/* Sends the order to the node that the request names, or else to all nodes that have a snapshot.
+ * The client is answered once all nodes have answered. */
+static void round_begin(struct core *c, struct core_time now, uint64_t peer,
+                        const struct message *m, const char *order)
 {
-    static const char *const orders[ACTION_COUNT_] = {[ACTION_SNAPSHOT_DELETE] = "delete",
-                                                      [ACTION_SNAPSHOT_VERIFY] = "verify",
-                                                      [ACTION_SNAPSHOT_RENEW] = "renew"};
-    return orders[action_of(a)];
-}
-
-bool snapshot_orders_admin(struct core *c, struct core_time now, uint64_t peer,
-                           const struct message *m, const char *node)
-{
-    const struct asked a = {order_of(&m->admin), m->admin.name, node};
-    if (a.action == NULL) {
-        return false;
-    }
+    const char *node = arg_find(&m->admin, "node");
+    const struct asked a = {order, m->admin.name, node};
     char text[REASON_BYTES_MAX];
     if (node[0] != '\0' && node_find(c, node) == NULL) {
         (void)snprintf(text, sizeof text, "no node is named %.80s; see skep node list", node);
         send_reply(c, peer, m->request, STATUS_NOT_FOUND, text);
-        return true;
+        return;
     }
     struct snapshot_round *round = mem_must(mem_zalloc(1, sizeof *round));
     /* Open until all are sent, so that it is not answered before. */
     *round = (struct snapshot_round){.peer = peer, .request = m->request, .open = 1};
     order_all(c, now, &a, round);
     if (--round->open > 0) {
-        return true;
+        return;
     }
     if (round->failed > 0) {
         round_answer(c, round);
-        return true;
+        return;
     }
     mem_free(round);
     (void)snprintf(text, sizeof text,
                    "no node%s%.80s has such a memory snapshot of %.80s; see skep snapshot list",
                    node[0] == '\0' ? "" : " ", node, a.function);
     send_reply(c, peer, m->request, STATUS_NOT_FOUND, text);
-    return true;
+}
+
+void snapshot_orders_delete(struct core *c, struct core_time now, uint64_t peer,
+                            const struct message *m)
+{
+    round_begin(c, now, peer, m, "delete");
+}
+
+void snapshot_orders_verify(struct core *c, struct core_time now, uint64_t peer,
+                            const struct message *m)
+{
+    round_begin(c, now, peer, m, "verify");
+}
+
+void snapshot_orders_renew(struct core *c, struct core_time now, uint64_t peer,
+                           const struct message *m)
+{
+    round_begin(c, now, peer, m, "renew");
 }
 
 void snapshot_orders_reply(struct core *c, uint64_t peer, const struct message *m)

@@ -4,10 +4,6 @@
 
 #include "scheduler/core/parts.h"
 
-/* Begins an action on a function's memory snapshots, on one node or (node "") on all that have one.
- * The client is answered once all nodes have answered. False when m is another action. */
-bool snapshot_orders_admin(struct core *c, struct core_time now, uint64_t peer,
-                           const struct message *m, const char *node);
 /* Handles an agent's answer to an order; other answers are dropped. */
 void snapshot_orders_reply(struct core *c, uint64_t peer, const struct message *m);
 /* Answers UNKNOWN to clients whose orders wait for this agent; 0: for any agent. */

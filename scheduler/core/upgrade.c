@@ -2,6 +2,7 @@
 
 #include "common/units.h"
 #include "proto/need.h"
+#include "scheduler/core/access_rows.h"
 #include "scheduler/core/core_internal.h"
 
 #include <stdarg.h>
@@ -149,6 +150,7 @@ static void raise_to(struct core *c, struct core_time now, uint32_t version, uin
     core_submit(c, now, &cmd, on_raised, r);
 }
 
+/* Answers the peer once the version is raised, or with the reason why it is not. */
 void upgrade_finalize(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     const struct upgrade *u = &c->upgrade;

@@ -48,7 +48,5 @@ NODISCARD struct status upgrade_allows(const struct core *c, const struct comman
                                        struct errmsg *msg);
 /* The highest version that a member reads, or the cluster's. */
 uint32_t upgrade_possible(const struct core *c);
-/* skep cluster finalize: answers the peer once the version is raised, or why it is not. */
-void upgrade_finalize(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
 
 #endif

@@ -27,6 +27,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "scheduler/backup/target.h"
+#include "scheduler/core/access_rows.h"
 #include "scheduler/core/retention_watch.h"
 #include "scheduler/server/backups_internal.h"
 #include "scheduler/server/offload.h"
@@ -574,14 +575,12 @@ void schedule_tick(struct backups *b, uint64_t now_us)
     }
 }
 
-void schedule_query(struct backups *b, struct session *from, const struct message *m)
+/* Lists the backups in the target. */
+void backups_query(struct server *s, struct session *from, const struct message *m)
 {
-    struct server *s = b->server;
+    struct backups *b = s->backups;
     struct backup_schedule *c = b->schedule;
-    if (!core_is_leader(s->core)) {
-        session_records_fail(s, from, m->request, STATUS_NOT_LEADER,
-                             "this scheduler is not the leader");
-    } else if (c == NULL) {
+    if (c == NULL) {
         session_records_fail(
             s, from, m->request, STATUS_NOT_FOUND,
             "no scheduled backups are configured: scheduler.yaml has no backup section");

@@ -294,11 +294,6 @@ void backups_receive(struct server *s, struct session *from, const struct messag
     }
 }
 
-void backups_query(struct server *s, struct session *from, const struct message *m)
-{
-    schedule_query(s->backups, from, m);
-}
-
 void backups_session_closed(struct server *s, uint64_t handle)
 {
     struct backup_read *r, *next;

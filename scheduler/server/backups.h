@@ -32,8 +32,6 @@ void backups_stop(struct server *s, void (*stopped)(struct server *s));
 void backups_close(struct server *s); /* after stopped */
 /* Handles backup_get, and backup_data as a piece to restore. */
 void backups_receive(struct server *s, struct session *from, const struct message *m);
-/* Answers the question "backups": the content of the target. */
-void backups_query(struct server *s, struct session *from, const struct message *m);
 /* The leader of a new cluster records that it begins now (backup.since). */
 void backups_founded(struct server *s);
 /* Backups from before this Unix time are of another cluster of the same name; 0: none is. */

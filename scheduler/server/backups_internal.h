@@ -30,6 +30,5 @@ NODISCARD struct status schedule_open(struct backups *b, struct errmsg *msg);
 void schedule_close(struct backups *b);
 void schedule_stop(struct backups *b);
 void schedule_tick(struct backups *b, uint64_t now_us);
-void schedule_query(struct backups *b, struct session *from, const struct message *m);
 
 #endif

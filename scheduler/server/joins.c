@@ -3,6 +3,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
+#include "scheduler/core/access_rows.h"
 #include "scheduler/server/seals.h"
 #include "scheduler/server/server_internal.h"
 
@@ -319,10 +320,7 @@ void token_create(struct server *s, struct session *from, const struct message *
     int64_t valid_s = 0;
     char *text = NULL;
     char id[SERIAL_STRING_BYTES];
-    struct status status =
-        core_is_leader(s->core)
-            ? token_check(s, m, &valid_s, &msg)
-            : status_fail(&msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
+    struct status status = token_check(s, m, &valid_s, &msg);
     if (status_is_ok(status)) {
         status = token_make(s, valid_s, &text, id, &msg);
     }

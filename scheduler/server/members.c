@@ -593,71 +593,88 @@ static struct status check_add(struct server *s, const char *name, const char *a
     return status_ok();
 }
 
-static struct status check_change(struct server *s, const struct message *m, struct errmsg *msg)
+static struct status check_name(const struct admin *a, struct errmsg *msg)
 {
-    if (!core_is_leader(s->core)) {
-        return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
-    }
-    bool transfer = action_of(&m->admin) == ACTION_CLUSTER_TRANSFER;
-    if (!(transfer && m->admin.name[0] == '\0')) {
-        struct name name;
-        TRY(name_parse("scheduler name", m->admin.name, strlen(m->admin.name), &name, msg));
-    }
-    struct catalog_setting *known;
-    HASH_FIND_STR(core_catalog(s->core)->schedulers, m->admin.name, known);
-    if (action_of(&m->admin) == ACTION_CLUSTER_ADD) {
-        TRY(versions_check_known(s, m->admin.name, msg));
-        TRY(address_check(arg_find(&m->admin, "address"), 1, msg));
-        return check_add(s, m->admin.name, arg_find(&m->admin, "address"), msg);
-    }
-    if (m->admin.name[0] != '\0' && known == NULL) {
-        return status_fail(msg, STATUS_NOT_FOUND,
-                           "no scheduler is named %.80s; see skep cluster status", m->admin.name);
-    }
-    return status_ok();
+    struct name name;
+    return name_parse("scheduler name", a->name, strlen(a->name), &name, msg);
 }
 
-bool members_admin(struct server *s, struct session *from, const struct message *m)
+static struct status check_new(struct server *s, const struct admin *a, struct errmsg *msg)
 {
-    if (action_of(&m->admin) == ACTION_TOKEN_CREATE) {
-        token_create(s, from, m);
-        return true;
-    }
-    bool add = action_of(&m->admin) == ACTION_CLUSTER_ADD,
-         remove = action_of(&m->admin) == ACTION_CLUSTER_REMOVE,
-         promote = action_of(&m->admin) == ACTION_CLUSTER_PROMOTE;
-    if (!add && !remove && !promote && action_of(&m->admin) != ACTION_CLUSTER_TRANSFER) {
-        return false;
-    }
+    TRY(check_name(a, msg));
+    TRY(versions_check_known(s, a->name, msg));
+    TRY(address_check(arg_find(a, "address"), 1, msg));
+    return check_add(s, a->name, arg_find(a, "address"), msg);
+}
+
+static struct status check_known(struct server *s, const struct admin *a, struct errmsg *msg)
+{
+    TRY(check_name(a, msg));
+    struct catalog_setting *known;
+    HASH_FIND_STR(core_catalog(s->core)->schedulers, a->name, known);
+    return known != NULL
+               ? status_ok()
+               : status_fail(msg, STATUS_NOT_FOUND,
+                             "no scheduler is named %.80s; see skep cluster status", a->name);
+}
+
+/* check may be NULL. Returns NULL when the client was answered with an error. */
+static struct change_job *job_new(struct server *s, struct session *from, const struct message *m,
+                                  struct status (*check)(struct server *, const struct admin *,
+                                                         struct errmsg *))
+{
     struct errmsg msg = {.text = ""};
-    struct status status = check_change(s, m, &msg);
+    struct status status = check == NULL ? status_ok() : check(s, &m->admin, &msg);
     struct change_job *job = status_is_ok(status) ? mem_zalloc(1, sizeof *job) : NULL;
     if (job == NULL) {
         session_reply(s, from, m->request, status_is_ok(status) ? STATUS_NOMEM : status.code,
                       msg.text);
-        return true;
+        return NULL;
     }
-    *job = (struct change_job){.server = s,
-                               .client = from->handle,
-                               .request = m->request,
-                               .add = add || promote,
-                               .force = arg_find(&m->admin, "force")[0] != '\0',
-                               .forget = remove};
+    *job = (struct change_job){.server = s, .client = from->handle, .request = m->request};
     (void)snprintf(job->name, sizeof job->name, "%s", m->admin.name);
-    if (add) {
+    return job;
+}
+
+void members_add(struct server *s, struct session *from, const struct message *m)
+{
+    struct change_job *job = job_new(s, from, m, check_new);
+    if (job != NULL) {
         const struct command cmd = {
             .type = COMMAND_SCHEDULER_PUT,
             .by = "operator",
             .command_scheduler_put = {.name = job->name,
                                       .address = arg_find(&m->admin, "address")}};
+        job->add = true;
         core_submit(s->core, server_now(s), &cmd, on_put_then_add, job);
-    } else if (promote) {
-        add_member(job); /* adding again continues where it was given up */
-    } else if (remove) {
-        remove_member(job);
-    } else {
-        replica_transfer(s->replica, job->name[0] == '\0' ? 0 : member_id_of(job->name), on_changed,
-                         job);
     }
-    return true;
+}
+
+void members_promote(struct server *s, struct session *from, const struct message *m)
+{
+    struct change_job *job = job_new(s, from, m, check_known);
+    if (job != NULL) {
+        job->add = true;
+        add_member(job); /* adding again continues where it was given up */
+    }
+}
+
+void members_remove(struct server *s, struct session *from, const struct message *m)
+{
+    struct change_job *job = job_new(s, from, m, check_known);
+    if (job != NULL) {
+        job->force = arg_find(&m->admin, "force")[0] != '\0';
+        job->forget = true;
+        remove_member(job);
+    }
+}
+
+/* Without a name, Raft chooses the new leader. */
+void members_transfer(struct server *s, struct session *from, const struct message *m)
+{
+    bool any = m->admin.name[0] == '\0';
+    struct change_job *job = job_new(s, from, m, any ? NULL : check_known);
+    if (job != NULL) {
+        replica_transfer(s->replica, any ? 0 : member_id_of(job->name), on_changed, job);
+    }
 }

@@ -1,6 +1,7 @@
 /* What `skep cluster status` shows: the members as this scheduler sees them. Any scheduler answers,
  * with or without a leader; skep asks all of them. */
 #include "common/log.h"
+#include "scheduler/core/access_rows.h"
 #include "scheduler/server/server_internal.h"
 #include "scheduler/state/settings.h"
 

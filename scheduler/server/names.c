@@ -132,24 +132,27 @@ static void on_revoked(void *data, struct status status, const char *message, ui
     mem_free(r);
 }
 
-bool names_admin(struct server *s, struct session *from, const struct message *m)
+/* Answers a ca.revoke whose name may be a typo, and passes the others to the core. */
+void names_check_revoke(struct server *s, struct session *from, const struct message *m)
 {
     const char *what = m->admin.name, *slash = strchr(what, '/');
-    if (action_of(&m->admin) != ACTION_CA_REVOKE || what[0] == '\0' || !core_is_leader(s->core)) {
-        return false;
+    if (what[0] == '\0' || !core_is_leader(s->core)) {
+        core_receive(s->core, server_now(s), from->handle, m);
+        return;
     }
     struct errmsg msg = {.text = ""};
     bool known = arg_find(&m->admin, "unseen")[0] != '\0';
     struct status status =
         slash == NULL ? check_serial(what, &msg) : check_name(s, what, slash, &known, &msg);
     if (status_is_ok(status) && (known || slash == NULL)) {
-        return false;
+        core_receive(s->core, server_now(s), from->handle, m);
+        return;
     }
     struct revoking *r = status_is_ok(status) ? mem_zalloc(1, sizeof *r) : NULL;
     if (r == NULL) {
         session_reply(s, from, m->request, status_is_ok(status) ? STATUS_NOMEM : status.code,
                       msg.text);
-        return true;
+        return;
     }
     *r = (struct revoking){.server = s, .client = from->handle, .request = m->request};
     char by[2 * NAME_BYTES_MAX];
@@ -159,5 +162,4 @@ bool names_admin(struct server *s, struct session *from, const struct message *m
         .by = by,
         .command_revoke = {.what = what, .reason = arg_find(&m->admin, "reason")}};
     core_submit(s->core, server_now(s), &cmd, on_revoked, r);
-    return true;
 }

@@ -36,15 +36,8 @@ static void on_secret_put(struct server *s, struct session *from, const struct m
     }
 }
 
-static void on_admin(struct server *s, struct session *from, const struct message *m)
-{
-    if (!seals_admin(s, from, m) && !members_admin(s, from, m) && !names_admin(s, from, m)) {
-        to_core(s, from, m);
-    }
-}
-
 /* How long a function may take, as far as this scheduler knows. Whoever waits for a leader asks. */
-static void timeout_query(struct server *s, struct session *from, const struct message *m)
+void timeout_query(struct server *s, struct session *from, const struct message *m)
 {
     const struct catalog_function *f = catalog_function_find(core_catalog(s->core), m->query.name);
     if (f == NULL) {
@@ -60,23 +53,36 @@ static void timeout_query(struct server *s, struct session *from, const struct m
     session_send(s, from, &answer);
 }
 
-static void on_query(struct server *s, struct session *from, const struct message *m)
+/* The server's view of the table in access_rows.h. The core refuses a name without a row. */
+struct server_row {
+    const char *name;
+    server_handler *handler;
+    bool leader_only;
+};
+#define ROW_QUERY(fn) to_core, false
+#define ROW_COMMAND(fn) to_core, false
+#define ROW_CORE(fn) to_core, false
+#define ROW_SERVER(fn) fn, true
+#define ROW_LOCAL(fn) fn, false
+#define ROW_CHECKED(check, fn) check, false
+#define ROW(name, permission, object, audit, handler) {name, ROW_##handler},
+static const struct server_row queries[] = {QUERIES(ROW){NULL, to_core, false}};
+static const struct server_row actions[] = {ACTIONS(ROW){NULL, to_core, false}};
+
+static void on_request(struct server *s, struct session *from, const struct message *m)
 {
-    const enum question asked = question_of(&m->query);
-    if (asked == QUESTION_CLUSTER) {
-        members_status(s, from, m);
-    } else if (asked == QUESTION_TIMEOUT) {
-        timeout_query(s, from, m);
-    } else if (asked == QUESTION_KEYS) {
-        seals_query(s, from, m);
-    } else if (asked == QUESTION_BACKUPS) {
-        backups_query(s, from, m);
-    } else if (asked == QUESTION_RETENTION) {
-        surveys_query(s, from, m, false);
-    } else if (asked == QUESTION_RETENTION_VERIFY) {
-        surveys_query(s, from, m, true);
+    static const char not_leader[] = "this scheduler is not the leader";
+    bool query = m->type == MESSAGE_QUERY;
+    const struct server_row *row = query ? queries : actions;
+    while (row->name != NULL && strcmp(row->name, query ? m->query.what : m->admin.action) != 0) {
+        row++;
+    }
+    if (!row->leader_only || core_is_leader(s->core)) {
+        row->handler(s, from, m);
+    } else if (query) {
+        session_records_fail(s, from, m->request, STATUS_NOT_LEADER, not_leader);
     } else {
-        to_core(s, from, m);
+        session_reply(s, from, m->request, STATUS_NOT_LEADER, not_leader);
     }
 }
 
@@ -125,8 +131,6 @@ static void on_reply(struct server *s, struct session *from, const struct messag
     }
 }
 
-typedef void (*receive)(struct server *s, struct session *from, const struct message *m);
-
 static void on_cancel(struct server *s, struct session *from, const struct message *m)
 {
     relays_cancel(s, from->handle, m->call_cancel.call);
@@ -135,7 +139,7 @@ static void on_cancel(struct server *s, struct session *from, const struct messa
 
 static void route(struct server *s, struct session *from, const struct message *m)
 {
-    static const receive receivers[MESSAGE_TYPE_COUNT_] = {
+    static server_handler *const receivers[MESSAGE_TYPE_COUNT_] = {
         [MESSAGE_REPLY] = on_reply,
         [MESSAGE_SPAWN] = payload_adapter_receive,
         [MESSAGE_OUTCOME_QUERY] = to_core,
@@ -151,8 +155,8 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_IMAGE_PUT] = image_put_receive,
         [MESSAGE_SECRET_PUT] = on_secret_put,
         [MESSAGE_SECRETS_HELD] = to_core,
-        [MESSAGE_QUERY] = on_query,
-        [MESSAGE_ADMIN] = on_admin,
+        [MESSAGE_QUERY] = on_request,
+        [MESSAGE_ADMIN] = on_request,
         [MESSAGE_LOGS] = logs_receive,
         [MESSAGE_LOG_DATA] = on_answer,
         [MESSAGE_METRICS_QUERY] = metrics_receive,
@@ -179,7 +183,7 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_AUDIT_FETCH] = audit_files_receive,
         [MESSAGE_AUDIT_HAVE] = audit_files_receive,
     };
-    receive fn = receivers[m->type];
+    server_handler *fn = receivers[m->type];
     if (fn == NULL) {
         session_reply(s, from, m->request, STATUS_UNSUPPORTED,
                       "the scheduler does not take this message");

@@ -97,9 +97,4 @@ void seals_tell_agent(struct server *s, struct session *agent);
 /* Sends the secrets to all agents. Call it after a new data key. */
 void seals_tell_agents(struct server *s);
 
-/* seals_admin.c: handles key.rotate and key.rewrap; false for any other action. */
-bool seals_admin(struct server *s, struct session *from, const struct message *m);
-/* Answers the question "keys". */
-void seals_query(struct server *s, struct session *from, const struct message *m);
-
 #endif

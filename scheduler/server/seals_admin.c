@@ -15,6 +15,7 @@ enum { ROW_FIELDS = 6 };
 struct key_job {
     struct server *server;
     uint64_t client, request, index;
+    char by[2 * NAME_BYTES_MAX];
     size_t waiting, changed;
     struct status status; /* the first failure */
     char message[ERRMSG_BYTES_MAX];
@@ -29,11 +30,18 @@ static void job_end(struct key_job *j, const char *text)
     mem_free(j);
 }
 
-static struct key_job *job_new(struct server *s, const struct session *from,
-                               const struct message *m)
+/* NULL: the cluster has no key, and the client was answered. */
+static struct key_job *job_new(struct server *s, struct session *from, const struct message *m)
 {
+    if (s->seals == NULL) {
+        session_reply(s, from, m->request, STATUS_UNSUPPORTED,
+                      "this cluster is not sealed: the schedulers' configuration names no "
+                      "seal.cluster_key");
+        return NULL;
+    }
     struct key_job *j = mem_must(mem_zalloc(1, sizeof *j));
     *j = (struct key_job){.server = s, .client = from->handle, .request = m->request};
+    session_who(from, j->by);
     return j;
 }
 
@@ -60,10 +68,14 @@ static void on_rotated(void *data, struct status status, const char *message, ui
     job_end(j, text);
 }
 
-static void rotate(struct server *s, struct key_job *j, const char *by)
+void seals_rotate(struct server *s, struct session *from, const struct message *m)
 {
+    struct key_job *j = job_new(s, from, m);
+    if (j == NULL) {
+        return;
+    }
     struct errmsg msg = {.text = ""};
-    struct status status = seals_put_key(s, by, on_rotated, j, &msg);
+    struct status status = seals_put_key(s, j->by, on_rotated, j, &msg);
     if (!status_is_ok(status)) {
         job_fail(j, status, msg.text);
         job_end(j, "");
@@ -96,8 +108,7 @@ static void on_rewrapped(void *data, struct status status, const char *message, 
     rewrap_step(j);
 }
 
-static void rewrap_one(struct server *s, struct key_job *j, const struct data_key *k,
-                       const char *by)
+static void rewrap_one(struct server *s, struct key_job *j, const struct data_key *k)
 {
     AUTO_SEAL_KEY struct seal_key key;
     struct errmsg msg = {.text = "the key is not known here"};
@@ -109,7 +120,7 @@ static void rewrap_one(struct server *s, struct key_job *j, const struct data_ke
     if (status_is_ok(status)) {
         const struct command cmd = {
             .type = COMMAND_KEY_PUT,
-            .by = by,
+            .by = j->by,
             .command_key_put = {.key = k->id,
                                 .wrapped = bytes_of(wrapped.data, wrapped.size),
                                 .wrapped_by = cluster_key_fingerprint(s->seals->cluster),
@@ -122,55 +133,27 @@ static void rewrap_one(struct server *s, struct key_job *j, const struct data_ke
     buffer_close(&wrapped);
 }
 
-static void rewrap(struct server *s, struct key_job *j, const char *by)
+void seals_rewrap(struct server *s, struct session *from, const struct message *m)
 {
+    struct key_job *j = job_new(s, from, m);
+    if (j == NULL) {
+        return;
+    }
     const struct key_table *t = &core_catalog(s->core)->keys;
     j->waiting = 1; /* this function, so that nothing ends before all have begun */
     for (size_t i = 0; i < t->count; i++) {
         if (strcmp(t->items[i].wrapped_by, cluster_key_fingerprint(s->seals->cluster)) != 0) {
-            rewrap_one(s, j, &t->items[i], by);
+            rewrap_one(s, j, &t->items[i]);
         }
     }
     rewrap_step(j);
 }
 
-/* ---- Messages ---- */
-
-bool seals_admin(struct server *s, struct session *from, const struct message *m)
-{
-    bool rotates = action_of(&m->admin) == ACTION_KEY_ROTATE;
-    char by[2 * NAME_BYTES_MAX];
-    if (!rotates && action_of(&m->admin) != ACTION_KEY_REWRAP) {
-        return false;
-    }
-    if (!core_is_leader(s->core)) {
-        session_reply(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
-        return true;
-    }
-    if (s->seals == NULL) {
-        session_reply(s, from, m->request, STATUS_UNSUPPORTED,
-                      "this cluster is not sealed: the schedulers' configuration names no "
-                      "seal.cluster_key");
-        return true;
-    }
-    session_who(from, by);
-    struct key_job *j = job_new(s, from, m);
-    if (rotates) {
-        rotate(s, j, by);
-    } else {
-        rewrap(s, j, by);
-    }
-    return true;
-}
+/* ---- Listing ---- */
 
 /* Of the leader, which has applied every rotation it has answered. */
 void seals_query(struct server *s, struct session *from, const struct message *m)
 {
-    if (!core_is_leader(s->core)) {
-        session_records_fail(s, from, m->request, STATUS_NOT_LEADER,
-                             "this scheduler is not the leader");
-        return;
-    }
     const struct key_table *t = &core_catalog(s->core)->keys;
     struct record rows[KEYS_MAX];
     struct pair fields[KEYS_MAX][ROW_FIELDS];

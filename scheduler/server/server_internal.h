@@ -275,7 +275,6 @@ void chunks_pull(struct server *s);
 /* joins.c */
 void joins_receive(struct server *s, struct session *from, const struct message *m);
 void renew_receive(struct server *s, struct session *from, const struct message *m);
-void token_create(struct server *s, struct session *from, const struct message *m);
 
 /* ca_key.c: reads the key that the configuration names, and asks other members for one that is to
  * be handed over. */
@@ -292,8 +291,6 @@ struct status ca_key_check_joiner(const struct session *p, const char *name, str
 /* names.c: whether anybody in the cluster has that name. A user is forgotten when nothing is left
  * of him but a certificate. */
 bool names_known(const struct server *s, enum role role, const char *name);
-/* Handles ca.revoke where it may be a slip; false for what goes on to the core. */
-bool names_admin(struct server *s, struct session *from, const struct message *m);
 
 /* own_certificate.c: reads the certificate and the CA; renews the certificate, or warns that it
  * expires. */
@@ -332,7 +329,6 @@ void members_connected(struct server *s, struct session *p);
 void members_disconnected(struct server *s, struct session *p);
 void members_maintain(struct server *s);
 void members_close(struct server *s);
-bool members_admin(struct server *s, struct session *from, const struct message *m);
 /* The connection by which that scheduler gets messages (bulk: snapshots); NULL: there is none. */
 struct session *members_session(struct server *s, uint64_t member_id, bool bulk);
 const char *members_leader_address(struct server *s);
@@ -344,9 +340,6 @@ bool members_has(const struct server *s, uint64_t id);
 bool members_is_connected(struct server *s, uint64_t id);
 /* The connection to a member that this scheduler made; NULL: there is none. */
 const struct session *members_dialled(struct server *s, uint64_t id);
-
-/* members_status.c: answers the question "cluster". */
-void members_status(struct server *s, struct session *from, const struct message *m);
 
 /* member_versions.c. The first three answer UNSUPPORTED, with what to upgrade, for a scheduler that
  * does not read the cluster's version: one that says hello, one that joins by that session, and one

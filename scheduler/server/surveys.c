@@ -3,6 +3,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/store/digest.h"
+#include "scheduler/core/access_rows.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/survey.h"
 #include "scheduler/payloads/payloads.h"
@@ -411,14 +412,12 @@ void surveys_receive(struct server *s, struct session *from, const struct messag
     }
 }
 
-void surveys_query(struct server *s, struct session *from, const struct message *m, bool fresh)
+/* Answers with the last scan, or with a new scan when fresh is set or there is none. */
+static void scan_ask(struct server *s, struct session *from, const struct message *m, bool fresh)
 {
     struct surveys *v = s->surveys;
     role_follow(v, server_now(s).mono_us);
-    if (v->term == 0) {
-        session_records_fail(s, from, m->request, STATUS_NOT_LEADER,
-                             "this scheduler is not the leader");
-    } else if (!fresh && v->last.time_ms != 0) {
+    if (!fresh && v->last.time_ms != 0) {
         answer(v, from, m->request);
     } else if (v->askers_count == SURVEY_ASKERS_MAX) {
         session_records_fail(s, from, m->request, STATUS_LIMIT, "too many ask at once; try again");
@@ -426,6 +425,16 @@ void surveys_query(struct server *s, struct session *from, const struct message 
         v->askers[v->askers_count++] = (struct asker){
             from->handle, m->request, v->under_way && !fresh ? v->round : v->round + 1};
     }
+}
+
+void surveys_query(struct server *s, struct session *from, const struct message *m)
+{
+    scan_ask(s, from, m, false);
+}
+
+void surveys_verify(struct server *s, struct session *from, const struct message *m)
+{
+    scan_ask(s, from, m, true);
 }
 
 struct survey_stats surveys_stats(const struct server *s)

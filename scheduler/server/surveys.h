@@ -33,8 +33,6 @@ void surveys_close(struct server *s); /* after stopped */
 void surveys_tick(struct server *s);
 /* Handles retention_check and retention_report. */
 void surveys_receive(struct server *s, struct session *from, const struct message *m);
-/* Answers with the last survey; with a new one when fresh is set or there is none. */
-void surveys_query(struct server *s, struct session *from, const struct message *m, bool fresh);
 struct survey_stats surveys_stats(const struct server *s);
 
 #endif

@@ -1,6 +1,5 @@
-/* What people ask: each question is a row of a table and is answered with records, which the
- * command line prints as a table or JSON. */
-#include "scheduler/core/access_rows.h"
+/* Runs a query's handler and sends its table as records, which the CLI prints as a table or JSON.
+ * Also has the queries that are too small for a file of their own. */
 #include "scheduler/core/alerts.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
@@ -12,8 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-/* ---- Questions ---- */
 
 static void image_row(const struct core *c, struct table *t, const struct catalog_image *i)
 {
@@ -32,8 +29,8 @@ static void image_row(const struct core *c, struct table *t, const struct catalo
     put_number(t, "index", i->index);
 }
 
-static struct status ask_images(const struct core *c, const struct query *q, struct table *t,
-                                struct errmsg *msg)
+struct status ask_images(const struct core *c, const struct query *q, struct table *t,
+                         struct errmsg *msg)
 {
     (void)q;
     (void)msg;
@@ -58,8 +55,8 @@ static void put_texts(struct table *t, const char *key, const struct text *texts
 }
 
 /* name: NAME or NAME@sha256:DIGEST. */
-static struct status ask_image(const struct core *c, const struct query *q, struct table *t,
-                               struct errmsg *msg)
+struct status ask_image(const struct core *c, const struct query *q, struct table *t,
+                        struct errmsg *msg)
 {
     const struct catalog_image *i;
     TRY(images_resolve(&c->catalog.images, q->name, &i, msg));
@@ -71,8 +68,8 @@ static struct status ask_image(const struct core *c, const struct query *q, stru
     return status_ok();
 }
 
-static struct status ask_instances(const struct core *c, const struct query *q, struct table *t,
-                                   struct errmsg *msg)
+struct status ask_instances(const struct core *c, const struct query *q, struct table *t,
+                            struct errmsg *msg)
 {
     static const char *const states[] = {"", "starting", "ready", "stopping", "ended"};
     TRY(function_name_check(c, q->name, msg));
@@ -103,8 +100,8 @@ static struct status ask_instances(const struct core *c, const struct query *q, 
     return status_ok();
 }
 
-static struct status ask_tokens(const struct core *c, const struct query *q, struct table *t,
-                                struct errmsg *msg)
+struct status ask_tokens(const struct core *c, const struct query *q, struct table *t,
+                         struct errmsg *msg)
 {
     (void)q;
     (void)msg;
@@ -119,8 +116,8 @@ static struct status ask_tokens(const struct core *c, const struct query *q, str
     return status_ok();
 }
 
-static struct status ask_revoked(const struct core *c, const struct query *q, struct table *t,
-                                 struct errmsg *msg)
+struct status ask_revoked(const struct core *c, const struct query *q, struct table *t,
+                          struct errmsg *msg)
 {
     (void)q;
     (void)msg;
@@ -134,8 +131,8 @@ static struct status ask_revoked(const struct core *c, const struct query *q, st
     return status_ok();
 }
 
-static struct status ask_settings(const struct core *c, const struct query *q, struct table *t,
-                                  struct errmsg *msg)
+struct status ask_settings(const struct core *c, const struct query *q, struct table *t,
+                           struct errmsg *msg)
 {
     (void)q;
     (void)msg;
@@ -147,77 +144,38 @@ static struct status ask_settings(const struct core *c, const struct query *q, s
     return status_ok();
 }
 
-static struct status (*const questions[QUESTION_COUNT_])(const struct core *c,
-                                                         const struct query *q, struct table *t,
-                                                         struct errmsg *msg) = {
-    [QUESTION_FUNCTIONS] = ask_functions,
-    [QUESTION_IMAGES] = ask_images,
-    [QUESTION_IMAGE] = ask_image,
-    [QUESTION_FUNCTION] = ask_function,
-    [QUESTION_HISTORY] = ask_history,
-    [QUESTION_RECENT] = ask_recent,
-    [QUESTION_RECENT_FUNCTIONS] = ask_recent_functions,
-    [QUESTION_NODES] = ask_nodes,
-    [QUESTION_NODE] = ask_node,
-    [QUESTION_DRAIN] = ask_drain,
-    [QUESTION_GPUS] = ask_gpus,
-    [QUESTION_ISOLATION] = ask_isolation,
-    [QUESTION_ISOLATION_CHECKS] = ask_isolation_checks,
-    [QUESTION_INSTANCES] = ask_instances,
-    [QUESTION_SNAPSHOTS] = ask_snapshots,
-    [QUESTION_SNAPSHOT] = ask_snapshot,
-    [QUESTION_SNAPSHOT_WHY] = ask_snapshot_why,
-    [QUESTION_TOKENS] = ask_tokens,
-    [QUESTION_REVOKED] = ask_revoked,
-    [QUESTION_WHY] = ask_why,
-    [QUESTION_INVOCATIONS] = ask_invocations,
-    [QUESTION_INVOCATION] = ask_invocation,
-    [QUESTION_DEAD] = ask_dead,
-    [QUESTION_SCHEDULES] = ask_schedules,
-    [QUESTION_TENANTS] = ask_tenants,
-    [QUESTION_SETTINGS] = ask_settings,
-    [QUESTION_SECRETS] = ask_secrets,
-    [QUESTION_SECRET_STATUS] = ask_secret_status,
-    [QUESTION_WHOAMI] = ask_whoami,
-    [QUESTION_NAMESPACES] = ask_namespaces,
-    [QUESTION_NAMESPACE] = ask_namespaces,
-    [QUESTION_ROLES] = ask_roles,
-    [QUESTION_BINDINGS] = ask_bindings,
-    [QUESTION_ACCESS_WHO] = ask_access_who,
-    [QUESTION_ACCESS_CAN] = ask_access_can,
-    [QUESTION_ACCESS_ADOPT] = ask_access_adopt,
-    [QUESTION_USERS] = ask_users,
-    [QUESTION_API_TOKENS] = ask_api_tokens,
-};
-
-void query_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+/* Sends the table or the error, and frees the table. */
+static void answer(struct core *c, uint64_t peer, const struct message *m, struct table *t,
+                   struct status s, struct errmsg *msg)
 {
-    if (!c->leader) {
-        send_not_leader(c, peer, m);
-        return;
-    }
-    struct table t = {.now = now, .page = m->query.page, .pages = m->query.pages};
-    struct errmsg msg = {.text = ""};
-    struct status s = status_fail(&msg, STATUS_INVALID, "no such question: %.60s", m->query.what);
-    const enum question asked = question_of(&m->query);
-    if (questions[asked] != NULL) {
-        s = questions[asked](c, &m->query, &t, &msg);
-    }
-    if (asked == QUESTION_ALERTS) { /* The one question that changes what is kept. */
-        alerts_list(c, &t);
-        s = status_ok();
-    }
-    if (status_is_ok(s) && t.full) {
-        s = status_fail(&msg, STATUS_LIMIT,
+    if (status_is_ok(s) && t->full) {
+        s = status_fail(msg, STATUS_LIMIT,
                         "the answer is larger than a message may be; ask about one by its name");
     }
-    const struct message answer = {.type = MESSAGE_RECORDS,
-                                   .request = m->request,
-                                   .records = {.code = s.code,
-                                               .message = status_is_ok(s) ? "" : msg.text,
-                                               .rows = status_is_ok(s) ? t.rows : NULL,
-                                               .rows_count = status_is_ok(s) ? t.count : 0,
-                                               .pages = table_pages(&t)}};
-    c->env.send(c->env.data, peer, &answer);
-    arena_close(&t.arena);
+    const struct message records = {.type = MESSAGE_RECORDS,
+                                    .request = m->request,
+                                    .records = {.code = s.code,
+                                                .message = status_is_ok(s) ? "" : msg->text,
+                                                .rows = status_is_ok(s) ? t->rows : NULL,
+                                                .rows_count = status_is_ok(s) ? t->count : 0,
+                                                .pages = table_pages(t)}};
+    c->env.send(c->env.data, peer, &records);
+    arena_close(&t->arena);
+}
+
+void query_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m,
+               query_handler *ask)
+{
+    struct table t = {.now = now, .page = m->query.page, .pages = m->query.pages};
+    struct errmsg msg = {.text = ""};
+    answer(c, peer, m, &t, ask(c, &m->query, &t, &msg), &msg);
+}
+
+/* Listing the alerts updates them, which a QUERY handler cannot do. */
+void alerts_query(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    struct table t = {.now = now, .page = m->query.page, .pages = m->query.pages};
+    struct errmsg msg = {.text = ""};
+    alerts_list(c, &t);
+    answer(c, peer, m, &t, status_ok(), &msg);
 }

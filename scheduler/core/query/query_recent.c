@@ -63,6 +63,7 @@ static void sums_add(struct sum sums[USAGE_STEPS], const struct usage_steps *ste
     }
 }
 
+/* The last 15 minutes step by step, of one function or of all. */
 struct status ask_recent(const struct core *c, const struct query *q, struct table *t,
                          struct errmsg *msg)
 {
@@ -148,6 +149,7 @@ static void put_obstacles(const struct core *c, struct table *t, const struct fu
     put(t, "start_why", VALUE_TEXT, obstacle);
 }
 
+/* Totals of the last 15 minutes: a row for each function that was used or cannot start. */
 struct status ask_recent_functions(const struct core *c, const struct query *q, struct table *t,
                                    struct errmsg *msg)
 {

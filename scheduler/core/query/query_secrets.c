@@ -73,6 +73,7 @@ static void version_row(struct table *t, const struct secret *s, const struct se
     put(t, "used_by", VALUE_TEXT, u == NULL ? "" : u->first);
 }
 
+/* All secrets, or the versions of the named secret. */
 struct status ask_secrets(const struct core *c, const struct query *q, struct table *t,
                           struct errmsg *msg)
 {
@@ -134,6 +135,7 @@ static void instance_row(struct table *t, const struct instance *i, const struct
                                                        : "updating");
 }
 
+/* Which versions of secrets the instances have. */
 struct status ask_secret_status(const struct core *c, const struct query *q, struct table *t,
                                 struct errmsg *msg)
 {

@@ -87,6 +87,7 @@ static void snapshot_rows(const struct core *c, struct table *t, const char *fun
     }
 }
 
+/* Memory snapshots on all nodes: of one function, or of all without a name. */
 struct status ask_snapshots(const struct core *c, const struct query *q, struct table *t,
                             struct errmsg *msg)
 {
@@ -96,6 +97,7 @@ struct status ask_snapshots(const struct core *c, const struct query *q, struct 
                                               : find_function(c, q->name, &ignored, msg);
 }
 
+/* One function's memory snapshots, with the parts of their keys. */
 struct status ask_snapshot(const struct core *c, const struct query *q, struct table *t,
                            struct errmsg *msg)
 {
@@ -151,6 +153,7 @@ static void explain_cold(const struct node *n, const struct catalog_revision *r,
     }
 }
 
+/* What an instance of the current revision would start from, on each node. */
 struct status ask_snapshot_why(const struct core *c, const struct query *q, struct table *t,
                                struct errmsg *msg)
 {

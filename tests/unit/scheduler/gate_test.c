@@ -17,9 +17,9 @@
 
 enum { ALICE = 1, OLGA = 2, NOBODY = 3, TOKEN = 4 };
 
-#define ROW_NAME(upper, name, permission, object, audit) name,
+#define ROW_NAME(name, permission, object, audit, handler) name,
 #define ROW_TYPE(upper, name, permission, object, audit) MESSAGE_##upper,
-static const char *const questions[] = {QUESTIONS(ROW_NAME)};
+static const char *const questions[] = {QUERIES(ROW_NAME)};
 static const char *const actions[] = {ACTIONS(ROW_NAME)};
 static const enum message_type types[] = {USER_MESSAGES(ROW_TYPE)};
 #define COUNT(all) (sizeof(all) / sizeof(all)[0])
