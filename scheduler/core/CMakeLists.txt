@@ -59,6 +59,7 @@ skep_library(scheduler_core
     spawns.c
     start_failures.c
     start_phases.c
+    submit.c
     survey.c
     tenants.c
     trials.c

@@ -38,17 +38,6 @@ struct instance_past {
     char function[NAME_BYTES_MAX + 1];
 };
 
-struct proposal {
-    uint64_t ticket;
-    core_done done;
-    void *data;
-    bool change;                 /* counts towards CORE_PENDING_MAX */
-    bool functions;              /* changes a function */
-    struct pending_share *share; /* whose room it takes, and how much; NULL: nobody's */
-    size_t bytes;
-    UT_hash_handle hh;
-};
-
 struct applied {
     uint64_t index;
     enum status_code code;
@@ -140,6 +129,11 @@ struct id128 core_new_id(struct core *c, struct core_time now);
  * its outcome is no longer kept. */
 struct id128 core_applied_invocation(const struct core *c, uint64_t index);
 
+/* submit.c */
+/* The function that the command changes; NULL: it is of another kind. */
+const char *command_function(const struct command *cmd);
+/* Ends every open proposal with UNKNOWN. */
+void submit_close(struct core *c);
 /* As core_submit, for what a user asks of durable work. */
 void core_submit_work(struct core *c, struct core_time now, const struct command *cmd,
                       const char *user, core_done done, void *data);
@@ -147,6 +141,7 @@ void core_submit_work(struct core *c, struct core_time now, const struct command
  * barriers. */
 void core_submit_end(struct core *c, struct core_time now, const struct command *cmd,
                      core_done done, void *data);
+
 /* Whether the leader knows what runs: all nodes have reported, or it has waited long enough. */
 bool core_settled(const struct core *c, struct core_time now);
 

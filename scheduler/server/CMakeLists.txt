@@ -17,6 +17,7 @@ skep_library(scheduler_server
     joins.c
     member_versions.c
     members.c
+    members_dial.c
     members_policy.c
     members_status.c
     metrics_gather.c

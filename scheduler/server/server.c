@@ -214,7 +214,7 @@ struct status server_open(struct server **out, uv_loop_t *loop,
         status = open_replica(s, msg);
     }
     if (status_is_ok(status)) {
-        status = members_open(s, msg);
+        members_dial(s);
     }
     if (!status_is_ok(status)) {
         if (s->hub == NULL) {

@@ -320,26 +320,32 @@ void metrics_gather_tick(struct server *s, uint64_t now_us);
 /* function_metrics.c: appends the families by function. NOMEM; what was appended stays. */
 NODISCARD struct status function_metrics_print(const struct core *c, struct buffer *out);
 
-/* members.c */
-struct status members_open(struct server *s, struct errmsg *msg);
-void members_role(struct server *s);
+/* members_dial.c */
+/* Dials the current members, and stops dialling former members. */
+void members_dial(struct server *s);
 /* A scheduler has said hello, over a connection that either side made. */
 void members_connected(struct server *s, struct session *p);
 /* Any session has ended. */
 void members_disconnected(struct server *s, struct session *p);
-void members_maintain(struct server *s);
-void members_close(struct server *s);
 /* The connection by which that scheduler gets messages (bulk: snapshots); NULL: there is none. */
 struct session *members_session(struct server *s, uint64_t member_id, bool bulk);
+bool members_is_connected(struct server *s, uint64_t id);
+/* The connection to a member that this scheduler made; NULL: there is none. */
+const struct session *members_dialled(struct server *s, uint64_t id);
+/* How long a member has been disconnected from this leader; 0: it is connected; 1: it is not even
+ * dialled. */
+uint64_t members_silent_ms(struct server *s, uint64_t member_id, uint64_t now_us);
+
+/* members.c */
+void members_role(struct server *s);
+void members_maintain(struct server *s);
+void members_close(struct server *s);
 const char *members_leader_address(struct server *s);
 size_t members_majority(struct server *s);
 /* Empty: not known. */
 const char *members_name(struct server *s, uint64_t id);
 /* Whether Raft's configuration has that scheduler. */
 bool members_has(const struct server *s, uint64_t id);
-bool members_is_connected(struct server *s, uint64_t id);
-/* The connection to a member that this scheduler made; NULL: there is none. */
-const struct session *members_dialled(struct server *s, uint64_t id);
 
 /* member_versions.c. The first three answer UNSUPPORTED, with what to upgrade, for a scheduler that
  * does not read the cluster's version: one that says hello, one that joins by that session, and one

@@ -1,0 +1,184 @@
+/* Commands on their way into the log: limits their number, stamps and proposes them, and reports
+ * each result to its submitter exactly once.
+ *
+ *     core_submit -> core_env.propose -> core_apply -> core_proposed -> done */
+#include "scheduler/core/core_internal.h"
+#include "scheduler/core/durable.h"
+
+#include <stdio.h>
+
+/* Since which version of the cluster its state has a secret. */
+enum { SECRET_VERSION = 3 };
+
+struct proposal {
+    uint64_t ticket;
+    core_done done;
+    void *data;
+    bool change;                 /* counts towards CORE_PENDING_MAX */
+    bool functions;              /* changes a function */
+    struct pending_share *share; /* whose room it takes, and how much; NULL: nobody's */
+    size_t bytes;
+    UT_hash_handle hh;
+};
+
+const char *command_function(const struct command *cmd)
+{
+    switch (cmd->type) {
+    case COMMAND_DEPLOY:
+        return cmd->command_deploy.spec->name;
+    case COMMAND_FUNCTION_DELETE:
+        return cmd->command_function_delete.name;
+    case COMMAND_FUNCTION_ROLLBACK:
+        return cmd->command_function_rollback.name;
+    default:
+        return NULL;
+    }
+}
+
+/* It is over, whatever became of it: its room is free. */
+static void proposal_remove(struct core *c, struct proposal *p)
+{
+    HASH_DEL(c->proposals, p);
+    c->changes_pending -= p->change;
+    c->functions_pending -= p->functions;
+    if (p->share != NULL) {
+        pending_shares_give(&c->work_pending, p->share, p->bytes);
+    }
+    mem_free(p);
+}
+
+void submit_close(struct core *c)
+{
+    struct proposal *o, *next;
+    HASH_ITER(hh, c->proposals, o, next) {
+        struct proposal done = *o;
+        proposal_remove(c, o);
+        done.done(done.data, status_of(STATUS_UNKNOWN),
+                  "the scheduler stopped; the change may or may not have happened", 0);
+    }
+}
+
+/* The first spawn brings the secret under which the state compares inputs. */
+static void secret_offer(const struct core *c, struct command *cmd,
+                         uint64_t secret[JOB_SECRET_BYTES / sizeof(uint64_t)])
+{
+    if (cmd->type != COMMAND_SPAWN || c->catalog.jobs.has_secret ||
+        core_cluster_version(c) < SECRET_VERSION) {
+        return;
+    }
+    for (size_t i = 0; i < JOB_SECRET_BYTES / sizeof secret[0]; i++) {
+        secret[i] = c->env.random(c->env.data);
+    }
+    cmd->command_spawn.input_secret = bytes_of(secret, JOB_SECRET_BYTES);
+}
+
+/* False: done was told why not. */
+static bool may_submit(struct core *c, struct core_time now, const struct command *cmd,
+                       core_done done, void *data)
+{
+    c->applying = now; /* done may be called at once, and then acts at this time. */
+    if (!c->leader) {
+        done(data, status_of(STATUS_NOT_LEADER), "this scheduler is not the leader", 0);
+        return false;
+    }
+    struct errmsg msg = {.text = ""};
+    struct status allowed = upgrade_allows(c, cmd, &msg);
+    if (!status_is_ok(allowed)) {
+        done(data, allowed, msg.text, 0);
+        return false;
+    }
+    return true;
+}
+
+static void submit(struct core *c, struct core_time now, const struct command *cmd,
+                   const struct proposal *like)
+{
+    struct command stamped = *cmd;
+    stamped.time_ms = durable_wall_ms(c, now);
+    uint64_t secret[JOB_SECRET_BYTES / sizeof(uint64_t)];
+    secret_offer(c, &stamped, secret);
+    struct proposal *p = mem_must(mem_zalloc(1, sizeof *p));
+    *p = *like;
+    p->ticket = ++c->ticket_last;
+    p->functions = command_function(cmd) != NULL;
+    HASH_ADD(hh, c->proposals, ticket, sizeof p->ticket, p);
+    c->changes_pending += p->change;
+    c->functions_pending += p->functions;
+    struct status s = c->env.propose(c->env.data, p->ticket, &stamped);
+    if (!status_is_ok(s)) {
+        proposal_remove(c, p);
+        const char *why =
+            s.code == STATUS_LIMIT && c->env.refusal != NULL ? c->env.refusal(c->env.data) : NULL;
+        like->done(like->data, s, why == NULL ? status_text(s.code) : why, 0);
+    }
+}
+
+void core_submit(struct core *c, struct core_time now, const struct command *cmd, core_done done,
+                 void *data)
+{
+    if (!may_submit(c, now, cmd, done, data)) {
+        return;
+    }
+    if (c->changes_pending >= CORE_PENDING_MAX) {
+        done(data, status_of(STATUS_LIMIT), "too many changes are in flight; try again", 0);
+        return;
+    }
+    submit(c, now, cmd, &(struct proposal){.done = done, .data = data, .change = true});
+}
+
+void core_submit_work(struct core *c, struct core_time now, const struct command *cmd,
+                      const char *user, core_done done, void *data)
+{
+    if (!may_submit(c, now, cmd, done, data)) {
+        return;
+    }
+    size_t bytes = cmd->type == COMMAND_SPAWN ? cmd->command_spawn.payload.size : 0;
+    struct pending_share *share = pending_shares_take(&c->work_pending, user, bytes);
+    if (share == NULL) {
+        char text[REASON_BYTES_MAX];
+        (void)snprintf(text, sizeof text,
+                       "as much work of %s is on its way into the log as one user may have there; "
+                       "try again",
+                       user);
+        done(data, status_of(STATUS_LIMIT), text, 0);
+        return;
+    }
+    submit(c, now, cmd,
+           &(struct proposal){.done = done, .data = data, .share = share, .bytes = bytes});
+}
+
+void core_submit_end(struct core *c, struct core_time now, const struct command *cmd,
+                     core_done done, void *data)
+{
+    if (may_submit(c, now, cmd, done, data)) {
+        submit(c, now, cmd, &(struct proposal){.done = done, .data = data});
+    }
+}
+
+void core_proposed(struct core *c, struct core_time now, uint64_t ticket, struct status s,
+                   uint64_t index)
+{
+    c->applying = now;
+    c->gate.now = now;
+    struct proposal *p;
+    HASH_FIND(hh, c->proposals, &ticket, sizeof ticket, p);
+    if (p == NULL) {
+        return;
+    }
+    struct proposal done = *p;
+    proposal_remove(c, p);
+    if (!status_is_ok(s)) {
+        const char *text = s.code == STATUS_UNKNOWN
+                               ? "leadership was lost; the change may or may not have happened"
+                               : status_text(s.code);
+        done.done(done.data, s, text, 0);
+        return;
+    }
+    const struct applied *o = &c->outcomes[index % OUTCOMES_MAX];
+    if (o->index != index) {
+        done.done(done.data, status_of(STATUS_UNKNOWN), "the outcome of the change was not kept",
+                  index);
+        return;
+    }
+    done.done(done.data, status_of(o->code), o->message, index);
+}
