@@ -208,6 +208,35 @@ static void a_person_without_a_binding_is_refused_everywhere(void **state)
     expect(w, "u1 records 7 INVALID rows=0 no such question: no-such\n");
 }
 
+static void the_core_runs_its_own_handlers_and_refuses_the_servers(void **state)
+{
+    struct world *w = *state;
+    for (size_t n = 0; n < COUNT(questions) + COUNT(actions); n++) {
+        struct any r;
+        const struct access_row *row = any_fill(&r, n, "a/f", "");
+        assert_true(pass(w, ALICE, &r.m));
+        bool refused = strstr(w->text, "no such question") != NULL ||
+                       strstr(w->text, "no such action") != NULL;
+        if (strstr(w->text, "u1 re") == NULL || refused != (row->handler == HANDLER_NOT_IN_CORE)) {
+            fail_msg("%s: %s", row->name, w->text);
+        }
+    }
+}
+
+static void a_follower_runs_no_handler_of_the_core(void **state)
+{
+    struct world *w = *state;
+    world_follow(w, "elsewhere:1");
+    for (size_t n = 0; n < COUNT(questions) + COUNT(actions); n++) {
+        struct any r;
+        const struct access_row *row = any_fill(&r, n, "a/f", "");
+        (void)pass(w, ALICE, &r.m);
+        if (strstr(w->text, " 7 NOT_LEADER") == NULL) {
+            fail_msg("%s: %s", row->name, w->text);
+        }
+    }
+}
+
 /* What was sent, with the name blanked out wherever it stands. */
 static void answer_of(struct world *w, const struct message *m, const char *name, char *out,
                       size_t size)
@@ -553,6 +582,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         WITH(setup, a_person_without_a_binding_is_refused_everywhere),
+        WITH(setup, the_core_runs_its_own_handlers_and_refuses_the_servers),
+        WITH(setup, a_follower_runs_no_handler_of_the_core),
         WITH(setup, what_is_of_another_namespace_is_as_what_is_not_there),
         WITH(setup, no_list_tells_of_another_namespace),
         WITH(setup, an_operator_sees_states_but_no_words_of_functions),
