@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Installs what Skep needs from the packages of Debian 12 or 13. Running it again changes nothing.
+# Installs what Skep needs from the packages of Debian 12 or 13. A few packages are unpacked into /var/cache/skep-* instead.
+# Running it again changes nothing, unless `apt-get update` has found another version of an unpacked package: that is unpacked again.
 #   deploy/install-deps.sh             to build and run
 #   deploy/install-deps.sh --dev       also to lint, test and fuzz
 #   deploy/install-deps.sh --gvisor    also runsc, for functions with isolation: gvisor
@@ -135,11 +136,12 @@ if $only_list; then
 fi
 
 as_root=()
+can_be_root() {
+    [ "$(id -u)" -eq 0 ] || command -v sudo >/dev/null
+}
 need_root() {
-    if [ "$(id -u)" -ne 0 ]; then
-        command -v sudo >/dev/null || fail "run this as root, or install sudo; missing: $*"
-        as_root=(sudo)
-    fi
+    can_be_root || fail "run this as root, or install sudo; missing: $*"
+    [ "$(id -u)" -eq 0 ] || as_root=(sudo)
 }
 apt() {
     "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive \
@@ -166,88 +168,114 @@ else
     apt install --no-install-recommends "${missing[@]}"
 fi
 
-# Debian 13's libraft loses commands (scheduler/replica/guard.h): the build links Debian 12's, which is unpacked, not installed.
-raft=/var/cache/skep-raft
-unpack_raft() {
-    local sources folder=$raft.new by_hand="unpack Debian 12's package libraft-dev 0.15 into $raft by hand (dpkg-deb -x)"
-    refresh
-    sources=$(debian_sources trixie bookworm | grep ' bookworm main$') ||
-        fail "apt has no source of Debian 13's own packages, and so none of Debian 12's: $by_hand"
-    echo "install-deps: unpacking Debian 12's libraft-dev into $raft"
-    "${as_root[@]}" rm -rf "$folder"
-    "${as_root[@]}" mkdir -p "$folder"/{lists,cache}
-    "${as_root[@]}" tee "$folder/sources.list" <<<"$sources" >/dev/null
-    local private=(-o "Dir::Etc::SourceList=$folder/sources.list" -o Dir::Etc::SourceParts=/dev/null
-        -o "Dir::State::Lists=$folder/lists" -o "Dir::Cache=$folder/cache" -o Acquire::Languages=none -o APT::Sandbox::User=root)
-    if ! apt "${private[@]}" update || ! (cd "$folder" && apt "${private[@]}" download libraft-dev); then
-        fail "apt's mirror does not give Debian 12's packages: $by_hand"
-    fi
-    "${as_root[@]}" dpkg-deb -x "$folder"/libraft-dev_0.15.*.deb "$folder"
-    "${as_root[@]}" rm -rf "$folder"/{*.deb,lists,cache,sources.list}
-    "${as_root[@]}" mv "$folder" "$raft"
+# ---- Packages that are unpacked, not installed ----
+
+cache=${SKEP_DEPS_CACHE:-/var/cache} # a test names another directory
+apt_options=()                       # where apt finds the packages to unpack; empty: in the machine's sources
+
+# candidates PACKAGE...: a line of PACKAGE=VERSION for each, from apt's local lists. Fails when apt does not know a package.
+candidates() {
+    local package version
+    for package in "$@"; do
+        version=$(LC_ALL=C apt-cache "${apt_options[@]}" policy "$package" | sed -n 's/^ *Candidate: \([0-9]\)/\1/p')
+        [ -n "$version" ] || return 1
+        echo "$package=$version"
+    done
 }
-if $with_build && [ "${#raft_packages[@]}" -eq 0 ] && [ ! -d "$raft" ]; then
+
+# extract DIRECTORY PACKAGE...
+extract() {
+    local directory=$1 file
+    shift
+    (cd "$directory" && apt "${apt_options[@]}" -o APT::Sandbox::User=root download "$@") || return
+    for file in "$directory"/*.deb; do
+        "${as_root[@]}" dpkg-deb -x "$file" "$directory" && "${as_root[@]}" rm "$file" || return
+    done
+}
+
+# replace DIRECTORY FINISH PACKAGE...: DIRECTORY changes only once its replacement is complete. The files get the current time, since
+# the times in a package may be older than a build, which would then keep its objects.
+replace() {
+    local directory=$1 finish=$2 new=$1.new versions
+    shift 2
+    need_root "$* in $directory"
+    refresh
+    echo "install-deps: unpacking $* into $directory"
+    versions=$(candidates "$@") &&
+        "${as_root[@]}" rm -rf "$new" &&
+        "${as_root[@]}" mkdir -p "$new" &&
+        extract "$new" "$@" &&
+        "$finish" "$new" &&
+        "${as_root[@]}" tee "$new/versions" <<<"$versions" >/dev/null &&
+        "${as_root[@]}" find "$new" -exec touch -h {} + &&
+        "${as_root[@]}" rm -rf "$directory" &&
+        "${as_root[@]}" mv "$new" "$directory"
+}
+
+# unpack DIRECTORY FINISH PACKAGE...: unpacks the packages unless DIRECTORY has apt's candidate versions of them, and calls FINISH with the
+# new directory. Comparing needs neither root nor the network. An old copy that cannot be replaced still works, so that is a warning.
+unpack() {
+    local directory=$1 versions
+    if [ ! -d "$directory" ]; then
+        replace "$@" || fail "could not unpack ${*:3} into $directory"
+    elif versions=$(candidates "${@:3}") && [ "$versions" != "$(cat "$directory/versions" 2>/dev/null)" ]; then
+        { can_be_root && replace "$@"; } ||
+            echo "install-deps: warning: could not update $directory to ${versions//$'\n'/ }; run this script again as root, with network access" >&2
+    fi
+}
+
+# Debian 13's libraft loses commands (scheduler/replica/guard.h), so the build links Debian 12's. The machine's apt does not know
+# its version: that takes Debian 12's lists, which are fetched again when root runs this script after an `apt-get update`.
+raft=$cache/skep-raft
+raft_check_is_due() {
+    local lists
+    eval "$(apt-config shell lists Dir::State::Lists/d)"
+    [ "$(id -u)" -eq 0 ] && [ "$lists" -nt "$raft" ]
+}
+unpack_raft() {
+    local sources lists=$raft.apt problem=
+    local apt_options=(-o "Dir::Etc::SourceList=$lists/sources.list" -o Dir::Etc::SourceParts=/dev/null -o Dir::State::status=/dev/null
+        -o "Dir::State::Lists=$lists/lists" -o "Dir::Cache=$lists/cache" -o Acquire::Languages=none -o APT::Sandbox::User=root)
     need_root "Debian 12's libraft-dev"
+    [ -d "$raft" ] || refresh
+    "${as_root[@]}" mkdir -p "$lists"/{lists,cache}
+    if ! sources=$(debian_sources trixie bookworm | grep ' bookworm main$'); then
+        problem="apt has no source of Debian 13's own packages, and so none of Debian 12's"
+    elif "${as_root[@]}" tee "$lists/sources.list" <<<"$sources" >/dev/null && apt "${apt_options[@]}" update && candidates libraft-dev >/dev/null; then
+        unpack "$raft" true libraft-dev
+    else
+        problem="apt's mirror does not give Debian 12's packages"
+    fi
+    "${as_root[@]}" rm -rf "$lists"
+    [ -d "$raft" ] || fail "$problem: unpack Debian 12's package libraft-dev 0.15 into $raft by hand (dpkg-deb -x)"
+    [ -z "$problem" ] || echo "install-deps: warning: could not check $raft for an update: $problem" >&2
+    "${as_root[@]}" touch "$raft"
+}
+if $with_build && [ "${#raft_packages[@]}" -eq 0 ] && { [ ! -d "$raft" ] || raft_check_is_due; }; then
     unpack_raft
 fi
 
-# Debian 12 has llhttp only as sources, in a package that depends on Node.js: it is unpacked, not installed.
-llhttp=/var/cache/skep-llhttp
-unpack_llhttp() {
-    local folder=$llhttp.new
-    refresh
-    echo "install-deps: unpacking node-llhttp into $llhttp"
-    "${as_root[@]}" rm -rf "$folder"
-    "${as_root[@]}" mkdir -p "$folder"
-    (cd "$folder" && apt -o APT::Sandbox::User=root download node-llhttp)
-    "${as_root[@]}" dpkg-deb -x "$folder"/node-llhttp_*.deb "$folder"
-    "${as_root[@]}" rm -rf "$folder"/*.deb "$folder"/usr/share/nodejs
-    "${as_root[@]}" mv "$folder" "$llhttp"
+# Debian 12 has llhttp only as sources, in a package that depends on Node.js.
+finish_llhttp() {
+    "${as_root[@]}" rm -rf "$1/usr/share/nodejs"
 }
-if $with_build && [ "${#llhttp_packages[@]}" -eq 0 ] && [ ! -d "$llhttp" ]; then
-    need_root "the sources of llhttp"
-    unpack_llhttp
+if $with_build && [ "${#llhttp_packages[@]}" -eq 0 ]; then
+    unpack "$cache/skep-llhttp" finish_llhttp node-llhttp
 fi
 
-# tests/vm runs Debian's own kernel. Its package is unpacked there, not installed: this machine goes on to start as before.
-kernel=/var/cache/skep-kernel
-unpack_kernel() {
-    local package folder=$kernel.new
-    refresh
-    package=$(apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: *//p' | head -n 1)
+# tests/vm runs Debian's own kernel; installing it would change how this machine boots. linux-image-amd64 has the kernel's version and
+# depends on the package with its files. Most of them are drivers that no virtual machine needs.
+finish_kernel() {
+    local package
+    package=$(LC_ALL=C apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: *//p' | head -n 1)
     [ -n "$package" ] || fail "linux-image-amd64 depends on no kernel"
-    echo "install-deps: unpacking $package into $kernel"
-    "${as_root[@]}" rm -rf "$folder"
-    "${as_root[@]}" mkdir -p "$folder"
-    (cd "$folder" && apt -o APT::Sandbox::User=root download "$package")
-    "${as_root[@]}" dpkg-deb -x "$folder/$package"_*.deb "$folder"
-    # What no virtual machine needs is most of it.
-    "${as_root[@]}" rm -rf "$folder"/*.deb "$folder"/usr "$folder"/lib/modules/*/kernel/{sound,drivers/{gpu,media,infiniband,scsi,staging,iio,hwmon}} \
-        "$folder"/lib/modules/*/kernel/drivers/net/{ethernet,wireless}
-    "${as_root[@]}" depmod -b "$folder" "$(ls "$folder/lib/modules")"
-    "${as_root[@]}" mv "$folder" "$kernel"
+    extract "$1" "$package" || return
+    "${as_root[@]}" rm -rf "${1:?}"/usr "$1"/lib/modules/*/kernel/{sound,drivers/{gpu,media,infiniband,scsi,staging,iio,hwmon}} \
+        "$1"/lib/modules/*/kernel/drivers/net/{ethernet,wireless}
+    "${as_root[@]}" depmod -b "$1" "$(ls "$1/lib/modules")"
 }
-if $with_dev && [ ! -d "$kernel" ]; then
-    need_root "Debian's kernel for tests/vm"
-    unpack_kernel
-fi
-
-# A test has Prometheus scrape a cluster. Its package is unpacked, not installed, which would start it as a service.
-prometheus=/var/cache/skep-prometheus
-unpack_prometheus() {
-    local package folder=$prometheus.new
-    refresh
-    echo "install-deps: unpacking ${prometheus_packages[*]} into $prometheus"
-    "${as_root[@]}" rm -rf "$folder"
-    "${as_root[@]}" mkdir -p "$folder"
-    (cd "$folder" && apt -o APT::Sandbox::User=root download "${prometheus_packages[@]}")
-    for package in "$folder"/*.deb; do
-        "${as_root[@]}" dpkg-deb -x "$package" "$folder"
-    done
-    "${as_root[@]}" rm -f "$folder"/*.deb
-    "${as_root[@]}" mv "$folder" "$prometheus"
-}
-if $with_dev && [ ! -d "$prometheus" ]; then
-    need_root "Debian's Prometheus for a test"
-    unpack_prometheus
+if $with_dev; then
+    unpack "$cache/skep-kernel" finish_kernel linux-image-amd64
+    # A test has Prometheus scrape a cluster. Installing it would start it as a service.
+    unpack "$cache/skep-prometheus" true "${prometheus_packages[@]}"
 fi

@@ -1,0 +1,138 @@
+"""deploy/install-deps.sh keeps its unpacked packages current. It runs in a scratch directory, with fakes of apt, dpkg and sudo."""
+import os
+import pathlib
+import subprocess
+import tempfile
+import unittest
+
+SCRIPT = pathlib.Path(__file__).resolve().parents[3] / "deploy/install-deps.sh"
+
+# $FAKE/known/PACKAGE is the version in the machine's lists, $FAKE/bookworm/PACKAGE the version in lists of the script's own.
+# A package is a text file with its name and version. Whatever needs root or the network is written to $FAKE/calls.
+FAKES = {
+    "id": 'cat "$FAKE/uid"',
+    "sudo": 'echo "sudo $*" >>"$FAKE/calls"; exec "$@"',
+    "dpkg-query": "printf installed",
+    "depmod": 'test -d "$2/lib/modules/$3"',
+    "apt-config": 'echo "lists=$FAKE/known"',
+    "apt-cache": """
+        [[ $* == *Dir::State::Lists* ]] && lists=bookworm || lists=known
+        version=$(cat "$FAKE/$lists/${!#}" 2>/dev/null) || exit 0
+        [ "$1" = depends ] && echo "  Depends: linux-image-$version" || echo "  Candidate: $version"
+        """,
+    "apt-get": """
+        [ "$1" != indextargets ] || { echo "file:/mirror trixie main /dev/null:1"; exit; }
+        echo "apt-get $*" >>"$FAKE/calls"
+        [ ! -e "$FAKE/offline" ] || exit 100
+        [[ $* == *Dir::State::Lists* ]] && lists=bookworm || lists=known
+        while [ $# -gt 0 ] && [ "$1" != download ]; do shift; done
+        for package in "${@:2}"; do
+            echo "$package $(cat "$FAKE/$lists/$package" 2>/dev/null)" >"${package}_any.deb"
+        done
+        """,
+    "dpkg-deb": """
+        read -r package version <"$2"
+        [ -n "$version" ] || mkdir -p "$3/lib/modules/${package#linux-image-}"
+        printf %s "$version" >"$3/$package"
+        touch -d 2001-01-01 "$3/$package"
+        """,
+}
+UNPACKED = {"node-llhttp": "skep-llhttp", "linux-image-amd64": "skep-kernel", "prometheus": "skep-prometheus", "promtool": "skep-prometheus",
+            "libraft-dev": "skep-raft"}
+
+
+class InstallDeps(unittest.TestCase):
+    def setUp(self):
+        scratch = tempfile.TemporaryDirectory(prefix="skep-deps-")
+        self.addCleanup(scratch.cleanup)
+        self.root = pathlib.Path(scratch.name)
+        for name in ("bin", "cache", "known", "bookworm"):
+            (self.root / name).mkdir()
+        for name, text in FAKES.items():
+            (self.root / "bin" / name).write_text(f"#!/bin/bash\n{text}\n")
+            (self.root / "bin" / name).chmod(0o755)
+        self.write("uid", "1000")
+        self.write("os-release", "ID=debian\nVERSION_ID=12\n")
+        self.write("bookworm/libraft-dev", "0.15.0-1")
+        for package in UNPACKED:
+            self.write(f"known/{package}", "1")
+
+    def write(self, name, text):
+        (self.root / name).write_text(text)
+
+    def install(self, *options, code=0):
+        self.write("calls", "")
+        env = {**os.environ, "PATH": f"{self.root}/bin:{os.environ['PATH']}", "FAKE": str(self.root),
+               "SKEP_DEPS_CACHE": str(self.root / "cache"), "SKEP_OS_RELEASE": str(self.root / "os-release")}
+        done = subprocess.run([SCRIPT, *options], env=env, capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, code, done.stderr)
+        self.calls = (self.root / "calls").read_text()
+        return done.stderr
+
+    def file(self, package):
+        return self.root / "cache" / UNPACKED[package] / package
+
+    def test_a_second_run_needs_neither_root_nor_the_network(self):
+        for release, unpacked in ((12, "node-llhttp"), (13, "libraft-dev")):
+            self.write("os-release", f"ID=debian\nVERSION_ID={release}\n")
+            self.assertEqual(self.install("--dev"), "")
+            self.assertIn(f"download {unpacked}", self.calls)
+            self.assertEqual(self.install("--dev"), "")
+            self.assertEqual(self.calls, "")
+        self.assertEqual(self.file("promtool").read_text(), "1")
+        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted(set(UNPACKED.values())))
+
+    def test_another_version_replaces_only_its_own_directory(self):
+        self.install("--dev")
+        for package in ("node-llhttp", "linux-image-amd64", "prometheus"):
+            self.write(f"known/{package}", "2")
+            self.install("--dev")
+            self.assertEqual([name for name in UNPACKED if f"download {name}" in self.calls], [package])
+            self.assertEqual(self.file(package).read_text(), "2")
+        self.assertEqual(os.listdir(self.root / "cache/skep-kernel/lib/modules"), ["2"])
+
+    def test_new_sources_are_not_older_than_an_earlier_build(self):
+        self.install()
+        self.write("object", "")
+        self.write("known/node-llhttp", "2")
+        self.install()
+        self.assertGreaterEqual(self.file("node-llhttp").stat().st_mtime_ns, (self.root / "object").stat().st_mtime_ns)
+
+    def test_a_copy_of_an_unknown_version_is_replaced(self):
+        (self.root / "cache/skep-llhttp").mkdir()
+        self.install()
+        self.assertEqual(self.file("node-llhttp").read_text(), "1")
+
+    def test_without_apt_lists_the_copy_stays(self):
+        self.install()
+        (self.root / "known/node-llhttp").unlink()
+        self.assertEqual(self.install(), "")
+        self.assertEqual(self.calls, "")
+
+    def test_a_failed_download_is_an_error_only_without_an_old_copy(self):
+        self.install()
+        self.write("known/node-llhttp", "2")
+        self.write("offline", "")
+        self.assertRegex(self.install(), "warning: could not update .*skep-llhttp to node-llhttp=2")
+        self.assertEqual(self.file("node-llhttp").read_text(), "1")
+        self.assertIn("could not unpack linux-image-amd64", self.install("--dev", code=1))
+        self.assertFalse((self.root / "cache/skep-kernel").exists())
+
+    def test_libraft_follows_debian_12_after_an_update_of_the_lists(self):
+        self.write("os-release", "ID=debian\nVERSION_ID=13\n")
+        self.write("uid", "0")
+        self.install()
+        self.write("bookworm/libraft-dev", "0.15.0-2")
+        self.install()
+        self.assertEqual((self.calls, self.file("libraft-dev").read_text()), ("", "0.15.0-1"))
+        os.utime(self.root / "cache/skep-raft", (0, 0))  # The machine's lists are newer than the last check.
+        self.write("offline", "")
+        self.assertIn("warning: could not check", self.install())
+        (self.root / "offline").unlink()
+        os.utime(self.root / "cache/skep-raft", (0, 0))
+        self.install()
+        self.assertEqual(self.file("libraft-dev").read_text(), "0.15.0-2")
+
+
+if __name__ == "__main__":
+    unittest.main()
