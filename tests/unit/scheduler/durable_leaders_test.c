@@ -83,6 +83,52 @@ static void a_new_leader_waits_for_reports_before_it_runs_anything_again(void **
     core_check(w->core);
 }
 
+/* The leader may have been replaced without knowing it, and its successor may hold the
+ * invocation. */
+static void a_replaced_leader_does_not_deny_an_invocation(void **state)
+{
+    struct world *w = *state;
+    w->hold = true;
+    user_outcome(w, 1, 8, 3, 0);
+    expect(w, "");
+    assert_int_equal(w->pending_count, 1);
+    world_follow(w, "");
+    core_proposed(w->core, w->now, w->pending[0].ticket, status_of(STATUS_UNKNOWN), 0);
+    assert_non_null(strstr(w->text, "u1 outcome 8 NOT_LEADER"));
+}
+
+/* The log has counted the attempt as lost, so it refuses the attempt's real end. */
+static void an_adopted_attempt_that_was_counted_as_lost_is_retried(void **state)
+{
+    struct world *w = *state;
+    w->spec.idle_ms = 3600000;
+    warm_with(w, 3);
+    spawn(w, 7, "x");
+    agent_close(w, 1);
+    world_run(w, 3300);
+    assert_int_equal(core_stats(w->core).attempts_lost, 1);
+    agent_open(w, 1);
+    forget_lines(w);
+    struct instance_report i = report_n(w, 1, INSTANCE_READY);
+    i.inflight = 1;
+    struct attempt_report a = {.invocation = invocation_n(w, 2),
+                               .attempt = 1,
+                               .attempt_term = WORLD_TERM,
+                               .instance = instance_n(w, 1),
+                               .durable = true};
+    agent_register(w, 1,
+                   &(struct node_register){
+                       .instances = &i, .instances_count = 1, .attempts = &a, .attempts_count = 1});
+    w->alive[1] = true;
+    world_run(w, 1000);
+    assert_null(strstr(w->text, "invoke"));
+    agent_durable_result(w, 1, 2, 1, 1, STATUS_FAILED, "no");
+    world_run(w, 1000);
+    assert_non_null(strstr(w->text, "a1 ack v2.1\n"));
+    assert_non_null(strstr(w->text, "a1 invoke v2.2 i1 x\n"));
+    core_check(w->core);
+}
+
 static void a_snapshot_holds_every_invocation(void **state)
 {
     struct world *w = *state;
@@ -187,6 +233,8 @@ int main(void)
         LED(a_new_leader_takes_over_what_runs_in_an_ending_instance),
         LED(an_attempt_in_an_ending_instance_is_not_given_up),
         LED(a_new_leader_waits_for_reports_before_it_runs_anything_again),
+        LED(a_replaced_leader_does_not_deny_an_invocation),
+        LED(an_adopted_attempt_that_was_counted_as_lost_is_retried),
         LED(a_snapshot_holds_every_invocation),
         LED(a_snapshot_keeps_the_order_of_the_queue),
         LED(what_changes_while_a_snapshot_is_pinned_is_not_in_it),
