@@ -1,26 +1,30 @@
-/* Many cells: some at once, then many one after the other; and what is counted before and after
- * must be the same: processes, mounts, network namespaces and interfaces, control groups, nftables
- * rules.
+/* Many cells, some concurrently and then many in turn, must leave nothing behind: no process,
+ * descriptor, mount, network interface, nftables rule or cgroup.
  *
  *     cell_soak [-n CELLS_AT_ONCE] [-c CYCLES] [-j AT_A_TIME] [-q]
  *
- * -q: no control groups. The whole form is -n 500 -c 10000; counts of the machine move when others
- * work on it. Prints `name value unit` lines. Exit code: 0 nothing stays, 1 something does. */
+ * Other work on the machine changes no count. This process adopts the orphans of its cells and
+ * counts its own descendants. As root it has its own mount and network namespaces; without root a
+ * cell can change neither. A cell's own namespaces exist only while a process, a descriptor or a
+ * mount holds them, so those counts cover them.
+ *
+ * -q: no cgroups. The whole form is -n 500 -c 10000. Prints `name value unit` lines. Exit code: 0
+ * nothing stays, 1 something does. */
 #include "agent/cell/common/cgroup.h"
 #include "tests/lib/cell_once.h"
 
-#include <ctype.h>
 #include <dirent.h>
 #include <fcntl.h>
 #include <getopt.h>
+#include <net/if.h>
+#include <sched.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/stat.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -36,13 +40,13 @@ enum {
     TOGETHER_MAX = 64,
     DEADLINE_MS = 120000,
     SETTLE_MS = 10000,
-    NETNS_MAX = 8192,
+    ANCESTORS_MAX = 64,
 };
 
 struct counts {
-    size_t processes; /* skep-cell and the guest, by name */
+    size_t processes;   /* descendants of this process */
+    size_t descriptors; /* of this process */
     size_t mounts;
-    size_t netns; /* that some process is in */
     size_t interfaces;
     size_t cgroups; /* folders of this run's group */
     size_t rules;   /* lines of nft's list */
@@ -65,62 +69,64 @@ static size_t folder_count(const char *path)
     return count;
 }
 
-/* Whether the process is a skep-cell, or a guest, that descends from this run: the former have the
- * name of this run's folders in their command line, or "blank" where they were made ahead. */
-static bool is_ours(const char *pid)
+/* 0: the process is gone, or has no parent. */
+static long parent_of(long pid)
 {
-    char path[300];
-    char name[32] = "";
-    (void)snprintf(path, sizeof path, "/proc/%s/stat", pid);
-    FILE *f = fopen(path, "re");
-    if (f == NULL) {
-        return false;
-    }
-    bool read = fscanf(f, "%*d (%31[^)]", name) == 1;
-    (void)fclose(f);
-    if (!read || (strcmp(name, "skep-cell") != 0 && strcmp(name, "cell_soak_guest") != 0)) {
-        return false;
-    }
-    if (strcmp(name, "cell_soak_guest") == 0) {
-        return true;
-    }
-    char line[512] = "";
-    (void)snprintf(path, sizeof path, "/proc/%s/cmdline", pid);
+    char path[64], line[512] = "";
+    (void)snprintf(path, sizeof path, "/proc/%ld/stat", pid);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t size = fd >= 0 ? pread(fd, line, sizeof line - 1, 0) : 0;
-    if (fd >= 0) {
-        (void)close(fd);
+    if (fd < 0) {
+        return 0;
     }
-    return size > 0 && (memmem(line, (size_t)size, "skep-cell-once-", 15) != NULL ||
-                        memmem(line, (size_t)size, "blank", 5) != NULL);
+    (void)!read(fd, line, sizeof line - 1);
+    (void)close(fd);
+    const char *name_end = strrchr(line, ')'); /* "PID (NAME) STATE PARENT ..." */
+    return name_end != NULL ? strtol(name_end + strlen(") S "), NULL, 10) : 0;
 }
 
-static void processes_count(struct counts *c)
+static bool is_descendant(long pid)
 {
-    static ino_t seen[NETNS_MAX];
+    for (int i = 0; i < ANCESTORS_MAX && pid > 0; i++) {
+        pid = parent_of(pid);
+        if (pid == getpid()) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static size_t descendants_count(void)
+{
+    size_t count = 0;
     DIR *dir = opendir("/proc");
     const struct dirent *entry = NULL;
     cell_once_must(dir != NULL, "/proc");
     while ((entry = readdir(dir)) != NULL) {
-        char path[300];
-        struct stat st;
-        if (!isdigit((unsigned char)entry->d_name[0])) {
-            continue;
-        }
-        c->processes += is_ours(entry->d_name) ? 1 : 0;
-        (void)snprintf(path, sizeof path, "/proc/%s/ns/net", entry->d_name);
-        if (stat(path, &st) != 0) {
-            continue;
-        }
-        size_t i = 0;
-        while (i < c->netns && seen[i] != st.st_ino) {
-            i++;
-        }
-        if (i == c->netns && c->netns < NETNS_MAX) {
-            seen[c->netns++] = st.st_ino;
-        }
+        count += is_descendant(strtol(entry->d_name, NULL, 10)) ? 1 : 0;
     }
     (void)closedir(dir);
+    return count;
+}
+
+/* Call it only while no cell is open: cell_once reaps each skep-cell itself. */
+static void orphans_reap(void)
+{
+    while (waitpid(-1, NULL, WNOHANG | __WALL) > 0) {
+    }
+}
+
+static size_t interfaces_count(void)
+{
+    size_t count = 0;
+    if (geteuid() == 0) {
+        struct if_nameindex *all = if_nameindex();
+        cell_once_must(all != NULL, "if_nameindex");
+        while (all[count].if_index != 0) {
+            count++;
+        }
+        if_freenameindex(all);
+    }
+    return count;
 }
 
 static size_t groups_count(void)
@@ -170,9 +176,10 @@ static size_t rules_count(void)
 static struct counts count_all(void)
 {
     struct counts c = {0};
-    processes_count(&c);
-    c.mounts = cell_once_count_mounts();
-    c.interfaces = folder_count("/sys/class/net");
+    c.processes = descendants_count();
+    c.descriptors = folder_count("/proc/self/fd");
+    c.mounts = geteuid() == 0 ? cell_once_count_mounts() : 0;
+    c.interfaces = interfaces_count();
     c.cgroups = groups_count();
     c.rules = rules_count();
     return c;
@@ -180,18 +187,17 @@ static struct counts count_all(void)
 
 static void counts_print(const char *when, const struct counts *c)
 {
-    printf("%s_processes %zu count\n%s_mounts %zu count\n%s_netns %zu count\n"
+    printf("%s_processes %zu count\n%s_mounts %zu count\n%s_descriptors %zu count\n"
            "%s_interfaces %zu count\n%s_cgroups %zu count\n%s_nft_lines %zu count\n",
-           when, c->processes, when, c->mounts, when, c->netns, when, c->interfaces, when,
+           when, c->processes, when, c->mounts, when, c->descriptors, when, c->interfaces, when,
            c->cgroups, when, c->rules);
     (void)fflush(stdout);
 }
 
-/* Ours are none; of what others share no more than before. */
 static bool is_clean(const struct counts *before, const struct counts *now)
 {
     return now->processes <= before->processes && now->mounts <= before->mounts &&
-           now->netns <= before->netns && now->interfaces <= before->interfaces &&
+           now->descriptors <= before->descriptors && now->interfaces <= before->interfaces &&
            now->cgroups <= before->cgroups && now->rules <= before->rules;
 }
 
@@ -264,6 +270,7 @@ static void cycles_run(unsigned count, unsigned together, bool with_group)
         for (unsigned i = 0; i < now; i++) {
             cycle_end(&cells[i], done + i, &mounts);
         }
+        orphans_reap();
     }
     double took = cell_once_now_ms() - begin;
     if (with_group) {
@@ -309,6 +316,8 @@ int main(int argc, char **argv)
         }
     }
     (void)snprintf(group, sizeof group, "skep-soak-%d", (int)getpid());
+    cell_once_must(prctl(PR_SET_CHILD_SUBREAPER, 1) == 0, "prctl");
+    cell_once_must(geteuid() != 0 || unshare(CLONE_NEWNET) == 0, "unshare");
     cell_once_own_mounts();
     struct counts before = count_all();
     counts_print("before", &before);
@@ -317,7 +326,8 @@ int main(int argc, char **argv)
     struct counts after = count_all();
     double until = cell_once_now_ms() + SETTLE_MS;
     while (!is_clean(&before, &after) && cell_once_now_ms() < until) {
-        after = count_all(); /* The kernel takes namespaces down in its own time. */
+        orphans_reap(); /* The processes of a killed skep-cell exit a moment later. */
+        after = count_all();
     }
     counts_print("after", &after);
     bool clean = is_clean(&before, &after);
