@@ -4,6 +4,7 @@
  *
  *     store_kills FOLDER ROUNDS [SEED]
  *
+ * The seed defaults to the environment variable SKEP_NEW_SEED, else to a random number.
  * Prints the seed; exit code 1 after the first payload that is lost or stuck. */
 #include "common/cleanup.h"
 #include "common/seal/payload_name.h"
@@ -217,7 +218,8 @@ int main(int argc, char **argv)
         getrandom(&r.random, sizeof r.random, 0) != (ssize_t)sizeof r.random) {
         return EXIT_FAILURE;
     }
-    r.random = argc > 3 ? strtoull(argv[3], NULL, 10) : r.random;
+    const char *seed = argc > 3 ? argv[3] : getenv("SKEP_NEW_SEED");
+    r.random = seed != NULL && seed[0] != '\0' ? strtoull(seed, NULL, 10) : r.random;
     (void)printf("store_kills: seed %" PRIu64 "\n", r.random);
     (void)fflush(stdout);
     struct sealing own;

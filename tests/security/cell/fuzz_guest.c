@@ -1,6 +1,10 @@
-/* Process 1 of a fuzzed cell: makes random system calls in short-lived workers until its time is
- * up. `fuzz_guest SEED SECONDS`. Every worker's choices follow from the seed, its round and its
- * number. Refuses to run anywhere but as process 1 of a cell. */
+/* Process 1 of a fuzzed cell: makes random system calls in short-lived workers.
+ *
+ *     fuzz_guest SEED SECONDS [ROUNDS]
+ *
+ * Runs rounds until the time is up and ROUNDS are done. A round is a fixed number of workers, and a
+ * worker's calls follow from the seed and the worker's number. A worker stops early when a call
+ * kills or blocks it. Refuses to run outside a cell. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -22,8 +26,11 @@
 #include <unistd.h>
 
 enum {
-    WORKERS = 6,
-    ROUND_MS = 500,
+    WORKERS = 6, /* concurrently */
+    ROUND_WORKERS = 100,
+    WORKER_CALLS = 5000,
+    STALL_MS = 50,             /* without a call: all workers are blocked */
+    AREA_ADDRESS = 0x20000000, /* fixed, since addresses are arguments too */
     CALLS_MAX = 470,
     PAGE = 4096,
     AREA_PAGES = 4,
@@ -294,22 +301,22 @@ static void worker(uint64_t seed, volatile uint64_t *count)
     struct random r = {.state = seed};
     struct rlimit limit = {.rlim_cur = WORKER_BYTES, .rlim_max = WORKER_BYTES};
     (void)setrlimit(RLIMIT_AS, &limit);
-    area = mmap(NULL, (AREA_PAGES + 1) * PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS,
-                -1, 0);
+    area = mmap((void *)AREA_ADDRESS, (AREA_PAGES + 1) * PAGE, PROT_READ | PROT_WRITE,
+                MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (area == MAP_FAILED) {
         _exit(1);
     }
     forbidden = area + (size_t)AREA_PAGES * PAGE;
     (void)mprotect(forbidden, PAGE, PROT_NONE);
     pid_t own = getpid();
-    for (;;) {
+    for (unsigned i = 0; i < WORKER_CALLS; i++) {
         long call = call_number(&r);
         if (is_dull(call)) {
             continue;
         }
         uint64_t a[6];
-        for (size_t i = 0; i < 6; i++) {
-            a[i] = argument(&r);
+        for (size_t k = 0; k < 6; k++) {
+            a[k] = argument(&r);
         }
         (void)syscall(call, a[0], a[1], a[2], a[3], a[4], a[5]);
         __atomic_add_fetch(count, 1, __ATOMIC_RELAXED);
@@ -317,6 +324,7 @@ static void worker(uint64_t seed, volatile uint64_t *count)
             _exit(0); /* A copy of the worker: enough of those come anyway. */
         }
     }
+    _exit(0);
 }
 
 static long now_ms(void)
@@ -326,14 +334,70 @@ static long now_ms(void)
     return now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
+/* Kills all but this process, which is the cell's init. */
+static void workers_kill(pid_t workers[WORKERS])
+{
+    (void)kill(-1, SIGKILL);
+    while (waitpid(-1, NULL, __WALL) > 0 || errno == EINTR) {
+    }
+    memset(workers, 0, WORKERS * sizeof workers[0]);
+}
+
+/* Waits a moment for a child to exit, and returns how many workers are left. */
+static unsigned workers_reap(pid_t workers[WORKERS], const sigset_t *ended)
+{
+    const struct timespec wait = {.tv_nsec = 10 * 1000000L};
+    (void)sigtimedwait(ended, NULL, &wait);
+    for (pid_t pid; (pid = waitpid(-1, NULL, WNOHANG | __WALL)) > 0;) {
+        for (size_t i = 0; i < WORKERS; i++) {
+            workers[i] = workers[i] == pid ? 0 : workers[i];
+        }
+    }
+    unsigned alive = 0;
+    for (size_t i = 0; i < WORKERS; i++) {
+        alive += workers[i] > 0;
+    }
+    return alive;
+}
+
+/* Runs the workers with the seeds from `seed` on. */
+static void round_run(uint64_t seed, volatile uint64_t *count, const sigset_t *ended)
+{
+    pid_t workers[WORKERS] = {0};
+    unsigned started = 0, alive = 0;
+    uint64_t calls = *count;
+    for (long moved_ms = now_ms(); started < ROUND_WORKERS || alive > 0;) {
+        for (size_t i = 0; i < WORKERS && started < ROUND_WORKERS; i++) {
+            /* fork fails when copies of workers fill the cell: the next stall clears it. */
+            if (workers[i] <= 0 && (workers[i] = fork()) >= 0) {
+                if (workers[i] == 0) {
+                    worker(seed + started, count);
+                }
+                started++;
+                moved_ms = now_ms();
+            }
+        }
+        alive = workers_reap(workers, ended);
+        if (calls != *count) {
+            calls = *count;
+            moved_ms = now_ms();
+        } else if (now_ms() - moved_ms > STALL_MS) {
+            workers_kill(workers);
+            alive = 0;
+        }
+    }
+    workers_kill(workers);
+}
+
 int main(int argc, char **argv)
 {
-    if (argc != 3 || access("/sys", F_OK) == 0) {
-        fprintf(stderr, "usage, in a cell, which has no /sys: fuzz_guest SEED SECONDS\n");
+    if (argc < 3 || argc > 4 || access("/sys", F_OK) == 0) {
+        fprintf(stderr, "usage, in a cell, which has no /sys: fuzz_guest SEED SECONDS [ROUNDS]\n");
         return 64;
     }
     uint64_t seed = strtoull(argv[1], NULL, 10);
     long until = now_ms() + strtol(argv[2], NULL, 10) * 1000;
+    uint64_t rounds_min = argc > 3 ? strtoull(argv[3], NULL, 10) : 0;
     volatile uint64_t *count =
         mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     (void)mkfifo("/tmp/fifo", 0600);
@@ -343,31 +407,10 @@ int main(int argc, char **argv)
     (void)sigaddset(&ended, SIGCHLD);
     (void)sigprocmask(SIG_BLOCK, &ended, NULL);
     uint64_t rounds = 0;
-    uint64_t workers = 0;
-    for (; now_ms() < until; rounds++) {
-        int alive = 0;
-        for (long end = now_ms() + ROUND_MS; now_ms() < end;) {
-            for (; alive < WORKERS; alive++) {
-                pid_t pid = fork();
-                if (pid == 0) {
-                    worker(seed + workers, count);
-                }
-                if (pid < 0) {
-                    break; /* Copies of workers fill the cell: the end of the round clears it. */
-                }
-                workers++;
-            }
-            struct timespec wait = {.tv_nsec = 20 * 1000000L};
-            (void)sigtimedwait(&ended, NULL, &wait);
-            while (waitpid(-1, NULL, WNOHANG | __WALL) > 0) {
-                alive -= alive > 0 ? 1 : 0;
-            }
-        }
-        (void)kill(-1, SIGKILL); /* All but this process, which is the cell's init. */
-        while (waitpid(-1, NULL, __WALL) > 0 || errno == EINTR) {
-        }
+    for (; rounds < rounds_min || now_ms() < until; rounds++) {
+        round_run(seed + rounds * ROUND_WORKERS, count, &ended);
     }
     printf("\nfuzzed %llu calls by %llu workers in %llu rounds\n", (unsigned long long)*count,
-           (unsigned long long)workers, (unsigned long long)rounds);
+           (unsigned long long)rounds * ROUND_WORKERS, (unsigned long long)rounds);
     return 0;
 }

@@ -1,14 +1,17 @@
-/* Random system calls in cells, one cell after the other, until the time is up; then skep-cell has
- * ended as it should each time, nothing of the cells is left, and a new cell works.
+/* Random system calls in cells, one cell after the other; then skep-cell has ended as it should
+ * each time, nothing of the cells is left, and a new cell works.
  *
- *     syscall_fuzz [-s SECONDS] [-S SEED] [-c SKEP-CELL]
+ *     syscall_fuzz [-s SECONDS | -r ROUNDS] [-S SEED] [-c SKEP-CELL]
  *
- * Prints its seed first; the same seed makes the same calls, though not in the same order between
- * workers. Exit code: 0 well, 1 something broke. */
+ * The seed is -S, else the environment variable SKEP_NEW_SEED, else random; it is printed first.
+ * With -r the same seed gives the same workers the same sequences of calls on any machine. Only
+ * their interleaving varies, and with it the call at which a worker dies or blocks.
+ * Exit code: 0 well, 1 something broke, 2 usage. */
 #include "tests/lib/cell_once.h"
 
 #include "agent/cell/common/cgroup.h"
 
+#include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,7 +20,14 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-enum { SECONDS_DEFAULT = 30, CELL_SECONDS = 10, GRACE_MS = 120000, MIB = 1 << 20 };
+enum {
+    SECONDS_DEFAULT = 30,
+    CELL_SECONDS = 10,
+    CELL_ROUNDS = 20,
+    GRACE_MS = 120000,
+    MIB = 1 << 20
+};
+enum { CELL_SEEDS = 1000003 }; /* more than the workers of one cell use */
 
 static unsigned failures;
 
@@ -60,21 +70,24 @@ static void print_count(const struct cell_once *c)
     buffer_close(&text);
 }
 
-/* One cell; what the guest said last is printed. */
-static void fuzz_once(const char *program, uint64_t seed, unsigned seconds, unsigned serial)
+/* One cell, for so many seconds or rounds; what the guest said last is printed. */
+static void fuzz_once(const char *program, uint64_t seed, unsigned seconds, unsigned rounds,
+                      unsigned serial)
 {
     static struct cell_once c;
     char group[64];
     char seed_text[32];
     char seconds_text[16];
+    char rounds_text[16];
     (void)snprintf(group, sizeof group, "skep-fuzz-%d", (int)getpid());
     (void)snprintf(seed_text, sizeof seed_text, "%" PRIu64, seed);
     (void)snprintf(seconds_text, sizeof seconds_text, "%u", seconds);
-    char *args[] = {(char *)(uintptr_t) "/fuzz", seed_text, seconds_text};
+    (void)snprintf(rounds_text, sizeof rounds_text, "%u", rounds);
+    char *args[] = {(char *)(uintptr_t) "/fuzz", seed_text, seconds_text, rounds_text};
     cell_once_open(&c, group, serial);
     cell_once_mount(&c, FUZZ_GUEST, "/fuzz");
     c.spec.args = args;
-    c.spec.args_count = 3;
+    c.spec.args_count = 4;
     c.spec.memory_bytes = 256 * MIB;
     c.spec.cpu_millis = 2000;
     c.spec.log_bytes = 64 << 10;
@@ -115,34 +128,76 @@ static void sound_once(const char *program)
     cell_once_close(&c);
 }
 
-int main(int argc, char **argv)
+static uint64_t number(const char *what, const char *text, uint64_t min)
 {
-    const char *program = CELL_PROGRAM;
-    unsigned long seconds = SECONDS_DEFAULT;
+    char *end = NULL;
+    errno = 0;
+    uint64_t value = strtoull(text, &end, 10);
+    if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0 || value < min) {
+        (void)fprintf(stderr, "syscall_fuzz: %s: \"%s\" is not a number of at least %" PRIu64 "\n",
+                      what, text, min);
+        exit(2);
+    }
+    return value;
+}
+
+static uint64_t seed_default(void)
+{
+    const char *given = getenv("SKEP_NEW_SEED");
+    if (given != NULL && given[0] != '\0') {
+        return number("SKEP_NEW_SEED", given, 0);
+    }
     uint64_t seed = 0;
     (void)!getrandom(&seed, sizeof seed, 0);
-    seed %= 1000000000;
-    for (int letter = 0; (letter = getopt(argc, argv, "s:S:c:")) != -1;) {
-        if (letter == 's') {
-            seconds = strtoul(optarg, NULL, 10);
-        } else if (letter == 'S') {
-            seed = strtoull(optarg, NULL, 10);
-        } else if (letter == 'c') {
-            program = optarg;
-        } else {
-            (void)fprintf(stderr, "usage: syscall_fuzz [-s SECONDS] [-S SEED] [-c SKEP-CELL]\n");
-            return 2;
-        }
-    }
-    (void)printf("syscall_fuzz: seed %" PRIu64 ", %lu s\n", seed, seconds);
-    (void)fflush(stdout);
-    cell_once_own_mounts();
-    size_t mounts = cell_once_count_mounts();
+    return seed % 1000000000;
+}
+
+static void fuzz_seconds(const char *program, uint64_t seed, uint64_t seconds)
+{
+    (void)printf("syscall_fuzz: seed %" PRIu64 ", %" PRIu64 " s\n", seed, seconds);
     double until = cell_once_now_ms() + (double)seconds * 1e3;
     for (unsigned serial = 0; serial == 0 || cell_once_now_ms() < until; serial++) {
         unsigned part = seconds < CELL_SECONDS ? (unsigned)seconds : CELL_SECONDS;
-        fuzz_once(program, seed + (uint64_t)serial * 1000003, part, serial);
-        (void)fflush(stdout);
+        fuzz_once(program, seed + (uint64_t)serial * CELL_SEEDS, part, 0, serial);
+    }
+}
+
+static void fuzz_rounds(const char *program, uint64_t seed, uint64_t rounds)
+{
+    (void)printf("syscall_fuzz: seed %" PRIu64 ", %" PRIu64 " rounds\n", seed, rounds);
+    for (unsigned serial = 0; rounds > 0; serial++) {
+        unsigned part = rounds < CELL_ROUNDS ? (unsigned)rounds : CELL_ROUNDS;
+        fuzz_once(program, seed + (uint64_t)serial * CELL_SEEDS, 0, part, serial);
+        rounds -= part;
+    }
+}
+
+int main(int argc, char **argv)
+{
+    const char *program = CELL_PROGRAM;
+    uint64_t seconds = 0, rounds = 0, seed = seed_default();
+    for (int letter = 0; (letter = getopt(argc, argv, "s:r:S:c:")) != -1;) {
+        if (letter == 's' && rounds == 0) {
+            seconds = number("-s", optarg, 1);
+        } else if (letter == 'r' && seconds == 0) {
+            rounds = number("-r", optarg, 1);
+        } else if (letter == 'S') {
+            seed = number("-S", optarg, 0);
+        } else if (letter == 'c') {
+            program = optarg;
+        } else {
+            (void)fprintf(
+                stderr, "usage: syscall_fuzz [-s SECONDS | -r ROUNDS] [-S SEED] [-c SKEP-CELL]\n");
+            return 2;
+        }
+    }
+    (void)setvbuf(stdout, NULL, _IOLBF, 0);
+    cell_once_own_mounts();
+    size_t mounts = cell_once_count_mounts();
+    if (rounds > 0) {
+        fuzz_rounds(program, seed, rounds);
+    } else {
+        fuzz_seconds(program, seed, seconds > 0 ? seconds : SECONDS_DEFAULT);
     }
     sound_once(program);
     check(cell_once_count_mounts() == mounts, "a mount stays, or one is gone");
