@@ -1,5 +1,5 @@
 # A scheduler that founds a cluster. Its service starts once this is /etc/skep/scheduler.yaml.
-# /usr/share/skep/docs/operate/install.md says how the certificates are made, configuration.md has every key.
+# In /usr/share/skep/docs, operate/install.md says how the certificates are made, and reference/configuration.md has every key.
 # A scheduler that comes to a running cluster needs no sample: `skep-scheduler join` writes its file.
 
 # As in the certificate: skep ca issue scheduler s1 --cluster prod
