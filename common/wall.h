@@ -17,54 +17,54 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* One row a wall: name; name in configurations; may it be named as not needed; what it is for; how
- * it is probed. Without pid, mount or seccomp there would be no cell at all: those that every other
- * wall leans on are always needed. */
+/* One row for each isolation layer:
+ *
+ *     id          the end of its name in enum wall
+ *     name        its name in configuration files and metrics
+ *     excusable   whether an operator may run without it
+ *     purpose     what it does, for the manual
+ *     probe       how the agent checks it at startup, for the manual
+ *
+ * Without pid, mount or seccomp there would be no cell at all. The layers that every other layer
+ * depends on are never excusable.
+ */
 #define WALLS(X)                                                                                   \
-    X(USER_NAMESPACE, "user_namespace", false,                                                     \
-      "the cell's user is no user of the machine, and root nowhere",                               \
-      "a user namespace is made, its one user mapped and taken")                                   \
-    X(MOUNT_NAMESPACE, "mount_namespace", false, "a file tree of its own",                         \
-      "a mount namespace is made and detached from the machine's")                                 \
-    X(PID_NAMESPACE, "pid_namespace", false, "no process of others has a number inside",           \
-      "a pid namespace is made and a process started in it")                                       \
-    X(NET_NAMESPACE, "net_namespace", false, "no interface but those given to it",                 \
-      "a network namespace is made and its loopback set up")                                       \
-    X(IPC_NAMESPACE, "ipc_namespace", false, "System V and POSIX queues of its own",               \
-      "an IPC namespace is made")                                                                  \
-    X(UTS_NAMESPACE, "uts_namespace", false, "a host name of its own",                             \
-      "a UTS namespace is made and its name set")                                                  \
-    X(CGROUP_NAMESPACE, "cgroup_namespace", true, "the groups of others have no name inside",      \
-      "a cgroup namespace is made")                                                                \
-    X(CAPABILITIES, "capabilities", false, "no capability, not even over its own namespaces",      \
-      "all are dropped, bounding set included, and read back as none")                             \
-    X(NO_NEW_PRIVS, "no_new_privs", false, "no program gives privileges by being started",         \
-      "the flag is set and read back")                                                             \
-    X(SECCOMP, "seccomp", false, "system calls: native, mediated by the sentry, or refused",       \
-      "a filter with a listener is installed and refuses a call")                                  \
-    X(LANDLOCK, "landlock", true, "files once more: nothing is written but below /tmp and /dev",   \
-      "a ruleset is entered and refuses to read a folder")                                         \
-    X(READ_ONLY_ROOT, "read_only_root", false, "nothing of the tree can be changed",               \
-      "a tree is made read-only and refuses a folder")                                             \
-    X(TMPFS_LIMITS, "tmpfs_limits", false, "/tmp and /dev/shm have a size, and hold no programs",  \
-      "one of a page is filled")                                                                   \
-    X(MASKED_PROC, "masked_proc", false, "/proc has the cell's own processes and nothing else",    \
-      "it is mounted with subset=pid, and has no /proc/sys")                                       \
-    X(RLIMITS, "rlimits", false, "what one process may hold: files, locked memory, queues ...",    \
-      "a limit is set and refuses a descriptor")                                                   \
-    X(CGROUP_MEMORY, "cgroup_memory", true, "memory of the whole cell",                            \
-      "a group is made and limited")                                                               \
-    X(CGROUP_SWAP, "cgroup_swap", true, "its memory does not flow over into swap",                 \
-      "the group's swap is limited")                                                               \
-    X(CGROUP_CPU, "cgroup_cpu", true, "processor time: a quota, and a weight below it",            \
-      "a group is made, limited and weighed")                                                      \
-    X(CGROUP_PIDS, "cgroup_pids", true, "how many processes and threads",                          \
-      "a group is made and "                                                                       \
-      "limited")                                                                                   \
-    X(CGROUP_IO, "cgroup_io", true,                                                                \
-      "disks: a weight where the kernel has one, cells.io_bps "                                    \
-      "where it is set",                                                                           \
-      "a group is made and given them")
+    X(USER_NAMESPACE, "user_namespace", false, "an unprivileged user, unknown to the host",        \
+      "creating it and mapping a user")                                                            \
+    X(MOUNT_NAMESPACE, "mount_namespace", false, "a private file tree",                            \
+      "creating it and detaching it from the host")                                                \
+    X(PID_NAMESPACE, "pid_namespace", false, "hides other processes",                              \
+      "creating it and starting a process")                                                        \
+    X(NET_NAMESPACE, "net_namespace", false, "private network interfaces",                         \
+      "creating it and enabling loopback")                                                         \
+    X(IPC_NAMESPACE, "ipc_namespace", false, "private System V and POSIX queues", "creating it")   \
+    X(UTS_NAMESPACE, "uts_namespace", false, "a private host name",                                \
+      "creating it and setting the name")                                                          \
+    X(CGROUP_NAMESPACE, "cgroup_namespace", true, "hides other cgroups", "creating it")            \
+    X(CAPABILITIES, "capabilities", false, "no capabilities, even in its own namespaces",          \
+      "dropping all and reading them back")                                                        \
+    X(NO_NEW_PRIVS, "no_new_privs", false, "executing a program grants no privileges",             \
+      "setting the flag and reading it back")                                                      \
+    X(SECCOMP, "seccomp", false, "filters system calls",                                           \
+      "installing a filter that refuses a call")                                                   \
+    X(LANDLOCK, "landlock", true, "allows writes only under /tmp and /dev",                        \
+      "entering a ruleset that refuses a read")                                                    \
+    X(READ_ONLY_ROOT, "read_only_root", false, "an immutable root file system", "a refused write") \
+    X(TMPFS_LIMITS, "tmpfs_limits", false, "/tmp and /dev/shm are bounded and noexec",             \
+      "filling a one-page tmpfs")                                                                  \
+    X(MASKED_PROC, "masked_proc", false, "/proc lists only the cell's processes",                  \
+      "mounting it with subset=pid")                                                               \
+    X(RLIMITS, "rlimits", false, "per-process resource limits",                                    \
+      "setting a limit that refuses a descriptor")                                                 \
+    X(CGROUP_MEMORY, "cgroup_memory", true, "limits the whole cell's memory",                      \
+      "creating a limited cgroup")                                                                 \
+    X(CGROUP_SWAP, "cgroup_swap", true, "prevents overflow into swap",                             \
+      "limiting the cgroup's swap")                                                                \
+    X(CGROUP_CPU, "cgroup_cpu", true, "CPU quota and weight", "creating a cgroup with both")       \
+    X(CGROUP_PIDS, "cgroup_pids", true, "limits processes and threads",                            \
+      "creating a limited cgroup")                                                                 \
+    X(CGROUP_IO, "cgroup_io", true, "disk weight and bandwidth limit",                             \
+      "creating a cgroup with both")
 
 enum wall {
 #define WALL_ENUM_ROW(id, name, excusable, purpose, probe) WALL_##id,

@@ -1,5 +1,5 @@
 /* A backup of a cluster in one self-contained file, written and read as a stream: one block is in
- * memory at a time. docs/operate/backup.md describes the format; in short:
+ * memory at a time. docs/internals/file-formats.md has the format; in short:
  *
  *     "SKEPBKUP" | u32 version | u32 size, header | blocks ... | END block |
  *     SHA-256 of everything before | signature | the signer's certificate

@@ -1,4 +1,4 @@
-# Ordinary programs in a cell, compared with outside; docs/reference/compatibility.md lists the differences.
+# Ordinary programs in a cell, compared with outside; docs/reference/runtime-environment.md lists the differences.
 find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
 if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   add_test(NAME compat COMMAND ${Python3_EXECUTABLE} -B -m unittest -v compat_test
@@ -6,5 +6,5 @@ if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   set_tests_properties(compat PROPERTIES
     TIMEOUT 900
     LABELS "integration;sandbox"
-    ENVIRONMENT "SKEP_CELL_EXEC=$<TARGET_FILE:cell_exec>;SKEP_COMPATIBILITY=${CMAKE_SOURCE_DIR}/docs/reference/compatibility.md")
+    ENVIRONMENT "SKEP_CELL_EXEC=$<TARGET_FILE:cell_exec>;SKEP_COMPATIBILITY=${CMAKE_SOURCE_DIR}/docs/reference/runtime-environment.md")
 endif()

@@ -1,4 +1,4 @@
-"""Ordinary programs in a cell and outside: every difference must stand in docs/reference/compatibility.md with its reason.
+"""Ordinary programs in a cell and outside: every difference must stand in docs/reference/runtime-environment.md with its reason.
 
 CPython's own regression tests (Debian's libpython3.*-testsuite) and scripts around common tools run twice, in a cell by
 cell_exec and as user 65534 in a network namespace that has only loopback; each at the same time as its twin. Needs root.
@@ -76,9 +76,10 @@ PROGRAMS = {
 
 
 def listed_differences():
-    """The patterns of the document's table: the code in the first column of each row."""
+    """The patterns in the last column of the page's table under the heading "Compatibility"."""
     with open(DOCUMENT, encoding="utf-8") as f:
-        return re.findall(r"^\| `([^`]+)` \|", f.read(), re.M)
+        section = f.read().split("\n## Compatibility\n")[1].split("\n## ")[0]
+    return [pattern for cell in re.findall(r"^\|.*\|(.*)\|$", section, re.M) for pattern in re.findall(r"`([^`]+)`", cell)]
 
 
 def run_inside(argv):
@@ -130,7 +131,7 @@ class Compatibility(unittest.TestCase):
         gone = [pattern for pattern in cls.listed
                 if fnmatch.filter(cls.compared, pattern) and not fnmatch.filter(cls.ids, pattern)]
         if gone and cls.tests == len(unittest.defaultTestLoader.getTestCaseNames(cls)):
-            raise AssertionError(f"docs/reference/compatibility.md lists what is as outside: {gone}")
+            raise AssertionError(f"docs/reference/runtime-environment.md lists what is as outside: {gone}")
 
     def check(self, compared, differences):
         """compared: ids; differences: (id, text) pairs."""
@@ -140,7 +141,7 @@ class Compatibility(unittest.TestCase):
         unlisted = [f"{name}: {text}" for name, text in differences
                     if not any(fnmatch.fnmatchcase(name, pattern) for pattern in self.listed)]
         if unlisted:
-            self.fail("\n".join(["differences that docs/reference/compatibility.md does not list:"] + unlisted))
+            self.fail("\n".join(["differences that docs/reference/runtime-environment.md does not list:"] + unlisted))
 
     def test_programs_say_in_a_cell_what_they_say_outside(self):
         differences = []

@@ -49,12 +49,12 @@ static void sets_are_printed(void **state)
 static void the_documentation_has_the_table(void **state)
 {
     (void)state;
-    FILE *f = fopen(SECURITY_MD, "re");
+    FILE *f = fopen(SANDBOX_PAGE, "re");
     char line[1024];
     unsigned next = WALLS_COUNT_;
     assert_non_null(f);
     while (fgets(line, sizeof line, f) != NULL) {
-        if (strcmp(line, "| wall | what it is for | how it is probed | may be left out |\n") == 0) {
+        if (strcmp(line, "| layer | purpose | checked by | optional |\n") == 0) {
             assert_non_null(fgets(line, sizeof line, f));
             next = 0;
             continue;
@@ -74,7 +74,7 @@ static void the_documentation_has_the_table(void **state)
             }
         }
     }
-    fail_msg("%s has no table of walls", SECURITY_MD);
+    fail_msg("%s has no table of isolation layers", SANDBOX_PAGE);
 }
 
 int main(void)
