@@ -18,6 +18,8 @@ import docs  # noqa: E402
 import folders  # noqa: E402
 import packages  # noqa: E402
 import rules  # noqa: E402
+import texts  # noqa: E402
+import words  # noqa: E402
 import wrap_comments  # noqa: E402
 
 
@@ -195,6 +197,69 @@ static const cyaml_schema_field_t scheduler_fields[] = {
         self.assertEqual(list(docs.check_columns({"a.md": f"{line}\n"})), [])
         self.assertEqual(list(docs.check_columns({"a.md": f"\n- {line}\n"})), ["a.md:2: 162 columns, at most 160"])
         self.assertEqual(list(docs.check_columns({"a.md": f"| {line} |\n    {line}\n```\n{line}x\n```\n"})), [])
+
+
+class Texts(unittest.TestCase):
+    def test_adjacent_c_literals_are_one_text_with_gaps(self):
+        code = '/* "no" */ char c = \'"\';\nf("a %-8.*s "\n  "b %" PRIu64 " 5%%\\n", "c"); // "no"\n'
+        self.assertEqual(list(texts.literals("a.c", code)), [(2, "a \0 \nb \0 5% "), (3, "c")])
+
+    def test_templates_nest(self):
+        code = '// "no"\nx = s.match(/["`]/) && `a ${f({ k: "b" },\n  `c ${d}`)} e`;\n'
+        self.assertEqual(list(texts.literals("a.js", code)), [(2, "b"), (3, "c \0"), (2, "a \0\n e")])
+
+    def test_docstrings_and_tags_are_no_texts(self):
+        self.assertEqual(list(texts.literals("a.py", '"""no"""\nx = "a b"\n')), [(2, "a b")])
+        self.assertEqual(list(texts.literals("a.html", '<p class="no">a b</p>')), [(1, "\0a b\0")])
+
+
+class Words(unittest.TestCase):
+    def found(self, path, content):
+        return [finding.split(" -> ")[0] for finding in words.check_words(path, content)]
+
+    def test_a_finding_names_line_word_and_replacement(self):
+        self.assertEqual(list(words.check_words("a.md", "# A\n\nThe Folder.\n")), ["a.md:3: Folder -> directory"])
+
+    def test_phrases_are_found_across_lines(self):
+        self.assertEqual(self.found("a.md", "```\nx\n```\nIt gives\nway to his pool.\n"), ["a.md:4: gives way", "a.md:5: his", "a.md:5: pool"])
+        self.assertEqual(self.found("cli/a.c", 'f("the control "\n  "group has no room");'), ["cli/a.c:1: control group", "cli/a.c:2: room"])
+
+    def test_code_and_link_targets_are_not_prose(self):
+        page = "A `folder` and [a link](wall.md#room).\n\n    no room\n\n```\nno room\n```\n[The folder](a.md)\n"
+        self.assertEqual(self.found("a.md", page), ["a.md:8: folder"])
+
+    def test_the_glossary_may_name_old_terms(self):
+        self.assertEqual(self.found(words.GLOSSARY, "A wall."), [])
+
+    def test_standard_terms_pass(self):
+        page = "The wall clock, a node pool, a canary release, the certificate authority, a quorum (a majority), the theme, headroom."
+        self.assertEqual(self.found("a.md", page), [])
+        self.assertEqual(self.found("a.md", "A wall, a pool, a canary, the authority."), ["a.md:1: " + w for w in ("wall", "pool", "canary", "authority")])
+
+    def test_names_of_interfaces_pass(self):
+        for literal in ("marker", "set cells.pool or seal.cluster_key", "give --walls-not-needed", "run skep-canary", "kind no_room", "see skep-agent walls",
+                        "labels? walls? gvisor?", "write seal: {cluster_key: x}", "room, fgd or best-fit", "the key `pool` is old"):
+            self.assertEqual(self.found("cli/a.c", f'f("{literal}"); /* the folder */'), [], literal)
+
+    def test_a_string_can_be_excused_with_a_reason(self):
+        self.assertEqual(self.found("cli/a.c", 'f("skep seal 1");'), ["cli/a.c:1: seal"])
+        self.assertEqual(self.found("cli/a.c", '/* lint: allow words: a key is derived from it */\nf("skep seal 1");'), [])
+
+    def test_the_dashboard_is_checked(self):
+        self.assertEqual(self.found("a.js", 'h("h2", `Needs you: ${room}`, "room");'), ["a.js:1: Needs you"])
+
+    def test_budgets_at_their_boundaries(self):
+        pages = {"README.md": "a " * words.USER_WORDS_MAX, "docs/reference/a.md": "a\n" * (words.ALL_WORDS_MAX - words.USER_WORDS_MAX)}
+        self.assertEqual(list(words.check_budgets(pages)), [])
+        self.assertEqual(list(words.check_budgets({**pages, "CONTRIBUTING.md": "a"})),
+                         [f"all pages have {words.ALL_WORDS_MAX + 1} words, at most {words.ALL_WORDS_MAX}"])
+        (finding,) = words.check_budgets({"README.md": pages["README.md"], "docs/guides/a.md": "|"})
+        self.assertIn(f"have {words.USER_WORDS_MAX + 1} words", finding)
+
+    def test_a_path_that_names_nothing_is_an_error(self):
+        done = subprocess.run([sys.executable, "-B", os.path.join(HERE, "words.py"), "nowhere.md"], capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, 2)
+        self.assertIn("nowhere.md names no page", done.stderr)
 
 
 class Wrap(unittest.TestCase):
