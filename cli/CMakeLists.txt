@@ -1,4 +1,5 @@
-skep_program(skep
+# Everything but main, so that tests can read the command table.
+skep_library(skep_cli
   SOURCES
     client/client.c
     client/client_load.c
@@ -10,15 +11,19 @@ skep_program(skep
     commands/verb_bench.c
     commands/verb_ca.c
     commands/verb_call.c
+    commands/verb_cancel.c
     commands/verb_cluster.c
+    commands/verb_context.c
     commands/verb_dashboard.c
-    commands/verb_dead.c
     commands/verb_deploy.c
     commands/verb_drain.c
+    commands/verb_function.c
     commands/verb_image.c
     commands/verb_isolation.c
     commands/verb_key.c
     commands/verb_logs.c
+    commands/verb_metrics.c
+    commands/verb_node.c
     commands/verb_recover.c
     commands/verb_restore.c
     commands/verb_result.c
@@ -28,11 +33,11 @@ skep_program(skep
     commands/verb_snapshot.c
     commands/verb_spawn.c
     commands/verb_token.c
-    commands/verbs.c
     common/api_token.c
     common/backup_file.c
+    common/cells.c
+    common/input.c
     common/lines.c
-    common/numbers.c
     common/output.c
     common/printed.c
     common/progress.c
@@ -50,12 +55,14 @@ skep_program(skep
     dev/dev_users.c
     dev/dev_walls.c
     dev/dev_web.c
-    main.c
+    help.c
     manual.c
+    parse.c
     syntax.c
     syntax_rows.c
   LINK skep_image skep_audit skep_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     PkgConfig::jansson)
+skep_program(skep SOURCES main.c LINK skep_cli)
 
 # Man pages, and what shells complete its words by, come from the program's own tables of verbs and options.
 include(GNUInstallDirs)

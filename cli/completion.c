@@ -2,29 +2,29 @@
  * words before the cursor, without options and their values: the first two name the verb. */
 #include "cli/syntax.h"
 
+#include "common/check.h"
+
 #include <string.h>
 
+enum { VALUED_BYTES_MAX = 4096 };
+
 /* Options whose value is a file or a folder, which shells complete by themselves. */
-static bool takes_path(const struct option_row *o)
+static bool takes_path(const struct verb_option *o)
 {
     return o->arg != NULL && (strstr(o->arg, "FILE") != NULL || strstr(o->arg, "DIR") != NULL);
 }
 
-static bool is_first_of_noun(const struct syntax *s, size_t at)
+static bool is_first_of_noun(const struct verb_row *v)
 {
-    for (size_t i = 0; i < at; i++) {
-        if (strcmp(s->verbs[i].noun, s->verbs[at].noun) == 0) {
-            return false;
-        }
-    }
-    return true;
+    return v == syntax_first(v->noun);
 }
 
 /* What a noun is, for shells that show it: of the verb it is, or the verbs that it has. */
 static void noun_help(const struct syntax *s, const char *noun, char out[160])
 {
-    const struct verb_row *alone = syntax_find(s, noun, NULL);
-    size_t used = (size_t)snprintf(out, 160, "%s", alone == NULL ? "" : alone->help);
+    const struct verb_row *alone = syntax_find(noun, NULL);
+    size_t used =
+        (size_t)snprintf(out, 160, "%s", alone == NULL ? "" : syntax_resolve(alone)->summary);
     for (size_t i = 0; i < s->verbs_count && alone == NULL && used < 160; i++) {
         if (strcmp(s->verbs[i].noun, noun) == 0) {
             used += (size_t)snprintf(out + used, 160 - used, "%s%s", used == 0 ? "" : ", ",
@@ -33,21 +33,25 @@ static void noun_help(const struct syntax *s, const char *noun, char out[160])
     }
 }
 
-/* "--context|--data|-d": options that the next word belongs to. */
+/* "--context|--data|-d": options that the next word belongs to, each named once. */
 static void put_valued(const struct syntax *s, bool paths_only)
 {
-    const char *between = "";
-    for (size_t i = 0; i < s->options_count; i++) {
-        const struct option_row *o = &s->options[i];
-        if (o->kind == 'f' || (paths_only && !takes_path(o))) {
-            continue;
-        }
-        (void)printf("%s--%s", between, o->name);
-        between = "|";
-        if (o->letter != 0) {
-            (void)printf("|-%c", o->letter);
+    char list[VALUED_BYTES_MAX] = "|", name[OPTION_LABEL_BYTES];
+    size_t used = 1;
+    const struct verb_option *o;
+    for (size_t i = 0; i < s->verbs_count; i++) {
+        for (size_t k = 0; (o = syntax_option(&s->verbs[i], k)) != NULL; k++) {
+            (void)snprintf(name, sizeof name, "|--%s|", o->name);
+            if (o->arg == NULL || (paths_only && !takes_path(o)) || strstr(list, name) != NULL) {
+                continue;
+            }
+            const char letter[] = {'-', syntax_letter(o), '|', '\0'};
+            used += (size_t)snprintf(list + used, sizeof list - used, "%s%s", name + 1,
+                                     letter[1] == '\0' ? "" : letter);
+            CHECK(used < sizeof list);
         }
     }
+    (void)printf("%.*s", (int)used - 2, list + 1);
 }
 
 /* ---- bash and zsh ---- */
@@ -70,7 +74,7 @@ static void put_nouns(const struct syntax *s, bool zsh)
 {
     (void)fputs("    ' ') choices=(", stdout);
     for (size_t i = 0; i < s->verbs_count; i++) {
-        if (is_first_of_noun(s, i)) {
+        if (is_first_of_noun(&s->verbs[i])) {
             char help[160];
             noun_help(s, s->verbs[i].noun, help);
             put_word(zsh, "", s->verbs[i].noun, help);
@@ -79,14 +83,13 @@ static void put_nouns(const struct syntax *s, bool zsh)
     (void)puts(" ) ;;");
 }
 
-static void put_options(const struct syntax *s, const struct verb_row *v, bool zsh)
+static void put_options(const struct verb_row *v, bool zsh)
 {
-    for (size_t i = 0; i < s->options_count; i++) {
-        if (syntax_takes(v, &s->options[i])) {
-            put_word(zsh, "--", s->options[i].name, s->options[i].help);
-        }
+    const struct verb_option *o;
+    for (size_t i = 0; (o = syntax_option(syntax_resolve(v), i)) != NULL; i++) {
+        put_word(zsh, "--", o->name, o->help);
     }
-    put_word(zsh, "--", "help", "show this help");
+    put_word(zsh, "--", "help", "Show this help");
 }
 
 /* Verbs of two words first: their patterns are narrower. */
@@ -95,24 +98,24 @@ static void put_cases(const struct syntax *s, bool zsh)
     for (size_t i = 0; i < s->verbs_count; i++) {
         if (s->verbs[i].verb != NULL) {
             (void)printf("    '%s %s') choices=(", s->verbs[i].noun, s->verbs[i].verb);
-            put_options(s, &s->verbs[i], zsh);
+            put_options(&s->verbs[i], zsh);
             (void)puts(" ) ;;");
         }
     }
     for (size_t i = 0; i < s->verbs_count; i++) {
         const char *noun = s->verbs[i].noun;
-        if (!is_first_of_noun(s, i)) {
+        if (!is_first_of_noun(&s->verbs[i])) {
             continue;
         }
         (void)printf("    '%s '*) choices=(", noun);
         for (size_t k = i; k < s->verbs_count; k++) {
             if (strcmp(s->verbs[k].noun, noun) == 0 && s->verbs[k].verb != NULL) {
-                put_word(zsh, "", s->verbs[k].verb, s->verbs[k].help);
+                put_word(zsh, "", s->verbs[k].verb, syntax_resolve(&s->verbs[k])->summary);
             }
         }
-        const struct verb_row *alone = syntax_find(s, noun, NULL);
+        const struct verb_row *alone = syntax_find(noun, NULL);
         if (alone != NULL) {
-            put_options(s, alone, zsh);
+            put_options(alone, zsh);
         }
         (void)puts(" ) ;;");
     }
@@ -186,20 +189,17 @@ static void put_quoted(const char *text)
     (void)putchar('\'');
 }
 
-static void put_fish_options(const struct syntax *s, const struct verb_row *v)
+static void put_fish_options(const struct verb_row *v)
 {
     char name[VERB_NAME_BYTES];
     syntax_name(v, name);
-    for (size_t i = 0; i < s->options_count; i++) {
-        const struct option_row *o = &s->options[i];
-        if (!syntax_takes(v, o)) {
-            continue;
-        }
+    const struct verb_option *o;
+    for (size_t i = 0; (o = syntax_option(syntax_resolve(v), i)) != NULL; i++) {
         (void)printf("complete -c skep -n '__skep_is %s' -l %s", name, o->name);
-        if (o->letter != 0) {
-            (void)printf(" -s %c", o->letter);
+        if (syntax_letter(o) != 0) {
+            (void)printf(" -s %c", syntax_letter(o));
         }
-        if (o->kind != 'f') {
+        if (o->arg != NULL) {
             (void)fputs(strcmp(o->name, "output") == 0 ? " -x -a 'table json'"
                         : takes_path(o)                ? " -r -F"
                                                        : " -x",
@@ -239,7 +239,7 @@ static void put_fish(const struct syntax *s)
                "end");
     for (size_t i = 0; i < s->verbs_count; i++) {
         const struct verb_row *v = &s->verbs[i];
-        if (is_first_of_noun(s, i)) {
+        if (is_first_of_noun(&s->verbs[i])) {
             char help[160];
             noun_help(s, v->noun, help);
             (void)printf("complete -c skep -f -n '__skep_has 0' -a %s -d ", v->noun);
@@ -248,10 +248,10 @@ static void put_fish(const struct syntax *s)
         }
         if (v->verb != NULL) {
             (void)printf("complete -c skep -f -n '__skep_has 1 %s' -a %s -d ", v->noun, v->verb);
-            put_quoted(v->help);
+            put_quoted(syntax_resolve(v)->summary);
             (void)putchar('\n');
         }
-        put_fish_options(s, v);
+        put_fish_options(v);
     }
 }
 
@@ -263,7 +263,7 @@ int verb_completion(struct cli *cli)
     } shells[] = {{"bash", put_bash}, {"zsh", put_zsh}, {"fish", put_fish}};
     for (size_t i = 0; i < sizeof shells / sizeof shells[0]; i++) {
         if (strcmp(shells[i].shell, cli->args[0]) == 0) {
-            shells[i].put(cli->syntax);
+            shells[i].put(&skep_syntax);
             return CLI_DONE;
         }
     }

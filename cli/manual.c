@@ -9,7 +9,11 @@
 static void put_text(FILE *to, const char *text)
 {
     for (; *text != '\0'; text++) {
-        (void)fputs(*text == '\\' ? "\\e" : *text == '-' ? "\\-" : (char[]){*text, '\0'}, to);
+        (void)fputs(*text == '\\'   ? "\\e"
+                    : *text == '-'  ? "\\-"
+                    : *text == '\'' ? "\\(aq"
+                                    : (char[]){*text, '\0'},
+                    to);
     }
 }
 
@@ -26,78 +30,75 @@ static void put_verb(FILE *to, const struct verb_row *v)
 {
     char name[VERB_NAME_BYTES];
     syntax_name(v, name);
-    (void)fputs(".TP\n.B ", to);
-    put_text(to, "skep ");
+    (void)fputs(".TP\n.B skep ", to);
     put_text(to, name);
     (void)fputs(" \\fR\\fI", to);
-    put_text(to, v->args);
-    (void)fputs("\\fR\n", to);
-    put_text(to, v->help);
-    (void)fputc('\n', to);
+    put_text(to, syntax_resolve(v)->args);
+    (void)fputs(v->alias_of != NULL ? "\\fR\nAlias of skep " : "\\fR\n", to);
+    put_text(to, v->alias_of != NULL ? v->alias_of : v->summary);
+    (void)fputs(".\n", to);
 }
 
-static void put_options(FILE *to, const struct syntax *s, const struct verb_row *v)
+/* What follows the summary in a noun's page. */
+static void put_details(FILE *to, const struct verb_row *v)
 {
-    (void)fputs(".RS\n", to);
-    for (size_t i = 0; i < s->options_count; i++) {
-        const struct option_row *o = &s->options[i];
-        if (!syntax_takes(v, o)) {
-            continue;
-        }
+    char name[VERB_NAME_BYTES];
+    syntax_name(v, name);
+    put_text(to, v->details == NULL ? "" : v->details);
+    (void)fputs(v->details == NULL ? ".RS\n" : "\n.RS\n", to);
+    const struct verb_option *o;
+    for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
         (void)fputs(".TP\n\\fB", to);
-        if (o->letter != 0) {
-            (void)fprintf(to, "\\-%c\\fR, \\fB", o->letter);
+        if (syntax_letter(o) != 0) {
+            (void)fprintf(to, "\\-%c\\fR, \\fB", syntax_letter(o));
         }
         put_text(to, "--");
         put_text(to, o->name);
         (void)fputs("\\fR", to);
         if (o->arg != NULL) {
-            (void)fputs(" \\fI", to);
-            put_text(to, o->arg);
-            (void)fputs("\\fR", to);
+            (void)fprintf(to, " \\fI%s\\fR", o->arg);
         }
         (void)fputc('\n', to);
         put_text(to, o->help);
         (void)fputc('\n', to);
     }
-    (void)fputs(".RE\n", to);
-}
-
-static void put_end(FILE *to)
-{
-    (void)fputs(".SH EXIT STATUS\n", to);
-    put_text(to, "0 done, 1 the function or the check failed, 2 usage, 3 not reachable, 4 denied, "
-                 "5 outcome unknown.\n");
+    (void)fprintf(to, ".TP\nExample:\nskep %s ", name);
+    put_text(to, v->example);
+    (void)fputs("\n.RE\n", to);
 }
 
 static void page_all(FILE *to, const struct syntax *s)
 {
     put_head(to, "SKEP", "skep", "run functions on a cluster");
-    (void)fputs(".SH SYNOPSIS\n.B skep\n\\fIVERB\\fR [\\fIOPTION\\fR...] [\\fIWORD\\fR...]\n"
-                ".SH VERBS\nEach has its options in a page of its own, as skep\\-node(1).\n",
+    (void)fputs(".SH SYNOPSIS\n.B skep\n\\fICOMMAND\\fR [\\fIOPTION\\fR...] [\\fIARGUMENT\\fR...]\n"
+                ".SH COMMANDS\nEach group has a page with its options, such as skep\\-node(1).\n",
                 to);
     for (size_t i = 0; i < s->verbs_count; i++) {
+        if (s->verbs[i].section != NULL) {
+            (void)fprintf(to, ".SS %s\n", s->verbs[i].section);
+        }
         put_verb(to, &s->verbs[i]);
     }
-    put_end(to);
+    (void)fprintf(to, ".SH EXIT STATUS\n%s\n", s->exit_codes);
 }
 
 static void page_noun(FILE *to, const struct syntax *s, const char *noun)
 {
-    char page[VERB_NAME_BYTES], what[VERB_NAME_BYTES + 16];
-    const struct verb_row *alone = syntax_find(s, noun, NULL);
+    char page[VERB_NAME_BYTES], what[VERB_NAME_BYTES + 24];
+    const struct verb_row *alone = syntax_find(noun, NULL);
     (void)snprintf(page, sizeof page, "skep-%s", noun);
-    (void)snprintf(what, sizeof what, "the verbs of skep %s", noun);
-    put_head(to, page, page, alone != NULL ? alone->help : what);
-    (void)fputs(".SH VERBS\n", to);
-    for (size_t i = 0; i < s->verbs_count; i++) {
-        if (strcmp(s->verbs[i].noun, noun) == 0) {
-            put_verb(to, &s->verbs[i]);
-            put_options(to, s, &s->verbs[i]);
+    (void)snprintf(what, sizeof what, "the commands of skep %s", noun);
+    put_head(to, page, page, alone != NULL ? syntax_resolve(alone)->summary : what);
+    (void)fputs(".SH COMMANDS\n", to);
+    for (const struct verb_row *v = s->verbs; v < s->verbs + s->verbs_count; v++) {
+        if (strcmp(v->noun, noun) == 0) {
+            put_verb(to, v);
+            if (v->alias_of == NULL) {
+                put_details(to, v);
+            }
         }
     }
-    put_end(to);
-    (void)fputs(".SH SEE ALSO\nskep(1)\n", to);
+    (void)fprintf(to, ".SH EXIT STATUS\n%s\n.SH SEE ALSO\nskep(1)\n", s->exit_codes);
 }
 
 /* noun NULL: the page of all. */
@@ -131,7 +132,7 @@ static int write_page(const struct syntax *s, const char *folder, const char *no
 
 int verb_manual(struct cli *cli)
 {
-    const struct syntax *s = cli->syntax;
+    const struct syntax *s = &skep_syntax;
     int code = write_page(s, cli->args[0], NULL);
     const char *last = "";
     for (size_t i = 0; i < s->verbs_count && code == CLI_DONE; i++) {

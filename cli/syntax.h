@@ -1,5 +1,5 @@
-/* What the command line is made of: a table of verbs and one of options (cli/syntax_rows.c).
- * Parsing, help, completion and man pages all come from these.
+/* The command table (cli/syntax_rows.c) and lookups in it. Parsing, help, completion, man pages and
+ * docs/reference/cli.md all come from this table.
  *
  * Thread: one. */
 #ifndef CLI_SYNTAX_H
@@ -7,53 +7,83 @@
 
 #include "cli/common/cli.h"
 
-/* kind: s text, i number (a row of numbers.c), f flag. offset: in struct options. */
-struct option_row {
+/* The field of struct options that an option sets. kind: s text, i number, f flag. */
+struct option_field {
     const char *name;
-    char letter;
-    char kind;
     size_t offset;
-    const char *help, *arg;
+    uint64_t min, max; /* of a number */
+    char letter, kind;
+};
+
+/* An option of one command. An option that is sent becomes the action's argument of the same name
+ * and needs no field. */
+struct verb_option {
+    const char *name, *arg, *help; /* arg NULL: a flag */
+    enum { SEND_NEVER, SEND_OR_EMPTY, SEND_IF_GIVEN } send;
+    const char *flag_value; /* what a flag sends */
+    const char *missing;    /* the usage error without this option; NULL: it is optional */
+};
+
+enum verb_flag {
+    /* The common options, in the order of syntax.common. */
+    TAKES_CONTEXT = 1 << 0,
+    TAKES_OUTPUT = 1 << 1,
+    TAKES_WATCH = 1 << 2,
+    TAKES_SORT = 1 << 3,
+    TAKES_YES = 1 << 4,
+    QUALIFIED = 1 << 5, /* the first argument may be written default/NAME */
 };
 
 struct verb_row {
     const char *noun, *verb; /* verb NULL: the noun alone */
-    verb_run run;
-    int args_min, args_max;
-    const char *args, *options, *help; /* options: names with spaces between */
+    const char *args;        /* a word for each argument; an optional word begins with [ */
+    unsigned flags;
+    const char *summary;
+    const char *example;               /* the words after the command's name */
+    const char *details;               /* for help and man pages; may be NULL */
+    const struct verb_option *options; /* up to a NULL name; may be NULL */
+    const char *confirm;               /* the prompt; %s stands for the first argument */
+    struct cli_request request;
+    verb_run run;         /* NULL: cli_forward */
+    const char *section;  /* a heading that begins with this row */
+    const char *alias_of; /* "noun verb"; an alias has only its own noun and verb beside it */
 };
 
 struct syntax {
     const struct verb_row *verbs;
     size_t verbs_count;
-    const struct option_row *options;
-    size_t options_count;
+    const struct option_field *fields;
+    size_t fields_count;
+    const struct verb_option *common; /* up to a NULL name */
+    const char *exit_codes;
 };
 
 extern const struct syntax skep_syntax;
 
-enum { VERB_NAME_BYTES = 48 };
+enum { VERB_NAME_BYTES = 48, OPTION_LABEL_BYTES = 48 };
 
-/* Which of the program's words name the verb. Options may stand before and between them. */
-struct verb_words {
-    int noun, verb; /* places in argv; 0: there is none */
-};
-
-/* verb is 0 where the noun alone is a verb. */
-struct verb_words syntax_words(const struct syntax *s, int argc, char *const *argv);
-/* NULL when there is no such verb. */
-const struct verb_row *syntax_find(const struct syntax *s, const char *noun, const char *verb);
-bool syntax_has_noun(const struct syntax *s, const char *noun);
+/* The row with these words, which may be an alias; NULL when there is none. */
+const struct verb_row *syntax_find(const char *noun, const char *verb);
+/* The first row with this noun, or NULL. */
+const struct verb_row *syntax_first(const char *noun);
+/* The command that an alias stands for; any other row is returned as it is. */
+const struct verb_row *syntax_resolve(const struct verb_row *v);
+/* The first alias of a command, or NULL. */
+const struct verb_row *syntax_alias(const struct verb_row *v);
 /* "node list" */
 void syntax_name(const struct verb_row *v, char out[VERB_NAME_BYTES]);
-bool syntax_takes(const struct verb_row *v, const struct option_row *option);
+/* The command's own options, then its common options; NULL after the last. */
+const struct verb_option *syntax_option(const struct verb_row *v, size_t at);
+/* NULL for an option that is only sent. */
+const struct option_field *syntax_field(const char *name);
+/* The option's short form, or 0. */
+char syntax_letter(const struct verb_option *o);
+/* "-t, --timeout TIME" */
+void syntax_label(const struct verb_option *o, char out[OPTION_LABEL_BYTES]);
 
-/* All verbs, or those of a noun, each with its line of help. */
-void syntax_help(FILE *to, const struct syntax *s, const char *noun);
-/* Says what is wrong with the words, and what was perhaps meant. */
-int syntax_refuse(const struct syntax *s, const char *noun, const char *verb);
-/* The same of an option that the verb does not take. */
-int syntax_refuse_option(const struct syntax *s, const struct verb_row *v, const char *option,
-                         const char *why);
+/* help.c: the overview; the commands of a group; one command. */
+void help_overview(FILE *to);
+void help_group(FILE *to, const char *noun);
+void help_command(FILE *to, const struct verb_row *v);
 
 #endif

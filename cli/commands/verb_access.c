@@ -1,5 +1,4 @@
-/* Who may do what: namespaces, roles, bindings, users, and the mode. docs/operate/access-control.md
- * is the manual. */
+/* skep access and skep user: role bindings, permission checks and the access control mode. */
 #include "cli/common/cli.h"
 
 #include <inttypes.h>
@@ -26,54 +25,6 @@ static bool words_join(const struct cli *cli, char out[WORDS_BYTES])
         used += (size_t)snprintf(out + used, WORDS_BYTES - used, "%s%s", i == 0 ? "" : " ", word);
     }
     return true;
-}
-
-/* ---- Namespaces and roles ---- */
-
-int verb_namespace_create(struct cli *cli)
-{
-    struct pair owner = {.key = "owner", .value = or_empty(cli->options.owner)};
-    return cli_admin(cli, "namespace.create", cli->args[0], &owner, 1, "created");
-}
-
-int verb_namespace_list(struct cli *cli)
-{
-    static const char *const columns[] = {"namespace", "owners", "functions", "created=created_ms",
-                                          NULL};
-    return cli_query(cli, "namespaces", "", columns);
-}
-
-int verb_namespace_show(struct cli *cli)
-{
-    return cli_query(cli, "namespace", cli->args[0], NULL);
-}
-
-int verb_namespace_delete(struct cli *cli)
-{
-    if (!cli_confirm(cli, "Delete namespace %s, with its bindings and tokens?", cli->args[0])) {
-        return CLI_USAGE;
-    }
-    return cli_admin(cli, "namespace.delete", cli->args[0], NULL, 0, "deleted");
-}
-
-int verb_role_list(struct cli *cli)
-{
-    static const char *const columns[] = {"role", "built_in", "may", NULL};
-    return cli_query(cli, "roles", "", columns);
-}
-
-int verb_role_put(struct cli *cli)
-{
-    if (cli->options.may == NULL) {
-        return cli_usage("--may PERMISSIONS is required, as function.read,log.read");
-    }
-    struct pair may = {.key = "may", .value = cli->options.may};
-    return cli_admin(cli, "role.put", cli->args[0], &may, 1, "put");
-}
-
-int verb_role_delete(struct cli *cli)
-{
-    return cli_admin(cli, "role.delete", cli->args[0], NULL, 0, "deleted");
 }
 
 /* ---- Bindings ---- */
@@ -137,24 +88,12 @@ int verb_access_grant(struct cli *cli)
     return code;
 }
 
-int verb_access_end(struct cli *cli)
-{
-    return cli_admin(cli, "access.end", cli->args[0], NULL, 0, "ended");
-}
-
-int verb_access_list(struct cli *cli)
-{
-    static const char *const columns[] = {"binding=id",      "user", "role",    "scope",
-                                          "?until=until_ms", "?by",  "?reason", NULL};
-    return cli_query(cli, "bindings", cli->argc > 0 ? cli->args[0] : "", columns);
-}
-
 int verb_access_who(struct cli *cli)
 {
-    static const char *const columns[] = {"user",    "role", "scope", "?until=until_ms",
-                                          "binding", NULL};
     char words[WORDS_BYTES];
-    return words_join(cli, words) ? cli_query(cli, "access_who", words, columns) : CLI_USAGE;
+    return words_join(cli, words)
+               ? cli_query(cli, cli->request->query, words, &cli->request->listing)
+               : CLI_USAGE;
 }
 
 static int can_print(struct cli *cli, struct cli_answer *answer)
@@ -177,11 +116,6 @@ int verb_access_can(struct cli *cli)
                                   : CLI_USAGE;
 }
 
-int verb_whoami(struct cli *cli)
-{
-    return cli_query(cli, "whoami", "", NULL);
-}
-
 /* ---- The mode ---- */
 
 static int mode_print(struct cli *cli, struct cli_answer *answer)
@@ -194,11 +128,7 @@ static int mode_print(struct cli *cli, struct cli_answer *answer)
 
 int verb_access_mode(struct cli *cli)
 {
-    if (cli->argc == 0) {
-        return cli_query_then(cli, "whoami", "", mode_print, NULL);
-    }
-    struct pair force = {.key = "force", .value = cli->options.force != 0 ? "yes" : ""};
-    return cli_admin(cli, "access.mode", cli->args[0], &force, 1, "set");
+    return cli->argc == 0 ? cli_query_then(cli, "whoami", "", mode_print, NULL) : cli_forward(cli);
 }
 
 /* Prints the proposals, and grants them if asked to. One that is refused holds up no other. */
@@ -248,22 +178,6 @@ int verb_access_emergency(struct cli *cli)
 }
 
 /* ---- Users ---- */
-
-int verb_user_list(struct cli *cli)
-{
-    static const char *const columns[] = {"user", "kind", "state", "roles", "?seen=seen_ms", NULL};
-    return cli_query(cli, "users", "", columns);
-}
-
-int verb_user_suspend(struct cli *cli)
-{
-    return cli_admin(cli, "user.suspend", cli->args[0], NULL, 0, "suspended");
-}
-
-int verb_user_resume(struct cli *cli)
-{
-    return cli_admin(cli, "user.resume", cli->args[0], NULL, 0, "resumed");
-}
 
 int verb_user_emergency(struct cli *cli)
 {

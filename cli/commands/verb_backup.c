@@ -1,9 +1,10 @@
-/* skep backup: create (pull one from a scheduler, piece by piece), verify (digest, signature, and a
- * rehearsal of the restore), list (what the schedule has stored). */
+/* skep backup create (pulls a backup from a scheduler, piece by piece) and verify (digest,
+ * signature, and a rehearsal of the restore). */
 #include "cli/common/backup_file.h"
 #include "cli/common/cli.h"
 
 #include "common/dates.h"
+#include "common/json_buffer.h"
 #include "common/mem.h"
 #include "common/pki/pki.h"
 
@@ -163,9 +164,7 @@ static int finish(struct cli *cli, int fd, const char *temporary, const char *pa
             json_t *o = json_pack("{s:s, s:s, s:I, s:s, s:b}", "file", path, "cluster",
                                   f.header.cluster, "index", (json_int_t)f.header.index, "digest",
                                   digest, "sealed", f.sealed ? 1 : 0);
-            (void)json_dumpf(o, stdout, JSON_INDENT(2));
-            (void)fputc('\n', stdout);
-            json_decref(o);
+            (void)output_json(stdout, o, JSON_INDENT(2));
         } else {
             (void)printf("%s: cluster %s at index %" PRIu64 ", SHA-256 %s, signed by %s%s\n", path,
                          f.header.cluster, f.header.index, digest, f.signer,
@@ -211,15 +210,20 @@ int verb_backup_create(struct cli *cli)
 
 /* ---- verify ---- */
 
-static void number_row(const struct cli *cli, const char *key, uint64_t value)
+/* A row goes into the JSON object, or to stdout when there is none. */
+static void number_row(json_t *object, const char *key, uint64_t value)
 {
-    (void)printf(cli->json ? ",\n  \"%s\": %" PRIu64 : "%-22s %" PRIu64 "\n", key, value);
+    if (object != NULL) {
+        (void)json_object_set_new(object, key, json_integer((json_int_t)value));
+    } else {
+        (void)printf("%-22s %" PRIu64 "\n", key, value);
+    }
 }
 
-static void text_row(const struct cli *cli, const char *key, const char *value, bool first)
+static void text_row(json_t *object, const char *key, const char *value)
 {
-    if (cli->json) {
-        (void)printf("%s  \"%s\": \"%s\"", first ? "{\n" : ",\n", key, value);
+    if (object != NULL) {
+        (void)json_object_set_new(object, key, json_text(value));
     } else {
         (void)printf("%-22s %s\n", key, value);
     }
@@ -231,14 +235,15 @@ static void print(const struct cli *cli, const struct backup_file *f)
     digest_format(&f->digest, digest);
     date_format(f->header.time_ms, time);
     const struct backup_summary *s = &f->summary;
-    text_row(cli, "cluster", f->header.cluster, true);
-    text_row(cli, "made", time, false);
-    text_row(cli, "made_by", f->header.scheduler, false);
-    text_row(cli, "version", f->header.build, false);
-    text_row(cli, "signed_by", f->signer, false);
-    text_row(cli, "sha256", digest, false);
-    text_row(cli, "sealed", f->sealed ? f->header.wrapped_by : "no", false);
-    number_row(cli, "index", f->header.index);
+    json_t *object = cli->json ? mem_must(json_object()) : NULL;
+    text_row(object, "cluster", f->header.cluster);
+    text_row(object, "made", time);
+    text_row(object, "made_by", f->header.scheduler);
+    text_row(object, "version", f->header.build);
+    text_row(object, "signed_by", f->signer);
+    text_row(object, "sha256", digest);
+    text_row(object, "sealed", f->sealed ? f->header.wrapped_by : "no");
+    number_row(object, "index", f->header.index);
     if (f->opened) {
         const struct {
             const char *key;
@@ -261,10 +266,12 @@ static void print(const struct cli *cli, const struct backup_file *f)
                     {"chunks", f->totals.chunks},
                     {"data_bytes", f->totals.data_bytes}};
         for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-            number_row(cli, rows[i].key, rows[i].value);
+            number_row(object, rows[i].key, rows[i].value);
         }
     }
-    (void)fputs(cli->json ? "\n}\n" : "", stdout);
+    if (object != NULL) {
+        (void)output_json(stdout, object, JSON_INDENT(2));
+    }
 }
 
 /* Opens, checks and rehearses; what fails is printed and *code set. */
@@ -307,12 +314,4 @@ int verb_backup_verify(struct cli *cli)
     }
     backup_file_close(&f);
     return code;
-}
-
-/* ---- list ---- */
-
-int verb_backup_list(struct cli *cli)
-{
-    static const char *const columns[] = {"name", "time", "index", "bytes", NULL};
-    return cli_query(cli, "backups", "", columns);
 }

@@ -191,25 +191,16 @@ int verb_ca_token(struct cli *cli)
                      cli->options.grant == NULL ? 2 : 3, "");
 }
 
-int verb_ca_revoke(struct cli *cli)
-{
-    if (!cli_confirm(cli, "Revoke %s? A revocation cannot be taken back.", cli->args[0])) {
-        return CLI_USAGE;
-    }
-    struct pair args[] = {
-        {.key = "reason", .value = cli->options.reason == NULL ? "" : cli->options.reason},
-        {.key = "unseen", .value = cli->options.unseen == 0 ? "" : "true"}};
-    return cli_admin(cli, "ca.revoke", cli->args[0], args, 2, "revoked");
-}
-
 int verb_ca_list(struct cli *cli)
 {
     static const char *const tokens[] = {"token",   "role", "name", "expires=expires_ms",
                                          "used_by", NULL};
     static const char *const revoked[] = {"revoked", "reason", "time=time_ms", "?except_family",
                                           NULL};
-    int code = cli_query(cli, "tokens", "", tokens);
-    return code == CLI_DONE ? cli_query(cli, "revoked", "", revoked) : code;
+    int code = cli_query(cli, "tokens", "",
+                         &(struct cli_listing){.none = "no join tokens", .columns = tokens});
+    const struct cli_listing revocations = {.none = "no revocations", .columns = revoked};
+    return code == CLI_DONE ? cli_query(cli, "revoked", "", &revocations) : code;
 }
 
 int verb_ca_renew(struct cli *cli)

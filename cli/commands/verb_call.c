@@ -117,9 +117,7 @@ static void print_json(const struct call_reply *r, uint64_t answer_us)
      * there. */
     (void)json_object_set_new(o, "output", text == NULL ? json_null() : text);
     (void)json_object_set_new(o, "output_bytes", json_integer((json_int_t)r->output.size));
-    (void)json_dumpf(o, stdout, JSON_INDENT(2) | JSON_PRESERVE_ORDER);
-    (void)fputc('\n', stdout);
-    json_decref(o);
+    (void)output_json(stdout, o, JSON_INDENT(2));
 }
 
 static void print_time(const char *what, uint64_t us)

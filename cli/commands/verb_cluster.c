@@ -1,4 +1,4 @@
-/* Verbs about the cluster's schedulers: who they are, who leads, and changes of them. */
+/* skep cluster status and finalize. */
 #include "cli/client/health.h"
 #include "cli/common/cli.h"
 
@@ -190,33 +190,4 @@ int verb_cluster_finalize(struct cli *cli)
     arena_close(&a);
     client_close(c);
     return code;
-}
-
-int verb_cluster_add(struct cli *cli)
-{
-    if (cli->options.address == NULL) {
-        return cli_usage("--address HOST:PORT is required: where the new scheduler listens");
-    }
-    struct pair address = {.key = "address", .value = cli->options.address};
-    return cli_admin(cli, "cluster.add", cli->args[0], &address, 1, "added");
-}
-
-int verb_cluster_remove(struct cli *cli)
-{
-    if (!cli_confirm(cli, "Remove scheduler %s?", cli->args[0])) {
-        return CLI_USAGE;
-    }
-    struct pair force = {.key = "force", .value = cli->options.force != 0 ? "yes" : ""};
-    return cli_admin(cli, "cluster.remove", cli->args[0], &force, 1, "removed");
-}
-
-int verb_cluster_promote(struct cli *cli)
-{
-    return cli_admin(cli, "cluster.promote", cli->args[0], NULL, 0, "promoted");
-}
-
-int verb_cluster_transfer(struct cli *cli)
-{
-    return cli_admin(cli, "cluster.transfer", cli->argc > 0 ? cli->args[0] : "", NULL, 0,
-                     "handed over");
 }

@@ -22,9 +22,6 @@ static bool cluster_answers(struct cli *cli, int *code)
 int verb_dashboard(struct cli *cli)
 {
     const struct options *o = &cli->options;
-    if (o->port < 0 || o->port > UINT16_MAX) {
-        return cli_usage("--port: not between 0 and %d", UINT16_MAX);
-    }
     int code = CLI_DONE;
     if (!cluster_answers(cli, &code)) {
         return code;

@@ -1,5 +1,5 @@
-/* skep image: what others made becomes one erofs file, its chunks go to the leader, then its
- * record. */
+/* skep image import: converts the source to one erofs file, uploads its chunks to the leader, then
+ * its record. */
 #include "cli/common/cli.h"
 
 #include "common/image/image.h"
@@ -7,6 +7,7 @@
 #include "common/store/chunks.h"
 
 #include <inttypes.h>
+#include <jansson.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -115,9 +116,12 @@ static void report(const struct import *im)
                       im->image.skipped);
     }
     if (im->cli->json) {
-        (void)printf("{\"name\": \"%s\", \"digest\": \"%s\", \"bytes\": %" PRIu64
-                     ", \"entries\": %" PRIu64 ", \"uploaded_chunks\": %" PRIu32 "}\n",
-                     im->ref.name.text, digest, im->image.bytes, im->image.entries, im->sent);
+        (void)output_json(stdout,
+                          json_pack("{sssssIsIsI}", "name", im->ref.name.text, "digest", digest,
+                                    "bytes", (json_int_t)im->image.bytes, "entries",
+                                    (json_int_t)im->image.entries, "uploaded_chunks",
+                                    (json_int_t)im->sent),
+                          0);
     } else {
         (void)printf("%s@sha256:%s: %" PRIu64 " entries, %" PRIu64 " bytes, %" PRIu32
                      " chunks uploaded\n",
@@ -185,28 +189,4 @@ int verb_image_import(struct cli *cli)
     image_built_close(&im->image);
     mem_free(im);
     return code;
-}
-
-int verb_image_list(struct cli *cli)
-{
-    static const char *const columns[] = {"name", "digest", "size=bytes", "used_by", NULL};
-    return cli_query(cli, "images", "", columns);
-}
-
-int verb_image_show(struct cli *cli)
-{
-    return cli_query(cli, "image", cli->args[0], NULL);
-}
-
-int verb_image_delete(struct cli *cli)
-{
-    if (!cli_confirm(cli, "Delete image %s?", cli->args[0])) {
-        return CLI_USAGE;
-    }
-    return cli_admin(cli, "image.delete", cli->args[0], NULL, 0, "deleted");
-}
-
-int verb_image_gc(struct cli *cli)
-{
-    return cli_admin(cli, "image.gc", "", NULL, 0, "collecting");
 }

@@ -37,7 +37,7 @@ static int print_answer(struct cli *cli, struct cli_answer *answer)
 
 int verb_isolation_status(struct cli *cli)
 {
-    const char *node = cli->argc > 0 ? cli->args[0] : "";
+    const char *node = cli_first_arg(cli);
     return cli_query_then(cli, "isolation", node, print_answer, node);
 }
 
@@ -76,7 +76,7 @@ static int await_round(struct cli *cli, struct client *c, const char *node)
 
 int verb_isolation_run(struct cli *cli)
 {
-    const char *node = cli->argc > 0 ? cli->args[0] : "";
+    const char *node = cli_first_arg(cli);
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
     if (c == NULL) {

@@ -3,7 +3,6 @@
  * agents kept times has none. */
 #include "cli/common/cli.h"
 
-#include "common/clock.h"
 #include "common/dates.h"
 #include "common/mem.h"
 #include "common/utf8.h"
@@ -87,9 +86,7 @@ static void record_end(struct source *s)
     json_t *o =
         json_pack("{s:o, s:s, s:s, s:o}", "time", s->time_ms == 0 ? json_null() : json_string(time),
                   "instance", id, "node", s->node, "text", json_text(&s->line));
-    (void)json_dumpf(o, stdout, JSON_COMPACT | JSON_PRESERVE_ORDER);
-    (void)fputc('\n', stdout);
-    json_decref(o);
+    (void)output_json(stdout, o, JSON_COMPACT);
     s->line.size = 0;
 }
 
@@ -198,20 +195,6 @@ static void view_end(struct log_view *l)
         (void)fputs("skep: lines whose time is not known are left out; see them without --since\n",
                     stderr);
     }
-}
-
-struct status when_parse(const char *option, const char *text, uint64_t *out, struct errmsg *msg)
-{
-    uint64_t ago_ms = 0, now_ms = clock_unix_ms(clock_real());
-    if (text == NULL) {
-        return status_ok();
-    }
-    if (strchr(text, 'T') != NULL || strchr(text, '-') != NULL) {
-        return status_prefix(msg, date_parse(text, out, msg), "%s", option);
-    }
-    TRY(duration_of(option, text, 0, &ago_ms, msg));
-    *out = ago_ms < now_ms ? now_ms - ago_ms : 1;
-    return status_ok();
 }
 
 int verb_logs(struct cli *cli)

@@ -117,8 +117,7 @@ static void line_text(struct bytes line, char out[ID_LINE_BYTES_MAX + 1])
     out[line.size] = '\0';
 }
 
-/* Every id on standard input. */
-static bool ids_read(struct cli *cli, struct client *c, struct id_list *out, int *code)
+bool ids_read(struct cli *cli, struct client *c, struct id_list *out, int *code)
 {
     struct lines l = {.fd = STDIN_FILENO, .line_bytes_max = ID_LINE_BYTES_MAX};
     struct errmsg msg = {.text = ""};
@@ -201,9 +200,7 @@ static void print_json(const struct outcome *r, size_t flags)
      * there. */
     (void)json_object_set_new(o, "output", text == NULL ? json_null() : text);
     put_number(o, "output_bytes", r->output.size);
-    (void)json_dumpf(o, stdout, flags | JSON_PRESERVE_ORDER);
-    (void)fputc('\n', stdout);
-    json_decref(o);
+    (void)output_json(stdout, o, flags);
 }
 
 /* Why there is no output. */
@@ -579,54 +576,6 @@ int verb_result(struct cli *cli)
         code = ids_read(cli, c, &ids, &code) ? outcomes_print(cli, c, &ids, wait_ms, &told) : code;
     } else if (invocation_find(cli, c, cli->args[0], &id, &code)) {
         code = outcome_print(cli, c, id, wait_ms, &told);
-    }
-    id_list_close(&ids);
-    client_close(c);
-    return code;
-}
-
-/* Sends one action about an invocation. */
-static int invocation_act(struct cli *cli, struct client *c, const char *action, struct id128 id,
-                          const char *done)
-{
-    int code = CLI_DONE;
-    char text[ID_STRING_BYTES];
-    id_format(id, INVOCATION_PREFIX, text);
-    struct pair reason = {.key = "reason",
-                          .value = cli->options.reason == NULL ? "" : cli->options.reason};
-    struct arena a = {0};
-    struct message answer;
-    const struct message m = {
-        .type = MESSAGE_ADMIN,
-        .admin = {.action = action, .name = text, .args = &reason, .args_count = 1}};
-    if (cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code)) {
-        (void)printf(cli->json ? "{\"invocation\": \"%s\", \"done\": \"%s\"}\n" : "%s %s\n", text,
-                     done);
-    }
-    arena_close(&a);
-    return code;
-}
-
-int invocations_act(struct cli *cli, const char *action, const char *done)
-{
-    int code = CLI_DONE;
-    struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
-        return code;
-    }
-    struct id128 id;
-    struct id_list ids = {0};
-    if (strcmp(cli->args[0], "-") == 0) {
-        bool read = ids_read(cli, c, &ids, &code);
-        for (size_t i = 0; read && i < ids.count; i++) {
-            int one = invocation_act(cli, c, action, ids.items[i], done);
-            code = one == CLI_DONE ? code : one;
-            if (one == CLI_UNREACHABLE) {
-                break;
-            }
-        }
-    } else if (invocation_find(cli, c, cli->args[0], &id, &code)) {
-        code = invocation_act(cli, c, action, id, done);
     }
     id_list_close(&ids);
     client_close(c);

@@ -1,4 +1,5 @@
-#include "cli/commands/verb_secret.h"
+/* skep secret set: the value goes to the leader once, and no command reads it back. */
+#include "cli/common/cli.h"
 
 #include "common/function/manifest_limits.h"
 #include "common/mem.h"
@@ -84,26 +85,4 @@ int verb_secret_set(struct cli *cli)
     }
     buffer_close(&read);
     return code;
-}
-
-int verb_secret_list(struct cli *cli)
-{
-    static const char *const columns[] = {"name",      "version", "set=set_ms", "by=set_by",
-                                          "functions", "used_by", NULL};
-    return cli_query(cli, "secrets", cli->argc > 0 ? cli->args[0] : "", columns);
-}
-
-int verb_secret_status(struct cli *cli)
-{
-    static const char *const columns[] = {"name",    "function", "instance", "node", "?variable",
-                                          "version", "wanted",   "state",    NULL};
-    return cli_query(cli, "secret_status", cli->argc > 0 ? cli->args[0] : "", columns);
-}
-
-int verb_secret_delete(struct cli *cli)
-{
-    if (!cli_confirm(cli, "Delete secret %s with all its versions?", cli->args[0])) {
-        return CLI_USAGE;
-    }
-    return cli_admin(cli, "secret.delete", cli->args[0], NULL, 0, "deleted");
 }

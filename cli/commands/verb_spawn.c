@@ -13,6 +13,7 @@
 #include "common/retention.h"
 
 #include <inttypes.h>
+#include <jansson.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -133,8 +134,7 @@ static void print_id(const struct cli *cli, struct id128 invocation, bool existi
     char id[ID_STRING_BYTES];
     id_format(invocation, INVOCATION_PREFIX, id);
     if (cli->json) {
-        (void)printf("{\"invocation\": \"%s\", \"existing\": %s}\n", id,
-                     existing ? "true" : "false");
+        (void)output_json(stdout, json_pack("{sssb}", "invocation", id, "existing", existing), 0);
     } else {
         (void)printf("%s\n", id);
     }
@@ -258,8 +258,10 @@ static void line_print(struct each *e, struct each_line *l)
         }
     } else {
         e->refused++;
-        if (!wait) {
-            (void)fputs(e->cli->json ? "{\"invocation\": null}\n" : "-\n", stdout);
+        if (!wait && e->cli->json) {
+            (void)output_json(stdout, json_pack("{sn}", "invocation"), 0);
+        } else if (!wait) {
+            (void)puts("-");
         }
         progress_end(&e->progress);
         (void)fprintf(stderr, "skep: line %" PRIu64 ": ", l->number);

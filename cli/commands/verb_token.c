@@ -98,15 +98,3 @@ int verb_token_create(struct cli *cli)
     client_close(c);
     return code;
 }
-
-int verb_token_list(struct cli *cli)
-{
-    static const char *const columns[] = {"token", "role",           "scope",        "state",
-                                          "by",    "until=until_ms", "used=used_ms", NULL};
-    return cli_query(cli, "api_tokens", "", columns);
-}
-
-int verb_token_end(struct cli *cli)
-{
-    return cli_admin(cli, "api_token.end", cli->args[0], NULL, 0, "ended");
-}

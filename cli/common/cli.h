@@ -19,25 +19,39 @@ enum exit_code {
     CLI_UNKNOWN = 5, /* the outcome is not known */
 };
 
-/* The values of all options of all verbs; each verb's row says which it takes. */
+/* The values of the options that commands read; each command's row says which it takes. */
 struct options {
-    char *output, *context, *data, *file, *timeout, *cluster, *dir, *out, *role, *name, *reason,
-        *address, *token_file;
-    char *revision, *duration, *ca_dir, *folder, *schedulers_list, *valid, *labels;
+    char *output, *context, *data, *file, *timeout, *cluster, *dir, *out, *role, *name, *reason;
+    char *token_file, *duration, *valid;
     char *key, *delay, *at, *deadline, *ttl, *function, *node;
     int yes, detach, follow, plan, schedulers, agents, concurrency, payload, tail, port, gpus;
     char *ca, *cluster_key, *walls_not_needed;
-    int each, wait, priority, stale, time, unseen, hold, no_hold, at_once, now, force;
+    int each, wait, priority, stale, time, hold, no_hold, at_once, now;
     char *config, *idle;
     long long check_index; /* -1: not given */
     int watch, times, all;
     char *sort, *since, *until, *user, *object, *to;
     int no_browser, no_web;
-    char *in, *lasting, *owner, *may, *grant, *url;
+    char *in, *lasting, *grant, *url;
     int save, apply, days;
 };
 
-struct syntax;
+/* How the records of a query are printed. */
+struct cli_listing {
+    const char *const *columns; /* see output_records */
+    const char *none;           /* what a terminal gets for a table without rows */
+    /* Rewrites cells for a table, with new texts in the arena; may be NULL. */
+    void (*tell)(struct records *r, struct arena *a);
+};
+
+/* The query or the action that a command's row names. The first argument is the request's name;
+ * an action gets a second argument as "value". */
+struct cli_request {
+    const char *query;
+    struct cli_listing listing;
+    const char *action, *done; /* done: what is printed after the action */
+    uint32_t timeout_ms;       /* of the action; 0: CLIENT_REQUEST_MS */
+};
 
 struct cli {
     struct options options;
@@ -47,7 +61,9 @@ struct cli {
     struct context_config *contexts;
     bool connected;   /* a client was opened by a context */
     uint64_t told_ms; /* see cli_tell_waiting */
-    const struct syntax *syntax;
+    const struct cli_request *request;
+    struct pair *sent; /* the arguments of the request's action */
+    size_t sent_count;
 };
 
 typedef int (*verb_run)(struct cli *cli);
@@ -86,14 +102,12 @@ bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *d
                 const struct message *m, uint32_t timeout_ms, struct arena *a,
                 struct message *answer, int *code);
 
-/* Asks a question and prints its records. columns: the keys a table shows, NULL-terminated (NULL:
- * all, as key and value lines). */
-int cli_query(struct cli *cli, const char *what, const char *name, const char *const *columns);
-/* The same, with a function that puts the records into words for a table; new texts lie in the
- * arena. */
-typedef void (*cli_tell)(struct records *r, struct arena *a);
-int cli_query_told(struct cli *cli, const char *what, const char *name, const char *const *columns,
-                   cli_tell tell);
+/* "" when the command has no argument. */
+const char *cli_first_arg(const struct cli *cli);
+/* Sends the request of the command's row and prints the answer. */
+int cli_forward(struct cli *cli);
+/* Sends a query and prints its records. */
+int cli_query(struct cli *cli, const char *what, const char *name, const struct cli_listing *l);
 /* Connects, asks a question, and hands the answer to a function, whose exit code it returns. All of
  * the answer is borrowed until that function returns. */
 struct cli_answer {
@@ -113,9 +127,6 @@ bool cli_records(struct cli *cli, struct client *c, const char *what, const char
  * nothing. */
 int cli_admin(struct cli *cli, const char *action, const char *name, struct pair *args,
               size_t count, const char *done);
-/* Prints what the answer to an action says: what was made, as a token, or that it is done. */
-void cli_reply(const struct cli *cli, const struct admin *asked, const struct reply *r,
-               const char *done);
 /* Asks "WHAT? [y/N]" on a terminal; without one, --yes is required. */
 bool cli_confirm(struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
@@ -132,6 +143,9 @@ int output_whole(FILE *to, bool json, const struct records *whole, const char *k
 /* What an action has done: a text for people, in JSON the fields as one record. */
 int output_done(const struct cli *cli, struct pair *fields, size_t count, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+/* Prints a JSON value and takes it. flags are jansson's; 0: on one line. */
+struct json_t;
+int output_json(FILE *to, struct json_t *value, size_t flags);
 /* by: --sort, a column's name with a '-' in front for the largest first, or NULL. INVALID when
  * there is no such column. */
 NODISCARD struct status records_sort(struct records *r, const char *const *columns, const char *by,
@@ -147,7 +161,13 @@ void output_safe(FILE *to, struct bytes text);
 void output_text(FILE *to, const char *text);
 /* Before a secret is printed: where standard output is a file, it becomes its owner's alone. */
 void output_keep_private(void);
-/* Reads a whole file, or standard input for "-", up to max bytes. */
+
+/* cells.c: for cli_listing.tell. */
+void cells_of_instances(struct records *r, struct arena *a);
+void cells_of_decisions(struct records *r, struct arena *a);
+void cells_of_nodes(struct records *r, struct arena *a);
+
+/* input.c: reads a whole file, or standard input for "-", up to max bytes. */
 NODISCARD struct status input_read(const char *path, size_t max, struct buffer *out,
                                    struct errmsg *msg);
 /* The payload that --data, --file or - give, at most one of them. */
@@ -171,112 +191,62 @@ NODISCARD struct status when_parse(const char *option, const char *text, uint64_
  * frees it with mem_free. */
 NODISCARD struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg);
 
-/* Verbs, by file. */
-int verb_call(struct cli *cli);
-int verb_spawn(struct cli *cli);
-int verb_cluster_promote(struct cli *cli);
-int verb_cluster_recover(struct cli *cli);
-int verb_result(struct cli *cli);
-int verb_cancel(struct cli *cli);
-int verb_invocation_list(struct cli *cli);
-int verb_invocation_show(struct cli *cli);
-int verb_dead_list(struct cli *cli);
-int verb_dead_redrive(struct cli *cli);
-int verb_dead_purge(struct cli *cli);
-int verb_schedule_list(struct cli *cli);
-int verb_tenant_list(struct cli *cli);
-int verb_setting_list(struct cli *cli);
-int verb_setting_set(struct cli *cli);
-int verb_deploy(struct cli *cli);
-int verb_image_import(struct cli *cli);
-int verb_image_list(struct cli *cli);
-int verb_image_show(struct cli *cli);
-int verb_image_delete(struct cli *cli);
-int verb_image_gc(struct cli *cli);
-int verb_function_list(struct cli *cli);
-int verb_function_show(struct cli *cli);
-int verb_function_history(struct cli *cli);
-int verb_function_rollback(struct cli *cli);
-int verb_function_delete(struct cli *cli);
-int verb_logs(struct cli *cli);
-int verb_why(struct cli *cli);
-int verb_alerts(struct cli *cli);
-int verb_alert_take(struct cli *cli);
-int verb_ps(struct cli *cli);
-int verb_metrics(struct cli *cli);
-int verb_node_list(struct cli *cli);
-int verb_node_show(struct cli *cli);
-int verb_node_cordon(struct cli *cli);
-int verb_node_uncordon(struct cli *cli);
-int verb_node_drain(struct cli *cli);
-int verb_node_remove(struct cli *cli);
-int verb_snapshot_list(struct cli *cli);
-int verb_snapshot_show(struct cli *cli);
-int verb_snapshot_why(struct cli *cli);
-int verb_snapshot_verify(struct cli *cli);
-int verb_snapshot_renew(struct cli *cli);
-int verb_snapshot_delete(struct cli *cli);
-int verb_isolation_status(struct cli *cli);
-int verb_isolation_run(struct cli *cli);
-int verb_retention_status(struct cli *cli);
-int verb_retention_verify(struct cli *cli);
-int verb_cluster_status(struct cli *cli);
-int verb_cluster_add(struct cli *cli);
-int verb_cluster_remove(struct cli *cli);
-int verb_cluster_transfer(struct cli *cli);
-int verb_cluster_finalize(struct cli *cli);
+/* The commands that do more than forward a request. */
+int verb_access_adopt(struct cli *cli);
+int verb_access_can(struct cli *cli);
+int verb_access_emergency(struct cli *cli);
+int verb_access_grant(struct cli *cli);
+int verb_access_mode(struct cli *cli);
+int verb_access_who(struct cli *cli);
+int verb_audit_export(struct cli *cli);
+int verb_audit_list(struct cli *cli);
+int verb_audit_verify(struct cli *cli);
+int verb_backup_create(struct cli *cli);
+int verb_backup_restore(struct cli *cli);
+int verb_backup_verify(struct cli *cli);
+int verb_bench_call(struct cli *cli);
 int verb_ca_init(struct cli *cli);
 int verb_ca_issue(struct cli *cli);
-int verb_ca_token(struct cli *cli);
-int verb_ca_revoke(struct cli *cli);
 int verb_ca_list(struct cli *cli);
 int verb_ca_renew(struct cli *cli);
-int verb_namespace_create(struct cli *cli);
-int verb_namespace_list(struct cli *cli);
-int verb_namespace_show(struct cli *cli);
-int verb_namespace_delete(struct cli *cli);
-int verb_role_list(struct cli *cli);
-int verb_role_put(struct cli *cli);
-int verb_role_delete(struct cli *cli);
-int verb_access_grant(struct cli *cli);
-int verb_access_end(struct cli *cli);
-int verb_access_list(struct cli *cli);
-int verb_access_who(struct cli *cli);
-int verb_access_can(struct cli *cli);
-int verb_access_mode(struct cli *cli);
-int verb_access_adopt(struct cli *cli);
-int verb_access_emergency(struct cli *cli);
-int verb_user_list(struct cli *cli);
-int verb_user_suspend(struct cli *cli);
-int verb_user_resume(struct cli *cli);
-int verb_user_emergency(struct cli *cli);
-int verb_token_create(struct cli *cli);
-int verb_token_list(struct cli *cli);
-int verb_token_end(struct cli *cli);
-int verb_whoami(struct cli *cli);
-int verb_join(struct cli *cli);
-int verb_key_create(struct cli *cli);
-int verb_key_list(struct cli *cli);
-int verb_key_rotate(struct cli *cli);
-int verb_key_rewrap(struct cli *cli);
+int verb_ca_token(struct cli *cli);
+int verb_call(struct cli *cli);
+int verb_cluster_finalize(struct cli *cli);
+int verb_cluster_recover(struct cli *cli);
+int verb_cluster_status(struct cli *cli);
+int verb_completion(struct cli *cli);
 int verb_context_list(struct cli *cli);
-int verb_context_use(struct cli *cli);
 int verb_context_remove(struct cli *cli);
-int verb_bench_call(struct cli *cli);
-int verb_run_folder(struct cli *cli);
+int verb_context_use(struct cli *cli);
 int verb_dashboard(struct cli *cli);
+int verb_dead_purge(struct cli *cli);
+int verb_deploy(struct cli *cli);
 int verb_dev(struct cli *cli);
 int verb_dev_status(struct cli *cli);
 int verb_dev_stop(struct cli *cli);
-int verb_audit_list(struct cli *cli);
-int verb_audit_export(struct cli *cli);
-int verb_audit_verify(struct cli *cli);
-int verb_backup_create(struct cli *cli);
-int verb_backup_verify(struct cli *cli);
-int verb_backup_restore(struct cli *cli);
-int verb_backup_list(struct cli *cli);
-int verb_completion(struct cli *cli);
+int verb_function_delete(struct cli *cli);
+int verb_function_rollback(struct cli *cli);
+int verb_image_import(struct cli *cli);
+int verb_invocation_act(struct cli *cli);
+int verb_isolation_run(struct cli *cli);
+int verb_isolation_status(struct cli *cli);
+int verb_join(struct cli *cli);
+int verb_key_create(struct cli *cli);
+int verb_logs(struct cli *cli);
 int verb_manual(struct cli *cli);
+int verb_metrics(struct cli *cli);
+int verb_node_drain(struct cli *cli);
+int verb_node_remove(struct cli *cli);
+int verb_node_show(struct cli *cli);
+int verb_result(struct cli *cli);
+int verb_retention_status(struct cli *cli);
+int verb_retention_verify(struct cli *cli);
+int verb_run_folder(struct cli *cli);
+int verb_secret_set(struct cli *cli);
+int verb_snapshot_query(struct cli *cli);
+int verb_spawn(struct cli *cli);
+int verb_token_create(struct cli *cli);
+int verb_user_emergency(struct cli *cli);
 int verb_version(struct cli *cli);
 
 #endif

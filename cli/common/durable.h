@@ -34,9 +34,8 @@ int outcome_print(struct cli *cli, struct client *c, struct id128 id, uint64_t w
 int outcomes_print(struct cli *cli, struct client *c, const struct id_list *ids, uint64_t wait_ms,
                    bool *told);
 
-/* Sends the action for the invocation that the verb's first word names, or for each id on standard
- * input when that is "-". */
-int invocations_act(struct cli *cli, const char *action, const char *done);
+/* Appends the invocations that stdin names, one a line. A failure is printed and *code set. */
+bool ids_read(struct cli *cli, struct client *c, struct id_list *out, int *code);
 
 /* How far a batch is, on a terminal, over and over on one line; all 0: not known how many. */
 struct progress {

@@ -1,14 +1,12 @@
-/* Records as tables or JSON, failures with their exit codes, and input. */
+/* Output of commands: records as tables or JSON, and failures with their exit codes. */
 #include "cli/common/cli.h"
 
 #include "common/clock.h"
 #include "common/json_buffer.h"
 #include "common/mem.h"
 #include "common/readable.h"
-#include "common/units.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <jansson.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -21,8 +19,7 @@ enum {
     DIGEST_SHOWN = 12,
     CELL_SHOWN_MAX = 80,
     HEADING_BYTES = 32,
-    KEY_WIDTH = 22,
-    TIMEOUT_MS_MAX = 24 * 3600 * 1000
+    KEY_WIDTH = 22
 };
 
 static const struct pair *field_of(const struct record *r, const char *key)
@@ -53,12 +50,11 @@ static json_t *json_of(const struct records *r)
     return list;
 }
 
-/* Takes the list. */
-static int output_json(FILE *to, json_t *list)
+int output_json(FILE *to, json_t *value, size_t flags)
 {
-    int failed = json_dumpf(list, to, JSON_INDENT(2) | JSON_PRESERVE_ORDER);
+    int failed = json_dumpf(value, to, flags | JSON_PRESERVE_ORDER);
     (void)fputc('\n', to);
-    json_decref(list);
+    json_decref(value);
     return failed == 0 ? CLI_DONE : CLI_FAILED;
 }
 
@@ -300,7 +296,7 @@ void records_sort_first(struct records *r)
 int output_records(FILE *to, bool json, const struct records *r, const char *const *columns)
 {
     if (json) {
-        return output_json(to, json_of(r));
+        return output_json(to, json_of(r), JSON_INDENT(2));
     }
     if (columns == NULL) {
         for (size_t i = 0; i < r->rows_count; i++) {
@@ -327,7 +323,7 @@ int output_whole(FILE *to, bool json, const struct records *whole, const char *k
     if (json) {
         json_t *list = json_of(whole);
         (void)json_object_set_new(json_array_get(list, 0), key, json_of(parts));
-        return output_json(to, list);
+        return output_json(to, list, JSON_INDENT(2));
     }
     (void)output_records(to, false, whole, NULL);
     if (parts->rows_count > 0) {
@@ -415,69 +411,4 @@ int cli_usage(const char *format, ...)
     va_end(args);
     (void)fputc('\n', stderr);
     return CLI_USAGE;
-}
-
-/* ---- Input ---- */
-
-struct status input_read(const char *path, size_t max, struct buffer *out, struct errmsg *msg)
-{
-    bool standard = strcmp(path, "-") == 0;
-    int fd = standard ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
-    }
-    struct status s = status_ok();
-    for (;;) {
-        s = buffer_reserve(out, 64 << 10);
-        ssize_t got = status_is_ok(s) ? read(fd, out->data + out->size, 64 << 10) : 0;
-        if (got < 0) {
-            s = status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
-        }
-        if (got <= 0) {
-            break;
-        }
-        out->size += (size_t)got;
-        if (out->size > max) {
-            s = status_fail(msg, STATUS_INVALID,
-                            "%s is larger than the %zu bytes that a payload may have", path, max);
-            break;
-        }
-    }
-    if (!standard) {
-        (void)close(fd);
-    }
-    return s;
-}
-
-struct status duration_of(const char *what, const char *text, uint64_t otherwise_ms, uint64_t *ms,
-                          struct errmsg *msg)
-{
-    if (text == NULL) {
-        *ms = otherwise_ms;
-        return status_ok();
-    }
-    struct status s = unit_parse(UNIT_DURATION, text, strlen(text), ms, msg);
-    return status_is_ok(s) ? s : status_prefix(msg, status_of(STATUS_INVALID), "%s", what);
-}
-
-struct status lasting_of(const char *text, uint64_t otherwise_ms, uint64_t *ms, struct errmsg *msg)
-{
-    TRY(duration_of("--for", text, otherwise_ms, ms, msg));
-    return text == NULL || *ms > 0 ? status_ok()
-                                   : status_fail(msg, STATUS_INVALID, "--for: 0 is no time");
-}
-
-struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg)
-{
-    uint64_t wide_ms = 0;
-    TRY(duration_of("--timeout", text, 0, &wide_ms, msg));
-    if (text != NULL && wide_ms == 0) {
-        return status_fail(msg, STATUS_INVALID,
-                           "--timeout: 0 leaves no time; leave it out for the function's own");
-    }
-    if (wide_ms > TIMEOUT_MS_MAX) {
-        return status_fail(msg, STATUS_INVALID, "--timeout: at most 24h is allowed");
-    }
-    *ms = (uint32_t)wide_ms;
-    return status_ok();
 }

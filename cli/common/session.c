@@ -290,11 +290,6 @@ bool cli_records(struct cli *cli, struct client *c, const char *what, const char
     return q.pages == 0 || records_join(c, q, a, out, code);
 }
 
-int cli_query(struct cli *cli, const char *what, const char *name, const char *const *columns)
-{
-    return cli_query_told(cli, what, name, columns, NULL);
-}
-
 int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then then,
                    const void *data)
 {
@@ -311,50 +306,9 @@ int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then
     return code;
 }
 
-/* What people are told when the answer to a question has no rows. */
-static const char *none_of(const char *what)
-{
-    static const struct {
-        const char *what, *none;
-    } rows[] = {
-        {"access_who", "nobody may do that"},
-        {"alerts", "no alerts"},
-        {"api_tokens", "no tokens"},
-        {"backups", "no backups"},
-        {"bindings", "no bindings"},
-        {"dead", "no dead letters"},
-        {"functions", "no functions"},
-        {"images", "no images"},
-        {"instances", "no instances"},
-        {"invocations", "no invocations"},
-        {"keys", "no keys"},
-        {"namespaces", "no namespaces"},
-        {"nodes", "no nodes"},
-        {"revoked", "no revocations"},
-        {"schedules", "no schedules"},
-        {"secrets", "no secrets"},
-        {"tenants", "no tenants"},
-        {"tokens", "no join tokens"},
-        {"users", "no users"},
-        {"why", "no decisions"},
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        if (strcmp(rows[i].what, what) == 0) {
-            return rows[i].none;
-        }
-    }
-    return "nothing to list";
-}
-
-struct listing {
-    const char *none;
-    const char *const *columns;
-    cli_tell tell;
-};
-
 static int listing_print(struct cli *cli, struct cli_answer *answer)
 {
-    const struct listing *l = answer->data;
+    const struct cli_listing *l = answer->data;
     struct errmsg msg = {.text = ""};
     struct status s = records_sort(&answer->records, l->columns, cli->options.sort, &msg);
     if (!status_is_ok(s)) {
@@ -366,15 +320,14 @@ static int listing_print(struct cli *cli, struct cli_answer *answer)
     return output_list(cli->json, &answer->records, l->columns, l->none);
 }
 
-int cli_query_told(struct cli *cli, const char *what, const char *name, const char *const *columns,
-                   cli_tell tell)
+int cli_query(struct cli *cli, const char *what, const char *name, const struct cli_listing *l)
 {
-    const struct listing l = {.none = none_of(what), .columns = columns, .tell = tell};
-    return cli_query_then(cli, what, name, listing_print, &l);
+    return cli_query_then(cli, what, name, listing_print, l);
 }
 
-void cli_reply(const struct cli *cli, const struct admin *asked, const struct reply *r,
-               const char *done)
+/* Prints what an action made, such as a token, or that it is done. */
+static void reply_print(const struct cli *cli, const struct admin *asked, const struct reply *r,
+                        const char *done)
 {
     char index[24], text[ERRMSG_BYTES_MAX + 64];
     char *detail = mem_must(mem_zalloc(1, r->detail.size + 1));
@@ -405,13 +358,28 @@ int cli_admin(struct cli *cli, const char *action, const char *name, struct pair
     const struct message m = {
         .type = MESSAGE_ADMIN,
         .admin = {.action = action, .name = name, .args = args, .args_count = count}};
-    if (cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code) &&
-        answer.type == MESSAGE_REPLY && done != NULL) {
-        cli_reply(cli, &m.admin, &answer.reply, done);
+    uint32_t timeout_ms =
+        cli->request->timeout_ms > 0 ? cli->request->timeout_ms : CLIENT_REQUEST_MS;
+    if (cli_ask(cli, c, &m, timeout_ms, &a, &answer, &code) && answer.type == MESSAGE_REPLY &&
+        done != NULL) {
+        reply_print(cli, &m.admin, &answer.reply, done);
     }
     arena_close(&a);
     client_close(c);
     return code;
+}
+
+const char *cli_first_arg(const struct cli *cli)
+{
+    return cli->argc > 0 ? cli->args[0] : "";
+}
+
+int cli_forward(struct cli *cli)
+{
+    const struct cli_request *r = cli->request;
+    return r->query != NULL
+               ? cli_query(cli, r->query, cli_first_arg(cli), &r->listing)
+               : cli_admin(cli, r->action, cli_first_arg(cli), cli->sent, cli->sent_count, r->done);
 }
 
 bool cli_confirm(struct cli *cli, const char *format, ...)

@@ -1,11 +1,20 @@
 skep_test(cli_output_test
-  SOURCES output_test.c ${CMAKE_SOURCE_DIR}/cli/common/output.c
+  SOURCES output_test.c ${CMAKE_SOURCE_DIR}/cli/common/output.c ${CMAKE_SOURCE_DIR}/cli/common/input.c
   LINK skep_config skep_message skep_common PkgConfig::jansson)
 
 # It runs the program.
 skep_test(cli_command_test SOURCES command_test.c LINK skep_config skep_message skep_common)
 add_dependencies(cli_command_test skep)
 target_compile_definitions(cli_command_test PRIVATE SKEP_PROGRAM="$<TARGET_FILE:skep>")
+
+skep_test(cli_syntax_test SOURCES syntax_test.c LINK skep_cli)
+# docs/reference/cli.md is generated from the command table.
+add_executable(cli_reference cli_reference.c)
+target_link_libraries(cli_reference PRIVATE project_options project_warnings skep_cli)
+add_test(NAME cli_reference_doc COMMAND sh -c
+  "\"$0\" | diff - \"$1\" || (echo \"stale; regenerate it: $0 > $1\" && false)"
+  $<TARGET_FILE:cli_reference> ${PROJECT_SOURCE_DIR}/docs/reference/cli.md)
+set_tests_properties(cli_reference_doc PROPERTIES LABELS unit)
 
 skep_test(cli_dev_walls_test
   SOURCES dev_walls_test.c ${CMAKE_SOURCE_DIR}/cli/dev/dev_walls.c LINK skep_common)
@@ -15,7 +24,7 @@ skep_test(cli_client_test
   LINK skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv)
 skep_test(cli_result_test
   SOURCES result_test.c ${CMAKE_SOURCE_DIR}/cli/common/lines.c ${CMAKE_SOURCE_DIR}/cli/common/output.c
-    ${CMAKE_SOURCE_DIR}/cli/common/progress.c ${CMAKE_SOURCE_DIR}/cli/commands/verb_result.c
+    ${CMAKE_SOURCE_DIR}/cli/common/input.c ${CMAKE_SOURCE_DIR}/cli/common/progress.c ${CMAKE_SOURCE_DIR}/cli/commands/verb_result.c
   LINK skep_config skep_message skep_common PkgConfig::jansson PkgConfig::libuv)
 # Every command pays for the libraries that are loaded with the program.
 add_test(NAME cli_libraries COMMAND sh -c

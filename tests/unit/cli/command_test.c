@@ -129,14 +129,14 @@ static void without_words_it_explains_itself_and_fails(void **state)
     assert_string_equal(out_text, "");
 }
 
-static void help_lists_every_verb_and_the_exit_codes(void **state)
+static void help_lists_commands_groups_and_the_exit_codes(void **state)
 {
     (void)state;
     const char *const words[] = {"--help", "-h", "help"};
     for (size_t i = 0; i < 3; i++) {
         assert_int_equal(run(words[i], NULL), CLI_DONE);
         holds(out_text, "skep call NAME [-]");
-        holds(out_text, "skep node drain NAME");
+        holds(out_text, " cluster node ");
         holds(out_text, "Exit codes: 0 done");
         assert_string_equal(error_text, "");
     }
@@ -149,6 +149,12 @@ static void help_of_a_verb_lists_its_options_only(void **state)
     holds(out_text, "--timeout");
     holds(out_text, "NAME [-]");
     assert_null(strstr(out_text, "--check-index"));
+    holds(out_text, "--data TEXT         The payload\n");
+    assert_int_equal(run("dev", "--help", NULL), CLI_DONE);
+    holds(out_text, "--data DIR          Data directory");
+    assert_int_equal(run("token", "end", "--help", NULL), CLI_DONE);
+    holds(out_text, "Usage: skep token revoke ");
+    holds(out_text, "Alias: skep token end\n");
     assert_int_equal(run("node", "drain", "--help", NULL), CLI_DONE);
     holds(out_text, "skep node drain");
 }
@@ -171,6 +177,7 @@ static void a_number_is_a_whole_one_in_its_range(void **state)
         {"spawn", "--priority", "", "--priority: \"\" is not a whole number"},
         {"spawn", "--priority", "010", "--priority: 010 is not between 1 and 9"},
         {"spawn", "--priority", "99999999999999999999", "--priority: "},
+        {"dashboard", "--port", "65536", "--port: 65536 is not between 0 and 65535"},
         {"spawn", "--ttl", "0s", "--ttl: 0 leaves no time"},
         {"spawn", "--deadline", "0", "--deadline: 0 leaves no time"},
         {"call", "--timeout", "0s", "--timeout: 0 leaves no time"},
@@ -186,20 +193,21 @@ static void an_unknown_verb_is_usage(void **state)
 {
     (void)state;
     assert_int_equal(run("fly", NULL), CLI_USAGE);
-    one_line("no such verb: fly; see skep --help");
+    one_line("no such command: fly; see skep --help");
     assert_int_equal(run("node", NULL), CLI_USAGE);
-    one_line("node needs one of its verbs, such as: skep node list");
+    holds(error_text, "skep node drain NAME");
+    assert_string_equal(out_text, "");
     assert_int_equal(run("node", "fly", "n1", NULL), CLI_USAGE);
-    one_line("node needs one of its verbs");
+    one_line("no such command: node fly; see skep node --help");
 }
 
 static void a_slip_is_told_what_was_meant(void **state)
 {
     (void)state;
     assert_int_equal(run("depoly", "x", NULL), CLI_USAGE);
-    one_line("no such verb: depoly; did you mean skep deploy?");
+    one_line("no such command: depoly; did you mean skep deploy?");
     assert_int_equal(run("node", "lsit", NULL), CLI_USAGE);
-    one_line("no such verb: node lsit; did you mean skep node list?");
+    one_line("no such command: node lsit; did you mean skep node list?");
     assert_int_equal(run("call", "f", "--tiemout", "5s", NULL), CLI_USAGE);
     one_line("--tiemout: unknown option; did you mean --timeout? See skep call --help");
 }
@@ -212,7 +220,7 @@ static void options_may_stand_before_the_verb(void **state)
     assert_int_equal(run("context", "--output=json", "list", NULL), CLI_DONE);
     assert_string_equal(out_text, "[]\n");
     assert_int_equal(run("-o", "json", NULL), CLI_USAGE);
-    one_line("-o belongs to a verb, and none is named");
+    one_line("-o belongs to a command, and none is named");
 }
 
 static void help_of_a_noun_lists_its_verbs(void **state)
@@ -320,6 +328,8 @@ static void without_a_cluster_it_says_how_to_get_one(void **state)
     one_line("no cluster is known here");
     assert_int_equal(run("function", "delete", "f", "--yes", NULL), CLI_UNREACHABLE);
     one_line("no cluster is known here");
+    assert_int_equal(run("dashboard", "--port", "8080", NULL), CLI_UNREACHABLE);
+    one_line("no cluster is known here");
     assert_int_equal(run("metrics", NULL), CLI_UNREACHABLE);
     one_line("no cluster is known here");
 }
@@ -381,7 +391,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(without_words_it_explains_itself_and_fails),
-        cmocka_unit_test(help_lists_every_verb_and_the_exit_codes),
+        cmocka_unit_test(help_lists_commands_groups_and_the_exit_codes),
         cmocka_unit_test(help_of_a_verb_lists_its_options_only),
         cmocka_unit_test(the_version_is_one_line),
         cmocka_unit_test(a_number_is_a_whole_one_in_its_range),

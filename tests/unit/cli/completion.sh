@@ -55,4 +55,8 @@ check lacks --reason skep node list --
 check has --timeout skep call thumb --t
 check has json skep ps -o ''
 check has stop skep dev --data /nowhere s
+check has revoke skep token ''
+check has end skep token '' # an alias
+check has --may skep role put r --
+check has --sort skep alerts --
 exit $wrong

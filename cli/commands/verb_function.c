@@ -1,0 +1,48 @@
+/* skep function rollback and delete. */
+#include "cli/common/cli.h"
+#include "cli/common/start_wait.h"
+
+#include "common/mem.h"
+
+int verb_function_rollback(struct cli *cli)
+{
+    int code = cli_forward(cli);
+    (void)fflush(stdout);
+    int waited = CLI_DONE; /* What is committed stays so, whether one can ask about it or not. */
+    struct client *c = code == CLI_DONE ? cli_connect(cli, &waited) : NULL;
+    if (c != NULL) {
+        code = start_wait(c, cli_first_arg(cli), "");
+        client_close(c);
+    }
+    return code;
+}
+
+/* The answer to a question names the function that a slip may have meant. */
+static int function_exists(struct cli *cli, const char *name)
+{
+    int code = CLI_DONE;
+    struct client *c = cli_connect(cli, &code);
+    if (c != NULL) {
+        struct arena a = {0};
+        struct message answer;
+        struct errmsg msg = {.text = ""};
+        const char *text = msg.text, *leader;
+        const struct message m = {.type = MESSAGE_QUERY,
+                                  .query = {.what = "history", .name = name}};
+        struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, &msg);
+        if (status_is_ok(s)) {
+            s = client_answer_status(&answer, &text, &leader);
+            s = s.code == STATUS_DENIED ? status_ok() : s; /* Deleting is judged by itself. */
+        }
+        code = status_is_ok(s) ? code : cli_fail(s, text);
+        arena_close(&a);
+        client_close(c);
+    }
+    return code;
+}
+
+int verb_function_delete(struct cli *cli)
+{
+    int code = function_exists(cli, cli_first_arg(cli));
+    return code != CLI_DONE ? code : cli_forward(cli);
+}

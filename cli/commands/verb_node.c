@@ -1,0 +1,83 @@
+/* skep node show and remove. */
+#include "cli/common/cli.h"
+
+#include "common/mem.h"
+#include "scheduler/state/catalog.h"
+
+#include <stdlib.h>
+
+/* The node, and its GPUs when its agent reports any. */
+int verb_node_show(struct cli *cli)
+{
+    static const char *const columns[] = {"gpu",          "model",
+                                          "mig_profile",  "health",
+                                          "memory_bytes", "memory_used_bytes",
+                                          "busy_percent", "temperature_c",
+                                          "power_w",      "processes",
+                                          "pci",          "uuid",
+                                          "used_by",      "why",
+                                          "dirty",        NULL};
+    int code = CLI_DONE;
+    struct client *c = cli_connect(cli, &code);
+    if (c == NULL) {
+        return code;
+    }
+    struct arena a = {0}, gpus_arena = {0};
+    struct records node, gpus = {0};
+    bool ok = cli_records(cli, c, "node", cli_first_arg(cli), &a, &node, &code);
+    /* A scheduler of before knows no such question. */
+    if (ok && node.rows_count == 1 && record_value(&node.rows[0], "gpu_state")[0] != '\0') {
+        ok = cli_records(cli, c, "gpus", cli_first_arg(cli), &gpus_arena, &gpus, &code);
+    }
+    if (ok) {
+        code = output_whole(stdout, cli->json, &node, "gpus", &gpus, columns);
+    }
+    arena_close(&a);
+    arena_close(&gpus_arena);
+    client_close(c);
+    return code;
+}
+
+/* Prints why not, and sets *code. *revokes: the cluster does that with a removal. */
+static bool node_is_known(struct cli *cli, bool *revokes, int *code)
+{
+    struct client *c = cli_connect(cli, code);
+    if (c == NULL) {
+        return false;
+    }
+    struct arena a = {0};
+    struct records r;
+    bool known = cli_records(cli, c, "node", cli_first_arg(cli), &a, &r, code) &&
+                 cli_records(cli, c, "cluster", "", &a, &r, code);
+    *revokes =
+        known && r.rows_count > 0 &&
+        strtoul(record_value(&r.rows[0], "cluster_version"), NULL, 10) >= CATALOG_VERSION_NAMES;
+    arena_close(&a);
+    client_close(c);
+    return known;
+}
+
+int verb_node_remove(struct cli *cli)
+{
+    int code = CLI_DONE;
+    bool revokes = false;
+    if (!node_is_known(cli, &revokes, &code)) {
+        return code; /* A revocation cannot be taken back: none for a name that was mistyped. */
+    }
+    /* Only where it is needed: who may remove nodes need not be allowed to revoke. */
+    if (!revokes) {
+        char what[CONFIG_ADDRESS_BYTES_MAX];
+        (void)snprintf(what, sizeof what, "agent/%s", cli_first_arg(cli));
+        struct pair reason = {.key = "reason", .value = "node removed"};
+        code = cli_admin(cli, "ca.revoke", what, &reason, 1, cli->json ? NULL : "revoked");
+    }
+    bool both = revokes && !cli->json; /* It prints the same two lines either way. */
+    if (code == CLI_DONE) {
+        code = cli_admin(cli, "node.remove", cli_first_arg(cli), NULL, 0,
+                         both ? "revoked" : "removed");
+    }
+    if (code == CLI_DONE && both) {
+        (void)puts("removed");
+    }
+    return code;
+}

@@ -1,0 +1,90 @@
+/* Input of commands: files, stdin, and the durations and dates in options. */
+#include "cli/common/cli.h"
+
+#include "common/clock.h"
+#include "common/dates.h"
+#include "common/units.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { TIMEOUT_MS_MAX = 24 * 3600 * 1000 };
+
+struct status input_read(const char *path, size_t max, struct buffer *out, struct errmsg *msg)
+{
+    bool standard = strcmp(path, "-") == 0;
+    int fd = standard ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+    }
+    struct status s = status_ok();
+    for (;;) {
+        s = buffer_reserve(out, 64 << 10);
+        ssize_t got = status_is_ok(s) ? read(fd, out->data + out->size, 64 << 10) : 0;
+        if (got < 0) {
+            s = status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+        }
+        if (got <= 0) {
+            break;
+        }
+        out->size += (size_t)got;
+        if (out->size > max) {
+            s = status_fail(msg, STATUS_INVALID,
+                            "%s is larger than the %zu bytes that a payload may have", path, max);
+            break;
+        }
+    }
+    if (!standard) {
+        (void)close(fd);
+    }
+    return s;
+}
+
+struct status duration_of(const char *what, const char *text, uint64_t otherwise_ms, uint64_t *ms,
+                          struct errmsg *msg)
+{
+    if (text == NULL) {
+        *ms = otherwise_ms;
+        return status_ok();
+    }
+    struct status s = unit_parse(UNIT_DURATION, text, strlen(text), ms, msg);
+    return status_is_ok(s) ? s : status_prefix(msg, status_of(STATUS_INVALID), "%s", what);
+}
+
+struct status lasting_of(const char *text, uint64_t otherwise_ms, uint64_t *ms, struct errmsg *msg)
+{
+    TRY(duration_of("--for", text, otherwise_ms, ms, msg));
+    return text == NULL || *ms > 0 ? status_ok()
+                                   : status_fail(msg, STATUS_INVALID, "--for: 0 is no time");
+}
+
+struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg)
+{
+    uint64_t wide_ms = 0;
+    TRY(duration_of("--timeout", text, 0, &wide_ms, msg));
+    if (text != NULL && wide_ms == 0) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--timeout: 0 leaves no time; leave it out for the function's own");
+    }
+    if (wide_ms > TIMEOUT_MS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "--timeout: at most 24h is allowed");
+    }
+    *ms = (uint32_t)wide_ms;
+    return status_ok();
+}
+
+struct status when_parse(const char *option, const char *text, uint64_t *out, struct errmsg *msg)
+{
+    uint64_t ago_ms = 0, now_ms = clock_unix_ms(clock_real());
+    if (text == NULL) {
+        return status_ok();
+    }
+    if (strchr(text, 'T') != NULL || strchr(text, '-') != NULL) {
+        return status_prefix(msg, date_parse(text, out, msg), "%s", option);
+    }
+    TRY(duration_of(option, text, 0, &ago_ms, msg));
+    *out = ago_ms < now_ms ? now_ms - ago_ms : 1;
+    return status_ok();
+}

@@ -1,0 +1,111 @@
+/* What skep prints about itself: help from the command table, and the version. */
+#include "cli/syntax.h"
+
+#include <string.h>
+
+enum { SCREEN_COLUMNS = 80, EVERYDAY_COLUMN = 27, OPTION_COLUMN = 26, GROUP_COLUMN = 34 };
+
+/* Prints a text from column `indent` on, wrapped at spaces. `at` columns of the line are used. */
+static void put_wrapped(FILE *to, int at, int indent, const char *text)
+{
+    if (at > 0 && at + 2 > indent) {
+        (void)fputc('\n', to);
+        at = 0;
+    }
+    while (*text != '\0') {
+        int size = (int)strcspn(text, " ");
+        if (at > indent && at + 1 + size > SCREEN_COLUMNS) {
+            (void)fputc('\n', to);
+            at = 0;
+        }
+        at += fprintf(to, "%*s%.*s", at <= indent ? indent - at : 1, "", size, text);
+        text += size + (text[size] == ' ');
+    }
+    (void)fputc('\n', to);
+}
+
+static void put_command(FILE *to, const struct verb_row *v, int column)
+{
+    char name[VERB_NAME_BYTES];
+    syntax_name(v, name);
+    int at = fprintf(to, "  skep %s%s%s", name, v->args[0] == '\0' ? "" : " ", v->args);
+    put_wrapped(to, at, column, v->summary);
+}
+
+/* The first section has a line for each noun; every other section has one line. */
+void help_overview(FILE *to)
+{
+    const struct verb_row *v = skep_syntax.verbs, *end = v + skep_syntax.verbs_count;
+    (void)fprintf(to, "Usage: skep COMMAND [OPTION...] [ARGUMENT...]\n\n%s:\n", v->section);
+    do {
+        if (v == syntax_first(v->noun)) {
+            put_command(to, v, EVERYDAY_COLUMN);
+        }
+    } while ((++v)->section == NULL);
+    (void)fputs("\nGroups and other commands (skep help NAME describes each):", to);
+    for (; v < end; v++) {
+        if (v->section != NULL) {
+            (void)fprintf(to, "\n  %-12s", v->section);
+        }
+        if (v == syntax_first(v->noun) && v->alias_of == NULL) {
+            (void)fprintf(to, " %s", v->noun);
+        }
+    }
+    (void)fputs("\n\n", to);
+    put_wrapped(to, 0, 0, skep_syntax.exit_codes);
+}
+
+/* The commands of two words that begin with the noun, below a heading; nothing if it has none. */
+static void put_subcommands(FILE *to, const char *noun)
+{
+    const char *heading = "\nCommands:\n";
+    for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
+        const struct verb_row *v = &skep_syntax.verbs[i];
+        if (strcmp(v->noun, noun) == 0 && v->verb != NULL && v->alias_of == NULL) {
+            (void)fputs(heading, to);
+            heading = "";
+            put_command(to, v, GROUP_COLUMN);
+        }
+    }
+}
+
+void help_group(FILE *to, const char *noun)
+{
+    (void)fprintf(to, "Usage: skep %s COMMAND [OPTION...] [ARGUMENT...]\n", noun);
+    put_subcommands(to, noun);
+    (void)fprintf(to, "\nskep %s COMMAND --help shows the options and an example.\n", noun);
+}
+
+void help_command(FILE *to, const struct verb_row *v)
+{
+    char name[VERB_NAME_BYTES], label[OPTION_LABEL_BYTES];
+    syntax_name(v, name);
+    (void)fprintf(to, "Usage: skep %s%s%s%s\n\n%s.\n", name,
+                  syntax_option(v, 0) == NULL ? "" : " [OPTION...]", v->args[0] == '\0' ? "" : " ",
+                  v->args, v->summary);
+    if (v->details != NULL) {
+        put_wrapped(to, 0, 0, v->details);
+    }
+    const struct verb_option *o;
+    for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
+        syntax_label(o, label);
+        (void)fputs(i == 0 ? "\nOptions:\n" : "", to);
+        put_wrapped(to, fprintf(to, "%*s%s", label[1] == '-' ? 6 : 2, "", label), OPTION_COLUMN,
+                    o->help);
+    }
+    if (v->verb == NULL) {
+        put_subcommands(to, v->noun);
+    }
+    (void)fprintf(to, "\nExample:\n  skep %s %s\n", name, v->example);
+    const struct verb_row *alias = syntax_alias(v);
+    if (alias != NULL) {
+        syntax_name(alias, name);
+        (void)fprintf(to, "\nAlias: skep %s\n", name);
+    }
+}
+
+int verb_version(struct cli *cli)
+{
+    struct pair version = {.key = "version", .value = SKEP_VERSION};
+    return output_done(cli, &version, 1, "skep " SKEP_VERSION);
+}

@@ -1,0 +1,304 @@
+#include "cli/parse.h"
+
+#include "common/check.h"
+#include "common/nearest.h"
+#include "common/units.h"
+
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- The command's name ---- */
+
+/* Places in argv; 0: there is none. Options may stand before and between the two words. */
+struct words {
+    int noun, verb;
+};
+
+/* Whether the word is an option whose value is the next word. */
+static bool wants_next(const char *word)
+{
+    const struct verb_option *o;
+    for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
+        for (size_t k = 0; (o = syntax_option(&skep_syntax.verbs[i], k)) != NULL; k++) {
+            if (word[1] == '-' ? strcmp(word + 2, o->name) == 0
+                               : word[2] == '\0' && word[1] == syntax_letter(o)) {
+                return o->arg != NULL;
+            }
+        }
+    }
+    return false;
+}
+
+static struct words words_find(int argc, char *const *argv)
+{
+    struct words w = {0};
+    for (int i = 1; i < argc && w.verb == 0 && strcmp(argv[i], "--") != 0; i++) {
+        if (argv[i][0] == '-' && argv[i][1] != '\0') {
+            i += wants_next(argv[i]);
+        } else {
+            *(w.noun == 0 ? &w.noun : &w.verb) = i;
+        }
+    }
+    if (w.verb != 0 && syntax_find(argv[w.noun], NULL) != NULL &&
+        syntax_find(argv[w.noun], argv[w.verb]) == NULL) {
+        w.verb = 0;
+    }
+    return w;
+}
+
+static bool wants_help(int argc, char *const *argv)
+{
+    for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++) {
+        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0 ||
+            strcmp(argv[i], "-?") == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* group: the known noun and a space, or "". */
+static int refuse_command(const char *group, const char *word, const struct nearest *n)
+{
+    return n->name[0] != '\0'
+               ? cli_usage("no such command: %s%.40s; did you mean skep %s%s?", group, word, group,
+                           n->name)
+               : cli_usage("no such command: %s%.40s; see skep %s--help", group, word, group);
+}
+
+/* The words name no command: prints help, or what may have been meant. */
+static int parse_other(int argc, char **argv, struct words w)
+{
+    bool help = wants_help(argc, argv), known = w.noun != 0 && syntax_first(argv[w.noun]) != NULL;
+    if (known && w.verb == 0) {
+        help_group(help ? stdout : stderr, argv[w.noun]);
+        return help ? CLI_DONE : CLI_USAGE;
+    }
+    if (w.noun != 0) {
+        const char *word = argv[known ? w.verb : w.noun];
+        char group[VERB_NAME_BYTES] = "";
+        struct nearest n = nearest_to(word);
+        for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
+            const struct verb_row *v = &skep_syntax.verbs[i];
+            if (!known) {
+                nearest_offer(&n, v->noun);
+            } else if (strcmp(v->noun, argv[w.noun]) == 0) {
+                nearest_offer(&n, v->verb);
+                (void)snprintf(group, sizeof group, "%s ", v->noun);
+            }
+        }
+        return refuse_command(group, word, &n);
+    }
+    if (help || argc < 2) {
+        help_overview(help ? stdout : stderr);
+        return help ? CLI_DONE : CLI_USAGE;
+    }
+    if (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "-V") == 0) {
+        return verb_version(&(struct cli){.argc = 0});
+    }
+    return cli_usage("%.40s belongs to a command, and none is named; see skep --help", argv[1]);
+}
+
+/* ---- Options ---- */
+
+/* popt alone would read "" as 0 and 010 as 8, so that a script's unset variable would pass. */
+static int number_take(const struct option_field *f, const char *text, struct options *o)
+{
+    struct errmsg msg = {.text = ""};
+    uint64_t value;
+    if (!status_is_ok(unit_parse(UNIT_COUNT, text, strlen(text), &value, &msg))) {
+        return cli_usage("--%s: %s", f->name, msg.text);
+    }
+    if (f->min > 0 && strcmp(text, "0") == 0) {
+        return CLI_DONE; /* Where 0 is out of range, it means that the option is not given. */
+    }
+    if (value < f->min || value > f->max) {
+        unsigned long long min = f->min, max = f->max;
+        return max < INT_MAX
+                   ? cli_usage("--%s: %.40s is not between %llu and %llu", f->name, text, min, max)
+               : value < min ? cli_usage("--%s: at least %llu", f->name, min)
+                             : cli_usage("--%s: %.40s is too large", f->name, text);
+    }
+    if (f->offset == offsetof(struct options, check_index)) {
+        o->check_index = (long long)value;
+    } else {
+        memcpy((char *)o + f->offset, &(int){(int)value}, sizeof(int));
+    }
+    return CLI_DONE;
+}
+
+/* Stores the option that popt has just read. */
+static int option_take(struct parsed *p, const struct verb_option *o, size_t at)
+{
+    if (o->arg != NULL) {
+        free(p->texts[at]);
+        p->texts[at] = poptGetOptArg(p->context);
+    }
+    p->sent[at].value = o->arg != NULL ? p->texts[at] : o->flag_value;
+    if (o->send != SEND_NEVER) {
+        return CLI_DONE;
+    }
+    const struct option_field *f = syntax_field(o->name);
+    CHECK(f != NULL);
+    if (f->kind == 'i') {
+        return number_take(f, p->texts[at] == NULL ? "" : p->texts[at], &p->cli.options);
+    }
+    if (f->kind == 'f') {
+        memcpy((char *)&p->cli.options + f->offset, &(int){1}, sizeof(int));
+    } else {
+        memcpy((char *)&p->cli.options + f->offset, &p->texts[at], sizeof(char *));
+    }
+    return CLI_DONE;
+}
+
+static int refuse_option(const struct parsed *p, const struct verb_row *v, const char *why)
+{
+    const char *option = poptBadOption(p->context, 0);
+    struct nearest n = nearest_to(option + strspn(option, "-"));
+    bool unknown = strncmp(option, "--", 2) == 0;
+    const struct verb_option *o;
+    for (size_t i = 0; unknown && (o = syntax_option(v, i)) != NULL; i++) {
+        unknown = strcmp(o->name, n.to) != 0;
+        nearest_offer(&n, o->name);
+    }
+    return unknown && n.name[0] != '\0' ? cli_usage("%s: %s; did you mean --%s? See %s --help",
+                                                    option, why, n.name, p->title)
+                                        : cli_usage("%s: %s; see %s --help", option, why, p->title);
+}
+
+/* Keeps the options that the action gets, and checks that the required ones are there. */
+static int sent_collect(struct parsed *p, const struct verb_row *v)
+{
+    const struct verb_option *o;
+    for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
+        const char *value = p->sent[i].value;
+        if (value == NULL && o->missing != NULL) {
+            return cli_usage("%s", o->missing);
+        }
+        if (o->send == SEND_OR_EMPTY || (o->send == SEND_IF_GIVEN && value != NULL)) {
+            p->sent[p->cli.sent_count++] =
+                (struct pair){.key = o->name, .value = value == NULL ? "" : value};
+        }
+    }
+    if (v->request.action != NULL && p->cli.argc > 1) {
+        p->sent[p->cli.sent_count++] = (struct pair){.key = "value", .value = p->cli.args[1]};
+    }
+    p->cli.sent = p->sent;
+    return CLI_DONE;
+}
+
+/* ---- Arguments ---- */
+
+/* People may write default/NAME; the cluster knows it as NAME alone. */
+static void strip_default(char *name)
+{
+    const char *plain = qname_strip_default(name);
+    memmove(name, plain, strlen(plain) + 1);
+}
+
+static int args_take(struct parsed *p, const struct verb_row *v)
+{
+    struct cli *cli = &p->cli;
+    cli->args = (char **)(uintptr_t)poptGetArgs(p->context);
+    for (cli->argc = 0; cli->args != NULL && cli->args[cli->argc] != NULL; cli->argc++) {
+    }
+    int min = 0, max = 0;
+    for (const char *at = v->args; *at != '\0'; at += strspn(at, " ")) {
+        min += *at != '[';
+        max++;
+        at += strcspn(at, " ");
+    }
+    if (cli->argc < min || cli->argc > max) {
+        return cli_usage("usage: %s %s; see --help", p->title, v->args);
+    }
+    if ((v->flags & QUALIFIED) != 0 && cli->argc > 0) {
+        strip_default(cli->args[0]);
+    }
+    if (cli->options.function != NULL) {
+        strip_default(cli->options.function);
+    }
+    const char *output = cli->options.output;
+    if (output != NULL && strcmp(output, "json") != 0 && strcmp(output, "table") != 0) {
+        return cli_usage("-o %.40s: not table or json", output);
+    }
+    cli->json = output != NULL && strcmp(output, "json") == 0;
+    return sent_collect(p, v);
+}
+
+/* argv: the title, then the words without those that name the command. */
+static int parse_command(struct parsed *p, const struct verb_row *v, int argc, char **argv)
+{
+    int count = 0, help = 0, usage = 0, got = -1, code = CLI_DONE;
+    for (const struct verb_option *o; (o = syntax_option(v, (size_t)count)) != NULL; count++) {
+        CHECK(count < PARSE_OPTIONS_MAX - 1);
+        p->table[count] =
+            (struct poptOption){.longName = o->name,
+                                .shortName = syntax_letter(o),
+                                .argInfo = o->arg == NULL ? POPT_ARG_NONE : POPT_ARG_STRING,
+                                .val = count + 1,
+                                .argDescrip = o->arg};
+    }
+    const struct poptOption last[] = {
+        {"help", 'h', POPT_ARG_NONE, &help, 0, NULL, NULL},
+        {NULL, '?', POPT_ARG_NONE | POPT_ARGFLAG_DOC_HIDDEN, &help, 0, NULL, NULL},
+        {"usage", 0, POPT_ARG_NONE, &usage, 0, NULL, NULL}};
+    memcpy(p->table + count, last, sizeof last);
+    p->context = poptGetContext(argv[0], argc, (const char **)(uintptr_t)argv, p->table, 0);
+    while (code == CLI_DONE && (got = poptGetNextOpt(p->context)) > 0) {
+        code = option_take(p, syntax_option(v, (size_t)got - 1), (size_t)got - 1);
+    }
+    if (code != CLI_DONE || got < -1) {
+        return code != CLI_DONE ? code : refuse_option(p, v, poptStrerror(got));
+    }
+    if (help != 0) {
+        help_command(stdout, v);
+    } else if (usage != 0) {
+        poptSetOtherOptionHelp(p->context, v->args);
+        poptPrintUsage(p->context, stdout, 0);
+    } else {
+        code = args_take(p, v);
+        p->verb = code == CLI_DONE ? v : NULL;
+    }
+    return code;
+}
+
+int parse_open(struct parsed *p, int argc, char **argv)
+{
+    static char help[] = "--help";
+    *p = (struct parsed){.cli = {.options = {.agents = 1, .check_index = -1}}};
+    struct words w = words_find(argc, argv);
+    if (w.noun != 0 && strcmp(argv[w.noun], "help") == 0) { /* help WORDS: WORDS --help */
+        memmove(&argv[w.noun], &argv[w.noun + 1], (size_t)(argc - w.noun - 1) * sizeof *argv);
+        argv[argc - 1] = help;
+        w = words_find(argc, argv);
+    }
+    const struct verb_row *v =
+        w.noun == 0 ? NULL : syntax_find(argv[w.noun], w.verb == 0 ? NULL : argv[w.verb]);
+    if (v == NULL) {
+        return parse_other(argc, argv, w);
+    }
+    char name[VERB_NAME_BYTES];
+    syntax_name(v, name);
+    (void)snprintf(p->title, sizeof p->title, "skep %s", name);
+    argv[0] = p->title;
+    int count = 1;
+    for (int i = 1; i < argc; i++) {
+        if (i != w.noun && i != w.verb) {
+            argv[count++] = argv[i];
+        }
+    }
+    argv[count] = NULL;
+    v = syntax_resolve(v);
+    p->cli.request = &v->request;
+    return parse_command(p, v, count, argv);
+}
+
+void parse_close(struct parsed *p)
+{
+    poptFreeContext(p->context);
+    for (size_t i = 0; i < PARSE_OPTIONS_MAX; i++) {
+        free(p->texts[i]);
+    }
+    context_config_close(p->cli.contexts);
+}

@@ -1,0 +1,29 @@
+/* From the program's words to a command of the table, with its options and arguments.
+ *
+ * Thread: one. */
+#ifndef CLI_PARSE_H
+#define CLI_PARSE_H
+
+#include "cli/syntax.h"
+
+#include <popt.h>
+
+enum { PARSE_OPTIONS_MAX = 24 }; /* of one command */
+
+struct parsed {
+    const struct verb_row *verb; /* NULL: nothing is to run */
+    struct cli cli;
+    /* What cli points into. */
+    poptContext context;
+    struct poptOption table[PARSE_OPTIONS_MAX + 4];
+    char *texts[PARSE_OPTIONS_MAX];
+    struct pair sent[PARSE_OPTIONS_MAX];
+    char title[VERB_NAME_BYTES + 8];
+};
+
+/* Prints help and usage errors, and returns their exit code. Reorders argv, which must outlive *p.
+ * Call parse_close whatever the result. */
+int parse_open(struct parsed *p, int argc, char **argv);
+void parse_close(struct parsed *p);
+
+#endif
