@@ -58,7 +58,7 @@ def leftover_processes():
     deadline = time.monotonic() + SETTLE_SECONDS
     while children() and time.monotonic() < deadline:
         reap()
-        time.sleep(0.05)
+        time.sleep(0.05)  # lint: allow sleep-in-test: polls a condition, with a deadline
     found = []
     while True:
         reap()
