@@ -7,7 +7,8 @@
 
 The test process becomes a subreaper, so that every daemon, cell and runner whose parent has gone is its child: what is
 left at the end is found exactly, whatever else runs on the machine, and no zombie lies about. Nothing sleeps for a fixed
-time: wait_for asks a condition again and again until a deadline.
+time: wait_for polls a condition until a deadline, and a handler that must still run during a step calls hold() of HOLD
+until the test calls Cluster.release.
 
 The environment: SKEP_BIN, the folder of the programs; SKEP_EXAMPLES, the folder of the examples, ready to deploy.
 """
@@ -36,29 +37,43 @@ Answer = TypeVar("Answer")
 PR_SET_CHILD_SUBREAPER = 36
 MNT_DETACH = 2
 POLL_SECONDS = 0.03
+POLL_SECONDS_MAX = 0.25
 DEADLINE_SECONDS = 20
 COMMAND_SECONDS = 60
 START_TRIES = 3
+# Longer than a busy machine stalls a leader, so that only the test causes elections.
+STABLE_ELECTION_TIMEOUT = "2s"
 
 DONE, FAILED, USAGE, UNREACHABLE, DENIED, UNKNOWN = 0, 1, 2, 3, 4, 5
 
 # Of sanitizers and of CHECK.
 BROKEN = re.compile(r"Sanitizer|runtime error:|: check failed: |event=fatal")
 
+# For the code of a Python function: hold(gate) blocks until Cluster.release(function, gate).
+HOLD = """
+import os, time
+def hold(gate):
+    print(f"holds {gate}.", flush=True)
+    while not os.path.exists(os.path.join(os.path.dirname(__file__), f"release-{gate}")):
+        time.sleep(0.02)
+"""
+
 BIN = os.environ.get("SKEP_BIN", "")
 EXAMPLES = os.environ.get("SKEP_EXAMPLES", "")
 
 
-def wait_for(condition: Callable[[], Answer], what: str, deadline: float = DEADLINE_SECONDS) -> Answer:
-    """Asks until the condition's answer is true and returns that answer; fails after `deadline` seconds."""
-    until = time.monotonic() + deadline
+def wait_for(condition: Callable[[], Answer], what: str, deadline: float = DEADLINE_SECONDS, pause: float | None = None) -> Answer:
+    """Polls until the condition's answer is true and returns that answer; fails after `deadline` seconds. Most conditions start
+    a process, so the pause between polls grows with the wait, unless `pause` fixes it."""
+    begun = time.monotonic()
     while True:
         answer = condition()
         if answer:
             return answer
-        if time.monotonic() > until:
+        waited = time.monotonic() - begun
+        if waited > deadline:
             raise AssertionError(f"not within {deadline} s: {what}; last answer: {answer!r}")
-        time.sleep(POLL_SECONDS)
+        time.sleep(pause or min(max(POLL_SECONDS, waited / 10), POLL_SECONDS_MAX))
 
 
 def reserve_port(port=0):
@@ -200,10 +215,11 @@ def cgroup_folders(names):
 
 
 class Cluster:
-    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None):
+    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None, gvisor=True):
         """programs: their directory; parent: of the cluster's directory, the temporary directory by default;
-        election_timeout: of the schedulers, such as "2s", instead of the product's default."""
-        self.election_timeout = election_timeout
+        election_timeout: of the schedulers, such as "2s", instead of the product's default;
+        gvisor: whether agents look for gVisor, which takes seconds of CPU time at each of their starts."""
+        self.election_timeout, self.gvisor = election_timeout, gvisor
         self.schedulers, self.agents, self.programs = schedulers, agents, programs
         self.folder = tempfile.mkdtemp(prefix="skep-e2e.", dir=parent)
         self.data = os.path.join(self.folder, "data")
@@ -225,7 +241,7 @@ class Cluster:
         self._collector = threading.Thread(target=self._collect, daemon=True)
         self._collector.start()
         args = ["dev", "--schedulers", self.schedulers, "--agents", self.agents, "--data", self.data, "--detach"]
-        command = [os.path.join(self._launcher(), "skep"), *args]
+        command = [os.path.join(self.launcher(), "skep"), *args]
         for _ in range(START_TRIES):
             started = run(command, env=self.environ)
             # skep dev picks the schedulers' ports before they listen, so a parallel test can take a port in between.
@@ -235,21 +251,26 @@ class Cluster:
             raise AssertionError(f"skep dev: {started.stderr.decode()}\n{self.logs()}")
         return started.stdout.decode()
 
-    def _launcher(self):
-        """The directory of the skep that starts the cluster. skep dev has no option for the election timeout and runs the
-        daemons beside its own executable, so a script there adds the timeout to the configuration before the first start."""
-        if self.election_timeout is None:
+    def launcher(self):
+        """The directory of the skep that starts the cluster. skep dev has no options for the daemons' configuration and runs the
+        daemons beside its own executable, so scripts there add to each configuration before the daemon's first start."""
+        lines = {}
+        if self.election_timeout is not None:
+            lines["skep-scheduler"] = f"raft: {{election_timeout: {self.election_timeout}}}"
+        if not self.gvisor:
+            lines["skep-agent"] = "gvisor: {enabled: off}"
+        if not lines:
             return self.programs
         programs, launcher = os.path.abspath(self.programs), os.path.join(self.folder, "launcher")
         os.mkdir(launcher)
         shutil.copy(os.path.join(programs, "skep"), launcher)
-        for name in set(os.listdir(programs)) - {"skep", "skep-scheduler"}:
+        for name in set(os.listdir(programs)) - {"skep", *lines}:
             os.symlink(os.path.join(programs, name), os.path.join(launcher, name))
-        script = os.path.join(launcher, "skep-scheduler")
-        with open(script, "w", encoding="utf-8") as f:
-            f.write(f"#!/bin/sh\necho 'raft: {{election_timeout: {self.election_timeout}}}' >>\"$2\"\n"
-                    f'exec {shlex.quote(os.path.join(programs, "skep-scheduler"))} "$@"\n')
-        os.chmod(script, 0o755)
+        for name, line in lines.items():
+            with open(os.path.join(launcher, name), "w", encoding="utf-8") as f:
+                f.write(f'#!/bin/sh\n[ "$1" != --config ] || echo {shlex.quote(line)} >>"$2"\n'
+                        f'exec {shlex.quote(os.path.join(programs, name))} "$@"\n')
+            os.chmod(f.name, 0o755)
         return launcher
 
     def _collect(self):
@@ -276,7 +297,7 @@ class Cluster:
             return not descendants()
 
         with contextlib.suppress(AssertionError):
-            wait_for(ending, "all processes gone", 5)
+            wait_for(ending, "all processes gone")
         left = [f"process {pid}: {cmdline(pid)}" for pid in descendants()]
         left += [f"process {pid}: {cmdline(pid)}" for pid in _pids() if self.data in cmdline(pid) and pid_alive(pid)]
         with open("/proc/self/mountinfo", encoding="utf-8", errors="replace") as f:
@@ -363,6 +384,24 @@ class Cluster:
                 f.write(text if isinstance(text, bytes) else text.encode())
         return self.skep("deploy", folder, check=check)
 
+    def holding(self, function, gate):
+        """How many times the logs of the function's instances show that a handler entered hold(gate)."""
+        return self.skep("logs", function, check=False).stdout.count(f"holds {gate}.".encode())
+
+    def release(self, function, gate):
+        """Ends hold(gate), now and later, on the nodes that have the function's current code. No agent needs to run."""
+        (row,) = self.rows("function", "show", function)
+        for code in glob.glob(f"{self.data}/*/data/code/{row['revision']}"):
+            with open(os.path.join(code, f"release-{gate}"), "w", encoding="ascii"):
+                pass
+
+    def configure_raft(self, scheduler, entry):
+        """Adds "key: value" to the section raft of a scheduler's configuration, for its next start."""
+        with open(os.path.join(self.data, scheduler, "config.yaml"), "r+", encoding="utf-8") as f:
+            text, found = re.subn(r"^raft: \{", f"raft: {{{entry}, ", f.read(), flags=re.M)
+            f.seek(0)
+            f.write(text if found else f"{text}raft: {{{entry}}}\n")
+
     def context(self, name, folder, schedulers=("s1",)):
         """A contexts file with the certificate in the folder; returns the environment that uses it."""
         path = os.path.join(self.folder, f"{name}.yaml")
@@ -390,6 +429,15 @@ class Cluster:
         answer = self.skep("cluster", "status", "-o", "json", check=False)
         rows = json.loads(answer.stdout) if answer.returncode == DONE else []
         return next((row["name"] for row in rows if row["leader"]), "")
+
+    def elected(self):
+        """Waits for a leader and returns its name."""
+        return wait_for(self.leader, "a leader")
+
+    def followers(self):
+        """The names of the initial schedulers that do not lead, all from one answer."""
+        leader = self.elected()
+        return [name for name in (f"s{i + 1}" for i in range(self.schedulers)) if name != leader]
 
     def transfer(self, to):
         """A transfer is given up after one election timeout, which a busy machine can take longer than."""
@@ -506,14 +554,18 @@ def _started(pid):
 
 
 class ClusterCase(unittest.TestCase):
-    """Tests that share one cluster, which is stopped after the last of them."""
+    """Tests that share one cluster, which is stopped after the last of them. Only tests of replication, leader changes and
+    membership need several schedulers. A test of failover sets ELECTION_TIMEOUT to None, for the product's default.
+    A test that needs gVisor sets GVISOR."""
 
-    SCHEDULERS, AGENTS, PROGRAMS = 3, 2, BIN
+    SCHEDULERS, AGENTS, PROGRAMS = 1, 2, BIN
+    ELECTION_TIMEOUT, GVISOR = STABLE_ELECTION_TIMEOUT, False
     cluster = None
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(cls.SCHEDULERS, cls.AGENTS, cls.PROGRAMS)
+        cls.cluster = Cluster(cls.SCHEDULERS, cls.AGENTS, cls.PROGRAMS, gvisor=cls.GVISOR,
+                              election_timeout=cls.ELECTION_TIMEOUT if cls.SCHEDULERS > 1 else None)
         cls.addClassCleanup(cls._clean)
         cls.cluster.start()
         cls.prepare()

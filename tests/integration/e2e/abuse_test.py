@@ -2,8 +2,9 @@
 
 import os
 import shutil
+import subprocess
 
-from cluster import BIN, DONE, FAILED, Caller, ClusterCase, wait_for
+from cluster import BIN, DONE, FAILED, HOLD, Caller, ClusterCase, wait_for
 
 FORKS = """
 import os, time
@@ -89,8 +90,6 @@ SMALL = "{cpu: 200m, memory: 64Mi, tmp: 8Mi, processes: 16}"
 
 
 class Abuse(ClusterCase):
-    SCHEDULERS = 1
-
     @classmethod
     def prepare(cls):
         cls.cluster.deploy_example("hello")
@@ -143,7 +142,7 @@ class Abuse(ClusterCase):
         self.abuse("file", DISK, r"File too large|No space left on device")
 
     def test_looping_without_end(self):
-        self.abuse("loop", LOOP, r"timeout of 1\d\d\d ms exceeded|deadline passed while the call ran", timeout="1s")
+        self.abuse("loop", LOOP, "timeout of 1000 ms exceeded", timeout="1s")
 
     def test_printing_without_end_is_bounded_and_no_error(self):
         cluster = self.cluster
@@ -183,13 +182,18 @@ class Abuse(ClusterCase):
 
     def test_a_queue_that_is_full(self):
         cluster = self.cluster
-        cluster.deploy_python("queue", "import time\ndef handle(p):\n    time.sleep(5)\n", resources=SMALL,
-                              scaling="{max: 1, queue: 2}")
-        cluster.call("queue")
-        running = [cluster.start_skep("call", "queue", stdout=-3, stderr=-3) for _ in range(3)]
+        cluster.deploy_python("queue", HOLD + "def handle(p):\n    hold('call')\n", resources=SMALL, scaling="{max: 1, queue: 2}")
+
+        def call():
+            return cluster.start_skep("call", "queue", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+        running = [call()]
         try:
+            wait_for(lambda: cluster.holding("queue", "call"), "the first call runs")
+            running += [call(), call()]
             wait_for(lambda: cluster.rows("function", "show", "queue")[0]["queued"] == 2, "two wait")
             self.fails(FAILED, "call", "queue", says=r"2 calls of queue wait, as many as scaling.queue allows")
         finally:
+            cluster.release("queue", "call")
             codes = [process.wait(30) for process in running]
         self.assertEqual(codes, [DONE] * 3)

@@ -15,8 +15,8 @@ from cluster import BIN, BROKEN, DENIED, DONE, FAILED, USAGE, ClusterCase, free_
 
 ROOT = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../.."))
 with open(os.path.join(ROOT, "docs/operate/access-control.md"), encoding="utf-8") as page:
-    _, *parts = re.split(r"^## (.*)$", page.read(), flags=re.M)
-SECTIONS = dict(zip(parts[::2], parts[1::2]))
+    SECTIONS = re.split(r"^## ", page.read(), flags=re.M)
+COMMAND = re.compile(r"^(?: {4}|\$ )+(skep .*)$", re.M)
 
 TELLS = """
 import os
@@ -31,16 +31,20 @@ def words(command: str) -> list[str]:
     return [os.path.join(ROOT, w) if w.startswith("docs/") else w for w in shlex.split(command)[1:]]
 
 
-def commands(section: str) -> list[list[str]]:
-    return [words(line) for line in re.findall(r"^    (skep .*)$", SECTIONS[section], re.M)]
+def commands(part: str) -> list[list[str]]:
+    """The commands of the first section that has a command with this text, whatever its heading is."""
+    lines = next(lines for lines in map(COMMAND.findall, SECTIONS) if any(part in line for line in lines))
+    return [words(line) for line in lines]
 
 
 class Team(ClusterCase):
+    """Three schedulers, because a follower must not answer what the leader would refuse."""
+
     SCHEDULERS, AGENTS = 3, 1
 
     @classmethod
     def prepare(cls) -> None:
-        first, *rest = commands("A team of three")
+        first, *rest = commands("skep dev")
         assert first == ["dev", "--detach"] and len(rest) == 9, rest
         for args in rest:
             to = args[-1] if ">" in args else None
@@ -77,7 +81,7 @@ class Team(ClusterCase):
         return path
 
     def test_each_of_the_three_may_what_the_page_says_and_no_more(self) -> None:
-        table = re.findall(r"^\| (Dana|Otto|Audrey) \| (.*) \| (.*) \|$", SECTIONS["A team of three"], re.M)
+        table = re.findall(r"^\| (Dana|Otto|Audrey) \| (.*) \| (.*) \|$", "".join(SECTIONS), re.M)
         self.assertEqual(len(table), 3)
         for who, may, may_not in table:
             for command in re.findall(r"`(.*?)`", may):
@@ -89,7 +93,7 @@ class Team(ClusterCase):
         self.assertIn("access: enforce\n", self.by("dana", "cluster", "status"))
 
     def test_the_page_has_the_roles_of_the_cluster(self) -> None:
-        text = SECTIONS["Roles"]
+        text = next(text for text in SECTIONS if "\n| `developer` |" in text)
         roles: dict[str, set[str]] = {}
         for name, may in re.findall(r"^\| `([a-z]+)` \| (.*) \|$", text, re.M):
             named = re.findall(r"^\| `(\w+\.\w+)`", text, re.M) if may == "all" else re.findall(r"`(.*?)`", may)
@@ -190,7 +194,7 @@ class Team(ClusterCase):
 
     def test_following_ends_with_the_binding(self) -> None:
         self.join("helper", "viewer@shop")
-        put, grant = commands("Roles")
+        put, grant = commands("support --may")
         self.by("dev", *put)
         binding = self.rows("dev", *["helper" if word == "otto" else word for word in grant])[0]["id"]
         self.assertRegex(self.by("dev", "access", "list", "helper"), rf"\n{binding} +helper +support +shop .* dev +ticket 4711\n")
@@ -206,7 +210,7 @@ class Team(ClusterCase):
         self.denied("sam", "call", "shop/wordcount")
 
     def test_a_token_is_shown_once(self) -> None:
-        create, listing, end = commands("Tokens")
+        create, listing, end = commands("token create")
         token = self.by("dev", *create).strip()
         self.assertRegex(token, r"^skep_[0-9a-f]{64}$")
         self.assertRegex(self.by("dev", *listing), r"\nci +invoker +shop +active ")
@@ -296,8 +300,8 @@ class Adopting(unittest.TestCase):
         return text
 
     def test_from_off_to_enforce(self) -> None:
-        look, apply, *prepare, report, enforce = commands("A cluster that runs already")
-        mark, issue, emergency = commands("Emergency users")
+        look, apply, *prepare, report, enforce = commands("access adopt")
+        mark, issue, emergency = commands("access emergency")
         deploy = ("deploy", os.path.join(ROOT, "docs/examples/wordcount"), "--at-once")
         self.assertIn("access: off", self.skep("alice", "cluster", "status"))
         self.assertNotIn("enforce", self.skep("bob", *deploy))

@@ -3,19 +3,21 @@
 import concurrent.futures
 import glob
 import os
+import pathlib
+import re
 import signal
+import subprocess
 import time
 
-from cluster import FAILED, UNKNOWN, Caller, ClusterCase, pid_alive, spawn, wait_for
+from cluster import DONE, FAILED, HOLD, UNKNOWN, Caller, ClusterCase, pid_alive, spawn, wait_for
 
-COUNTER = """
-import os, time
+COUNTER = HOLD + """
 count = 0
 def handle(p):
     global count
     count += 1
     if p:
-        time.sleep(p)
+        hold(p)
     return count
 """
 
@@ -75,7 +77,7 @@ class Agents(ClusterCase):
         (row,) = cluster.ps("waited")
         self.assertEqual(row["origin"], "cold")
         for phase in ("fetch", "cell", "init"):
-            counted = cluster.metric_of("skep_instance_start_phase_seconds_count", f'origin="cold",phase="{phase}"', cluster.leader())
+            counted = cluster.metric_of("skep_instance_start_phase_seconds_count", f'origin="cold",phase="{phase}"')
             self.assertGreater(counted, 0, phase)
         self.assertTrue(any("first_result" in r["decision"] for r in cluster.rows("why", row["instance"])))
 
@@ -93,13 +95,14 @@ class Agents(ClusterCase):
 
     def test_a_call_that_runs_is_answered_by_the_restarted_agent(self):
         cluster = self.cluster
-        self.deploy("bridge")
+        self.deploy("bridge", scaling="{max: 1}")
         node = cluster.call_json("bridge")["node"]
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            running = pool.submit(cluster.call_json, "bridge", "2.0")
-            wait_for(lambda: [r for r in cluster.ps("bridge") if r["running"] == 1], "the call runs")
+            running = pool.submit(cluster.call_json, "bridge", '"call"')
+            wait_for(lambda: cluster.holding("bridge", "call"), "the call runs")
             cluster.kill(node)
             cluster.restart(node)
+            cluster.release("bridge", "call")
             self.assertEqual(running.result()["output"], "2")
 
     def test_an_orderly_stop_of_the_agent_leaves_instances(self):
@@ -195,18 +198,24 @@ class Agents(ClusterCase):
         node = cluster.call_json("lengthy")["node"]
         self.restore(node)
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            running = pool.submit(cluster.call, "lengthy", "2.0")
-            wait_for(lambda: [r for r in cluster.ps("lengthy") if r["running"] == 1], "the call runs")
-            drained = cluster.skep("node", "drain", node, "--wait")
-            self.assertEqual(running.result(), b"2")
-            self.assertIn(f"{node} is drained", drained.stdout.decode())
-            self.assertRegex(drained.stderr.decode(), "lengthy .* runs 1 invocation")
+            running = pool.submit(cluster.call, "lengthy", '"call"')
+            wait_for(lambda: cluster.holding("lengthy", "call"), "the call runs")
+            progress = pathlib.Path(cluster.folder, "drain-progress")
+            with progress.open("wb") as errors:
+                drain = cluster.start_skep("node", "drain", node, "--wait", stdout=subprocess.PIPE, stderr=errors)
+            try:
+                wait_for(lambda: re.search(b"lengthy .* runs 1 invocation", progress.read_bytes()), "the drain waits for the call")
+                self.assertIsNone(drain.poll())
+            finally:
+                cluster.release("lengthy", "call")
+                drained = drain.communicate(timeout=60)[0]
+            self.assertEqual((running.result(), drain.returncode), (b"2", DONE))
+            self.assertIn(f"{node} is drained", drained.decode())
             row = cluster.nodes()[node]
             self.assertEqual((row["state"], row["drained"], row["instances_left"]), ("draining", True, 0))
             cluster.skep("node", "uncordon", node)
-            unknown = pool.submit(cluster.skep, "call", "lengthy", "--data", "60.0", check=False)
-            wait_for(lambda: [r for r in cluster.ps("lengthy") if r["running"] == 1], "it runs")
-            busy = [r["node"] for r in cluster.ps("lengthy") if r["running"] == 1][0]
+            unknown = pool.submit(cluster.skep, "call", "lengthy", "--data", '"never"', check=False)
+            (busy,) = wait_for(lambda: [r["node"] for r in cluster.ps("lengthy") if r["running"] == 1], "it runs")
             self.restore(busy)
             self.fails(FAILED, "node", "drain", busy, "--deadline", "500ms", "--wait", says="1 instance was ended by force")
             self.assertEqual(unknown.result().returncode, UNKNOWN)
@@ -270,14 +279,13 @@ class Agents(ClusterCase):
     def test_parallel_calls_use_several_instances(self):
         cluster = self.cluster
         self.deploy("wide", scaling="{concurrency: 1, max: 4}")
-        used = set()
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
-
-            def round_of_calls():
-                used.update(a["instance"] for a in pool.map(lambda _: cluster.call_json("wide", "0.3"), range(4)))
-                return len(used) >= 3
-
-            wait_for(round_of_calls, "three instances answered")
+            answers = pool.map(lambda _: cluster.call_json("wide", '"call"'), range(4))
+            try:
+                wait_for(lambda: cluster.holding("wide", "call") == 4, "all four calls run")
+            finally:
+                cluster.release("wide", "call")
+            self.assertEqual(len({answer["instance"] for answer in answers}), 4)
         self.assertLessEqual(len(cluster.ps("wide")), 4)
 
     def test_min_keeps_instances_without_calls(self):

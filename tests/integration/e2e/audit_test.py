@@ -144,7 +144,7 @@ class Audit(ClusterCase):
     def test_a_stale_backup_is_recorded_with_a_leader_and_without(self) -> None:
         cluster = self.cluster
         user = cluster.rows("whoami")[0]["user"]
-        left = next(name for name in NAMES if name != cluster.leader())
+        left = cluster.followers()[0]
         env = cluster.context("left", os.path.join(cluster.data, "user"), [left])
 
         def details() -> list[str]:

@@ -1,16 +1,21 @@
 """Backups: made, verified, restored into an empty cluster; on a schedule into a folder or a bucket."""
 
+import contextlib
 import datetime
 import glob
 import json
 import os
+import pathlib
 import re
+import select
 import shutil
 import signal
-import subprocess
+import socket
+import socketserver
+import threading
 import unittest
 
-from cluster import COMMAND_SECONDS, DENIED, DONE, FAILED, UNREACHABLE, USAGE, Cluster, ClusterCase, wait_for
+from cluster import COMMAND_SECONDS, DENIED, DONE, FAILED, STABLE_ELECTION_TIMEOUT, UNREACHABLE, USAGE, Cluster, ClusterCase, wait_for
 from s3_server import Bucket
 
 MARK = "this-is-a-marked-payload"
@@ -112,9 +117,9 @@ class Saved(ClusterCase):
 
     def test_a_follower_gives_a_stale_one(self):
         self.cluster.leave_enforce()  # in mode enforce a follower sends the asker to the leader
-        follower = next(n for n in ("s1", "s2", "s3") if n != self.cluster.leader())
+        follower = self.cluster.followers()[0]
         env = self.cluster.context("follower", os.path.join(self.cluster.data, "user"), [follower])
-        index = self.cluster.metric("skep_raft_applied_index", self.cluster.leader())
+        index = self.cluster.metric("skep_raft_applied_index", self.cluster.elected())
         wait_for(lambda: self.cluster.metric("skep_raft_applied_index", follower) >= index, "the follower knows the mode")
         answer = self.cluster.skep("backup", "create", self.path("stale"), "--stale", "-o", "json", env=env)
         self.assertEqual(json.loads(answer.stdout)["cluster"], "dev")
@@ -124,7 +129,7 @@ class Saved(ClusterCase):
 
 class Restored(unittest.TestCase):
     def test_everything_comes_back_in_a_new_cluster(self):
-        first = Cluster(schedulers=1, agents=1)
+        first = Cluster(schedulers=1, agents=1, gvisor=False)
         self.addCleanup(first.remove)
         first.start()
         first.deploy_python("echo", ECHO)
@@ -138,7 +143,7 @@ class Restored(unittest.TestCase):
         queued = [first.skep("spawn", "echo", "--data", '"small"').stdout.decode().strip(),
                   first.skep("spawn", "echo", "--file", large).stdout.decode().strip()]
 
-        second = Cluster(schedulers=3, agents=1)
+        second = Cluster(schedulers=3, agents=1, gvisor=False, election_timeout=STABLE_ELECTION_TIMEOUT)
         self.addCleanup(second.remove)
         saved = os.path.join(second.folder, "saved")
         first.skep("backup", "create", saved)
@@ -155,7 +160,7 @@ class Restored(unittest.TestCase):
         settings = {row["key"]: row["value"] for row in second.rows("setting", "list")}
         self.assertEqual(settings.get("tenant.default.weight"), "2")
         # Code and payloads are not the leader's alone: the next one has them too.
-        second.kill(second.leader())
+        second.kill(second.elected())
         self.assertEqual(json.loads(second.call("echo", '"still"')), "still")
         self.assertEqual(json.loads(second.skep("result", queued[1], "--wait").stdout), "x" * 100000)
         second.stop()
@@ -169,8 +174,8 @@ class Leaderless(ClusterCase):
         cluster.deploy_python("echo", ECHO)
         cluster.call("echo", '"x"')
         left = "s1"
-        wait_for(lambda: cluster.metric("skep_raft_applied_index", left) >= cluster.metric("skep_raft_applied_index", cluster.leader()),
-                 "s1 has applied everything")
+        index = cluster.metric("skep_raft_applied_index", cluster.elected())
+        wait_for(lambda: cluster.metric("skep_raft_applied_index", left) >= index, "s1 has applied everything")
         for name in ("s2", "s3"):
             cluster.kill(name)
         wait_for(lambda: cluster.metric("skep_raft_leader", left) == 0, "nobody leads")
@@ -182,6 +187,28 @@ class Leaderless(ClusterCase):
         for name in ("s2", "s3"):
             cluster.restart(name)
         wait_for(cluster.leader, "a leader")
+
+
+class Relay(socketserver.ThreadingTCPServer):
+    """Passes connections on to a scheduler, and counts how often the scheduler sends more than a heartbeat."""
+
+    HEARTBEAT_BYTES_MAX = 200
+
+    def __init__(self, target):
+        super().__init__(("127.0.0.1", 0), None)
+        self.target, self.address, self.large_answers = target.split(":"), f"127.0.0.1:{self.server_address[1]}", 0
+        self.daemon_threads = True
+        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+    def finish_request(self, request, client_address):
+        with socket.create_connection(tuple(self.target)) as scheduler, contextlib.suppress(ConnectionError):
+            while data := (source := select.select([request, scheduler], [], [])[0][0]).recv(1 << 16):
+                self.large_answers += source is scheduler and len(data) > self.HEARTBEAT_BYTES_MAX
+                (request if source is scheduler else scheduler).sendall(data)
 
 
 class ThreeFounders(ClusterCase):
@@ -201,12 +228,18 @@ class ThreeFounders(ClusterCase):
             shutil.rmtree(os.path.join(cluster.data, name, "data"))
         for name in names[:2]:
             cluster.restart(name)
-        wait_for(cluster.leader, "a leader")
-        restore = cluster.start_skep("backup", "restore", saved, "--yes", "--cluster-key", f"{cluster.data}/cluster.key")
-        with self.assertRaises(subprocess.TimeoutExpired):
-            restore.wait(1)
-        cluster.restart("s3")
-        self.assertEqual(restore.wait(COMMAND_SECONDS), DONE)
+        leader = cluster.elected()
+        with Relay(cluster.address(leader)) as relay:
+            environ = cluster.context("relayed", os.path.join(cluster.data, "user"), [leader])
+            context = pathlib.Path(environ["SKEP_CONTEXTS"])
+            context.write_text(context.read_text("utf-8").replace(cluster.address(leader), relay.address), "utf-8")
+            restore = cluster.start_skep("backup", "restore", saved, "--yes", "--cluster-key", f"{cluster.data}/cluster.key", env=environ)
+            # Each answer about the members is larger than a heartbeat, and a restore that does not wait needs only a few.
+            wait_for(lambda: relay.large_answers >= 15 or restore.poll() is not None, "the restore polls the cluster's version")
+            self.assertIsNone(restore.poll())
+            self.assertEqual({row["cluster_version"] for row in cluster.status()}, {1})
+            cluster.restart("s3")
+            self.assertEqual(restore.wait(COMMAND_SECONDS), DONE)
         self.assertEqual([row["name"] for row in cluster.rows("function", "list")], ["echo"])
 
 
@@ -255,7 +288,7 @@ class InFoldersOfTheirOwn(ClusterCase):
 
     def test_the_last_one_stays_until_the_leader_has_a_newer_one(self):
         cluster = self.cluster
-        leader = cluster.leader()
+        leader = cluster.elected()
         follower, third = (name for name in ("s1", "s2", "s3") if name != leader)
         cluster.kill(follower, signal.SIGTERM)
         folder = self.configure(follower)

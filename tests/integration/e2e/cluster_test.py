@@ -63,10 +63,7 @@ class Membership(JoiningCase):
             self.assertEqual([(row["name"], row["leader"]) for row in status], [("s4", True)])
             for name in ("s1", "s2", "s3"):
                 cluster.kill(name)
-            good = caller.good
             self.assertEqual(cluster.skep("call", "early", env=environ).stdout, b'"from long ago"')
-            # The callers' context still names the three that are gone.
-            self.assertGreaterEqual(caller.good, good)
         self.assertEqual(caller.wrong, [])
         self.assertEqual([code for _, code, _ in caller.failed if code not in (3, 5)], [], caller.failed)
 
@@ -174,8 +171,7 @@ class Configured(ClusterCase):
             text = f.read()
         with open(path, "w", encoding="utf-8") as f:
             f.write(text.replace("127.0.0.1:", "localhost:"))
-        leader = cluster.leader()
-        down = next(name for name in ("s1", "s2", "s3") if name != leader)
+        down = cluster.followers()[0]
         cluster.kill(down)
         cluster.kill("n1")
         before = len(cluster.log("n1"))

@@ -11,6 +11,8 @@ REJOINS_SECONDS = 60
 
 
 class Disaster(ClusterCase):
+    SCHEDULERS = 3
+
     @classmethod
     def prepare(cls):
         cls.cluster.deploy_example("hello")
@@ -25,8 +27,7 @@ class Disaster(ClusterCase):
         return [row["name"] for row in self.cluster.status() if row["role"] == "voter"]
 
     def follower(self):
-        leader = wait_for(self.cluster.leader, "a leader")
-        return next(name for name in ("s3", "s2", "s1") if name != leader)
+        return self.cluster.followers()[-1]
 
     def config(self, name):
         return os.path.join(self.cluster.data, name, "config.yaml")
@@ -109,7 +110,7 @@ class Disaster(ClusterCase):
         cluster = self.cluster
         dead = self.follower()
         cluster.kill(dead)
-        live = next(name for name in ("s1", "s2", "s3") if name not in (dead, wait_for(cluster.leader, "a leader")))
+        live = next(name for name in cluster.followers() if name != dead)
         self.fails(FAILED, "cluster", "remove", live, "--yes", says=f"no answer comes from {dead}")
         self.assertEqual(len(self.voters()), 3)
         self.assertEqual(cluster.call("hello"), b"hello, world\n")
@@ -132,7 +133,7 @@ class Disaster(ClusterCase):
         wait_for(lambda: os.path.exists(keys), "s9 has made a data key")
         cluster.kill("s9")
         self.wipe("s9")
-        leader = cluster.leader()
+        leader = cluster.elected()
         configure(leader, cluster.address(leader))
         cluster.restart("s9")
         cluster.skep("cluster", "add", "s9", "--address", f"127.0.0.1:{port}", timeout=120)

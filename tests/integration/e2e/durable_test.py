@@ -1,17 +1,17 @@
 """Durable invocations from outside: spawn, result, cancel, batches, keys, retries, deadlines, dead letters, schedules."""
 
+import concurrent.futures
 import json
 import os
+import pathlib
 import re
 import subprocess
 import threading
 
-from cluster import BIN, FAILED, UNKNOWN, USAGE, ClusterCase, spawn, wait_for
+from cluster import BIN, FAILED, HOLD, UNKNOWN, USAGE, ClusterCase, spawn, wait_for
 
 ECHO = "def handle(payload: bytes):\n    return payload[::-1]\n"
-PICKY = """
-import os, time
-
+PICKY = HOLD + """
 SEEN = {}
 NAMED = {}
 
@@ -25,25 +25,40 @@ def handle(p, context):
         raise RuntimeError("not yet")
     if what == "crash":
         os._exit(9)
-    if what == "sleep":
-        time.sleep(p["seconds"])
+    if what == "hold":
+        hold(name)
     return {"name": name, "times": SEEN[name], "invocations": sorted(NAMED[name])}
 """
+HELD = HOLD + """
+def handle(p: bytes):
+    hold("work")
+    print("has finished", flush=True)
+    return p
+"""
+SMALL = "{cpu: 100m, memory: 64Mi}"
 
 
-def want(name, what, **more):
-    return json.dumps({"name": name, "what": what, **more})
+def want(name, what):
+    return json.dumps({"name": name, "what": what})
+
+
+def results_after_release(cluster, function, ids):
+    """The outputs of invocations of HELD, one a line. Releases repeatedly, since another node may fetch the code meanwhile."""
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        answer = pool.submit(cluster.skep, "result", "-", "--wait", "--timeout", "80s", input=ids, timeout=90)
+        wait_for(lambda: cluster.release(function, "work") or answer.done(), "all results", 100)
+        return answer.result().stdout
 
 
 class Durable(ClusterCase):
-    SCHEDULERS, AGENTS = 3, 1
+    AGENTS = 1
 
     @classmethod
     def prepare(cls):
-        cls.cluster.deploy_python("echo", ECHO, scaling="{max: 2}")
+        cls.cluster.deploy_python("echo", ECHO, scaling="{max: 2}", resources="{cpu: 400m}")
         cls.cluster.deploy_python("picky", PICKY, scaling="{max: 1}", retries="{max: 3, backoff: 50ms}",
-                                  limits="{poison: 2}")
-        cls.cluster.deploy_python("once", PICKY, scaling="{max: 1}", retries="{max: 0}")
+                                  limits="{poison: 2}", resources=SMALL)
+        cls.cluster.deploy_python("once", PICKY, scaling="{max: 1}", retries="{max: 0}", resources=SMALL)
 
     def spawn(self, name, data="", *args, **options):
         return self.cluster.skep("spawn", name, "--data", data, *args, **options).stdout.decode().strip()
@@ -170,7 +185,7 @@ class Durable(ClusterCase):
         self.fails(FAILED, "result", other)
 
     def test_all_dead_letters_of_a_function_at_once(self):
-        self.cluster.deploy_python("doomed", PICKY, retries="{max: 0}")
+        self.cluster.deploy_python("doomed", PICKY, retries="{max: 0}", resources=SMALL)
         for i in range(3):
             self.assertEqual(self.outcome(self.spawn("doomed", want(f"d{i}", "fail")))["state"], "dead")
         self.assertIn(b"3 done", self.cluster.skep("dead", "redrive", "--function", "doomed").stdout)
@@ -183,7 +198,16 @@ class Durable(ClusterCase):
         self.assertEqual((got["state"], got["crashes"]), ("dead", 2))
 
     def test_a_deadline_ends_what_runs(self):
-        got = self.outcome(self.spawn("once", want("late", "sleep", seconds=60), "--deadline", "500ms"))
+        self.cluster.deploy_python("late", PICKY, scaling="{max: 1}", retries="{max: 0}", resources=SMALL)
+        self.addCleanup(self.cluster.skep, "function", "delete", "late", "--yes")
+        self.cluster.call("late", want("warm", "succeed"))
+
+        def has_run():
+            """On a busy machine the deadline can pass in the queue."""
+            got = self.outcome(self.spawn("late", want("late", "hold"), "--deadline", "500ms"))
+            return self.cluster.holding("late", "late") and got
+
+        got = wait_for(has_run, "an invocation that ran at its deadline", 60)
         self.assertEqual((got["state"], got["code"]), ("dead", "TIMEOUT"))
         self.assertIn("deadline", got["message"])
 
@@ -199,12 +223,12 @@ class Durable(ClusterCase):
         self.assertEqual(answer.returncode, FAILED)
         self.assertIn(b"is canceled", answer.stderr)
         self.assertIn(b"changed my mind", answer.stderr)
-        runs = self.spawn("once", want("runs", "sleep", seconds=60))
+        runs = self.spawn("once", want("runs", "hold"))
         wait_for(lambda: self.cluster.rows("invocation", "show", runs)[0]["state"] == "running", "it runs")
         self.cluster.skep("cancel", "-", input=runs.encode() + b"\n")
         self.assertEqual(self.outcome(runs)["state"], "canceled")
         self.fails(FAILED, "cancel", runs)
-        after = self.outcome(self.spawn("once", want("after", "sleep", seconds=0)))
+        after = self.outcome(self.spawn("once", want("after", "succeed")))
         self.assertEqual(after["state"], "done", after)
 
     # -- Many --
@@ -284,7 +308,7 @@ class Durable(ClusterCase):
         self.assertIn(b"2 accepted, 1 refused", answer.stderr)
 
     def test_one_failure_among_many_results_is_told(self):
-        ids = [self.spawn("once", want("ok", "sleep", seconds=0)), self.spawn("once", want("bad", "fail"))]
+        ids = [self.spawn("once", want("ok", "succeed")), self.spawn("once", want("bad", "fail"))]
         for i in ids:
             self.outcome(i)
         answer = self.cluster.skep("result", "-", input="\n".join(ids).encode(), check=False)
@@ -297,12 +321,12 @@ class Durable(ClusterCase):
     # -- Limits --
 
     def test_a_functions_queue_is_bounded(self):
-        self.cluster.deploy_python("narrow", ECHO, limits="{queue: 2}")
+        self.cluster.deploy_python("narrow", ECHO, limits="{queue: 2}", resources=SMALL)
         for i in range(2):
             self.spawn("narrow", str(i), "--delay", "1h")
 
         def limited():
-            return sum(self.cluster.metric("skep_spawns_limited_total", name) for name in ("s1", "s2", "s3"))
+            return self.cluster.metric("skep_spawns_limited_total")
 
         before = limited()
         waiting = self.cluster.start_skep("spawn", "narrow", "--data", "3", "--delay", "1h", stdout=subprocess.DEVNULL)
@@ -314,41 +338,44 @@ class Durable(ClusterCase):
         self.cluster.skep("cancel", rows[0]["invocation"])
         self.assertEqual(waiting.wait(50), 0)
 
-    def most_running(self, function, seconds):
-        """Spawns four that sleep so long, and returns how many of them were seen to run at once."""
-        ids = [self.spawn(function, want(f"{function}{i}", "sleep", seconds=seconds)) for i in range(4)]
-        most = 0
+    def run_concurrently(self, function, expected, **settings):
+        """Four invocations become due together while two instances are idle. Each runs until it is released, and exactly the
+        expected number of them run at each step."""
+        cluster = self.cluster
+        cluster.deploy_python(function, PICKY, scaling="{min: 2, max: 2}", resources=SMALL, **settings)
+        wait_for(lambda: [row["state"] for row in cluster.ps(function)] == ["ready"] * 2, "two instances")
+        cluster.skep("setting", "set", "work.hold", "until all four are queued")
+        self.addCleanup(cluster.skep, "setting", "set", "work.hold", "")
+        left = {self.spawn(function, want(gate, "hold")): gate for gate in "abcd"}
+        cluster.skep("setting", "set", "work.hold", "")
 
-        def over():
-            nonlocal most
-            states = [r["state"] for r in self.cluster.rows("invocation", "list", function)]
-            most = max(most, states.count("running"))
-            return not any(state in ("queued", "running", "ending") for state in states)
+        def running():
+            ids = [row["invocation"] for row in cluster.rows("invocation", "list", function) if row["state"] == "running"]
+            return len(ids) >= expected and ids
 
-        wait_for(over, f"the end of what {function} does", 60)
-        self.assertEqual([self.outcome(i)["state"] for i in ids], ["done"] * 4)
-        self.cluster.skep("function", "delete", function, "--yes")  # its instances leave the node to others
-        return most
+        while left:
+            ids = wait_for(running, f"{expected} run", 60)
+            self.assertEqual(len(ids), expected)
+            for invocation in ids:
+                cluster.release(function, left.pop(invocation))
+                self.assertEqual(self.outcome(invocation)["state"], "done")
+        cluster.skep("function", "delete", function, "--yes")  # its instances leave the node to others
 
     def test_running_is_limited_per_function(self):
-        self.cluster.deploy_python("alone", PICKY, scaling="{max: 4}", limits="{running: 1}")
-        self.cluster.deploy_python("together", PICKY, scaling="{min: 2, max: 4}")
-        self.assertEqual(self.most_running("alone", 1.5), 1)
-        self.assertGreaterEqual(self.most_running("together", 2), 2)
+        self.run_concurrently("alone", 1, limits="{running: 1}")
+        self.run_concurrently("together", 2)
 
     def test_settings_limit_tenants(self):
         self.spawn("echo", "tenant")
         tenants = {row["tenant"]: row for row in self.cluster.rows("tenant", "list")}
         self.assertEqual({row["weight"] for row in tenants.values()}, {1})
-        self.cluster.deploy_python("shared", PICKY, scaling="{min: 2, max: 4}")
-        self.assertGreaterEqual(self.most_running("shared", 2), 2)
+        self.run_concurrently("shared", 2)
         for tenant in tenants:
             key = f"tenant.{tenant}.running"
             self.addCleanup(self.cluster.skep, "setting", "set", key, "")
             self.cluster.skep("setting", "set", key, "1")
             self.assertIn({"key": key, "value": "1"}, self.cluster.rows("setting", "list"))
-        self.cluster.deploy_python("sharing", PICKY, scaling="{min: 2, max: 4}")
-        self.assertEqual(self.most_running("sharing", 1.5), 1)
+        self.run_concurrently("sharing", 1)
 
     # -- Schedules --
 
@@ -366,22 +393,21 @@ class Durable(ClusterCase):
 
 
 class Survival(ClusterCase):
-    """Crashes between the promise and the work."""
+    """The leader crashes between the promise and the work."""
 
-    SCHEDULERS, AGENTS = 3, 2
+    SCHEDULERS, ELECTION_TIMEOUT = 3, None
 
     @classmethod
     def prepare(cls):
-        cls.cluster.deploy_python("slow", "import time\ndef handle(p: bytes):\n    time.sleep(0.05)\n    return p\n",
-                                  scaling="{max: 4}")
+        cls.cluster.deploy_python("slow", HELD, scaling="{max: 4}")
 
     def test_what_was_promised_is_done_when_the_leader_is_killed(self):
         lines = b"".join(b"a%d\n" % i for i in range(300))
         ids = self.cluster.skep("spawn", "slow", "--each", input=lines).stdout
-        leader = self.cluster.leader()
+        wait_for(lambda: self.cluster.holding("slow", "work"), "some of them run", 60)
+        leader = self.cluster.elected()
         self.cluster.kill(leader)
-        answer = self.cluster.skep("result", "-", "--wait", "--timeout", "60s", input=ids, timeout=90)
-        self.assertEqual(answer.stdout, lines)
+        self.assertEqual(results_after_release(self.cluster, "slow", ids), lines)
         self.cluster.restart(leader)
 
     def test_a_batch_goes_on_when_the_leader_changes(self):
@@ -405,7 +431,7 @@ class Survival(ClusterCase):
             writer.start()
             try:
                 wait_for(lambda: len(self.cluster.rows("invocation", "list", "slow")) > 10, "the batch has begun")
-                leader = self.cluster.leader()
+                leader = self.cluster.elected()
                 self.cluster.kill(leader)
             finally:
                 killed.set()
@@ -415,33 +441,50 @@ class Survival(ClusterCase):
         with open(out, "rb") as f:
             self.assertEqual(len(set(f.read().split())), len(written))
 
+
+class AgentCrashes(ClusterCase):
+    """An agent crashes while its instances run durable work."""
+
+    def running(self, function):
+        """The record of an invocation whose handler has begun."""
+        wait_for(lambda: self.cluster.holding(function, "work"), "a handler runs", 60)
+        return next(row for row in self.cluster.rows("invocation", "list", function) if row["state"] == "running")
+
+    def setUp(self):
+        wait_for(lambda: [n["state"] for n in self.cluster.nodes().values()] == ["ready", "ready"], "two ready nodes")
+
     def test_work_of_a_killed_agent_is_done_elsewhere(self):
-        self.cluster.deploy_python("slower", "import time\ndef handle(p: bytes):\n    time.sleep(1)\n    return p\n",
-                                   scaling="{max: 4}")
+        cluster = self.cluster
+        cluster.deploy_python("moves", HELD, scaling="{max: 4}", resources=SMALL)
         lines = b"".join(b"c%d\n" % i for i in range(40))
-        ids = self.cluster.skep("spawn", "slower", "--each", input=lines).stdout
+        ids = cluster.skep("spawn", "moves", "--each", input=lines).stdout
+        first = self.running("moves")
+        cluster.kill(first["node"])
+        self.addCleanup(cluster.restart, first["node"])
+        self.assertEqual(results_after_release(cluster, "moves", ids), lines)
+        self.assertEqual(cluster.rows("result", first["invocation"])[0]["attempts"], 2)
 
-        def running():
-            return next((r["node"] for r in self.cluster.rows("invocation", "list", "slower") if r["state"] == "running"), "")
+    def finishes_without_its_agent(self, function):
+        """The outcome of an invocation whose handler returns while no agent runs on its node. None if the restart took longer
+        than the node's lease: then the leader must retry the invocation."""
+        cluster = self.cluster
 
-        agent = wait_for(running, "one of them runs", 60)
-        self.cluster.kill(agent)
-        self.addCleanup(self.cluster.restart, agent)
-        answer = self.cluster.skep("result", "-", "--wait", "--timeout", "80s", input=ids, timeout=100)
-        self.assertEqual(answer.stdout, lines)
+        def losses():
+            return [row for row in cluster.rows("why", node) if row["decision"].startswith("lost: ")]
+
+        cluster.deploy_python(function, HELD, scaling="{max: 1}", retries="{max: 0}", resources=SMALL)
+        invocation = cluster.skep("spawn", function, "--data", "x").stdout.decode().strip()
+        node = self.running(function)["node"]
+        log = pathlib.Path(cluster.data, node, "data", "instances", cluster.ps(function)[0]["instance"], "log")
+        before = losses()
+        cluster.kill(node)
+        cluster.release(function, "work")
+        wait_for(lambda: b"has finished" in log.read_bytes(), "the handler has finished")
+        cluster.restart(node)
+        results_after_release(cluster, function, invocation.encode())
+        return cluster.rows("result", invocation)[0] if losses() == before else None
 
     def test_an_agent_that_restarts_delivers_what_ran_meanwhile(self):
-        self.cluster.deploy_python("long", "import time\ndef handle(p: bytes):\n    time.sleep(8)\n    return p\n",
-                                   scaling="{max: 1}", retries="{max: 0}")
-        invocation = self.cluster.skep("spawn", "long", "--data", "x").stdout.decode().strip()
-
-        def running():
-            row = self.cluster.rows("invocation", "show", invocation)[0]
-            return row["node"] if row["state"] == "running" else ""
-
-        agent = wait_for(running, "it runs", 60)
-        self.cluster.kill(agent)
-        self.cluster.restart(agent)
-        answer = json.loads(self.cluster.skep("result", invocation, "--wait", "--timeout", "60s", "-o", "json",
-                                              timeout=90).stdout)
-        self.assertEqual((answer["state"], answer["output"], answer["crashes"]), ("done", "x", 0))
+        answer = next(filter(None, (self.finishes_without_its_agent(f"long-{n}") for n in range(3))), None)
+        self.assertIsNotNone(answer, "the node was lost in each of three restarts")
+        self.assertEqual((answer["state"], answer["output"], answer["attempts"], answer["crashes"]), ("done", "x", 1, 0))

@@ -1,4 +1,4 @@
-"""The shipped examples on a cluster of three schedulers and two agents."""
+"""The shipped examples on a cluster."""
 
 import fcntl
 import glob
@@ -35,6 +35,25 @@ class Examples(ClusterCase):
         self.assertEqual(answer.decode().splitlines()[0], "3 the")
         self.assertIn(b"words 7\n", answer)
 
+    def test_a_change_makes_a_revision_and_rollback_returns(self):
+        cluster = self.cluster
+        cluster.deploy_python("turn", "def handle(p):\n    return 'one'\n")
+        cluster.deploy_python("turn", "def handle(p):\n    return 'two'\n")
+        self.assertEqual(cluster.call("turn"), b'"two"')
+        self.assertEqual(len(cluster.rows("function", "history", "turn")), 2)
+        cluster.skep("function", "rollback", "turn", "--yes")
+        self.assertEqual(cluster.call("turn"), b'"one"')
+        cluster.skep("function", "delete", "turn", "--yes")
+        self.fails(1, "call", "turn", says="no function is named turn")
+
+
+class AnyAddress(ClusterCase):
+    SCHEDULERS, AGENTS = 3, 1
+
+    @classmethod
+    def prepare(cls):
+        cls.cluster.deploy_example("hello")
+
     def test_every_scheduler_serves_as_the_only_address(self):
         with open(self.cluster.contexts, encoding="utf-8") as f:
             text = f.read()
@@ -49,17 +68,6 @@ class Examples(ClusterCase):
             with self.subTest(name):
                 self.assertIn(address, "".join(lines))
                 self.assertEqual(self.cluster.call("hello", name, env=environ), f"hello, {name}\n".encode())
-
-    def test_a_change_makes_a_revision_and_rollback_returns(self):
-        cluster = self.cluster
-        cluster.deploy_python("turn", "def handle(p):\n    return 'one'\n")
-        cluster.deploy_python("turn", "def handle(p):\n    return 'two'\n")
-        self.assertEqual(cluster.call("turn"), b'"two"')
-        self.assertEqual(len(cluster.rows("function", "history", "turn")), 2)
-        cluster.skep("function", "rollback", "turn", "--yes")
-        self.assertEqual(cluster.call("turn"), b'"one"')
-        cluster.skep("function", "delete", "turn", "--yes")
-        self.fails(1, "call", "turn", says="no function is named turn")
 
 
 class TriedOut(unittest.TestCase):

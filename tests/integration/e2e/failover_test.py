@@ -9,6 +9,8 @@ APPLIED = "skep_raft_applied_index "
 
 
 class Failover(ClusterCase):
+    SCHEDULERS, ELECTION_TIMEOUT = 3, None
+
     @classmethod
     def prepare(cls):
         cls.cluster.deploy_example("hello")
@@ -29,15 +31,14 @@ class Failover(ClusterCase):
 
     def catches_up(self, scheduler):
         """Waits until a scheduler has applied all that its leader has."""
-        leader = self.cluster.leader()
-        wanted = wait_for(lambda: self.applied(leader), "the leader's index")
+        wanted = wait_for(lambda: self.applied(self.cluster.elected()), "the leader's index")
         wait_for(lambda: self.applied(scheduler) >= wanted, f"{scheduler} applied {wanted}")
 
     def test_the_leader_dies_under_calls(self):
         cluster = self.cluster
-        killed = cluster.leader()
         with Caller(cluster, "hello", "a", b"hello, a\n") as a, Caller(cluster, "hello", "b", b"hello, b\n") as b:
             wait_for(lambda: a.good > 2 and b.good > 2, "calls succeed")
+            killed = cluster.elected()
             cluster.kill(killed)
             at = time.monotonic()
             wait_for(lambda: a.last_good > at and b.last_good > at, "calls succeed again", SERVES_AGAIN_SECONDS)
@@ -56,7 +57,7 @@ class Failover(ClusterCase):
     def test_a_deployment_outlives_its_leader(self):
         cluster = self.cluster
         cluster.deploy_python("lasting", "def handle(p):\n    return 'still here'\n")
-        killed = cluster.leader()
+        killed = cluster.elected()
         cluster.kill(killed)
         self.assertEqual(cluster.call("lasting"), b'"still here"')
         cluster.restart(killed)
@@ -65,7 +66,7 @@ class Failover(ClusterCase):
     def test_without_a_majority_nothing_is_promised(self):
         cluster = self.cluster
         cluster.deploy_python("brief", "def handle(p):\n    return p\n", timeout="2s")
-        killed = [name for name in ("s1", "s2", "s3") if name != cluster.leader()]
+        killed = cluster.followers()
         for name in killed:
             cluster.kill(name)
         wait_for(lambda: cluster.leader() == "", "the leader steps down")
@@ -86,11 +87,9 @@ class Failover(ClusterCase):
 
     def test_leadership_is_handed_over(self):
         cluster = self.cluster
-        before = cluster.leader()
-        to = next(name for name in ("s1", "s2", "s3") if name != before)
         with Caller(cluster, "hello", "c", b"hello, c\n") as c:
             wait_for(lambda: c.good > 2, "calls succeed")
-            cluster.transfer(to)
+            cluster.transfer(cluster.followers()[0])
             at = time.monotonic()
             wait_for(lambda: c.last_good > at, "calls succeed again")
         self.assertEqual(c.wrong, [])

@@ -60,12 +60,26 @@ CDI = {
 }
 
 
-class Gpu(GpuCase):
-    SCHEDULERS, AGENTS = 3, 2
-
+class TwoNodes(GpuCase):
     def setUp(self):
         wait_for(lambda: [n["state"] for n in self.cluster.nodes().values()] == ["ready", "ready"], "two ready nodes")
 
+    def gpus(self, node):
+        return {g["uuid"]: g for g in self.show(node)["gpus"]}
+
+    def ready(self, function, count):
+        def found():
+            rows = [i for i in self.cluster.ps(function) if i["state"] == "ready"]
+            return rows if len(rows) == count else None
+
+        return wait_for(found, f"{count} ready instances of {function}")
+
+    def undeploy(self, name):
+        self.cluster.skep("function", "delete", name, "--yes")
+        wait_for(lambda: self.cluster.ps(name) == [], f"{name} is gone")
+
+
+class Gpu(TwoNodes):
     def test_simulated_gpus_come_and_go_with_their_agent(self):
         cluster = self.cluster
         self.configure("n1", SIMULATE)
@@ -89,16 +103,6 @@ class Gpu(GpuCase):
         self.assertEqual((row["gpu_count"], row["gpus"]), (0, []))
         cluster.restart("n1")
         self.showing("n1", lambda r: r["gpu_count"] == 3, "they are back")
-
-    def test_a_new_leader_knows_the_gpus(self):
-        cluster = self.cluster
-        self.configure("n2", SIMULATE)
-        self.showing("n2", lambda r: r["gpu_count"] == 3, "three simulated GPUs")
-        leader = cluster.leader()
-        cluster.kill(leader)
-        wait_for(lambda: cluster.leader() not in ("", leader), "another leader")
-        self.showing("n2", lambda r: r["gpu_count"] == 3, "the new leader shows them")
-        cluster.restart(leader)
 
     def test_a_node_without_a_driver_says_so(self):
         self.configure("n1", "gpu: {library: /nonexistent/libnvidia-ml.so.1}\n")
@@ -127,59 +131,6 @@ class Gpu(GpuCase):
         self.assertEqual((row["state"], row["gpus"][0]["health"]), ("ready", "unknown"))
         self.says(SAYS)
         self.showing("n2", lambda r: r["gpu_state"] == "ok", "the driver answers again")
-
-    def gpus(self, node):
-        return {g["uuid"]: g for g in self.show(node)["gpus"]}
-
-    def ready(self, function, count):
-        def found():
-            rows = [i for i in self.cluster.ps(function) if i["state"] == "ready"]
-            return rows if len(rows) == count else None
-
-        return wait_for(found, f"{count} ready instances of {function}")
-
-    def undeploy(self, name):
-        self.cluster.skep("function", "delete", name, "--yes")
-        wait_for(lambda: self.cluster.ps(name) == [], f"{name} is gone")
-
-    def test_two_instances_have_the_two_gpus_and_the_third_waits(self):
-        cluster = self.cluster
-        self.configure("n1", SIMULATE)
-        self.showing("n1", lambda r: r["gpu_count"] == 3, "three simulated GPUs")
-        settings = {"resources": "{gpu: {model: H100}, cpu: 100m, memory: 64Mi}", "scaling": "{min: 3, max: 3}"}
-        cluster.deploy_python("train", HANDLER, **settings)
-        rows = self.ready("train", 2)
-        self.assertEqual([(i["node"], i["gpus"]) for i in rows], [("n1", 1), ("n1", 1)])
-        why = wait_for(
-            lambda: [w["decision"] for w in cluster.rows("why", "train") if "no node fits" in w["decision"]], "the third waits"
-        )
-        self.assertIn("no node fits an instance: 2 nodes: 2 without a free GPU that fits", why)
-        gpus = self.gpus("n1")
-        self.assertEqual({gpus["SIM-n1-0"]["used_by"], gpus["SIM-n1-1"]["used_by"]}, {i["instance"] for i in rows})
-        self.assertEqual(gpus["SIM-n1-2"]["used_by"], "")
-        env = json.loads(cluster.call("train"))["env"]
-        self.assertIn(env["SKEP_GPUS"], ["SIM-n1-0", "SIM-n1-1"])
-        self.assertEqual(env["NVIDIA_VISIBLE_DEVICES"], env["SKEP_GPUS"])
-        (function,) = cluster.rows("function", "show", "train")
-        self.assertEqual((function["gpu_count"], function["gpu_model"]), (1, "H100"))
-
-        cluster.kill("n1")  # Its cells live on, and the next agent knows what they hold.
-        cluster.restart("n1")
-        self.showing("n1", lambda r: r["state"] == "ready" and r["gpu_count"] == 3, "the agent is back")
-        wait_for(
-            lambda: {self.gpus("n1").get(f"SIM-n1-{k}", {}).get("used_by") for k in (0, 1)} == {i["instance"] for i in rows},
-            "the same instances hold the same devices",
-        )
-        leader = cluster.leader()
-        cluster.kill(leader)
-        wait_for(lambda: cluster.leader() not in ("", leader), "another leader")
-        wait_for(
-            lambda: {self.gpus("n1").get(f"SIM-n1-{k}", {}).get("used_by") for k in (0, 1)} == {i["instance"] for i in rows},
-            "the new leader knows it too",
-        )
-        cluster.restart(leader)
-        self.undeploy("train")
-        wait_for(lambda: {g["used_by"] + g["dirty"] for g in self.gpus("n1").values()} == {""}, "all are free and clean")
 
     def nodes_of(self, name, wanted, count, placement="{}", gpu=""):
         """Deploys a function that wants so many instances and prints its variables; the nodes of the `count` that find a place."""
@@ -262,6 +213,59 @@ class Gpu(GpuCase):
         self.says(TWO)
         self.ready("infer", 2)
         self.assertEqual(self.gpus("n2")["GPU-5a3f"]["dirty"], "")
+
+
+class NewLeader(TwoNodes):
+    SCHEDULERS = 3
+
+    def test_a_new_leader_knows_the_gpus(self):
+        cluster = self.cluster
+        self.configure("n2", SIMULATE)
+        self.showing("n2", lambda r: r["gpu_count"] == 3, "three simulated GPUs")
+        leader = cluster.elected()
+        cluster.kill(leader)
+        wait_for(lambda: cluster.leader() not in ("", leader), "another leader")
+        self.showing("n2", lambda r: r["gpu_count"] == 3, "the new leader shows them")
+        cluster.restart(leader)
+
+    def test_two_instances_have_the_two_gpus_and_the_third_waits(self):
+        cluster = self.cluster
+        self.configure("n1", SIMULATE)
+        self.showing("n1", lambda r: r["gpu_count"] == 3, "three simulated GPUs")
+        settings = {"resources": "{gpu: {model: H100}, cpu: 100m, memory: 64Mi}", "scaling": "{min: 3, max: 3}"}
+        cluster.deploy_python("train", HANDLER, **settings)
+        rows = self.ready("train", 2)
+        self.assertEqual([(i["node"], i["gpus"]) for i in rows], [("n1", 1), ("n1", 1)])
+        why = wait_for(
+            lambda: [w["decision"] for w in cluster.rows("why", "train") if "no node fits" in w["decision"]], "the third waits"
+        )
+        self.assertIn("no node fits an instance: 2 nodes: 2 without a free GPU that fits", why)
+        gpus = self.gpus("n1")
+        self.assertEqual({gpus["SIM-n1-0"]["used_by"], gpus["SIM-n1-1"]["used_by"]}, {i["instance"] for i in rows})
+        self.assertEqual(gpus["SIM-n1-2"]["used_by"], "")
+        env = json.loads(cluster.call("train"))["env"]
+        self.assertIn(env["SKEP_GPUS"], ["SIM-n1-0", "SIM-n1-1"])
+        self.assertEqual(env["NVIDIA_VISIBLE_DEVICES"], env["SKEP_GPUS"])
+        (function,) = cluster.rows("function", "show", "train")
+        self.assertEqual((function["gpu_count"], function["gpu_model"]), (1, "H100"))
+
+        cluster.kill("n1")  # Its cells live on, and the next agent knows what they hold.
+        cluster.restart("n1")
+        self.showing("n1", lambda r: r["state"] == "ready" and r["gpu_count"] == 3, "the agent is back")
+        wait_for(
+            lambda: {self.gpus("n1").get(f"SIM-n1-{k}", {}).get("used_by") for k in (0, 1)} == {i["instance"] for i in rows},
+            "the same instances hold the same devices",
+        )
+        leader = cluster.elected()
+        cluster.kill(leader)
+        wait_for(lambda: cluster.leader() not in ("", leader), "another leader")
+        wait_for(
+            lambda: {self.gpus("n1").get(f"SIM-n1-{k}", {}).get("used_by") for k in (0, 1)} == {i["instance"] for i in rows},
+            "the new leader knows it too",
+        )
+        cluster.restart(leader)
+        self.undeploy("train")
+        wait_for(lambda: {g["used_by"] + g["dirty"] for g in self.gpus("n1").values()} == {""}, "all are free and clean")
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ setUpModule = egress_test.setUpModule
 
 @unittest.skipIf(not os.path.exists(RUNSC), "no runsc")
 class GvisorEgress(egress_test.Egress):
+    GVISOR = True
     MANIFEST = {"resources": "{cpu: 1, memory: 128Mi}", "isolation": "gvisor"}
     NO_ROUTE = "EHOSTUNREACH"
     REFUSED = f"remote {egress_test.WORLD}:4430"

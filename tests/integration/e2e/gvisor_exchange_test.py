@@ -12,6 +12,7 @@ DEADLINE = 60
 
 @unittest.skipIf(not os.path.exists(RUNSC), "no runsc")
 class GvisorExchange(snapshot_exchange_test.SnapshotExchange):
+    GVISOR = True
     MANIFEST = {"resources": "{cpu: 1, memory: 128Mi}", "isolation": "gvisor"}
     LARGER = {"resources": "{cpu: 1, memory: 512Mi}"}
 

@@ -62,6 +62,7 @@ def runsc_processes(folder):
 @unittest.skipIf(not os.path.exists(RUNSC), "no runsc")
 class Gvisor(ClusterCase):
     SCHEDULERS, AGENTS = 1, 2
+    GVISOR = True
 
     @classmethod
     def prepare(cls):

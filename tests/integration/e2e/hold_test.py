@@ -6,7 +6,7 @@ import re
 import shlex
 import unittest
 
-from cluster import BIN, DONE, UNKNOWN, USAGE, Cluster, ClusterCase, run, wait_for
+from cluster import BIN, DONE, STABLE_ELECTION_TIMEOUT, UNKNOWN, USAGE, Cluster, ClusterCase, run, wait_for
 
 BEFORE = os.path.join(os.environ.get("SKEP_VERSIONS", ""), "before")
 ECHO = "def handle(p):\n    return p\n"
@@ -14,7 +14,7 @@ FREE = '`skep setting set work.hold ""`'
 
 
 def founded(case, schedulers, agents, programs=BIN):
-    cluster = Cluster(schedulers, agents, programs)
+    cluster = Cluster(schedulers, agents, programs, gvisor=False, election_timeout=STABLE_ELECTION_TIMEOUT if schedulers > 1 else None)
     case.addCleanup(cluster.remove)
     cluster.start()
     return cluster
@@ -39,9 +39,9 @@ class Rehearsed(unittest.TestCase):
         self.assertEqual(json.loads(rehearsal.call("pay", '"a call"')), "a call")
         later = rehearsal.skep("spawn", "pay", "--data", '"later"').stdout.decode().strip()
         # Nobody who comes to lead overlooks it.
-        rehearsal.transfer(next(row["name"] for row in rehearsal.status() if not row["leader"]))
+        rehearsal.transfer(rehearsal.followers()[0])
         self.assertEqual(json.loads(rehearsal.call("pay", '"a call"')), "a call")
-        rehearsal.kill(rehearsal.leader())
+        rehearsal.kill(rehearsal.elected())
         wait_for(rehearsal.leader, "another leader")
         self.assertEqual(json.loads(rehearsal.call("pay", '"a call"')), "a call")
         rows = rehearsal.rows("invocation", "list")
@@ -61,7 +61,7 @@ class Rehearsed(unittest.TestCase):
         self.assertEqual(json.loads(rehearsal.skep("result", order, "--wait").stdout), "order 7")
         self.assertEqual(json.loads(rehearsal.skep("result", later, "--wait").stdout), "later")
         # Only the leader counts them.
-        wait_for(lambda: rehearsal.metric("skep_schedules_fired_total", rehearsal.leader() or None) > 0, "the schedule fires")
+        wait_for(lambda: rehearsal.metric("skep_schedules_fired_total", rehearsal.elected()) > 0, "the schedule fires")
         self.assertNotIn("held", rehearsal.skep("cluster", "status").stdout.decode())
         self.a_hold_is_an_alert_until_its_command_ends_it(production)
 

@@ -126,7 +126,7 @@ class ImageCase(ClusterCase):
 
 
 class Images(ImageCase):
-    SCHEDULERS, AGENTS = 3, 1
+    AGENTS, GVISOR = 1, True
 
     def files(self, kind):
         folder = os.path.join(self.cluster.data, "n1", "data", "images")
@@ -207,46 +207,6 @@ class Images(ImageCase):
         self.assertNotEqual(result.returncode, DONE)
         self.assertIn(b"nowhere", result.stderr)
 
-    def test_a_used_image_stays_and_a_superseded_one_goes_with_its_chunks(self):
-        first = self.take("versions", self.source("one", "one " * 300000))
-        self.deploy("uses", "versions")
-        self.fails(FAILED, "image", "delete", "versions", "--yes", says="function uses uses image versions")
-        second = self.take("versions", self.source("two", "two"))
-        self.assertEqual(self.cluster.call("uses"), b"one " * 300000)
-        self.cluster.skep("image", "gc")
-        self.assertIn(f'versions@sha256:{first["digest"]}', self.images())
-        self.delete("uses")
-        self.chunks_age()
-        before = self.chunks_bytes()
-        self.cluster.skep("image", "gc")
-        self.assertNotIn(f'versions@sha256:{first["digest"]}', self.images())
-        self.assertIn(f'versions@sha256:{second["digest"]}', self.images())
-        wait_for(lambda: all(now < then for now, then in zip(self.chunks_bytes(), before)), "chunks removed everywhere")
-        self.deploy("uses", "versions")
-        self.assertEqual(self.cluster.call("uses"), b"two")
-        self.delete("uses")
-
-    def chunk_files(self, scheduler):
-        for folder, _, names in os.walk(os.path.join(self.cluster.data, scheduler, "data", "chunks")):
-            yield from (os.path.join(folder, name) for name in names)
-
-    def chunks_age(self):
-        """gc leaves alone what was asked for lately: it may belong to an upload."""
-        long_ago = time.time() - 2 * HOUR
-        for scheduler in ("s1", "s2", "s3"):
-            for path in self.chunk_files(scheduler):
-                with contextlib.suppress(FileNotFoundError):  # one that another gc removes
-                    os.utime(path, (long_ago, long_ago))
-
-    def chunks_bytes(self):
-        def size(path):
-            try:
-                return os.path.getsize(path)
-            except FileNotFoundError:  # removed since it was listed
-                return 0
-
-        return [sum(map(size, self.chunk_files(s))) for s in ("s1", "s2", "s3")]
-
     def test_instances_share_one_mount_which_goes_with_the_last_of_them(self):
         image = self.take("shared", self.source("root", "shared"))
         self.deploy("shares", "shared", scaling="{min: 2, max: 2}")
@@ -290,10 +250,74 @@ class Images(ImageCase):
         self.assertNotIn(f'{image["digest"]}.mnt: No such file', self.cluster.log("n1"))
         self.delete("repairs")
 
+    def test_python_runs_in_an_image_of_debian_packages_alone(self):
+        folder = os.path.join(self.work, "python")
+        made = run([BUILD_PYTHON, "--installed", folder])
+        self.assertEqual(made.returncode, 0, made.stderr.decode())
+        self.take("python", folder)
+        kinds = ["cell", "gvisor"] if os.path.exists("/usr/bin/runsc") else ["cell"]
+        wait_for(lambda: "gvisor" not in kinds or self.cluster.rows("node", "show", "n1")[0]["gvisor"] != "none", "gVisor on n1", 60)
+        for kind in kinds:
+            name = f"python-{kind}"
+            self.cluster.deploy_python(name, IN_IMAGE, image="python", isolation=kind, resources="{cpu: 1, memory: 128Mi}")
+            self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
+            self.assertEqual(json.loads(self.cluster.call(name, '"x"')), ["x", "sha256", False])
+
+    def test_an_import_leaves_no_temporary_file(self):
+        folder = os.path.join(self.work, "tmp")
+        os.makedirs(folder)
+        self.cluster.skep("image", "import", "clean", self.source("root", "clean"), env={**self.cluster.environ, "TMPDIR": folder})
+        self.assertEqual(os.listdir(folder), [])
+        shutil.rmtree(folder)
+
+
+class Replicated(ImageCase):
+    SCHEDULERS, AGENTS = 3, 1
+
+    def chunk_files(self, scheduler):
+        for folder, _, names in os.walk(os.path.join(self.cluster.data, scheduler, "data", "chunks")):
+            yield from (os.path.join(folder, name) for name in names)
+
+    def chunks_age(self):
+        """gc leaves alone what was asked for lately: it may belong to an upload."""
+        long_ago = time.time() - 2 * HOUR
+        for scheduler in ("s1", "s2", "s3"):
+            for path in self.chunk_files(scheduler):
+                with contextlib.suppress(FileNotFoundError):  # one that another gc removes
+                    os.utime(path, (long_ago, long_ago))
+
+    def chunks_bytes(self):
+        def size(path):
+            try:
+                return os.path.getsize(path)
+            except FileNotFoundError:  # removed since it was listed
+                return 0
+
+        return [sum(map(size, self.chunk_files(s))) for s in ("s1", "s2", "s3")]
+
+    def test_a_used_image_stays_and_a_superseded_one_goes_with_its_chunks(self):
+        first = self.take("versions", self.source("one", "one " * 300000))
+        self.deploy("uses", "versions")
+        self.fails(FAILED, "image", "delete", "versions", "--yes", says="function uses uses image versions")
+        second = self.take("versions", self.source("two", "two"))
+        self.assertEqual(self.cluster.call("uses"), b"one " * 300000)
+        self.cluster.skep("image", "gc")
+        self.assertIn(f'versions@sha256:{first["digest"]}', self.images())
+        self.delete("uses")
+        self.chunks_age()
+        before = self.chunks_bytes()
+        self.cluster.skep("image", "gc")
+        self.assertNotIn(f'versions@sha256:{first["digest"]}', self.images())
+        self.assertIn(f'versions@sha256:{second["digest"]}', self.images())
+        wait_for(lambda: all(now < then for now, then in zip(self.chunks_bytes(), before)), "chunks removed everywhere")
+        self.deploy("uses", "versions")
+        self.assertEqual(self.cluster.call("uses"), b"two")
+        self.delete("uses")
+
     def test_a_chunk_that_the_leader_lacks_comes_from_another_scheduler(self):
         self.take("elsewhere", self.source("root", "elsewhere"))
         self.deploy("finds", "elsewhere")
-        leader = self.cluster.leader()
+        leader = self.cluster.elected()
         for path in self.chunk_files(leader):
             os.remove(path)
         # The code itself is asked of the leader alone: it is given back to it.
@@ -308,7 +332,7 @@ class Images(ImageCase):
         self.chunks_age()
         self.cluster.skep("image", "gc")
         wait_for(lambda: chunks("s1") == chunks("s2") == chunks("s3"), "no scheduler gets anything from another")
-        leader = self.cluster.leader()
+        leader = self.cluster.elected()
         before = chunks(leader)
         text = base64.b64encode(random.Random(7).randbytes(2 << 20)).decode()
         self.take("large", self.source("root", text))
@@ -320,29 +344,16 @@ class Images(ImageCase):
         self.assertLess(self.cluster.metric("skep_link_sent_bytes_total", leader) - sent, 1 << 22)
         self.delete("fetches")
 
-    def test_python_runs_in_an_image_of_debian_packages_alone(self):
-        folder = os.path.join(self.work, "python")
-        made = run([BUILD_PYTHON, "--installed", folder])
-        self.assertEqual(made.returncode, 0, made.stderr.decode())
-        self.take("python", folder)
-        kinds = ["cell", "gvisor"] if os.path.exists("/usr/bin/runsc") else ["cell"]
-        wait_for(lambda: "gvisor" not in kinds or self.cluster.rows("node", "show", "n1")[0]["gvisor"] != "none", "gVisor on n1", 60)
-        for kind in kinds:
-            name = f"python-{kind}"
-            self.cluster.deploy_python(name, IN_IMAGE, image="python", isolation=kind, resources="{cpu: 1, memory: 128Mi}")
-            self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
-            self.assertEqual(json.loads(self.cluster.call(name, '"x"')), ["x", "sha256", False])
-
     def test_an_import_goes_on_when_the_leader_ends(self):
         source = self.source("root", "another leader")
         with open(os.path.join(source, "ballast"), "wb") as f:
             f.write(random.Random(7).randbytes(24 << 20))
-        leader = self.cluster.leader()
+        leader = self.cluster.elected()
         before = len(list(self.chunk_files(leader)))
         upload = spawn([os.path.join(self.cluster.programs, "skep"), "image", "import", "moves", source],
                        env=self.cluster.environ, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         try:
-            wait_for(lambda: len(list(self.chunk_files(leader))) > before, "the upload has begun")
+            wait_for(lambda: len(list(self.chunk_files(leader))) > before, "the upload has begun", pause=0.002)
             os.kill(upload.pid, signal.SIGSTOP)
             self.assertNotIn("moves@", "".join(self.images()))
             self.cluster.kill(leader, signal.SIGKILL)
@@ -357,13 +368,6 @@ class Images(ImageCase):
         self.deploy("moved", "moves")
         self.assertEqual(self.cluster.call("moved"), b"another leader")
         self.delete("moved")
-
-    def test_an_import_leaves_no_temporary_file(self):
-        folder = os.path.join(self.work, "tmp")
-        os.makedirs(folder)
-        self.cluster.skep("image", "import", "clean", self.source("root", "clean"), env={**self.cluster.environ, "TMPDIR": folder})
-        self.assertEqual(os.listdir(folder), [])
-        shutil.rmtree(folder)
 
 
 class BetweenNodes(ImageCase):

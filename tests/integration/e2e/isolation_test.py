@@ -11,8 +11,14 @@ from cluster import BIN, FAILED, ClusterCase, wait_for
 FAKE = os.path.join(os.path.dirname(BIN), "tests", "probe", "fake_probe")
 
 
-class Isolation(ClusterCase):
-    SCHEDULERS, AGENTS = 3, 2
+class IsolationCase(ClusterCase):
+    def status(self, node):
+        (row,) = self.cluster.rows("isolation", "status", node)
+        return row
+
+
+class Isolation(IsolationCase):
+    GVISOR = True
 
     def setUp(self):
         wait_for(lambda: [n["state"] for n in self.cluster.nodes().values()] == ["ready", "ready"], "two ready nodes")
@@ -31,10 +37,6 @@ class Isolation(ClusterCase):
 
         self.addCleanup(again, before)
         again(before + lines)
-
-    def status(self, node):
-        (row,) = self.cluster.rows("isolation", "status", node)
-        return row
 
     def test_a_healthy_node_holds(self):
         cluster = self.cluster
@@ -55,14 +57,7 @@ class Isolation(ClusterCase):
         table = cluster.skep("isolation", "status").stdout.decode()
         self.assertRegex(table, r"(?m)^n1 +held +\d+ +0 ")
         self.assertEqual(cluster.rows("ps"), [])
-        self.assertGreaterEqual(cluster.metric("skep_isolation_rounds_total", cluster.leader()), 2)
-        # A new leader knows the rounds of the old one.
-        before, leader = self.status("n1"), cluster.leader()
-        cluster.kill(leader, signal.SIGKILL)
-        self.addCleanup(cluster.restart, leader)
-        wait_for(lambda: cluster.leader() not in ("", leader), "another leader")
-        wait_for(lambda: self.status("n1")["time_ms"] != 0, "the last round is known")
-        self.assertEqual(self.status("n1")["held"], before["held"])
+        self.assertGreaterEqual(cluster.metric("skep_isolation_rounds_total"), 2)
 
     def test_rounds_come_by_themselves_and_leave_nothing(self):
         cluster = self.cluster
@@ -89,16 +84,29 @@ class Isolation(ClusterCase):
         self.assertEqual(node["reason"], "isolation check host-file failed")
         self.assertEqual(cluster.rows("node", "show", "n1")[0]["reason"], node["reason"])
         self.assertTrue(any("isolation check host-file failed" in r["decision"] for r in cluster.rows("why", "n1")))
-        leader = cluster.leader()
-        metrics = cluster.skep("metrics", leader).stdout.decode()
+        metrics = cluster.skep("metrics").stdout.decode()
         self.assertRegex(metrics, r'skep_isolation_failed_total\{check="host-file",node="n1"\} [1-9]')
-        self.assertIn("isolation check failed", cluster.log(leader))
+        self.assertIn("isolation check failed", cluster.log("s1"))
         # New instances go elsewhere.
         cluster.deploy_python("where", "def handle(data):\n    return b'here'\n", scaling="{min: 2, max: 2}",
                               resources="{cpu: 50m, memory: 64Mi}")
         self.addCleanup(cluster.skep, "function", "delete", "where", "--yes")
         rows = wait_for(lambda: (lambda r: r if len(r) == 2 else None)(cluster.rows("ps", "where")), "two instances")
         self.assertEqual({r["node"] for r in rows}, {"n2"})
+
+
+class NewLeader(IsolationCase):
+    SCHEDULERS, AGENTS = 3, 1
+
+    def test_it_knows_the_rounds_of_the_old_leader(self):
+        cluster = self.cluster
+        cluster.skep("isolation", "run")
+        before, leader = self.status("n1"), cluster.elected()
+        self.assertGreater(before["held"], 60)
+        cluster.kill(leader)
+        wait_for(lambda: cluster.leader() not in ("", leader), "another leader")
+        wait_for(lambda: self.status("n1")["time_ms"] != 0, "the last round is known")
+        self.assertEqual(self.status("n1")["held"], before["held"])
 
 
 if __name__ == "__main__":

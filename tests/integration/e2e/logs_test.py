@@ -9,7 +9,7 @@ import os
 import subprocess
 import time
 
-from cluster import ClusterCase, wait_for
+from cluster import HOLD, ClusterCase, wait_for
 
 WRITER = """
 import sys
@@ -34,11 +34,11 @@ def handle(p):
     print("linked")
 """
 
-SLOW = """
-import time
+HELD = HOLD + """
 def handle(p):
     print("line of", p, flush=True)
-    time.sleep(0.5)
+    if p != "free":
+        hold("call")
 """
 
 TIDY = """
@@ -59,10 +59,18 @@ def handle(p):
 
 
 class Logs(ClusterCase):
-    SCHEDULERS, AGENTS = 3, 2
-
     def lines(self, *args):
         return self.cluster.skep("logs", *args).stdout.decode(errors="replace").splitlines()
+
+    def call_concurrently(self, name, calls, instances):
+        """Calls a function of HELD with 0, 1, ... The first calls end only when that many instances run a call each."""
+        with concurrent.futures.ThreadPoolExecutor(instances) as pool:
+            answers = pool.map(lambda n: self.cluster.call(name, str(n)), range(calls))
+            try:
+                wait_for(lambda: self.cluster.holding(name, "call") == instances, f"{instances} calls run")
+            finally:
+                self.cluster.release(name, "call")
+            list(answers)
 
     def test_both_streams_are_shown_with_their_instance(self):
         cluster = self.cluster
@@ -118,17 +126,12 @@ class Logs(ClusterCase):
 
     def test_follow_goes_on_when_one_of_two_nodes_leaves(self):
         cluster = self.cluster
-        cluster.deploy_python("spread", SLOW, resources="{cpu: 100m, memory: 64Mi}")
-        leaves = cluster.call_json("spread", "0")["node"]
+        cluster.deploy_python("spread", HELD, resources="{cpu: 100m, memory: 64Mi}")
+        leaves = cluster.call_json("spread", '"free"')["node"]
         self.addCleanup(cluster.skep, "node", "uncordon", leaves)
         cluster.skep("node", "cordon", leaves)
-        with concurrent.futures.ThreadPoolExecutor(2) as pool:
-
-            def on_both():
-                list(pool.map(lambda n: cluster.call("spread", str(n)), range(2)))
-                return {row["node"] for row in cluster.ps("spread")} == {"n1", "n2"}
-
-            wait_for(on_both, "an instance on each node")
+        self.call_concurrently("spread", 2, instances=2)
+        self.assertEqual({row["node"] for row in cluster.ps("spread")}, {"n1", "n2"})
         with self.follow("spread") as (_, shows):
             wait_for(lambda: shows(b"line of 0") and shows(b"line of 1"), "what was written before")
             cluster.kill(leaves)
@@ -176,12 +179,12 @@ class Logs(ClusterCase):
 
     def test_lines_of_several_instances_are_whole(self):
         cluster = self.cluster
-        cluster.deploy_python("several", SLOW, resources="{cpu: 100m, memory: 64Mi}")
-        with concurrent.futures.ThreadPoolExecutor(3) as pool:
-            list(pool.map(lambda n: cluster.call("several", str(n)), range(6)))
-        wait_for(lambda: len(self.lines("several")) == 6, "six lines")
+        cluster.deploy_python("several", HELD, resources="{cpu: 100m, memory: 64Mi}")
+        self.call_concurrently("several", 6, instances=3)
+        wait_for(lambda: len(self.lines("several")) == 12, "two lines of each call")
         lines = [line.split(" ", 1) for line in self.lines("several")]
-        self.assertEqual(sorted(text for _, text in lines), [f"line of {n}" for n in range(6)])
+        self.assertEqual(sorted(text for _, text in lines), ["holds call."] * 6 + [f"line of {n}" for n in range(6)])
+        self.assertGreaterEqual(len({name for name, _ in lines}), 3)
         self.assertLessEqual({name for name, _ in lines}, {row["instance"] for row in cluster.ps("several")})
 
     def test_bytes_that_are_no_text_do_no_harm(self):
@@ -272,10 +275,10 @@ class Logs(ClusterCase):
     def test_metrics_count_calls(self):
         cluster = self.cluster
         cluster.deploy_python("counted", WRITER)
-        before = cluster.metric("skep_calls_total", cluster.leader())
+        before = cluster.metric("skep_calls_total")
         for _ in range(3):
             cluster.call("counted", "1")
-        self.assertEqual(cluster.metric("skep_calls_total", cluster.leader()), before + 3)
+        self.assertEqual(cluster.metric("skep_calls_total"), before + 3)
 
     def test_why_tells_what_was_decided(self):
         cluster = self.cluster

@@ -16,6 +16,8 @@ def ups(text: str) -> dict[str, int]:
 
 
 class Metrics(ClusterCase):
+    SCHEDULERS = 3
+
     def gathered(self, *part: str) -> str:
         return self.cluster.skep("metrics", "--all", *part).stdout.decode()
 

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import unittest
 
-from cluster import BIN, DENIED, DONE, EXAMPLES, FAILED, Cluster, cmdline, pid_alive, run, spawn, wait_for
+from cluster import BIN, DENIED, DONE, EXAMPLES, FAILED, STABLE_ELECTION_TIMEOUT, Cluster, cmdline, pid_alive, run, spawn, wait_for
 
 WITHOUT = os.environ["SKEP_WITHOUT"]
 USER = 61234  # nobody's
@@ -28,7 +28,7 @@ class UsersCluster(Cluster):
     """Of a user with a home folder of its own, from which all that skep makes must have gone in the end."""
 
     def __init__(self, schedulers=1, agents=1):
-        super().__init__(schedulers, agents)
+        super().__init__(schedulers, agents, election_timeout=STABLE_ELECTION_TIMEOUT if schedulers > 1 else None)
         self.home = os.path.join(self.folder, "home")
         os.chmod(self.folder, 0o755)
         os.mkdir(self.home, 0o700)
@@ -74,7 +74,8 @@ class Runs(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = cluster = UsersCluster(cls.SCHEDULERS, cls.AGENTS)
         cls.addClassCleanup(cluster.remove)
-        cls.started = cluster.skep("dev", "--schedulers", cls.SCHEDULERS, "--agents", cls.AGENTS, "--gpus", 1, "--detach")
+        cls.started = cluster.skep("dev", "--schedulers", cls.SCHEDULERS, "--agents", cls.AGENTS, "--gpus", 1, "--detach",
+                                   programs=cluster.launcher())
 
     def test_it_says_in_one_line_what_is_weaker(self):
         self.assertRegex(self.started.stdout.decode(), r"\A3 schedulers and 2 agents run; context dev is the current one\n"

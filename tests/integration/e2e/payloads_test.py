@@ -19,7 +19,7 @@ FAIL = "def handle(p):\n    raise ValueError(len(p))\n"
 
 
 class Payloads(ClusterCase):
-    AGENTS = 1
+    SCHEDULERS, AGENTS = 3, 1
 
     @classmethod
     def prepare(cls):
@@ -66,9 +66,12 @@ class Payloads(ClusterCase):
         return invocation, text, name
 
     def test_a_large_payload_outlives_its_leader(self):
-        invocation, text = self.spawn("measure", MIB, "outlives", "--delay", "3s")
-        killed = self.cluster.leader()
+        self.cluster.skep("setting", "set", "work.hold", "until another scheduler leads")
+        invocation, text = self.spawn("measure", MIB, "outlives")
+        killed = self.cluster.elected()
         self.cluster.kill(killed)
+        self.cluster.elected()
+        self.cluster.skep("setting", "set", "work.hold", "")
         self.assertEqual(self.result(invocation), [MIB, hashlib.sha256(text.encode()).hexdigest()])
         self.cluster.restart(killed)
 
@@ -81,7 +84,7 @@ class Payloads(ClusterCase):
     def test_a_large_output_outlives_its_leader(self):
         invocation = self.cluster.skep("spawn", "repeat", "--data", '"y"').stdout.decode().split()[0]
         self.assertEqual(self.result(invocation), "y" * 1000000)
-        killed = self.cluster.leader()
+        killed = self.cluster.elected()
         self.cluster.kill(killed)
         self.assertEqual(self.result(invocation), "y" * 1000000)
         self.cluster.restart(killed)
@@ -94,7 +97,7 @@ class Payloads(ClusterCase):
 
     def test_an_emptied_folder_is_filled_again(self):
         invocation, _, name = self.spawn_named("measure", MIB, "emptied", "--delay", "1h")
-        follower = next(name for name in SCHEDULERS if name != self.cluster.leader())
+        follower = self.cluster.followers()[0]
         self.cluster.kill(follower)
         shutil.rmtree(self.folder(follower))
         self.cluster.restart(follower)

@@ -36,6 +36,7 @@ def files_below(folder):
 
 class Private(ClusterCase):
     SCHEDULERS, AGENTS = 1, 1
+    GVISOR = True
 
     def holding(self, *marks):
         """Files of the schedulers and agents, logs of the daemons too, that hold one of the texts."""

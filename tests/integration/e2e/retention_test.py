@@ -95,7 +95,7 @@ class Retention(ClusterCase):
         cluster = self.cluster
         wait_for(lambda: b"skep-marker-" in self.copy("n1", "ended/*.log"), "the node has a marker", PATIENCE)
         copies = {("n1", "old-logs"): self.copy("n1", "ended/*.log"), ("s1", "old-segments"): b""}
-        index = cluster.metric("skep_raft_commit_index", cluster.leader())
+        index = cluster.metric("skep_raft_commit_index", cluster.elected())
         seen = set(self.below("n1", "ended/*.log"))
 
         def snapshot() -> bytes:
@@ -133,7 +133,7 @@ class Retention(ClusterCase):
         named = re.compile(b"a marker outlives the limit: agent/n1: .*/kept/old-logs")
         told = wait_for(lambda: named.search((r := cluster.skep("retention", "verify", check=False)).stderr) and r, "the first is named", PATIENCE)
         self.assertEqual(told.returncode, FAILED)
-        wait_for(lambda: self.alerts() and cluster.metric("skep_retention_found", cluster.leader()) == 3, "the alert and the metric", PATIENCE)
+        wait_for(lambda: self.alerts() and cluster.metric("skep_retention_found", cluster.elected()) == 3, "the alert and the metric", PATIENCE)
 
         for daemon, _ in copies:
             shutil.rmtree(os.path.join(cluster.data, daemon, "data", "kept"))

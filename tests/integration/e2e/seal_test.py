@@ -5,7 +5,6 @@ import glob
 import os
 import re
 import shutil
-import socket
 import stat
 import tempfile
 import unittest
@@ -81,7 +80,7 @@ class SealCase(ClusterCase):
             text = self.cluster.skep("metrics", scheduler, check=False).stdout.decode()
             return int(next((line.split()[1] for line in text.splitlines() if line.startswith("skep_raft_applied_index ")), 0))
 
-        wanted = wait_for(lambda: applied(self.cluster.leader()), "the leader's index")
+        wanted = wait_for(lambda: applied(self.cluster.elected()), "the leader's index")
         wait_for(lambda: applied(name) >= wanted, f"{name} applied {wanted}")
 
     def start_fails(self, name, says):
@@ -133,8 +132,7 @@ class Seal(SealCase):
         mark = "snapshot-mark-b8e2"
         self.kill_all()
         for name in self.schedulers():
-            with open(os.path.join(self.cluster.data, name, "config.yaml"), "a", encoding="utf-8") as f:
-                f.write("raft: {snapshot_entries: 4096}\n")
+            self.cluster.configure_raft(name, "snapshot_entries: 4096")
         self.restart_all()
         lines = "".join(f'"{mark} {i}"\n' for i in range(MANY)).encode()
         spawned = self.cluster.skep("spawn", "echo", "--each", "--delay", "1h", "--ttl", "2h", input=lines,
@@ -171,7 +169,7 @@ class Seal(SealCase):
         self.assertIn("under the new key", self.result(after))
 
     def test_no_key_no_start(self):
-        name = next(n for n in self.schedulers() if n != self.cluster.leader())
+        name = self.cluster.followers()[0]
         key, aside = self.key_path(), self.key_path("aside.key")
         self.cluster.kill(name)
         own = self.cluster.rows("key", "list")[0]["wrapped_by"]
@@ -223,7 +221,7 @@ class Seal(SealCase):
         self.restart_all()
         self.assertIn("sealed before", self.result(kept))
         # One with an empty disk may read the log from its beginning, which the old key wrapped.
-        name = next(name for name in self.schedulers() if name != self.cluster.leader())
+        name = self.cluster.followers()[0]
         self.cluster.kill(name)
         self.cluster.skep("cluster", "remove", name, "--yes")
         wiped = run([os.path.join(BIN, "skep-scheduler"), "wipe", "--config", self.config(name), "--yes"])
@@ -242,9 +240,7 @@ class Seal(SealCase):
         folder = os.path.join(cluster.data, "s4")
         os.mkdir(folder)
         token = cluster.skep("ca", "token", "--role", "scheduler", "--name", "s4").stdout
-        with socket.socket() as s:
-            s.bind(("127.0.0.1", 0))
-            port = s.getsockname()[1]
+        (port,) = free_ports(1)
         joined = run([os.path.join(BIN, "skep-scheduler"), "join", "--token-file", "-", "--name", "s4", "--address",
                       f"127.0.0.1:{port}", "--data", os.path.join(folder, "data"), "--config-out", self.config("s4")],
                      input=token)
@@ -272,9 +268,10 @@ class Rotated(SealCase):
     def test_old_keys_make_room_and_all_is_read(self):
         cluster = self.cluster
         cluster.deploy_python("echo", ECHO)
-        while len(self.keys()) < self.KEYS:
+        for count in range(len(self.keys()) + 1, self.KEYS + 1):
             cluster.skep("key", "rotate")
-            cluster.skep("setting", "set", "tenant.rotated.weight", len(self.keys()))
+            cluster.skep("setting", "set", "tenant.rotated.weight", count)
+        self.assertEqual(len(self.keys()), self.KEYS)
         self.fails(FAILED, "key", "rotate", says="data key 2 may still be needed for 192 hours; rotate again then")
         cluster.environ |= {"LD_PRELOAD": FAKETIME, "FAKETIME": "+9d", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
                             "DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1",

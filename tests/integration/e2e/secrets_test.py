@@ -76,6 +76,7 @@ def holding(cluster: Cluster, mark: str = MARK) -> list[str]:
 
 class Secrets(ClusterCase):
     SCHEDULERS, AGENTS = 3, 1
+    GVISOR = True
 
     def deploy(self, name: str, secrets: str, **settings: str) -> None:
         self.cluster.deploy_python(name, READS, secrets=secrets, **{**KEPT, **settings})
@@ -113,7 +114,7 @@ class Secrets(ClusterCase):
         instances = {name: call["instance"] for name, (_, call) in first.items()}
 
         # Under another leader, and an agent that has adopted the instances.
-        cluster.transfer(next(name for name in ("s1", "s2") if name != cluster.leader()))
+        cluster.transfer(cluster.followers()[0])
         self.wait_current("db", 1)
         self.assertEqual(self.ask("variable")[1]["instance"], instances["variable"])
         cluster.kill("n1", signal.SIGTERM)

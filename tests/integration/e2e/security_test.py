@@ -234,17 +234,11 @@ class Security(ClusterCase):
         self.assertNotEqual(joined.returncode, 0)
 
     def test_a_token_expires(self):
-        token = self.token("user", "--valid", "1s")
-        environ = {**self.cluster.environ, "SKEP_CONTEXTS": os.path.join(self.cluster.folder, "late", "contexts.yaml")}
-        names = iter(f"late-{n}" for n in range(10000))
-
-        def refused():
-            # A token that is young yet is used up by the first attempt: a new one each time is not what is asked here.
-            result = self.cluster.skep("join", "--token-file", token, "--name", next(names), env=environ, check=False)
-            return result if result.returncode != DONE else None
-
-        result = wait_for(refused, "the token is refused")
-        self.assertEqual(result.returncode, DENIED, result.stderr)
+        token = self.token("user", "--valid", "1s", "--name", "late")
+        environ = {**self.cluster.environ, "SKEP_CONTEXTS": os.path.join(self.cluster.folder, "early", "contexts.yaml")}
+        # A join under another name is refused, so it does not use the token up.
+        wait_for(lambda: "expired" in self.fails(DENIED, "join", "--token-file", token, "--name", "early", env=environ), "the token expires")
+        self.join(token, "late", DENIED, "expired")
 
     def test_text_that_is_no_token(self):
         good = self.token("user")
@@ -420,8 +414,7 @@ class Away(ClusterCase):
         cluster.deploy_example("hello")
         for name in ("s1", "s2", "s3"):
             cluster.kill(name)
-            with open(os.path.join(cluster.data, name, "config.yaml"), "a", encoding="utf-8") as f:
-                f.write("raft: {snapshot_entries: 1024}\n")
+            cluster.configure_raft(name, "snapshot_entries: 1024")
         cluster.restart("s1")
         cluster.restart("s2")
         wait_for(cluster.leader, "a leader")

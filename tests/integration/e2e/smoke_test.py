@@ -6,7 +6,7 @@ import ssl
 import unittest
 import urllib.request
 
-from cluster import COMMAND_SECONDS, EXAMPLES, Cluster, wait_for
+from cluster import COMMAND_SECONDS, EXAMPLES, STABLE_ELECTION_TIMEOUT, Cluster, wait_for
 
 SHOUT = """
 def handle(text):
@@ -26,7 +26,7 @@ def handle(_):
 class Smoke(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(schedulers=3, agents=1, election_timeout="2s")
+        cls.cluster = Cluster(schedulers=3, agents=1, election_timeout=STABLE_ELECTION_TIMEOUT, gvisor=False)
         cls.addClassCleanup(cls.cluster.remove)
         cls.cluster.start(needs_root=False)
         cls.cluster.deploy_python("shout", SHOUT, resources="{cpu: 100m}")
@@ -74,7 +74,7 @@ class Smoke(unittest.TestCase):
 
     def test_calls_work_after_the_leader_dies(self):
         cluster = self.cluster
-        killed = wait_for(cluster.leader, "a leader")
+        killed = cluster.elected()
         cluster.kill(killed)
         self.addCleanup(cluster.restart, killed)
         wait_for(lambda: cluster.leader() not in ("", killed), "another leader", 60)

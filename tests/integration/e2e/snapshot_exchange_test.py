@@ -115,7 +115,7 @@ class SnapshotExchange(ClusterCase):
         before = set(os.listdir(folder))
         wait_for(lambda: not cluster.ps("falters"), "no instance")
         call = cluster.start_skep("call", "falters", stdout=subprocess.PIPE)
-        wait_for(lambda: [f for f in set(os.listdir(folder)) - before if f.endswith(".chunks")], "the first chunks")
+        wait_for(lambda: [f for f in set(os.listdir(folder)) - before if f.endswith(".chunks")], "the first chunks", pause=0.002)
         cluster.kill("n1")
         output, _ = call.communicate(timeout=60)
         self.assertEqual(call.returncode, 0)

@@ -84,8 +84,7 @@ class Rolling(ClusterCase):
     def prepare(cls):
         cls.cluster.deploy_example("hello")
         for name in cls.NAMES:
-            with open(os.path.join(cls.cluster.data, name, "config.yaml"), "a", encoding="utf-8") as f:
-                f.write(f"raft: {{snapshot_entries: {SNAPSHOT_ENTRIES}}}\n")
+            cls.cluster.configure_raft(name, f"snapshot_entries: {SNAPSHOT_ENTRIES}")
 
     # -- What an operator does --
 

@@ -200,7 +200,7 @@ class Walls(ClusterCase):
             self.assertEqual(len({uid for uid, _ in after.values()}), 3)
             cluster.deploy_python("three", ECHO)
             self.fails(FAILED, "call", "three", "--data", "x", "--timeout", "2s")
-            self.assertIn("all 3 users of cells.uids are in use", cluster.log("n1"))
+            wait_for(lambda: "all 3 users of cells.uids are in use" in cluster.log("n1"), "the agent's reason")
         finally:
             for name in ("one", "two", "three"):
                 cluster.skep("function", "delete", name, "--yes", check=False)

@@ -478,7 +478,7 @@ class WebTest(WebCase):
 
 
 class FailoverTest(WebCase):
-    SCHEDULERS, AGENTS = 3, 1
+    SCHEDULERS, AGENTS, ELECTION_TIMEOUT = 3, 1, None
 
     def test_the_next_leader_is_found_and_no_call_is_sent_twice(self):
         late = self.api.ok("POST", "/functions/hello/spawn?delay_ms=3600000")["invocation"]
