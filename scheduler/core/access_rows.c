@@ -28,21 +28,24 @@ static const struct access_row messages[MESSAGE_TYPE_COUNT_] = {USER_MESSAGES(ME
 static const struct access_row queries[] = {QUERIES(ROW){0}};
 static const struct access_row actions[] = {ACTIONS(ROW){0}};
 
-/* Returns the empty row at the end when no row has that name. */
-static const struct access_row *row_named(const struct access_row *row, const char *name)
+/* Not inlined: every call passes access_row_of, and would save the registers of this loop. */
+__attribute__((noinline)) static const struct access_row *row_named(const struct message *m)
 {
-    while (row->name != NULL && strcmp(row->name, name) != 0) {
-        row++;
+    bool query = m->type == MESSAGE_QUERY;
+    for (const struct access_row *row = query ? queries : actions; row->name != NULL; row++) {
+        if (strcmp(row->name, query ? m->query.what : m->admin.action) == 0) {
+            return row;
+        }
     }
-    return row;
+    return NULL;
 }
 
 const struct access_row *access_row_of(const struct message *m)
 {
-    const struct access_row *row = m->type == MESSAGE_QUERY   ? row_named(queries, m->query.what)
-                                   : m->type == MESSAGE_ADMIN ? row_named(actions, m->admin.action)
-                                                              : &messages[m->type];
-    return row->name != NULL ? row : NULL;
+    if (m->type == MESSAGE_QUERY || m->type == MESSAGE_ADMIN) {
+        return row_named(m);
+    }
+    return messages[m->type].name != NULL ? &messages[m->type] : NULL;
 }
 
 void access_row_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
