@@ -12,7 +12,6 @@ SCRIPT = pathlib.Path(__file__).resolve().parents[3] / "deploy/install-deps.sh"
 FAKES = {
     "id": 'cat "$FAKE/uid"',
     "sudo": 'echo "sudo $*" >>"$FAKE/calls"; exec "$@"',
-    "dpkg-query": "printf installed",
     "depmod": 'test -d "$2/lib/modules/$3"',
     "apt-config": 'echo "lists=$FAKE/known"',
     "apt-cache": """
@@ -63,7 +62,8 @@ class InstallDeps(unittest.TestCase):
     def install(self, *options, code=0):
         self.write("calls", "")
         env = {**os.environ, "PATH": f"{self.root}/bin:{os.environ['PATH']}", "FAKE": str(self.root),
-               "SKEP_DEPS_CACHE": str(self.root / "cache"), "SKEP_OS_RELEASE": str(self.root / "os-release")}
+               "SKEP_DEPS_CACHE": str(self.root / "cache"), "SKEP_OS_RELEASE": str(self.root / "os-release"),
+               "BASH_FUNC_dpkg-query%%": "() { printf installed; }"}  # A function, since it runs once for each package.
         done = subprocess.run([SCRIPT, *options], env=env, capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, code, done.stderr)
         self.calls = (self.root / "calls").read_text()
