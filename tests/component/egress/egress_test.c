@@ -292,12 +292,9 @@ static void a_lookup_may_be_under_way_at_the_end(void **state)
         (void)uv_run(&loop, UV_RUN_ONCE);
     }
     hosts_write("203.0.113.5 other.test\n");
-    for (uint64_t from = uv_now(&loop); uv_now(&loop) < from + 2 * EGRESS_AGAIN_MS;) {
-        uv_update_time(&loop);
-        egress_tick(egress, uv_now(&loop));
-        /* lint: allow sleep-in-test: it is looked up after a while */
-        (void)usleep(1000);
-    }
+    egress_tick(egress, uv_now(&loop) + EGRESS_AGAIN_MS_MAX);
+    assert_true(uv_loop_alive(&loop));
+    assert_int_not_equal(egress_stats(egress).open, 0); /* The lookup's result is not in yet. */
 }
 
 static bool everybody_lives(void *arg, struct id128 id)

@@ -569,16 +569,18 @@ static void a_mount_point_behind_a_link_is_refused(void **state)
     NEEDS_RUNSC();
     struct harness h;
     open_guest(&h, "hello", NULL);
-    char link[HARNESS_PATH_BYTES + 16];
+    char link[HARNESS_PATH_BYTES + 16], outside[HARNESS_PATH_BYTES + 16];
     (void)snprintf(h.spec.root, sizeof h.spec.root, "%s/image", h.folder);
     (void)snprintf(link, sizeof link, "%s/opt", h.spec.root);
+    (void)snprintf(outside, sizeof outside, "%s/outside", h.folder);
     assert_int_equal(mkdir(h.spec.root, 0755), 0);
-    assert_int_equal(symlink("/tmp", link), 0);
+    assert_int_equal(mkdir(outside, 0755), 0);
+    assert_int_equal(symlink(outside, link), 0);
     harness_run(&h);
     assert_int_equal(h.end_event.end, CELL_END_SETUP);
     assert_string_equal(h.end_event.message,
                         "step root: /opt/skep: lies behind a link of the image");
-    assert_int_not_equal(access("/tmp/skep", F_OK), 0);
+    assert_int_equal(rmdir(outside), 0); /* It is still empty. */
     harness_close(&h);
 }
 

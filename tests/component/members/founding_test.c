@@ -18,7 +18,6 @@
 #include <cmocka.h>
 
 #define WAIT_NS (UINT64_C(20) * 1000 * 1000 * 1000)
-#define FULL_NS (UINT64_C(1500) * 1000 * 1000)
 #define ROOM (UINT64_C(1) << 40)
 
 static struct server_fixture fixture;
@@ -60,15 +59,22 @@ static void open_founder(void (*before)(struct server_fixture *f))
     server_fixture_connect(&fixture, &fixture.net.client, "");
 }
 
+/* Fills log_text with the log so far. */
+static const char *log_read(void)
+{
+    ssize_t size = pread(fileno(log_file), log_text, sizeof log_text - 1, 0);
+    assert_true(size >= 0);
+    log_text[size] = '\0';
+    return log_text;
+}
+
 /* log_text is what it has logged. */
 static void close_founder(void)
 {
     assert_int_equal(server_fixture_close(&fixture), 0);
     test_certificate_close(&user);
     log_open("test", LOG_LEVEL_ERROR, LOG_FORMAT_KV, STDERR_FILENO);
-    ssize_t size = pread(fileno(log_file), log_text, sizeof log_text - 1, 0);
-    assert_true(size > 0);
-    log_text[size] = '\0';
+    assert_string_not_equal(log_read(), "");
     (void)fclose(log_file);
 }
 
@@ -141,9 +147,8 @@ static void the_founding_is_recorded_once_the_disk_has_room(void **state)
     (void)state;
     free_bytes = UINT64_C(100) << 20;
     open_founder(prepare);
-    for (uint64_t begun = uv_hrtime(); uv_hrtime() - begun < FULL_NS;) {
-        assert_string_equal(setting("backup.since"), "");
-    }
+    RUN_UNTIL(&fixture.net, strstr(log_read(), "no new data key") != NULL); /* refused */
+    assert_string_equal(setting("backup.since"), "");
     free_bytes = ROOM;
     (void)setting_wait("backup.since");
     close_founder();

@@ -1,5 +1,6 @@
 /* A scheduler, s2, that waits to be added or has just been founded with s1, and what it hears of
  * others. s1 is not at the address that s2's configuration has. */
+#include "scheduler/server/server_internal.h"
 #include "tests/component/members/server_fixture.h"
 
 #include <setjmp.h>
@@ -13,10 +14,7 @@
 #include <cmocka.h>
 
 enum { VOTE_TYPE = 3, VOTE_RESULT_TYPE = 4, FLAG_PRE_VOTE = 2 };
-enum {
-    STRANGERS = 20, /* more than a scheduler remembers */
-    TELL_MS = 600,  /* within it the core is told of what was heard */
-};
+enum { STRANGERS = 20 }; /* more than a scheduler remembers */
 
 /* The last message that s1 got, when it is of that type; NULL otherwise. */
 static const struct message *last(struct server_fixture *f, enum message_type type,
@@ -159,25 +157,17 @@ static void stranger_comes(struct server_fixture *f, unsigned number)
     test_certificate_close(&c);
 }
 
-/* The highest version that s2 has heard of, once its core is told of all hellos. */
-static unsigned long version_possible(struct server_fixture *f)
-{
-    (void)metric(f, "skep_cluster_version_possible"); /* Behind the last hello. */
-    uint64_t told_ms = uv_now(&f->net.loop) + TELL_MS;
-    RUN_UNTIL(&f->net, uv_now(&f->net.loop) > told_ms);
-    return metric(f, "skep_cluster_version_possible");
-}
-
 static void a_member_is_remembered_whoever_comes_after_it(void **state)
 {
     struct server_fixture *f = *state;
     server_fixture_connect(f, &f->net.server, f->net.address);
     say_hello(&f->net.server, 9);
-    assert_int_equal(version_possible(f), 9);
+    RUN_UNTIL(&f->net, core_stats(f->server->core).cluster_version_possible == 9);
     for (unsigned i = 0; i < STRANGERS; i++) {
         stranger_comes(f, i);
     }
-    assert_int_equal(version_possible(f), 9);
+    versions_tell(f->server); /* as the next maintenance does */
+    assert_int_equal(metric(f, "skep_cluster_version_possible"), 9);
 }
 
 int main(void)

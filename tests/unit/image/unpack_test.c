@@ -14,13 +14,13 @@
 
 #include <archive.h>
 #include <archive_entry.h>
+#include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { ARCHIVE_BYTES_MAX = 4 << 20 };
@@ -398,7 +398,18 @@ static void an_opaque_folder_hides_lower_layers_whenever_it_comes(void **state)
     assert_true(there(f, "only"));
 }
 
-/* Each would go through all files again: seconds, where this takes milliseconds. */
+static unsigned entries_read;
+
+/* The linker routes the unpacker's readdir here. */
+struct dirent *__real_readdir(DIR *dir);
+struct dirent *__wrap_readdir(DIR *dir);
+struct dirent *__wrap_readdir(DIR *dir)
+{
+    entries_read++;
+    return __real_readdir(dir);
+}
+
+/* If each whiteout went through all files again, FILES * FILES entries would be read. */
 static void repeated_whiteouts_cost_linear_time(void **state)
 {
     struct fixture *f = *state;
@@ -413,9 +424,9 @@ static void repeated_whiteouts_cost_linear_time(void **state)
     for (unsigned i = 0; i < FILES; i++) {
         file(f, i % 2 == 0 ? "d/.wh..wh..opq" : ".wh.d", NULL);
     }
-    clock_t begin = clock();
+    entries_read = 0;
     unpacks(f);
-    assert_true(clock() - begin < 3 * CLOCKS_PER_SEC);
+    assert_in_range(entries_read, FILES, 3 * FILES);
     assert_true(there(f, "d/f0") && there(f, path) && there(f, "top"));
     assert_false(there(f, "d/a"));
 }
