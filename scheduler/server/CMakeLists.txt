@@ -9,6 +9,7 @@ skep_library(scheduler_server
     backup_schedule.c
     backups.c
     ca_key.c
+    chunk_service.c
     core_env.c
     deploys.c
     forwards.c
@@ -26,6 +27,8 @@ skep_library(scheduler_server
     offload.c
     own_certificate.c
     payload_adapter.c
+    relay_logs.c
+    relay_metrics.c
     relays.c
     requests.c
     roles.c

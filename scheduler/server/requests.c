@@ -147,7 +147,7 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_CALL_CANCEL] = on_cancel,
         [MESSAGE_FORWARD] = forwards_receive,
         [MESSAGE_CHUNK_QUERY] = chunks_receive,
-        [MESSAGE_CHUNK_MISSING] = chunks_receive,
+        [MESSAGE_CHUNK_MISSING] = deploys_receive_missing,
         [MESSAGE_CHUNK_PUT] = chunks_receive,
         [MESSAGE_CHUNK_GET] = chunks_receive,
         [MESSAGE_CHUNK_DATA] = chunks_receive,

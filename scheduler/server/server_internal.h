@@ -267,8 +267,11 @@ NODISCARD struct status forwards_fit(struct server *s, struct session *to, const
 /* deploys.c */
 void deploys_receive(struct server *s, struct session *from, const struct message *m);
 void image_put_receive(struct server *s, struct session *from, const struct message *m);
-void chunks_receive(struct server *s, struct session *from, const struct message *m);
+void deploys_receive_missing(struct server *s, struct session *from, const struct message *m);
 void deploys_tick(struct server *s, uint64_t now_us);
+
+/* chunk_service.c */
+void chunks_receive(struct server *s, struct session *from, const struct message *m);
 /* Asks other schedulers for chunks that the catalog names and the store lacks. */
 void chunks_pull(struct server *s);
 
@@ -297,16 +300,28 @@ bool names_known(const struct server *s, enum role role, const char *name);
 struct status own_certificate_open(struct server *s, struct errmsg *msg);
 void own_certificate_renew(struct server *s);
 
-/* relays.c */
-void logs_receive(struct server *s, struct session *from, const struct message *m);
-void metrics_receive(struct server *s, struct session *from, const struct message *m);
+/* relays.c. relay_new returns NULL at RELAYS_MAX or without memory. */
+struct relay *relay_new(struct server *s, struct session *client, uint64_t request, uint64_t target,
+                        bool logs);
+void relay_free(struct server *s, struct relay *r);
 /* Hands an answer on to the client who asked. False when no relay waits for it. */
 bool relays_answer(struct server *s, struct session *from, const struct message *m);
 void relays_session_closed(struct server *s, uint64_t handle);
+
+/* relay_logs.c */
+void logs_receive(struct server *s, struct session *from, const struct message *m);
+/* Passes an agent's log_data on, and frees the relay after the last one. */
+void relay_logs_answer(struct server *s, struct relay *r, struct session *from,
+                       const struct message *m);
+/* Tells the agent to stop sending the log. Does nothing for a relay of metrics. */
+void relay_logs_stop(struct server *s, const struct relay *r);
 /* Stops following logs for that request of the client. */
 void relays_cancel(struct server *s, uint64_t client, uint64_t request);
 /* Ends the logs whose readers have lost the right to them. */
 void relays_tick(struct server *s);
+
+/* relay_metrics.c */
+void metrics_receive(struct server *s, struct session *from, const struct message *m);
 
 /* metrics_gather.c: answers a metrics_query whose target begins with METRICS_TARGET_ALL, unless
  * this call fails: INVALID, NOT_LEADER, LIMIT. */

@@ -1,0 +1,71 @@
+/* Requests for metrics: answered with this scheduler's own, relayed to the named scheduler or
+ * agent, or handed to metrics_gather.c for the whole cluster. */
+#include "scheduler/server/server_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static void metrics_failure(struct server *s, struct session *to, uint64_t request,
+                            enum status_code code, const char *text)
+{
+    const struct message m = {
+        .type = MESSAGE_METRICS_TEXT,
+        .request = request,
+        .metrics_text = {.code = code,
+                         .message = text,
+                         .leader = code == STATUS_NOT_LEADER ? members_leader_address(s) : ""}};
+    session_send(s, to, &m);
+}
+
+static void metrics_own(struct server *s, struct session *from, uint64_t request)
+{
+    struct buffer text = {0};
+    struct status printed = server_metrics_print(s, &text);
+    const struct message m = {.type = MESSAGE_METRICS_TEXT,
+                              .request = request,
+                              .metrics_text = {.code = printed.code,
+                                               .message = status_text(printed.code),
+                                               .text = bytes_of(text.data, text.size)}};
+    session_send(s, from, &m);
+    buffer_close(&text);
+}
+
+static struct session *metrics_target(struct server *s, const char *name)
+{
+    for (size_t i = 0; i < OUTBOUND_MAX; i++) {
+        struct outbound *o = &s->outbound[i];
+        if (o->used && strcmp(o->name, name) == 0 && o->sessions[0] != NULL &&
+            o->sessions[0]->hello) {
+            return o->sessions[0];
+        }
+    }
+    uint64_t peer = core_node_peer(s->core, name);
+    return peer == 0 ? NULL : session_find(s, peer);
+}
+
+void metrics_receive(struct server *s, struct session *from, const struct message *m)
+{
+    const char *target = m->metrics_query.target;
+    if (target[0] == METRICS_TARGET_ALL[0]) {
+        struct errmsg msg = {.text = ""};
+        struct status started = metrics_gather_start(s, from, m, &msg);
+        if (!status_is_ok(started)) {
+            metrics_failure(s, from, m->request, started.code, msg.text);
+        }
+        return;
+    }
+    if (target[0] == '\0' || strcmp(target, s->config->id.text) == 0) {
+        metrics_own(s, from, m->request);
+        return;
+    }
+    struct session *to = metrics_target(s, target);
+    struct relay *r = to == NULL ? NULL : relay_new(s, from, m->request, to->handle, false);
+    if (r == NULL) {
+        char text[ERRMSG_BYTES_MAX];
+        (void)snprintf(text, sizeof text, "no scheduler or connected node is named %.80s", target);
+        metrics_failure(s, from, m->request, STATUS_NOT_FOUND, text);
+        return;
+    }
+    const struct message ask = {.type = MESSAGE_METRICS_QUERY, .request = r->id};
+    session_send(s, to, &ask);
+}
