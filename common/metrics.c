@@ -278,26 +278,6 @@ void metrics_remove_gauge(struct metrics *m, struct gauge *g)
     }
 }
 
-void metrics_remove_distribution(struct metrics *m, struct distribution *d)
-{
-    if (d != &m->sink_distribution) {
-        series_remove(m, SERIES_OF(d, distribution));
-    }
-}
-
-void metrics_remove_callbacks(struct metrics *m, const void *data)
-{
-    for (size_t i = 0; i < m->families_count; i++) {
-        for (struct series *s = m->families[i]->first; s != NULL;) {
-            struct series *next = s->next;
-            if ((s->read_counter != NULL || s->read_gauge != NULL) && s->data == data) {
-                series_remove(m, s);
-            }
-            s = next;
-        }
-    }
-}
-
 /* What the registry says of itself, so that a full one is noticed. */
 static struct status print_own(const struct metrics *m, struct buffer *out)
 {

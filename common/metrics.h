@@ -105,9 +105,6 @@ void metrics_gauge_callback(struct metrics *m, const struct metric_def *def,
 /* Ends a series: a function was deleted, a node left. The handle may not be used again. */
 void metrics_remove_counter(struct metrics *m, struct counter *c);
 void metrics_remove_gauge(struct metrics *m, struct gauge *g);
-void metrics_remove_distribution(struct metrics *m, struct distribution *d);
-/* Ends every callback series registered with this data, for whoever is about to free it. */
-void metrics_remove_callbacks(struct metrics *m, const void *data);
 
 static inline void counter_add(struct counter *c, uint64_t n)
 {

@@ -99,9 +99,6 @@ struct fleet_choice {
  * since; without such nodes it costs nothing. */
 bool fleet_choose(struct fleet *f, struct fleet_group *g, uint64_t now_us,
                   struct fleet_choice *out);
-/* Rises whenever a node may have gained room or another property. While it stands still, what fits
- * nowhere goes on fitting nowhere. */
-uint64_t fleet_gains(const struct fleet *f);
 /* How many nodes and branches of the index all decisions have looked at: their work, as a count. */
 uint64_t fleet_looks(const struct fleet *f);
 

@@ -273,21 +273,6 @@ static void callbacks_are_read_while_printing(void **state)
     assert_value("skep_calls_total", "8");
 }
 
-static void removed_callbacks_are_read_no_more(void **state)
-{
-    (void)state;
-    double mine = 1, other = 2;
-    metrics_gauge_callback(m, &nodes, METRIC_LABELS({"v", "1"}), read_gauge, &mine);
-    metrics_gauge_callback(m, &nodes, METRIC_LABELS({"v", "2"}), read_gauge, &other);
-    metrics_gauge_callback(m, &nodes, METRIC_LABELS({"v", "3"}), read_gauge, &mine);
-    (void)metrics_gauge(m, &nodes, METRIC_LABELS({"v", "4"}));
-    metrics_remove_callbacks(m, &mine);
-    assert_int_equal(metrics_series_count(m), 2);
-    print();
-    assert_value("skep_nodes{v=\"2\"}", "2");
-    assert_value("skep_nodes{v=\"4\"}", "0");
-}
-
 /* First, middle and last of a family, and the family's only one. */
 static void removed_series_are_gone_and_can_come_again(void **state)
 {
@@ -313,11 +298,10 @@ static void removed_series_are_gone_and_can_come_again(void **state)
     assert_value("skep_calls_total{v=\"2\"}", "1");
 }
 
-static void each_kind_can_be_removed(void **state)
+static void gauges_and_counters_can_be_removed(void **state)
 {
     (void)state;
     metrics_remove_gauge(m, metrics_gauge(m, &nodes, METRIC_NO_LABELS));
-    metrics_remove_distribution(m, metrics_distribution(m, &latency, METRIC_NO_LABELS));
     metrics_remove_counter(m, metrics_counter(m, &calls, METRIC_NO_LABELS));
     assert_int_equal(metrics_series_count(m), 0);
     print();
@@ -343,7 +327,6 @@ static void series_over_the_limit_count_into_nothing(void **state)
     /* A known one is still found, and room is used again. */
     assert_ptr_equal(metrics_counter(m, &calls, METRIC_LABELS({"v", "a"})), a);
     metrics_remove_counter(m, over);
-    metrics_remove_distribution(m, d);
     metrics_remove_counter(m, a);
     counter_add(metrics_counter(m, &calls, METRIC_LABELS({"v", "c"})), 4);
     print();
@@ -489,10 +472,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(gauges_go_both_ways, setup, teardown),
         cmocka_unit_test_setup_teardown(bounds_are_inclusive, setup, teardown),
         cmocka_unit_test_setup_teardown(callbacks_are_read_while_printing, setup, teardown),
-        cmocka_unit_test_setup_teardown(removed_callbacks_are_read_no_more, setup, teardown),
         cmocka_unit_test_setup_teardown(removed_series_are_gone_and_can_come_again, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(each_kind_can_be_removed, setup, teardown),
+        cmocka_unit_test_setup_teardown(gauges_and_counters_can_be_removed, setup, teardown),
         cmocka_unit_test_setup_teardown(series_over_the_limit_count_into_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(every_series_up_to_the_maximum_is_kept_apart, setup,
                                         teardown),

@@ -375,9 +375,7 @@ static void anti_affinity_is_hard_and_holds_both_ways(void **state)
     yard_stop(other);
     assert_string_equal(yard_start(f)->node->name, "a");
     assert_string_equal(yard_where(g), "nowhere");
-    const uint64_t gains = fleet_gains(yard_fleet());
     shun(f, NULL);
-    assert_true(fleet_gains(yard_fleet()) > gains);
     assert_string_equal(yard_where(g), "a");
 }
 
@@ -400,11 +398,20 @@ static void a_description_that_changes_nothing_is_no_gain(void **state)
     (void)state;
     struct yard_node *n = yard_gpus(yard_node("a"), 2, "T4", 16);
     yard_label(n, "zone", "a");
-    const uint64_t gains = fleet_gains(yard_fleet());
+    struct yard_function *f = yard_function("f", 1, 1);
+    f->spec.require = &(struct pair){.key = "zone", .value = "b"};
+    f->spec.require_count = 1;
+    yard_ask(f);
+    assert_string_equal(yard_where(f), "nowhere");
+    const uint64_t looks = fleet_looks(yard_fleet());
     n->inventory.gpus[0].temperature_c++;
     yard_describe(n);
     (void)yard_load(n, 1, 1);
-    assert_int_equal(fleet_gains(yard_fleet()), gains);
+    assert_string_equal(yard_where(f), "nowhere");
+    assert_int_equal(fleet_looks(yard_fleet()), looks); /* Only a gain causes a new search. */
+    yard_label(n, "rack", "1");
+    assert_string_equal(yard_where(f), "nowhere");
+    assert_true(fleet_looks(yard_fleet()) > looks);
 }
 
 int main(void)
