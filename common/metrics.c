@@ -287,8 +287,8 @@ static struct status print_own(const struct metrics *m, struct buffer *out)
                       "skep_metrics_series %zu\n",
                       m->series_max, m->series_count));
     return buffer_printf(out,
-                         "# HELP skep_metrics_dropped_total Series not registered: over the limit "
-                         "or out of memory.\n"
+                         "# HELP skep_metrics_dropped_total Series dropped at the limit "
+                         "or for lack of memory.\n"
                          "# TYPE skep_metrics_dropped_total counter\n"
                          "skep_metrics_dropped_total %llu\n",
                          (unsigned long long)m->dropped);

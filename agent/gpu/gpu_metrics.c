@@ -17,56 +17,56 @@ struct row {
 #define AT(member) offsetof(struct gpu_report, member)
 
 static const struct row rows[] = {
-    {{"skep_gpu_memory_bytes", "Memory of the device.", 1, NULL, 0},
+    {{"skep_gpu_memory_bytes", "Total GPU memory.", 1, NULL, 0},
      AT(memory_bytes),
      true,
      false,
      GPU_KNOWS_MEMORY,
      1},
-    {{"skep_gpu_memory_used_bytes", "Memory in use, by whomever.", 1, NULL, 0},
+    {{"skep_gpu_memory_used_bytes", "GPU memory used by all processes.", 1, NULL, 0},
      AT(memory_used_bytes),
      true,
      false,
      GPU_KNOWS_MEMORY,
      1},
-    {{"skep_gpu_busy_ratio", "Share of time in which the device computed.", 1, NULL, 0},
+    {{"skep_gpu_busy_ratio", "GPU utilization.", 1, NULL, 0},
      AT(busy_percent),
      false,
      false,
      GPU_KNOWS_BUSY,
      100},
-    {{"skep_gpu_temperature_celsius", "Temperature.", 1, NULL, 0},
+    {{"skep_gpu_temperature_celsius", "GPU temperature.", 1, NULL, 0},
      AT(temperature_c),
      false,
      false,
      GPU_KNOWS_TEMPERATURE,
      1},
-    {{"skep_gpu_power_watts", "Power drawn.", 1, NULL, 0},
+    {{"skep_gpu_power_watts", "GPU power draw.", 1, NULL, 0},
      AT(power_mw),
      false,
      false,
      GPU_KNOWS_POWER,
      1000},
-    {{"skep_gpu_processes", "Processes that compute on the device.", 1, NULL, 0},
+    {{"skep_gpu_processes", "Compute processes on the GPU.", 1, NULL, 0},
      AT(processes),
      false,
      false,
      GPU_KNOWS_PROCESSES,
      1},
-    {{"skep_gpu_ecc_uncorrected_total", "Uncorrected memory errors since the driver was loaded.", 1,
-      NULL, 0},
+    {{"skep_gpu_ecc_uncorrected_total", "Uncorrected ECC errors since the driver loaded.", 1, NULL,
+      0},
      AT(ecc_uncorrected),
      true,
      true,
      GPU_KNOWS_ECC,
      1},
-    {{"skep_gpu_rows_remapped", "Rows of memory that were replaced.", 1, NULL, 0},
+    {{"skep_gpu_rows_remapped", "Remapped memory rows.", 1, NULL, 0},
      AT(rows_remapped),
      false,
      false,
      GPU_KNOWS_ROWS,
      1},
-    {{"skep_gpu_pages_retired", "Pages of memory that are not used any more.", 1, NULL, 0},
+    {{"skep_gpu_pages_retired", "Retired memory pages.", 1, NULL, 0},
      AT(pages_retired),
      false,
      false,
@@ -78,7 +78,7 @@ static const struct row rows[] = {
      true,
      GPU_KNOWS_XID,
      1},
-    {{"skep_gpu_health", "0: well, 1: degraded, 2: failed.", 1, NULL, 0},
+    {{"skep_gpu_health", "0: healthy, 1: degraded, 2: failed.", 1, NULL, 0},
      AT(health),
      false,
      false,
@@ -87,14 +87,16 @@ static const struct row rows[] = {
 };
 enum { ROWS_COUNT = sizeof rows / sizeof rows[0] };
 
-static const struct metric_def info_def = {"skep_gpu_info", "1, with what the device is as labels.",
-                                           1, NULL, 0};
+static const struct metric_def info_def = {
+    "skep_gpu_info",
+    "Always 1; labels describe the GPU." /* by model, pci, parent, mig_profile, simulated */, 1,
+    NULL, 0};
 static const struct metric_def dirty_def = {
-    "skep_gpu_dirty", "1: no instance may have the device, for how it was left.", 1, NULL, 0};
+    "skep_gpu_dirty", "1 while leftover state makes the GPU unusable.", 1, NULL, 0};
 static const struct metric_def state_def = {
-    "skep_gpu_state", "1 for the state that GPU discovery is in.", 1, NULL, 0};
+    "skep_gpu_state", "1 for GPU discovery's current state." /* by state */, 1, NULL, 0};
 static const struct metric_def count_def = {"skep_gpu_devices",
-                                            "Devices found, MIG instances included.", 1, NULL, 0};
+                                            "GPUs found, including MIG instances.", 1, NULL, 0};
 
 struct gpu_metrics {
     struct metrics *registry;

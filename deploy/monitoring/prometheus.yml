@@ -1,9 +1,9 @@
-# What Prometheus needs for a Skep cluster: merge it into your prometheus.yml.
+# The scrape job for a Skep cluster. Merge it into your prometheus.yml, and create its API token:
 #
 #   skep role put scraper --may metrics.read
 #   skep token create prometheus --role scraper --in cluster --for 8760h > skep.token
 #
-# ca.crt is the cluster's; leave tls_config out where skep-web has a certificate that the machine trusts.
+# ca.crt is the cluster's CA certificate. Omit tls_config if the host already trusts skep-web's certificate.
 rule_files:
   - skep-rules.yml
 
@@ -17,5 +17,5 @@ scrape_configs:
     tls_config:
       ca_file: ca.crt
     static_configs:
-      # One address a cluster: each skep-web gives the same series.
+      # One address per cluster: every skep-web returns the same series.
       - targets: ["skep.example.com:8443"]

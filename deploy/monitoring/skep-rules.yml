@@ -1,4 +1,4 @@
-# Alert rules for the job `skep` of prometheus.yml. `page` should wake somebody; `ticket` can wait for the morning.
+# Alert rules for the job `skep` of prometheus.yml. Severity `page` is urgent; `ticket` can wait for working hours.
 groups:
   - name: skep-cluster
     rules:
@@ -7,36 +7,36 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} gives no metrics: the cluster has no leader, skep-web is away, or the token has ended"
+          summary: "{{ $labels.instance }} cannot be scraped: the cluster has no leader, skep-web is down, or the API token has expired"
           command: skep cluster status
       - alert: SkepDaemonDown
         expr: skep_daemon_up == 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "The {{ $labels.role }} {{ $labels.daemon }} does not answer the leader"
+          summary: "The {{ $labels.role }} {{ $labels.daemon }} does not respond to the leader"
           command: skep alerts
       - alert: SkepMetricsLeftOut
         expr: skep_daemons_left_out > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "The metrics of {{ $value }} daemons do not fit: scrape /metrics?part=1/N and the further parts"
+          summary: "The metrics of {{ $value }} daemons exceed the scrape's limits: scrape /metrics?part=1/N to N/N instead"
           command: skep node list
-      # Without `daemon`, so that a change of the leader neither ends nor repeats an alert.
+      # Without `daemon`, so that a leader change neither resolves nor repeats an alert.
       - alert: SkepNeedsYouNow
         expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|scheduler_away|leader_full|audit_unwritten|clock_apart|start_fails"}) > 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} of the kind {{ $labels.kind }}"
+          summary: "{{ $value }} active alerts of kind {{ $labels.kind }}"
           command: skep alerts
       - alert: SkepNeedsYou
         expr: max without (daemon, role) (skep_alert{kind!~"isolation_breach|scheduler_away|leader_full|audit_unwritten|clock_apart|start_fails"}) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} of the kind {{ $labels.kind }}"
+          summary: "{{ $value }} active alerts of kind {{ $labels.kind }}"
           command: skep alerts
       - alert: SkepCertificateExpires
         expr: skep_certificate_expiry_time_seconds - time() < 86400
@@ -50,7 +50,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.daemon }} lacks {{ $value }} payloads of durable invocations"
+          summary: "{{ $labels.daemon }} is missing {{ $value }} payloads of durable invocations"
           command: "skep metrics {{ $labels.daemon }}"
       - alert: SkepBackupsFail
         expr: sum without (daemon, role) (increase(skep_backup_store_failures_total[1h])) > 0
@@ -68,14 +68,14 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.function }} fail"
+          summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.function }} fail"
           command: "skep logs {{ $labels.function }}"
       - alert: SkepCallsWait
         expr: max without (daemon, role) (skep_function_calls_queued) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} calls of {{ $labels.function }} wait for an instance"
+          summary: "{{ $value }} calls to {{ $labels.function }} are waiting for an instance"
           command: "skep why {{ $labels.function }}"
 
   - name: skep-nodes
@@ -84,19 +84,19 @@ groups:
         expr: increase(skep_agent_egress_restores_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "Somebody else changed the network rules of cells on {{ $labels.daemon }}"
+          summary: "Another program changed the egress firewall rules on {{ $labels.daemon }}"
           command: "skep node show {{ $labels.daemon }}"
       - alert: SkepDiskAlmostFull
         expr: skep_node_disk_free_bytes < 1024 * 1024 * 1024
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.daemon }} has {{ $value | humanize1024 }}B free for its data"
+          summary: "{{ $labels.daemon }} has {{ $value | humanize1024 }}B free for its data directory"
           command: "skep node show {{ $labels.daemon }}"
       - alert: SkepGpuGone
         expr: skep_gpu_devices < max_over_time(skep_gpu_devices[1h])
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.daemon }} finds fewer GPUs than within the last hour"
+          summary: "{{ $labels.daemon }} has lost GPUs in the last hour"
           command: "skep node show {{ $labels.daemon }}"

@@ -6,7 +6,7 @@
 cluster: prod
 name: n1
 
-# One that answers is enough: the leader names the others.
+# One reachable scheduler is enough: the leader reports the others.
 schedulers: ["10.0.0.1:7400"]
 
 data: /var/lib/skep/agent
@@ -18,8 +18,12 @@ key: /var/lib/skep/agent/pki/key.pem
 # listen: 0.0.0.0:7401
 # advertise: 10.0.1.1:7401
 
-# What instances may be promised together; by default all of the machine.
+# The CPU and memory that instances may reserve in total. The default is the whole machine.
 # capacity: {cpu: 7, memory: 28Gi}
+
+# The number of pre-warmed cells, and the address range of cells with egress.
+# cells: {prewarmed: 4}
+# network: {range: 100.64.128.0/18}
 
 # For placement.require of functions.
 # labels: {zone: a, disk: nvme}

@@ -1,6 +1,6 @@
-# A scheduler that founds a cluster. Its service starts once this is /etc/skep/scheduler.yaml.
+# A scheduler that bootstraps a cluster. Its service starts once this is /etc/skep/scheduler.yaml.
 # In /usr/share/skep/docs, operate/install.md says how the certificates are made, and reference/configuration.md has every key.
-# A scheduler that comes to a running cluster needs no sample: `skep-scheduler join` writes its file.
+# A scheduler that joins a running cluster needs no sample: `skep-scheduler join` writes its file.
 
 # As in the certificate: skep ca issue scheduler s1 --cluster prod
 cluster: prod
@@ -9,22 +9,22 @@ id: s1
 listen: 0.0.0.0:7400
 advertise: 10.0.0.1:7400
 
-# The service may write to this folder alone.
+# The service can write only to this directory.
 data: /var/lib/skep/scheduler
 
 # The user skep must be able to read these. Keys have the mode 0600.
 ca: /etc/skep/ca.crt
 cert: /etc/skep/cert.pem
 key: /etc/skep/key.pem
-# With the authority's key this scheduler signs joins and renewals.
+# With the CA key, this scheduler signs joins and renewals.
 ca_key: /etc/skep/ca.key
-# What seals the disk; `skep key create` makes it.
+# The cluster key encrypts the data at rest. Create it with `skep key create`.
 seal: {cluster_key: "file:/etc/skep/cluster.key"}
 
-# Who may do everything at first, and gives all others their roles: skep ca issue user alice --cluster prod
+# The first administrators, who grant all other roles: skep ca issue user alice --cluster prod
 access: {mode: enforce, root: [alice]}
 
-# The founders, the same list on each of them. Three bear the loss of one.
+# The initial members: use the same list on each. Three members tolerate one failure.
 peers:
   - {id: s1, address: "10.0.0.1:7400"}
 #  - {id: s2, address: "10.0.0.2:7400"}

@@ -16,7 +16,7 @@ key: /var/lib/skep/web/pki/key.pem
 
 http:
   listen: 0.0.0.0:8443
-  # One that browsers trust, in place of the cluster's.
+  # A certificate that browsers trust, instead of the one from the cluster's CA.
   # certificate: /etc/skep/web/fullchain.pem
   # key: /etc/skep/web/privkey.pem
 

@@ -14,22 +14,22 @@ static const struct family {
     size_t offset;
     unsigned outcomes; /* so many numbers follow each other there; 0: one, without the label */
 } families[] = {
-    {"skep_function_calls_total", "Calls of a function by how they ended.", "counter",
+    {"skep_function_calls_total",
+     "Finished calls." /* by outcome (ok, failed, timeout, limit, crashed, unknown) */, "counter",
      AT(totals.calls), USAGE_OUTCOMES},
-    {"skep_function_attempts_total", "Attempts of its durable invocations by how they ended.",
+    {"skep_function_attempts_total", "Finished durable attempts." /* by outcome (ok, failed) */,
      "counter", AT(totals.attempts), USAGE_FAILED + 1},
-    {"skep_function_cold_starts_total", "Instances of it asked for, from a snapshot or not.",
-     "counter", AT(totals.cold_starts), 0},
-    {"skep_function_calls_queued", "Its calls that wait for an instance.", "gauge",
-     AT(calls_queued), 0},
-    {"skep_function_durable_waiting", "Its durable invocations that are due and do not run.",
-     "gauge", AT(durable_queued), 0},
-    {"skep_function_instances", "Its instances.", "gauge", AT(instances), 0},
+    {"skep_function_cold_starts_total", "Instance starts requested, including restores.", "counter",
+     AT(totals.cold_starts), 0},
+    {"skep_function_calls_queued", "Calls waiting for an instance.", "gauge", AT(calls_queued), 0},
+    {"skep_function_durable_waiting", "Due durable invocations not yet running.", "gauge",
+     AT(durable_queued), 0},
+    {"skep_function_instances", "Instances in any state.", "gauge", AT(instances), 0},
 };
 
 static const struct family durations = {
     "skep_function_duration_seconds",
-    "From a call's arrival, or a durable attempt's start, to its end.", "histogram", 0, 0};
+    "Time from call arrival, or durable attempt start, to completion.", "histogram", 0, 0};
 
 static struct status print_head(const struct family *f, struct buffer *out)
 {

@@ -60,9 +60,9 @@ static struct status print_head(const struct metric_def *def, struct buffer *out
 static struct status gather_print(const struct gather *g, struct buffer *out)
 {
     static const struct metric_def up = {
-        "skep_daemon_up", "1 when the daemon gave the leader its metrics in time.", 1, NULL, 0};
+        "skep_daemon_up", "1 if the daemon returned valid metrics in time.", 1, NULL, 0};
     static const struct metric_def left_out = {
-        "skep_daemons_left_out", "Daemons for whose metrics this text has no room.", 1, NULL, 0};
+        "skep_daemons_left_out", "Daemons omitted by the scrape's limits.", 1, NULL, 0};
     TRY(print_head(&up, out));
     for (const struct gathered *d = g->daemons; d < g->daemons + g->count; d++) {
         TRY(buffer_printf(out, "%s{daemon=\"%s\",role=\"%s\"} %d\n", up.name, d->name, role_of(d),

@@ -108,17 +108,16 @@ static struct status own_metrics_print(const struct front *f, struct buffer *out
     }
     const struct http_stats *s = http_server_stats(f->http);
     const struct own_metric metrics[] = {
-        {"skep_web_answers_total", "Answers over HTTP, by the class of their status.", "counter",
+        {"skep_web_answers_total", "HTTP responses, by status class." /* by status */, "counter",
          "status", classes, s->answers_total, sizeof classes / sizeof classes[0]},
         {"skep_web_refusals_total",
-         "Requests and connections that were refused before the API, by cause.", "counter", "cause",
+         "Requests and connections refused before the API." /* by cause */, "counter", "cause",
          causes, s->refusals_total, HTTP_CAUSE_MAX_},
-        {"skep_web_connections", "Open connections of clients.", "gauge", NULL, NULL,
-         &s->connections, 1},
-        {"skep_web_requests", "Requests that are being answered, streams among them.", "gauge",
-         NULL, NULL, &s->requests, 1},
-        {"skep_web_streams", "Open streams of events and logs.", "gauge", NULL, NULL, &s->streams,
+        {"skep_web_connections", "Open client connections.", "gauge", NULL, NULL, &s->connections,
          1},
+        {"skep_web_requests", "Requests in progress, including streams.", "gauge", NULL, NULL,
+         &s->requests, 1},
+        {"skep_web_streams", "Open event and log streams.", "gauge", NULL, NULL, &s->streams, 1},
     };
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
         TRY(metric_print(&metrics[i], f->name, out));
