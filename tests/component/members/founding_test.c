@@ -46,14 +46,15 @@ static void prepare(struct server_fixture *f)
     assert_int_equal(setenv("CREDENTIALS_DIRECTORY", f->folder, 1), 0);
 }
 
-static void open_founder(void (*before)(struct server_fixture *f))
+#define FOUNDER                                                                                    \
+    "raft: {ballast: 0B, free_min: 192Mi}\n"                                                       \
+    "peers:\n  - {id: s2, address: \"127.0.0.1:7402\"}\n"
+#define FOUNDER_WITH_KEY "seal: {cluster_key: \"credential:cluster.key\"}\n" FOUNDER
+
+static void open_founder(const char *config, void (*before)(struct server_fixture *f))
 {
     fixture = (struct server_fixture){.request = 0};
-    server_fixture_open(&fixture,
-                        "seal: {cluster_key: \"credential:cluster.key\"}\n"
-                        "raft: {ballast: 0B, free_min: 192Mi}\n"
-                        "peers:\n  - {id: s2, address: \"127.0.0.1:7402\"}\n",
-                        before);
+    server_fixture_open(&fixture, config, before);
     test_certificate_for(&user, &fixture.net.ca, "skep://test/user/u");
     end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user, NULL);
     server_fixture_connect(&fixture, &fixture.net.client, "");
@@ -122,7 +123,7 @@ static const char *setting_wait(const char *key)
 static void the_version_comes_before_the_first_data_key(void **state)
 {
     (void)state;
-    open_founder(prepare);
+    open_founder(FOUNDER_WITH_KEY, prepare);
     (void)setting_wait("backup.since");
     close_founder();
     assert_true(logged("command=cluster_version") < logged("command=key_put"));
@@ -134,7 +135,7 @@ static void backups_of_a_cluster_before_are_older_than_the_founding(void **state
     (void)state;
     char date[64];
     uint64_t since_ms = 0, leads_ms = 0;
-    open_founder(prepare);
+    open_founder(FOUNDER_WITH_KEY, prepare);
     assert_true(status_is_ok(date_parse(setting_wait("backup.since"), &since_ms, NULL)));
     close_founder();
     assert_int_equal(sscanf(logged("leader=true"), "time=%63s", date), 1);
@@ -142,16 +143,25 @@ static void backups_of_a_cluster_before_are_older_than_the_founding(void **state
     assert_true(since_ms > leads_ms);
 }
 
-static void the_founding_is_recorded_once_the_disk_has_room(void **state)
+/* The disk gets free space once the scheduler has logged this refusal. */
+static void found_on_a_full_disk(const char *config, const char *refusal)
 {
-    (void)state;
     free_bytes = UINT64_C(100) << 20;
-    open_founder(prepare);
-    RUN_UNTIL(&fixture.net, strstr(log_read(), "no new data key") != NULL); /* refused */
+    open_founder(config, prepare);
+    RUN_UNTIL(&fixture.net, strstr(log_read(), refusal) != NULL);
     assert_string_equal(setting("backup.since"), "");
     free_bytes = ROOM;
     (void)setting_wait("backup.since");
     close_founder();
+}
+
+/* With a cluster key the record waits for the first data key. Without one it is refused, and the
+ * leader has to retry it. */
+static void the_founding_is_recorded_once_the_disk_has_room(void **state)
+{
+    (void)state;
+    found_on_a_full_disk(FOUNDER_WITH_KEY, "no new data key");
+    found_on_a_full_disk(FOUNDER, "cannot record a time of backups");
 }
 
 static void expire(struct server_fixture *f)
@@ -173,7 +183,7 @@ static void expire(struct server_fixture *f)
 static void one_with_the_authority_s_key_starts_with_an_old_certificate(void **state)
 {
     (void)state;
-    open_founder(expire);
+    open_founder(FOUNDER_WITH_KEY, expire);
     (void)setting_wait("backup.since");
     close_founder();
 }
