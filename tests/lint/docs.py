@@ -1,5 +1,6 @@
 """What the documentation must have, compared with the code: each key of the configuration files, each setting
 and each metric. Its links lead somewhere, the files that it names are there, and its lines are not too long.
+The index leads to every page, the pages that sources name exist, and the product has each message that the troubleshooting page quotes.
 
 usage: docs.py
 """
@@ -8,18 +9,20 @@ import glob
 import os
 import re
 import sys
+from typing import Iterator
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+import rules
+import texts
+from texts import ROOT, read
+
+INDEX = "docs/README.md"
+TROUBLESHOOTING = "docs/operate/troubleshooting.md"
+SELFTEST = "tests/lint/selftest.py"  # its samples name pages that do not exist
 
 COLUMNS_MAX = 160
 PAGES_ON_CODE = ("ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/overview.md", "docs/internals/decisions.md")
 
 STRINGS = r'(?:"(?:[^"\\]|\\.)*"\s*)+'
-
-
-def read(path):
-    with open(os.path.join(ROOT, path), encoding="utf-8") as f:
-        return f.read()
 
 
 def joined(strings):
@@ -110,16 +113,53 @@ def anchors(page):
     return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in re.findall(r"^#+ (.*)$", text, re.M)}
 
 
+def links(path: str, page: str) -> Iterator[tuple[str, str, str]]:
+    """Each link of a page into the tree: as it is written, the path that it leads to, and its anchor."""
+    for link in re.findall(r"\]\(([^)\s]+)\)", page):
+        name, _, anchor = link.partition("#")
+        if "://" not in link:
+            yield link, os.path.normpath(os.path.join(os.path.dirname(path), name)) if name else path, anchor
+
+
 def check_links(pages):
     """Links between the pages, which are texts by path; what is no page must be there."""
     for path, text in pages.items():
-        for link in re.findall(r"\]\(([^)\s]+)\)", text):
-            name, _, anchor = link.partition("#")
-            to = os.path.normpath(os.path.join(os.path.dirname(path), name)) if name else path
-            if "://" in link or (to in pages and (not anchor or anchor in anchors(pages[to]))):
+        for link, to, anchor in links(path, text):
+            if to in pages and (not anchor or anchor in anchors(pages[to])):
                 continue
             if to in pages or not os.path.exists(os.path.join(ROOT, to)):
                 yield f"{path}: {link} leads nowhere"
+
+
+def check_reachable(pages: dict[str, str]) -> Iterator[str]:
+    """Links lead from the index to every page. A link to a directory leads to each README.md below it."""
+    unseen, queue = set(pages) - {INDEX}, [INDEX]
+    for path in queue:
+        for _, to, _ in links(path, pages[path]):
+            reached = {page for page in unseen if page == to or (page.startswith(to + "/") and page.endswith("/README.md"))}
+            unseen -= reached
+            queue += reached
+    for path in sorted(unseen):
+        yield f"{path}: no chain of links leads here from {INDEX}"
+
+
+def check_named_pages(files: dict[str, str], pages: dict[str, str]) -> Iterator[str]:
+    """Pages and their anchors, as comments, messages, scripts and units name them."""
+    for path, text in files.items():
+        for match in re.finditer(r"https?://\S+|\b(docs/[\w./-]+\.md)\b(?:#([\w-]+))?", text):
+            page, anchor = match.groups()
+            if page and (page not in pages or (anchor and anchor not in anchors(pages[page]))):
+                yield f"{path}:{texts.line_at(text, match.start())}: there is no {match.group()}"
+
+
+def check_messages(page: str, sources: dict[str, str]) -> Iterator[str]:
+    """Code in a heading or in a row's first cell quotes a message. Each part between `...` is in one string literal of the product."""
+    literals = texts.GAP.join(literal.text.replace("\n", "") for path, code in sources.items() for literal in texts.literals(path, code))
+    for place in re.finditer(r"^#+ .*|^\|(?:\\.|[^|\\\n])*", page, re.M):
+        for message in re.findall(r"`([^`]+)`", place.group()):
+            for part in map(str.strip, message.replace("\\|", "|").split("...")):
+                if part not in literals:
+                    yield f'{TROUBLESHOOTING}:{texts.line_at(page, place.start())}: no message of the product has "{part}"'
 
 
 def check_columns(pages):
@@ -141,6 +181,15 @@ def check_paths(pages, folders):
                 yield f"{path}: there is no {name}"
 
 
+def other_files(pages: dict[str, str]) -> dict[str, str]:
+    """The files of the tree that are no pages, by path. Bytes that are no UTF-8 are left out."""
+    files = {}
+    for path in set(rules.git_or_find()) - set(pages) - {SELFTEST}:
+        with open(os.path.join(ROOT, path), encoding="utf-8", errors="ignore") as f:
+            files[path] = f.read()
+    return dict(sorted(files.items()))
+
+
 def findings():
     both = read("common/config/config_values.c")
     yield from check_configuration(read("docs/reference/configuration.md"), read("common/config/config_scheduler.c") + both,
@@ -153,9 +202,11 @@ def findings():
     yield from check_metrics(page, "Schedulers", [read(f"scheduler/server/{name}.c") for name in ("server_metrics", "function_metrics", "metrics_gather")])
     yield from check_metrics(page, "Agents", [read("agent/agent_metrics.c"), read("agent/gpu/gpu_metrics.c")])
     yield from check_metrics(page, "skep-web", [read("scheduler/web/serve_own.c")])
-    paths = glob.glob("*.md", root_dir=ROOT) + glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True)
-    pages = {path: read(path) for path in paths}
+    pages = {path: read(path) for path in texts.page_paths()}
     yield from check_links(pages)
+    yield from check_reachable(pages)
+    yield from check_named_pages(other_files(pages), pages)
+    yield from check_messages(pages[TROUBLESHOOTING], {path: read(path) for path in texts.source_paths()})
     yield from check_columns(pages)
     folders = {name for name in os.listdir(ROOT) if os.path.isdir(os.path.join(ROOT, name))}
     yield from check_paths({path: pages[path] for path in PAGES_ON_CODE}, folders)

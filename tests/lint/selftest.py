@@ -187,6 +187,24 @@ static const cyaml_schema_field_t scheduler_fields[] = {
         self.assertEqual(list(docs.check_links(pages)),
                          ["docs/a.md: b.md#the-last leads nowhere", "docs/a.md: c.md leads nowhere"])
 
+    def test_the_index_leads_to_every_page(self):
+        pages = {"docs/README.md": "[a](a.md#x) [examples](examples)", "docs/a.md": "[top](../README.md)", "README.md": "[index](docs/README.md)",
+                 "docs/examples/one/README.md": "", "docs/examples/notes.md": "", "docs/b.md": "[c](c.md)", "docs/c.md": "[b](b.md)"}
+        self.assertEqual([finding.split(":")[0] for finding in docs.check_reachable(pages)], ["docs/b.md", "docs/c.md", "docs/examples/notes.md"])
+
+    def test_pages_that_sources_name_exist(self):
+        pages = {"docs/a.md": "## The first\n"}
+        files = {"a.c": "/* docs/a.md, docs/a.md#the-first. https://example.org/docs/b.md\n * docs/a.md#the-last */", "a.service": "file:/skep/docs/b.md"}
+        self.assertEqual(list(docs.check_named_pages(files, pages)), ["a.c:2: there is no docs/a.md#the-last", "a.service:1: there is no docs/b.md"])
+
+    def test_quoted_messages_are_the_products(self):
+        sources = {"a.c": 'f("limit of %u MiB "\n  "reached", "a|b"); /* disk full */ g("one"); g("two");'}
+        page = "## `limit of ... MiB reached`\n| `... reached`, `a\\|b` | run `something else` |\n`no quote`\n"
+        self.assertEqual(list(docs.check_messages(page, sources)), [])
+        page = "## `disk full`\n| `reached`, `limit of ... GiB` | |\n| `onetwo` | |\n"
+        self.assertEqual(list(docs.check_messages(page, sources)),
+                         [f'{docs.TROUBLESHOOTING}:{line}: no message of the product has "{part}"' for line, part in enumerate(("disk full", "GiB", "onetwo"), 1)])
+
     def test_named_files_are_there(self):
         page = "`tests/lint/docs.py`, `tests/lint/`, `tests/lint/*.py`, `tests/fuzz/corpus/NAME`, `cli/commands/verb_NOUN.c`, `role/name`"
         self.assertEqual(list(docs.check_paths({"a.md": page}, {"tests", "cli"})), [])
