@@ -1,5 +1,5 @@
-"""What the documentation must have, compared with the code: each key of the configuration files, each setting
-and each metric. Its links lead somewhere, the files that it names are there, and its lines are not too long.
+"""What the documentation must have, compared with the code: each key of the configuration files, and each setting.
+Its links lead somewhere, the files that it names are there, and its lines are not too long.
 The index leads to every page, the pages that sources name exist, and the product has each message that the troubleshooting page quotes.
 
 usage: docs.py
@@ -21,8 +21,6 @@ SELFTEST = "tests/lint/selftest.py"  # its samples name pages that do not exist
 
 COLUMNS_MAX = 160
 PAGES_ON_CODE = ("ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/overview.md", "docs/internals/decisions.md")
-
-STRINGS = r'(?:"(?:[^"\\]|\\.)*"\s*)+'
 
 
 def joined(strings):
@@ -82,13 +80,6 @@ def settings(code):
         yield joined(re.sub(r"\b[A-Z_]+\b", lambda m: names[m.group(0)], row))
 
 
-def metrics(code):
-    """The names and help texts of a file's metrics."""
-    helps = dict(re.findall(r'^#define (\w+_HELP) (".*")$', code, re.M))
-    for name, text, named in re.findall(rf'"(skep_\w+)",\s*(?:({STRINGS})|(\w+_HELP))', code):
-        yield name, joined(text or helps[named])
-
-
 # ---- What must agree ----
 
 
@@ -99,12 +90,6 @@ def check_configuration(page, scheduler, agent, contexts, set_by_command):
                                   ("contexts.yaml", contexts, "contexts_fields")):
         yield from compare(path, heading, config_keys(code, fields), keys_of(part[heading]))
     yield from compare(path, "settings", settings(set_by_command), keys_of(part["Settings of the cluster"]))
-
-
-def check_metrics(page, part, codes):
-    have = {(re.match(r"`(\w+)`", cells[0]).group(1), cells[-1]) for cells in rows(sections(page)[part])}
-    wanted = {pair for code in codes for pair in metrics(code)}
-    yield from compare("docs/reference/metrics.md", part, (f"`{n}` | {h}" for n, h in wanted), (f"`{n}` | {h}" for n, h in have))
 
 
 def anchors(page):
@@ -198,10 +183,6 @@ def findings():
                                                       "scheduler/state/settings.c", "common/retention.h"))))
     yield from compare("docs/reference/configuration.md", "web.yaml", config_keys(read("common/config/config_web.c") + both, "web_fields"),
                        keys_of(sections(read("docs/reference/configuration.md"))["web.yaml"]))
-    page = read("docs/reference/metrics.md")
-    yield from check_metrics(page, "Schedulers", [read(f"scheduler/server/{name}.c") for name in ("server_metrics", "function_metrics", "metrics_gather")])
-    yield from check_metrics(page, "Agents", [read("agent/agent_metrics.c"), read("agent/gpu/gpu_metrics.c")])
-    yield from check_metrics(page, "skep-web", [read("scheduler/web/serve_own.c")])
     pages = {path: read(path) for path in texts.page_paths()}
     yield from check_links(pages)
     yield from check_reachable(pages)

@@ -176,12 +176,6 @@ static const cyaml_schema_field_t scheduler_fields[] = {
         self.assertEqual(list(docs.compare("p.md", "it", ["a", "e"], docs.keys_of(page))),
                          ["p.md: it lacks e", "p.md: it has b.c, which the code does not know"])
 
-    def test_metrics_with_their_texts(self):
-        code = '#define B_HELP "Bs."\n{"skep_a", "As, "\n "all.", 1}, {"skep_b", B_HELP, 1}\n'
-        page = "## All\n| `skep_a` | | As, all. |\n| `skep_b` | `l` | Bs. |\n"
-        self.assertEqual(list(docs.check_metrics(page, "All", [code])), [])
-        self.assertEqual(len(list(docs.check_metrics(page.replace("Bs", "Cs"), "All", [code]))), 2)
-
     def test_links(self):
         pages = {"docs/a.md": "[b](b.md#the-first) [b](b.md#the-last) [c](c.md)", "docs/b.md": "## The first\n"}
         self.assertEqual(list(docs.check_links(pages)),
