@@ -1,6 +1,6 @@
 # The scrape job for a Skep cluster. Merge it into your prometheus.yml, and create its API token:
 #
-#   skep role put scraper --may metrics.read
+#   skep role create scraper --may metrics.read
 #   skep token create prometheus --role scraper --in cluster --for 8760h > skep.token
 #
 # ca.crt is the cluster's CA certificate. Omit tls_config if the host already trusts skep-web's certificate.

@@ -14,7 +14,7 @@ struct exchange *exchange_new(struct front *f, struct http_request *r, const str
         x->front = f;
         x->http = r;
         x->route = route;
-        x->errand.data = x;
+        x->upstream_request.data = x;
     }
     return x;
 }
@@ -26,7 +26,7 @@ static void on_timer_closed(uv_handle_t *handle)
 
 void exchange_free(struct exchange *x)
 {
-    upstream_request_cancel(&x->errand);
+    upstream_request_cancel(&x->upstream_request);
     if (x->hurry != NULL) {
         DL_DELETE(x->front->waiting, x);
     }
@@ -51,9 +51,9 @@ void exchange_ask(struct exchange *x, const struct message *m,
                   void (*answered)(struct upstream_request *e, const struct message *answer))
 {
     struct errmsg msg;
-    x->errand.credential = exchange_credential(x);
-    x->errand.answered = answered;
-    struct status s = upstream_request_start(x->front->upstream, &x->errand, m, &msg);
+    x->upstream_request.credential = exchange_credential(x);
+    x->upstream_request.answered = answered;
+    struct status s = upstream_request_start(x->front->upstream, &x->upstream_request, m, &msg);
     if (status_is_ok(s)) {
         http_body_drop(x->http);
     } else {

@@ -45,8 +45,8 @@ struct exchange {
     struct id128 id;   /* where that is an id */
     struct params params;
     struct arena arena;
-    struct upstream_request errand; /* its data is the exchange */
-    struct json_out json;           /* the answer */
+    struct upstream_request upstream_request; /* its data is the exchange */
+    struct json_out json;                     /* the answer */
     uv_timer_t *timer;
     void (*due)(struct exchange *x);
     bool doubted; /* the leader is being asked about its token */
@@ -66,7 +66,7 @@ void exchange_free(struct exchange *x);
 
 /* What the leader is shown for this person; NULL: our own certificate counts. */
 const char *exchange_credential(const struct exchange *x);
-/* Sends a message by the exchange's errand, or answers why not. */
+/* Sends a message as the exchange's upstream request, or answers why not. */
 void exchange_ask(struct exchange *x, const struct message *m,
                   void (*answered)(struct upstream_request *e, const struct message *answer));
 /* Makes the part, all zeros. NULL: out of memory, which is answered. close may be NULL. */

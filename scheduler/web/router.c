@@ -203,9 +203,9 @@ static void token_doubt(struct exchange *x)
     struct errmsg msg;
     const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami"}};
     x->doubted = true;
-    x->errand.credential = exchange_credential(x);
-    x->errand.answered = on_token_judged;
-    struct status s = upstream_request_start(x->front->upstream, &x->errand, &m, &msg);
+    x->upstream_request.credential = exchange_credential(x);
+    x->upstream_request.answered = on_token_judged;
+    struct status s = upstream_request_start(x->front->upstream, &x->upstream_request, &m, &msg);
     if (!status_is_ok(s)) {
         exchange_fail(x, s, msg.text);
     }
@@ -248,7 +248,7 @@ static void on_head(void *data, struct http_request *r)
                                                        : STRAY_BODY_BYTES_MAX;
     r->data = x;
     if (p.route->serve == serve_call) {
-        x->errand.hurry_ms = (uint32_t)params_number(&x->params, PARAM_TIMEOUT_MS, 0);
+        x->upstream_request.hurry_ms = (uint32_t)params_number(&x->params, PARAM_TIMEOUT_MS, 0);
     }
     token_doubt(x);
 }

@@ -55,7 +55,7 @@ struct view {
 };
 
 struct topic {
-    struct upstream_request errand; /* its data is the topic */
+    struct upstream_request upstream_request; /* its data is the topic */
     struct feed *feed;
     size_t streams;
     unsigned rest; /* polls that are left out */
@@ -242,8 +242,9 @@ static void topic_ask(struct topic *t)
                               .query = {.what = topics[topic].name,
                                         .limit = topics[topic].limit,
                                         .newest = topics[topic].limit != 0}};
-    if (t->errand.upstream == NULL) {
-        struct status s = upstream_request_start(t->feed->front->upstream, &t->errand, &m, NULL);
+    if (t->upstream_request.upstream == NULL) {
+        struct status s =
+            upstream_request_start(t->feed->front->upstream, &t->upstream_request, &m, NULL);
         (void)s; /* The next poll asks again. */
     }
 }
@@ -279,10 +280,10 @@ static struct feed *feed_of(const struct exchange *x)
     f->front = front;
     for (struct topic *t = f->topics; t < f->topics + TOPICS; t++) {
         t->feed = f;
-        t->errand = (struct upstream_request){.credential =
-                                                  exchange_credential(x) == NULL ? NULL : f->token,
-                                              .answered = on_topic,
-                                              .data = t};
+        t->upstream_request = (struct upstream_request){
+            .credential = exchange_credential(x) == NULL ? NULL : f->token,
+            .answered = on_topic,
+            .data = t};
     }
     CHECK(uv_timer_init(front->loop, &f->poll) == 0);
     f->poll.data = f;
@@ -310,7 +311,7 @@ static void stream_close(struct exchange *x)
     for (size_t i = 0; i < TOPICS; i++) {
         struct topic *t = &f->topics[i];
         if ((s->wanted & 1U << i) != 0 && --t->streams == 0) {
-            upstream_request_cancel(&t->errand);
+            upstream_request_cancel(&t->upstream_request);
             view_close(&t->view);
         }
     }

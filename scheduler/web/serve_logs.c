@@ -142,7 +142,7 @@ static void tail_begin(struct exchange *x)
 
 static void on_silence(struct exchange *x)
 {
-    if (x->errand.to != NULL) {
+    if (x->upstream_request.to != NULL) {
         tail_begin(x);
     } else {
         exchange_after(x, SILENCE_MS, on_silence);

@@ -75,14 +75,14 @@ static struct message question_of(struct id128 id, uint32_t wait_ms)
 void serve_result(struct exchange *x)
 {
     const struct message m = question_of(x->id, exchange_wait_ms(x, serve_result));
-    upstream_request_cancel(&x->errand);
+    upstream_request_cancel(&x->upstream_request);
     exchange_ask(x, &m, on_result);
 }
 
 /* ---- Many: a question for each. Those that are open at the answer are canceled. ---- */
 
 struct wanted {
-    struct upstream_request errand; /* its data is this */
+    struct upstream_request upstream_request; /* its data is this */
     struct exchange *exchange;
     struct id128 id;
     bool told;
@@ -176,7 +176,7 @@ static void gathering_close(struct exchange *x)
 {
     struct gathering *g = x->part;
     for (size_t i = 0; i < g->count; i++) {
-        upstream_request_cancel(&g->wanted[i].errand);
+        upstream_request_cancel(&g->wanted[i].upstream_request);
     }
     json_out_close(&g->errors);
 }
@@ -220,9 +220,9 @@ static struct status questions_send(struct exchange *x, struct gathering *g, str
         struct wanted *w = &g->wanted[g->open];
         const struct message m = question_of(w->id, g->wait_ms);
         w->exchange = x;
-        w->errand = (struct upstream_request){
+        w->upstream_request = (struct upstream_request){
             .credential = exchange_credential(x), .answered = on_wanted, .data = w};
-        TRY(upstream_request_start(x->front->upstream, &w->errand, &m, msg));
+        TRY(upstream_request_start(x->front->upstream, &w->upstream_request, &m, msg));
     }
     return status_ok();
 }

@@ -119,7 +119,7 @@ void serve_spawn(struct exchange *x)
 /* ---- Many: all are read before the first is sent, so that a wrong body makes none. ---- */
 
 struct item {
-    struct upstream_request errand; /* its data is the item */
+    struct upstream_request upstream_request; /* its data is the item */
     struct exchange *exchange;
     struct spawn spawn;
     struct verdict verdict;
@@ -269,9 +269,10 @@ static void batch_send(struct exchange *x)
         struct errmsg msg;
         const struct message m = {.type = MESSAGE_SPAWN, .spawn = i->spawn};
         i->exchange = x;
-        i->errand = (struct upstream_request){
+        i->upstream_request = (struct upstream_request){
             .credential = exchange_credential(x), .answered = on_item, .data = i};
-        struct status s = upstream_request_start(x->front->upstream, &i->errand, &m, &msg);
+        struct status s =
+            upstream_request_start(x->front->upstream, &i->upstream_request, &m, &msg);
         if (status_is_ok(s)) {
             b->open++;
         } else {
@@ -287,7 +288,7 @@ static void batch_close(struct exchange *x)
 {
     struct batch *b = x->part;
     for (size_t i = 0; i < b->count; i++) {
-        upstream_request_cancel(&b->items[i].errand);
+        upstream_request_cancel(&b->items[i].upstream_request);
     }
 }
 
