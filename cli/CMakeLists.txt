@@ -36,6 +36,7 @@ skep_library(skep_cli
     common/api_token.c
     common/backup_file.c
     common/cells.c
+    common/deploy_plan.c
     common/input.c
     common/lines.c
     common/output.c
@@ -61,7 +62,7 @@ skep_library(skep_cli
     syntax.c
     syntax_rows.c
   LINK skep_image skep_audit skep_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
-    PkgConfig::jansson)
+    skep_manifest_load PkgConfig::jansson)
 skep_program(skep SOURCES main.c LINK skep_cli)
 
 # Man pages, and what shells complete its words by, come from the program's own tables of verbs and options.

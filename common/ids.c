@@ -42,7 +42,9 @@ void id_format(struct id128 id, char prefix, char out[ID_STRING_BYTES])
     out[ID_STRING_BYTES - 1] = '\0';
 }
 
-/* A copy that is safe to print: bytes outside printable ASCII become \xNN; long texts are cut. */
+/* A copy that is safe to print, and cut if long. Bytes become \xNN, except printable ASCII and the
+ * Latin, Greek and Cyrillic letters of UTF-8. The runner library has this file but not
+ * text_quote. */
 static void quote(const char *text, size_t size, char *out, size_t out_size)
 {
     size_t used = 0;
@@ -54,6 +56,10 @@ static void quote(const char *text, size_t size, char *out, size_t out_size)
         }
         if (c >= ' ' && c < 0x7F && c != '"') {
             out[used++] = (char)c;
+        } else if (c >= 0xC3 && c <= 0xD3 && i + 1 < size &&
+                   ((unsigned char)text[i + 1] & 0xC0) == 0x80) {
+            out[used++] = (char)c;
+            out[used++] = text[++i];
         } else {
             used += (size_t)snprintf(out + used, out_size - used, "\\x%02x", c);
         }

@@ -234,6 +234,6 @@ void function_spec(const struct function *f, uint32_t version, struct arena *a,
     out->chunks = bytes_of(chunk, DIGEST_BYTES);
     placement_fill(f, a, out);
     struct errmsg msg = {.text = ""};
-    struct status checked = function_spec_check(out, &msg);
+    struct status checked = function_spec_check(out, MANIFEST_NEW, &msg);
     CHECK(status_is_ok(checked));
 }

@@ -6,7 +6,7 @@
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/function/image_ref.h"
-#include "common/function/manifest.h"
+#include "common/function/manifest_limits.h"
 #include "common/json_buffer.h"
 #include "common/mem.h"
 #include "common/units.h"

@@ -7,7 +7,7 @@
 #include "agent/runners/runner_args.h"
 #include "common/check.h"
 #include "common/cleanup.h"
-#include "common/function/manifest.h"
+#include "common/function/manifest_limits.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -105,26 +105,23 @@ static void on_image(void *data, struct status s, const char *message)
     part_came(i, s, message);
 }
 
-/* What the start asks for, by a word that this agent knows: another would be run as a native
+/* Refuses an isolation that this agent does not know, which would otherwise run as a native
  * cell. */
-static struct status isolation_of(const struct start *s, enum isolation_kind *kind,
-                                  struct errmsg *msg)
+static struct status isolation_of(const struct start *s, bool *gvisor, struct errmsg *msg)
 {
-    const char *text = s->spec->isolation;
-    *kind = ISOLATION_CELL;
-    if (text == NULL || text[0] == '\0') {
-        return status_ok();
-    }
-    return status_prefix(msg, isolation_parse(text, kind, msg), "isolation");
+    const char *text = s->spec->isolation == NULL ? "" : s->spec->isolation;
+    *gvisor = strcmp(text, "gvisor") == 0;
+    return *gvisor || text[0] == '\0' || strcmp(text, "cell") == 0
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "isolation: \"%.40s\" is not cell or gvisor",
+                             text);
 }
 
 /* The program that is to keep the instance. */
 static struct status program_choose(struct instance *i, const struct start *s, struct errmsg *msg)
 {
     const struct instance_table *t = i->table;
-    enum isolation_kind kind;
-    TRY(isolation_of(s, &kind, msg));
-    i->gvisor = kind == ISOLATION_GVISOR;
+    TRY(isolation_of(s, &i->gvisor, msg));
     i->program = i->gvisor ? t->config.gvisor_program : t->config.cell_program;
     if (!i->gvisor) {
         return status_ok();
@@ -227,7 +224,7 @@ static void root_of(const struct instance *i, char out[CELL_STRING_BYTES_MAX])
 /* Whether what the function prints must be sealed. */
 static bool is_private(const struct function_spec *s)
 {
-    return s->data_class != NULL && strcmp(s->data_class, data_class_name(DATA_CLASS_PHI)) == 0;
+    return s->data_class != NULL && strcmp(s->data_class, "phi") == 0;
 }
 
 /* Writes what its cell is made of, also for a second time. */

@@ -16,8 +16,8 @@
 
 #include "common/cleanup.h"
 #include "common/clock.h"
-#include "common/function/manifest_load.h"
 #include "common/hash.h"
+#include "manifest/load.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -341,23 +341,25 @@ static int deploy_and_call(const struct run *r)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
     struct errmsg msg = {.text = ""};
-    struct manifest manifest;
+    struct arena arena = {0};
+    struct function_spec spec;
     (void)snprintf(path, sizeof path, "%s/" MANIFEST_FILE, r->folder);
-    struct status s = manifest_load(path, &manifest, &msg);
+    struct status s = manifest_load(path, &arena, &spec, &msg);
     if (!status_is_ok(s)) {
+        arena_close(&arena);
         return cli_fail(s, msg.text);
     }
-    if (strchr(manifest.name.text, '/') != NULL) {
+    if (strchr(spec.name, '/') != NULL) {
         /* It may be there already; where it is not, the deploy says so. */
         struct name space;
-        qname_namespace(manifest.name.text, &space);
+        qname_namespace(spec.name, &space);
         (void)run_skep(r, (const char *[]){"namespace", "create", space.text, NULL}, NOWHERE);
     }
     struct printed printed;
-    printed_init(&printed, r->cli, manifest.name.text);
+    printed_init(&printed, r->cli, spec.name);
     int code = run_skep(r, (const char *[]){"deploy", r->folder, NULL}, STDERR_FILENO);
     code = code == CLI_DONE ? call(r, &printed) : code;
-    manifest_close(&manifest);
+    arena_close(&arena);
     return code;
 }
 

@@ -10,7 +10,8 @@
 
 #include "common/buffer.h"
 #include "common/function/egress_rule.h"
-#include "common/function/manifest.h"
+#include "common/function/labels.h"
+#include "common/function/manifest_limits.h"
 #include "common/ids.h"
 #include "common/log.h"
 #include "common/status.h"

@@ -368,15 +368,6 @@ static struct status cdi_take(const struct yamldoc *d, struct raw_gpu *raw, stru
     return status_ok();
 }
 
-static struct status shared_take(const struct yamldoc *d, const char *text, struct agent_config *c,
-                                 struct errmsg *msg)
-{
-    static const char *const words[] = {"yes", "true", "on", "no", NULL};
-    unsigned word = 0;
-    c->gpu_shared = text != NULL && !yamldoc_off(text);
-    return c->gpu_shared ? config_word_take(d, "gpu.shared", words, text, &word, msg) : status_ok();
-}
-
 static struct status gpu_take(const struct yamldoc *d, struct raw_gpu *raw, struct agent_config *c,
                               struct errmsg *msg)
 {
@@ -385,7 +376,7 @@ static struct status gpu_take(const struct yamldoc *d, struct raw_gpu *raw, stru
     uint32_t count = 0;
     TRY(config_word_take(d, "gpu.discovery", words, raw->discovery, &discovery, msg));
     c->gpu_discovery = (enum gpu_discovery)discovery;
-    TRY(shared_take(d, raw->shared, c, msg));
+    TRY(config_bool_take(d, "gpu.shared", raw->shared, &c->gpu_shared, msg));
     TRY(cdi_take(d, raw, c, msg));
     if (raw->simulate_count == 0) {
         return status_ok();

@@ -227,11 +227,10 @@ static struct status peer_take(const struct yamldoc *d, struct scheduler_config 
 static struct status backup_take(const struct yamldoc *d, const struct raw_scheduler *raw,
                                  struct scheduler_config *c, struct errmsg *msg)
 {
-    static const char *const words[] = {"yes", "no", NULL};
     struct config_backup *b = &c->backup;
-    unsigned payloads = 0;
-    TRY(config_word_take(d, "backup.payloads", words, raw->backup.payloads, &payloads, msg));
-    b->without_payloads = payloads == 1;
+    bool payloads = true;
+    TRY(config_bool_take(d, "backup.payloads", raw->backup.payloads, &payloads, msg));
+    b->without_payloads = !payloads;
     bool s3 = b->to != NULL && strncmp(b->to, CONFIG_BACKUP_S3, strlen(CONFIG_BACKUP_S3)) == 0;
     bool any = raw->backup.every != NULL || raw->backup.keep != NULL ||
                raw->backup.payloads != NULL || b->endpoint != NULL || b->endpoint_ca != NULL ||
@@ -280,12 +279,10 @@ static struct status access_take(const struct yamldoc *d, const struct raw_acces
                                  struct config_access *a, struct errmsg *msg)
 {
     static const char *const modes[] = {"off", "report", "enforce", NULL};
-    static const char *const words[] = {"no", "yes", NULL};
-    unsigned mode = CONFIG_ACCESS_OFF, inherit = 0;
+    unsigned mode = CONFIG_ACCESS_OFF;
     TRY(config_word_take(d, "access.mode", modes, raw->mode, &mode, msg));
-    TRY(config_word_take(d, "access.inherit", words, raw->inherit, &inherit, msg));
+    TRY(config_bool_take(d, "access.inherit", raw->inherit, &a->inherit, msg));
     a->mode = (enum config_access_mode)mode;
-    a->inherit = inherit == 1;
     for (uint32_t i = 0; i < raw->root_count; i++) {
         TRY(root_take(d, raw->root[i], a, msg));
     }

@@ -85,6 +85,17 @@ struct status config_word_take(const struct yamldoc *d, const char *path, const 
     return yamldoc_fail(d, path, STATUS_INVALID, msg, "\"%s\" is not one of %s", quoted, all);
 }
 
+struct status config_bool_take(const struct yamldoc *d, const char *path, const char *text,
+                               bool *out, struct errmsg *msg)
+{
+    if (text == NULL || yamldoc_bool(text, out)) {
+        return status_ok();
+    }
+    char quoted[QUOTE_STRING_BYTES];
+    text_quote(text, strlen(text), quoted);
+    return yamldoc_fail(d, path, STATUS_INVALID, msg, "\"%s\" is not true or false", quoted);
+}
+
 const cyaml_schema_field_t config_log_fields[] = {
     YAMLDOC_TEXT("level", struct raw_log, level),
     YAMLDOC_TEXT("format", struct raw_log, format),

@@ -39,6 +39,9 @@ NODISCARD struct status config_texts_take(const struct yamldoc *d, const struct 
 NODISCARD struct status config_word_take(const struct yamldoc *d, const char *path,
                                          const char *const *words, const char *text, unsigned *out,
                                          struct errmsg *msg);
+/* A boolean as yamldoc_bool reads it; nothing is done without a text. */
+NODISCARD struct status config_bool_take(const struct yamldoc *d, const char *path,
+                                         const char *text, bool *out, struct errmsg *msg);
 
 struct raw_log {
     char *level;

@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
+#include "common/nearest.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -118,23 +119,42 @@ static void path_of(const struct yamlnode *n, char path[YAMLDOC_PATH_BYTES])
     }
 }
 
-__attribute__((format(printf, 5, 6))) static struct status
-fail_node(const struct yamldoc *d, const struct yamlnode *n, enum status_code code,
-          struct errmsg *msg, const char *format, ...)
+struct status yamldoc_blame_node(const struct yamldoc *d, const struct yamlnode *n, struct status s,
+                                 struct errmsg *msg)
 {
     char path[YAMLDOC_PATH_BYTES];
     path_of(n, path);
-    struct errmsg what = {""};
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(what.text, sizeof what.text, format, args);
-    va_end(args);
-    struct status s = status_prefix(&what, status_of(code), "%s:%" PRIu32 "%s%s", d->name, n->line,
-                                    path[0] != '\0' ? ": " : "", path);
+    return status_prefix(msg, s, "%s:%" PRIu32 "%s%s", d->name, n->line,
+                         path[0] != '\0' ? ": " : "", path);
+}
+
+struct status yamldoc_fail_node(const struct yamldoc *d, const struct yamlnode *n,
+                                enum status_code code, struct errmsg *msg, const char *format, ...)
+{
     if (msg != NULL) {
-        *msg = what;
+        va_list args;
+        va_start(args, format);
+        (void)vsnprintf(msg->text, sizeof msg->text, format, args);
+        va_end(args);
     }
-    return s;
+    return yamldoc_blame_node(d, n, status_of(code), msg);
+}
+
+struct status yamldoc_unknown_key(const struct yamldoc *d, const struct yamlnode *n,
+                                  const char *nearest, struct errmsg *msg)
+{
+    bool digit = n->key[0] >= '0' && n->key[0] <= '9';
+    const char *why =
+        n->empty && strchr(n->key, ':') != NULL ? "; put a space after the colon"
+        : n->empty && digit
+            ? "; a comma separates entries: use a decimal point, or put the value in quotes"
+        : strchr(n->key, '.') != NULL ? "; write a.b as a: {b: ...}"
+                                      : "";
+    if (why[0] == '\0' && nearest[0] != '\0') {
+        return yamldoc_fail_node(d, n, STATUS_INVALID, msg, "unknown key; did you mean %s?",
+                                 nearest);
+    }
+    return yamldoc_fail_node(d, n, STATUS_INVALID, msg, "unknown key%s", why);
 }
 
 static struct status fail_line(const struct yamldoc *d, size_t line, enum status_code code,
@@ -145,7 +165,7 @@ static struct status fail_line(const struct yamldoc *d, size_t line, enum status
 
 /* ---- The tree ---- */
 
-#define NO_BREAK_SPACE "a no-break space; write a plain one"
+#define NO_BREAK_SPACE "a no-break space; replace it with a plain space"
 
 static void tree_free(struct yamlnode *root)
 {
@@ -190,9 +210,13 @@ static struct status key_take(struct builder *b, const yaml_event_t *e, struct e
         if (text[i] <= ' ' || text[i] >= 0x7F) {
             char quoted[QUOTE_STRING_BYTES];
             text_quote(text, size, quoted);
-            return status_fail(msg, STATUS_INVALID,
-                               "%s:%zu: the key \"%s\" may hold only visible ASCII characters",
-                               b->d->name, line + 1, quoted);
+            return status_fail(
+                msg, STATUS_INVALID,
+                "%s:%zu: the key \"%s\" may hold only visible ASCII characters%s", b->d->name,
+                line + 1, quoted,
+                text[i] == ' ' && b->at->count > 0
+                    ? "; if it is part of a value with a comma, put that value in quotes"
+                    : "");
         }
     }
     b->key = mem_dup(text, size + 1); /* libyaml ends its texts with a NUL */
@@ -262,13 +286,13 @@ static struct status scalar_add(struct builder *b, const yaml_event_t *e, struct
     bool plain = e->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
     n->empty = plain && (size == 0 || strcmp(text, "~") == 0 || strcmp(text, "null") == 0);
     if (n->empty && (n->parent == NULL || n->parent->kind == YAMLNODE_LIST)) {
-        return fail_node(b->d, n, STATUS_INVALID, msg, "has no value");
+        return yamldoc_fail_node(b->d, n, STATUS_INVALID, msg, "has no value");
     }
     for (size_t i = 0; i < size; i++) {
         unsigned char c = (unsigned char)text[i];
         if ((c < ' ' && c != '\t' && c != '\n') || c == 0x7F) {
-            return fail_node(b->d, n, STATUS_INVALID, msg, "holds the control character \\x%02x",
-                             c);
+            return yamldoc_fail_node(b->d, n, STATUS_INVALID, msg,
+                                     "holds the control character \\x%02x", c);
         }
     }
     n->text = mem_dup(text, size + 1);
@@ -294,7 +318,8 @@ static struct status event_take(struct builder *b, const yaml_event_t *e, struct
     size_t line = e->start_mark.line;
     if (has_tag_or_anchor(e)) {
         return fail_line(b->d, line, STATUS_INVALID, msg,
-                         "aliases, anchors and tags are not allowed");
+                         "aliases, anchors and tags are not allowed; put a value that starts with "
+                         "*, & or ! in quotes");
     }
     bool key_due = b->at != NULL && b->at->kind == YAMLNODE_MAP && b->key == NULL;
     switch (e->type) {
@@ -309,7 +334,9 @@ static struct status event_take(struct builder *b, const yaml_event_t *e, struct
     case YAML_SEQUENCE_START_EVENT:
     case YAML_MAPPING_START_EVENT:
         if (key_due) {
-            return fail_line(b->d, line, STATUS_INVALID, msg, "a key must be a text");
+            return fail_line(
+                b->d, line, STATUS_INVALID, msg,
+                "a key must be a string; put a value that starts with [ or { in quotes");
         }
         return container_start(
             b, e->type == YAML_MAPPING_START_EVENT ? YAMLNODE_MAP : YAMLNODE_LIST, line, msg);
@@ -323,34 +350,80 @@ static struct status event_take(struct builder *b, const yaml_event_t *e, struct
     }
 }
 
-/* What is wrong with a line that libyaml cannot read, where people do not see it; else
- * `problem`. */
-static const char *line_explain(const struct yamldoc *d, const yaml_mark_t *at, const char *problem)
+/* The line's bytes without its newline; empty past the end. */
+static struct bytes line_at(const struct yamldoc *d, size_t number)
 {
-    const char *line = (const char *)d->bytes, *end = line + d->size;
-    for (size_t i = 0; i < at->line && line != NULL; i++) {
-        line = memchr(line, '\n', (size_t)(end - line));
-        line = line != NULL ? line + 1 : NULL;
+    const uint8_t *line = d->bytes, *end = line + d->size;
+    for (;; number--) {
+        const uint8_t *stop = memchr(line, '\n', (size_t)(end - line));
+        if (number == 0 || stop == NULL) {
+            return bytes_of(line, number > 0 ? 0 : (size_t)((stop != NULL ? stop : end) - line));
+        }
+        line = stop + 1;
     }
-    if (line == NULL || line == end) {
-        return problem;
-    }
-    const char *stop = memchr(line, '\n', (size_t)(end - line));
-    size_t size = stop != NULL ? (size_t)(stop - line) : (size_t)(end - line);
-    size_t blanks = 0;
+}
+
+/* The cause of a syntax error that is hard to see in the line, or NULL. */
+static const char *line_explain(const struct yamldoc *d, const yaml_mark_t *at)
+{
+    const struct bytes whole = line_at(d, at->line);
+    const uint8_t *line = whole.data;
+    size_t size = whole.size, blanks = 0;
     while (blanks < size && (line[blanks] == ' ' || line[blanks] == '\t')) {
         blanks++;
     }
     if (memchr(line, '\t', blanks) != NULL || (at->column < size && line[at->column] == '\t')) {
-        return "a tab; YAML wants blanks";
+        return "a tab; YAML needs spaces";
     }
     if (memmem(line, size, "\xc2\xa0", 2) != NULL) {
         return NO_BREAK_SPACE;
     }
     if (blanks < size && line[blanks] == '`') {
-        return "a Markdown fence; it is no part of the file";
+        return "a Markdown fence; remove the line";
     }
-    return problem;
+    for (size_t i = 0; i + 2 < size; i++) {
+        if (line[i] == ']' && line[i + 1] == ':' && line[i + 2] >= '0' && line[i + 2] <= '9' &&
+            memchr(line, '"', i) == NULL && memchr(line, '\'', i) == NULL) {
+            return "an IPv6 address in brackets reads as a list; put it in quotes";
+        }
+    }
+    return NULL;
+}
+
+/* What to do about libyaml's errors. `says` is part of its problem or of its context. */
+static const struct {
+    const char *says, *advice;
+    bool at_context; /* the cause is where the construct began */
+} syntax_advice[] = {
+    {"scanning an alias", "a value starts with *; put it in quotes", true},
+    {"scanning an anchor", "a value starts with &; put it in quotes", true},
+    {"a tag", "a value starts with !; put it in quotes", true},
+    {"cannot start any token", "a value starts with @, % or `; put it in quotes", false},
+    {"block scalar",
+     "a value starts with > or |; put it in quotes, or continue it on the next line", true},
+    {"escape",
+     "an invalid escape in double quotes; write \\\\ for a backslash, or use single quotes", false},
+    {"hexdecimal",
+     "an invalid escape in double quotes; write \\\\ for a backslash, or use single quotes", false},
+    {"quoted scalar", "a quote is not closed", true},
+    {"mapping values are not allowed",
+     "unexpected \": \"; check the indentation, or put a value that contains \": \" in quotes",
+     false},
+    {"sequence entries are not allowed",
+     "unexpected \"- \"; start the list on the next line, or put the value in quotes", false},
+    {"expected ':'", "expected KEY: VALUE, with a space after the colon", true},
+};
+
+/* A key without a plain space after its colon is read as a value that continues on the following
+ * lines. Returns whether a line before the error has such a key. */
+static bool colon_line_find(const struct yamldoc *d, size_t error_line, size_t *out)
+{
+    const uint8_t *found = memmem(d->bytes, d->size, ":\xc2\xa0", 3);
+    *out = 0;
+    for (const uint8_t *at = d->bytes; found != NULL && at < found; at++) {
+        *out += *at == '\n';
+    }
+    return found != NULL && *out <= error_line;
 }
 
 static struct status syntax_error(const struct yamldoc *d, const yaml_parser_t *p,
@@ -365,14 +438,29 @@ static struct status syntax_error(const struct yamldoc *d, const yaml_parser_t *
         for (size_t i = 0; i < d->size && i < p->problem_offset; i++) {
             line += d->bytes[i] == '\n';
         }
-        return fail_line(d, line, STATUS_INVALID, msg, problem);
+        return fail_line(d, line, STATUS_INVALID, msg,
+                         strstr(problem, "UTF-8") != NULL ? "invalid UTF-8; save the file as UTF-8"
+                                                          : problem);
     }
     /* Where a line was misread, the next one may be what does not fit. */
     const yaml_mark_t *marks[] = {&p->problem_mark, &p->context_mark};
     for (size_t i = 0; i < (p->context != NULL ? 2 : 1); i++) {
-        const char *why = line_explain(d, marks[i], problem);
-        if (why != problem) {
+        const char *why = line_explain(d, marks[i]);
+        if (why != NULL) {
             return fail_line(d, marks[i]->line, STATUS_INVALID, msg, why);
+        }
+    }
+    size_t line;
+    if (strstr(problem, "mapping values") != NULL &&
+        colon_line_find(d, p->problem_mark.line, &line)) {
+        return fail_line(d, line, STATUS_INVALID, msg, NO_BREAK_SPACE);
+    }
+    for (size_t i = 0; i < sizeof syntax_advice / sizeof syntax_advice[0]; i++) {
+        const char *says = syntax_advice[i].says;
+        if (strstr(problem, says) != NULL ||
+            (p->context != NULL && strstr(p->context, says) != NULL)) {
+            return fail_line(d, marks[syntax_advice[i].at_context]->line, STATUS_INVALID, msg,
+                             syntax_advice[i].advice);
         }
     }
     return fail_line(d, p->problem_mark.line, STATUS_INVALID, msg, problem);
@@ -541,20 +629,19 @@ static struct status check_map(const struct yamldoc *d, const struct yamlnode *n
                                const cyaml_schema_field_t *fields, struct errmsg *msg)
 {
     if (n->kind != YAMLNODE_MAP) {
-        return fail_node(d, n, STATUS_INVALID, msg, "must be a mapping of keys to values");
+        return yamldoc_fail_node(d, n, STATUS_INVALID, msg, "must be a mapping of keys to values");
     }
     for (const struct yamlnode *c = n->first; c != NULL; c = c->next) {
         const cyaml_schema_field_t *field = field_find(fields, c->key);
         if (field == NULL) {
-            const char *why = !c->empty                     ? ""
-                              : strchr(c->key, ':') != NULL ? "; a blank belongs behind the colon"
-                              : c->key[0] >= '0' && c->key[0] <= '9'
-                                  ? "; a comma parts two entries: write a point in numbers"
-                                  : "";
-            return fail_node(d, c, STATUS_INVALID, msg, "unknown key%s", why);
+            struct nearest near = nearest_to(c->key);
+            for (field = fields; field->key != NULL; field++) {
+                nearest_offer(&near, field->key);
+            }
+            return yamldoc_unknown_key(d, c, near.name, msg);
         }
         if (c->empty && (field->value.flags & CYAML_FLAG_OPTIONAL) == 0) {
-            return fail_node(d, c, STATUS_INVALID, msg, "has no value");
+            return yamldoc_fail_node(d, c, STATUS_INVALID, msg, "has no value");
         }
         if (!c->empty) {
             TRY(check_value(d, c, &field->value, msg));
@@ -575,15 +662,16 @@ static struct status check_text(const struct yamldoc *d, const struct yamlnode *
                                 const cyaml_schema_value_t *schema, struct errmsg *msg)
 {
     if (n->kind != YAMLNODE_SCALAR) {
-        return fail_node(d, n, STATUS_INVALID, msg, "must be a single value");
+        return yamldoc_fail_node(d, n, STATUS_INVALID, msg, "must be a single value");
     }
     size_t size = strlen(n->text);
     if (size < schema->string.min) {
-        return fail_node(d, n, STATUS_INVALID, msg, "is empty");
+        return yamldoc_fail_node(d, n, STATUS_INVALID, msg, "is empty");
     }
     if (size > schema->string.max) {
-        return fail_node(d, n, STATUS_LIMIT, msg, "has %zu bytes, at most %" PRIu32 " are allowed",
-                         size, schema->string.max);
+        return yamldoc_fail_node(d, n, STATUS_LIMIT, msg,
+                                 "has %zu bytes, at most %" PRIu32 " are allowed", size,
+                                 schema->string.max);
     }
     return status_ok();
 }
@@ -592,12 +680,12 @@ static struct status check_list(const struct yamldoc *d, const struct yamlnode *
                                 const cyaml_schema_value_t *schema, struct errmsg *msg)
 {
     if (n->kind != YAMLNODE_LIST) {
-        return fail_node(d, n, STATUS_INVALID, msg, "must be a list");
+        return yamldoc_fail_node(d, n, STATUS_INVALID, msg, "must be a list");
     }
     if (n->count < schema->sequence.min || n->count > schema->sequence.max) {
-        return fail_node(d, n, STATUS_LIMIT, msg,
-                         "has %" PRIu32 " entries; %" PRIu32 " to %" PRIu32 " are allowed",
-                         n->count, schema->sequence.min, schema->sequence.max);
+        return yamldoc_fail_node(d, n, STATUS_LIMIT, msg,
+                                 "has %" PRIu32 " entries; %" PRIu32 " to %" PRIu32 " are allowed",
+                                 n->count, schema->sequence.min, schema->sequence.max);
     }
     for (const struct yamlnode *c = n->first; c != NULL; c = c->next) {
         TRY(check_value(d, c, schema->sequence.entry, msg));
@@ -611,7 +699,7 @@ static struct status check_free(const struct yamldoc *d, const struct yamlnode *
 {
     for (const struct yamlnode *c = n->first; c != NULL; c = c->next) {
         if (c->empty) {
-            return fail_node(d, c, STATUS_INVALID, msg, "has no value");
+            return yamldoc_fail_node(d, c, STATUS_INVALID, msg, "has no value");
         }
         TRY(check_free(d, c, msg));
     }
@@ -740,10 +828,22 @@ static const cyaml_config_t cyaml_settings = {
     .flags = CYAML_CFG_NO_ALIAS,
 };
 
+bool yamldoc_bool(const char *text, bool *out)
+{
+    static const char *const words[] = {"false", "true", "no", "yes", "off", "on"};
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (strcasecmp(text, words[i]) == 0) {
+            *out = i % 2 == 1;
+            return true;
+        }
+    }
+    return false;
+}
+
 bool yamldoc_off(const char *text)
 {
-    return strcasecmp(text, "off") == 0 || strcasecmp(text, "no") == 0 ||
-           strcasecmp(text, "false") == 0;
+    bool on;
+    return yamldoc_bool(text, &on) && !on;
 }
 
 struct status yamldoc_load(struct yamldoc *d, const cyaml_schema_value_t *schema, void **out,

@@ -67,7 +67,10 @@ NODISCARD struct status yamldoc_load(struct yamldoc *d, const cyaml_schema_value
                                      void **out, struct errmsg *msg);
 void yamldoc_unload(const cyaml_schema_value_t *schema, void *loaded);
 
-/* Is it off, no or false? YAML 1.1 has one meaning for them, and its tools write any. */
+/* Reads true, yes, on, false, no or off, in any case: YAML tools write them all. Returns false for
+ * any other text, and leaves *out unchanged then. */
+bool yamldoc_bool(const char *text, bool *out);
+/* Whether the text is a boolean that is false. */
 bool yamldoc_off(const char *text);
 
 /* Writes what the schema describes as YAML. LIMIT when the text has more than YAMLDOC_BYTES_MAX,
@@ -86,6 +89,16 @@ struct status yamldoc_fail(const struct yamldoc *d, const char *path, enum statu
 /* Puts "FILE:LINE: PATH: " in front of msg; returns s. */
 struct status yamldoc_blame(const struct yamldoc *d, const char *path, struct status s,
                             struct errmsg *msg);
+
+/* The same two for a node. */
+struct status yamldoc_fail_node(const struct yamldoc *d, const struct yamlnode *n,
+                                enum status_code code, struct errmsg *msg, const char *format, ...)
+    __attribute__((format(printf, 5, 6)));
+struct status yamldoc_blame_node(const struct yamldoc *d, const struct yamlnode *n, struct status s,
+                                 struct errmsg *msg);
+/* Fails with INVALID and the likely cause. nearest: a known key that is close, or "". */
+struct status yamldoc_unknown_key(const struct yamldoc *d, const struct yamlnode *n,
+                                  const char *nearest, struct errmsg *msg);
 
 /* Fields of a schema: an optional or required text that is not empty, by pointer. */
 #define YAMLDOC_TEXT(key_, type_, member_)                                                         \

@@ -4,18 +4,14 @@ skep_library(skep_function
     cron.c
     egress_rule.c
     image_ref.c
-    manifest.c
-    manifest_canonical.c
-    manifest_check.c
-    manifest_secrets.c
+    labels.c
     zone.c
   LINK skep_common)
 
-# A function's folder: its manifest and the archive of its code.
+# What is read from disk: the archive of a function's code, and time zones.
 skep_library(skep_function_files
   SOURCES
     ignore.c
-    manifest_load.c
     package.c
     package_unpack.c
     zone_file.c

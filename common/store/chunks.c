@@ -12,23 +12,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* ---- Digests ---- */
-
-struct status revision_digest(struct bytes manifest, const struct digest *chunks, size_t count,
-                              struct digest *out)
-{
-    /* The manifest's length keeps its end apart from the chunks. */
-    char head[64];
-    int size = snprintf(head, sizeof head, "skep-revision 1 %zu\n", manifest.size);
-    CHECK(size > 0 && (size_t)size < sizeof head);
-    const struct bytes parts[] = {
-        bytes_of(head, (size_t)size),
-        manifest,
-        bytes_of(chunks, count * sizeof *chunks),
-    };
-    return digest_of(parts, sizeof parts / sizeof parts[0], out);
-}
-
 /* ---- Lists ---- */
 
 void chunk_list_close(struct chunk_list *l)

@@ -18,11 +18,6 @@ enum {
     CHUNK_FOLDERS = 256,                          /* of a store, by the digests' first byte */
 };
 
-/* The revision of a function: the digest of its canonical manifest (manifest_canonical) and its
- * chunks, in order. */
-NODISCARD struct status revision_digest(struct bytes manifest, const struct digest *chunks,
-                                        size_t count, struct digest *out);
-
 /* The digests of a package's chunks, in order; the last chunk may be shorter. */
 struct chunk_list {
     struct digest *digests;

@@ -1,6 +1,5 @@
 #include "scheduler/core/answer_table.h"
 
-#include "common/check.h"
 #include "common/hash.h"
 
 #include <inttypes.h>
@@ -35,11 +34,27 @@ uint32_t table_pages(const struct table *t)
 static void row_add(struct table *t)
 {
     t->full = t->full || (t->count == t->capacity && !rows_grow(t));
-    struct pair *fields = t->full ? NULL : arena_zalloc(&t->arena, FIELDS_MAX, sizeof *fields);
-    t->full = fields == NULL;
     if (!t->full) {
-        t->rows[t->count++] = (struct record){.fields = fields};
+        t->rows[t->count++] = (struct record){0};
+        t->fields_capacity = 0;
     }
+}
+
+/* Rows of a table are mostly alike, so a new row starts with the size of the row before. */
+static bool fields_grow(struct table *t, struct record *r)
+{
+    size_t before = t->count > 1 ? t->rows[t->count - 2].fields_count : 0;
+    size_t capacity = r->fields_count < before ? before : r->fields_count * 2 + 8;
+    struct pair *fields = arena_zalloc(&t->arena, capacity, sizeof *fields);
+    if (fields == NULL) {
+        return false;
+    }
+    if (r->fields_count > 0) {
+        memcpy(fields, r->fields, r->fields_count * sizeof *fields);
+    }
+    r->fields = fields;
+    t->fields_capacity = capacity;
+    return true;
 }
 
 void row_begin(struct table *t)
@@ -83,7 +98,10 @@ void put(struct table *t, const char *key, uint32_t kind, const char *value)
         return;
     }
     struct record *r = &t->rows[t->count - 1];
-    CHECK(r->fields_count < FIELDS_MAX);
+    if (r->fields_count == t->fields_capacity && !fields_grow(t, r)) {
+        t->full = true;
+        return;
+    }
     r->fields[r->fields_count++] = (struct pair){.key = key, .value = copy, .value_kind = kind};
 }
 

@@ -10,8 +10,8 @@
 
 /* Values of pair.value_kind: how JSON writes the value. */
 enum { VALUE_TEXT = 0, VALUE_NUMBER = 1, VALUE_BOOL = 2 };
-/* Limits of a row, and of a whole answer, which must fit in a link's frame. */
-enum { FIELDS_MAX = 80, TABLE_BYTES_MAX = 5 << 20 };
+/* Of a whole answer, which must fit in a link's frame. */
+enum { TABLE_BYTES_MAX = 5 << 20 };
 
 /* All zeros is an empty table; everything lies in the arena, which the owner closes. */
 struct table {
@@ -19,6 +19,7 @@ struct table {
     struct arena arena;
     struct record *rows;
     size_t count, capacity;
+    size_t fields_capacity; /* of the last row */
     size_t bytes;
     /* over TABLE_BYTES_MAX or out of memory: nothing more goes in, and the table must not be
      * sent */
@@ -31,7 +32,7 @@ struct table {
 /* In how many pages a full table can be asked for; 0: in none. */
 uint32_t table_pages(const struct table *t);
 
-/* Begins a new row. Fields that are put after this call are the new row's, at most FIELDS_MAX;
+/* Begins a new row. Fields that are put after this call are the new row's;
  * values are copied, keys are borrowed. The first value says on which page the row is. */
 void row_begin(struct table *t);
 /* The same where many rows have the same first value: key chooses the page instead. */

@@ -351,7 +351,8 @@ static struct status function_judge(const struct state_function *f, struct errms
             return status_fail(msg, STATUS_INVALID, "function %.80s: a revision is of %.80s",
                                f->name, spec->name);
         }
-        TRY(status_prefix(msg, function_spec_check(spec, msg), "function %s", f->name));
+        TRY(status_prefix(msg, function_spec_check(spec, MANIFEST_STORED, msg), "function %s",
+                          f->name));
     }
     return status_ok();
 }

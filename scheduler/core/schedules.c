@@ -94,7 +94,7 @@ uint64_t durable_schedule_next(const struct schedule_spec *k, uint64_t after_ms)
 
 /* The times after `since` that have come, the latest last; at most max + 1 of them are kept. */
 static size_t times_due(const struct times *t, uint64_t since_ms, uint64_t wall_ms, size_t keep,
-                        uint64_t out[SPEC_CATCH_UP_MAX + 1])
+                        uint64_t out[MANIFEST_CATCH_UP_MAX + 1])
 {
     size_t count = 0;
     uint64_t at = since_ms;
@@ -227,8 +227,8 @@ static void look(struct core *c, struct core_time now, const struct catalog_func
         }
         since = ended_ms > since ? ended_ms - 1 : since; /* Skipped, whoever leads. */
     }
-    size_t keep = 1 + (k->catch_up < SPEC_CATCH_UP_MAX ? k->catch_up : SPEC_CATCH_UP_MAX);
-    uint64_t due[SPEC_CATCH_UP_MAX + 1];
+    size_t keep = 1 + (k->catch_up < MANIFEST_CATCH_UP_MAX ? k->catch_up : MANIFEST_CATCH_UP_MAX);
+    uint64_t due[MANIFEST_CATCH_UP_MAX + 1];
     size_t count = times_due(&times, since, durable_wall_ms(c, now), keep, due);
     if (runs_alone(k) && count > 0) {
         fire_alone(c, now, f, k, due[count - 1]);

@@ -4,6 +4,7 @@
  * revision: a committed revision's code survives what the commit survives. Schedulers that were
  * away pull the chunks later (chunk_service.c). */
 #include "common/mem.h"
+#include "manifest/revision.h"
 #include "scheduler/server/chunk_service.h"
 #include "scheduler/server/image_chunks.h"
 #include "scheduler/server/server_internal.h"
@@ -208,7 +209,7 @@ static struct status deploy_fill(struct server *s, const struct session *from,
                                  struct deploy_job *job, const struct deploy *deploy,
                                  struct errmsg *msg)
 {
-    TRY(function_spec_check(deploy->spec, msg));
+    TRY(function_spec_check(deploy->spec, MANIFEST_NEW, msg));
     TRY(isolation_allow(core_catalog(s->core), deploy->spec, from->who.name.text, msg));
     TRY(function_spec_copy(&job->arena, deploy->spec, &job->spec));
     if (core_cluster_version(s->core) < RATE_REST_VERSION && job->spec.rate_milli > 0) {
@@ -221,15 +222,7 @@ static struct status deploy_fill(struct server *s, const struct session *from,
         job->spec.image = arena_text(&job->arena, image->ref, strlen(image->ref));
         TRY(status_of(job->spec.image == NULL ? STATUS_NOMEM : STATUS_OK));
     }
-    struct buffer encoded = {0};
-    struct status status = function_spec_encode(&job->spec, &encoded);
-    if (status_is_ok(status)) {
-        /* The revision is the digest of all that was deployed: settings and chunks. */
-        const struct bytes part = bytes_of(encoded.data, encoded.size);
-        status = digest_of(&part, 1, &job->revision);
-    }
-    buffer_close(&encoded);
-    TRY(status);
+    TRY(manifest_revision(&job->spec, &job->revision));
     for (size_t i = 0; i < job->spec.chunks.size / DIGEST_BYTES; i++) {
         TRY(digests_add(&job->digests, digest_at(job->spec.chunks, i)));
     }

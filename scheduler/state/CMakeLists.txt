@@ -24,4 +24,4 @@ skep_library(scheduler_state
     keys.c
     secrets.c
     settings.c
-  LINK skep_audit_line skep_digest skep_function skep_identity skep_proto skep_message skep_common)
+  LINK skep_audit_line skep_digest skep_function skep_identity skep_manifest skep_proto skep_message skep_common)

@@ -13,20 +13,6 @@ bool isolation_is_gvisor(const struct function_spec *spec)
     return spec->isolation != NULL && strcmp(spec->isolation, "gvisor") == 0;
 }
 
-struct status isolation_check(const struct function_spec *spec, struct errmsg *msg)
-{
-    const char *text = spec->isolation == NULL ? "" : spec->isolation;
-    if (text[0] != '\0' && strcmp(text, "cell") != 0 && strcmp(text, "gvisor") != 0) {
-        return status_fail(msg, STATUS_INVALID, "isolation: \"%.40s\" is not cell or gvisor", text);
-    }
-    if (isolation_is_gvisor(spec) && spec->gpu_count > 0) {
-        return status_fail(msg, STATUS_UNSUPPORTED,
-                           "resources.gpu: gVisor hands no GPUs to functions; those that need one "
-                           "run with isolation: cell");
-    }
-    return status_ok();
-}
-
 struct status isolation_allow(const struct catalog *c, const struct function_spec *spec,
                               const char *tenant, struct errmsg *msg)
 {

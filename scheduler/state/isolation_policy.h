@@ -15,10 +15,6 @@ struct catalog;
 /* Whether the function runs only on nodes with gVisor. */
 bool isolation_is_gvisor(const struct function_spec *spec);
 
-/* Checks that the isolation which the spec asks for is known, and goes together with the rest of
- * the spec. INVALID, UNSUPPORTED. */
-NODISCARD struct status isolation_check(const struct function_spec *spec, struct errmsg *msg);
-
 /* Checks what the settings demand of the tenant. DENIED, naming the setting, when they demand more
  * than the spec asks for. */
 NODISCARD struct status isolation_allow(const struct catalog *c, const struct function_spec *spec,

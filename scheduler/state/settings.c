@@ -2,7 +2,7 @@
 
 #include "common/check.h"
 #include "common/dates.h"
-#include "common/function/manifest.h"
+#include "common/function/manifest_limits.h"
 #include "common/ids.h"
 #include "common/retention.h"
 #include "common/units.h"

@@ -1,5 +1,6 @@
 #include "scheduler/web/openapi.h"
 
+#include "manifest/keys.h"
 #include "scheduler/web/exchange.h"
 
 #include <stdio.h>
@@ -74,6 +75,12 @@ static void fields_write(struct json_out *o, const struct shape_row *s, bool req
         [SHAPE_IS_OBJECTS] = "{\"type\":\"array\",\"items\":{\"type\":\"object\"}}"};
     for (size_t i = 0; i < SHAPE_TYPES_COUNT; i++) {
         words_write(o, s->fields[i], required ? NULL : schemas[i]);
+    }
+    for (const struct manifest_key *k = manifest_keys; s->manifest_keys && k->path != NULL; k++) {
+        if (!required || (k->shown_if == NULL && (k->flags & KEY_FIELD_OPTIONAL) == 0)) {
+            words_write(o, k->number_field, required ? NULL : schemas[SHAPE_IS_NUMBER]);
+            words_write(o, k->text_field, required ? NULL : schemas[SHAPE_IS_TEXT]);
+        }
     }
     for (size_t i = 0; i < SHAPE_LISTS_MAX && s->lists[i].name != NULL; i++) {
         if (required) {

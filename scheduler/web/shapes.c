@@ -23,14 +23,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "index instances ready starting queued durable_queued durable_running dead "
                   "serving"},
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
-        TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? handler rate "
-                "command env_names schedule_list isolation data_class snapshot egress image "
-                "gpu_model? require prefer spread anti_affinity secrets?",
-        NUMBERS = "failed_starts? cpu_millis memory_bytes tmp_bytes processes_max scale_min "
-                  "scale_max concurrency idle_ms queue_max timeout_ms startup_timeout_ms "
-                  "stop_grace_ms package_bytes retries_max retry_backoff_ms retry_factor_milli "
-                  "retry_cap_ms running_max rate_milli rate_burst durable_queue_max queue_age_ms "
-                  "poison_max schedules gpu_count gpu_memory_bytes? gpu_share_millis? priority"},
+        TEXTS = "start? start_why? failed_revision? failed_why? serving_revision?",
+        NUMBERS = "failed_starts? package_bytes", .manifest_keys = true},
     [SHAPE_REVISION] = {.name = "Revision",
         TEXTS = "revision", NUMBERS = "index time_ms", BOOLS = "current"},
     [SHAPE_INSTANCE] = {.name = "Instance",

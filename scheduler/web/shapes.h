@@ -5,6 +5,8 @@
 #ifndef SCHEDULER_WEB_SHAPES_H
 #define SCHEDULER_WEB_SHAPES_H
 
+#include <stdbool.h>
+
 enum shape {
     SHAPE_NONE,
     SHAPE_PROBLEM,
@@ -64,7 +66,8 @@ struct shape_row {
         const char *name;
         enum shape of;
     } lists[SHAPE_LISTS_MAX];
-    unsigned params; /* bits of enum param: further fields, which may be missing */
+    unsigned params;    /* bits of enum param: further fields, which may be missing */
+    bool manifest_keys; /* it also has the fields that manifest/keys.c names */
 };
 extern const struct shape_row shape_rows[SHAPES_COUNT];
 

@@ -322,7 +322,8 @@ static void package_make(struct fake *f)
     assert_int_equal(system(command), 0);
     MUST(package_open(&f->package, folder, msg));
     MUST(chunk_list_of_package(&f->package, &f->chunks, msg));
-    MUST(revision_digest(bytes_of("test", 4), f->chunks.digests, f->chunks.count, &f->revision));
+    const struct bytes chunks = bytes_of(f->chunks.digests, f->chunks.count * DIGEST_BYTES);
+    MUST(digest_of(&chunks, 1, &f->revision));
 }
 
 static void hub_open(struct fake *f)

@@ -48,7 +48,7 @@ static struct function_spec whole_spec(struct arena *a)
     s.runtime = "command";
     s.handler = "";
     s.cpu_millis = 100;
-    s.memory_bytes = SPEC_MEMORY_BYTES_MIN;
+    s.memory_bytes = MANIFEST_MEMORY_BYTES_MIN;
     s.tmp_bytes = 1 << 20;
     s.processes_max = 10;
     s.scale_min = 0;
@@ -74,7 +74,7 @@ static struct function_spec whole_spec(struct arena *a)
     s.image = "";
     s.isolation = "cell";
     s.egress_count = 1;
-    s.egress[0].text = "10.0.0.0/8:443";
+    s.egress[0].text = "10.0.0.0/8:443/tcp";
     s.gpu_count = 0;
     s.gpu_model = "";
     s.gpu_memory_bytes = 0;

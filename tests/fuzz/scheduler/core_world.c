@@ -204,7 +204,7 @@ static void deployed(void *data, struct status s, const char *message, uint64_t 
 static struct status deploy_submit(struct core_world *w, struct function_spec *spec,
                                    uint64_t check_index, struct errmsg *msg)
 {
-    TRY(function_spec_check(spec, msg));
+    TRY(function_spec_check(spec, MANIFEST_NEW, msg));
     TRY(isolation_allow(core_catalog(w->core), spec, "u1", msg));
     if (spec->image[0] != '\0') {
         const struct catalog_image *image;
@@ -524,7 +524,7 @@ static void step_deploy(struct core_world *w, uint8_t a, uint8_t b)
                                  .runtime = "python",
                                  .handler = "f.py:f",
                                  .cpu_millis = 100,
-                                 .memory_bytes = SPEC_MEMORY_BYTES_MIN,
+                                 .memory_bytes = MANIFEST_MEMORY_BYTES_MIN,
                                  .processes_max = 10,
                                  .scale_min = (b & 1) != 0,
                                  .scale_max = 4,
@@ -579,7 +579,7 @@ static void step_register(struct core_world *w, uint8_t a, uint8_t b)
                         .term = w->term,
                         .node_register = {.boot = 1 + b / 128,
                                           .cpu_millis = 1000,
-                                          .memory_bytes = 5 * SPEC_MEMORY_BYTES_MIN,
+                                          .memory_bytes = 5 * MANIFEST_MEMORY_BYTES_MIN,
                                           .instances = instances,
                                           .attempts = attempts,
                                           .gpu = &gpus,
@@ -600,7 +600,7 @@ static void step_register(struct core_world *w, uint8_t a, uint8_t b)
                                          .state = INSTANCE_READY,
                                          .concurrency = 1,
                                          .cpu_millis = 100,
-                                         .memory_bytes = SPEC_MEMORY_BYTES_MIN,
+                                         .memory_bytes = MANIFEST_MEMORY_BYTES_MIN,
                                          .message = "",
                                          .origin = "",
                                          .origin_why = ""};

@@ -3,7 +3,7 @@
  * new case is a new file. */
 #include "common/cleanup.h"
 #include "common/config/config.h"
-#include "common/function/manifest_load.h"
+#include "manifest/load.h"
 
 #include <dirent.h>
 #include <setjmp.h>
@@ -16,11 +16,10 @@
 
 static struct status load_manifest(const char *path, struct errmsg *msg)
 {
-    struct manifest m;
-    struct status s = manifest_load(path, &m, msg);
-    if (status_is_ok(s)) {
-        manifest_close(&m);
-    }
+    struct arena a = {0};
+    struct function_spec spec;
+    struct status s = manifest_load(path, &a, &spec, msg);
+    arena_close(&a);
     return s;
 }
 

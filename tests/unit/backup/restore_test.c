@@ -643,11 +643,12 @@ static void a_leader_refuses_functions_that_no_deploy_lets_in(void **state)
     (void)state;
     struct buffer good = {0}, bad = {0};
     struct errmsg msg = {.text = ""};
-    state_of(1, 1, &good);
+    state_of(1024, 1, &good); /* more than a new revision may have */
     state_of(0, 1, &bad);
     assert_int_equal(judge_last(&good, &msg).code, STATUS_OK);
     assert_int_equal(judge_last(&bad, &msg).code, STATUS_INVALID);
-    assert_string_equal(msg.text, "function f: scaling.concurrency: 0 is not between 1 and 1024");
+    assert_string_equal(
+        msg.text, "function f: scaling.concurrency: 0 is out of range; 1 to 1024 are allowed");
     struct replica_core r = begin();
     const struct command whole = piece(&bad, 1, 0, bad.size);
     assert_int_equal(core_restore_judge(r.core, &whole.command_restore, NULL).code, STATUS_INVALID);

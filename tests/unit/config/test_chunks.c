@@ -69,24 +69,6 @@ static void a_digest_is_sha256(void **state)
     assert_string_equal(hex, "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
 }
 
-static void a_revision_depends_on_manifest_and_chunks(void **state)
-{
-    struct digest chunks[2] = {digest_of_text("a"), digest_of_text("b")};
-    struct digest swapped[2] = {chunks[1], chunks[0]};
-    struct digest all[5];
-    (void)state;
-    assert_true(status_is_ok(revision_digest(bytes_of("m", 1), chunks, 2, &all[0])));
-    assert_true(status_is_ok(revision_digest(bytes_of("n", 1), chunks, 2, &all[1])));
-    assert_true(status_is_ok(revision_digest(bytes_of("m", 1), swapped, 2, &all[2])));
-    assert_true(status_is_ok(revision_digest(bytes_of("m", 1), chunks, 1, &all[3])));
-    assert_true(status_is_ok(revision_digest(bytes_of("m", 1), chunks, 0, &all[4])));
-    for (size_t i = 0; i < 5; i++) {
-        for (size_t k = 0; k < i; k++) {
-            assert_int_not_equal(digest_compare(&all[i], &all[k]), 0);
-        }
-    }
-}
-
 static void bytes_are_cut_into_chunks(void **state)
 {
     enum { BYTES = 2 * CHUNK_BYTES + 5 };
@@ -363,7 +345,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_digest_is_sha256),
-        cmocka_unit_test(a_revision_depends_on_manifest_and_chunks),
         cmocka_unit_test(bytes_are_cut_into_chunks),
         STORE_TEST(a_package_travels_through_a_store),
         STORE_TEST(a_missing_chunk_stops_the_unpacking),

@@ -117,7 +117,8 @@ static void a_seal_has_a_cluster_key_of_a_known_form(void **state)
          "s.yaml:9: seal.cluster_key_old: credential: takes the name of a credential, not a path"},
         {"{cluster_key: \"file:/k\", pkcs11_module: m.so}",
          "s.yaml:9: seal.pkcs11_module: \"m.so\" is not an absolute path"},
-        {"{cluster_key: \"file:/k\", clusterkey: x}", "s.yaml:9: seal.clusterkey: unknown key"},
+        {"{cluster_key: \"file:/k\", clusterkey: x}",
+         "s.yaml:9: seal.clusterkey: unknown key; did you mean cluster_key?"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char text[1024];
@@ -551,9 +552,33 @@ static void access_is_off_without_its_section(void **state)
     scheduler_config_close(c);
 }
 
+static void every_boolean_key_takes_every_spelling(void **state)
+{
+    (void)state;
+    static const char *const words[] = {"no", "yes", "false", "true", "False", "True", "OFF", "ON"};
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        char text[2048];
+        bool on = i % 2 == 1;
+        (void)snprintf(text, sizeof text,
+                       "%saccess: {mode: enforce, root: [a], inherit: %s}\n"
+                       "backup: {to: file:/b, payloads: %s}\n",
+                       scheduler, words[i], words[i]);
+        struct scheduler_config *s = scheduler_of(text);
+        assert_int_equal(s->access.inherit, on);
+        assert_int_equal(s->backup.without_payloads, !on);
+        scheduler_config_close(s);
+        (void)snprintf(text, sizeof text, "%.*sgpu: {shared: %s}\n",
+                       (int)(strstr(agent, "gpu: {") - agent), agent, words[i]);
+        struct agent_config *a = agent_of(text);
+        assert_int_equal(a->gpu_shared, on);
+        agent_config_close(a);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(every_boolean_key_takes_every_spelling),
         cmocka_unit_test(every_scheduler_key_is_read),
         cmocka_unit_test(a_short_scheduler_file_gets_defaults),
         cmocka_unit_test(a_seal_has_a_cluster_key_of_a_known_form),

@@ -87,9 +87,32 @@ static void a_page_behind_the_last_is_empty(void **state)
     arena_close(&t.arena);
 }
 
+static void a_row_takes_any_number_of_fields(void **state)
+{
+    (void)state;
+    static const size_t widths[] = {1, 500, 3, 81, 81, 82};
+    enum { COUNT = sizeof widths / sizeof widths[0] };
+    struct table t = {0};
+    for (size_t row = 0; row < COUNT; row++) {
+        row_begin(&t);
+        for (size_t i = 0; i < widths[row]; i++) {
+            put_number(&t, "field", row * 1000 + i);
+        }
+    }
+    assert_false(t.full);
+    for (size_t row = 0; row < COUNT; row++) {
+        assert_int_equal(t.rows[row].fields_count, widths[row]);
+        for (size_t i = 0; i < widths[row]; i++) {
+            assert_int_equal(strtoul(t.rows[row].fields[i].value, NULL, 10), row * 1000 + i);
+        }
+    }
+    arena_close(&t.arena);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_row_takes_any_number_of_fields),
         cmocka_unit_test(what_fits_has_no_pages),
         cmocka_unit_test(a_row_that_stays_is_on_one_page_while_others_go),
         cmocka_unit_test(a_page_that_is_too_large_has_no_pages),

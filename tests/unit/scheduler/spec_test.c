@@ -1,3 +1,4 @@
+/* The validator as the leader calls it. `expect` holds for new and for stored revisions alike. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,12 +13,13 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { DAY_MS = 24 * 3600 * 1000 };
+enum { DAY_MS = 24 * 3600 * 1000, ENV_MAX = 64, STORED_ENV_MAX = 100 };
+#define TIB (UINT64_C(1) << 40)
 
 static uint8_t chunk_digests[(SPEC_CHUNKS_MAX + 1) * DIGEST_BYTES];
-static char long_text[SPEC_TEXT_BYTES_MAX + 2];
-static struct pair many_pairs[SPEC_ENV_MAX + 1];
-static struct text many_texts[SPEC_COMMAND_MAX + 1];
+static char long_text[MANIFEST_STORED_BYTES_MAX + 2];
+static struct pair many_pairs[STORED_ENV_MAX + 1];
+static struct text many_texts[MANIFEST_COMMAND_ARGS_MAX + 1];
 
 static struct function_spec good(void)
 {
@@ -42,7 +44,9 @@ static int fill(void **state)
     (void)state;
     memset(long_text, 'x', sizeof long_text - 1);
     for (size_t i = 0; i < sizeof many_pairs / sizeof many_pairs[0]; i++) {
-        many_pairs[i] = (struct pair){.key = "KEY", .value = "value"};
+        static char keys[STORED_ENV_MAX + 1][8];
+        (void)snprintf(keys[i], sizeof keys[i], "k%u", (unsigned)i);
+        many_pairs[i] = (struct pair){.key = keys[i], .value = "value"};
     }
     for (size_t i = 0; i < sizeof many_texts / sizeof many_texts[0]; i++) {
         many_texts[i].text = "arg";
@@ -50,15 +54,28 @@ static int fill(void **state)
     return 0;
 }
 
-static void expect(const struct function_spec *s, enum status_code code, const char *text)
+static void expect_as(const struct function_spec *s, enum manifest_age age, enum status_code code,
+                      const char *text)
 {
     struct errmsg msg = {.text = ""};
-    enum status_code got = function_spec_check(s, &msg).code;
+    enum status_code got = function_spec_check(s, age, &msg).code;
     if (got != code || strstr(msg.text, text) == NULL) {
         fail_msg("%s \"%s\", expected %s \"%s\"", status_name(got), msg.text, status_name(code),
                  text);
     }
-    assert_int_equal(function_spec_check(s, NULL).code, code);
+    assert_int_equal(function_spec_check(s, age, NULL).code, code);
+}
+
+static void expect(const struct function_spec *s, enum status_code code, const char *text)
+{
+    expect_as(s, MANIFEST_NEW, code, text);
+    expect_as(s, MANIFEST_STORED, code, text);
+}
+
+static void expect_only_stored(const struct function_spec *s, const char *text)
+{
+    expect_as(s, MANIFEST_NEW, STATUS_INVALID, text);
+    expect_as(s, MANIFEST_STORED, STATUS_OK, "");
 }
 
 static void a_good_one_passes(void **state)
@@ -86,7 +103,7 @@ static void isolation_is_cell_or_gvisor_without_gpus(void **state)
     expect(&s, STATUS_UNSUPPORTED, "resources.gpu: gVisor hands no GPUs");
     s.gpu_count = 0;
     s.isolation = "trusted";
-    expect(&s, STATUS_INVALID, "isolation: \"trusted\"");
+    expect(&s, STATUS_UNSUPPORTED, "isolation: \"trusted\"");
 }
 
 static void a_bad_name_is_named(void **state)
@@ -94,13 +111,13 @@ static void a_bad_name_is_named(void **state)
     (void)state;
     struct function_spec s = good();
     s.name = "";
-    expect(&s, STATUS_INVALID, "function name");
+    expect(&s, STATUS_INVALID, "name: ");
     s.name = "Upper";
-    expect(&s, STATUS_INVALID, "function name");
+    expect(&s, STATUS_INVALID, "name: ");
     s.name = "../escape";
-    expect(&s, STATUS_INVALID, "function name");
+    expect(&s, STATUS_INVALID, "name: ");
     s.name = long_text;
-    expect(&s, STATUS_LIMIT, "function name");
+    expect(&s, STATUS_INVALID, "name: ");
 }
 
 static void an_unknown_runtime_is_named(void **state)
@@ -108,7 +125,7 @@ static void an_unknown_runtime_is_named(void **state)
     (void)state;
     struct function_spec s = good();
     s.runtime = "cobol";
-    expect(&s, STATUS_INVALID, "runtime: \"cobol\" is not python, c or command");
+    expect(&s, STATUS_INVALID, "runtime: \"cobol\" is not python or c");
 }
 
 static void a_runtime_needs_a_handler_and_takes_no_command(void **state)
@@ -116,13 +133,13 @@ static void a_runtime_needs_a_handler_and_takes_no_command(void **state)
     (void)state;
     struct function_spec s = good();
     s.handler = "";
-    expect(&s, STATUS_INVALID, "handler: is empty");
+    expect(&s, STATUS_INVALID, "handler: is missing");
     s.handler = long_text;
-    expect(&s, STATUS_LIMIT, "handler: 4097 bytes, at most 4096 are allowed");
+    expect(&s, STATUS_INVALID, "handler: has 4097 bytes");
     s = good();
     s.command = many_texts;
     s.command_count = 1;
-    expect(&s, STATUS_INVALID, "command: 1 is not between 0 and 0");
+    expect(&s, STATUS_INVALID, "runtime: cannot be combined with command");
 }
 
 static void a_command_has_between_one_and_the_limit_of_words(void **state)
@@ -131,20 +148,20 @@ static void a_command_has_between_one_and_the_limit_of_words(void **state)
     struct function_spec s = good();
     s.runtime = "command";
     s.handler = "";
-    expect(&s, STATUS_INVALID, "command: 0 is not between 1 and ");
+    expect(&s, STATUS_INVALID, "command: the first entry");
     s.command = many_texts;
-    s.command_count = SPEC_COMMAND_MAX;
+    s.command_count = MANIFEST_COMMAND_ARGS_MAX;
     expect(&s, STATUS_OK, "");
     s.command_count++;
-    expect(&s, STATUS_INVALID, "command: 63 is not between 1 and ");
+    expect(&s, STATUS_INVALID, "command: has 63 entries; 1 to 62");
     struct text words[] = {{.text = "thumb"}, {.text = ""}};
     s.command = words;
     s.command_count = 2;
     expect(&s, STATUS_OK, ""); /* An empty argument is one; an empty program is not. */
     words[0].text = "";
-    expect(&s, STATUS_INVALID, "command: is empty");
+    expect(&s, STATUS_INVALID, "command: the first entry, the program, is empty");
     words[0].text = long_text;
-    expect(&s, STATUS_LIMIT, "command: 4097 bytes");
+    expect(&s, STATUS_INVALID, "command[0]: has 4097 bytes");
 }
 
 static void chunks_and_package_must_fit_each_other(void **state)
@@ -152,13 +169,13 @@ static void chunks_and_package_must_fit_each_other(void **state)
     (void)state;
     struct function_spec s = good();
     s.chunks.size = DIGEST_BYTES + 1;
-    expect(&s, STATUS_INVALID, "chunks: 33 bytes are no list of digests");
+    expect(&s, STATUS_INVALID, "chunks: 33 bytes are not 1 to 1024 digests");
     s.chunks.size = 0;
-    expect(&s, STATUS_INVALID, "chunks: 0 is not between 1 and 1024");
+    expect(&s, STATUS_INVALID, "chunks: 0 bytes");
     s.chunks.size = SPEC_CHUNKS_MAX * DIGEST_BYTES;
     expect(&s, STATUS_OK, "");
     s.chunks.size += DIGEST_BYTES;
-    expect(&s, STATUS_INVALID, "chunks: 1025 is not between 1 and 1024");
+    expect(&s, STATUS_INVALID, "chunks: 32800 bytes");
     s = good();
     s.package_bytes = 0;
     expect(&s, STATUS_INVALID, "package_bytes: 0 is not between 1 and 262144");
@@ -169,36 +186,81 @@ static void chunks_and_package_must_fit_each_other(void **state)
 }
 
 /* Each number at its limits and one beyond. */
-#define RANGE(field, name, min, max)                                                               \
+#define RANGE(age, field, name, min, max)                                                          \
     do {                                                                                           \
         struct function_spec s = good();                                                           \
         s.field = (max);                                                                           \
-        expect(&s, STATUS_OK, "");                                                                 \
+        expect_as(&s, age, STATUS_OK, "");                                                         \
         s.field++;                                                                                 \
-        expect(&s, STATUS_INVALID, name ": ");                                                     \
-        if ((min) > 0) {                                                                           \
-            s.field = (min);                                                                       \
-            expect(&s, STATUS_OK, "");                                                             \
-            s.field--;                                                                             \
-            expect(&s, STATUS_INVALID, name ": ");                                                 \
-        }                                                                                          \
+        expect_as(&s, age, STATUS_INVALID, name ": ");                                             \
+        s.field = (min);                                                                           \
+        expect_as(&s, age, STATUS_OK, "");                                                         \
+        s.field--;                                                                                 \
+        expect_as(&s, age, STATUS_INVALID, name ": ");                                             \
     } while (0)
 
 static void numbers_are_held_to_their_ranges(void **state)
 {
     (void)state;
-    RANGE(cpu_millis, "resources.cpu", 1, SPEC_CPU_MILLIS_MAX);
-    RANGE(memory_bytes, "resources.memory", SPEC_MEMORY_BYTES_MIN, SPEC_MEMORY_BYTES_MAX);
-    RANGE(tmp_bytes, "resources.tmp", 0, SPEC_MEMORY_BYTES_MAX);
-    RANGE(processes_max, "resources.processes", 1, SPEC_PROCESSES_MAX);
-    RANGE(scale_max, "scaling.max", 1, SPEC_SCALE_MAX);
-    RANGE(scale_min, "scaling.min", 0, 100); /* of scale_max */
-    RANGE(concurrency, "scaling.concurrency", 1, SPEC_CONCURRENCY_MAX);
-    RANGE(queue_max, "scaling.queue", 1, SPEC_QUEUE_MAX);
-    RANGE(idle_ms, "scaling.idle", 100, UINT64_C(30) * DAY_MS);
-    RANGE(timeout_ms, "timeout", 1, DAY_MS);
-    RANGE(startup_timeout_ms, "startup_timeout", 1, DAY_MS);
-    RANGE(stop_grace_ms, "stop_grace", 0, MANIFEST_STOP_GRACE_MS_MAX);
+    RANGE(MANIFEST_NEW, cpu_millis, "resources.cpu", 10, 1024000);
+    RANGE(MANIFEST_NEW, memory_bytes, "resources.memory", 4 << 20, 16 * TIB);
+    RANGE(MANIFEST_NEW, tmp_bytes, "resources.tmp", 64 << 10, TIB);
+    RANGE(MANIFEST_NEW, processes_max, "resources.processes", 1, 4096);
+    RANGE(MANIFEST_NEW, scale_max, "scaling.max", 1, 10000);
+    RANGE(MANIFEST_NEW, scale_min, "scaling.min", 0, 100);
+    RANGE(MANIFEST_NEW, concurrency, "scaling.concurrency", 1, 1000);
+    RANGE(MANIFEST_NEW, queue_max, "scaling.queue", 1, 100000);
+    RANGE(MANIFEST_NEW, idle_ms, "scaling.idle", 100, DAY_MS);
+    RANGE(MANIFEST_NEW, timeout_ms, "timeout", 100, DAY_MS);
+    RANGE(MANIFEST_NEW, startup_timeout_ms, "startup_timeout", 100, 3600000);
+    RANGE(MANIFEST_NEW, stop_grace_ms, "stop_grace", 100, 300000);
+}
+
+static void stored_numbers_keep_their_wider_ranges(void **state)
+{
+    (void)state;
+    RANGE(MANIFEST_STORED, cpu_millis, "resources.cpu", 1, 1024000);
+    RANGE(MANIFEST_STORED, memory_bytes, "resources.memory", 4 << 20, 16 * TIB);
+    RANGE(MANIFEST_STORED, tmp_bytes, "resources.tmp", 0, 16 * TIB);
+    RANGE(MANIFEST_STORED, processes_max, "resources.processes", 1, 32768);
+    RANGE(MANIFEST_STORED, scale_max, "scaling.max", 1, 10000);
+    RANGE(MANIFEST_STORED, scale_min, "scaling.min", 0, 100);
+    RANGE(MANIFEST_STORED, concurrency, "scaling.concurrency", 1, 1024);
+    RANGE(MANIFEST_STORED, queue_max, "scaling.queue", 1, 100000);
+    RANGE(MANIFEST_STORED, idle_ms, "scaling.idle", 100, UINT64_C(30) * DAY_MS);
+    RANGE(MANIFEST_STORED, timeout_ms, "timeout", 1, DAY_MS);
+    RANGE(MANIFEST_STORED, startup_timeout_ms, "startup_timeout", 1, DAY_MS);
+    RANGE(MANIFEST_STORED, stop_grace_ms, "stop_grace", 0, 300000);
+}
+
+#define ONLY_STORED(key, ...)                                                                      \
+    do {                                                                                           \
+        struct function_spec s = good();                                                           \
+        __VA_ARGS__;                                                                               \
+        expect_only_stored(&s, key ": ");                                                          \
+    } while (0)
+
+static void what_earlier_leaders_took_is_valid_only_when_stored(void **state)
+{
+    (void)state;
+    struct pair reserved = {.key = "SKEP_X", .value = ""}, label = {.key = "A b", .value = ""};
+    struct pair twice[] = {{.key = "A", .value = "1"}, {.key = "A", .value = "2"}};
+    struct text rules[] = {{"10.0.0.0/8:443/tcp"}, {"10.0.0.0/8:443/tcp"}, {"10.0.0.0/8:443"}};
+    ONLY_STORED("handler", s.handler = "../thumb.py:resize");
+    ONLY_STORED("handler", s.handler = long_text + 1);
+    ONLY_STORED("handler", s.runtime = "command", s.command = many_texts, s.command_count = 1);
+    ONLY_STORED("env.SKEP_X", s.env = &reserved, s.env_count = 1);
+    ONLY_STORED("env.A", s.env = twice, s.env_count = 2);
+    ONLY_STORED("placement.require.A b", s.require = &label, s.require_count = 1);
+    ONLY_STORED("network.egress[1]", s.egress = rules, s.egress_count = 2);
+    ONLY_STORED("network.egress[0]", s.egress = rules + 2, s.egress_count = 1);
+    ONLY_STORED("scaling.min", s.scale_min = s.scale_max = 10000);
+    ONLY_STORED("retries.cap", s.retry_backoff_ms = 1);
+    ONLY_STORED("limits.burst", s.rate_burst = 1);
+    ONLY_STORED("limits.rate", s.rate_rest = 1);
+    ONLY_STORED("limits.rate", s.rate_milli = 1000000000, s.rate_rest = 999999);
+    ONLY_STORED("limits.queue_age", s.queue_age_ms = 1);
+    ONLY_STORED("resources.gpu.memory", s.gpu_count = 1, s.gpu_memory_bytes = 1);
 }
 
 static void environment_is_held_to_its_limits(void **state)
@@ -206,20 +268,24 @@ static void environment_is_held_to_its_limits(void **state)
     (void)state;
     struct function_spec s = good();
     s.env = many_pairs;
-    s.env_count = SPEC_ENV_MAX;
+    s.env_count = ENV_MAX;
     expect(&s, STATUS_OK, "");
     s.env_count++;
-    expect(&s, STATUS_LIMIT, "env: 101 entries, at most 100 are allowed");
+    expect_only_stored(&s, "env: has 65 entries; 0 to 64 are allowed");
+    s.env_count = STORED_ENV_MAX;
+    expect_only_stored(&s, "env: has 100 entries");
+    s.env_count++;
+    expect(&s, STATUS_INVALID, "env: has 101 entries");
     struct pair pair = {.key = "", .value = "x"};
     s.env = &pair;
     s.env_count = 1;
-    expect(&s, STATUS_INVALID, "env: is empty");
+    expect(&s, STATUS_INVALID, "env.: ");
     pair.key = "A=B";
-    expect(&s, STATUS_INVALID, "env: key \"A=B\" holds '='");
+    expect(&s, STATUS_INVALID, "env.A=B: ");
     pair = (struct pair){.key = "A", .value = ""};
     expect(&s, STATUS_OK, "");
     pair.value = long_text;
-    expect(&s, STATUS_LIMIT, "env: 4097 bytes");
+    expect(&s, STATUS_INVALID, "env.A: has 4097 bytes");
 }
 
 static void required_labels_are_held_to_their_limits(void **state)
@@ -227,26 +293,26 @@ static void required_labels_are_held_to_their_limits(void **state)
     (void)state;
     struct function_spec s = good();
     s.require = many_pairs;
-    s.require_count = SPEC_LABELS_MAX;
+    s.require_count = MANIFEST_REQUIRE_MAX;
     expect(&s, STATUS_OK, "");
     s.require_count++;
-    expect(&s, STATUS_LIMIT, "placement.require: 17 entries, at most 16 are allowed");
+    expect(&s, STATUS_INVALID, "placement.require: has 17 entries; 0 to 16 are allowed");
 }
 
 static void durable_work_has_bounds(void **state)
 {
     (void)state;
     struct function_spec s = good();
-    s.retries_max = SPEC_RETRIES_MAX;
+    s.retries_max = 100;
     s.retry_backoff_ms = DAY_MS;
-    s.retry_factor_milli = SPEC_FACTOR_MILLI_MAX;
+    s.retry_factor_milli = 100000;
     s.retry_cap_ms = DAY_MS;
-    s.running_max = SPEC_RUNNING_MAX;
-    s.rate_milli = SPEC_RATE_MILLI_MAX;
-    s.rate_burst = SPEC_BURST_MAX;
-    s.durable_queue_max = SPEC_DURABLE_QUEUE_MAX;
+    s.running_max = 100000;
+    s.rate_milli = 1000000000;
+    s.rate_burst = 1000000;
+    s.durable_queue_max = 4000000;
     s.queue_age_ms = 7ULL * DAY_MS;
-    s.poison_max = SPEC_POISON_MAX;
+    s.poison_max = 100;
     s.data_class = "phi";
     expect(&s, STATUS_OK, "");
     s.retries_max++;
@@ -255,9 +321,9 @@ static void durable_work_has_bounds(void **state)
     s.retry_backoff_ms = DAY_MS + 1;
     expect(&s, STATUS_INVALID, "retries.backoff");
     s = good();
-    s.retry_factor_milli = SPEC_FACTOR_MILLI_MIN - 1;
+    s.retry_factor_milli = 1000 - 1;
     expect(&s, STATUS_INVALID, "retries.factor");
-    s.retry_factor_milli = SPEC_FACTOR_MILLI_MAX + 1;
+    s.retry_factor_milli = 100000 + 1;
     expect(&s, STATUS_INVALID, "retries.factor");
     s = good();
     s.retry_cap_ms = UINT64_MAX;
@@ -283,7 +349,7 @@ static void durable_work_has_bounds(void **state)
     s.queue_age_ms = UINT64_MAX;
     expect(&s, STATUS_INVALID, "limits.queue_age");
     s = good();
-    s.poison_max = SPEC_POISON_MAX + 1;
+    s.poison_max = 100 + 1;
     expect(&s, STATUS_INVALID, "limits.poison");
     s = good();
     s.data_class = "secret";
@@ -302,24 +368,24 @@ static void schedules_have_bounds(void **state)
         rows[i] = (struct schedule_spec){.name = names[i],
                                          .cron = "*/5 * * * *",
                                          .payload = bytes_of(payload, SPAWN_INLINE_BYTES_MAX),
-                                         .catch_up = SPEC_CATCH_UP_MAX};
+                                         .catch_up = MANIFEST_CATCH_UP_MAX};
     }
     s.schedules = rows;
     s.schedules_count = SCHEDULES_MAX;
     expect(&s, STATUS_OK, "");
     s.schedules_count++;
-    expect(&s, STATUS_LIMIT, "schedules");
+    expect(&s, STATUS_INVALID, "schedules");
     s.schedules_count = 2;
     rows[1].name = "a";
     expect(&s, STATUS_INVALID, "two schedules are named a");
     rows[1].name = "";
-    expect(&s, STATUS_INVALID, "schedule name");
+    expect(&s, STATUS_INVALID, "schedules[1].name");
     rows[1].name = "b";
     rows[1].cron = "0 0 31 2 *";
-    expect(&s, STATUS_INVALID, "schedule b: cron: \"0 0 31 2 *\" never comes");
+    expect(&s, STATUS_INVALID, "schedules[1].cron: \"0 0 31 2 *\" never comes");
     rows[1].cron = "@daily";
     rows[1].payload.size++;
-    expect(&s, STATUS_LIMIT, "schedule b: payload");
+    expect(&s, STATUS_INVALID, "schedules[1].payload");
     rows[1].payload.size--;
     rows[1].catch_up++;
     expect(&s, STATUS_INVALID, "catch_up");
@@ -331,7 +397,7 @@ static void gpus_have_bounds(void **state)
     struct function_spec s = good();
     s.gpu_count = MANIFEST_GPU_COUNT_MAX;
     s.gpu_model = "H100";
-    s.gpu_memory_bytes = MANIFEST_GPU_MEMORY_BYTES_MAX;
+    s.gpu_memory_bytes = 16 * TIB;
     expect(&s, STATUS_OK, "");
     s.gpu_memory_bytes++;
     expect(&s, STATUS_INVALID, "resources.gpu.memory");
@@ -347,7 +413,7 @@ static void gpus_have_bounds(void **state)
     memset(model, 'x', sizeof model - 1);
     model[sizeof model - 1] = '\0';
     s.gpu_model = model;
-    expect(&s, STATUS_LIMIT, "resources.gpu.model");
+    expect(&s, STATUS_INVALID, "resources.gpu.model");
 }
 
 static void a_slow_rate_loses_no_fractions(void **state)
@@ -367,13 +433,15 @@ static void a_share_is_a_part_of_one_device_without_a_snapshot(void **state)
     (void)state;
     struct function_spec s = good();
     s.gpu_share_millis = MANIFEST_GPU_WHOLE_MILLIS - 1;
-    expect(&s, STATUS_INVALID, "resources.gpu.share: does not go with count 0");
+    expect(&s, STATUS_INVALID,
+           "resources.gpu.share: is a fraction of one GPU and cannot be combined with count 0");
     s.gpu_count = 2;
-    expect(&s, STATUS_INVALID, "resources.gpu.share: does not go with count 2");
+    expect(&s, STATUS_INVALID,
+           "resources.gpu.share: is a fraction of one GPU and cannot be combined with count 2");
     s.gpu_count = 1;
     expect(&s, STATUS_OK, "");
     s.snapshot = "memory";
-    expect(&s, STATUS_INVALID, "resources.gpu.share: does not go with snapshot memory");
+    expect(&s, STATUS_INVALID, "resources.gpu.share: cannot be combined with snapshot memory");
     s.snapshot = "";
     s.gpu_share_millis++;
     expect(&s, STATUS_INVALID, "resources.gpu.share");
@@ -403,10 +471,10 @@ static void the_keys_of_placement_have_bounds(void **state)
     assert_int_equal(spec_priority(&full), MANIFEST_PRIORITY_MAX);
     struct function_spec s = full;
     s.prefer_count++;
-    expect(&s, STATUS_LIMIT, "placement.prefer");
+    expect(&s, STATUS_INVALID, "placement.prefer");
     s = full;
     s.anti_affinity_count++;
-    expect(&s, STATUS_LIMIT, "placement.anti_affinity");
+    expect(&s, STATUS_INVALID, "placement.anti_affinity");
     s = full;
     s.priority++;
     expect(&s, STATUS_INVALID, "placement.priority");
@@ -414,7 +482,7 @@ static void the_keys_of_placement_have_bounds(void **state)
     s.spread = "A zone";
     expect(&s, STATUS_INVALID, "placement.spread");
     others[1].text = "n0";
-    expect(&full, STATUS_INVALID, "placement.anti_affinity: n0 is there twice");
+    expect(&full, STATUS_INVALID, "placement.anti_affinity: n0 is listed twice");
     others[1].text = "b/n1";
     expect(&full, STATUS_INVALID, "placement.anti_affinity: b/n1 is not in the namespace default");
     s = full;
@@ -424,8 +492,9 @@ static void the_keys_of_placement_have_bounds(void **state)
     expect(&s, STATUS_OK, "");
     others[1].text = "No name";
     expect(&full, STATUS_INVALID, "placement.anti_affinity");
+    others[1].text = "n1";
     labels[1].key = "n0";
-    expect(&full, STATUS_INVALID, "placement.prefer: n0 is there twice");
+    expect(&full, STATUS_INVALID, "placement.prefer.n0: is set twice");
     labels[0].value = "a b";
     expect(&full, STATUS_INVALID, "placement.prefer");
 }
@@ -439,15 +508,16 @@ static void secrets_are_checked_as_in_a_manifest(void **state)
     s.secrets_count = 1;
     expect(&s, STATUS_OK, "");
     s.snapshot = "memory";
-    expect(&s, STATUS_INVALID, "secrets[0]: env does not go with snapshot memory");
+    expect(&s, STATUS_INVALID, "secrets[0]: env cannot be combined with snapshot memory");
     s.snapshot = "";
     s.isolation = "gvisor";
-    expect(&s, STATUS_INVALID, "secrets[0]: env does not go with isolation gvisor");
+    expect(&s, STATUS_INVALID, "secrets[0]: env cannot be combined with isolation gvisor");
     s.isolation = "";
     uses[0].name = "other/db";
-    expect(&s, STATUS_INVALID, "secrets[0]: a function has the secrets of its own namespace");
+    expect(&s, STATUS_INVALID,
+           "secrets[0].name: a function can use only the secrets of its own namespace");
     s.secrets_count = MANIFEST_SECRETS_MAX + 1;
-    expect(&s, STATUS_INVALID, "secrets: 17 is not between 0 and 16");
+    expect(&s, STATUS_INVALID, "secrets: has 17 entries; 0 to 16");
 }
 
 int main(void)
@@ -467,6 +537,8 @@ int main(void)
         cmocka_unit_test(a_runtime_needs_a_handler_and_takes_no_command),
         cmocka_unit_test(a_command_has_between_one_and_the_limit_of_words),
         cmocka_unit_test(chunks_and_package_must_fit_each_other),
+        cmocka_unit_test(stored_numbers_keep_their_wider_ranges),
+        cmocka_unit_test(what_earlier_leaders_took_is_valid_only_when_stored),
         cmocka_unit_test(numbers_are_held_to_their_ranges),
         cmocka_unit_test(environment_is_held_to_its_limits),
         cmocka_unit_test(required_labels_are_held_to_their_limits),

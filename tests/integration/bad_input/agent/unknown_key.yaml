@@ -1,4 +1,4 @@
-# FILE:9: gpus: unknown key
+# FILE:9: gpus: unknown key; did you mean gpu?
 cluster: c
 name: n1
 schedulers: ["h:1"]

@@ -1,4 +1,4 @@
-# FILE:5: placement.anti_affinity[1]: must be a function of the same namespace
+# FILE:5: placement.anti_affinity: g is not in the namespace a
 name: a/f
 runtime: python
 handler: f.py:run

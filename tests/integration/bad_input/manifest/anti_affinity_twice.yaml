@@ -1,4 +1,4 @@
-# FILE:5: placement.anti_affinity: a is there twice
+# FILE:5: placement.anti_affinity: a is listed twice
 name: f
 runtime: python
 handler: f.py:run

@@ -1,3 +1,3 @@
-# FILE:3: mapping values are not allowed in this context
+# FILE:3: unexpected ": "; check the indentation, or put a value that contains ": " in quotes
 name: f
  runtime: python

@@ -1,4 +1,4 @@
-# FILE:5: scaling.buffer: "2" is not supported by this release; only 0 is
+# FILE:5: scaling.buffer: this release supports only 0
 name: f
 runtime: python
 handler: f.py:run

@@ -1,4 +1,4 @@
-# FILE:5: scaling.max:10: unknown key; a blank belongs behind the colon
+# FILE:5: scaling.max:10: unknown key; put a space after the colon
 name: f
 runtime: c
 handler: f

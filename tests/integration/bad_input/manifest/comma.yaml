@@ -1,4 +1,4 @@
-# FILE:5: resources.5Gi: unknown key; a comma parts two entries: write a point in numbers
+# FILE:5: resources.5Gi: unknown key; a comma separates entries: use a decimal point, or put the value in quotes
 name: f
 runtime: c
 handler: f

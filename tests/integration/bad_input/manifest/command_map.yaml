@@ -1,3 +1,3 @@
-# FILE:3: command[1]: must be a single value
+# FILE:3: command[1]: must be a single value; if it contains brackets or ": ", put it in quotes
 name: f
 command: [./f, {a: b}]

@@ -1,4 +1,4 @@
-# FILE:5: data_class: "secret" is not a class of data; there are public, internal and phi
+# FILE:5: data_class: "secret" is not public, internal or phi
 name: f
 runtime: c
 handler: f

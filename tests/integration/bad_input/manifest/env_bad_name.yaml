@@ -1,4 +1,4 @@
-# FILE:6: env.1A: a variable's name holds letters, digits and '_' and does not start with a digit
+# FILE:6: env.1A: the name of an environment variable consists of letters, digits and '_', and does not start with a digit
 name: f
 runtime: python
 handler: f.py:run

@@ -1,4 +1,4 @@
-# FILE:6: env.A: the value has 3072 bytes, at most 3071 are allowed
+# FILE:6: env.A: has 3072 bytes, at most 3071 are allowed
 name: f
 runtime: python
 handler: f.py:run

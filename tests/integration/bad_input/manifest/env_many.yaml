@@ -1,4 +1,4 @@
-# FILE:5: env: has 65 entries, at most 64 are allowed
+# FILE:5: env: has 65 entries; 0 to 64 are allowed
 name: f
 runtime: python
 handler: f.py:run

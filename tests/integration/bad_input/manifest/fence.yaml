@@ -1,4 +1,4 @@
-# FILE:2: a Markdown fence; it is no part of the file
+# FILE:2: a Markdown fence; remove the line
 ```yaml
 name: f
 ```

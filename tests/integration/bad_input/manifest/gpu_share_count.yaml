@@ -1,4 +1,4 @@
-# FILE:5: resources.gpu.share: is a part of one device; it does not go with count 2
+# FILE:5: resources.gpu.share: is a fraction of one GPU and cannot be combined with count 2
 name: f
 runtime: python
 handler: f.py:run

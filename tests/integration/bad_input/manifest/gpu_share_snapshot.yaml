@@ -1,4 +1,4 @@
-# FILE:5: resources.gpu.share: does not go with snapshot memory: a snapshot is made and tried on a device that nobody else holds
+# FILE:5: resources.gpu.share: cannot be combined with snapshot memory: creating a snapshot takes a whole GPU
 name: f
 runtime: python
 handler: f.py:run

@@ -1,4 +1,4 @@
-# FILE:5: resources.gpu.share: must be below 1, as 250m or 0.25; leave it out for a whole device
+# FILE:5: resources.gpu.share: "1" is not a share of a GPU, such as 250m or 0.25; omit the key for a whole GPU
 name: f
 runtime: python
 handler: f.py:run

@@ -1,4 +1,4 @@
-# FILE:4: handler: goes with runtime, not with command
+# FILE:4: handler: belongs with runtime, not with command
 name: f
 command: [./f]
 handler: f.py:run

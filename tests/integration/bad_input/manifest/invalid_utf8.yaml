@@ -1,2 +1,2 @@
-# FILE:2: invalid leading UTF-8 octet
+# FILE:2: invalid UTF-8; save the file as UTF-8
 name: ÿþ

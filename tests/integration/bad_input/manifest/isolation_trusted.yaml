@@ -1,4 +1,4 @@
-# FILE:5: isolation: "trusted" is not offered: no function runs with less than a cell
+# FILE:5: isolation: "trusted" is not offered: every function runs in a sandbox
 name: f
 runtime: python
 handler: f.py:run

@@ -1,4 +1,4 @@
-# FILE:5: isolation: "vm" is no isolation; there are cell and gvisor
+# FILE:5: isolation: "vm" is not cell or gvisor
 name: f
 runtime: python
 handler: f.py:run

@@ -1,4 +1,4 @@
-# FILE:5: limits.burst: goes with limits.rate
+# FILE:5: limits.burst: requires limits.rate
 name: f
 runtime: c
 handler: f

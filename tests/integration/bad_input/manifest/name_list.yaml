@@ -1,3 +1,3 @@
-# FILE:2: name: must be a single value
+# FILE:2: name: must be a single value; if it contains brackets or ": ", put it in quotes
 name: [f]
 runtime: python

@@ -1,4 +1,4 @@
-# FILE:5: a no-break space; write a plain one
+# FILE:5: a no-break space; replace it with a plain space
 name: f
 runtime: c
 handler: f

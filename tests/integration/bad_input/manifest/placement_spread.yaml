@@ -1,4 +1,4 @@
-# FILE:5: placement.spread: must be a single value
+# FILE:5: placement.spread: must be a single value; if it contains brackets or ": ", put it in quotes
 name: f
 runtime: python
 handler: f.py:run

@@ -1,4 +1,4 @@
-# FILE:5: placement.require: has 17 entries, at most 16 are allowed
+# FILE:5: placement.require: has 17 entries; 0 to 16 are allowed
 name: f
 runtime: python
 handler: f.py:run

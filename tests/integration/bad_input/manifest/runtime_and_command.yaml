@@ -1,4 +1,4 @@
-# FILE:3: runtime: goes without command; give one of them
+# FILE:3: runtime: cannot be combined with command; remove one of the keys
 name: f
 runtime: c
 command: [./f]

@@ -1,3 +1,3 @@
-# FILE:3: runtime: give command: [...] instead
+# FILE:3: runtime: set command: [...] instead
 name: f
 runtime: command

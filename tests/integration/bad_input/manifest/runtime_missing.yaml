@@ -1,3 +1,3 @@
-# FILE:2: runtime: is missing; give runtime: python, runtime: c or command: [...]
+# FILE:2: runtime: is missing; set runtime: python, runtime: c or command: [...]
 name: f
 handler: f.py:run

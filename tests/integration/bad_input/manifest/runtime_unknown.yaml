@@ -1,4 +1,4 @@
-# FILE:3: runtime: "ruby" is not a runtime; there are python, c and command
+# FILE:3: runtime: "ruby" is not python or c; for other languages, set command: [...]
 name: f
 runtime: ruby
 handler: f.py:run

@@ -1,4 +1,4 @@
-# FILE:7: schedules[1].name: a is the name of an earlier one too
+# FILE:7: schedules[1].name: two schedules are named a
 name: f
 runtime: c
 handler: f

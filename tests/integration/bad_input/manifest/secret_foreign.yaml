@@ -1,4 +1,4 @@
-# FILE:5: secrets[0]: a function has the secrets of its own namespace alone; name the secret without a namespace
+# FILE:5: secrets[0].name: a function can use only the secrets of its own namespace; name the secret without a namespace
 name: f
 runtime: python
 handler: f.py:run

@@ -1,4 +1,4 @@
-# FILE:5: secrets: must be a list of secrets' names, as [db]
+# FILE:5: secrets: must be a list of secret names, such as [db]
 name: f
 runtime: python
 handler: f.py:run

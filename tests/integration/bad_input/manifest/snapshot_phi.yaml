@@ -1,4 +1,4 @@
-# FILE:5: snapshot: memory does not go with data_class phi: a snapshot keeps what is in the memory of an instance
+# FILE:5: snapshot: memory cannot be combined with data_class phi: a snapshot stores the memory of an instance
 name: f
 runtime: python
 handler: f.py:run

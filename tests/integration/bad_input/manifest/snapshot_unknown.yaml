@@ -1,4 +1,4 @@
-# FILE:5: snapshot: "disk" is no snapshot; there are none and memory
+# FILE:5: snapshot: "disk" is not none or memory
 name: f
 runtime: python
 handler: f.py:run

@@ -1,4 +1,4 @@
-# FILE:6: a tab; YAML wants blanks
+# FILE:6: a tab; YAML needs spaces
 name: f
 runtime: python
 handler: f.py:run

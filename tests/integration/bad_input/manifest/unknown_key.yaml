@@ -1,4 +1,4 @@
-# FILE:5: scalling: unknown key
+# FILE:5: scalling: unknown key; did you mean scaling?
 name: f
 runtime: python
 handler: f.py:run

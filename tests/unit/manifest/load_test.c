@@ -1,6 +1,10 @@
-#include "common/function/manifest_load.h"
-#include "common/function/manifest_secrets.h"
+/* skep.yaml becomes a function_spec. revisions_test.c pins the exact bytes, and
+ * tests/integration/bad_input the errors. */
+#include "common/function/labels.h"
 #include "common/mem.h"
+#include "manifest/check.h"
+#include "manifest/load.h"
+#include "proto/codec.h"
 #include "tests/unit/config/folder.h"
 
 static const char whole[] =
@@ -26,14 +30,16 @@ static const char whole[] =
     "  - {name: often, cron: \"@every 90s\"}\n"
     "data_class: phi\n";
 
-static struct status parse(const char *text, struct manifest *m, struct errmsg *msg)
+static struct arena arena;
+
+static struct status parse(const char *text, struct function_spec *m, struct errmsg *msg)
 {
-    return manifest_parse("skep.yaml", bytes_of(text, strlen(text)), m, msg);
+    return manifest_parse("skep.yaml", bytes_of(text, strlen(text)), &arena, m, msg);
 }
 
-static struct manifest parsed(const char *text)
+static struct function_spec parsed(const char *text)
 {
-    struct manifest m;
+    struct function_spec m;
     struct errmsg msg = {""};
     struct status s = parse(text, &m, &msg);
     assert_string_equal(msg.text, "");
@@ -44,9 +50,9 @@ static struct manifest parsed(const char *text)
 static void every_key_is_read(void **state)
 {
     (void)state;
-    struct manifest m = parsed(whole);
-    assert_string_equal(m.name.text, "thumbnail");
-    assert_int_equal(m.runtime, RUNTIME_PYTHON);
+    struct function_spec m = parsed(whole);
+    assert_string_equal(m.name, "thumbnail");
+    assert_string_equal(m.runtime, "python");
     assert_string_equal(m.handler, "lib/thumb.py:resize");
     assert_int_equal(m.cpu_millis, 1500);
     assert_int_equal(m.memory_bytes, 128 << 20);
@@ -60,13 +66,13 @@ static void every_key_is_read(void **state)
     assert_int_equal(m.timeout_ms, 120000);
     assert_int_equal(m.startup_timeout_ms, 4000);
     assert_int_equal(m.stop_grace_ms, 30000);
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
 static void pairs_are_sorted_by_key(void **state)
 {
     (void)state;
-    struct manifest m = parsed(whole);
+    struct function_spec m = parsed(whole);
     assert_int_equal(m.env_count, 2);
     assert_string_equal(m.env[0].key, "ALPHA");
     assert_string_equal(m.env[0].value, "");
@@ -77,56 +83,56 @@ static void pairs_are_sorted_by_key(void **state)
     assert_string_equal(m.prefer[0].value, "r1");
     assert_string_equal(m.spread, "row");
     assert_int_equal(m.anti_affinity_count, 2);
-    assert_string_equal(m.anti_affinity[0], "a");
+    assert_string_equal(m.anti_affinity[0].text, "a");
     assert_int_equal(m.priority, 9);
     assert_string_equal(m.require[0].key, "ssd");
     assert_string_equal(m.require[1].value, "eu-1");
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
 static void defaults_fill_a_short_manifest(void **state)
 {
     (void)state;
-    struct manifest m = parsed("name: f\nruntime: c\nhandler: ./f\n");
-    assert_int_equal(m.runtime, RUNTIME_C);
+    struct function_spec m = parsed("name: f\nruntime: c\nhandler: ./f\n");
+    assert_string_equal(m.runtime, "c");
     assert_int_equal(m.cpu_millis, MANIFEST_CPU_MILLIS_DEFAULT);
     assert_true(m.memory_bytes == MANIFEST_MEMORY_BYTES_DEFAULT);
     assert_true(m.tmp_bytes == MANIFEST_TMP_BYTES_DEFAULT);
     assert_int_equal(m.processes_max, MANIFEST_PROCESSES_DEFAULT);
     assert_int_equal(m.scale_min, 0);
-    assert_int_equal(m.scale_max, MANIFEST_SCALE_MAX_DEFAULT);
+    assert_int_equal(m.scale_max, 100);
     assert_int_equal(m.concurrency, 1);
-    assert_int_equal(m.idle_ms, MANIFEST_IDLE_MS_DEFAULT);
-    assert_int_equal(m.queue_max, MANIFEST_QUEUE_DEFAULT);
-    assert_int_equal(m.timeout_ms, MANIFEST_TIMEOUT_MS_DEFAULT);
-    assert_int_equal(m.startup_timeout_ms, MANIFEST_STARTUP_TIMEOUT_MS_DEFAULT);
-    assert_int_equal(m.stop_grace_ms, MANIFEST_STOP_GRACE_MS_DEFAULT);
-    manifest_close(&m);
+    assert_int_equal(m.idle_ms, 60000);
+    assert_int_equal(m.queue_max, 1000);
+    assert_int_equal(m.timeout_ms, 300000);
+    assert_int_equal(m.startup_timeout_ms, 60000);
+    assert_int_equal(m.stop_grace_ms, 0);
+    arena_close(&arena);
 }
 
 static void durable_work_has_its_keys(void **state)
 {
     (void)state;
-    struct manifest m = parsed(whole);
+    struct function_spec m = parsed(whole);
     assert_int_equal(m.retries_max, 5);
     assert_int_equal(m.retry_backoff_ms, 200);
     assert_int_equal(m.retry_factor_milli, 1500);
     assert_int_equal(m.retry_cap_ms, 90000);
     assert_int_equal(m.running_max, 4);
-    assert_int_equal(m.rate_nano, 1500000000);
+    assert_int_equal(spec_rate_nano(&m), 1500000000);
     assert_int_equal(m.rate_burst, 7);
     assert_int_equal(m.durable_queue_max, 1000);
     assert_int_equal(m.queue_age_ms, 3600000);
     assert_int_equal(m.poison_max, 2);
-    assert_int_equal(m.data_class, DATA_CLASS_PHI);
+    assert_string_equal(m.data_class, "phi");
     assert_int_equal(m.schedules_count, 2);
-    assert_string_equal(m.schedules[0].name.text, "nightly");
+    assert_string_equal(m.schedules[0].name, "nightly");
     assert_string_equal(m.schedules[0].cron, "30 2 * * *");
-    assert_string_equal(m.schedules[0].payload, "{\"all\": true}");
+    assert_true(bytes_equal(m.schedules[0].payload, bytes_of("{\"all\": true}", 13)));
     assert_int_equal(m.schedules[0].catch_up, 1);
-    assert_string_equal(m.schedules[1].payload, "");
+    assert_int_equal(m.schedules[1].payload.size, 0);
     assert_int_equal(m.schedules[1].catch_up, 0);
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
 #define SMALL "name: f\nruntime: c\nhandler: f\n"
@@ -134,44 +140,44 @@ static void durable_work_has_its_keys(void **state)
 static void what_generators_write_is_read(void **state)
 {
     (void)state;
-    struct manifest m =
+    struct function_spec m =
         parsed(SMALL "image: null\nenv:\nschedules: []\ntimeout: ~\nscaling: {min: , max: 7}\n"
                      "network: {egress: off}\nsnapshot: false\nisolation: \"cell\"\n");
-    assert_null(m.image);
+    assert_string_equal(m.image, "");
     assert_int_equal(m.env_count, 0);
     assert_int_equal(m.schedules_count, 0);
     assert_int_equal(m.scale_max, 7);
     assert_int_equal(m.egress_count, 0);
-    assert_int_equal(m.snapshot, SNAPSHOT_NONE);
-    manifest_close(&m);
+    assert_string_equal(m.snapshot, "");
+    arena_close(&arena);
     static const char *const none[] = {"none", "No", "false", "OFF", "[]", "null"};
     for (size_t i = 0; i < sizeof none / sizeof none[0]; i++) {
         char text[128];
         (void)snprintf(text, sizeof text, SMALL "network: {egress: %s}\n", none[i]);
         m = parsed(text);
         assert_int_equal(m.egress_count, 0);
-        manifest_close(&m);
+        arena_close(&arena);
     }
     /* json.dumps of Python writes an emoji as two escapes. */
     m = parsed("{\"name\": \"f\", \"runtime\": \"c\", \"handler\": \"f\", \"image\": null, "
                "\"env\": {\"A\": \"\\\\ud83d \\ud83d\\ude00\\u2028\\ufeff\\n\"}}");
     assert_string_equal(m.env[0].value, "\\ud83d \xf0\x9f\x98\x80\xe2\x80\xa8\xef\xbb\xbf\n");
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
 static void a_schedule_has_a_zone_and_an_overlap(void **state)
 {
     (void)state;
-    struct manifest m =
+    struct function_spec m =
         parsed(SMALL "schedules:\n"
                      "  - {name: a, cron: '0 9 * * mon-fri', timezone: Europe/Berlin}\n"
                      "  - {name: b, cron: '@daily', timezone: UTC, overlap: skip}\n");
     assert_string_equal(m.schedules[0].timezone, "Europe/Berlin");
     assert_string_equal(m.schedules[0].zone_rule, "CET-1CEST,M3.5.0,M10.5.0/3");
-    assert_int_equal(m.schedules[0].overlap, OVERLAP_QUEUE);
-    assert_null(m.schedules[1].timezone);
-    assert_int_equal(m.schedules[1].overlap, OVERLAP_SKIP);
-    manifest_close(&m);
+    assert_string_equal(m.schedules[0].overlap, "");
+    assert_string_equal(m.schedules[1].timezone, "");
+    assert_string_equal(m.schedules[1].overlap, "skip");
+    arena_close(&arena);
 }
 
 static void slow_rates_are_kept_exactly(void **state)
@@ -185,48 +191,48 @@ static void slow_rates_are_kept_exactly(void **state)
         char text[128];
         (void)snprintf(text, sizeof text, "name: f\nruntime: c\nhandler: f\nlimits: {rate: %s}\n",
                        rates[i].text);
-        struct manifest m = parsed(text);
-        assert_int_equal(m.rate_nano, rates[i].nano);
-        manifest_close(&m);
+        struct function_spec m = parsed(text);
+        assert_int_equal(spec_rate_nano(&m), rates[i].nano);
+        arena_close(&arena);
     }
 }
 
 static void durable_work_has_its_defaults(void **state)
 {
     (void)state;
-    struct manifest m = parsed("name: f\nruntime: c\nhandler: f\n");
+    struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\n");
     assert_int_equal(m.retries_max, 2);
     assert_int_equal(m.retry_backoff_ms, 1000);
     assert_int_equal(m.retry_factor_milli, 2000);
     assert_int_equal(m.retry_cap_ms, 60000);
     assert_int_equal(m.running_max, 0);
-    assert_int_equal(m.rate_nano, 0);
+    assert_int_equal(spec_rate_nano(&m), 0);
     assert_int_equal(m.rate_burst, 0);
     assert_int_equal(m.durable_queue_max, 1000000);
     assert_int_equal(m.queue_age_ms, 0);
     assert_int_equal(m.poison_max, 3);
-    assert_int_equal(m.data_class, DATA_CLASS_INTERNAL);
+    assert_string_equal(m.data_class, "internal");
     assert_int_equal(m.schedules_count, 0);
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
 static void a_rate_without_a_burst_allows_a_second_at_once(void **state)
 {
     (void)state;
-    struct manifest m = parsed("name: f\nruntime: c\nhandler: f\nlimits: {rate: 12.5/s}\n");
+    struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\nlimits: {rate: 12.5/s}\n");
     assert_int_equal(m.rate_burst, 13);
-    manifest_close(&m);
+    arena_close(&arena);
     m = parsed("name: f\nruntime: c\nhandler: f\nlimits: {rate: 5/m}\n");
     assert_int_equal(m.rate_burst, 1);
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
 static void a_long_backoff_raises_the_default_cap(void **state)
 {
     (void)state;
-    struct manifest m = parsed("name: f\nruntime: c\nhandler: f\nretries: {backoff: 5m}\n");
+    struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\nretries: {backoff: 5m}\n");
     assert_int_equal(m.retry_cap_ms, 300000);
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
 static void schedules_from_a_peer_are_checked(void **state)
@@ -234,54 +240,54 @@ static void schedules_from_a_peer_are_checked(void **state)
     (void)state;
     char key[MANIFEST_KEY_BYTES];
     struct errmsg msg = {""};
-    struct manifest m = parsed(whole);
-    m.schedules[1].cron[0] = '#';
-    assert_int_equal(manifest_check(&m, key, &msg).code, STATUS_INVALID);
+    struct function_spec m = parsed(whole);
+    m.schedules[1].cron = "#every 90s";
+    assert_int_equal(manifest_check(&m, MANIFEST_NEW, key, &msg).code, STATUS_INVALID);
     assert_string_equal(key, "schedules[1].cron");
-    m.schedules[1].cron[0] = '@';
+    m.schedules[1].cron = "@every 90s";
     m.schedules[1].catch_up = MANIFEST_CATCH_UP_MAX + 1;
-    assert_int_equal(manifest_check(&m, key, &msg).code, STATUS_LIMIT);
+    assert_int_equal(manifest_check(&m, MANIFEST_NEW, key, &msg).code, STATUS_LIMIT);
     assert_string_equal(key, "schedules[1].catch_up");
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
 static void a_command_needs_no_runtime(void **state)
 {
     (void)state;
-    struct manifest m = parsed("name: f\ncommand: [./thumb, \"\", --fast]\n");
-    assert_int_equal(m.runtime, RUNTIME_COMMAND);
-    assert_null(m.handler);
+    struct function_spec m = parsed("name: f\ncommand: [./thumb, \"\", --fast]\n");
+    assert_string_equal(m.runtime, "command");
+    assert_string_equal(m.handler, "");
     assert_int_equal(m.command_count, 3);
-    assert_string_equal(m.command[0], "./thumb");
-    assert_string_equal(m.command[1], "");
-    assert_string_equal(m.command[2], "--fast");
-    manifest_close(&m);
+    assert_string_equal(m.command[0].text, "./thumb");
+    assert_string_equal(m.command[1].text, "");
+    assert_string_equal(m.command[2].text, "--fast");
+    arena_close(&arena);
 }
 
 static void bounds_themselves_are_allowed(void **state)
 {
     (void)state;
-    struct manifest m = parsed(
+    (void)parsed(
         "name: f\nruntime: c\nhandler: f\nresources: {cpu: 10m, memory: 4Mi, tmp: 64Ki, processes: "
         "1}\n"
         "scaling: {min: 0, max: 1, concurrency: 1000, idle: 100ms, queue: 1}\ntimeout: 100ms\n");
-    manifest_close(&m);
-    m = parsed("name: f\nruntime: c\nhandler: f\nresources: {cpu: 1024, memory: 16Ti, tmp: 1Ti, "
-               "processes: 4096}\n"
-               "scaling: {min: 1000, max: 10000, idle: 24h, queue: 100000}\ntimeout: "
-               "24h\nstartup_timeout: 1h\n");
-    manifest_close(&m);
+    arena_close(&arena);
+    (void)parsed("name: f\nruntime: c\nhandler: f\nresources: {cpu: 1024, memory: 16Ti, tmp: 1Ti, "
+                 "processes: 4096}\n"
+                 "scaling: {min: 1000, max: 10000, idle: 24h, queue: 100000}\ntimeout: "
+                 "24h\nstartup_timeout: 1h\n");
+    arena_close(&arena);
 }
 
 static void isolation_is_cell_or_gvisor(void **state)
 {
     (void)state;
-    struct manifest m = parsed("name: f\nruntime: c\nhandler: f\n");
-    assert_int_equal(m.isolation, ISOLATION_CELL);
-    manifest_close(&m);
+    struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\n");
+    assert_string_equal(m.isolation, "");
+    arena_close(&arena);
     m = parsed("name: f\nruntime: c\nhandler: f\nisolation: gvisor\n");
-    assert_int_equal(m.isolation, ISOLATION_GVISOR);
-    manifest_close(&m);
+    assert_string_equal(m.isolation, "gvisor");
+    arena_close(&arena);
     struct errmsg msg = {""};
     struct status s = parse("name: f\nruntime: c\nhandler: f\nisolation: trusted\n", &m, &msg);
     assert_int_equal(s.code, STATUS_UNSUPPORTED);
@@ -291,37 +297,37 @@ static void isolation_is_cell_or_gvisor(void **state)
 }
 
 /* A revision of before gVisor keeps its digest; one under gVisor is another. */
-static void isolation_shows_in_the_canonical_text_only_where_it_is_gvisor(void **state)
+static void isolation_shows_in_the_encoding_only_where_it_is_gvisor(void **state)
 {
     (void)state;
-    struct manifest m = parsed("name: f\nruntime: c\nhandler: f\n");
+    struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\n");
     struct buffer text = {0};
-    assert_true(status_is_ok(manifest_canonical(&m, &text)));
-    assert_null(memmem(text.data, text.size, "isolation", 9));
-    m.isolation = ISOLATION_GVISOR;
-    assert_true(status_is_ok(manifest_canonical(&m, &text)));
-    assert_non_null(memmem(text.data, text.size, "isolation 6:gvisor\n", 19));
+    assert_true(status_is_ok(function_spec_encode(&m, &text)));
+    assert_null(memmem(text.data, text.size, "cell", 4));
+    m.isolation = "gvisor";
+    assert_true(status_is_ok(function_spec_encode(&m, &text)));
+    assert_non_null(memmem(text.data, text.size, "gvisor", 6));
     buffer_close(&text);
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
 static void a_snapshot_is_none_or_memory(void **state)
 {
     (void)state;
-    struct manifest m = parsed("name: f\nruntime: c\nhandler: f\n");
-    assert_int_equal(m.snapshot, SNAPSHOT_NONE);
-    manifest_close(&m);
+    struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\n");
+    assert_string_equal(m.snapshot, "");
+    arena_close(&arena);
     m = parsed("name: f\nruntime: c\nhandler: f\nsnapshot: memory\n");
-    assert_int_equal(m.snapshot, SNAPSHOT_MEMORY);
+    assert_string_equal(m.snapshot, "memory");
     struct buffer text = {0};
-    assert_true(status_is_ok(manifest_canonical(&m, &text)));
-    assert_non_null(memmem(text.data, text.size, "snapshot 6:memory\n", 18));
+    assert_true(status_is_ok(function_spec_encode(&m, &text)));
+    assert_non_null(memmem(text.data, text.size, "memory", 6));
     buffer_close(&text);
-    manifest_close(&m);
+    arena_close(&arena);
     struct errmsg msg = {""};
     struct status s = parse("name: f\nruntime: c\nhandler: f\nsnapshot: disk\n", &m, &msg);
     assert_int_equal(s.code, STATUS_INVALID);
-    assert_non_null(strstr(msg.text, "skep.yaml:4: snapshot: \"disk\" is no snapshot"));
+    assert_non_null(strstr(msg.text, "skep.yaml:4: snapshot: \"disk\" is not none or memory"));
 }
 
 /* What must not be kept, and what has nothing to keep. */
@@ -332,10 +338,10 @@ static void a_memory_snapshot_goes_with_neither_phi_nor_command(void **state)
         const char *text, *says;
     } cases[] = {
         {"name: f\nruntime: c\nhandler: f\nsnapshot: memory\ndata_class: phi\n", "data_class phi"},
-        {"name: f\ncommand: [./f]\nsnapshot: memory\n", "memory does not go with command"},
+        {"name: f\ncommand: [./f]\nsnapshot: memory\n", "memory cannot be combined with command"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct manifest m;
+        struct function_spec m;
         struct errmsg msg = {""};
         assert_int_equal(parse(cases[i].text, &m, &msg).code, STATUS_INVALID);
         assert_non_null(strstr(msg.text, cases[i].says));
@@ -345,12 +351,11 @@ static void a_memory_snapshot_goes_with_neither_phi_nor_command(void **state)
 static void an_unsupported_key_is_unsupported(void **state)
 {
     (void)state;
-    struct manifest m;
+    struct function_spec m;
     struct errmsg msg = {""};
     struct status s = parse("name: f\nruntime: c\nhandler: f\nscaling: {buffer: 1}\n", &m, &msg);
     assert_int_equal(s.code, STATUS_UNSUPPORTED);
-    assert_string_equal(
-        msg.text, "skep.yaml:4: scaling.buffer: \"1\" is not supported by this release; only 0 is");
+    assert_string_equal(msg.text, "skep.yaml:4: scaling.buffer: this release supports only 0");
 }
 
 #define SECRETS_MANIFEST(secrets)                                                                  \
@@ -359,36 +364,39 @@ static void an_unsupported_key_is_unsupported(void **state)
 static void secrets_are_files_or_variables(void **state)
 {
     (void)state;
-    struct manifest m =
+    struct function_spec m =
         parsed(SECRETS_MANIFEST("[db, {name: tls, version: 3}, {name: db, env: URL}]"));
     assert_int_equal(m.secrets_count, 3);
-    assert_string_equal(m.secrets[0].name.text, "db");
+    assert_string_equal(m.secrets[0].name, "db");
     assert_int_equal(m.secrets[0].version, 0);
     assert_string_equal(m.secrets[0].env, "");
     assert_int_equal(m.secrets[1].version, 3);
     assert_string_equal(m.secrets[2].env, "URL");
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
 static void wrong_secrets_are_named(void **state)
 {
     (void)state;
     static const char *const rows[][2] = {
-        {SECRETS_MANIFEST("[DB]"), "secrets[0]: the secret's name"},
-        {SECRETS_MANIFEST("[[db]]"), "secrets[0]: must be a secret's name"},
-        {SECRETS_MANIFEST("[{env: URL}]"), "secrets[0]: must be a secret's name"},
+        {SECRETS_MANIFEST("[DB]"), "secrets[0].name: the secret's name"},
+        {SECRETS_MANIFEST("[[db]]"), "secrets[0]: must be a mapping"},
+        {SECRETS_MANIFEST("[{env: URL}]"), "secrets[0].name: is missing"},
         {SECRETS_MANIFEST("[{name: db, value: x}]"), "secrets[0].value: unknown key"},
         {SECRETS_MANIFEST("[{name: db, env: [A]}]"), "secrets[0].env: must be a single value"},
-        {SECRETS_MANIFEST("[{name: db, version: 0}]"), "secrets[0].version: is no version"},
-        {SECRETS_MANIFEST("[{name: db, env: SKEP_A}]"), "secrets[0]: names that start with SKEP_"},
-        {SECRETS_MANIFEST("[{name: db, env: A}]"), "secrets[0]: the variable A is set twice"},
-        {SECRETS_MANIFEST("[{name: a, env: B}, {name: b, env: B}]"), "secrets[1]: the variable B"},
+        {SECRETS_MANIFEST("[{name: db, version: 0}]"), "secrets[0].version: 0 is out of range"},
+        {SECRETS_MANIFEST("[{name: db, env: SKEP_A}]"),
+         "secrets[0].env: names that start with SKEP_"},
+        {SECRETS_MANIFEST("[{name: db, env: A}]"),
+         "secrets[0]: the environment variable A is set twice"},
+        {SECRETS_MANIFEST("[{name: a, env: B}, {name: b, env: B}]"),
+         "secrets[1]: the environment variable B"},
         {SECRETS_MANIFEST("[db, {name: db, version: 3}]"),
          "secrets[1]: an earlier entry is the file"},
         {SECRETS_MANIFEST("[a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q]"), "has 17 entries"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct manifest m;
+        struct function_spec m;
         struct errmsg msg = {""};
         if (status_is_ok(parse(rows[i][0], &m, &msg)) || strstr(msg.text, rows[i][1]) == NULL) {
             fail_msg("\"%s\" does not hold \"%s\"", msg.text, rows[i][1]);
@@ -412,24 +420,24 @@ static void some_variables_sound_like_secrets(void **state)
 static void gpus_are_asked_for_by_model_memory_and_count(void **state)
 {
     (void)state;
-    struct manifest m = parsed(GPU_MANIFEST("{model: H100, memory: 40Gi, count: 2}"));
+    struct function_spec m = parsed(GPU_MANIFEST("{model: H100, memory: 40Gi, count: 2}"));
     assert_int_equal(m.gpu_count, 2);
     assert_string_equal(m.gpu_model, "H100");
     assert_true(m.gpu_memory_bytes == UINT64_C(40) << 30);
-    manifest_close(&m);
+    arena_close(&arena);
     m = parsed(GPU_MANIFEST("{memory: 10Gi}"));
     assert_int_equal(m.gpu_count, 1);
-    assert_null(m.gpu_model);
-    manifest_close(&m);
+    assert_string_equal(m.gpu_model, "");
+    arena_close(&arena);
     m = parsed(GPU_MANIFEST("{count: 64}"));
     assert_int_equal(m.gpu_count, 64);
-    manifest_close(&m);
+    arena_close(&arena);
     m = parsed("name: f\nruntime: c\nhandler: f\n");
     assert_int_equal(m.gpu_count, 0);
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
-static void a_share_is_written_as_processors_are(void **state)
+static void a_share_is_written_like_a_cpu_share(void **state)
 {
     (void)state;
     static const struct {
@@ -440,10 +448,10 @@ static void a_share_is_written_as_processors_are(void **state)
                 {GPU_MANIFEST("{share: 1m}"), 1},
                 {GPU_MANIFEST("{share: 999m}"), 999}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct manifest m = parsed(rows[i].text);
+        struct function_spec m = parsed(rows[i].text);
         assert_int_equal(m.gpu_share_millis, rows[i].millis);
         assert_int_equal(m.gpu_count, 1);
-        manifest_close(&m);
+        arena_close(&arena);
     }
 }
 
@@ -463,41 +471,20 @@ static void wrong_gpus_are_refused_by_their_key(void **state)
         {GPU_MANIFEST("\"H100\""), "resources.gpu"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct manifest m;
+        struct function_spec m;
         struct errmsg msg = {""};
         assert_false(status_is_ok(parse(rows[i][0], &m, &msg)));
         assert_non_null(strstr(msg.text, rows[i][1]));
     }
 }
 
-static void gpus_change_the_canonical_text_and_none_leave_it(void **state)
-{
-    (void)state;
-    static const char *const rows[] = {
-        "name: f\nruntime: c\nhandler: f\n", GPU_MANIFEST("{count: 1}"), GPU_MANIFEST("{count: 2}"),
-        GPU_MANIFEST("{model: H100}"), GPU_MANIFEST("{memory: 1Gi}")};
-    struct buffer texts[5] = {{0}};
-    for (size_t i = 0; i < 5; i++) {
-        struct manifest m = parsed(rows[i]);
-        assert_int_equal(manifest_canonical(&m, &texts[i]).code, STATUS_OK);
-        assert_int_equal(buffer_append(&texts[i], "", 1).code, STATUS_OK);
-        manifest_close(&m);
-        for (size_t k = 0; k < i; k++) {
-            assert_string_not_equal((char *)texts[i].data, (char *)texts[k].data);
-        }
-    }
-    assert_null(strstr((char *)texts[0].data, "gpu"));
-    for (size_t i = 0; i < 5; i++) {
-        buffer_close(&texts[i]);
-    }
-}
-
 static void a_missing_file_is_not_found(void **state)
 {
     (void)state;
-    struct manifest m;
+    struct function_spec m;
     struct errmsg msg = {""};
-    assert_int_equal(manifest_load("/nonexistent/skep.yaml", &m, &msg).code, STATUS_NOT_FOUND);
+    assert_int_equal(manifest_load("/nonexistent/skep.yaml", &arena, &m, &msg).code,
+                     STATUS_NOT_FOUND);
     assert_string_equal(msg.text, "/nonexistent/skep.yaml: No such file or directory");
 }
 
@@ -506,12 +493,12 @@ static void a_fifo_is_refused_without_waiting(void **state)
     struct folder f;
     char path[PATH_BYTES];
     char expected[PATH_BYTES + 64];
-    struct manifest m;
+    struct function_spec m;
     struct errmsg msg = {""};
     (void)state;
     folder_open(&f);
     assert_int_equal(mkfifo(folder_path(&f, "skep.yaml", path), 0600), 0);
-    assert_int_equal(manifest_load(path, &m, &msg).code, STATUS_INVALID);
+    assert_int_equal(manifest_load(path, &arena, &m, &msg).code, STATUS_INVALID);
     (void)snprintf(expected, sizeof expected, "%s: is not a regular file", path);
     assert_string_equal(msg.text, expected);
     folder_close(&f);
@@ -523,7 +510,7 @@ static void a_file_over_the_limit_is_refused(void **state)
     struct folder f;
     char path[PATH_BYTES];
     char expected[PATH_BYTES + 64];
-    struct manifest m;
+    struct function_spec m;
     struct errmsg msg = {""};
     (void)state;
     char *text = malloc(BYTES);
@@ -533,12 +520,12 @@ static void a_file_over_the_limit_is_refused(void **state)
     folder_open(&f);
     file_put(&f, "skep.yaml", text, BYTES, 0644);
     folder_path(&f, "skep.yaml", path);
-    assert_int_equal(manifest_load(path, &m, &msg).code, STATUS_LIMIT);
+    assert_int_equal(manifest_load(path, &arena, &m, &msg).code, STATUS_LIMIT);
     (void)snprintf(expected, sizeof expected, "%s: has more than 262144 bytes", path);
     assert_string_equal(msg.text, expected);
     file_put(&f, "skep.yaml", text, BYTES - 1, 0644);
-    assert_true(status_is_ok(manifest_load(path, &m, &msg)));
-    manifest_close(&m);
+    assert_true(status_is_ok(manifest_load(path, &arena, &m, &msg)));
+    arena_close(&arena);
     free(text);
     folder_close(&f);
 }
@@ -548,8 +535,9 @@ static void out_of_memory_anywhere_is_reported_and_leaks_nothing(void **state)
     (void)state;
     unsigned delivered = 1;
     for (unsigned delay = 0; delivered > 0; delay++) {
-        struct manifest m;
+        struct function_spec m;
         struct errmsg msg = {""};
+        arena_close(&arena);
         mem_fault(delay, 1);
         struct status s = parse(whole, &m, &msg);
         delivered = mem_fault_clear();
@@ -558,33 +546,46 @@ static void out_of_memory_anywhere_is_reported_and_leaks_nothing(void **state)
             assert_string_equal(msg.text, "skep.yaml: out of memory");
         } else {
             assert_true(status_is_ok(s));
-            manifest_close(&m);
+            arena_close(&arena);
         }
         assert_true(delay < 1000);
     }
 }
 
-static void canonical_of(const char *text, struct buffer *out)
+static void encoding_of(const char *text, struct buffer *out)
 {
-    struct manifest m = parsed(text);
-    assert_true(status_is_ok(manifest_canonical(&m, out)));
-    manifest_close(&m);
+    struct function_spec m = parsed(text);
+    assert_true(status_is_ok(function_spec_encode(&m, out)));
+    arena_close(&arena);
 }
 
 #define PLACED(placement) "name: f\nruntime: c\nhandler: f\nplacement: " placement "\n"
 
-static bool canonical_equal(const char *a, const char *b)
+static bool encodings_equal(const char *a, const char *b)
 {
     struct buffer x = {0}, y = {0};
-    canonical_of(a, &x);
-    canonical_of(b, &y);
+    encoding_of(a, &x);
+    encoding_of(b, &y);
     bool equal = x.size == y.size && memcmp(x.data, y.data, x.size) == 0;
     buffer_close(&x);
     buffer_close(&y);
     return equal;
 }
 
-static void placement_shows_in_the_canonical_text_where_it_asks_for_something(void **state)
+static void gpus_change_the_encoding(void **state)
+{
+    (void)state;
+    static const char *const rows[] = {
+        "name: f\nruntime: c\nhandler: f\n", GPU_MANIFEST("{count: 1}"), GPU_MANIFEST("{count: 2}"),
+        GPU_MANIFEST("{model: H100}"), GPU_MANIFEST("{memory: 1Gi}")};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        for (size_t k = 0; k < i; k++) {
+            assert_false(encodings_equal(rows[i], rows[k]));
+        }
+    }
+}
+
+static void placement_shows_in_the_encoding_where_it_asks_for_something(void **state)
 {
     (void)state;
     static const char *const rows[] = {
@@ -599,31 +600,31 @@ static void placement_shows_in_the_canonical_text_where_it_asks_for_something(vo
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         for (size_t k = 0; k < i; k++) {
-            assert_false(canonical_equal(rows[i], rows[k]));
+            assert_false(encodings_equal(rows[i], rows[k]));
         }
     }
-    assert_true(canonical_equal(rows[0], PLACED("{prefer: {}, anti_affinity: [], priority: 5}")));
+    assert_true(encodings_equal(rows[0], PLACED("{prefer: {}, anti_affinity: [], priority: 5}")));
     assert_true(
-        canonical_equal(PLACED("{anti_affinity: [a, b]}"), PLACED("{anti_affinity: [b, a]}")));
+        encodings_equal(PLACED("{anti_affinity: [a, b]}"), PLACED("{anti_affinity: [b, a]}")));
 }
 
-static void the_canonical_text_ignores_order_and_spelling(void **state)
+static void the_encoding_ignores_order_and_spelling(void **state)
 {
     (void)state;
     struct buffer a = {0};
     struct buffer b = {0};
-    canonical_of("name: f\nruntime: c\nhandler: f\nresources: {cpu: 1500m, memory: 1Gi}\nenv: {A: "
-                 "x, B: y}\n",
-                 &a);
-    canonical_of("env:\n  B: \"y\"\n  A: 'x'\nresources:\n  memory: 1024Mi\n  cpu: 1.5\n"
-                 "handler: f\nruntime: c\nname: f\ntimeout: 300s # the default\n",
-                 &b);
+    encoding_of("name: f\nruntime: c\nhandler: f\nresources: {cpu: 1500m, memory: 1Gi}\nenv: {A: "
+                "x, B: y}\n",
+                &a);
+    encoding_of("env:\n  B: \"y\"\n  A: 'x'\nresources:\n  memory: 1024Mi\n  cpu: 1.5\n"
+                "handler: f\nruntime: c\nname: f\ntimeout: 300s # the default\n",
+                &b);
     assert_true(bytes_equal(bytes_of(a.data, a.size), bytes_of(b.data, b.size)));
     buffer_close(&a);
     buffer_close(&b);
 }
 
-static void different_manifests_have_different_canonical_texts(void **state)
+static void different_manifests_have_different_encodings(void **state)
 {
     static const char *const texts[] = {
         "name: f\nruntime: c\nhandler: f\n",
@@ -646,7 +647,7 @@ static void different_manifests_have_different_canonical_texts(void **state)
     struct buffer out[COUNT] = {{0}};
     (void)state;
     for (size_t i = 0; i < COUNT; i++) {
-        canonical_of(texts[i], &out[i]);
+        encoding_of(texts[i], &out[i]);
         for (size_t k = 0; k < i; k++) {
             assert_false(bytes_equal(bytes_of(out[i].data, out[i].size),
                                      bytes_of(out[k].data, out[k].size)));
@@ -657,36 +658,18 @@ static void different_manifests_have_different_canonical_texts(void **state)
     }
 }
 
-static void the_canonical_text_is_golden(void **state)
-{
-    static const char golden[] =
-        "skep-manifest 2\nname 1:f\nruntime 7:command\nhandler 0:\ncommand 1\nargument 3:./f\n"
-        "cpu_millis 500\nmemory_bytes 268435456\ntmp_bytes 67108864\nprocesses_max 64\n"
-        "scale_min 0\nscale_max 100\nconcurrency 1\nidle_ms 60000\nqueue_max 1000\n"
-        "timeout_ms 300000\nstartup_timeout_ms 60000\n"
-        "retries_max 2\nretry_backoff_ms 1000\nretry_factor_milli 2000\nretry_cap_ms 60000\n"
-        "running_max 0\nrate_milli 0\nrate_burst 0\ndurable_queue_max 1000000\n"
-        "queue_age_ms 0\npoison_max 3\ndata_class 8:internal\nschedules 0\n"
-        "env 1\nkey 1:A\nvalue 1:b\nrequire 0\n";
-    struct buffer out = {0};
-    (void)state;
-    canonical_of("name: f\ncommand: [./f]\nenv: {A: b}\n", &out);
-    assert_true(bytes_equal(bytes_of(out.data, out.size), bytes_of(golden, sizeof golden - 1)));
-    buffer_close(&out);
-}
-
 static void a_manifest_from_a_peer_is_checked_without_yaml(void **state)
 {
     char key[MANIFEST_KEY_BYTES];
     struct errmsg msg = {""};
     (void)state;
-    struct manifest m = parsed("name: f\nruntime: c\nhandler: f\n");
-    assert_true(status_is_ok(manifest_check(&m, key, &msg)));
+    struct function_spec m = parsed("name: f\nruntime: c\nhandler: f\n");
+    assert_true(status_is_ok(manifest_check(&m, MANIFEST_NEW, key, &msg)));
     m.cpu_millis = 0;
-    assert_int_equal(manifest_check(&m, key, &msg).code, STATUS_LIMIT);
+    assert_int_equal(manifest_check(&m, MANIFEST_NEW, key, &msg).code, STATUS_LIMIT);
     assert_string_equal(key, "resources.cpu");
     assert_string_equal(msg.text, "0m is out of range; 10m to 1024 are allowed");
-    manifest_close(&m);
+    arena_close(&arena);
 }
 
 static void a_pair_is_put_once(void **state)
@@ -708,9 +691,28 @@ static void a_name_may_have_a_namespace(void **state)
     (void)state;
 #define NAMED(name, others)                                                                        \
     "name: " name "\nruntime: c\nhandler: f\nplacement: {anti_affinity: [" others "]}\n"
-    assert_true(canonical_equal(NAMED("default/f", "default/g"), NAMED("f", "g")));
-    assert_true(canonical_equal(NAMED("a/f", "a/g"), NAMED("a/f", "g")));
-    assert_false(canonical_equal(NAMED("a/f", "g"), NAMED("f", "g")));
+    assert_true(encodings_equal(NAMED("default/f", "default/g"), NAMED("f", "g")));
+    assert_true(encodings_equal(NAMED("a/f", "a/g"), NAMED("a/f", "g")));
+    assert_false(encodings_equal(NAMED("a/f", "g"), NAMED("f", "g")));
+}
+
+static void a_move_takes_the_anti_affinity_along(void **state)
+{
+    (void)state;
+    struct function_spec m = parsed(NAMED("f", "default/g"));
+    assert_true(status_is_ok(manifest_move(&m, "shop", &arena, NULL)));
+    assert_string_equal(m.name, "shop/f");
+    assert_string_equal(m.anti_affinity[0].text, "shop/g");
+    m = parsed(NAMED("f", "a123456789b123456789c123456789d123456789e123456789f123456789"));
+    assert_int_equal(manifest_move(&m, "shop", &arena, NULL).code, STATUS_LIMIT);
+    arena_close(&arena);
+}
+
+static int arena_free(void **state)
+{
+    (void)state;
+    arena_close(&arena);
+    return 0;
 }
 
 int main(void)
@@ -732,26 +734,26 @@ int main(void)
         cmocka_unit_test(isolation_is_cell_or_gvisor),
         cmocka_unit_test(a_snapshot_is_none_or_memory),
         cmocka_unit_test(a_memory_snapshot_goes_with_neither_phi_nor_command),
-        cmocka_unit_test(isolation_shows_in_the_canonical_text_only_where_it_is_gvisor),
+        cmocka_unit_test(isolation_shows_in_the_encoding_only_where_it_is_gvisor),
         cmocka_unit_test(an_unsupported_key_is_unsupported),
         cmocka_unit_test(secrets_are_files_or_variables),
         cmocka_unit_test(wrong_secrets_are_named),
         cmocka_unit_test(some_variables_sound_like_secrets),
         cmocka_unit_test(gpus_are_asked_for_by_model_memory_and_count),
-        cmocka_unit_test(a_share_is_written_as_processors_are),
-        cmocka_unit_test(placement_shows_in_the_canonical_text_where_it_asks_for_something),
+        cmocka_unit_test(a_share_is_written_like_a_cpu_share),
+        cmocka_unit_test(placement_shows_in_the_encoding_where_it_asks_for_something),
         cmocka_unit_test(wrong_gpus_are_refused_by_their_key),
-        cmocka_unit_test(gpus_change_the_canonical_text_and_none_leave_it),
+        cmocka_unit_test(gpus_change_the_encoding),
         cmocka_unit_test(a_missing_file_is_not_found),
         cmocka_unit_test(a_fifo_is_refused_without_waiting),
         cmocka_unit_test(a_file_over_the_limit_is_refused),
         cmocka_unit_test(out_of_memory_anywhere_is_reported_and_leaks_nothing),
-        cmocka_unit_test(the_canonical_text_ignores_order_and_spelling),
-        cmocka_unit_test(different_manifests_have_different_canonical_texts),
-        cmocka_unit_test(the_canonical_text_is_golden),
+        cmocka_unit_test(the_encoding_ignores_order_and_spelling),
+        cmocka_unit_test(different_manifests_have_different_encodings),
+        cmocka_unit_test(a_move_takes_the_anti_affinity_along),
         cmocka_unit_test(a_manifest_from_a_peer_is_checked_without_yaml),
         cmocka_unit_test(a_pair_is_put_once),
         cmocka_unit_test(a_name_may_have_a_namespace),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, NULL, arena_free);
 }

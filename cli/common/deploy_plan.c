@@ -1,0 +1,187 @@
+/* The revision that the leader would compute decides whether anything changes. The query
+ * "function_settings" then says what does. An older leader does not know that query, and it needs
+ * the permission to deploy; without it the plan has no details. */
+#include "cli/common/deploy_plan.h"
+
+#include "common/function/image_ref.h"
+#include "common/mem.h"
+#include "manifest/revision.h"
+#include "manifest/show.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct plan {
+    struct client *client;
+    struct arena arena;
+    struct function_spec spec;
+    const struct record *current;
+    char revision[DIGEST_STRING_BYTES];
+    bool changed;
+    struct manifest_change *changes;
+    struct errmsg unknown; /* why the changes are not known; empty: they are */
+};
+
+/* The answer's first row is there on success. */
+static struct status ask(struct plan *p, const char *what, const char *name, struct records *out,
+                         struct errmsg *msg)
+{
+    struct message answer;
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = name}};
+    TRY(client_ask(p->client, &m, CLIENT_REQUEST_MS, &p->arena, &answer, msg));
+    if (answer.type != MESSAGE_RECORDS || answer.records.code != STATUS_OK ||
+        answer.records.rows_count == 0) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "%s",
+                           answer.type == MESSAGE_RECORDS && answer.records.message[0] != '\0'
+                               ? answer.records.message
+                               : "the leader sent no rows");
+    }
+    *out = answer.records;
+    return status_ok();
+}
+
+/* The leader binds a revision to the version that the image's name has now. */
+static void image_resolve(struct plan *p)
+{
+    struct records image;
+    struct errmsg msg = {.text = ""};
+    if (!status_is_ok(ask(p, "image", p->spec.image, &image, &msg))) {
+        (void)fputs("warning: image: ", stderr);
+        output_text(stderr, msg.text);
+        (void)fputc('\n', stderr);
+        return;
+    }
+    char *ref = mem_must(arena_alloc(&p->arena, IMAGE_REF_BYTES));
+    (void)snprintf(ref, IMAGE_REF_BYTES, "%s@sha256:%s", record_value(image.rows, "name"),
+                   record_value(image.rows, "digest"));
+    p->spec.image = ref;
+}
+
+static struct status changes_find(struct plan *p)
+{
+    struct records rows;
+    if (!status_is_ok(ask(p, "function_settings", p->spec.name, &rows, &p->unknown))) {
+        return status_ok();
+    }
+    struct manifest_setting *before =
+        mem_must(arena_zalloc(&p->arena, rows.rows_count, sizeof *before));
+    for (size_t i = 0; i < rows.rows_count; i++) {
+        const struct record *r = &rows.rows[i];
+        before[i] =
+            (struct manifest_setting){.path = record_value(r, "key"),
+                                      .value = record_value(r, "value"),
+                                      .hidden = strcmp(record_value(r, "sensitive"), "true") == 0,
+                                      .next = i + 1 < rows.rows_count ? &before[i + 1] : NULL};
+    }
+    struct manifest_setting *after;
+    TRY(manifest_settings(&p->spec, &p->arena, &after));
+    return manifest_diff(before, after, &p->arena, &p->changes);
+}
+
+static struct status plan_make(struct plan *p)
+{
+    struct digest revision;
+    if (p->spec.image[0] != '\0') {
+        image_resolve(p);
+    }
+    TRY(manifest_revision(&p->spec, &revision));
+    digest_format(&revision, p->revision);
+    p->changed =
+        p->current == NULL || strcmp(p->revision, record_value(p->current, "revision")) != 0;
+    return p->changed && p->current != NULL ? changes_find(p) : status_ok();
+}
+
+static const char *change_word(const struct manifest_change *c)
+{
+    return c->before == NULL ? "added" : c->after == NULL ? "removed" : "changed";
+}
+
+static int json_print(const struct plan *p)
+{
+    const struct function_spec *s = &p->spec;
+    json_t *changes = p->unknown.text[0] == '\0' ? json_array() : json_null();
+    for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
+        (void)json_array_append_new(changes,
+                                    json_pack("{s:s, s:s, s:s?, s:s?}", "key", c->path, "change",
+                                              change_word(c), "old", c->hidden ? NULL : c->before,
+                                              "new", c->hidden ? NULL : c->after));
+    }
+    bool exists = p->current != NULL;
+    json_t *plan = json_pack(
+        "{s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:s, s:I, s:s, s:b, s:o}", "name", s->name, "action",
+        exists ? "change" : "create", "runtime", s->runtime, "cpu_millis",
+        (json_int_t)s->cpu_millis, "memory_bytes", (json_int_t)s->memory_bytes, "package_bytes",
+        (json_int_t)s->package_bytes, "chunks", (json_int_t)(s->chunks.size / DIGEST_BYTES),
+        "current_revision", exists ? record_value(p->current, "revision") : "", "index",
+        (json_int_t)(exists ? strtoll(record_value(p->current, "index"), NULL, 10) : 0), "revision",
+        p->revision, "changed", p->changed, "changes", changes);
+    int failed = json_dumpf(plan, stdout, JSON_PRESERVE_ORDER);
+    (void)putchar('\n');
+    json_decref(plan);
+    return failed == 0 ? CLI_DONE : CLI_FAILED;
+}
+
+static void change_print(const struct manifest_change *c, bool manifest_packed)
+{
+    (void)fputs("  ", stdout);
+    output_text(stdout, c->path);
+    if (strcmp(c->path, MANIFEST_SETTING_CODE) == 0) {
+        (void)printf(": changed%s",
+                     manifest_packed ? " (the uploaded files include skep.yaml)" : "");
+    } else if (c->hidden) {
+        (void)printf(": %s (value not shown)", change_word(c));
+    } else {
+        (void)fputs(": ", stdout);
+        output_text(stdout, c->before != NULL ? c->before : "(not set)");
+        (void)fputs(" -> ", stdout);
+        output_text(stdout, c->after != NULL ? c->after : "(not set)");
+    }
+    (void)putchar('\n');
+}
+
+static void text_print(const struct plan *p, bool manifest_packed)
+{
+    const struct function_spec *s = &p->spec;
+    if (p->current == NULL) {
+        char cpu[UNIT_STRING_BYTES], memory[UNIT_STRING_BYTES];
+        unit_format(UNIT_CPU, s->cpu_millis, cpu);
+        unit_format(UNIT_BYTES, s->memory_bytes, memory);
+        (void)printf("create function %s: revision %.12s, %s, %s CPU, %s of memory, %" PRIu64
+                     " bytes of code\n",
+                     s->name, p->revision, s->runtime, cpu, memory, s->package_bytes);
+        return;
+    }
+    if (!p->changed) {
+        (void)printf("no changes: function %s stays at revision %.12s\n", s->name, p->revision);
+        return;
+    }
+    (void)printf("change function %s: revision %.12s -> %.12s\n", s->name,
+                 record_value(p->current, "revision"), p->revision);
+    for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
+        change_print(c, manifest_packed);
+    }
+    if (p->unknown.text[0] != '\0') {
+        (void)fputs("  the changed keys cannot be listed: ", stdout);
+        output_text(stdout, p->unknown.text);
+        (void)putchar('\n');
+    }
+}
+
+int deploy_plan(struct cli *cli, struct client *c, const struct function_spec *spec,
+                const struct record *current, bool manifest_packed)
+{
+    struct plan p = {.client = c, .spec = *spec, .current = current};
+    struct status s = plan_make(&p);
+    int code = CLI_DONE;
+    if (!status_is_ok(s)) {
+        code = cli_fail(s, status_text(s.code));
+    } else if (cli->json) {
+        code = json_print(&p);
+    } else {
+        text_print(&p, manifest_packed);
+    }
+    arena_close(&p.arena);
+    return code;
+}

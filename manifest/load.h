@@ -1,0 +1,28 @@
+/* Reads skep.yaml into a function_spec, by the rows of keys.h, and validates it. An error is one
+ * line: FILE:LINE: KEY: what is wrong.
+ *
+ * Thread: any, blocking; no shared state. */
+#ifndef MANIFEST_LOAD_H
+#define MANIFEST_LOAD_H
+
+#include "common/arena.h"
+#include "manifest/keys.h"
+
+/* The file's name in a function's directory. */
+#define MANIFEST_FILE "skep.yaml"
+
+/* Fills everything but the package, with defaults for missing keys; no text is NULL. *out is
+ * written only on success, and its texts and lists are in the arena. NOT_FOUND, DENIED, IO,
+ * INVALID, LIMIT, UNSUPPORTED, NOMEM. */
+NODISCARD struct status manifest_load(const char *path, struct arena *a, struct function_spec *out,
+                                      struct errmsg *msg);
+/* The same from memory; name stands for the file in messages. */
+NODISCARD struct status manifest_parse(const char *name, struct bytes text, struct arena *a,
+                                       struct function_spec *out, struct errmsg *msg);
+
+/* Moves a function of the namespace `default` into another namespace, together with the functions
+ * that it names. INVALID or LIMIT if a name gets too long, NOMEM; the spec is unusable then. */
+NODISCARD struct status manifest_move(struct function_spec *spec, const char *space,
+                                      struct arena *a, struct errmsg *msg);
+
+#endif

@@ -1,0 +1,7 @@
+# FILE:7: a value starts with @, % or `; put it in quotes
+name: f
+runtime: c
+handler: f
+schedules:
+  - name: a
+    cron: @daily

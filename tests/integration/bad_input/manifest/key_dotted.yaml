@@ -1,0 +1,5 @@
+# FILE:5: scaling.max: unknown key; write a.b as a: {b: ...}
+name: f
+runtime: c
+handler: f
+scaling.max: 3

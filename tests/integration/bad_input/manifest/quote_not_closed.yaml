@@ -1,0 +1,6 @@
+# FILE:5: a quote is not closed
+name: f
+runtime: c
+handler: f
+image: "a
+timeout: 1s

@@ -1,0 +1,188 @@
+/* What `skep deploy --plan` lists, and that the table of keys leaves no field of a spec out. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/mem.h"
+#include "manifest/load.h"
+#include "manifest/revision.h"
+#include "manifest/show.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static struct arena arena;
+
+static struct function_spec spec_of(const char *keys)
+{
+    char text[512];
+    struct function_spec spec;
+    struct errmsg msg = {""};
+    (void)snprintf(text, sizeof text, "name: f\nruntime: c\nhandler: f\n%s\n", keys);
+    if (!status_is_ok(manifest_parse("f", bytes_of(text, strlen(text)), &arena, &spec, &msg))) {
+        fail_msg("%s", msg.text);
+    }
+    return spec;
+}
+
+/* Also asserts that there are changes exactly when the revision is another. */
+static void expect_changes(struct function_spec before, struct function_spec after,
+                           const char *expected)
+{
+    struct manifest_setting *old, *new;
+    struct manifest_change *c;
+    struct digest x, y;
+    char text[1024] = "";
+    assert_true(status_is_ok(manifest_settings(&before, &arena, &old)));
+    assert_true(status_is_ok(manifest_settings(&after, &arena, &new)));
+    assert_true(status_is_ok(manifest_diff(old, new, &arena, &c)));
+    assert_true(status_is_ok(manifest_revision(&before, &x)));
+    assert_true(status_is_ok(manifest_revision(&after, &y)));
+    assert_int_equal(c == NULL, digest_compare(&x, &y) == 0);
+    for (; c != NULL; c = c->next) {
+        size_t used = strlen(text);
+        (void)snprintf(text + used, sizeof text - used, "%s: %s -> %s;", c->path,
+                       c->before == NULL ? "-"
+                       : c->hidden       ? "?"
+                                         : c->before,
+                       c->after == NULL ? "-"
+                       : c->hidden      ? "?"
+                                        : c->after);
+    }
+    assert_string_equal(text, expected);
+}
+
+static void each_changed_key_has_its_old_and_new_value(void **state)
+{
+    (void)state;
+    static const char *const rows[][3] = {
+        {"", "timeout: 5m\nstop_grace: 2s\nsnapshot: off", ""},
+        {"timeout: 10s", "timeout: 20s", "timeout: 10s -> 20s;"},
+        {"", "stop_grace: 3s\nisolation: gvisor",
+         "stop_grace: 2s -> 3s;isolation: cell -> gvisor;"},
+        {"", "limits: {rate: 7/h}", "limits.rate: none -> 7/h;limits.burst: none -> 1;"},
+        {"", "network: {egress: ['10.0.0.0/8:443']}",
+         "network.egress: none -> 10.0.0.0/8:443/tcp;"},
+        {"placement: {require: {a: x, b: y}}", "placement: {require: {b: z}}",
+         "placement.require.a: x -> -;placement.require.b: y -> z;"},
+        {"env: {A: x, B: y}", "env: {A: x, B: z, C: ''}", "env.B: ? -> ?;env.C: - -> ?;"},
+        {"secrets: [a, b]", "secrets: [b, a]", "secrets[0].name: a -> b;secrets[1].name: b -> a;"},
+        {"schedules: [{name: a, cron: '@daily', payload: x}]",
+         "schedules: [{name: a, cron: '@hourly', payload: y}]",
+         "schedules[0].cron: @daily -> @hourly;schedules[0].payload: ? -> ?;"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        expect_changes(spec_of(rows[i][0]), spec_of(rows[i][1]), rows[i][2]);
+    }
+}
+
+static void other_chunks_or_another_order_are_other_code(void **state)
+{
+    (void)state;
+    static const struct digest chunks[] = {{{1}}, {{2}}, {{1}}};
+    struct function_spec before = spec_of(""), after = before;
+    before.chunks = bytes_of(chunks, 2 * DIGEST_BYTES);
+    after.chunks = bytes_of(chunks + 1, 2 * DIGEST_BYTES);
+    expect_changes(before, after, "code: ? -> ?;");
+    after.chunks = bytes_of(chunks, DIGEST_BYTES);
+    expect_changes(before, after, "code: ? -> ?;");
+}
+
+static void sensitive_values_are_in_no_setting(void **state)
+{
+    (void)state;
+    struct manifest_setting *s;
+    struct function_spec spec =
+        spec_of("env: {A: hush}\nschedules: [{name: a, cron: '@daily', payload: hush}]");
+    unsigned hidden = 0;
+    assert_true(status_is_ok(manifest_settings(&spec, &arena, &s)));
+    for (; s != NULL; s = s->next) {
+        assert_null(strstr(s->value, "hush"));
+        hidden += s->hidden;
+    }
+    assert_int_equal(hidden, 3); /* with the code */
+}
+
+static void out_of_memory_is_reported(void **state)
+{
+    (void)state;
+    const struct function_spec spec = spec_of("env: {A: x}\nsecrets: [a]");
+    for (unsigned delay = 0, delivered = 1; delivered > 0; delay++) {
+        struct arena a = {0};
+        struct manifest_setting *settings;
+        mem_fault(delay, 1);
+        struct status s = manifest_settings(&spec, &a, &settings);
+        delivered = mem_fault_clear();
+        assert_int_equal(s.code, delivered > 0 ? STATUS_NOMEM : STATUS_OK);
+        arena_close(&a);
+    }
+}
+
+static void expect_row(const struct manifest_key *keys, size_t offset, const char *field)
+{
+    unsigned rows = 0;
+    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+        rows += k->kind != MANIFEST_OBSOLETE && k->offset == offset;
+    }
+    bool keyless = strcmp(field, "chunks") == 0 || strcmp(field, "package_bytes") == 0 ||
+                   strcmp(field, "rate_rest") == 0;
+    if (rows != (keyless ? 0 : 1)) {
+        fail_msg("the field %s has %u rows in manifest/keys.c", field, rows);
+    }
+}
+
+/* A field without a row would reach the log unchecked. */
+static void every_field_has_one_row(void **state)
+{
+    (void)state;
+#define ROW(kind, name) expect_row(manifest_keys, offsetof(struct function_spec, name), #name);
+    FIELDS_function_spec(ROW, ROW, ROW)
+}
+
+static void every_row_is_complete(const struct manifest_key *keys)
+{
+    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+        bool listed = k->kind != MANIFEST_OBSOLETE && (k->flags & KEY_DERIVED) == 0;
+        bool bounded =
+            k->bytes_max != 0 || k->words != NULL || k->check != NULL || k->check_pair != NULL;
+        bool fits = k->get != NULL || k->size == 8 || (k->range.max | k->stored.max) <= UINT32_MAX;
+        if ((listed && k->help == NULL) || (k->kind == MANIFEST_NUMBER && !fits) ||
+            (k->kind == MANIFEST_PAIRS && k->check_pair == NULL) ||
+            (listed && k->kind != MANIFEST_NUMBER && k->kind != MANIFEST_RECORDS && !bounded)) {
+            fail_msg("the row %s lacks help, a bound or a wide enough field", k->path);
+        }
+        if (k->kind == MANIFEST_RECORDS) {
+            assert_true(k->text_field == NULL || k->show_text != NULL);
+            every_row_is_complete(k->entry);
+        }
+    }
+}
+
+static void the_table_is_well_formed(void **state)
+{
+    (void)state;
+    every_row_is_complete(manifest_keys);
+}
+
+static int arena_free(void **state)
+{
+    (void)state;
+    arena_close(&arena);
+    return 0;
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_changed_key_has_its_old_and_new_value),
+        cmocka_unit_test(other_chunks_or_another_order_are_other_code),
+        cmocka_unit_test(sensitive_values_are_in_no_setting),
+        cmocka_unit_test(out_of_memory_is_reported),
+        cmocka_unit_test(every_field_has_one_row),
+        cmocka_unit_test(the_table_is_well_formed),
+    };
+    return cmocka_run_group_tests(tests, NULL, arena_free);
+}
