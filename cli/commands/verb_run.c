@@ -417,7 +417,7 @@ static struct status prepare(struct run *r, struct errmsg *msg)
     *strrchr(r->dev.data, '/') = '\0';
     int used = snprintf(r->home, sizeof r->home, "%s/run", r->dev.data);
     if (used < 0 || (size_t)used + sizeof "/dev" > sizeof r->dev.data) {
-        return status_fail(msg, STATUS_LIMIT, "the path of the data folder is too long");
+        return status_fail(msg, STATUS_LIMIT, "the path of the data directory is too long");
     }
     (void)snprintf(r->dev.data, sizeof r->dev.data, "%s/dev", r->home);
     TRY(dev_make_folder(r->home, msg));
