@@ -2,10 +2,10 @@
 
 import os
 import signal
-import stat
 import unittest
 
 from cluster import FAILED, ClusterCase, wait_for
+from disk import files_holding
 
 RUNSC = "/usr/bin/runsc"
 RESTORED = ("restored", "standby")
@@ -24,31 +24,13 @@ raise SystemExit("password was " + os.environ["PASSWORD"])
 SMALL = {"resources": "{cpu: 200m, memory: 64Mi}", "env": f"{{PASSWORD: {PASSWORD}}}"}
 
 
-def files_below(folder):
-    for at, _, names in os.walk(folder):
-        for path in (os.path.join(at, name) for name in names):
-            try:
-                if stat.S_ISREG(os.lstat(path).st_mode):
-                    yield path
-            except FileNotFoundError:  # instances come and go
-                pass
-
-
 class Private(ClusterCase):
     SCHEDULERS, AGENTS = 1, 1
     GVISOR = True
 
     def holding(self, *marks):
         """Files of the schedulers and agents, logs of the daemons too, that hold one of the texts."""
-        found = []
-        for path in files_below(self.cluster.data):
-            try:
-                with open(path, "rb") as f:
-                    data = f.read()
-            except FileNotFoundError:
-                continue
-            found += [path for mark in marks if mark.encode() in data]
-        return found
+        return files_holding(self.cluster.data, *marks)
 
     def logs(self, instance, **options):
         return self.cluster.skep("logs", instance, **options).stdout.decode()

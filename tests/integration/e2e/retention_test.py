@@ -9,7 +9,7 @@ import signal
 import unittest
 
 from cluster import DONE, FAILED, USAGE, ClusterCase, wait_for
-from private_test import files_below
+from disk import files_holding
 
 TEXT = "patient-7f3a-has-measles"
 PRINTS = """
@@ -52,7 +52,7 @@ class Retention(ClusterCase):
 
     def holding(self, text: str) -> list[str]:
         """Among all files of all daemons, their own logs too."""
-        return [path for path in files_below(self.cluster.data) if text.encode() in read(path)]
+        return files_holding(self.cluster.data, text)
 
     def findings(self) -> set[tuple[str, str, str]]:
         """What is not ok, which the exit code tells, too."""

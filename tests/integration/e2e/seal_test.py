@@ -5,11 +5,11 @@ import glob
 import os
 import re
 import shutil
-import stat
 import tempfile
 import unittest
 
 from cluster import BIN, DONE, FAILED, USAGE, ClusterCase, free_ports, run, wait_for
+from disk import files_holding
 
 FAKETIME = next(iter(glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")), "")
 ECHO = "def handle(p):\n    return p\n"
@@ -19,29 +19,15 @@ LARGE = 64 << 10
 MANY = 9000
 
 
-def files_below(folder):
-    for at, _, names in os.walk(folder):
-        for name in names:
-            path = os.path.join(at, name)
-            if stat.S_ISREG(os.lstat(path).st_mode):
-                yield path
-
-
 class SealCase(ClusterCase):
     SCHEDULERS, AGENTS = 3, 1
 
     def schedulers(self):
         return [f"s{i + 1}" for i in range(self.SCHEDULERS)]
 
-    def holding(self, mark):
-        """Files of the schedulers' data folders that hold the text."""
-        found = []
-        for name in self.schedulers():
-            for path in files_below(os.path.join(self.cluster.data, name, "data")):
-                with open(path, "rb") as f:
-                    if mark.encode() in f.read():
-                        found.append(path)
-        return found
+    def holding(self, *marks):
+        """Files of the schedulers' data directories that hold any of the texts."""
+        return [path for name in self.schedulers() for path in files_holding(os.path.join(self.cluster.data, name, "data"), *marks)]
 
     def config(self, name):
         return os.path.join(self.cluster.data, name, "config.yaml")
@@ -113,11 +99,9 @@ class Seal(SealCase):
         self.assertIn(mark, self.result(small))
         self.assertIn(large, self.result(big))
         marks = (mark, large, delayed, setting)
-        for text in marks:
-            self.assertEqual(self.holding(text), [], text)
+        self.assertEqual(self.holding(*marks), [])
         self.kill_all()
-        for text in marks:
-            self.assertEqual(self.holding(text), [], text)
+        self.assertEqual(self.holding(*marks), [])
         # What is there is not just absent: it comes back.
         self.restart_all()
         self.assertIn(mark, self.result(small))

@@ -6,15 +6,14 @@ import os
 import re
 import shutil
 import signal
-import stat
 import unittest
 from typing import Any
 
 from cluster import DONE, FAILED, USAGE, Cluster, ClusterCase, cmdline, descendants, wait_for
+from disk import files_below, written
 
 MARK = "marker-7c1e9b"
 DEADLINE = 60
-ZEROS = bytes(64 << 10)
 RUNSC = "/usr/bin/runsc"
 SMALL = {"resources": "{cpu: 100m, memory: 96Mi}"}
 KEPT = {**SMALL, "scaling": "{idle: 10m}"}
@@ -50,28 +49,17 @@ def value(number: int) -> str:
     return f"{MARK}-{number}"
 
 
-def read(path: str) -> bytes:
-    """Without blocks of zeros, of which the room that schedulers keep ready is made."""
-    try:
-        if not stat.S_ISREG(os.lstat(path).st_mode):
-            return b""
-        with open(path, "rb") as f:
-            return b"".join(block for block in iter(lambda: f.read(len(ZEROS)), b"") if block != ZEROS)
-    except (FileNotFoundError, ProcessLookupError):  # instances come and go
-        return b""
-
-
 def set_secret(cluster: Cluster, name: str, text: str) -> int:
     return int(cluster.rows("secret", "set", name, "--file", "-", input=text.encode())[0]["version"])
 
 
 def holding(cluster: Cluster, mark: str = MARK) -> list[str]:
     """Files of all daemons, their logs and backups, and what /proc tells of daemons and supervisors."""
-    paths = [os.path.join(at, name) for at, _, names in os.walk(cluster.folder) for name in names]
+    paths = list(files_below(cluster.folder))
     paths += [f"/proc/{pid}/{what}" for pid in descendants() for what in ("environ", "cmdline")
               if re.match(r"\S*/skep-(cell|agent|scheduler) ", cmdline(pid))]
     plain, encoded = mark.encode(), base64.b64encode(mark.encode())[:16]
-    return [path for path in paths if plain in (data := read(path)) or encoded in data]
+    return [path for path in paths if plain in (data := written(path)) or encoded in data]
 
 
 class Secrets(ClusterCase):
