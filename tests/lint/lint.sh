@@ -15,6 +15,8 @@ selftest=$(python3 tests/lint/selftest.py 2>&1) || {
 python3 tests/lint/rules.py "$@" || bad=1
 python3 tests/lint/folders.py || bad=1
 python3 tests/lint/docs.py || bad=1
+python3 tests/lint/metrics_page.py || bad=1
+python3 tests/lint/words.py || bad=1
 python3 -B tests/lint/budgets.py || bad=1
 tests/lint/format.sh || bad=1
 
