@@ -103,8 +103,8 @@ if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   bench_smoke(web --seconds 1 --only skep)
 endif()
 
-# Cells at once and in turn, and nothing left: the whole form is by hand (cell_soak -n 500 -c 10000). Its counts are the machine's,
-# so that nothing may run beside it; and that cell_bench works with the peers that are installed.
+# Many cells, concurrently and in turn, leave nothing behind; the long form is cell_soak -n 500 -c 10000. cell_bench works with the
+# peers that are installed.
 if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   add_test(NAME cell_soak COMMAND cell_soak -n 50 -c 200)
   add_test(NAME cell_soak_blank COMMAND cell_soak -n 50 -c 200)
@@ -114,7 +114,7 @@ if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   add_test(NAME bench_syscall COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/syscall_bench.py
     ${CMAKE_BINARY_DIR} --rounds 500 --runs 1)
   set_tests_properties(bench_snapshot_store PROPERTIES TIMEOUT 300 LABELS bench)
-  set_tests_properties(cell_soak cell_soak_blank PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS "bench;sandbox")
+  set_tests_properties(cell_soak cell_soak_blank PROPERTIES TIMEOUT 300 LABELS "bench;sandbox")
   set_tests_properties(bench_cell bench_syscall PROPERTIES TIMEOUT 300 LABELS "bench;sandbox")
 endif()
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Everything a machine can check without building: the bans of rules.py, the order of folders (folders.py), the documentation
-# against the code (docs.py), the test tiers (budgets.py), layout by clang-format, flake8, the clients' types, shellcheck; and that these
-# checks can fail (selftest.py).
+# Everything that can be checked without building: banned constructs (rules.py), the order of directories (folders.py), the manual against the
+# code (docs.py, metrics_page.py), wording (words.py), the test tiers (budgets.py), clang-format, flake8, the clients' types and shellcheck.
+# selftest.py shows that these checks can fail.
 #   tests/lint/lint.sh             checks
 #   tests/lint/lint.sh --tighten   also lowers ratchet.txt to what the tree reached
 set -euo pipefail

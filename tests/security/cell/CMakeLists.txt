@@ -35,9 +35,9 @@ target_compile_definitions(syscall_fuzz PRIVATE
 add_dependencies(syscall_fuzz skep-cell fuzz_guest)
 set_target_properties(fuzz_guest syscall_fuzz PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 # Longest where the sentry's own mistakes show.
-set(fuzz_seconds 30)
+set(fuzz_rounds 50)
 if(SKEP_SANITIZE MATCHES address)
-  set(fuzz_seconds 120)
+  set(fuzz_rounds 150)
 endif()
-add_test(NAME cell_syscall_fuzz COMMAND syscall_fuzz -s ${fuzz_seconds})
+add_test(NAME cell_syscall_fuzz COMMAND syscall_fuzz -r ${fuzz_rounds})
 set_tests_properties(cell_syscall_fuzz PROPERTIES TIMEOUT 300 LABELS "security;sandbox")
