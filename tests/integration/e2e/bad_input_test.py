@@ -63,6 +63,19 @@ class BadInput(ClusterCase):
 
     # -- Manifests and folders --
 
+    def test_a_plan_names_what_changes(self) -> None:
+        folder = self.folder()
+        self.cluster.skep("deploy", folder, "--at-once")
+        same = self.cluster.rows("deploy", folder, "--plan")[0]
+        with open(os.path.join(folder, "skep.yaml"), "a", encoding="ascii") as f:
+            f.write("timeout: 20s\nenv: {MODE: hush}\n")
+        other = self.cluster.rows("deploy", folder, "--plan")[0]
+        self.cluster.skep("function", "delete", "f", "--yes")
+        self.assertEqual((same["changed"], same["changes"], same["revision"]), (False, [], same["current_revision"]))
+        self.assertTrue(other["changed"])
+        self.assertEqual([tuple(change.values()) for change in other["changes"]],
+                         [("timeout", "changed", "5m", "20s"), ("env.MODE", "added", None, None), ("code", "changed", None, None)])
+
     def test_manifests_with_errors(self):
         folder = self.folder()
         for name, (text, says) in MANIFESTS.items():
