@@ -58,13 +58,40 @@ static bool wants_help(int argc, char *const *argv)
     return false;
 }
 
-/* group: the known noun and a space, or "". */
-static int refuse_command(const char *group, const char *word, const struct nearest *n)
+/* The first word is unknown. Suggests a similar noun, or the only command with this second word. */
+static int refuse_noun(const char *word)
 {
-    return n->name[0] != '\0'
-               ? cli_usage("no such command: %s%.40s; did you mean skep %s%s?", group, word, group,
-                           n->name)
-               : cli_usage("no such command: %s%.40s; see skep %s--help", group, word, group);
+    struct nearest n = nearest_to(word);
+    char name[VERB_NAME_BYTES] = "";
+    size_t named = 0;
+    for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
+        const struct verb_row *v = &skep_syntax.verbs[i];
+        nearest_offer(&n, v->noun);
+        if (v->verb != NULL && strcmp(v->verb, word) == 0) {
+            syntax_name(v, name);
+            named++;
+        }
+    }
+    const char *meant = n.name[0] == '\0' && named == 1 ? name : n.name;
+    return meant[0] != '\0'
+               ? cli_usage("no such command: %.40s; did you mean skep %s?", word, meant)
+               : cli_usage("no such command: %.40s; see skep --help", word);
+}
+
+/* The noun has no command with this second word. */
+static int refuse_verb(const char *noun, const char *word)
+{
+    struct nearest n = nearest_to(word);
+    for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
+        const struct verb_row *v = &skep_syntax.verbs[i];
+        if (v->verb != NULL && strcmp(v->noun, noun) == 0) {
+            nearest_offer(&n, v->verb);
+        }
+    }
+    return n.name[0] != '\0'
+               ? cli_usage("no such command: %s %.40s; did you mean skep %s %s?", noun, word, noun,
+                           n.name)
+               : cli_usage("no such command: %s %.40s; see skep %s --help", noun, word, noun);
 }
 
 /* The words name no command: prints help, or what may have been meant. */
@@ -76,19 +103,7 @@ static int parse_other(int argc, char **argv, struct words w)
         return help ? CLI_DONE : CLI_USAGE;
     }
     if (w.noun != 0) {
-        const char *word = argv[known ? w.verb : w.noun];
-        char group[VERB_NAME_BYTES] = "";
-        struct nearest n = nearest_to(word);
-        for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
-            const struct verb_row *v = &skep_syntax.verbs[i];
-            if (!known) {
-                nearest_offer(&n, v->noun);
-            } else if (strcmp(v->noun, argv[w.noun]) == 0) {
-                nearest_offer(&n, v->verb);
-                (void)snprintf(group, sizeof group, "%s ", v->noun);
-            }
-        }
-        return refuse_command(group, word, &n);
+        return known ? refuse_verb(argv[w.noun], argv[w.verb]) : refuse_noun(argv[w.noun]);
     }
     if (help || argc < 2) {
         help_overview(help ? stdout : stderr);
@@ -155,7 +170,10 @@ static int option_take(struct parsed *p, const struct verb_option *o, size_t at)
 static int refuse_option(const struct parsed *p, const struct verb_row *v, const char *why)
 {
     const char *option = poptBadOption(p->context, 0);
-    struct nearest n = nearest_to(option + strspn(option, "-"));
+    const char *bare = option + strspn(option, "-");
+    char name[NEAREST_BYTES_MAX + 1];
+    (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(bare, "="), bare);
+    struct nearest n = nearest_to(name);
     bool unknown = strncmp(option, "--", 2) == 0;
     const struct verb_option *o;
     for (size_t i = 0; unknown && (o = syntax_option(v, i)) != NULL; i++) {
@@ -209,8 +227,11 @@ static int args_take(struct parsed *p, const struct verb_row *v)
         max++;
         at += strcspn(at, " ");
     }
+    if (v->verb == NULL && max == 0 && cli->argc > 0) { /* such as skep dev staus */
+        return refuse_verb(v->noun, cli->args[0]);
+    }
     if (cli->argc < min || cli->argc > max) {
-        return cli_usage("usage: %s %s; see --help", p->title, v->args);
+        return cli_usage("usage: %s%s%s; see --help", p->title, max == 0 ? "" : " ", v->args);
     }
     if ((v->flags & QUALIFIED) != 0 && cli->argc > 0) {
         strip_default(cli->args[0]);
@@ -268,9 +289,9 @@ int parse_open(struct parsed *p, int argc, char **argv)
     static char help[] = "--help";
     *p = (struct parsed){.cli = {.options = {.agents = 1, .check_index = -1}}};
     struct words w = words_find(argc, argv);
-    if (w.noun != 0 && strcmp(argv[w.noun], "help") == 0) { /* help WORDS: WORDS --help */
-        memmove(&argv[w.noun], &argv[w.noun + 1], (size_t)(argc - w.noun - 1) * sizeof *argv);
-        argv[argc - 1] = help;
+    /* help WORDS means --help WORDS. At the end, --help could become the value of an option. */
+    while (w.noun != 0 && strcmp(argv[w.noun], "help") == 0) {
+        argv[w.noun] = help;
         w = words_find(argc, argv);
     }
     const struct verb_row *v =

@@ -132,7 +132,7 @@ static const struct verb_row verbs[] = {
  .details = "-o json prints one object per line. If no instance is running, prints the last log "
             "lines of the latest instance and exits with code 1.",
  OPTIONS(OPT("follow", NULL, "Keep printing new lines"),
-         OPT("tail", "BYTES", "Bytes to print per instance (default 64 KiB)"),
+         OPT("tail", "BYTES", "Bytes to print per instance (default 64 KiB; all with --since)"),
          OPT("since", "WHEN", "Only lines since a date, or a time ago such as 10m"),
          OPT("times", NULL, "Prefix each line with its timestamp"))},
 {"ps", NULL, "[NAME]", LISTS | QUALIFIED, "List running instances", "greet --sort -memory",
@@ -250,7 +250,7 @@ static const struct verb_row verbs[] = {
  "greet --concurrency 64 --duration 10s", .run = verb_bench_call,
  OPTIONS(OPT("concurrency", "N", "Concurrent calls (default 1, maximum 4096)"),
          OPT("duration", "TIME", "Length of the benchmark (default 5s)"),
-         OPT("payload", "BYTES", "Payload size (default 256)"))},
+         OPT("payload", "BYTES", "Payload size (default 256, also for 0)"))},
 
 {"cluster", "status", "", SHOWS, "Show the schedulers, the leader and the cluster version",
  "--wait --timeout 2m", .section = "The cluster", .run = verb_cluster_status,
@@ -272,8 +272,9 @@ static const struct verb_row verbs[] = {
  .details = "Upgrade all schedulers first. You cannot downgrade afterwards.",
  .run = verb_cluster_finalize},
 {"cluster", "recover", "", 0, "Recover from a permanent loss of quorum",
- "--config /etc/skep/scheduler.yaml --yes", .run = verb_cluster_recover,
- .details = "Run this command on a surviving scheduler's host. Without options, prints the steps.",
+ "--config /etc/skep/scheduler.yaml", .run = verb_cluster_recover,
+ .details = "Run this command on a surviving scheduler's host. Without options, prints the steps. "
+            "Without --yes, only shows what the scheduler's disk holds.",
  OPTIONS(OPT("config", "FILE", "Configuration file of the surviving scheduler"),
          OPT("yes", NULL, "Make this scheduler the only member"))},
 {"node", "list", "", LISTS, "List nodes", "--sort -instances",
@@ -453,7 +454,8 @@ static const struct verb_row verbs[] = {
 {"completion", NULL, "bash|zsh|fish", 0, "Print a shell completion script", "bash > skep.bash",
  .details = "To load the script: source <(skep completion bash). The package installs the scripts.",
  .run = verb_completion},
-{"manual", NULL, "DIR", 0, "Write the man pages to a directory", "./man1", .run = verb_manual},
+{"manual", NULL, "DIR", 0, "Write the man pages to an existing directory", "./man1",
+ .run = verb_manual},
 {"version", NULL, "", JSON, "Print the version", "-o json", .run = verb_version},
 };
 /* clang-format on */

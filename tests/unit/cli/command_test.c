@@ -210,6 +210,16 @@ static void a_slip_is_told_what_was_meant(void **state)
     one_line("no such command: node lsit; did you mean skep node list?");
     assert_int_equal(run("call", "f", "--tiemout", "5s", NULL), CLI_USAGE);
     one_line("--tiemout: unknown option; did you mean --timeout? See skep call --help");
+    assert_int_equal(run("call", "f", "--tiemout=5s", NULL), CLI_USAGE);
+    one_line("--tiemout=5s: unknown option; did you mean --timeout? See skep call --help");
+    assert_int_equal(run("dev", "staus", NULL), CLI_USAGE);
+    one_line("no such command: dev staus; did you mean skep dev status?");
+    assert_int_equal(run("drain", "n1", NULL), CLI_USAGE);
+    one_line("no such command: drain; did you mean skep node drain?");
+    assert_int_equal(run("list", NULL), CLI_USAGE);
+    one_line("no such command: list; see skep --help");
+    assert_int_equal(run("help", "help", NULL), CLI_DONE);
+    holds(out_text, "Everyday commands");
 }
 
 static void options_may_stand_before_the_verb(void **state)
@@ -301,6 +311,8 @@ static void too_few_or_too_many_words_are_usage(void **state)
     one_line("usage: skep node show NAME");
     assert_int_equal(run("function", "show", "a", "b", NULL), CLI_USAGE);
     one_line("usage: skep function show NAME");
+    assert_int_equal(run("node", "list", "n1", NULL), CLI_USAGE);
+    one_line("usage: skep node list; see --help");
 }
 
 static void two_payloads_are_usage(void **state)

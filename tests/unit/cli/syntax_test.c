@@ -239,6 +239,19 @@ static void options_and_a_second_argument_become_arguments_of_the_action(void **
     }
 }
 
+static void asking_for_help_never_runs_the_command(void **state)
+{
+    (void)state;
+    static const char *const lines[] = {"skep help node cordon n1 --reason", "skep help dev --data",
+                                        "skep help node drain --"};
+    for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
+        struct parsed p;
+        (void)parse_line(&p, lines[i]);
+        assert_null(p.verb);
+        parse_close(&p);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -250,6 +263,7 @@ int main(void)
         cmocka_unit_test(the_overview_fits_a_screen_and_reaches_every_command),
         cmocka_unit_test(old_and_usual_names_send_the_same_request),
         cmocka_unit_test(options_and_a_second_argument_become_arguments_of_the_action),
+        cmocka_unit_test(asking_for_help_never_runs_the_command),
     };
     return cmocka_run_group_tests_name("the command table", tests, NULL, NULL);
 }
