@@ -89,6 +89,8 @@ def main():
     scratch = tempfile.mkdtemp(prefix="skep-t.", dir="/tmp")
     os.chmod(scratch, 0o1777)
     mounts_before = mounts()
+    # Ctrl-C reaches the command too; this process stays to clean up after it. The command would inherit SIG_IGN, but not a handler.
+    signal.signal(signal.SIGINT, lambda *_: None)
     child = subprocess.Popen(command, stdin=subprocess.DEVNULL, env={**os.environ, "TMPDIR": scratch})
     code = wait_for(child.pid)
     left = leftover_processes()

@@ -4,6 +4,7 @@ import argparse
 import io
 import os
 import secrets
+import signal
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -87,6 +88,7 @@ def run_as_root() -> int:
     """Runs this command again through sudo, and gives what it wrote back to the user."""
     kept = [f"{name}={value}" for name, value in os.environ.items() if name.startswith("SKEP_") or name == "CI"]
     print("These tests create namespaces, mounts and cgroups, so they run through sudo.")
+    signal.signal(signal.SIGINT, lambda *_: None)  # Ctrl-C stops the command, and the user still gets build/ back.
     try:
         status = subprocess.run(["sudo", "env", *kept, "tests/run.sh", *sys.argv[1:]], check=False).returncode
     except FileNotFoundError:
@@ -133,4 +135,8 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        print("tests/run.sh: interrupted", file=sys.stderr)
+        sys.exit(128 + signal.SIGINT)

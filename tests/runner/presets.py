@@ -108,10 +108,15 @@ def run_tests(preset: str, tests: Sequence[Test], costs: Costs) -> Results:
                "-R", "^(" + "|".join(test.name for test in tests) + ")$"]
     left_behind = False
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace") as ctest:
-        for line in ctest.stdout or ():
-            left_behind |= line.startswith("contained: left behind")
-            if not NOISE.search(line):
-                print(line, end="")
+        try:
+            for line in ctest.stdout or ():
+                left_behind |= line.startswith("contained: left behind")
+                if not NOISE.search(line):
+                    print(line, end="")
+        except KeyboardInterrupt:
+            print("\nStopping the tests and removing what they started.")
+            ctest.communicate()
+            raise
     if not report.exists():
         return Results(failed={"ctest": ""})
     log = (directory / "Temporary/LastTest.log").read_text(encoding="utf-8", errors="replace")

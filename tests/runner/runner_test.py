@@ -3,6 +3,8 @@
 import contextlib
 import io
 import os
+import pathlib
+import signal
 import subprocess
 import sys
 import tempfile
@@ -155,6 +157,52 @@ class Retries(unittest.TestCase):
         for output in ("ERROR: AddressSanitizer", "calls.c:7: check failed: x", "a.c:1:2: runtime error: overflow", "event=fatal"):
             self.assertEqual(self.summary(output=output)[0], 1, output)
         self.assertEqual(self.summary(test=Test("e2e_durable", ("e2e",)))[0], 1)
+
+
+class EmptyTiers(unittest.TestCase):
+    def passes(self, only):
+        with mock.patch("presets.tests_of", return_value=TESTS[:-1]), contextlib.redirect_stdout(io.StringIO()):
+            return session.Session(TIERS, retries=False, only=only).run_tier(TIERS["vm"])
+
+    def test_a_tier_whose_tests_are_missing_fails(self):
+        self.assertFalse(self.passes(only=None))
+
+    def test_only_may_leave_a_tier_empty(self):
+        self.assertTrue(self.passes(only="arena"))
+
+
+class Interrupts(unittest.TestCase):
+    """Ctrl-C, as a terminal sends it: SIGINT to the whole process group."""
+
+    def setUp(self):
+        scratch = tempfile.TemporaryDirectory()
+        self.addCleanup(scratch.cleanup)
+        self.root = pathlib.Path(scratch.name)
+        (self.root / "tests").symlink_to(pathlib.Path("..").resolve())
+        (self.root / "build").mkdir()
+
+    def interrupt(self, program, script, call):
+        """Runs the Python code `call` with a fake of the program, and interrupts it when the fake writes "ready ...". Returns those words."""
+        (self.root / program).write_text(f"#!/bin/bash\n{script}\n")
+        (self.root / program).chmod(0o755)
+        env = {**os.environ, "PATH": f"{self.root}:{os.environ['PATH']}", "PYTHONPATH": os.getcwd(), "SKEP_SETTLE_SECONDS": "0.2"}
+        with subprocess.Popen([sys.executable, "-Buc", call], cwd=self.root, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                              start_new_session=True, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)) as run:
+            words = next(line for line in run.stdout if line.startswith("ready")).split()[1:]
+            os.killpg(run.pid, signal.SIGINT)
+            run.communicate()
+        self.assertNotEqual(run.returncode, 0)
+        return words
+
+    def test_daemons_and_temporary_files_are_removed(self):
+        daemon, directory = self.interrupt("ctest", 'setsid sleep 60 >/dev/null 2>&1 & exec bash -c "echo ready $! $TMPDIR; exec sleep 60"',
+                                           "import presets; presets.run_tests('release', [], {})")
+        self.assertFalse(os.path.exists(f"/proc/{daemon}"))
+        self.assertFalse(os.path.exists(directory))
+
+    def test_the_user_gets_the_build_directory_back(self):
+        self.interrupt("sudo", '[ "$1" != chown ] || exec touch chowned; echo ready; exec sleep 60', "import main; raise SystemExit(main.run_as_root())")
+        self.assertTrue((self.root / "chowned").exists())
 
 
 class Leftovers(unittest.TestCase):

@@ -89,6 +89,9 @@ class Session:
 
         def build() -> bool:
             tests.extend(self.selected(tier, preset))
+            if not tests and preset in tier.patterns and self.only is None:
+                print(f"the tier {tier.name} selects no test in the preset {preset}")
+                return False
             return not (tests or commands) or presets.build(preset, tier.build, tests)
 
         if not self.prepare(f"{tier.name}: build {preset}", build):
