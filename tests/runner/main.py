@@ -4,6 +4,7 @@ import argparse
 import io
 import os
 import secrets
+import shutil
 import signal
 import subprocess
 import sys
@@ -125,6 +126,8 @@ def main() -> int:
 
     chosen = choose_tiers(options, all_tiers, files)
     if options.plan:
+        if not shutil.which("cmake"):
+            sys.exit("tests/run.sh: --plan needs the build tools: run deploy/install-deps.sh --dev")
         print_plan(session, chosen)
         return 0
     if session.install(sorted({option for tier in chosen for option in tier.install})):
