@@ -2,6 +2,7 @@
 
 #include "common/store/digest.h"
 
+#include <openssl/crypto.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -150,6 +151,31 @@ struct status manifest_settings(const struct function_spec *spec, struct arena *
     TRY(setting_add(&l, MANIFEST_SETTING_CODE, spec->chunks, true));
     *out = first;
     return status_ok();
+}
+
+struct status manifest_digests_write(const struct manifest_setting *settings, struct buffer *out)
+{
+    for (const struct manifest_setting *s = settings; s != NULL; s = s->next) {
+        TRY(s->hidden ? buffer_printf(out, "\n%s=%s", s->path, s->value) : status_ok());
+    }
+    return buffer_append(out, "", 1);
+}
+
+void manifest_settings_conceal(struct manifest_setting *settings, const char *digests)
+{
+    for (struct manifest_setting *s = settings; s != NULL; s = s->next) {
+        if (!s->hidden) {
+            continue;
+        }
+        char start[2 * MANIFEST_KEY_BYTES + 2];
+        (void)snprintf(start, sizeof start, "\n%s=", s->path);
+        const char *line = strstr(digests, start);
+        const char *given = line != NULL ? line + strlen(start) : "";
+        size_t size = strlen(s->value);
+        if (strnlen(given, size) < size || CRYPTO_memcmp(given, s->value, size) != 0) {
+            s->value = "";
+        }
+    }
 }
 
 /* ---- Changes ---- */

@@ -30,6 +30,15 @@ struct manifest_setting {
 NODISCARD struct status manifest_settings(const struct function_spec *spec, struct arena *a,
                                           struct manifest_setting **out);
 
+/* A digest would let its reader guess the value offline. So the client sends the digests of its own
+ * hidden values, and the leader only confirms those that match: one guess per key and request. */
+enum { MANIFEST_DIGESTS_BYTES_MAX = 32 << 10 };
+/* Writes the paths and digests of the hidden settings as a NUL-terminated text. NOMEM. */
+NODISCARD struct status manifest_digests_write(const struct manifest_setting *settings,
+                                               struct buffer *out);
+/* Empties each hidden value that is not the first digest for its path in that text. */
+void manifest_settings_conceal(struct manifest_setting *settings, const char *digests);
+
 struct manifest_change {
     const char *path;
     const char *before, *after; /* NULL: not set */

@@ -11,6 +11,7 @@
 
 #include <dirent.h>
 #include <inttypes.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -159,8 +160,10 @@ static void report(struct deployment *d, const struct reply *r)
         digest_format(&digest, d->revision);
     }
     if (d->cli->json) {
-        (void)printf("{\"name\": \"%s\", \"revision\": \"%s\", \"index\": %" PRIu64 "}\n",
-                     d->spec.name, revision, r->index);
+        (void)output_json(stdout,
+                          json_pack("{s:s, s:s, s:I}", "name", d->spec.name, "revision", revision,
+                                    "index", (json_int_t)r->index),
+                          0);
     } else {
         (void)printf("%s is deployed: revision %.12s, index %" PRIu64 "\n", d->spec.name, revision,
                      r->index);

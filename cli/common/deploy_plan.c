@@ -20,16 +20,18 @@ struct plan {
     const struct record *current;
     char revision[DIGEST_STRING_BYTES];
     bool changed;
+    bool manifest_packed; /* skep.yaml is in the new package */
+    bool code_unknown;    /* skep.yaml may be all that differs between the packages */
     struct manifest_change *changes;
     struct errmsg unknown; /* why the changes are not known; empty: they are */
 };
 
 /* The answer's first row is there on success. */
-static struct status ask(struct plan *p, const char *what, const char *name, struct records *out,
+static struct status ask(struct plan *p, struct query query, struct records *out,
                          struct errmsg *msg)
 {
     struct message answer;
-    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = name}};
+    const struct message m = {.type = MESSAGE_QUERY, .query = query};
     TRY(client_ask(p->client, &m, CLIENT_REQUEST_MS, &p->arena, &answer, msg));
     if (answer.type != MESSAGE_RECORDS || answer.records.code != STATUS_OK ||
         answer.records.rows_count == 0) {
@@ -47,7 +49,8 @@ static void image_resolve(struct plan *p)
 {
     struct records image;
     struct errmsg msg = {.text = ""};
-    if (!status_is_ok(ask(p, "image", p->spec.image, &image, &msg))) {
+    const struct query query = {.what = "image", .name = p->spec.image};
+    if (!status_is_ok(ask(p, query, &image, &msg))) {
         (void)fputs("warning: image: ", stderr);
         output_text(stderr, msg.text);
         (void)fputc('\n', stderr);
@@ -59,11 +62,37 @@ static void image_resolve(struct plan *p)
     p->spec.image = ref;
 }
 
+static bool is_code(const char *path)
+{
+    return strcmp(path, MANIFEST_SETTING_CODE) == 0;
+}
+
+/* A package includes skep.yaml unless the manifest has sensitive values. */
+static bool code_is_unknown(const struct plan *p, const struct manifest_setting *before)
+{
+    bool was_packed = true, key_changed = false;
+    for (const struct manifest_setting *s = before; s != NULL; s = s->next) {
+        was_packed = was_packed && (!s->hidden || is_code(s->path));
+    }
+    for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
+        key_changed = key_changed || !is_code(c->path);
+    }
+    return key_changed && (was_packed || p->manifest_packed);
+}
+
 static struct status changes_find(struct plan *p)
 {
     struct records rows;
-    if (!status_is_ok(ask(p, "function_settings", p->spec.name, &rows, &p->unknown))) {
-        return status_ok();
+    struct manifest_setting *after;
+    struct buffer digests = {0};
+    TRY(manifest_settings(&p->spec, &p->arena, &after));
+    struct status s = manifest_digests_write(after, &digests);
+    const struct query query = {
+        .what = "function_settings", .name = p->spec.name, .after = (const char *)digests.data};
+    bool answered = status_is_ok(s) && status_is_ok(ask(p, query, &rows, &p->unknown));
+    buffer_close(&digests);
+    if (!answered) {
+        return s;
     }
     struct manifest_setting *before =
         mem_must(arena_zalloc(&p->arena, rows.rows_count, sizeof *before));
@@ -75,9 +104,9 @@ static struct status changes_find(struct plan *p)
                                       .hidden = strcmp(record_value(r, "sensitive"), "true") == 0,
                                       .next = i + 1 < rows.rows_count ? &before[i + 1] : NULL};
     }
-    struct manifest_setting *after;
-    TRY(manifest_settings(&p->spec, &p->arena, &after));
-    return manifest_diff(before, after, &p->arena, &p->changes);
+    TRY(manifest_diff(before, after, &p->arena, &p->changes));
+    p->code_unknown = code_is_unknown(p, before);
+    return status_ok();
 }
 
 static struct status plan_make(struct plan *p)
@@ -93,8 +122,11 @@ static struct status plan_make(struct plan *p)
     return p->changed && p->current != NULL ? changes_find(p) : status_ok();
 }
 
-static const char *change_word(const struct manifest_change *c)
+static const char *change_word(const struct plan *p, const struct manifest_change *c)
 {
+    if (p->code_unknown && is_code(c->path)) {
+        return "unknown";
+    }
     return c->before == NULL ? "added" : c->after == NULL ? "removed" : "changed";
 }
 
@@ -103,10 +135,10 @@ static int json_print(const struct plan *p)
     const struct function_spec *s = &p->spec;
     json_t *changes = p->unknown.text[0] == '\0' ? json_array() : json_null();
     for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
-        (void)json_array_append_new(changes,
-                                    json_pack("{s:s, s:s, s:s?, s:s?}", "key", c->path, "change",
-                                              change_word(c), "old", c->hidden ? NULL : c->before,
-                                              "new", c->hidden ? NULL : c->after));
+        (void)json_array_append_new(changes, json_pack("{s:s, s:s, s:s?, s:s?}", "key", c->path,
+                                                       "change", change_word(p, c), "old",
+                                                       c->hidden ? NULL : c->before, "new",
+                                                       c->hidden ? NULL : c->after));
     }
     bool exists = p->current != NULL;
     json_t *plan = json_pack(
@@ -117,21 +149,21 @@ static int json_print(const struct plan *p)
         "current_revision", exists ? record_value(p->current, "revision") : "", "index",
         (json_int_t)(exists ? strtoll(record_value(p->current, "index"), NULL, 10) : 0), "revision",
         p->revision, "changed", p->changed, "changes", changes);
-    int failed = json_dumpf(plan, stdout, JSON_PRESERVE_ORDER);
-    (void)putchar('\n');
-    json_decref(plan);
-    return failed == 0 ? CLI_DONE : CLI_FAILED;
+    return output_json(stdout, plan, 0);
 }
 
-static void change_print(const struct manifest_change *c, bool manifest_packed)
+static void change_print(const struct plan *p, const struct manifest_change *c)
 {
     (void)fputs("  ", stdout);
     output_text(stdout, c->path);
-    if (strcmp(c->path, MANIFEST_SETTING_CODE) == 0) {
+    if (is_code(c->path) && p->code_unknown) {
+        (void)fputs(": unknown (skep.yaml changed, and the uploaded files are compared as a whole)",
+                    stdout);
+    } else if (is_code(c->path)) {
         (void)printf(": changed%s",
-                     manifest_packed ? " (the uploaded files include skep.yaml)" : "");
+                     p->manifest_packed ? " (the uploaded files include skep.yaml)" : "");
     } else if (c->hidden) {
-        (void)printf(": %s (value not shown)", change_word(c));
+        (void)printf(": %s (value not shown)", change_word(p, c));
     } else {
         (void)fputs(": ", stdout);
         output_text(stdout, c->before != NULL ? c->before : "(not set)");
@@ -141,7 +173,7 @@ static void change_print(const struct manifest_change *c, bool manifest_packed)
     (void)putchar('\n');
 }
 
-static void text_print(const struct plan *p, bool manifest_packed)
+static void text_print(const struct plan *p)
 {
     const struct function_spec *s = &p->spec;
     if (p->current == NULL) {
@@ -160,7 +192,7 @@ static void text_print(const struct plan *p, bool manifest_packed)
     (void)printf("change function %s: revision %.12s -> %.12s\n", s->name,
                  record_value(p->current, "revision"), p->revision);
     for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
-        change_print(c, manifest_packed);
+        change_print(p, c);
     }
     if (p->unknown.text[0] != '\0') {
         (void)fputs("  the changed keys cannot be listed: ", stdout);
@@ -172,7 +204,8 @@ static void text_print(const struct plan *p, bool manifest_packed)
 int deploy_plan(struct cli *cli, struct client *c, const struct function_spec *spec,
                 const struct record *current, bool manifest_packed)
 {
-    struct plan p = {.client = c, .spec = *spec, .current = current};
+    struct plan p = {
+        .client = c, .spec = *spec, .current = current, .manifest_packed = manifest_packed};
     struct status s = plan_make(&p);
     int code = CLI_DONE;
     if (!status_is_ok(s)) {
@@ -180,7 +213,7 @@ int deploy_plan(struct cli *cli, struct client *c, const struct function_spec *s
     } else if (cli->json) {
         code = json_print(&p);
     } else {
-        text_print(&p, manifest_packed);
+        text_print(&p);
     }
     arena_close(&p.arena);
     return code;

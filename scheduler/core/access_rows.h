@@ -63,7 +63,7 @@
     A("timeout", SOME, NAMED, NONE, LOCAL(timeout_query))                                          \
     A("functions", FUNCTION_READ, NAMED, NONE, QUERY(ask_functions))                               \
     A("function", FUNCTION_READ, NAMED, NONE, QUERY(ask_function))                                 \
-    A("function_settings", FUNCTION_DEPLOY, NAMED, NONE, QUERY(ask_function_settings))             \
+    A("function_settings", FUNCTION_DEPLOY, NAMED, COUNTED, QUERY(ask_function_settings))          \
     A("history", FUNCTION_READ, NAMED, NONE, QUERY(ask_history))                                   \
     A("recent", FUNCTION_READ, NAMED, NONE, QUERY(ask_recent))                                     \
     A("recent_functions", FUNCTION_READ, NAMED, NONE, QUERY(ask_recent_functions))                 \

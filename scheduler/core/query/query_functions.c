@@ -2,8 +2,11 @@
 #include "manifest/show.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/gate.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/trials.h"
+
+#include <string.h>
 
 static void function_row(const struct core *c, struct table *t, const struct catalog_function *f)
 {
@@ -110,15 +113,25 @@ struct status ask_function(const struct core *c, const struct query *q, struct t
     return shown;
 }
 
-/* For `skep deploy --plan`. A guess at a hidden value can be tested against its digest, so the
- * query needs the permission to deploy. */
+/* For `skep deploy --plan`; q->after has the client's digests. The answer confirms a guess at a
+ * hidden value, so the query needs the permission to deploy as well as that to read. */
 struct status ask_function_settings(const struct core *c, const struct query *q, struct table *t,
                                     struct errmsg *msg)
 {
     const struct catalog_function *f;
     struct manifest_setting *s;
+    const char *digests = q->after != NULL ? q->after : "";
+    const struct access_scope scope = access_scope_of(q->name);
+    if (!gate_may(c, MAY(FUNCTION_READ), &scope)) {
+        return status_fail(msg, STATUS_DENIED, "the settings of a function require function.read");
+    }
     TRY(find_function(c, q->name, &f, msg));
+    if (strlen(digests) > MANIFEST_DIGESTS_BYTES_MAX) {
+        return status_fail(msg, STATUS_INVALID, "after: has more than %d bytes",
+                           MANIFEST_DIGESTS_BYTES_MAX);
+    }
     TRY(manifest_settings(&catalog_current(f)->spec, &t->arena, &s));
+    manifest_settings_conceal(s, digests);
     for (; s != NULL; s = s->next) {
         row_begin(t);
         put(t, "key", VALUE_TEXT, s->path);

@@ -74,7 +74,7 @@ class BadInput(ClusterCase):
         self.assertEqual((same["changed"], same["changes"], same["revision"]), (False, [], same["current_revision"]))
         self.assertTrue(other["changed"])
         self.assertEqual([tuple(change.values()) for change in other["changes"]],
-                         [("timeout", "changed", "5m", "20s"), ("env.MODE", "added", None, None), ("code", "changed", None, None)])
+                         [("timeout", "changed", "5m", "20s"), ("env.MODE", "added", None, None), ("code", "unknown", None, None)])
 
     def test_manifests_with_errors(self):
         folder = self.folder()
@@ -124,6 +124,28 @@ class BadInput(ClusterCase):
         now = self.cluster.rows("function", "show", "hello")[0]
         old = self.cluster.rows("deploy", os.path.join(EXAMPLES, "hello"), "--plan")[0]
         self.assertEqual([old[key] for key in ("action", "current_revision", "index")], ["change", now["revision"], now["index"]])
+
+    def test_a_plan_names_what_changed_and_claims_no_more(self) -> None:
+        folder = self.folder()
+
+        def changes(keys: str) -> dict[str, str]:
+            """Plans the manifest, then deploys it."""
+            with open(os.path.join(folder, "skep.yaml"), "w", encoding="ascii") as f:
+                f.write("name: planned\nruntime: python\nhandler: main.py:handle\n" + keys)
+            plan = self.cluster.rows("deploy", folder, "--plan")[0]
+            done = self.cluster.rows("deploy", folder, "--at-once")[0]
+            self.assertEqual((done["name"], done["revision"], type(done["index"])), ("planned", plan["revision"], int))
+            return {c["key"]: c["change"] for c in plan["changes"]}
+
+        changes("")
+        self.assertEqual(changes(""), {})
+        self.assertEqual(changes("timeout: 9s"), {"timeout": "changed", "code": "unknown"})
+        self.assertEqual(changes("timeout: 9s\nenv: {A: x, B: y}"), {"env.A": "added", "env.B": "added", "code": "unknown"})
+        self.assertEqual(changes("timeout: 9s\nenv: {A: x, B: z}"), {"env.B": "changed"})
+        with open(os.path.join(folder, "main.py"), "a", encoding="ascii") as f:
+            f.write("\n")
+        self.assertEqual(changes("timeout: 9s\nenv: {A: x}"), {"env.B": "removed", "code": "changed"})
+        self.cluster.skep("function", "delete", "planned", "--yes")
 
     def test_show_tells_how_a_manifest_was_read_but_no_secret(self) -> None:
         cluster = self.cluster

@@ -63,6 +63,8 @@ static const char tail[] =
     "      env.QUALITY: changed (value not shown)\n\n"
     "The line `code` appears if the uploaded files differ. They include `skep.yaml` unless it has "
     "`env` or a schedule's `payload`.\n"
+    "If a changed `skep.yaml` is among them, the plan cannot tell whether other files changed, and "
+    "says `unknown`.\n"
     "Listing the keys requires the `function.deploy` permission. With `-o json`, `changed` says "
     "whether the revision differs, and\n"
     "`changes` lists `key`, `change`, `old` and `new`. See also [Deploys and "

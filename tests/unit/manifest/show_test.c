@@ -106,6 +106,38 @@ static void sensitive_values_are_in_no_setting(void **state)
     assert_int_equal(hidden, 3); /* with the code */
 }
 
+/* The digests of hidden settings that a client with these guesses gets back. */
+static unsigned confirmed(const char *stored, const char *guess, const char *second_guess)
+{
+    const struct function_spec specs[] = {spec_of(guess), spec_of(second_guess), spec_of(stored)};
+    struct manifest_setting *s;
+    struct buffer digests = {0};
+    for (size_t i = 0; i < 2; i++) {
+        digests.size -= i; /* the NUL */
+        assert_true(status_is_ok(manifest_settings(&specs[i], &arena, &s)));
+        assert_true(status_is_ok(manifest_digests_write(s, &digests)));
+    }
+    assert_true(status_is_ok(manifest_settings(&specs[2], &arena, &s)));
+    manifest_settings_conceal(s, (const char *)digests.data);
+    buffer_close(&digests);
+    unsigned count = 0;
+    for (; s != NULL; s = s->next) {
+        assert_true(s->hidden || s->value[0] != '\0');
+        count += s->hidden && s->value[0] != '\0' && strcmp(s->path, MANIFEST_SETTING_CODE) != 0;
+    }
+    return count;
+}
+
+static void a_digest_is_only_confirmed_and_only_at_the_first_guess(void **state)
+{
+    (void)state;
+    const char *stored = "env: {A: x, AB: y}\nschedules: [{name: a, cron: '@daily', payload: z}]";
+    assert_int_equal(confirmed(stored, "", ""), 0);
+    assert_int_equal(confirmed(stored, stored, ""), 3);
+    assert_int_equal(confirmed(stored, "env: {A: y, AB: y}", ""), 1);
+    assert_int_equal(confirmed(stored, "env: {A: y}", "env: {A: x}"), 0);
+}
+
 static void out_of_memory_is_reported(void **state)
 {
     (void)state;
@@ -180,6 +212,7 @@ int main(void)
         cmocka_unit_test(each_changed_key_has_its_old_and_new_value),
         cmocka_unit_test(other_chunks_or_another_order_are_other_code),
         cmocka_unit_test(sensitive_values_are_in_no_setting),
+        cmocka_unit_test(a_digest_is_only_confirmed_and_only_at_the_first_guess),
         cmocka_unit_test(out_of_memory_is_reported),
         cmocka_unit_test(every_field_has_one_row),
         cmocka_unit_test(the_table_is_well_formed),

@@ -323,6 +323,26 @@ static void an_operator_sees_states_but_no_words_of_functions(void **state)
     expect_records(w, "hidden-error");
 }
 
+static void settings_need_both_permissions_and_hold_no_digest(void **state)
+{
+    struct world *w = *state;
+    static char too_long[(32 << 10) + 2];
+    assert_false(ask(w, OLGA, "function_settings", "hidden/f"));
+    ALICE_DOES(w, ROLE_PUT, role_put, .name = "pusher", .may = &(struct text){"function.deploy"},
+               .may_count = 1);
+    grant(w, "nobody", "pusher", "a");
+    (void)ask(w, NOBODY, "function_settings", "a/f");
+    assert_non_null(strstr(w->text, "DENIED"));
+    assert_string_equal(w->records, "");
+    grant(w, "nobody", "viewer", "a");
+    assert_true(ask(w, NOBODY, "function_settings", "a/f"));
+    expect_records(w, "key=code value= sensitive=true");
+    memset(too_long, 'x', sizeof too_long - 1);
+    const struct query q = {.what = "function_settings", .name = "a/f", .after = too_long};
+    (void)pass(w, NOBODY, &(struct message){.type = MESSAGE_QUERY, .request = 7, .query = q});
+    assert_non_null(strstr(w->text, "INVALID"));
+}
+
 static void an_operator_does_not_say_how_long_things_are_kept(void **state)
 {
     static const char *const keys[] = {"isolation.interval", "retention.payloads", "audit.keep",
@@ -592,6 +612,7 @@ int main(void)
         WITH(setup, a_wait_does_not_outlive_its_right),
         WITH(setup, a_read_is_judged_again_after_its_record),
         WITH(setup, a_deploy_needs_more_to_push_others_aside_or_to_name_secrets),
+        WITH(setup, settings_need_both_permissions_and_hold_no_digest),
         WITH(setup_report, a_token_is_held_to_its_role_in_every_mode_and_its_use_is_noted),
         WITH(setup_report, report_tells_once_and_adopt_proposes_what_was_used),
         WITH(setup, a_caller_cancels_his_own_call_alone),
