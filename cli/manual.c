@@ -108,7 +108,7 @@ static int write_page(const struct syntax *s, const char *folder, const char *no
     int size = snprintf(path, sizeof path, "%s/skep%s%s.1", folder, noun == NULL ? "" : "-",
                         noun == NULL ? "" : noun);
     if (size < 0 || (size_t)size >= sizeof path) {
-        return cli_usage("the folder's path is too long");
+        return cli_usage("the directory's path is too long");
     }
     FILE *to = fopen(path, "we");
     if (to != NULL && noun == NULL) {

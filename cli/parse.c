@@ -112,7 +112,7 @@ static int parse_other(int argc, char **argv, struct words w)
     if (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "-V") == 0) {
         return verb_version(&(struct cli){.argc = 0});
     }
-    return cli_usage("%.40s belongs to a command, and none is named; see skep --help", argv[1]);
+    return cli_usage("%.40s needs a command; see skep --help", argv[1]);
 }
 
 /* ---- Options ---- */

@@ -95,7 +95,7 @@ static struct status gpu_rules(const struct manifest_checker *c, const struct fu
     if (s->gpu_count > 0 && is(s->isolation, "gvisor")) {
         blame(c, "resources.gpu%s", s->gpu_share_millis != 0 ? ".share" : "");
         return status_fail(c->msg, s->gpu_share_millis != 0 ? STATUS_INVALID : STATUS_UNSUPPORTED,
-                           "gVisor hands no GPUs to functions; use isolation: cell");
+                           "gVisor does not support GPUs; use isolation: cell");
     }
     return status_ok();
 }

@@ -66,7 +66,7 @@ static struct status join_with(struct config_edit *e, const struct join_options 
                      result.identity.cluster.text, o->name, o->config_out, o->name, o->address);
         config_edit_tell(e);
         if (result.keys.size > 0 && config_edit_get(e, "seal.cluster_key")[0] == '\0') {
-            (void)printf("but first give it the cluster's key: seal: {cluster_key: file:PATH}, or "
+            (void)printf("but first configure the cluster key: seal: {cluster_key: file:PATH}, or "
                          "join with --cluster-key\n");
         }
     }

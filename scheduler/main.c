@@ -56,7 +56,7 @@ static int run(const struct scheduler_config *config)
     struct daemon d = {.server = NULL};
     struct errmsg msg = {.text = ""};
     if (uv_loop_init(&loop) != 0) {
-        LOG_ERROR("cannot start", LOG_STR("why", "no event loop"));
+        LOG_ERROR("cannot start", LOG_STR("why", "cannot create the event loop"));
         return EXIT_FAILURE;
     }
     const struct server_events events = {
@@ -72,7 +72,7 @@ static int run(const struct scheduler_config *config)
         d.signals[i].data = &d;
         if (uv_signal_init(&loop, &d.signals[i]) != 0 ||
             uv_signal_start(&d.signals[i], on_signal, numbers[i]) != 0) {
-            LOG_ERROR("cannot start", LOG_STR("why", "no signal handler"));
+            LOG_ERROR("cannot start", LOG_STR("why", "cannot install the signal handler"));
             return EXIT_FAILURE;
         }
     }
@@ -182,7 +182,7 @@ static int dispatch(poptContext context, const struct options *o)
     if (wipe || strcmp(verb, "recover") == 0) {
         return main_recover(o, wipe);
     }
-    return strcmp(verb, "join") == 0 ? main_join(o) : usage("unknown verb");
+    return strcmp(verb, "join") == 0 ? main_join(o) : usage("unknown command");
 }
 
 int main(int argc, const char **argv)
@@ -193,16 +193,17 @@ int main(int argc, const char **argv)
     const struct poptOption table[] = {
         {"config", 'c', POPT_ARG_STRING, &o.config, 0, "configuration of the scheduler", "FILE"},
         {"token-file", 0, POPT_ARG_STRING, &o.token_file, 0,
-         "join: the token; - reads it from standard input", "FILE"},
+         "join: file with the join token; - for stdin", "FILE"},
         {"name", 0, POPT_ARG_STRING, &o.name, 0, "join: the scheduler's name", "NAME"},
-        {"address", 0, POPT_ARG_STRING, &o.address, 0, "join: where it listens and is reached",
-         "HOST:PORT"},
-        {"data", 0, POPT_ARG_STRING, &o.data, 0, "join: the data folder", "DIR"},
+        {"address", 0, POPT_ARG_STRING, &o.address, 0,
+         "join: the address to listen on and advertise", "HOST:PORT"},
+        {"data", 0, POPT_ARG_STRING, &o.data, 0, "join: the data directory", "DIR"},
         {"cluster-key", 0, POPT_ARG_STRING, &o.cluster_key, 0,
-         "join: file:PATH, credential:NAME or pkcs11:URI of a sealed cluster's key", "KEY"},
+         "join: file:PATH, credential:NAME or pkcs11:URI of the cluster key", "KEY"},
         {"config-out", 0, POPT_ARG_STRING, &o.config_out, 0,
          "join: where the configuration is written", "FILE"},
-        {"yes", 'y', POPT_ARG_NONE, &o.yes, 0, "recover, wipe: do it, do not only look", NULL},
+        {"yes", 'y', POPT_ARG_NONE, &o.yes, 0,
+         "recover, wipe: apply the change; the default is a dry run", NULL},
         {"payloads", 0, POPT_ARG_NONE, &o.payloads, 0,
          "wipe: delete inputs and outputs too; not after a recovery, which may lack them", NULL},
         {"version", 'V', POPT_ARG_NONE, &o.version, 0, "print the version", NULL},

@@ -44,11 +44,10 @@ struct status recover_scheduler(const struct scheduler_config *config, bool yes,
                  config->id.text, index, term, folder);
     if (!yes) {
         (void)printf(
-            "Of all schedulers that survive take the one with the highest term, then the "
-            "highest entry.\nOn that one alone repeat this with --yes: it becomes the only "
-            "member. On every other one run "
-            "skep-scheduler wipe\nbefore it starts again, and add it with skep cluster "
-            "add.\n");
+            "Choose the surviving scheduler with the highest term, then the highest entry.\n"
+            "Only there, repeat this with --yes: it becomes the only member. On every other "
+            "scheduler, run skep-scheduler wipe\n"
+            "before it starts again, and add it with skep cluster add.\n");
         return status_ok();
     }
     struct replica_member member = {.id = member_id_of(config->id.text), .role = REPLICA_VOTER};
@@ -98,8 +97,8 @@ struct status wipe_scheduler(const struct scheduler_config *config, bool yes, bo
     char folder[CONFIG_PATH_BYTES_MAX + 16];
     (void)snprintf(folder, sizeof folder, "%s/raft", config->data);
     if (!yes) {
-        (void)printf("With --yes this deletes the log and the state of scheduler %s (%s)%s.\nTake "
-                     "it out of the cluster first: skep cluster remove %s\n",
+        (void)printf("With --yes this deletes the log and the state of scheduler %s (%s)%s.\n"
+                     "Remove it from the cluster first: skep cluster remove %s\n",
                      config->id.text, folder, payloads ? ", and its payloads" : "",
                      config->id.text);
         return status_ok();

@@ -452,8 +452,7 @@ static bool own_expired(struct client *c)
     if (!has_expired(c)) {
         return false;
     }
-    (void)snprintf(c->failed, sizeof c->failed,
-                   "%s: the certificate that was shown to it has expired meanwhile",
+    (void)snprintf(c->failed, sizeof c->failed, "%s: the client certificate has expired",
                    c->servers[c->preferred].address);
     return true;
 }

@@ -194,7 +194,7 @@ static void describe(struct health *h, const struct findings *f)
     }
     if (f->leader == NULL) {
         h->state = HEALTH_NO_LEADER;
-        (void)snprintf(h->why, sizeof h->why, "%u of %u schedulers %s reachable, none leads",
+        (void)snprintf(h->why, sizeof h->why, "%u of %u schedulers %s reachable, no leader",
                        h->answering, h->members, h->answering == 1 ? "is" : "are");
         return;
     }

@@ -19,7 +19,7 @@ static bool words_join(const struct cli *cli, char out[WORDS_BYTES])
     for (int i = 0; i < cli->argc; i++) {
         const char *word = cli->args[i];
         if (word[0] == '\0' || strchr(word, ' ') != NULL || used + strlen(word) + 2 > WORDS_BYTES) {
-            (void)cli_usage("argument %d is no name, permission or scope", i + 1);
+            (void)cli_usage("argument %d is not a name, permission or scope", i + 1);
             return false;
         }
         used += (size_t)snprintf(out + used, WORDS_BYTES - used, "%s%s", i == 0 ? "" : " ", word);
@@ -100,7 +100,7 @@ static int can_print(struct cli *cli, struct cli_answer *answer)
 {
     const struct records *r = &answer->records;
     if (r->rows_count != 1) {
-        return cli_fail(status_of(STATUS_INTERNAL), "an answer of another kind came");
+        return cli_fail(status_of(STATUS_INTERNAL), "unexpected response type");
     }
     const struct record *row = &r->rows[0];
     bool allowed = strcmp(record_value(row, "allowed"), "true") == 0;
@@ -151,7 +151,7 @@ static int adopt_proposals(struct cli *cli, struct cli_answer *answer)
         }
     }
     if (r->rows_count == 0) {
-        (void)fputs("nobody has done anything that his bindings do not allow\n", stderr);
+        (void)fputs("nothing to grant: existing bindings cover all recorded use\n", stderr);
     } else if (cli->options.apply != 0) {
         (void)fprintf(stderr, "granted %zu of %zu\n", granted, r->rows_count);
     } else {
@@ -171,7 +171,7 @@ int verb_access_adopt(struct cli *cli)
 int verb_access_emergency(struct cli *cli)
 {
     if (or_empty(cli->options.reason)[0] == '\0') {
-        return cli_usage("--reason TEXT is required: others will read why");
+        return cli_usage("--reason TEXT is required: it is recorded in the audit log");
     }
     struct pair reason = {.key = "reason", .value = cli->options.reason};
     return cli_admin(cli, "access.emergency", "", &reason, 1, "you have the role root for an hour");
@@ -187,5 +187,5 @@ int verb_user_emergency(struct cli *cli)
         return cli_usage("%.40s: not yes or no", value.value);
     }
     return cli_admin(cli, "user.emergency", cli->args[0], &value, 1,
-                     yes ? "is an emergency user" : "is no emergency user");
+                     yes ? "is a break-glass user" : "is not a break-glass user");
 }

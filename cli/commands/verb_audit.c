@@ -31,7 +31,7 @@ static struct status piece_check(const struct message *answer, uint64_t *from, s
     const struct audit_data *piece = &answer->audit_data;
     struct audit_span span;
     if (answer->type != MESSAGE_AUDIT_DATA) {
-        return status_fail(msg, STATUS_INTERNAL, "an answer of another kind came");
+        return status_fail(msg, STATUS_INTERNAL, "unexpected response type");
     }
     if (piece->lines.size == 0 && piece->head[0] != '\0') {
         return status_ok();
@@ -158,7 +158,7 @@ static struct status list_piece(void *data, const struct audit_data *piece, stru
         size_t size = (size_t)((const char *)memchr(line, '\n', piece->lines.size - at) - line);
         json_t *record = json_loadb(line, size, 0, NULL);
         if (record == NULL) {
-            return status_fail(msg, STATUS_CORRUPT, "the leader sent a record that is no JSON");
+            return status_fail(msg, STATUS_CORRUPT, "the leader sent a record that is not JSON");
         }
         if (is_wanted(l, record)) {
             row_add(l, record);
@@ -293,7 +293,7 @@ static int verdict_print(const struct cli *cli, const char *folder, const struct
                             {.key = "signed_ms", .value = texts[2], .value_kind = 1},
                             {.key = "heads", .value = texts[3], .value_kind = 1}};
     return output_done(cli, fields, sizeof fields / sizeof fields[0],
-                       "%s: records %s to %s of cluster %s are whole; scheduler %s signed them at "
+                       "%s: records %s to %s of cluster %s are intact; scheduler %s signed them at "
                        "%s; %s signed %s",
                        folder, texts[0], texts[1], own->cluster.text, own->signer.text, date,
                        texts[3], v->heads == 1 ? "head agrees" : "heads agree");
@@ -362,7 +362,7 @@ static struct status export_open(struct export *e, const char *folder, struct er
     if (fd < 0) {
         return errno == EEXIST
                    ? status_fail(msg, STATUS_EXISTS,
-                                 "%s has an export already: name another folder", folder)
+                                 "%s already contains an export: choose another directory", folder)
                    : fail_errno(e->records_path, msg);
     }
     e->records = mem_must(fdopen(fd, "w"));

@@ -31,7 +31,7 @@ struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg)
     }
     if (!status_is_ok(context_find(cli->contexts, cli->options.context, &context, NULL))) {
         return status_fail(msg, STATUS_INVALID,
-                           "no cluster is known here: give its CA's certificate with --ca FILE");
+                           "no cluster is configured: give its CA's certificate with --ca FILE");
     }
     return pki_read(context->ca, false, pem, msg);
 }
@@ -83,7 +83,7 @@ static int pull(struct cli *cli, struct client *c, int fd, bool *again)
             code = *again ? CLI_UNKNOWN : cli_fail(s, asked ? text : msg.text);
         } else if (answer.type != MESSAGE_BACKUP_DATA || answer.backup_data.offset != offset ||
                    answer.backup_data.data.size == 0) {
-            code = cli_fail(status_of(STATUS_INTERNAL), "an answer of another kind came");
+            code = cli_fail(status_of(STATUS_INTERNAL), "unexpected response type");
         } else if (!write_all(fd, answer.backup_data.data, &msg)) {
             code = cli_fail(status_of(STATUS_IO), msg.text);
         } else {
@@ -168,7 +168,7 @@ static int finish(struct cli *cli, int fd, const char *temporary, const char *pa
         } else {
             (void)printf("%s: cluster %s at index %" PRIu64 ", SHA-256 %s, signed by %s%s\n", path,
                          f.header.cluster, f.header.index, digest, f.signer,
-                         f.sealed ? ", sealed" : "");
+                         f.sealed ? ", encrypted" : "");
         }
     }
     backup_file_close(&f);
@@ -184,7 +184,7 @@ int verb_backup_create(struct cli *cli)
         return cli_usage("the path of the file is too long");
     }
     if (access(path, F_OK) == 0) {
-        return cli_usage("%s is there already", path);
+        return cli_usage("%s already exists", path);
     }
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
@@ -296,8 +296,8 @@ bool backup_examine(struct cli *cli, const char *path, struct backup_file *f, in
     }
     if (!f->opened) {
         (void)snprintf(msg.text, sizeof msg.text,
-                       "digest and signature are good, but the content is sealed: give the cluster "
-                       "key %s with --cluster-key",
+                       "digest and signature are valid, but the content is encrypted: give the "
+                       "cluster key %s with --cluster-key",
                        f->header.wrapped_by);
         *code = cli_fail(status_of(STATUS_FAILED), msg.text);
         return false;

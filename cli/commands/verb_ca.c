@@ -74,10 +74,9 @@ static struct status ca_init(const char *cluster, const char *folder, struct err
     TRY(make_folder(folder, msg));
     TRY(join_path(folder, "ca.key", path, sizeof path, msg));
     if (access(path, F_OK) == 0) {
-        return status_fail(
-            msg, STATUS_EXISTS,
-            "%s is there already; a second authority would shut out all that the first signed",
-            path);
+        return status_fail(msg, STATUS_EXISTS,
+                           "%s already exists; a new CA would invalidate all existing certificates",
+                           path);
     }
     TRY(pki_ca_create(&name, (int64_t)time(NULL), CA_VALID_DAYS * DAY_S, &cert, &key, msg));
     struct status s = write_in(folder, "ca.key", true, key, msg);
@@ -101,7 +100,7 @@ int verb_ca_init(struct cli *cli)
     }
     struct pair made[] = {{.key = "cluster", .value = cli->options.cluster},
                           {.key = "dir", .value = cli->options.dir}};
-    return output_done(cli, made, 2, "made %s/ca.crt and %s/ca.key; keep the key secret",
+    return output_done(cli, made, 2, "created %s/ca.crt and %s/ca.key; keep the key secret",
                        cli->options.dir, cli->options.dir);
 }
 
@@ -163,8 +162,8 @@ int verb_ca_issue(struct cli *cli)
     struct pair made[] = {{.key = "role", .value = cli->args[0]},
                           {.key = "name", .value = cli->args[1]},
                           {.key = "dir", .value = o->out}};
-    return output_done(cli, made, 3, "made %s/cert.pem, %s/key.pem and %s/ca.crt", o->out, o->out,
-                       o->out);
+    return output_done(cli, made, 3, "created %s/cert.pem, %s/key.pem and %s/ca.crt", o->out,
+                       o->out, o->out);
 }
 
 /* ---- On a cluster ---- */
@@ -179,7 +178,7 @@ int verb_ca_token(struct cli *cli)
     }
     if (cli->options.role == NULL) {
         return cli_usage(
-            "--role scheduler, agent, web or user is required: what the token's holder may become");
+            "--role scheduler, agent, web or user is required: the role that the token grants");
     }
     output_keep_private();
     char seconds[24];

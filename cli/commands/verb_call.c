@@ -81,10 +81,9 @@ bool payload_forgotten(const struct cli *cli, int *code)
     if (o->data != NULL || o->file != NULL || cli->argc > 1 || !input_waits()) {
         return false;
     }
-    *code =
-        cli_usage("standard input holds data, but no payload is asked for: write - behind %s to "
-                  "send it, or </dev/null to send none",
-                  cli->args[0]);
+    *code = cli_usage("standard input has data, but no payload option is given: write - after %s "
+                      "to send it, or </dev/null to send none",
+                      cli->args[0]);
     return true;
 }
 

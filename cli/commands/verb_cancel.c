@@ -77,7 +77,7 @@ int verb_dead_purge(struct cli *cli)
 {
     bool all = cli->options.function != NULL;
     if (!all && strcmp(cli_first_arg(cli), "-") == 0 && cli->options.yes == 0) {
-        return cli_usage("ids from standard input are not asked about: give --yes");
+        return cli_usage("ids from standard input cannot be confirmed interactively: give --yes");
     }
     if (!cli_confirm(cli, "Purge %s%.80s? Its input is lost",
                      all ? "all dead letters of function " : "dead letter ",

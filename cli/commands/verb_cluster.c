@@ -31,7 +31,8 @@ static void print_access(const struct record *r)
     if (strcmp(mode, "off") == 0) {
         (void)puts("access: off, every user may do everything; see skep access adopt");
     } else if (strcmp(mode, "report") == 0) {
-        (void)puts("access: report, every user may do everything and is told what no role allows");
+        (void)puts(
+            "access: report, every user may do everything and is warned about what no role allows");
     } else if (strcmp(mode, "enforce") == 0) {
         (void)puts("access: enforce");
     }

@@ -379,7 +379,7 @@ static void tell_of_passwords(const struct function_spec *m)
         const char *key = m->env[i].key;
         if (m->env[i].value[0] != '\0' && variable_sounds_secret(key)) {
             (void)fprintf(stderr,
-                          "env.%s sounds like a secret, and env is neither rotated nor masked in "
+                          "env.%s looks like a secret, and env is neither rotated nor masked in "
                           "logs; skep secret set NAME, then secrets: [{name: NAME, env: %s}]\n",
                           key, key);
         }

@@ -56,20 +56,21 @@ static bool is_over(const struct cli *cli, const struct record *node, int *code)
         (void)output_done(cli, drained, 2,
                           "%s is drained: nothing runs there, and no result is held", name);
         if (forced > 0) {
-            (void)fprintf(stderr, "skep: %lu instance%s ended by force before the work was done\n",
-                          forced, forced == 1 ? " was" : "s were");
+            (void)fprintf(stderr, "skep: %lu instance%s killed before the work finished\n", forced,
+                          forced == 1 ? " was" : "s were");
         }
         *code = forced > 0 ? CLI_FAILED : CLI_DONE;
         return true;
     }
     if (strcmp(state, "lost") == 0) {
-        (void)fprintf(stderr, "skep: %s was lost while it drained; what ran there is made again\n",
+        (void)fprintf(stderr,
+                      "skep: %s was lost while it drained; its durable invocations are retried\n",
                       name);
         *code = CLI_UNKNOWN;
         return true;
     }
     if (strcmp(state, "ready") == 0 || strcmp(state, "cordoned") == 0) {
-        (void)fprintf(stderr, "skep: somebody has ended the drain: %s is %s\n", name, state);
+        (void)fprintf(stderr, "skep: the drain was canceled: %s is %s\n", name, state);
         *code = CLI_FAILED;
         return true;
     }

@@ -11,9 +11,8 @@ int verb_key_create(struct cli *cli)
         return cli_fail(s, msg.text);
     }
     struct pair file = {.key = "file", .value = cli->args[0]};
-    return output_done(
-        cli, &file, 1,
-        "made %s; give it to every scheduler (seal.cluster_key) and keep a copy apart "
-        "from the backups: without it nothing that was sealed can be read",
-        cli->args[0]);
+    return output_done(cli, &file, 1,
+                       "created %s; give it to every scheduler (seal.cluster_key) and keep a copy "
+                       "apart from the backups: without it, encrypted data cannot be read",
+                       cli->args[0]);
 }

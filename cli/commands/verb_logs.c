@@ -175,7 +175,7 @@ static bool on_data(void *data, const struct message *m)
         l->code = cli_fail(status_of(status_from_wire(m->log_data.code)), m->log_data.message);
     }
     if (m->log_data.missed > 0) {
-        (void)fprintf(stderr, "skep: %llu bytes are no longer held\n",
+        (void)fprintf(stderr, "skep: %llu bytes of the log are no longer available\n",
                       (unsigned long long)m->log_data.missed);
     }
     print_data(l, &m->log_data);

@@ -11,19 +11,20 @@
 
 static int print_steps(void)
 {
-    (void)fputs("A cluster whose majority is lost for good comes back out of one survivor:\n"
-                "  1. Stop all its schedulers that still run (systemctl stop skep-scheduler).\n"
-                "  2. On each survivor look what its disk holds; nothing is changed yet:\n"
-                "       skep cluster recover --config /etc/skep/scheduler.yaml\n"
-                "     Take the one with the highest term, then the highest entry.\n"
-                "  3. On that one alone:\n"
-                "       skep cluster recover --config /etc/skep/scheduler.yaml --yes\n"
-                "     and start it. It is the only member now and leads.\n"
-                "  4. On every other one, survivor or new disk, before it starts again:\n"
-                "       skep-scheduler wipe --config /etc/skep/scheduler.yaml --yes\n"
-                "     Start it, and add it with: skep cluster add NAME --address HOST:PORT\n"
-                "What only the lost disks had is gone. Run this on the schedulers' machines.\n",
-                stdout);
+    (void)fputs(
+        "To recover a cluster that has permanently lost quorum from one surviving scheduler:\n"
+        "  1. Stop all its schedulers that still run (systemctl stop skep-scheduler).\n"
+        "  2. On each survivor, inspect the Raft log; this changes nothing:\n"
+        "       skep cluster recover --config /etc/skep/scheduler.yaml\n"
+        "     Choose the survivor with the highest term, then the highest entry.\n"
+        "  3. On that scheduler only:\n"
+        "       skep cluster recover --config /etc/skep/scheduler.yaml --yes\n"
+        "     and start it. It is now the only member and the leader.\n"
+        "  4. On every other scheduler, survivor or new disk, before it starts again:\n"
+        "       skep-scheduler wipe --config /etc/skep/scheduler.yaml --yes\n"
+        "     Start it, and add it with: skep cluster add NAME --address HOST:PORT\n"
+        "Data that was only on the lost disks is gone. Run this on the schedulers' machines.\n",
+        stdout);
     return CLI_DONE;
 }
 
@@ -49,8 +50,9 @@ static struct status scheduler_path(char *out, size_t size, struct errmsg *msg)
 int verb_cluster_recover(struct cli *cli)
 {
     if (cli->options.config == NULL) {
-        return cli->options.yes == 0 ? print_steps()
-                                     : cli_usage("--yes needs --config FILE, the scheduler's");
+        return cli->options.yes == 0
+                   ? print_steps()
+                   : cli_usage("--yes needs --config FILE, the scheduler's configuration");
     }
     char path[PATH_MAX];
     struct errmsg msg = {.text = ""};

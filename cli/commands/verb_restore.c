@@ -52,7 +52,7 @@ static bool ask(struct restore_run *r, const struct message *m)
     bool good = cli_ask(r->cli, r->client, m, CLIENT_REQUEST_MS, &a, &answer, &r->code);
     if (good && answer.type == MESSAGE_PAYLOAD_HAVE && answer.payload_have.code != STATUS_OK) {
         struct status s = status_of(status_from_wire(answer.payload_have.code));
-        r->code = cli_fail(s, "the scheduler does not take a payload");
+        r->code = cli_fail(s, "the scheduler refused a payload");
         good = false;
     }
     arena_close(&a);
@@ -173,7 +173,7 @@ static bool prepare(struct restore_run *r)
             return false; /* And why is said. */
         }
     }
-    r->code = cli_fail(status_of(STATUS_UNAVAILABLE), "the leader changed; give the command again");
+    r->code = cli_fail(status_of(STATUS_UNAVAILABLE), "the leader changed; repeat the command");
     return false;
 }
 
@@ -267,8 +267,8 @@ static bool seals_secrets(struct restore_run *r)
         sealed = keys.rows_count > 0;
         if (!sealed) {
             r->code = cli_fail(status_of(STATUS_UNSUPPORTED),
-                               "the backup has secrets, which need a sealed cluster: name a key in "
-                               "seal.cluster_key of every scheduler (skep key list shows it)");
+                               "the backup has secrets, which need encryption at rest: set a key "
+                               "in seal.cluster_key of every scheduler (skep key list shows it)");
         }
     }
     arena_close(&a);

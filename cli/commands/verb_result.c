@@ -63,7 +63,7 @@ static const char *field(const struct record *r, const char *key)
 static int ambiguous(const char *text, const struct records *r)
 {
     char list[ERRMSG_BYTES_MAX];
-    size_t used = (size_t)snprintf(list, sizeof list, "%.30s is the beginning of", text);
+    size_t used = (size_t)snprintf(list, sizeof list, "%.30s is ambiguous; it matches", text);
     for (size_t i = 0; i < r->rows_count && i < 5 && used < sizeof list; i++) {
         used += (size_t)snprintf(list + used, sizeof list - used, "%s %.40s", i == 0 ? "" : ",",
                                  field(&r->rows[i], "invocation"));
@@ -142,7 +142,7 @@ bool ids_read(struct cli *cli, struct client *c, struct id_list *out, int *code)
         }
         s = id_list_put(out, id);
         if (!status_is_ok(s)) {
-            s = status_fail(&msg, STATUS_INVALID, "at most %d ids are taken at once", IDS_MAX);
+            s = status_fail(&msg, STATUS_INVALID, "at most %d ids are allowed", IDS_MAX);
         }
     }
     lines_close(&l);
@@ -211,19 +211,19 @@ static void explain(const struct outcome *r)
     const char *why = r->result_message[0] != '\0' ? r->result_message
                                                    : status_text(status_from_wire(r->result_code));
     if (r->state == INVOCATION_QUEUED && r->held[0] != '\0') {
-        (void)fprintf(stderr, "skep: %s has not begun: ", id);
+        (void)fprintf(stderr, "skep: %s has not started: ", id);
         output_safe(stderr, bytes_of(r->held, strlen(r->held)));
         (void)fputc('\n', stderr);
         return;
     }
     if (r->state == INVOCATION_QUEUED) {
-        (void)fprintf(stderr, "skep: %s has not ended; %" PRIu32 " attempts so far\n", id,
-                      r->attempts);
+        (void)fprintf(stderr, "skep: %s has not finished; %" PRIu32 " attempt%s so far\n", id,
+                      r->attempts, r->attempts == 1 ? "" : "s");
         return;
     }
-    (void)fprintf(stderr, "skep: %s is %s after %" PRIu32 " attempts: ", id,
-                  r->state == INVOCATION_DEAD ? "a dead letter" : state_name(r->state),
-                  r->attempts);
+    (void)fprintf(stderr, "skep: %s is %s after %" PRIu32 " attempt%s: ", id,
+                  r->state == INVOCATION_DEAD ? "a dead letter" : state_name(r->state), r->attempts,
+                  r->attempts == 1 ? "" : "s");
     output_safe(stderr, bytes_of(why, strlen(why)));
     (void)fputc('\n', stderr);
 }
@@ -251,8 +251,8 @@ static int output_line(const struct outcome *r)
     if (string == NULL) {
         char id[ID_STRING_BYTES];
         id_format(r->invocation, INVOCATION_PREFIX, id);
-        (void)fprintf(stderr, "skep: %s has several lines that are no UTF-8 text: skep result %s\n",
-                      id, id);
+        (void)fprintf(
+            stderr, "skep: %s has several lines that are not UTF-8 text: skep result %s\n", id, id);
     }
     (void)(string == NULL ? fputc('-', stdout) : json_dumpf(string, stdout, JSON_ENCODE_ANY));
     (void)fputc('\n', stdout);
@@ -287,11 +287,11 @@ static bool outcome_of(const struct message *answer, struct status *s, const cha
     *s = client_answer_status(answer, text, &leader);
     if (status_is_ok(*s) && answer->type != MESSAGE_OUTCOME) {
         *s = status_of(STATUS_INTERNAL);
-        *text = "an answer of another kind came";
+        *text = "unexpected response type";
     }
     if (status_is_ok(*s) && answer->outcome.output.size == 0 && answer->outcome.output_bytes > 0) {
         *s = status_of(STATUS_UNAVAILABLE);
-        *text = "the output is not held where the question went; ask again";
+        *text = "the scheduler that answered does not have the output; try again";
     }
     return status_is_ok(*s);
 }
@@ -446,7 +446,7 @@ static void outcomes_print_next(struct outcomes *o)
         arena_close(&s->arena);
         o->printed++;
     }
-    progress_show(&o->progress, o->printed, o->ids->count, "ended");
+    progress_show(&o->progress, o->printed, o->ids->count, "finished");
 }
 
 /* Copies what is printed of an outcome. */
@@ -555,7 +555,7 @@ int verb_result(struct cli *cli)
     struct errmsg msg = {.text = ""};
     uint64_t wait_ms = 0;
     if (cli->options.timeout != NULL && cli->options.wait == 0) {
-        return cli_usage("--timeout says how long --wait waits; give both");
+        return cli_usage("--timeout requires --wait");
     }
     struct status s =
         duration_of("--timeout", cli->options.timeout, WAIT_MS_ALWAYS, &wait_ms, &msg);

@@ -22,9 +22,10 @@ static int outcome_tell(const struct records *r)
         return CLI_DONE;
     }
     (void)fflush(stdout);
-    (void)fputs(strcmp(verdict, "unknown") == 0  ? "skep: not all was looked at: "
-                : strcmp(verdict, "marker") == 0 ? "skep: a marker outlives the limit: "
-                                                 : "skep: something outlives the limit: ",
+    (void)fputs(strcmp(verdict, "unknown") == 0 ? "skep: the retention scan is incomplete: "
+                : strcmp(verdict, "marker") == 0
+                    ? "skep: a tracer record is stored past the retention limit: "
+                    : "skep: data is stored past the retention limit: ",
                 stderr);
     output_text(stderr, record_value(first, "where"));
     (void)fputs(": ", stderr);

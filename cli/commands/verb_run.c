@@ -217,7 +217,9 @@ static struct status keeper_start(const struct run *r, struct errmsg *msg)
     AUTO_CLOSE int held = lock_file(r, "keeper", LOCK_EX, NULL);
     pid_t pid = held < 0 ? 1 : fork();
     if (pid < 0) {
-        return status_fail(msg, status_from_errno(errno), "no keeper: %s", strerror(errno));
+        return status_fail(msg, status_from_errno(errno),
+                           "cannot start the process that stops the idle cluster: %s",
+                           strerror(errno));
     }
     if (pid > 0) {
         return status_ok();
@@ -412,14 +414,10 @@ static struct status prepare(struct run *r, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
     TRY(duration_of("--idle", r->cli->options.idle, IDLE_MS_DEFAULT, &r->idle_ms, msg));
-    TRY(dev_find(&r->dev, NULL, msg));
+    TRY(dev_find_run(&r->dev, msg));
     TRY(dev_find_programs(&r->dev, msg));
-    *strrchr(r->dev.data, '/') = '\0';
-    int used = snprintf(r->home, sizeof r->home, "%s/run", r->dev.data);
-    if (used < 0 || (size_t)used + sizeof "/dev" > sizeof r->dev.data) {
-        return status_fail(msg, STATUS_LIMIT, "the path of the data directory is too long");
-    }
-    (void)snprintf(r->dev.data, sizeof r->dev.data, "%s/dev", r->home);
+    (void)snprintf(r->home, sizeof r->home, "%s", r->dev.data);
+    *strrchr(r->home, '/') = '\0';
     TRY(dev_make_folder(r->home, msg));
     path_of(r, "contexts.yaml", path);
     return setenv("SKEP_CONTEXTS", path, 1) == 0 ? status_ok() : status_of(STATUS_NOMEM);

@@ -37,7 +37,8 @@ static int print_answer(struct cli *cli, struct cli_answer *answer)
     const char *const *columns = cli->request->listing.columns;
     only_node(cli, &answer->records);
     return columns == NULL && answer->records.rows_count == 0
-               ? cli_fail(status_of(STATUS_NOT_FOUND), "that node has none")
+               ? cli_fail(status_of(STATUS_NOT_FOUND),
+                          "that node has no memory snapshot of the function")
                : print_rows(cli, &answer->records, columns);
 }
 

@@ -62,7 +62,7 @@ static struct status key_make(char out[KEY_ROOM], struct errmsg *msg)
 {
     uint64_t random[2];
     if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
-        return status_fail(msg, STATUS_IO, "the system gives no random bytes");
+        return status_fail(msg, STATUS_IO, "cannot get random bytes from the system");
     }
     char id[ID_STRING_BYTES];
     id_format(id_make(clock_unix_ms(clock_real()), random[0], random[1]), INVOCATION_PREFIX, id);
@@ -76,8 +76,8 @@ static void tell_kept(const struct spawn *s)
     uint64_t now_ms = clock_unix_ms(clock_real());
     uint64_t wait_ms = s->at_ms > now_ms ? s->at_ms - now_ms : s->delay_ms;
     if (s->ttl_ms > 0 && wait_ms + s->ttl_ms > retention_of(0).kept_ms) {
-        (void)fprintf(stderr, "skep: the outcome is kept for less than --ttl: all that belongs to "
-                              "an invocation goes 7 days after its spawn, at the latest\n");
+        (void)fprintf(stderr, "skep: the outcome is kept for less than --ttl: all data of an "
+                              "invocation is deleted 7 days after its spawn, at the latest\n");
     }
 }
 
@@ -88,8 +88,7 @@ static struct status time_options(const struct options *o, struct spawn *s, stru
     TRY(duration_of("--ttl", o->ttl, 0, &s->ttl_ms, msg));
     TRY(timeout_of(o->timeout, &s->timeout_ms, msg));
     if ((o->ttl != NULL && s->ttl_ms == 0) || (o->deadline != NULL && s->deadline_ms == 0)) {
-        return status_fail(msg, STATUS_INVALID,
-                           "%s: 0 leaves no time; leave it out for the default",
+        return status_fail(msg, STATUS_INVALID, "%s: must be above 0; omit it for the default",
                            o->ttl != NULL && s->ttl_ms == 0 ? "--ttl" : "--deadline");
     }
     if (s->ttl_ms > SPAWN_TTL_MS_MAX) {
@@ -101,7 +100,7 @@ static struct status time_options(const struct options *o, struct spawn *s, stru
     if (o->at != NULL) {
         TRY(status_prefix(msg, date_parse(o->at, &s->at_ms, msg), "--at"));
         if (s->at_ms + PAST_MS < clock_unix_ms(clock_real())) {
-            (void)fprintf(stderr, "skep: --at %.40s has passed: it runs at once\n", o->at);
+            (void)fprintf(stderr, "skep: --at %.40s has passed: it runs immediately\n", o->at);
         }
     }
     tell_kept(s);
@@ -163,7 +162,7 @@ static bool spawn_ask(struct client *c, const struct spawn *s, struct spawn_repl
         status = client_answer_status(&answer, &text, &leader);
         if (status_is_ok(status) && answer.type != MESSAGE_SPAWN_REPLY) {
             status = status_of(STATUS_INTERNAL);
-            text = "an answer of another kind came";
+            text = "unexpected response type";
         }
     }
     bool made = status_is_ok(status);
@@ -307,7 +306,7 @@ static void each_done(void *data, uint32_t place, const struct message *answer, 
     l->done = true;
     if (status_is_ok(l->status) && answer->type != MESSAGE_SPAWN_REPLY) {
         l->status = status_of(STATUS_INTERNAL);
-        text = "an answer of another kind came";
+        text = "unexpected response type";
     }
     if (status_is_ok(l->status)) {
         l->id = answer->spawn_reply.invocation;
@@ -335,8 +334,8 @@ static void each_rest(struct each *e)
 static void each_key_tell(const struct each *e)
 {
     (void)fprintf(stderr,
-                  "skep: give the same lines again with --key %s to go on; "
-                  "what was accepted is not made twice\n",
+                  "skep: give the same lines again with --key %s to continue; accepted lines are "
+                  "not spawned twice\n",
                   e->key);
 }
 

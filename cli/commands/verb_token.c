@@ -58,7 +58,7 @@ static int token_save(const struct cli *cli, const struct web_file *f)
     }
     if (!status_is_ok(s)) {
         (void)token_print(cli, f->token);
-        (void)cli_fail(status_prefix(&msg, s, "the token is made, but not saved"), msg.text);
+        (void)cli_fail(status_prefix(&msg, s, "the token was created, but not saved"), msg.text);
         return CLI_FAILED;
     }
     struct pair fields[] = {{.key = "name", .value = cli->args[0]},

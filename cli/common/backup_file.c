@@ -55,7 +55,7 @@ static struct status block_open(void *data, struct bytes about, struct bytes sea
                           : status_of(STATUS_CORRUPT);
     return status_is_ok(s)
                ? s
-               : status_fail(msg, s.code, "a block of the backup cannot be unsealed: %s",
+               : status_fail(msg, s.code, "a block of the backup cannot be decrypted: %s",
                              status_text(s.code));
 }
 
@@ -91,7 +91,7 @@ static struct status unwrap(struct backup_file *f, const char *from, struct errm
     struct status s = status_ok();
     if (strcmp(cluster_key_fingerprint(cluster), f->header.wrapped_by) != 0) {
         s = status_fail(msg, STATUS_DENIED,
-                        "the backup is sealed under cluster key %s; the one given is %s",
+                        "the backup is encrypted with cluster key %s; the given key is %s",
                         f->header.wrapped_by, cluster_key_fingerprint(cluster));
     }
     if (status_is_ok(s)) {

@@ -57,7 +57,7 @@ struct status lasting_of(const char *text, uint64_t otherwise_ms, uint64_t *ms, 
 {
     TRY(duration_of("--for", text, otherwise_ms, ms, msg));
     return text == NULL || *ms > 0 ? status_ok()
-                                   : status_fail(msg, STATUS_INVALID, "--for: 0 is no time");
+                                   : status_fail(msg, STATUS_INVALID, "--for: must be above 0");
 }
 
 struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg)
@@ -66,7 +66,7 @@ struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg)
     TRY(duration_of("--timeout", text, 0, &wide_ms, msg));
     if (text != NULL && wide_ms == 0) {
         return status_fail(msg, STATUS_INVALID,
-                           "--timeout: 0 leaves no time; leave it out for the function's own");
+                           "--timeout: must be above 0; omit it for the function's timeout");
     }
     if (wide_ms > TIMEOUT_MS_MAX) {
         return status_fail(msg, STATUS_INVALID, "--timeout: at most 24h is allowed");

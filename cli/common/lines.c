@@ -82,9 +82,9 @@ enum lines_next lines_take(struct lines *l, bool wait, struct bytes *line, struc
         }
         struct status s = lines_read(l, msg);
         if (status_is_ok(s) && is_utf16(l)) {
-            s = status_fail(msg, STATUS_INVALID,
-                            "standard input is UTF-16; give UTF-8, as iconv -f UTF-16 -t UTF-8 "
-                            "makes it");
+            s = status_fail(
+                msg, STATUS_INVALID,
+                "standard input is UTF-16; convert it to UTF-8 with iconv -f UTF-16 -t UTF-8");
         }
         if (!status_is_ok(s)) {
             *failed = s;

@@ -366,7 +366,7 @@ void output_keep_private(void)
     const mode_t others = S_IRWXG | S_IRWXO;
     if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && (st.st_mode & others) != 0 &&
         fchmod(fd, st.st_mode & ~others & 07777) != 0) {
-        (void)fprintf(stderr, "skep: others can read the file that the token goes to: %s\n",
+        (void)fprintf(stderr, "skep: the token's output file is readable by other users: %s\n",
                       strerror(errno));
     }
 }

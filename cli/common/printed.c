@@ -21,8 +21,8 @@ static struct printed_log *log_of(struct printed *p, struct id128 instance)
 static void write_new(struct printed *p, const struct log_data *d, uint64_t from)
 {
     if (d->offset > from) {
-        (void)fprintf(stderr, "%sskep: %llu bytes are no longer held\n", p->in_line ? "\n" : "",
-                      (unsigned long long)(d->offset - from));
+        (void)fprintf(stderr, "%sskep: %llu bytes of the log are no longer available\n",
+                      p->in_line ? "\n" : "", (unsigned long long)(d->offset - from));
     }
     size_t old = from > d->offset ? (size_t)(from - d->offset) : 0;
     const struct bytes text = bytes_of(d->data.data + old, d->data.size - old);

@@ -133,7 +133,7 @@ void renewal_after(struct cli *cli)
     if (!status_is_ok(renew(k, BEHIND_MS, &msg))) {
         int64_t left_s = end_s - (int64_t)time(NULL);
         (void)fprintf(stderr,
-                      "skep: your certificate for %s ends in %" PRId64
+                      "skep: your certificate for %s expires in %" PRId64
                       " hours and could not be renewed: %s\n",
                       k->name, left_s / HOUR_S, msg.text);
     }

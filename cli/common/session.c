@@ -31,11 +31,12 @@ struct status contexts_path(char *out, size_t out_size, struct errmsg *msg)
     } else if (home != NULL && home[0] == '/') {
         used = snprintf(out, out_size, "%s/.config/skep/contexts.yaml", home);
     } else {
-        return status_fail(msg, STATUS_INVALID,
-                           "neither SKEP_CONTEXTS nor HOME is set: where are the contexts?");
+        return status_fail(
+            msg, STATUS_INVALID,
+            "neither SKEP_CONTEXTS nor HOME is set: cannot locate the contexts file");
     }
     if (used < 0 || (size_t)used >= out_size) {
-        return status_fail(msg, STATUS_LIMIT, "the path of the contexts' file is too long");
+        return status_fail(msg, STATUS_LIMIT, "the path of the contexts file is too long");
     }
     return status_ok();
 }
@@ -93,7 +94,7 @@ void cli_tell_waiting(struct client *c, uint64_t waited_ms, uint64_t *told_ms)
     }
     struct health h;
     health_ask(&h, c, LOOK_MS, 0);
-    (void)fprintf(stderr, "skep: waiting for a scheduler that leads: %s\n", h.why);
+    (void)fprintf(stderr, "skep: waiting for a leader: %s\n", h.why);
     health_close(&h);
     *told_ms = waited_ms;
 }
@@ -119,7 +120,7 @@ struct client *cli_connect(struct cli *cli, int *code)
         *code = CLI_UNREACHABLE;
         const char *file = getenv("SKEP_CONTEXTS");
         bool named = file != NULL && file[0] != '\0';
-        (void)cli_usage("no cluster is known here; start one with skep dev --detach, or join one "
+        (void)cli_usage("no cluster is configured; start one with skep dev --detach, or join one "
                         "with skep join%s%s",
                         named ? "; contexts are looked for in SKEP_CONTEXTS=" : "",
                         named ? file : "");
@@ -221,7 +222,7 @@ static bool records_ask(struct client *c, const struct query *q, struct arena *a
         return false;
     }
     if (!records) {
-        *code = cli_fail(status_of(STATUS_INTERNAL), "an answer of another kind came");
+        *code = cli_fail(status_of(STATUS_INTERNAL), "unexpected response type");
         return false;
     }
     *out = answer.records;

@@ -39,7 +39,7 @@ static int did_not_start(const struct waited *w, const struct record *f)
 {
     const char *serves = record_value(f, "serving_revision");
     unsigned long count = strtoul(record_value(f, "serving"), NULL, 10);
-    char then[128] = "no revision of it serves";
+    char then[128] = "no revision is serving";
     if (strcmp(record_value(f, "revision"), w->revision) != 0) {
         (void)snprintf(then, sizeof then, "back to revision %.*s, which served before",
                        REVISION_SHOWN, record_value(f, "revision"));
@@ -66,10 +66,10 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
         (!mine && strcmp(record_value(f, "failed_revision"), w->revision) == 0)) {
         *code = did_not_start(w, f);
     } else if (!mine) {
-        tell(w, "revision %.*s has taken the place of %.*s", REVISION_SHOWN,
-             record_value(f, "revision"), REVISION_SHOWN, w->revision);
+        tell(w, "revision %.*s has replaced %.*s", REVISION_SHOWN, record_value(f, "revision"),
+             REVISION_SHOWN, w->revision);
     } else if (strcmp(start, "waiting") == 0) {
-        tell(w, "it is committed; an instance starts when a node has room: %s",
+        tell(w, "it is committed; an instance starts when a node has capacity: %s",
              record_value(f, "start_why"));
     } else {
         return strcmp(start, "starting") != 0; /* ready, idle, or a scheduler that does not say */

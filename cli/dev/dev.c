@@ -147,6 +147,24 @@ static struct status clean_up(const struct dev *d, struct cli *cli, struct errms
     return status_is_ok(written) ? written : dev_context_write_all(c, msg);
 }
 
+/* The cluster of skep run is a separate cluster, which may still be running. */
+static void tell_stopped(void)
+{
+    struct dev run = {.count = 0};
+    bool running = false;
+    (void)puts("stopped the cluster and deleted its data");
+    if (status_is_ok(dev_find_run(&run, NULL)) && status_is_ok(dev_state_read(&run, NULL))) {
+        for (size_t i = 0; i < run.count; i++) {
+            running = running || dev_alive(&run.daemons[i]);
+        }
+    }
+    if (running) {
+        (void)printf("the cluster of skep run keeps running until it is idle; to stop it now: "
+                     "skep dev stop --data %s\n",
+                     run.data);
+    }
+}
+
 int verb_dev_stop(struct cli *cli)
 {
     struct dev d = {.count = 0};
@@ -167,7 +185,7 @@ int verb_dev_stop(struct cli *cli)
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
-    (void)puts("stopped; nothing is left of it");
+    tell_stopped();
     return CLI_DONE;
 }
 
@@ -268,7 +286,7 @@ static void undo(const struct dev *d, struct status why)
         }
     }
     if (dev_process_stop_all(d) && !status_is_ok(dev_remove(d, &msg))) {
-        (void)fprintf(stderr, "skep: something is left: %s\n", msg.text);
+        (void)fprintf(stderr, "skep: cleanup is incomplete: %s\n", msg.text);
     }
 }
 
@@ -328,8 +346,8 @@ static struct status check_machine(struct dev *d, struct errmsg *msg)
         char names[WALLS_TEXT_BYTES];
         walls_format(unnamed, names);
         return status_fail(msg, STATUS_FAILED,
-                           "this machine lacks walls of cells (skep-agent walls says why); to run "
-                           "without: --walls-not-needed \"%s\"",
+                           "this machine lacks isolation layers (see skep-agent walls); to run "
+                           "without them: --walls-not-needed \"%s\"",
                            names);
     }
     dev_walls_weaker(unnamed, "/sys/fs/cgroup", d->weaker);
@@ -380,10 +398,10 @@ static struct status runs_already(struct dev *d, struct cli *cli, struct errmsg 
         TRY(dev_context_make(d, cli, msg));
         TRY(contexts_save(cli->contexts, msg));
     }
-    return status_fail(msg, STATUS_EXISTS,
-                       "a development cluster runs at %s; context %s leads to it, skep dev stop "
-                       "ends it",
-                       d->data, dev_context_find(d, cli->contexts)->name);
+    return status_fail(
+        msg, STATUS_EXISTS,
+        "a development cluster is already running at %s (context %s); stop it with skep dev stop",
+        d->data, dev_context_find(d, cli->contexts)->name);
 }
 
 static struct status check_absent(struct dev *d, struct cli *cli, struct errmsg *msg)
@@ -403,8 +421,7 @@ static struct status check_absent(struct dev *d, struct cli *cli, struct errmsg 
         }
     }
     return status_fail(msg, STATUS_EXISTS,
-                       "a development cluster that has ended is at %s; skep dev stop removes it",
-                       d->data);
+                       "a stopped development cluster is at %s; skep dev stop removes it", d->data);
 }
 
 /* True until `skep dev stop` has ended the cluster; then another one may be in its folder. */
@@ -431,7 +448,7 @@ static int run_until_signal(struct dev *d, struct cli *cli, const sigset_t *sign
     while (!asked) {
         asked = sigtimedwait(signals, NULL, &second) > 0;
         if (!is_there(d)) {
-            (void)puts("skep dev stop has ended it");
+            (void)puts("the cluster was stopped by skep dev stop");
             return CLI_DONE;
         }
     }
@@ -442,7 +459,7 @@ static int run_until_signal(struct dev *d, struct cli *cli, const sigset_t *sign
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
-    (void)puts("stopped; nothing is left of it");
+    tell_stopped();
     return CLI_DONE;
 }
 

@@ -42,9 +42,20 @@ struct status dev_find(struct dev *d, const char *given, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID, "HOME is not set: give --data DIR");
     }
     if (used < 0 || (size_t)used >= sizeof path) {
-        return status_fail(msg, STATUS_INVALID, "the path of the data folder is too long");
+        return status_fail(msg, STATUS_INVALID, "the path of the data directory is too long");
     }
     memcpy(d->data, path, sizeof path);
+    return status_ok();
+}
+
+struct status dev_find_run(struct dev *d, struct errmsg *msg)
+{
+    TRY(dev_find(d, NULL, msg));
+    char *name = strrchr(d->data, '/');
+    size_t left = sizeof d->data - (size_t)(name - d->data);
+    if ((size_t)snprintf(name, left, "/run/dev") >= left) {
+        return status_fail(msg, STATUS_LIMIT, "the path of the data directory is too long");
+    }
     return status_ok();
 }
 
@@ -91,7 +102,7 @@ struct status dev_check_empty(const struct dev *d, struct errmsg *msg)
     struct status s = status_ok();
     for (const struct dirent *e = dir == NULL ? NULL : readdir(dir); e != NULL; e = readdir(dir)) {
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0) {
-            s = status_fail(msg, STATUS_EXISTS, "%s is not empty: give --data a folder of its own",
+            s = status_fail(msg, STATUS_EXISTS, "%s is not empty: give --data an empty directory",
                             d->data);
             break;
         }
@@ -207,7 +218,8 @@ struct status dev_state_write(struct dev *d, struct errmsg *msg)
     dev_path(d, "dev.state", "", path);
     AUTO_FILE FILE *f = fopen(path, d->ours ? "we" : "wxe");
     if (f == NULL && errno == EEXIST) {
-        return status_fail(msg, STATUS_EXISTS, "another skep dev starts a cluster at %s", d->data);
+        return status_fail(msg, STATUS_EXISTS, "another skep dev is starting a cluster at %s",
+                           d->data);
     }
     if (f == NULL) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));

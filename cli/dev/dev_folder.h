@@ -51,6 +51,8 @@ struct dev {
 
 /* Where the folder is: as --data says, or below the user's state. INVALID. */
 NODISCARD struct status dev_find(struct dev *d, const char *given, struct errmsg *msg);
+/* The same for the cluster of skep run: STATE/skep/run/dev. INVALID, LIMIT. */
+NODISCARD struct status dev_find_run(struct dev *d, struct errmsg *msg);
 /* The folder of our own program, where the daemons' are. */
 NODISCARD struct status dev_find_programs(struct dev *d, struct errmsg *msg);
 /* DATA/NAME/FILE, or DATA/NAME when file is "". */

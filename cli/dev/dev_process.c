@@ -104,7 +104,7 @@ struct status dev_process_check_all(const struct dev *d, struct errmsg *msg)
         if (!dev_alive(&d->daemons[i])) {
             char line[320];
             last_line(d, d->daemons[i].name, line, sizeof line);
-            return status_fail(msg, STATUS_FAILED, "%s %s ended: %s", d->daemons[i].kind,
+            return status_fail(msg, STATUS_FAILED, "%s %s exited: %s", d->daemons[i].kind,
                                d->daemons[i].name, line);
         }
     }
@@ -154,7 +154,7 @@ static bool stop_instances(const struct dev *d, const struct daemon *k)
     struct status s = spawn(argv, log, &pid, &msg);
     int outcome = 0;
     if (!status_is_ok(s) || waitpid(pid, &outcome, 0) != pid || outcome != 0) {
-        (void)fprintf(stderr, "skep: could not end the instances of %s; see %s\n", k->name, log);
+        (void)fprintf(stderr, "skep: could not stop the instances of %s; see %s\n", k->name, log);
         return false;
     }
     return true;

@@ -82,7 +82,7 @@ struct status dev_walls_find(const char *agent, struct dev_walls *out, struct er
     bool whole = read_all(from, table, sizeof table);
     (void)waitpid(pid, NULL, 0);
     if (!whole) {
-        return status_fail(msg, STATUS_IO, "%s walls: it said nothing", program);
+        return status_fail(msg, STATUS_IO, "%s walls: no output", program);
     }
     dev_walls_read(table, out);
     return status_ok();
@@ -113,9 +113,9 @@ void dev_walls_weaker(wall_set missing, const char *groups, char out[DEV_WALLS_T
         wall_set unless;
         const char *text;
     } rows[] = {
-        {WALL_BIT(CGROUP_MEMORY), 0, "their memory only process by process"},
-        {WALL_BIT(CGROUP_SWAP), WALL_BIT(CGROUP_MEMORY), "their swap not at all"},
-        {WALL_BIT(CGROUP_CPU), 0, "their processor time not at all"},
+        {WALL_BIT(CGROUP_MEMORY), 0, "memory is limited only per process"},
+        {WALL_BIT(CGROUP_SWAP), WALL_BIT(CGROUP_MEMORY), "swap is not limited"},
+        {WALL_BIT(CGROUP_CPU), 0, "CPU time is not limited"},
     };
     wall_set others = missing & ~WALLS_CGROUP;
     char names[WALLS_TEXT_BYTES];
@@ -124,7 +124,7 @@ void dev_walls_weaker(wall_set missing, const char *groups, char out[DEV_WALLS_T
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         if ((missing & rows[i].wall) != 0 && (missing & rows[i].unless) == 0) {
             used += (size_t)snprintf(out + used, DEV_WALLS_TEXT_BYTES - used, "%s%s",
-                                     used == 0 ? "functions are limited less here: " : ", ",
+                                     used == 0 ? "resource limits are weaker here: " : ", ",
                                      rows[i].text);
         }
     }
@@ -137,7 +137,7 @@ void dev_walls_weaker(wall_set missing, const char *groups, char out[DEV_WALLS_T
     if (others != 0) {
         walls_format(others, names);
         (void)snprintf(out + used, DEV_WALLS_TEXT_BYTES - used,
-                       "%sthis machine's kernel lacks walls of cells: %s", used > 0 ? "; " : "",
+                       "%sthis machine's kernel lacks isolation layers: %s", used > 0 ? "; " : "",
                        names);
     }
 }
@@ -165,10 +165,9 @@ void dev_walls_forbidden(const struct dev_walls *w, const char *settings, bool r
         {"user/max_user_namespaces", 0, true, "the machine allows no user namespaces",
          "user.max_user_namespaces=10000"},
         {"kernel/unprivileged_userns_clone", 0, false,
-         "the machine allows user namespaces to nobody but root",
-         "kernel.unprivileged_userns_clone=1"},
+         "the machine allows user namespaces only for root", "kernel.unprivileged_userns_clone=1"},
         {"kernel/apparmor_restrict_unprivileged_userns", 1, false,
-         "AppArmor allows user namespaces to nobody but root",
+         "AppArmor allows user namespaces only for root",
          "kernel.apparmor_restrict_unprivileged_userns=0"},
     };
     char names[WALLS_TEXT_BYTES];
@@ -181,9 +180,8 @@ void dev_walls_forbidden(const struct dev_walls *w, const char *settings, bool r
         }
     }
     walls_format(w->needed, names);
-    (void)snprintf(
-        out, DEV_WALLS_TEXT_BYTES,
-        "no function can run here: cells need walls that are refused: %s (%s); a container "
-        "has them when it is started with --privileged",
-        names, w->why);
+    (void)snprintf(out, DEV_WALLS_TEXT_BYTES,
+                   "no function can run here: required isolation layers are unavailable: %s (%s); "
+                   "a container has them when it is started with --privileged",
+                   names, w->why);
 }

@@ -123,7 +123,7 @@ void dev_web_print(const struct dev *d, const struct daemon *k)
     (void)fputs(" -H @", stdout);
     path_print(d, HEADER_FILE);
     (void)printf(" -d world " URL_FORMAT "/api/v1/functions/hello/call\n"
-                 "the page: skep dashboard, or " URL_FORMAT "/ with the token in that file\n",
+                 "dashboard: skep dashboard, or " URL_FORMAT "/ with the token in that file\n",
                  k->port, k->port);
 }
 

@@ -55,7 +55,7 @@ static struct status line_take(const char *at, const char *end, struct s3_creden
                                keys[i].key, value_size, keys[i].max);
         }
         if (memchr(value, '\0', value_size) != NULL) {
-            return status_fail(msg, STATUS_INVALID, "%s holds a zero byte", keys[i].key);
+            return status_fail(msg, STATUS_INVALID, "%s contains a NUL byte", keys[i].key);
         }
         memcpy(keys[i].value, value, value_size);
         keys[i].value[value_size] = '\0';
@@ -105,7 +105,8 @@ struct status s3_credentials_read(const char *path, struct s3_credentials *out, 
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
     }
     if ((st.st_mode & 077) != 0) {
-        return status_fail(msg, STATUS_DENIED, "%s: others may read it; it is a secret: chmod 0600",
+        return status_fail(msg, STATUS_DENIED,
+                           "%s: the credentials file is readable by other users; run chmod 0600",
                            path);
     }
     char text[FILE_BYTES_MAX];

@@ -219,8 +219,8 @@ static struct status perform(struct s3 *s, const char *what, const char *body_di
     const struct bytes answer = bytes_of(s->answer.data, s->answer.size);
     s3_element(answer, "Code", error, sizeof error);
     s3_element(answer, "Message", text, sizeof text);
-    return status_fail(msg, code_of(http), "%s: the bucket answers %ld %s %s", what, http, error,
-                       text);
+    return status_fail(msg, code_of(http), "%s: the bucket returned HTTP %ld %s %s", what, http,
+                       error, text);
 }
 
 /* ---- Verbs ---- */
@@ -348,7 +348,7 @@ struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, str
 {
     if (bytes > S3_PUT_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT,
-                           "the backup has %llu bytes; a bucket takes %llu at once",
+                           "the backup has %llu bytes; the limit of a bucket upload is %llu",
                            (unsigned long long)bytes, (unsigned long long)S3_PUT_BYTES_MAX);
     }
     struct digest digest;

@@ -74,14 +74,15 @@ struct status s3_list_parse(struct bytes answer, const char *prefix, const struc
 {
     token[0] = '\0';
     if (find(answer, "<ListBucketResult") == NULL) {
-        return status_fail(msg, STATUS_CORRUPT, "the answer is not the list of a bucket");
+        return status_fail(msg, STATUS_CORRUPT, "the response is not a bucket listing");
     }
     struct bytes truncated, next;
     if (element(answer, "IsTruncated", &truncated) && truncated.size == 4 &&
         memcmp(truncated.data, "true", 4) == 0) {
         if (!element(answer, "NextContinuationToken", &next) || next.size == 0 ||
             next.size >= S3_TOKEN_BYTES_MAX || memchr(next.data, '\0', next.size) != NULL) {
-            return status_fail(msg, STATUS_CORRUPT, "the bucket's list ends without its next page");
+            return status_fail(msg, STATUS_CORRUPT,
+                               "the bucket listing is truncated but has no continuation token");
         }
         memcpy(token, next.data, next.size);
         token[next.size] = '\0';

@@ -267,7 +267,7 @@ static void many_answer(struct many *k)
 {
     char text[REASON_BYTES_MAX];
     (void)snprintf(text, sizeof text, "%u done, %u failed%s", k->done, k->failed,
-                   k->more ? "; there are more: do it again" : "");
+                   k->more ? "; more remain: repeat the command" : "");
     send_reply(k->core, k->peer, k->request, k->failed > 0 ? STATUS_FAILED : STATUS_OK, text);
     mem_free(k);
 }

@@ -99,7 +99,7 @@ struct status make_access_mode(const struct action *a, struct command *out)
             return status_ok();
         }
     }
-    return status_fail(a->msg, STATUS_INVALID, "mode %.40s is none of off, report, enforce",
+    return status_fail(a->msg, STATUS_INVALID, "mode %.40s is not off, report or enforce",
                        a->admin->name);
 }
 
@@ -114,7 +114,7 @@ static struct status user_change(const struct action *a, uint32_t change, struct
     TRY(begin(a, COMMAND_USER_PUT, out));
     const char *value = arg_find(a->admin, "value");
     if (value[0] != '\0' && strcmp(value, "no") != 0 && strcmp(value, "yes") != 0) {
-        return status_fail(a->msg, STATUS_INVALID, "value: yes or no");
+        return status_fail(a->msg, STATUS_INVALID, "value: must be yes or no");
     }
     out->command_user_put = (struct command_user_put){.name = a->admin->name, .change = change};
     return status_ok();

@@ -48,12 +48,12 @@ static void check_clock(struct core *c, struct core_time now)
                                       .since_us = k->doubt_us,
                                       .command = "skep why cluster"};
     if (k->told && !k->followed) {
-        alert_raise(c, now, &apart, "%s",
-                    k->refused ? "the leader's clock is ahead of most nodes', and is not followed"
-                    : k->slow  ? "the cluster's time is ahead of the clocks, and goes at half the "
-                                 "pace until they have caught up"
-                               : "the leader's clock is behind the cluster's time, and is not "
-                                 "followed");
+        alert_raise(
+            c, now, &apart, "%s",
+            k->refused ? "the leader's clock is ahead of most nodes' clocks and is ignored"
+            : k->slow
+                ? "cluster time is ahead of the clocks and runs at half speed until they catch up"
+                : "the leader's clock is behind cluster time and is ignored");
     }
 }
 
@@ -66,7 +66,8 @@ static void check_emergencies(struct core *c, struct core_time now)
                                           .command = "skep access list",
                                           .options = ""};
         if (b->until_ms > core_wall_ms(c, now) && strcmp(b->by, ACCESS_BY_EMERGENCY) == 0) {
-            alert_raise(c, now, &found, "has made himself root for an hour: %s", b->reason);
+            alert_raise(c, now, &found, "used break-glass access and is root for an hour: %s",
+                        b->reason);
         }
     }
 }
@@ -83,9 +84,9 @@ void alert_check_cluster(struct core *c, struct core_time now)
     const struct alert_found full = {
         .kind = ALERT_LEADER_FULL, .object = CLUSTER, .command = "skep function list"};
     if (!memory_has_room(c, SPAWN_INLINE_BYTES_MAX)) {
-        alert_raise(c, now, &full,
-                    "durable work has taken its part of the leader's memory: "
-                    "spawns are refused");
+        alert_raise(
+            c, now, &full,
+            "durable invocations fill their share of the leader's memory: spawns are refused");
     }
     check_emergencies(c, now);
     const struct alert_found unwritten = {
@@ -143,7 +144,8 @@ static void check_lost(struct core *c, struct core_time now, const struct catalo
     uint64_t heard_by_us = c->settle_until_us + c->config.lease_ms * UINT64_C(1000);
     bool is_lost = n != NULL ? n->lost : now.mono_us >= heard_by_us;
     if (is_lost && known->mode != NODE_MODE_DRAINING) {
-        alert_raise(c, now, &lost, "its agent is silent: start it again, or remove the node");
+        alert_raise(c, now, &lost,
+                    "its agent does not respond: restart the agent, or remove the node");
     }
 }
 
@@ -159,7 +161,7 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
                                            .object = n->name,
                                            .command = "skep isolation run",
                                            .options = ""};
-        alert_raise(c, now, &breach, "isolation check %s failed: mend the node, then check again",
+        alert_raise(c, now, &breach, "isolation check %s failed: repair the node, then check again",
                     n->isolation.failed);
     }
     if (n->drain.on && n->instances_count > 0) {
@@ -198,7 +200,7 @@ static void check_starts(struct core *c, struct core_time now, const struct func
                                             .count = f->side->refused,
                                             .command = "skep why",
                                             .options = ""};
-        alert_raise(c, now, &refused, "agents refuse its starts; the last was %s",
+        alert_raise(c, now, &refused, "agents refuse to start it; the last refusal was %s",
                     f->side->refused_why);
     }
 }
@@ -232,6 +234,6 @@ void alert_check_jobs(struct core *c, struct core_time now, const struct job_fun
                                      .command = deleted ? "skep dead purge --function"
                                                         : "skep dead redrive --function",
                                      .options = ""};
-    alert_raise(c, now, &dead, "%llu dead letter%s; skep dead list %s says why",
+    alert_raise(c, now, &dead, "%llu dead letter%s; see skep dead list %s",
                 (unsigned long long)dead.count, plural(dead.count), jobs->name);
 }

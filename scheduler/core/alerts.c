@@ -274,7 +274,8 @@ void alerts_list(struct core *c, struct table *t)
         }
         if (s->more[kind] > 0 && shown_count(s, kind, t->now) > 0) {
             struct alert rest = {.count = s->more[kind]};
-            (void)snprintf(rest.text, sizeof rest.text, "%llu more of the kind %s are not listed",
+            (void)snprintf(rest.text, sizeof rest.text,
+                           "%llu more alerts of kind %s are not listed",
                            (unsigned long long)rest.count, kinds[kind].name);
             alert_row(c, t, kind, &rest);
         }

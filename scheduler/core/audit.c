@@ -244,7 +244,8 @@ static void refuse(struct core *c, uint64_t peer, const struct message *m, const
     }
     c->audit.stats.reads_refused++;
     (void)snprintf(text, sizeof text,
-                   "others' data is not read while the audit log cannot be written: %s", why);
+                   "other users' data cannot be read while the audit log cannot be written: %s",
+                   why);
     gate_refuse(c, peer, m, STATUS_UNAVAILABLE, text);
 }
 
@@ -397,7 +398,8 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
         sum_add(c, &e);
     }
     if (refused) {
-        refuse(c, peer, m, trouble == NULL ? "too many records wait; try again" : trouble);
+        refuse(c, peer, m,
+               trouble == NULL ? "too many audit records are pending; try again" : trouble);
     }
     return !refused;
 }
@@ -463,7 +465,7 @@ const char *audit_trouble(const struct core *c)
         return c->audit.files_why;
     }
     return c->catalog.audit.bytes > AUDIT_UNSTORED_BYTES_MAX
-               ? "no majority of the schedulers stores its files"
+               ? "its files are not stored on a quorum of schedulers"
                : NULL;
 }
 

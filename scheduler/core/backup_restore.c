@@ -133,12 +133,12 @@ static struct status jobs_read(struct reader *in, uint64_t count, uint64_t index
     struct arena a = {.bytes_max = SIZE_MAX / 2};
     struct status s = status_ok();
     if (count > in->rest.size / FRAME_HEAD) {
-        return status_fail(msg, STATUS_CORRUPT, "the backup's state is cut short");
+        return status_fail(msg, STATUS_CORRUPT, "the backup's state is truncated");
     }
     out->items = mem_must(mem_zalloc((size_t)count, sizeof *out->items));
     while (out->count < count && status_is_ok(s)) {
         struct bytes frame = reader_blob(in, FRAME_MAX);
-        s = in->failed ? status_fail(msg, STATUS_CORRUPT, "the backup's state is cut short")
+        s = in->failed ? status_fail(msg, STATUS_CORRUPT, "the backup's state is truncated")
                        : job_read(out, frame, index_max, &a, msg);
         arena_reset(&a);
     }
@@ -202,7 +202,7 @@ static struct status adopt(struct core *c, struct core_time now, struct bytes co
     struct restored_jobs jobs = {.count = 0};
     struct reader in = reader_of(collected);
     struct bytes head = reader_blob(&in, FRAME_MAX);
-    struct status s = in.failed ? status_fail(msg, STATUS_CORRUPT, "the state is cut short")
+    struct status s = in.failed ? status_fail(msg, STATUS_CORRUPT, "the state is truncated")
                                 : state_decode(head, &a, &from, msg);
     /* Members of earlier builds cannot read it: all refuse it, so that all have the same state. */
     uint32_t has = catalog_cluster_version(&c->catalog);
@@ -277,20 +277,20 @@ static struct status piece_check(const struct core *c, const struct command_rest
     const struct restore *r = &c->restore;
     if (c->catalog.functions == NULL && c->catalog.secrets.secrets != NULL) {
         return status_fail(msg, STATUS_CONFLICT,
-                           "this cluster has secrets; a backup is restored into an empty cluster "
-                           "only, and brings its own");
+                           "this cluster has secrets; a backup includes its secrets and can be "
+                           "restored only into an empty cluster");
     }
     if (!catalog_is_empty(&c->catalog)) {
         return status_fail(msg, STATUS_CONFLICT,
-                           "this cluster has %u functions and %u durable invocations; a backup is "
-                           "restored into an empty cluster only",
+                           "this cluster has %u functions and %u durable invocations; a backup can "
+                           "be restored only into an empty cluster",
                            HASH_COUNT(c->catalog.functions),
                            (unsigned)jobs_count(&c->catalog.jobs));
     }
     if (p->total > RESTORE_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT,
-                           "the backup's state has %" PRIu64 " bytes; %d can be restored", p->total,
-                           RESTORE_BYTES_MAX);
+                           "the backup's state has %" PRIu64 " bytes; at most %d can be restored",
+                           p->total, RESTORE_BYTES_MAX);
     }
     if (p->data.size == 0 || p->data.size > RESTORE_PIECE_BYTES_MAX || p->offset > p->total ||
         p->data.size > p->total - p->offset) {
@@ -300,8 +300,9 @@ static struct status piece_check(const struct core *c, const struct command_rest
     bool same = r->total == p->total && id_compare(r->id, p->restore) == 0;
     if (p->offset != 0 &&
         (!same || (p->offset != r->size && p->offset + p->data.size != r->size))) {
-        return status_fail(msg, STATUS_CONFLICT,
-                           "another restore began meanwhile, or a piece is missing; begin again");
+        return status_fail(
+            msg, STATUS_CONFLICT,
+            "another restore has started, or a piece is missing; restart the restore");
     }
     return status_ok();
 }
@@ -348,7 +349,7 @@ static struct status function_judge(const struct state_function *f, struct errms
     for (size_t i = 0; i < f->revisions_count; i++) {
         const struct function_spec *spec = f->revisions[i].spec;
         if (strcmp(spec->name, f->name) != 0) {
-            return status_fail(msg, STATUS_INVALID, "function %.80s: a revision is of %.80s",
+            return status_fail(msg, STATUS_INVALID, "function %.80s: a revision belongs to %.80s",
                                f->name, spec->name);
         }
         TRY(status_prefix(msg, function_spec_check(spec, MANIFEST_STORED, msg), "function %s",
@@ -363,7 +364,7 @@ static struct status time_judge(const struct state *from, struct errmsg *msg)
     uint64_t end_ms = (date_days(DATE_YEAR_MAX, 12, 31) + 1) * DAY_MS;
     return from->time_ms < end_ms
                ? status_ok()
-               : status_fail(msg, STATUS_INVALID, "the backup's time lies after the year %d",
+               : status_fail(msg, STATUS_INVALID, "the backup's time is after the year %d",
                              DATE_YEAR_MAX);
 }
 
@@ -386,8 +387,9 @@ struct status core_restore_judge(const struct core *c, const struct command_rest
     bool read = status_is_ok(s) && !in.failed && status_is_ok(state_decode(head, &a, &from, NULL));
     s = read ? time_judge(&from, msg) : s;
     if (read && status_is_ok(s) && from.secrets_count > 0 && c->catalog.keys.count == 0) {
-        s = status_fail(msg, STATUS_INVALID,
-                        "the backup has secrets, and this cluster has no key to seal them by");
+        s = status_fail(
+            msg, STATUS_INVALID,
+            "the backup has secrets, and this cluster has no cluster key to encrypt them");
     }
     for (size_t i = 0; read && i < from.functions_count && status_is_ok(s); i++) {
         s = function_judge(&from.functions[i], msg);
@@ -474,7 +476,7 @@ struct status restore_load(struct restore *r, struct bytes frames, struct errmsg
     restore_close(r);
     while (in.rest.size > 0 && status_is_ok(s)) {
         struct bytes frame = reader_blob(&in, FRAME_MAX);
-        s = in.failed ? status_fail(msg, STATUS_CORRUPT, "the snapshot is cut short")
+        s = in.failed ? status_fail(msg, STATUS_CORRUPT, "the snapshot is truncated")
                       : load_one(r, frame, &a, msg);
         arena_reset(&a);
     }

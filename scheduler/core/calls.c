@@ -173,7 +173,7 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
     if (HASH_COUNT(c->attempts) >= c->config.calls_max ||
         c->payload_bytes + m->call.payload.size > c->payload_bytes_max) {
         refuse_for_limit(c, now, peer, m, f,
-                         "the scheduler holds as many calls as it may; try again");
+                         "the scheduler has reached its limit of open calls; try again");
         return;
     }
     struct instance *at_once =
@@ -181,8 +181,8 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
     if (at_once == NULL && f->queued >= f->current->spec.queue_max) {
         char text[REASON_BYTES_MAX];
         (void)snprintf(text, sizeof text,
-                       "%u calls of %s wait, as many as scaling.queue allows; try again", f->queued,
-                       f->name);
+                       "%u calls of %s are queued, as many as scaling.queue allows; try again",
+                       f->queued, f->name);
         refuse_for_limit(c, now, peer, m, f, text);
         return;
     }
@@ -285,7 +285,7 @@ void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request)
         if (a->state == ATTEMPT_QUEUED) {
             leave_queue(a);
         } else {
-            attempt_abandon(c, a, "the caller is gone");
+            attempt_abandon(c, a, "the caller disconnected");
         }
         attempt_free(c, a);
         if (request != 0) {

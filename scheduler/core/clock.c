@@ -109,12 +109,13 @@ static void tell(struct core *c, struct core_time now, uint64_t paced)
     uint64_t ms = ahead ? now.unix_ms - paced : paced - now.unix_ms;
     unit_format(UNIT_DURATION, ms / 1000 * 1000, apart_text);
     c->clock.told = true;
-    decisions_add(c, now, "cluster", "this scheduler's clock is %s %s the cluster's time%s",
-                  apart_text, ahead ? "ahead of" : "behind",
-                  c->clock.refused ? " and most nodes' clocks: it is not followed"
-                  : c->clock.slow  ? ", as most nodes' clocks are: the time goes at half the pace "
-                                     "until they have caught up"
-                                   : ", which goes on without it");
+    decisions_add(
+        c, now, "cluster", "this scheduler's clock is %s %s cluster time%s", apart_text,
+        ahead ? "ahead of" : "behind",
+        c->clock.refused ? " and most nodes' clocks: it is ignored"
+        : c->clock.slow
+            ? ", as most nodes' clocks are: cluster time runs at half speed until they catch up"
+            : ": it is ignored");
 }
 
 void clock_begin(struct core *c, struct core_time now)

@@ -182,7 +182,7 @@ static void take_result(struct core *c, struct core_time now, uint64_t peer, con
     struct result kept = *r;
     if (r->durable || (a != NULL && a->job != NULL)) {
         kept.code = STATUS_FAILED;
-        kept.message = "the agent sent a long output as a short one; see its version";
+        kept.message = "the agent sent a large output inline; check the agent's version";
         kept.output = bytes_of(NULL, 0);
     }
     dispatch_result(c, now, peer, &kept);
@@ -249,7 +249,7 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
     default:
         c->stats.messages_refused++;
         send_reply(c, peer, m->request, STATUS_UNSUPPORTED,
-                   "the scheduler does not take this message");
+                   "the scheduler does not accept this message");
         break;
     }
 }
@@ -330,7 +330,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         secret_updates_begin(c, cmd->command_secret_put.name);
     }
     if (cmd->type == COMMAND_CLUSTER_VERSION && status_is_ok(s)) {
-        decisions_add(c, now, "cluster", "the cluster has version %u, asked by %s",
+        decisions_add(c, now, "cluster", "the cluster has version %u, requested by %s",
                       catalog_cluster_version(&c->catalog), cmd->by);
     }
     const struct job *j = durable_applied(c, cmd, s.code, &o->invocation);
@@ -404,7 +404,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
         trial_begin(c, now, f);
     }
     nodes_begin(c, now);
-    decisions_add(c, now, "cluster", "%s leads in term %llu", leader_name,
+    decisions_add(c, now, "cluster", "%s is the leader in term %llu", leader_name,
                   (unsigned long long)term);
 }
 

@@ -87,8 +87,7 @@ static struct result as_forced(const struct result *r, const struct instance *i)
     struct result lost = *r;
     if (i->forced && !r->durable && r->code == STATUS_CRASHED) {
         lost.code = STATUS_UNKNOWN;
-        lost.message = "its node was drained, and did not wait any longer; the call may have been "
-                       "done";
+        lost.message = "the drain deadline of its node passed; the call may have been done";
     }
     return lost;
 }
@@ -189,7 +188,7 @@ void dispatch_expire(struct core *c, struct core_time now)
         } else if (a->job != NULL) {
             const char *node = a->instance->node->name;
             attempt_abandon(c, a, "deadline");
-            job_failed(c, now, a, STATUS_TIMEOUT, "the attempt did not end in time", node);
+            job_failed(c, now, a, STATUS_TIMEOUT, "the attempt did not finish in time", node);
         } else {
             attempt_abandon(c, a, "deadline");
             calls_fail(c, now, a, STATUS_TIMEOUT, "the deadline passed while the call ran");

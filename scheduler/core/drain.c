@@ -115,7 +115,7 @@ void drain_instance(struct core *c, struct core_time now, struct instance *i)
     if (until_us != 0 && now.mono_us >= end_us) {
         d->forced++;
         i->forced = true;
-        instance_kill(c, now, i, "the node's drain does not wait any longer");
+        instance_kill(c, now, i, "the drain deadline of the node passed");
     }
 }
 
@@ -132,7 +132,7 @@ void drain_explain(const struct instance *i, struct core_time now, char *out, si
                        i->inflight + i->foreign, i->inflight + i->foreign == 1 ? "" : "s", left_s);
     } else if (i->state == INSTANCE_READY && rollout_serves(i)) {
         (void)snprintf(out, out_size, "serves until an instance elsewhere is ready%s%s",
-                       i->function->pending_us != 0 ? "; no node fits one: " : "",
+                       i->function->pending_us != 0 ? "; no node fits it: " : "",
                        i->function->pending_us != 0 ? i->function->pending_why : "");
     } else {
         (void)snprintf(out, out_size, "stops");

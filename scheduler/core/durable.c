@@ -140,7 +140,7 @@ static void on_changed(void *data, struct job *j, enum job_change change)
     }
     if (j->running != NULL) {
         running_less(j);
-        attempt_abandon(c, j->running, "the invocation has ended");
+        attempt_abandon(c, j->running, "the invocation has finished");
         release_job(c, j->running);
     }
     outcomes_tell(c, j, change);

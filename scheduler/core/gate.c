@@ -488,7 +488,7 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
     }
     if (c->leader && waits_for_founding(c, &r)) {
         gate_refuse(c, peer, m, STATUS_NOT_LEADER,
-                    "the cluster is being founded, for which all its schedulers must meet once");
+                    "the cluster is bootstrapping: all initial schedulers must connect once");
         return false;
     }
     if (k.token != NULL || (k.user != NULL && k.user->emergency)) {
@@ -525,11 +525,11 @@ struct status core_may_follow(struct core *c, struct core_time now, uint64_t pee
         function[0] == '\0' ? access_cluster : access_scope_of(function);
     c->gate.now = now;
     if (p == NULL) {
-        return status_fail(msg, STATUS_DENIED, "the reader is gone");
+        return status_fail(msg, STATUS_DENIED, "the reader disconnected");
     }
     const struct asker k = asker_of(c, p);
     if (p->by_token && k.token == NULL) {
-        return status_fail(msg, STATUS_DENIED, "the token has ended");
+        return status_fail(msg, STATUS_DENIED, "the token has expired or was revoked");
     }
     return !k.held || (rights_in(&k, &scope) & MAY(LOG_READ)) != 0
                ? status_ok()

@@ -70,14 +70,14 @@ static const char *stop_reason(const struct core *c, struct core_time now, const
     const struct function_state *f = i->function;
     bool current = instance_is_current(i);
     if (i->evicting) {
-        return i->preempted ? "to make room for a function of higher priority"
-               : current    ? "to make room for a function with less than its share"
-                            : "to make room for the new revision";
+        return i->preempted ? "preempted by a function of higher priority"
+               : current    ? "evicted for a function with less than its share"
+                            : "evicted for the new revision";
     }
     if (rollout_is_of(i) && !rollout_serves(i)) {
         return current && i->rotation.outdated ? "it has an old secret"
                : current                       ? "the node is draining"
-               : core_settled(c, now)          ? "of no current revision"
+               : core_settled(c, now)          ? "its revision is not current"
                                                : NULL;
     }
     const struct function_spec *spec = &f->current->spec;

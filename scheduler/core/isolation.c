@@ -80,7 +80,7 @@ static struct status may_check(const struct node *n, struct errmsg *msg)
         return status_fail(msg, STATUS_UNAVAILABLE, "the node is not connected");
     }
     if (!n->isolation.probe) {
-        return status_fail(msg, STATUS_UNAVAILABLE, "the node's agent has no probe");
+        return status_fail(msg, STATUS_UNAVAILABLE, "the node's agent has no isolation probe");
     }
     if (n->mode == NODE_MODE_DRAINING) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the node is draining");

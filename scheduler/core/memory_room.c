@@ -36,8 +36,7 @@ struct status memory_take_work(const struct core *c, const struct command_spawn 
     }
     return status_fail(
         msg, STATUS_LIMIT,
-        "%u invocations and outcomes with %llu MiB are as much as this scheduler's "
-        "memory allows; cancel or purge some, let outcomes expire sooner (--ttl), or "
-        "give the schedulers more memory",
+        "%u invocations and outcomes with %llu MiB fill this scheduler's memory; cancel or purge "
+        "some, let outcomes expire sooner (--ttl), or give the schedulers more memory",
         HASH_COUNT(c->catalog.jobs.jobs), (unsigned long long)(c->catalog.jobs.bytes >> 20));
 }

@@ -19,7 +19,7 @@ enum {
 static const char *const texts[FLEET_CHECKS] = {
     [FLEET_CHECK_READY] = "not ready",
     [FLEET_CHECK_MODE] = "cordoned or draining",
-    [FLEET_CHECK_VERSION] = "with an agent that is too old for it",
+    [FLEET_CHECK_VERSION] = "with an agent that is too old",
     [FLEET_CHECK_LABELS] = "without the required labels",
     [FLEET_CHECK_NETWORK] = "without network egress",
     [FLEET_CHECK_GVISOR] = "without gVisor",
@@ -29,7 +29,7 @@ static const char *const texts[FLEET_CHECKS] = {
     [FLEET_CHECK_GPU] = "without a free GPU that fits",
     [FLEET_CHECK_GPU_DIRTY] = "with GPUs that are dirty",
     [FLEET_CHECK_GPU_SHARED] = "without gpu.shared",
-    [FLEET_CHECK_ANTI_AFFINITY] = "with an instance that anti_affinity keeps it apart from",
+    [FLEET_CHECK_ANTI_AFFINITY] = "with an instance that anti_affinity excludes",
 };
 
 const char *obstacle_text(enum fleet_check check)
@@ -102,16 +102,16 @@ static void never_write(const struct census *s, const struct function_spec *spec
         unit_format(UNIT_CPU, spec->cpu_millis, wanted);
         unit_format(UNIT_CPU, s->cpu_millis, there);
         (void)snprintf(out, out_size,
-                       "; it never fits: it wants %s of CPU, the largest node has %s", wanted,
+                       "; it never fits: it requests %s of CPU, the largest node has %s", wanted,
                        there);
     } else if (spec->memory_bytes > s->memory_bytes) {
         obstacle_bytes(spec->memory_bytes, wanted);
         obstacle_bytes(s->memory_bytes, there);
         (void)snprintf(out, out_size,
-                       "; it never fits: it wants %s of memory, the largest node has %s", wanted,
+                       "; it never fits: it requests %s of memory, the largest node has %s", wanted,
                        there);
     } else {
-        (void)snprintf(out, out_size, "; it never fits: no node has the %s that it wants",
+        (void)snprintf(out, out_size, "; it never fits: no node has the %s that it requests",
                        spec->gpu_count > 0 ? "GPUs" : "CPU and the memory");
     }
 }
@@ -174,7 +174,7 @@ void obstacles_note(struct core *c, struct core_time now, struct function_state 
         news = explain(c, now, f) || news;
     } else if (news && !o->known) {
         f->pending_for_good = false;
-        (void)snprintf(f->pending_why, sizeof f->pending_why, "%u nodes, none of which takes it",
+        (void)snprintf(f->pending_why, sizeof f->pending_why, "%u nodes, none of which fits",
                        HASH_COUNT(c->nodes));
     }
     if (news && o->known) {

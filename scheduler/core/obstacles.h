@@ -4,7 +4,7 @@
 
 #include "scheduler/core/parts.h"
 
-#define OBSTACLE_RESERVED "kept for a function for which room is being made"
+#define OBSTACLE_RESERVED "reserved for a function that is evicting instances"
 
 /* Of function_state.pending_why. */
 struct obstacles {

@@ -11,7 +11,7 @@
 enum { READINGS_MAX = 65536 };
 
 static const char unknown_text[] =
-    "no such durable invocation is known (any more: results leave after their ttl)";
+    "no such durable invocation is known (results expire after their ttl)";
 
 static void outcome_fail(struct core *c, uint64_t peer, uint64_t request, enum status_code code,
                          const char *text)
@@ -132,7 +132,7 @@ static void read_later(struct core *c, struct core_time now, uint64_t peer, uint
 {
     struct reading *r = c->readings_count < READINGS_MAX ? mem_zalloc(1, sizeof *r) : NULL;
     if (r == NULL) {
-        outcome_fail(c, peer, request, STATUS_LIMIT, "too many questions are open; try again");
+        outcome_fail(c, peer, request, STATUS_LIMIT, "too many queries are in progress; try again");
         return;
     }
     *r = (struct reading){.invocation = invocation, .peer = peer, .request = request};
@@ -168,7 +168,8 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
     }
     struct waiter *w = c->waiters_count < CORE_OUTCOME_WAITS_MAX ? mem_zalloc(1, sizeof *w) : NULL;
     if (w == NULL) {
-        outcome_fail(c, peer, m->request, STATUS_LIMIT, "too many results are waited for");
+        outcome_fail(c, peer, m->request, STATUS_LIMIT,
+                     "too many requests are waiting for results");
         return;
     }
     w->job = j;

@@ -171,7 +171,7 @@ void preemption_by_priority(struct core *c, struct core_time now, struct instanc
         return;
     }
     char text[REASON_BYTES_MAX];
-    (void)snprintf(text, sizeof text, "to make room for %s, which has a higher priority",
+    (void)snprintf(text, sizeof text, "preempted by %s, which has a higher priority",
                    decisions_other(i->function->name, i->gives_way_to->name));
     if (i->inflight == 0) {
         instance_retire(c, now, i, text);
@@ -280,7 +280,7 @@ static void give_way(struct search *s, const struct victim *v)
     victim_add(s->now, s->function, i);
     if (v->loss == LOSS_SPARE) {
         char text[REASON_BYTES_MAX];
-        (void)snprintf(text, sizeof text, "to make room for %s",
+        (void)snprintf(text, sizeof text, "evicted for %s",
                        decisions_other(i->function->name, f->name));
         instance_retire(s->core, s->now, i, text);
         return;
@@ -290,8 +290,8 @@ static void give_way(struct search *s, const struct victim *v)
     instance_changed(s->core, i);
     if (v->loss == LOSS_CALLS) {
         decisions_of(s->core, s->now, ABOUT(.function = i->function->name),
-                     "an instance on %s gives way to %s, which has a higher priority, once its "
-                     "calls have ended",
+                     "an instance on %s is preempted by %s, which has a higher priority, once its "
+                     "calls finish",
                      i->node->name, decisions_other(i->function->name, f->name));
     }
     preemption_by_priority(s->core, s->now, i);
@@ -489,7 +489,7 @@ static bool evict(struct search *s)
     victim->evicting = true;
     instance_changed(c, victim);
     decisions_of(c, s->now, ABOUT(.function = victim->function->name),
-                 "an instance on %s gives way to %s, which has less than its share",
+                 "an instance on %s is evicted for %s, which has less than its share",
                  victim->node->name, decisions_other(victim->function->name, f->name));
     return true;
 }

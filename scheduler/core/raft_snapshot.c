@@ -120,13 +120,13 @@ struct status core_restore(struct core *c, struct core_time now, struct bytes sn
     struct reader r = reader_of(snapshot);
     struct bytes frame = reader_blob(&r, FRAME_BYTES_MAX);
     uint64_t jobs = 0;
-    struct status s = r.failed ? status_fail(msg, STATUS_CORRUPT, "the snapshot is cut short")
+    struct status s = r.failed ? status_fail(msg, STATUS_CORRUPT, "the snapshot is truncated")
                                : restore_state(c, frame, &jobs, msg);
     clock_seen(c, now);
     uint64_t wall_ms = durable_wall_ms(c, now);
     for (; status_is_ok(s) && jobs > 0; jobs--) {
         frame = reader_blob(&r, JOB_FRAME_BYTES_MAX);
-        s = r.failed ? status_fail(msg, STATUS_CORRUPT, "the snapshot is cut short")
+        s = r.failed ? status_fail(msg, STATUS_CORRUPT, "the snapshot is truncated")
                      : jobs_load(&c->catalog.jobs, frame, wall_ms, msg);
     }
     if (status_is_ok(s)) {

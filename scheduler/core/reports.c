@@ -23,11 +23,11 @@ static const char *no_room(const struct core *c, const struct node *n,
 {
     if (n->instances_count >= NODE_INSTANCES_MAX ||
         HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX) {
-        return "more instances than a leader follows";
+        return "more instances than the leader can track";
     }
     const struct fleet_use use = fleet_node_use(n->placed);
     bool full = use.cpu_millis >= n->cpu_millis || use.memory_bytes >= n->memory_bytes;
-    return full && r->inflight == 0 ? "more instances than the node has room for" : NULL;
+    return full && r->inflight == 0 ? "more instances than the node has capacity for" : NULL;
 }
 
 /* An instance takes what its revision says, even when its agent says less. of: NULL for another
@@ -63,7 +63,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
         known && !current && r->state == INSTANCE_READY && rollout_adopt(c, f, &r->revision);
     bool wanted = current || needed || (known && r->inflight > 0);
     const char *refused =
-        !wanted || !alive || r->concurrency == 0 ? "of no current revision" : no_room(c, n, r);
+        !wanted || !alive || r->concurrency == 0 ? "its revision is not current" : no_room(c, n, r);
     if (refused != NULL) {
         bool holds = alive ? !wanted && r->gpus_count > 0 : r->state == INSTANCE_STOPPING;
         if (known && holds && no_room(c, n, r) == NULL) {

@@ -160,7 +160,7 @@ void retention_watch_alert(struct core *c, struct core_time now)
                                       .count = c->retention.found,
                                       .command = "skep retention verify"};
     if (found.count > 0) {
-        alert_raise(c, now, &found, "inputs or outputs outlive their limit: %s",
+        alert_raise(c, now, &found, "inputs or outputs are stored past the retention limit: %s",
                     c->retention.first);
     }
 }

@@ -256,6 +256,6 @@ bool rollout_yield(struct core *c, struct core_time now, struct function_state *
     yields->evicting = true;
     instance_changed(c, yields);
     decisions_of(c, now, ABOUT(.function = f->name),
-                 "an instance on %s gives way to the new revision", yields->node->name);
+                 "an instance on %s is evicted for the new revision", yields->node->name);
     return true;
 }

@@ -203,7 +203,7 @@ static void fire_alone(struct core *c, struct core_time now, const struct catalo
             .type = COMMAND_INVOCATION_CANCEL,
             .by = "",
             .command_invocation_cancel = {.invocation = last->id,
-                                          .reason = "the schedule's next time has come"}};
+                                          .reason = "the schedule's next run is due"}};
         c->schedules_pending++;
         core_submit(c, now, &cancel, on_canceled, c);
     } else if (!still_runs(c, f, last)) {

@@ -129,10 +129,12 @@ static void order_all(struct core *c, struct core_time now, const struct asked *
             if (!node_ready(n)) {
                 round_count(c, round, n->name, STATUS_UNAVAILABLE, "it is not connected");
             } else if (c->snapshot_orders_open >= ORDERS_MAX) {
-                round_count(c, round, n->name, STATUS_LIMIT, "too many orders are on their way");
+                round_count(c, round, n->name, STATUS_LIMIT,
+                            "too many snapshot operations are in progress");
             } else {
                 decisions_of(c, now, ABOUT(.function = a->function),
-                             "%s its memory snapshot on %s: an operator asked", a->action, n->name);
+                             "%s its memory snapshot on %s: requested by an operator", a->action,
+                             n->name);
                 order_send(c, now, n, &s->revision, a->action, round);
             }
         }

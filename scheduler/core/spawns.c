@@ -82,7 +82,7 @@ static struct status spawn_command(struct core *c, struct core_time now, const s
                            SPAWN_KEY_BYTES_MAX);
     }
     if (m->priority > SPAWN_PRIORITY_MAX) {
-        return status_fail(msg, STATUS_INVALID, "priority %u: 1 to %d are possible", m->priority,
+        return status_fail(msg, STATUS_INVALID, "priority %u: must be 1 to %d", m->priority,
                            SPAWN_PRIORITY_MAX);
     }
     if (m->ttl_ms > SPAWN_TTL_MS_MAX || m->deadline_ms > SPAWN_TTL_MS_MAX) {
@@ -118,8 +118,8 @@ static struct status spawn_command(struct core *c, struct core_time now, const s
     uint64_t last = cluster_ms + life_ms(c);
     if (from >= last) {
         return status_fail(msg, STATUS_UNAVAILABLE,
-                           "the leader's clock is days ahead of the cluster's time; the nodes are "
-                           "being asked which of them is right: try again in a few seconds");
+                           "the leader's clock is days ahead of cluster time and is being compared "
+                           "with the nodes' clocks; try again in a few seconds");
     }
     *out = (struct command_spawn){
         .invocation = core_new_id(c, now),

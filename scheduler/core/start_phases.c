@@ -62,7 +62,7 @@ void start_origin(const struct instance *i, char *out, size_t out_size)
 {
     const struct instance_start *s = &i->start;
     const char *origin = strcmp(s->origin, "restored") == 0  ? "restored from memory"
-                         : strcmp(s->origin, "standby") == 0 ? "restored before, on standby"
+                         : strcmp(s->origin, "standby") == 0 ? "restored in advance, on standby"
                          : s->origin[0] == '\0'              ? "started"
                                                              : s->origin;
     (void)snprintf(out, out_size, "%s%s%s", origin, s->why[0] == '\0' ? "" : ": ", s->why);

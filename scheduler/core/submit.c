@@ -137,9 +137,7 @@ void core_submit_work(struct core *c, struct core_time now, const struct command
     if (share == NULL) {
         char text[REASON_BYTES_MAX];
         (void)snprintf(text, sizeof text,
-                       "as much work of %s is on its way into the log as one user may have there; "
-                       "try again",
-                       user);
+                       "%s has reached the per-user limit of uncommitted work; try again", user);
         done(data, status_of(STATUS_LIMIT), text, 0);
         return;
     }

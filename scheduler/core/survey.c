@@ -78,7 +78,8 @@ static void row_add(struct survey *s, const char *peer, const struct retention_f
     (void)snprintf(r->what, sizeof r->what, "%s", what);
     if (count == &s->found && s->found == 1) {
         (void)snprintf(s->first, sizeof s->first, "%.80s has %s %.200s", peer,
-                       v == VERDICT_MARKER ? "a marker in" : "for too long", what);
+                       v == VERDICT_MARKER ? "an expired tracer record in" : "expired data in",
+                       what);
     }
     struct survey_row **rows = v == VERDICT_OK ? &s->good : &s->bad;
     DL_APPEND(*rows, r);

@@ -225,7 +225,8 @@ void trial_tick(struct core *c, struct core_time now, struct function_state *f)
 
 const char *trial_words(const struct core *c, const struct function_state *f)
 {
-    return gate_reads_words(c, f->name) ? f->trial.words : "to see why takes log.read";
+    return gate_reads_words(c, f->name) ? f->trial.words
+                                        : "the reason requires the log.read permission";
 }
 
 void trial_obstacle(const struct core *c, const struct function_state *f, char *out,

@@ -71,7 +71,7 @@ static void say_missing(struct line *t, const struct upgrade *u, uint32_t versio
         if (m->reads != 0 && m->reads < version) {
             say(t, "%supgrade scheduler %s (Skep %s)", comma, m->name, m->build);
         } else if (!m->connected) {
-            say(t, "%ssee that scheduler %s is connected", comma, m->name);
+            say(t, "%scheck that scheduler %s is connected", comma, m->name);
         }
     }
 }
@@ -166,7 +166,9 @@ void upgrade_finalize(struct core *c, struct core_time now, uint64_t peer, const
         say_missing(&t, u, most > has ? most : has);
         say(&t, " first");
     } else if (reads <= has) {
-        say(&t, "nothing to do: the cluster has version %u, and its schedulers read no more", has);
+        say(&t,
+            "nothing to do: the cluster has version %u, the highest that its schedulers support",
+            has);
         answer(c, &r, STATUS_OK, msg.text, 0);
         return;
     } else {
@@ -249,6 +251,7 @@ void core_upgrade(const struct core *c, struct core_time now, struct core_upgrad
     uint64_t after = after_us(c), passed = now.mono_us - u->ready_us;
     if (u->ready_us != 0 && after != UINT64_MAX) {
         uint64_t left_min = passed < after ? (after - passed) / 60000000 : 0;
-        say(&t, "; by itself in %u h %u min", (unsigned)(left_min / 60), (unsigned)(left_min % 60));
+        say(&t, "; automatically in %u h %u min", (unsigned)(left_min / 60),
+            (unsigned)(left_min % 60));
     }
 }

@@ -201,7 +201,7 @@ static void load_send(struct payloads *p, struct payload_load *l, const struct p
         p->env.send(p->env.data, l->peer, &m);
     } else {
         m.outcome.code = STATUS_UNAVAILABLE;
-        m.outcome.message = "no scheduler that can be reached has the output; try again";
+        m.outcome.message = "no reachable scheduler has the output; try again";
         m.outcome.output_ref = (struct digest){{0}};
         p->env.send(p->env.data, l->peer, &m);
     }
@@ -214,7 +214,7 @@ static void load_fail(struct payloads *p, struct payload_load *l, bool lost)
     if (l->type == MESSAGE_INVOKE && lost) {
         feed_put(p, l, STATUS_UNAVAILABLE, "its input is lost: no scheduler has it", true);
     } else if (l->type == MESSAGE_INVOKE) {
-        feed_add(p, l, STATUS_UNAVAILABLE, "no scheduler that can be reached has the input");
+        feed_add(p, l, STATUS_UNAVAILABLE, "no reachable scheduler has the input");
     } else {
         load_send(p, l, NULL);
     }

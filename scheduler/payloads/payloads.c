@@ -429,7 +429,7 @@ static void result_receive(struct payloads *p, uint64_t peer, const struct messa
         clean.result.message = "the output is longer than 4 MiB";
         p->env.core(p->env.data, peer, &clean);
     } else if (result_known(p, peer, &m->result)) {
-        p->env.output_waits(p->env.data, peer, &clean, "the schedulers take long to write it");
+        p->env.output_waits(p->env.data, peer, &clean, "the schedulers are slow to write it");
     } else if (jobs_full(p, output.size, PAYLOAD_JOB_BYTES_MAX)) {
         result_postpone(p, peer, &clean, "too many payloads are being stored");
     } else if (!status_is_ok(job_new(p, peer, &clean, output))) {

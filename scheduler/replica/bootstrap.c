@@ -35,7 +35,7 @@ struct status replica_configuration(const struct replica_member *members, size_t
                                     struct raft_configuration *out, struct errmsg *msg)
 {
     if (count == 0 || count > REPLICA_MEMBERS_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "%zu members; 1 to %d are possible", count,
+        return status_fail(msg, STATUS_LIMIT, "%zu members; must be 1 to %d", count,
                            REPLICA_MEMBERS_MAX);
     }
     raft_configuration_init(out);
@@ -142,7 +142,7 @@ struct status replica_bootstrap(const struct replica_config *config,
     char staging[4096];
     int length = snprintf(staging, sizeof staging, "%s/%s", config->folder, FOLDER_STAGING);
     if (length < 0 || (size_t)length >= sizeof staging) {
-        return status_fail(msg, STATUS_LIMIT, "the folder's path is too long");
+        return status_fail(msg, STATUS_LIMIT, "the directory's path is too long");
     }
     AUTO_CLOSE int folder_fd = open(config->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder_fd < 0) {

@@ -146,7 +146,8 @@ static struct attempt begin_add(struct change *ch, struct raft *raft)
         return attempt_answer(STATUS_OK, "");
     }
     if (ch->member.id == raft->id) {
-        return attempt_answer(STATUS_INVALID, "the leader keeps its role: transfer first");
+        return attempt_answer(STATUS_INVALID,
+                              "the leader's role cannot change: transfer leadership first");
     }
     int next = s->role == RAFT_SPARE && wanted == RAFT_VOTER ? RAFT_STANDBY : wanted;
     return (struct attempt){.code = raft_assign(raft, &ch->req, ch->member.id, next, change_done)};

@@ -96,15 +96,15 @@ struct status folder_check(const char *folder, struct errmsg *msg)
             return status_ok();
         }
         return status_fail(msg, STATUS_CORRUPT,
-                           "%s/metadata1 and metadata2 are missing beside a log: what this member "
-                           "voted is lost; %s",
+                           "%s/metadata1 and metadata2 are missing beside a log: this member's "
+                           "Raft vote is lost; %s",
                            folder, FOLDER_CURE);
     }
     for (int i = 0; i < METADATA_FILES; i++) {
         /* They are written in turn, the first with version 1. */
         if (!present[i] && (i == 0 || metadata_version(dir, 1) > 1)) {
             return status_fail(msg, STATUS_CORRUPT,
-                               "%s/metadata%d is missing: what this member voted may be lost; %s",
+                               "%s/metadata%d is missing: this member's Raft vote may be lost; %s",
                                folder, i + 1, FOLDER_CURE);
         }
     }

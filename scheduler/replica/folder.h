@@ -69,8 +69,8 @@ void folder_newest_snapshot(const char *folder, char *out, size_t capacity);
 
 /* The advice about a damaged folder, for the end of a message that says what is damaged. */
 #define FOLDER_CURE                                                                                \
-    "this copy is damaged: take the scheduler out with skep cluster remove, run skep-scheduler "   \
-    "wipe "                                                                                        \
-    "on it, start it and add it again (docs/operate/disaster-recovery.md, \"A damaged disk\")"
+    "this copy is damaged: remove the scheduler with skep cluster remove, run skep-scheduler "     \
+    "wipe on it, start it and add it again (docs/operate/disaster-recovery.md, \"A damaged "       \
+    "disk\")"
 
 #endif

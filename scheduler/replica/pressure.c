@@ -119,9 +119,10 @@ const char *pressure_refuses(struct pressure *p)
     if (p->disk_low) {
         (void)snprintf(p->why, sizeof p->why,
                        "the scheduler's disk is nearly full: %" PRIu64 " MiB of %" PRIu64
-                       " MiB are free at %.160s, %" PRIu64 " must stay free; make room there",
+                       " MiB are free at %.160s, %" PRIu64 " must stay free; free disk space",
                        p->free_bytes >> 20, p->total_bytes >> 20,
-                       p->folder == NULL ? "its data folder" : p->folder, p->free_bytes_min >> 20);
+                       p->folder == NULL ? "its data directory" : p->folder,
+                       p->free_bytes_min >> 20);
         return p->why;
     }
     if (p->unwritten_bytes > PRESSURE_UNWRITTEN_BYTES_MAX) {

@@ -117,7 +117,8 @@ struct status replica_recover(const struct replica_config *config,
 {
     TRY(replica_config_check(config, msg));
     if (member->id != config->id || member->role != REPLICA_VOTER) {
-        return status_fail(msg, STATUS_INVALID, "only the member itself can be the one that stays");
+        return status_fail(msg, STATUS_INVALID,
+                           "only the local member can be the surviving member");
     }
     uint64_t term, index;
     AUTO_CLOSE int lock = -1;

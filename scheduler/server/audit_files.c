@@ -191,7 +191,7 @@ static void task_start(struct audit_files *a, enum audit_task_kind kind, struct 
     t->kind = kind;
     t->file = file;
     t->ring = seals_keyring(a->server);
-    t->status = status_fail(&t->msg, STATUS_UNAVAILABLE, "no thread could be begun");
+    t->status = status_fail(&t->msg, STATUS_UNAVAILABLE, "cannot start a thread");
     t->offload = (struct offload){.work = on_thread, .done = on_done, .data = a};
     if (!status_is_ok(offload_start(&t->offload, a->server->loop, &t->msg))) {
         task_end(a);

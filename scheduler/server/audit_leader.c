@@ -109,7 +109,7 @@ static struct status put(const struct scheduler_config *config, struct audit_put
 {
     AUTO_CLOSE int fd = memfd_create("head", MFD_CLOEXEC);
     if (fd < 0 || write(fd, p->text.data, p->text.size) != (ssize_t)p->text.size) {
-        return status_fail(&p->msg, STATUS_IO, "a file in memory: %s", strerror(errno));
+        return status_fail(&p->msg, STATUS_IO, "create an in-memory file: %s", strerror(errno));
     }
     struct target *t = NULL;
     TRY(target_open(&t, &config->backup, &config->cluster, &p->canceled, &p->msg));
@@ -169,7 +169,7 @@ static void sign(struct audit_files *a, struct core_time now)
         p->name, sizeof p->name, "audit.%s-%04u%02u%02uT%02u%02u%02uZ-%" PRIu64 AUDIT_HEAD_SUFFIX,
         s->config->cluster.text, d.year, d.month, d.day, d.hour, d.minute, d.second, chain->number);
     p->under_way = true;
-    p->status = status_fail(&p->msg, STATUS_UNAVAILABLE, "no thread could be begun");
+    p->status = status_fail(&p->msg, STATUS_UNAVAILABLE, "cannot start a thread");
     p->offload = (struct offload){.work = on_thread, .done = on_put, .data = a};
     if (!status_is_ok(offload_start(&p->offload, s->loop, &p->msg))) {
         sign_end(a);

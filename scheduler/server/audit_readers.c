@@ -44,7 +44,7 @@ static void answer(struct audit_files *a, const struct audit_reader *r, const st
 static void enqueue(struct audit_files *a, const struct audit_reader *r)
 {
     if (a->readers_count == AUDIT_READERS_MAX) {
-        fail(a->server, r, STATUS_LIMIT, "too many read the audit log at once; try again");
+        fail(a->server, r, STATUS_LIMIT, "too many concurrent readers of the audit log; try again");
     } else {
         a->readers[a->readers_count++] = *r;
     }

@@ -264,7 +264,7 @@ struct status audit_file_write(const char *folder, struct keyring *ring, const s
     path_of(folder, f, path);
     struct status s = content_make(ring, f, lines, &content);
     s = status_is_ok(s) ? pki_write_bytes(path, true, bytes_of(content.data, content.size), msg)
-                        : status_fail(msg, s.code, "seal %s: %s", path, status_text(s.code));
+                        : status_fail(msg, s.code, "encrypt %s: %s", path, status_text(s.code));
     buffer_close(&content);
     return s;
 }
@@ -276,20 +276,20 @@ struct status audit_file_open(struct keyring *ring, const struct audit_file *f,
     bool marked = bytes_equal(reader_bytes(&r, MARK_BYTES), bytes_of(mark, MARK_BYTES));
     uint8_t sealed = reader_u8(&r);
     if (r.failed || !marked || sealed > 1 || content.size > FILE_BYTES_MAX) {
-        return status_fail(msg, STATUS_CORRUPT, "it is no file of an audit log");
+        return status_fail(msg, STATUS_CORRUPT, "it is not an audit log file");
     }
     struct status s = sealed == 1 ? cipher(ring, f, false, r.rest, lines)
                                   : buffer_append(lines, r.rest.data, r.rest.size);
     if (!status_is_ok(s)) {
-        return status_fail(msg, s.code, "it cannot be opened: %s",
-                           s.code == STATUS_DENIED ? "its key is not here" : status_text(s.code));
+        return status_fail(msg, s.code, "it cannot be decrypted: %s",
+                           s.code == STATUS_DENIED ? "its data key is missing"
+                                                   : status_text(s.code));
     }
     struct audit_span span;
     TRY(audit_span_read(bytes_of(lines->data, lines->size), &span, msg));
     const struct audit_file found = audit_file_of(&span);
-    return same(&found, f)
-               ? status_ok()
-               : status_fail(msg, STATUS_CORRUPT, "it has other records than its name says");
+    return same(&found, f) ? status_ok()
+                           : status_fail(msg, STATUS_CORRUPT, "its records do not match its name");
 }
 
 /* A file that is too long is read up to a byte beyond the limit. */

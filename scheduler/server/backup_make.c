@@ -105,7 +105,7 @@ static struct status file_open(const struct server *s, int *fd, struct errmsg *m
 static struct status go_on(struct making *m)
 {
     if (atomic_load(&m->canceled)) {
-        return status_fail(&m->msg, STATUS_CANCELED, "nobody waits for the backup any more");
+        return status_fail(&m->msg, STATUS_CANCELED, "the backup was canceled");
     }
     struct disk_room room;
     if (m->blocks++ % FREE_CHECK_BLOCKS != 0 || !disk_is_short(m->fd, FREE_BYTES_MIN, &room)) {
@@ -113,7 +113,7 @@ static struct status go_on(struct making *m)
     }
     return status_fail(&m->msg, STATUS_LIMIT,
                        "the scheduler's disk has only %" PRIu64
-                       " bytes left: too few to make a backup",
+                       " bytes left: not enough for a backup",
                        room.free_bytes);
 }
 
@@ -163,9 +163,9 @@ static struct status write_code(struct making *m, struct backup_writer *w)
         }
         s = chunk_store_read(m->chunks, d, &data, &m->msg);
         if (s.code == STATUS_NOT_FOUND) {
-            s = status_fail(&m->msg, STATUS_UNAVAILABLE,
-                            "this scheduler has not fetched all code yet; try again, or ask "
-                            "another one");
+            s = status_fail(
+                &m->msg, STATUS_UNAVAILABLE,
+                "this scheduler has not fetched all code yet; try again, or use another scheduler");
         }
         if (s.code == STATUS_CORRUPT) {
             s = digests_add(&m->damaged, d);
@@ -177,7 +177,7 @@ static struct status write_code(struct making *m, struct backup_writer *w)
     if (status_is_ok(s) && m->damaged.count > 0) {
         s = status_fail(&m->msg, STATUS_UNAVAILABLE,
                         "code was damaged on this scheduler's disk and is fetched again; try again "
-                        "in a moment, or ask another one");
+                        "in a moment, or use another scheduler");
     }
     return s;
 }
@@ -291,7 +291,7 @@ static void check_gone(struct making *m)
         } else {
             m->status = status_fail(&m->msg, STATUS_UNAVAILABLE,
                                     "this scheduler has not fetched all payloads yet; try again, "
-                                    "or ask another one");
+                                    "or use another scheduler");
         }
     }
 }
@@ -381,9 +381,9 @@ static struct status prepare(struct making *m, struct errmsg *msg)
     struct errmsg why = {.text = ""};
     struct status listed = named_digests(s->chunks, c, &m->code, &why);
     if (listed.code == STATUS_NOT_FOUND || listed.code == STATUS_CORRUPT) {
-        return status_fail(msg, STATUS_UNAVAILABLE,
-                           "this scheduler has not fetched all images yet; try again, or ask "
-                           "another one");
+        return status_fail(
+            msg, STATUS_UNAVAILABLE,
+            "this scheduler has not fetched all images yet; try again, or use another scheduler");
     }
     if (!m->idle) {
         core_payloads_of_work(s->core, name_payload, m);
@@ -410,7 +410,7 @@ struct status making_start(struct server *s, bool idle, made_fn done, void *data
     m->offload = (struct offload){.work = on_thread, .awake = on_awake, .done = on_done, .data = m};
     struct status st = prepare(m, msg);
     if (status_is_ok(st)) {
-        m->status = status_fail(&m->msg, STATUS_UNAVAILABLE, "no thread could be begun");
+        m->status = status_fail(&m->msg, STATUS_UNAVAILABLE, "cannot start a thread");
         st = offload_start(&m->offload, s->loop, msg);
     }
     if (!status_is_ok(st)) {

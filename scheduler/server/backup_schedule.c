@@ -318,7 +318,7 @@ static void run(struct backup_schedule *c, enum schedule_step step, void (*done)
     c->elsewhere_ms = elsewhere_ms(b->server);
     c->stay_ms = stay_ms(c);
     c->msg.text[0] = '\0';
-    c->status = status_fail(&c->msg, STATUS_UNAVAILABLE, "no thread could be begun");
+    c->status = status_fail(&c->msg, STATUS_UNAVAILABLE, "cannot start a thread");
     c->offload = (struct offload){.work = on_thread, .done = done, .data = c};
     b->under_way++;
     if (!status_is_ok(offload_start(&c->offload, b->server->loop, &c->msg))) {
@@ -493,7 +493,7 @@ static void on_looked(void *data)
     c->step = STEP_IDLE;
     answer_all(c);
     if (!status_is_ok(c->status)) {
-        failed(c, "the backups' target cannot be listed", c->status, c->msg.text);
+        failed(c, "the backup target cannot be listed", c->status, c->msg.text);
     } else if (core_is_leader(c->b->server->core) && !atomic_load(&c->canceled)) {
         make_when_due(c);
     }
@@ -518,7 +518,7 @@ static void on_tidied(void *data)
     c->b->removed += c->removed;
     if (c->removed > 0) {
         LOG_INFO("old backups removed", LOG_UINT("removed", c->removed),
-                 LOG_STR("why", "they held inputs and outputs whose time is over"));
+                 LOG_STR("why", "they held inputs and outputs past the retention limit"));
     }
     if (!status_is_ok(c->status)) {
         failed(c, "old backups were not removed", c->status, c->msg.text);
@@ -585,7 +585,8 @@ void backups_query(struct server *s, struct session *from, const struct message 
             s, from, m->request, STATUS_NOT_FOUND,
             "no scheduled backups are configured: scheduler.yaml has no backup section");
     } else if (c->waiting_count == QUERIES_MAX) {
-        session_records_fail(s, from, m->request, STATUS_LIMIT, "too many ask at once; try again");
+        session_records_fail(s, from, m->request, STATUS_LIMIT,
+                             "too many concurrent requests; try again");
     } else {
         c->waiting[c->waiting_count++] =
             (struct waiting){.session = from->handle, .request = m->request};
@@ -617,11 +618,11 @@ struct status schedule_open(struct backups *b, struct errmsg *msg)
         target_open(&t, config, &b->server->config->cluster, &b->schedule->canceled, msg);
     target_close(t);
     if (!config->without_payloads && config->every_ms * config->keep > TARGET_PAYLOADS_MS) {
-        LOG_WARN("backups are kept for 7 days only",
-                 LOG_STR("why",
-                         "they hold inputs and outputs; with payloads: no they hold none, and "
-                         "are all kept"),
-                 LOG_UINT("keep", config->keep));
+        LOG_WARN(
+            "backups are kept for 7 days only",
+            LOG_STR("why",
+                    "they contain inputs and outputs; set payloads: no to keep backups longer"),
+            LOG_UINT("keep", config->keep));
     }
     if (status_is_ok(s) && config->endpoint != NULL &&
         strncmp(config->endpoint, "http://", strlen("http://")) == 0) {

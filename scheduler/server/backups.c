@@ -188,7 +188,7 @@ static void answer_get(struct backups *b, struct session *from, const struct mes
     if (m->backup_get.offset > 0) {
         if (r == NULL || r->state != READ_READY || m->backup_get.offset >= r->size) {
             fail(s, from->handle, m->request, STATUS_CONFLICT,
-                 "no backup is being read over this connection; begin again");
+                 "no backup is being read over this connection; restart the backup");
             return;
         }
         r->request = m->request;
@@ -203,7 +203,7 @@ static void answer_get(struct backups *b, struct session *from, const struct mes
         read_free(r); /* It is begun anew. */
     } else if (r != NULL) {
         fail(s, from->handle, m->request, STATUS_CONFLICT,
-             "a backup is being made for this connection already");
+             "a backup is already in progress on this connection");
         return;
     }
     if (b->reads_count >= BACKUPS_MAX) {
@@ -257,7 +257,7 @@ static void take_piece(struct backups *b, struct session *from, const struct mes
         CHECK(RAND_bytes((unsigned char *)&b->restore, sizeof b->restore) == 1);
     } else if (b->restore_session != from->handle) {
         session_reply(s, from, m->request, STATUS_CONFLICT,
-                      "another restore began meanwhile; begin again");
+                      "another restore has started; restart this restore");
         return;
     }
     const struct command_restore piece = {.restore = b->restore,

@@ -59,8 +59,8 @@ struct status ca_key_check_joiner(const struct session *p, const char *name, str
     return p->speaks.max >= SPEAKS_MIN
                ? status_ok()
                : status_fail(msg, STATUS_UNSUPPORTED,
-                             "upgrade scheduler %s first: Skep %s wants the CA's key at once, and "
-                             "only members are given it",
+                             "upgrade scheduler %s first: Skep %s needs the CA key at startup, and "
+                             "only members receive it",
                              name, p->build);
 }
 

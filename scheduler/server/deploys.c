@@ -200,7 +200,8 @@ static struct status check_index_take(const struct server *s, const struct deplo
     *out = 0;
     return catalog_function_find(core_catalog(s->core), deploy->spec->name) == NULL
                ? status_ok()
-               : status_fail(msg, STATUS_CONFLICT, "there is a function %s", deploy->spec->name);
+               : status_fail(msg, STATUS_CONFLICT, "function %s already exists",
+                             deploy->spec->name);
 }
 
 enum { RATE_REST_VERSION = 3 }; /* of the cluster: proto/since.h */
@@ -252,7 +253,7 @@ static void job_receive(struct server *s, struct session *from, const struct mes
         return;
     }
     if (HASH_COUNT(s->deploys) >= DEPLOYS_MAX) {
-        (void)snprintf(msg.text, sizeof msg.text, "%d deploys are under way; try again",
+        (void)snprintf(msg.text, sizeof msg.text, "%d deploys are in progress; try again",
                        DEPLOYS_MAX);
         session_reply(s, from, m->request, STATUS_LIMIT, msg.text);
         return;
@@ -299,7 +300,7 @@ void deploys_tick(struct server *s, uint64_t now_us)
             job_submit(s, job);
         } else if (now_us > job->deadline_us) {
             job_fail(s, job, STATUS_UNAVAILABLE,
-                     "a majority of the schedulers could not be given the code in time");
+                     "the code was not replicated to a quorum of schedulers in time");
         } else {
             ask_others(s, job);
         }

@@ -59,7 +59,7 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
     if (status_is_ok(status) && k == NULL) {
         s->refused_credential++;
         session_reply_detail(s, from->handle, m->request, status_of(STATUS_DENIED),
-                             "the token is not known, or has ended; see skep token list", 0,
+                             "the token is unknown, expired or revoked; see skep token list", 0,
                              bytes_of(detail, sizeof detail - 1));
         return;
     }
@@ -115,7 +115,7 @@ static bool stand_in_make(const struct message *m, struct message *out)
         .type = MESSAGE_REPLY,
         .request = m->request,
         .reply = {.code = m->type == MESSAGE_CALL_REPLY ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
-                  .message = "the answer was dropped: too many wait for skep-web"}};
+                  .message = "the response was dropped: too many are queued for skep-web"}};
     return m->type == MESSAGE_CALL_REPLY || m->type == MESSAGE_OUTCOME ||
            m->type == MESSAGE_RECORDS || m->type == MESSAGE_METRICS_TEXT;
 }

@@ -99,7 +99,7 @@ static struct status join_identity(struct server *s, const struct join *j, struc
     TRY(pki_serial_draw(out->serial, msg));
     TRY(role_parse(j->role, &out->role, msg));
     if (out->role == ROLE_JOIN) {
-        return status_fail(msg, STATUS_INVALID, "join.role: nobody joins as %s", j->role);
+        return status_fail(msg, STATUS_INVALID, "join.role: cannot join as %s", j->role);
     }
     return name_parse("join.name", j->name, strlen(j->name), &out->name, msg);
 }
@@ -119,11 +119,10 @@ static struct status join_name_check(const struct server *s, const struct identi
     if (core_cluster_version(s->core) >= CATALOG_VERSION_NAMES || !is_ownerless(s, id)) {
         return status_ok();
     }
-    return status_fail(
-        msg, STATUS_DENIED,
-        "%s %s was removed or revoked: take another name, or give this one anew from "
-        "cluster version %d on: see skep cluster status",
-        role_name(id->role), id->name.text, CATALOG_VERSION_NAMES);
+    return status_fail(msg, STATUS_DENIED,
+                       "%s %s was removed or revoked: choose another name; reusing a name needs "
+                       "cluster version %d: see skep cluster status",
+                       role_name(id->role), id->name.text, CATALOG_VERSION_NAMES);
 }
 
 /* A token that names nobody makes newcomers only: its holder would read what another one called, or
@@ -143,12 +142,12 @@ static struct status join_newcomer_check(const struct server *s, const struct se
     const char *role = role_name(id->role), *name = id->name.text;
     return ownerless
                ? status_fail(msg, STATUS_DENIED,
-                             "%s %s was revoked: take another name, or have this one given to you "
-                             "with a token from 'skep ca token --role %s --name %s'",
+                             "%s %s was revoked: choose another name, or reuse this name with a "
+                             "token from 'skep ca token --role %s --name %s'",
                              role, name, role, name)
                : status_fail(msg, STATUS_DENIED,
-                             "there is a%s %s %s already: take another name, or join again as the "
-                             "same with a token from 'skep ca token --role %s --name %s'",
+                             "there is a%s %s %s already: choose another name, or rejoin under "
+                             "this name with a token from 'skep ca token --role %s --name %s'",
                              id->role == ROLE_AGENT ? "n" : "", role, name, role, name);
 }
 
@@ -223,7 +222,7 @@ static struct status renewable(const struct session *from, int64_t now_s, struct
     end_s = from->renewed_until_s > end_s ? from->renewed_until_s : end_s;
     return now_s <= end_s ? status_ok()
                           : status_fail(msg, STATUS_DENIED,
-                                        "the certificate has expired and is not renewed any more; "
+                                        "the certificate has expired and can no longer be renewed; "
                                         "join again with a token from 'skep ca token'");
 }
 
@@ -282,7 +281,8 @@ static struct status token_make(struct server *s, int64_t valid_s, char **text,
     const char *addresses[CATALOG_SCHEDULERS_MAX];
     size_t count = scheduler_pairs(s, schedulers);
     if (count == 0) { /* They come with the first commands of a leader: the client asks again. */
-        return status_fail(msg, STATUS_NOT_LEADER, "this scheduler has only begun to lead");
+        return status_fail(msg, STATUS_NOT_LEADER,
+                           "this scheduler has only just become the leader");
     }
     for (size_t i = 0; i < count; i++) {
         addresses[i] = schedulers[i].value;
@@ -303,7 +303,7 @@ static struct status token_check(struct server *s, const struct message *m, int6
         TRY(join_name_check(s, &id, msg));
     } else if (id.role == ROLE_WEB) { /* Else its holder chooses the host that he passes for. */
         return status_fail(msg, STATUS_INVALID,
-                           "--role web needs --name: the host that clients will ask for");
+                           "--role web needs --name: the host name that clients use");
     }
     char *end = NULL;
     const char *text = arg_find(&m->admin, "valid_s");

@@ -242,8 +242,8 @@ static void refuse_removal(struct change_job *job, const char *message)
     char silent[ERRMSG_BYTES_MAX / 4], text[ERRMSG_BYTES_MAX];
     silent_voters(job->server, job->name, silent, sizeof silent);
     (void)snprintf(text, sizeof text,
-                   "without %s the cluster would stand still: %s; no answer comes from %s. Remove "
-                   "what is dead first, or give --force",
+                   "without %s the cluster would lose quorum: %s; no answer comes from %s. Remove "
+                   "dead schedulers first, or give --force",
                    job->name, message, silent);
     change_done(job, status_of(STATUS_CONFLICT), text);
 }
@@ -258,10 +258,10 @@ static void on_changed(void *data, struct status status, const char *message)
     }
     if (job->add && !status_is_ok(status) && status.code != STATUS_EXISTS) {
         char text[ERRMSG_BYTES_MAX];
-        (void)snprintf(text, sizeof text,
-                       "%s; see that it runs and can be reached, or take it back with skep cluster "
-                       "remove %s",
-                       message, job->name);
+        (void)snprintf(
+            text, sizeof text,
+            "%s; check that it is running and reachable, or remove it with skep cluster remove %s",
+            message, job->name);
         change_done(job, status, text);
         return;
     }
@@ -393,7 +393,7 @@ static struct status check_add(struct server *s, const char *name, const char *a
         }
     }
     if (!members_has(s, member_id_of(name)) && count >= REPLICA_MEMBERS_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "the cluster has %d schedulers, the most it may have",
+        return status_fail(msg, STATUS_LIMIT, "the cluster has %d schedulers, which is the limit",
                            REPLICA_MEMBERS_MAX);
     }
     return status_ok();

@@ -94,9 +94,10 @@ static void gather_end(struct server *s, struct gather *g)
 static void gather_take(struct gather *g, struct gathered *d, struct bytes text)
 {
     struct errmsg msg = {.text = ""};
-    struct status s = d->agent && text.size > GATHER_AGENT_BYTES_MAX
-                          ? status_fail(&msg, STATUS_INVALID, "they have %zu bytes", text.size)
-                          : metrics_merge_add(&g->merge, d->name, role_of(d), text, &msg);
+    struct status s =
+        d->agent && text.size > GATHER_AGENT_BYTES_MAX
+            ? status_fail(&msg, STATUS_INVALID, "the metrics have %zu bytes", text.size)
+            : metrics_merge_add(&g->merge, d->name, role_of(d), text, &msg);
     d->up = s.code != STATUS_INVALID;
     g->left_out += s.code == STATUS_LIMIT;
     if (!d->up) {
@@ -185,8 +186,9 @@ struct status metrics_gather_start(struct server *s, struct session *from, const
     DL_COUNT(s->gathers, g, open);
     g = open < GATHERS_MAX ? mem_zalloc(1, sizeof *g) : NULL;
     if (g == NULL) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "the leader gathers metrics for %u others already; try again", open);
+        return status_fail(
+            msg, STATUS_LIMIT,
+            "the leader is already gathering metrics for %u other requests; try again", open);
     }
     g->client = from->handle;
     g->request = m->request;

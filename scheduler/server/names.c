@@ -86,8 +86,8 @@ static struct status check_serial(const char *what, struct errmsg *msg)
         return status_ok();
     }
     return status_fail(msg, STATUS_INVALID,
-                       "%.80s is no certificate's serial (digits and a to f): name one, or "
-                       "ROLE/NAME as user/bob",
+                       "%.80s is not a certificate serial (hexadecimal): give a serial, or "
+                       "ROLE/NAME such as user/bob",
                        what);
 }
 
@@ -113,7 +113,7 @@ static struct status check_name(const struct server *s, const char *what, const 
         return status_ok();
     }
     return status_fail(msg, STATUS_NOT_FOUND,
-                       "no %s %s is known, but %s/%s is; to revoke one that the cluster has not "
+                       "no %s %s is known, but %s/%s is; to revoke a name that the cluster has not "
                        "seen, give --unseen",
                        role_name(role), name.text, role_name(role), n.name);
 }
@@ -127,7 +127,7 @@ static void on_revoked(void *data, struct status status, const char *message, ui
 {
     struct revoking *r = data;
     session_reply_detail(r->server, r->client, r->request, status,
-                         status_is_ok(status) ? "nobody of that name is known here" : message,
+                         status_is_ok(status) ? "the cluster does not know that name" : message,
                          index, bytes_of(NULL, 0));
     mem_free(r);
 }

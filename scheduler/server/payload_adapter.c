@@ -249,7 +249,7 @@ void payload_adapter_receive(struct server *s, struct session *from, const struc
 {
     if (m->type == MESSAGE_PAYLOAD_PUT && from->who.role == ROLE_USER && !restores(s, m)) {
         session_reply(s, from, m->request, STATUS_DENIED,
-                      "payloads are put only into an empty cluster, to restore a backup");
+                      "payloads can be uploaded only into an empty cluster, to restore a backup");
         return;
     }
     payloads_receive(s->payloads, from->handle, m);

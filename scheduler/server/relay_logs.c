@@ -19,9 +19,8 @@ static void log_failure(struct server *s, struct session *to, uint64_t request,
 
 /* ---- Requests ---- */
 
-static const char none_runs[] =
-    "no instance of it runs; skep why names those that ended, and skep logs shows their last words "
-    "by id";
+static const char none_runs[] = "no instance is running; skep why lists exited instances, and skep "
+                                "logs ID shows their last log lines";
 
 static bool follow_instance(struct server *s, struct session *from, const struct message *m,
                             struct id128 instance)
@@ -123,9 +122,8 @@ static void last_end(const struct relay *r, struct log_data *d)
 {
     if (r->last && d->end) {
         d->code = STATUS_NOT_FOUND;
-        d->message =
-            "end of the log: no instance of it runs; skep why names those that ended, and why. "
-            "That is normal for an idle function: its next call starts one";
+        d->message = "end of the log: no instance is running; skep why lists exited instances. "
+                     "This is normal for an idle function: its next call starts an instance";
     }
 }
 

@@ -29,7 +29,7 @@ static void on_secret_put(struct server *s, struct session *from, const struct m
 {
     if (seals_keyring(s) == NULL && core_is_leader(s->core)) {
         session_reply(s, from, m->request, STATUS_UNSUPPORTED,
-                      "a secret needs a sealed cluster: skep key create FILE, and name that file "
+                      "secrets need encryption at rest: skep key create FILE, and name that file "
                       "in seal.cluster_key of every scheduler");
     } else {
         to_core(s, from, m);
@@ -186,7 +186,7 @@ static void route(struct server *s, struct session *from, const struct message *
     server_handler *fn = receivers[m->type];
     if (fn == NULL) {
         session_reply(s, from, m->request, STATUS_UNSUPPORTED,
-                      "the scheduler does not take this message");
+                      "the scheduler does not accept this message");
         return;
     }
     fn(s, from, m);

@@ -46,8 +46,8 @@ static struct status fail_foreign(const struct seals *k, const char *fingerprint
                                   struct errmsg *msg)
 {
     return status_fail(msg, STATUS_DENIED,
-                       "the state was sealed by cluster key %.40s, this scheduler has %s%s%s: give "
-                       "it that key in seal.cluster_key, or in seal.cluster_key_old",
+                       "the state was encrypted with cluster key %.40s, this scheduler has %s%s%s: "
+                       "set that key in seal.cluster_key, or in seal.cluster_key_old",
                        fingerprint, cluster_key_fingerprint(k->cluster),
                        k->old == NULL ? "" : " and ",
                        k->old == NULL ? "" : cluster_key_fingerprint(k->old));
@@ -195,8 +195,8 @@ static struct status file_use(struct server *s, struct bytes content, struct err
     struct status status = state_decode(content, &a, &state, msg);
     if (status_is_ok(status) && state.keys_count > 0 && s->seals == NULL) {
         status = status_fail(msg, STATUS_DENIED,
-                             "the state in %s was sealed by cluster key %.40s, this scheduler has "
-                             "none: name it in seal.cluster_key",
+                             "the state in %s was encrypted with cluster key %.40s, this scheduler "
+                             "has none: set seal.cluster_key",
                              s->config->data, state.keys[state.keys_count - 1].wrapped_by);
     } else if (status_is_ok(status) && s->seals != NULL) {
         status = learn_all(s->seals, &state, msg);
@@ -261,6 +261,7 @@ struct status seals_open(struct server *s, struct errmsg *msg)
 {
     if (s->config->seal.cluster_key == NULL) {
         TRY(file_read(s, msg));
+        /* lint: allow words: the name of a log event */
         LOG_WARN("nothing on disk is sealed: the configuration names no seal.cluster_key");
         return status_ok();
     }
@@ -441,19 +442,19 @@ struct status seals_open_entry(struct server *s, struct bytes entry, struct byte
     struct bytes sealed = bytes_of(entry.data + 1, entry.size - 1);
     uint32_t id = seal_key_id(sealed);
     if (k == NULL) {
-        return status_fail(msg, STATUS_DENIED,
-                           "the log is sealed, and this scheduler has no cluster key: name it in "
-                           "seal.cluster_key");
+        return status_fail(
+            msg, STATUS_DENIED,
+            "the log is encrypted, and this scheduler has no cluster key: set seal.cluster_key");
     }
     struct status status = log_key(k, id);
     if (!status_is_ok(status)) {
-        return status_fail(msg, status.code, "data key %u, which sealed the entry, is not known",
+        return status_fail(msg, status.code, "data key %u, which encrypted the entry, is not known",
                            id);
     }
     k->opened.size = 0;
     status = sealer_open(k->sealer, &k->log_key, log_aad(), sealed, &k->opened);
     if (!status_is_ok(status)) {
-        return status_fail(msg, status.code, "the sealed entry is damaged");
+        return status_fail(msg, status.code, "the encrypted entry is damaged");
     }
     *out = bytes_of(k->opened.data, k->opened.size);
     return status_ok();
@@ -496,7 +497,7 @@ static struct status put_wrapped(struct server *s, const char *by, struct buffer
     struct seals *k = s->seals;
     uint32_t id = keys_next(keys_of(s));
     if (!status_is_ok(seal_key_make(&key))) {
-        return status_fail(msg, STATUS_IO, "the system gives no random bytes");
+        return status_fail(msg, STATUS_IO, "cannot get random bytes from the system");
     }
     TRY(cluster_key_wrap(k->cluster, id, &key, wrapped, msg));
     const struct command cmd = {
@@ -514,7 +515,7 @@ struct status seals_put_key(struct server *s, const char *by, core_done done, vo
                             struct errmsg *msg)
 {
     if (s->seals->putting) {
-        return status_fail(msg, STATUS_CONFLICT, "a new data key is on its way already");
+        return status_fail(msg, STATUS_CONFLICT, "a data key rotation is already in progress");
     }
     TRY(keys_room(keys_of(s), core_cluster_version(s->core), core_wall_ms(s->core, server_now(s)),
                   msg));
@@ -570,13 +571,12 @@ void seals_applied(struct server *s, const struct command *cmd, struct status ou
     }
     const struct command_key_put *put = &cmd->command_key_put;
     struct errmsg msg = {.text = ""};
-    struct status status =
-        s->seals == NULL
-            ? status_fail(&msg, STATUS_DENIED,
-                          "the cluster is sealed by cluster key %.40s, this scheduler has none: "
-                          "name it in seal.cluster_key",
-                          put->wrapped_by)
-            : learn(s->seals, put->key, put->wrapped_by, put->wrapped, &msg);
+    struct status status = s->seals == NULL
+                               ? status_fail(&msg, STATUS_DENIED,
+                                             "the cluster is encrypted with cluster key %.40s, "
+                                             "this scheduler has none: set seal.cluster_key",
+                                             put->wrapped_by)
+                               : learn(s->seals, put->key, put->wrapped_by, put->wrapped, &msg);
     if (!status_is_ok(status)) {
         s->on_fatal(s->data, msg.text);
         return;
@@ -622,11 +622,11 @@ struct status seals_take_keys(struct server *s, struct bytes keys, struct errmsg
 {
     struct arena a = {0};
     struct state state;
-    struct status status =
-        s->seals == NULL ? status_fail(msg, STATUS_UNSUPPORTED,
-                                       "the cluster is sealed, this scheduler has no cluster key: "
-                                       "name it in seal.cluster_key")
-                         : state_decode(keys, &a, &state, msg);
+    struct status status = s->seals == NULL
+                               ? status_fail(msg, STATUS_UNSUPPORTED,
+                                             "the cluster is encrypted, this scheduler has no "
+                                             "cluster key: set seal.cluster_key")
+                               : state_decode(keys, &a, &state, msg);
     if (status_is_ok(status)) {
         status = learn_all(s->seals, &state, msg);
     }
@@ -690,8 +690,8 @@ static struct status learn_head(struct server *s, struct bytes wrapped_keys, str
     if (status_is_ok(status) && s->seals == NULL) {
         status =
             status_fail(msg, STATUS_DENIED,
-                        "the state was sealed by cluster key %.40s, this scheduler has none: "
-                        "name it in seal.cluster_key",
+                        "the state was encrypted with cluster key %.40s, this scheduler has none: "
+                        "set seal.cluster_key",
                         state.keys_count == 0 ? "" : state.keys[state.keys_count - 1].wrapped_by);
     } else if (status_is_ok(status)) {
         status = learn_all(s->seals, &state, msg);

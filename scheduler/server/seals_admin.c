@@ -34,9 +34,9 @@ static void job_end(struct key_job *j, const char *text)
 static struct key_job *job_new(struct server *s, struct session *from, const struct message *m)
 {
     if (s->seals == NULL) {
-        session_reply(s, from, m->request, STATUS_UNSUPPORTED,
-                      "this cluster is not sealed: the schedulers' configuration names no "
-                      "seal.cluster_key");
+        session_reply(
+            s, from, m->request, STATUS_UNSUPPORTED,
+            "this cluster is not encrypted: the schedulers' configuration has no seal.cluster_key");
         return NULL;
     }
     struct key_job *j = mem_must(mem_zalloc(1, sizeof *j));
@@ -63,7 +63,7 @@ static void on_rotated(void *data, struct status status, const char *message, ui
         job_fail(j, status, message);
     }
     j->index = index;
-    (void)snprintf(text, sizeof text, "data key %u seals from now on",
+    (void)snprintf(text, sizeof text, "data key %u encrypts from now on",
                    keyring_current(j->server->seals->ring));
     job_end(j, text);
 }

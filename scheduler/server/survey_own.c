@@ -21,7 +21,7 @@ enum {
     PATH_BYTES = CONFIG_PATH_BYTES_MAX + 16,
 };
 _Static_assert((int)MARKER_ENTRY_BYTES_MAX <= (int)LEFTOVERS_WHOLE_BYTES / 2,
-               "a marker's entry lies whole in a piece");
+               "a tracer record's entry fits into one piece");
 
 /* ---- The state ---- */
 
@@ -60,7 +60,7 @@ void survey_own_begin(struct survey_own *o, struct server *s, const struct reten
         o->findings[i].kind = kinds[i];
         o->findings[i].limit_ms = check->limit_ms;
     }
-    finding_error(&o->findings[SURVEY_FILES], s->config->data, "no thread could be begun");
+    finding_error(&o->findings[SURVEY_FILES], s->config->data, "cannot start a thread");
     state_look(o, &core_catalog(s->core)->jobs);
 }
 

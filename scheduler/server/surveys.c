@@ -119,6 +119,7 @@ static void outcome_tell(struct surveys *v)
     const struct survey *k = &v->last;
     char object[96];
     (void)snprintf(object, sizeof object,
+                   /* lint: allow words: the object of an audit record */
                    "found %" PRIu64 ", unknown %" PRIu64 ", markers %" PRIu64, k->found, k->unknown,
                    k->markers);
     audit_note(s->core, server_now(s), "", "retention.survey", object,
@@ -292,6 +293,7 @@ static void on_marker_spawned(void *data, struct status status, const char *mess
                               .retention_check = {.needle = "", .marker = v->marker}};
     (void)index;
     if (!status_is_ok(status) || s->stopping) {
+        /* lint: allow words: the name of a log event */
         LOG_DEBUG("no marker", LOG_STR("why", message));
         v->marker[0] = '\0';
         return;
@@ -420,7 +422,8 @@ static void scan_ask(struct server *s, struct session *from, const struct messag
     if (!fresh && v->last.time_ms != 0) {
         answer(v, from, m->request);
     } else if (v->askers_count == SURVEY_ASKERS_MAX) {
-        session_records_fail(s, from, m->request, STATUS_LIMIT, "too many ask at once; try again");
+        session_records_fail(s, from, m->request, STATUS_LIMIT,
+                             "too many concurrent requests; try again");
     } else {
         v->askers[v->askers_count++] = (struct asker){
             from->handle, m->request, v->under_way && !fresh ? v->round : v->round + 1};

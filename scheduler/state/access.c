@@ -348,17 +348,18 @@ struct status access_refusal(const struct access *a, const char *user, uint32_t 
                   sizeof who);
     if (u != NULL && u->suspended) {
         return status_fail(msg, STATUS_DENIED,
-                           "%s is suspended; %s can end that: skep user resume %s", user, who,
-                           user);
+                           "%s is suspended; %s can resume the user: skep user resume %s", user,
+                           who, user);
     }
     if (k != NULL && (lacking & RIGHTS_OF_TOKENS) == 0) {
-        return status_fail(msg, STATUS_DENIED, "no token has %s; it takes a person, such as %s",
+        return status_fail(msg, STATUS_DENIED,
+                           "tokens cannot have %s; it requires a user, such as %s",
                            permission_name(p), who);
     }
     if (k != NULL) {
         return status_fail(
             msg, STATUS_DENIED,
-            "token %s, %s in %s, lacks %s%s%s; %s can make another: skep token create",
+            "token %s, %s in %s, lacks %s%s%s; %s can create another token: skep token create",
             user + strlen(ACCESS_TOKEN_PREFIX), k->role->name, k->scope.text, permission_name(p),
             scope == NULL ? "" : " in ", scope == NULL ? "" : space.text, who);
     }
@@ -415,8 +416,9 @@ struct status access_keepers_check(const struct catalog *c, const struct access_
         keepers_without(c, loss, ACCESS_KEEPERS_MIN) == ACCESS_KEEPERS_MIN) {
         return status_ok();
     }
-    return status_fail(msg, STATUS_CONFLICT,
-                       "without %s, fewer than %d people could always change access; first make "
-                       "another root (skep access grant NAME root --in cluster) or emergency user",
-                       u->name, ACCESS_KEEPERS_MIN);
+    return status_fail(
+        msg, STATUS_CONFLICT,
+        "without %s, fewer than %d users could always change access; first add another root (skep "
+        "access grant NAME root --in cluster) or break-glass user",
+        u->name, ACCESS_KEEPERS_MIN);
 }

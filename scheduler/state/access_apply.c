@@ -26,9 +26,10 @@ static struct status repeat_check(const struct catalog *c, const char *user,
     }
     for (const struct access_binding *b = h == NULL ? NULL : h->bindings; b != NULL; b = b->next) {
         if (b->role == g->role && b->until_ms - 1 > g->until_ms - 1) {
-            return status_fail(msg, STATUS_EXISTS,
-                               "%s is %s in %s for longer already: first skep access end %" PRIu64,
-                               user, g->role->name, g->scope.text, b->id);
+            return status_fail(
+                msg, STATUS_EXISTS,
+                "%s is %s in %s for longer already: first skep access revoke %" PRIu64, user,
+                g->role->name, g->scope.text, b->id);
         }
     }
     return status_ok();
@@ -78,12 +79,13 @@ static struct status apply_emergency(struct catalog *c, const struct command *cm
     const char *actor = access_actor(cmd), *reason = cmd->command_access_emergency.reason;
     const struct access_user *u = access_user_find(&c->access, actor);
     if (u == NULL || !u->emergency || u->suspended) {
-        return status_fail(msg, STATUS_DENIED,
-                           "%s is no emergency user; a root makes one: skep user emergency NAME",
-                           actor);
+        return status_fail(
+            msg, STATUS_DENIED,
+            "%s is not a break-glass user; a root user can change that: skep user emergency NAME",
+            actor);
     }
     if (reason[0] == '\0') {
-        return status_fail(msg, STATUS_INVALID, "an emergency needs a --reason");
+        return status_fail(msg, STATUS_INVALID, "break-glass access needs a --reason");
     }
     TRY(reason_check(reason, msg));
     /* Beyond the limit if need be: an emergency user has one such binding at most. */
@@ -110,10 +112,10 @@ static struct status apply_namespace_put(struct catalog *c, const struct command
         return status_fail(msg, STATUS_INVALID, "no namespace can be named %s", name.text);
     }
     if (access_has_namespace(&c->access, name.text)) {
-        return status_fail(msg, STATUS_EXISTS, "there is a namespace %s", name.text);
+        return status_fail(msg, STATUS_EXISTS, "namespace %s already exists", name.text);
     }
     if (HASH_COUNT(c->access.namespaces) >= ACCESS_NAMESPACES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "there are %d namespaces, the most there may be",
+        return status_fail(msg, STATUS_LIMIT, "there are %d namespaces, which is the limit",
                            ACCESS_NAMESPACES_MAX);
     }
     const char *owner = put->owner[0] != '\0' ? put->owner : actor;
@@ -141,7 +143,7 @@ static struct status namespace_is_empty(const struct catalog *c, const struct ac
         /* One without jobs is there only for the leader's instances: replicas differ in that. */
         if (f->jobs > 0 && access_scope_holds(space, &at)) {
             return status_fail(msg, STATUS_CONFLICT,
-                               "namespace %s has invocations of %s, which leave after their ttl",
+                               "namespace %s has invocations of %s, which expire after their ttl",
                                space->text, f->name);
         }
     }
@@ -163,7 +165,7 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
     HASH_FIND_STR(a->namespaces, name, n);
     if (n == NULL) {
         return access_has_namespace(a, name)
-                   ? status_fail(msg, STATUS_INVALID, "the namespace default is always there")
+                   ? status_fail(msg, STATUS_INVALID, "the namespace default cannot be deleted")
                    : status_fail(msg, STATUS_NOT_FOUND,
                                  "no namespace is named %.80s; see skep namespace list", name);
     }
@@ -195,7 +197,7 @@ static struct status role_own(const struct catalog *c, const char *name, struct 
     HASH_FIND_STR(c->access.roles, name, *out);
     return *out == NULL && access_role_find(&c->access, name) != NULL
                ? status_fail(msg, STATUS_INVALID,
-                             "role %s is built in and stays as it is; take another name", name)
+                             "role %s is built in and cannot be changed; choose another name", name)
                : status_ok();
 }
 
@@ -217,7 +219,7 @@ static struct status apply_role_put(struct catalog *c, const struct command *cmd
     TRY(access_may_give(c, access_actor(cmd), rights & ~(r == NULL ? 0 : r->rights),
                         &access_cluster, 0, msg));
     if (r == NULL && HASH_COUNT(c->access.roles) >= ACCESS_ROLES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "there are %d roles, the most there may be",
+        return status_fail(msg, STATUS_LIMIT, "there are %d roles, which is the limit",
                            ACCESS_ROLES_MAX);
     }
     access_role_put(&c->access, name.text, rights);
@@ -230,14 +232,15 @@ static struct status role_is_unused(const struct catalog *c, const struct access
     for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
         if (b->role == r && access_binding_live(b, c->time_ms)) {
             return status_fail(msg, STATUS_CONFLICT,
-                               "%s has role %s: first skep access end %" PRIu64, b->user->name,
+                               "%s has role %s: first skep access revoke %" PRIu64, b->user->name,
                                r->name, b->id);
         }
     }
     for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
         if (k->role == r) {
-            return status_fail(msg, STATUS_CONFLICT, "a token has role %s: first skep token end %s",
-                               r->name, k->user + strlen(ACCESS_TOKEN_PREFIX));
+            return status_fail(msg, STATUS_CONFLICT,
+                               "a token has role %s: first skep token revoke %s", r->name,
+                               k->user + strlen(ACCESS_TOKEN_PREFIX));
         }
     }
     return status_ok();
@@ -277,11 +280,11 @@ static struct status user_change_check(const struct catalog *c, const struct com
     case USER_ORDINARY:
         return u != NULL && u->emergency
                    ? access_keepers_check(c, &(struct access_loss){.emergency = u}, msg)
-                   : status_fail(msg, STATUS_NOT_FOUND, "%s is no emergency user", name);
+                   : status_fail(msg, STATUS_NOT_FOUND, "%s is not a break-glass user", name);
     case USER_SUSPEND:
         return strcmp(actor, name) != 0
                    ? access_keepers_check(c, &(struct access_loss){.user = u}, msg)
-                   : status_fail(msg, STATUS_INVALID, "nobody suspends himself");
+                   : status_fail(msg, STATUS_INVALID, "you cannot suspend yourself");
     case USER_RESUME:
         return u != NULL && u->suspended
                    ? status_ok()
@@ -324,8 +327,8 @@ static struct status emergency_users_check(const struct catalog *c, struct errms
         return status_ok();
     }
     return status_fail(msg, STATUS_CONFLICT,
-                       "enforce needs %d emergency users who have shown that their certificates "
-                       "work, and there are %u: skep user emergency NAME, then skep whoami as each",
+                       "enforce needs %d break-glass users who have used their certificates, and "
+                       "there are %u: skep user emergency NAME, then skep whoami as each",
                        ACCESS_KEEPERS_MIN, count);
 }
 
@@ -377,7 +380,7 @@ static struct status apply_mode(struct catalog *c, const struct command *cmd, st
     }
     if (enforced && set->mode != ACCESS_ENFORCE && !u->emergency) {
         return status_fail(msg, STATUS_DENIED,
-                           "only an emergency user leaves mode enforce; see skep user list");
+                           "only a break-glass user can leave mode enforce; see skep user list");
     }
     if (!enforced && set->mode == ACCESS_ENFORCE) {
         TRY(emergency_users_check(c, msg));
@@ -392,7 +395,7 @@ static struct status apply_found(struct catalog *c, const struct command *cmd, s
 {
     const struct command_access_found *found = &cmd->command_access_found;
     if (c->access.mode != ACCESS_UNSET) {
-        return status_fail(msg, STATUS_EXISTS, "the cluster has a mode of access already");
+        return status_fail(msg, STATUS_EXISTS, "the cluster already has an access mode");
     }
     if (found->mode < ACCESS_OFF || found->mode > ACCESS_ENFORCE ||
         (found->mode == ACCESS_ENFORCE && found->roots_count == 0)) {
@@ -439,7 +442,7 @@ static struct status tokens_make_room(struct catalog *c, struct errmsg *msg)
     return HASH_COUNT(c->access.tokens) < ACCESS_TOKENS_MAX
                ? status_ok()
                : status_fail(msg, STATUS_LIMIT,
-                             "there are %d tokens, the most there may be; see skep token end",
+                             "there are %d tokens, which is the limit; see skep token revoke",
                              ACCESS_TOKENS_MAX);
 }
 
@@ -451,14 +454,15 @@ static struct status apply_token_put(struct catalog *c, const struct command *cm
     struct access_gift g = {.for_ms = put->for_ms};
     TRY(token_user(put->name, like.user, msg));
     if (put->for_ms == 0 || digest_is_zero(&put->hash)) {
-        return status_fail(msg, STATUS_INVALID, "a token needs a hash and an end: --for 720h");
+        return status_fail(msg, STATUS_INVALID, "a token needs a hash and an expiry: --for 720h");
     }
     TRY(access_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
     struct access_token *known = access_token_find(&c->access, like.user);
     if (known != NULL && known->until_ms > c->time_ms) {
-        return status_fail(msg, STATUS_EXISTS,
-                           "there is a token %s: take another name, or first skep token end %s",
-                           put->name, put->name);
+        return status_fail(
+            msg, STATUS_EXISTS,
+            "token %s already exists: choose another name, or first skep token revoke %s",
+            put->name, put->name);
     }
     if (access_token_shown(&c->access, &put->hash, 0) != NULL) {
         return status_fail(msg, STATUS_EXISTS, "another token has that hash");

@@ -31,7 +31,7 @@ struct status access_may_give(const struct catalog *c, const char *actor, uint32
 {
     TRY(access_has_all(c, actor, MAY(ACCESS_GRANT), scope, msg));
     TRY(status_prefix(msg, access_has_all(c, actor, rights, scope, msg),
-                      "one gives only what one has"));
+                      "you can grant only permissions that you hold"));
     const struct access_user *u = access_user_find(&c->access, actor);
     if (c->access.mode != ACCESS_ENFORCE ||
         (u->emergency && access_rights(u, scope, c->time_ms) == RIGHTS_ALL)) {
@@ -40,10 +40,10 @@ struct status access_may_give(const struct catalog *c, const char *actor, uint32
     uint32_t ending = (rights | MAY(ACCESS_GRANT)) & ~access_rights(u, scope, until_ms - 1);
     return ending == 0
                ? status_ok()
-               : status_fail(msg, STATUS_DENIED,
-                             "%s's own %s in %s ends sooner; give it for a shorter time with --for",
-                             actor, permission_name((enum permission)__builtin_ctz(ending)),
-                             scope->text);
+               : status_fail(
+                     msg, STATUS_DENIED,
+                     "%s's own %s in %s expires sooner; grant it for a shorter time with --for",
+                     actor, permission_name((enum permission)__builtin_ctz(ending)), scope->text);
 }
 
 struct status access_person_check(const char *name, struct errmsg *msg)
@@ -53,13 +53,13 @@ struct status access_person_check(const char *name, struct errmsg *msg)
     if (strncmp(name, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0) {
         return status_fail(msg, STATUS_INVALID,
                            "%s: names that begin with " ACCESS_TOKEN_PREFIX
-                           " are those of tokens; see skep token",
+                           " are reserved for tokens; see skep token",
                            name);
     }
     /* What they spawn would be his own. */
     return strcmp(name, JOB_SCHEDULES_TENANT) != 0
                ? status_ok()
-               : status_fail(msg, STATUS_INVALID, "%s is the tenant of schedules, and no person",
+               : status_fail(msg, STATUS_INVALID, "%s is the tenant of schedules, not a user",
                              name);
 }
 
@@ -89,7 +89,7 @@ struct status access_gift_judge(const struct catalog *c, const char *actor, cons
     return rights != 0
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
-                             "role %s gives nothing in a namespace; use --in cluster", role);
+                             "role %s grants nothing in a namespace; use --in cluster", role);
 }
 
 /* ---- Bindings ---- */
@@ -117,7 +117,7 @@ struct status access_bindings_make_room(struct catalog *c, size_t count, struct 
         HASH_COUNT(a->users) >= ACCESS_USERS_MAX) {
         return status_fail(
             msg, STATUS_LIMIT,
-            "there are %u bindings of %u users, the most there may be; see skep access end",
+            "there are %u bindings of %u users, which is the limit; see skep access revoke",
             HASH_COUNT(a->bindings), HASH_COUNT(a->users));
     }
     return status_ok();

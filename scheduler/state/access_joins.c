@@ -10,7 +10,7 @@ static struct status grant_judge(const struct catalog *c, const char *actor, con
     struct name role;
     if (at == NULL) {
         return status_fail(msg, STATUS_INVALID,
-                           "--grant %.80s: write ROLE@SCOPE, as developer@default", grant);
+                           "--grant %.80s: write ROLE@SCOPE, such as developer@default", grant);
     }
     TRY(name_parse("--grant: role", grant, (size_t)(at - grant), &role, msg));
     return access_gift_judge(c, actor, role.text, at + 1, g, msg);
@@ -69,7 +69,7 @@ struct status access_welcome_check(struct catalog *c, const struct catalog_token
         /* One from before the cluster had its version names no maker. */
         uint32_t rights = t->by[0] == '\0' ? 0 : access_joiner_rights(t->role);
         return status_prefix(msg, access_has_all(c, t->by, rights, &access_cluster, msg),
-                             "the join token's maker");
+                             "the join token's creator");
     }
     if (c->access.mode == ACCESS_UNSET && t->grant[0] == '\0') {
         return status_ok();
@@ -77,9 +77,9 @@ struct status access_welcome_check(struct catalog *c, const struct catalog_token
     struct access_gift g = {0};
     TRY(access_person_check(name, msg));
     TRY(status_prefix(msg, access_has_all(c, t->by, MAY(ACCESS_CHANGE), &access_cluster, msg),
-                      "the join token's maker"));
+                      "the join token's creator"));
     TRY(status_prefix(msg, may_be(c, t->by, name, msg),
-                      "%s was granted more than the join token's maker can give", name));
+                      "%s was granted more than the join token's creator can grant", name));
     if (t->grant[0] != '\0') {
         TRY(status_prefix(msg, grant_judge(c, t->by, t->grant, &g, msg), "the join token's grant"));
         return access_bindings_make_room(c, 1, msg);
@@ -120,7 +120,7 @@ struct status access_revoke_check(const struct catalog *c, const struct command 
     const struct access_token *k = access_token_find(&c->access, access_actor(&named));
     if (k != NULL) {
         return status_fail(msg, STATUS_INVALID,
-                           "%s is a token, which has no certificate: skep token end %s", k->user,
+                           "%s is a token, which has no certificate: skep token revoke %s", k->user,
                            k->user + strlen(ACCESS_TOKEN_PREFIX));
     }
     return access_keepers_check(

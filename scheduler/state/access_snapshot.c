@@ -83,7 +83,7 @@ static struct status name_is_new(const char *what, const char *text, bool known,
 {
     struct name name;
     TRY(name_parse(what, text, strlen(text), &name, msg));
-    return known ? status_fail(msg, STATUS_CORRUPT, "%s %s is there twice", what, text)
+    return known ? status_fail(msg, STATUS_CORRUPT, "%s %s is listed twice", what, text)
                  : status_ok();
 }
 
@@ -99,11 +99,11 @@ static struct status import_binding(struct access *a, const struct state_binding
     HASH_FIND(hh, a->bindings, &b.id, sizeof b.id, twin);
     if (b.user == NULL || b.role == NULL || twin != NULL) {
         return status_fail(msg, STATUS_CORRUPT,
-                           "a binding of %.80s lacks its user or role, or is there twice",
+                           "a binding of %.80s lacks its user or role, or is listed twice",
                            from->user);
     }
     TRY(access_scope_parse(from->scope, &b.scope, msg));
-    TRY(catalog_take_text("binding's maker", from->by, b.by, sizeof b.by, msg));
+    TRY(catalog_take_text("binding's creator", from->by, b.by, sizeof b.by, msg));
     TRY(catalog_take_text("binding's reason", from->reason, b.reason, sizeof b.reason, msg));
     access_binding_put(a, &b);
     return status_ok();
@@ -120,11 +120,11 @@ static struct status import_token(struct access *a, const struct state_api_token
     TRY(name_is_new("token", from->name, access_token_find(a, from->name) != NULL, msg));
     if (k.role == NULL ||
         strncmp(from->name, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) != 0) {
-        return status_fail(msg, STATUS_CORRUPT, "%s is no token, or lacks its role", from->name);
+        return status_fail(msg, STATUS_CORRUPT, "%s is not a token, or lacks its role", from->name);
     }
     TRY(catalog_take_text("token", from->name, k.user, sizeof k.user, msg));
     TRY(access_scope_parse(from->scope, &k.scope, msg));
-    TRY(catalog_take_text("token's maker", from->by, k.by, sizeof k.by, msg));
+    TRY(catalog_take_text("token's creator", from->by, k.by, sizeof k.by, msg));
     access_token_put(a, &k);
     return status_ok();
 }
@@ -132,7 +132,7 @@ static struct status import_token(struct access *a, const struct state_api_token
 struct status access_import(struct access *a, const struct state *s, struct errmsg *msg)
 {
     if (s->access_mode > ACCESS_ENFORCE) {
-        return status_fail(msg, STATUS_CORRUPT, "there is no mode of access %u", s->access_mode);
+        return status_fail(msg, STATUS_CORRUPT, "unknown access mode %u", s->access_mode);
     }
     a->mode = s->access_mode;
     a->inherit = s->access_inherit;

@@ -103,7 +103,7 @@ struct status access_scope_parse(const char *text, struct access_scope *out, str
         TRY(name_parse("scope's function", slash + 1, strlen(slash + 1), &function, msg));
     }
     if (slash != NULL && strcmp(space.text, access_cluster.text) == 0) {
-        return status_fail(msg, STATUS_INVALID, "scope %.80s: cluster is no namespace", text);
+        return status_fail(msg, STATUS_INVALID, "scope %.80s: cluster is not a namespace", text);
     }
     if (strcmp(space.text, "default") != 0 && strlen(text) > NAME_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "scope %.80s is longer than %d bytes", text,

@@ -176,9 +176,8 @@ static struct status specs_have_room(const struct catalog *c, const struct funct
         return status_ok();
     }
     return status_fail(msg, STATUS_LIMIT,
-                       "what the schedulers keep of all functions and their revisions would have "
-                       "%" PRIu64 " MiB, at most %d are allowed; delete functions that are not "
-                       "needed",
+                       "the metadata of all functions and their revisions would take %" PRIu64
+                       " MiB, at most %d are allowed; delete functions that are not needed",
                        bytes >> 20, CATALOG_SPEC_BYTES_MAX >> 20);
 }
 
@@ -190,7 +189,7 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
     bool new_only = d->check_index == CHECK_INDEX_NEW &&
                     catalog_cluster_version(c) >= CATALOG_VERSION_CHECK_NEW;
     if (new_only && f != NULL) {
-        return status_fail(msg, STATUS_CONFLICT, "there is a function %s, of index %" PRIu64,
+        return status_fail(msg, STATUS_CONFLICT, "function %s already exists, at index %" PRIu64,
                            d->spec->name, index_now);
     }
     if (!new_only && d->check_index != 0 && d->check_index != index_now) {
@@ -201,9 +200,10 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
     struct name space;
     qname_namespace(d->spec->name, &space);
     if (!access_has_namespace(&c->access, space.text)) {
-        return status_fail(msg, STATUS_NOT_FOUND,
-                           "no namespace is named %s; a root makes it: skep namespace create %s",
-                           space.text, space.text);
+        return status_fail(
+            msg, STATUS_NOT_FOUND,
+            "no namespace is named %s; a root user can create it: skep namespace create %s",
+            space.text, space.text);
     }
     TRY(image_is_here(c, d->spec->image, msg));
     TRY(secrets_are_there(&c->secrets, d->spec, msg));
@@ -213,7 +213,7 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
     if (f == NULL) {
         if (HASH_COUNT(c->functions) >= CATALOG_FUNCTIONS_MAX) {
             return status_fail(msg, STATUS_LIMIT,
-                               "the cluster has %d functions, the most it may have",
+                               "the cluster has %d functions, which is the limit",
                                CATALOG_FUNCTIONS_MAX);
         }
         struct name name;
@@ -256,8 +256,8 @@ static struct status apply_function_delete(struct catalog *c, const struct comma
     const struct job_function *jobs = jobs_function_find(&c->jobs, f->name);
     if (jobs != NULL && jobs->queued > 0) {
         return status_fail(msg, STATUS_CONFLICT,
-                           "%" PRIu64 " durable invocations of %s have not ended; wait for them or "
-                           "cancel them: skep cancel --function %s",
+                           "%" PRIu64 " durable invocations of %s have not finished; wait for them "
+                                      "or cancel them: skep cancel --function %s",
                            jobs->queued, f->name, f->name);
     }
     jobs_schedules_keep(&c->jobs, f->name, NULL);
@@ -296,8 +296,7 @@ static struct status apply_node_admit(struct catalog *c, const struct command *c
     unsigned max = catalog_cluster_version(c) < CATALOG_VERSION_NODES_MANY ? CATALOG_NODES_MAX
                                                                            : CATALOG_NODES_MANY_MAX;
     if (HASH_COUNT(c->nodes) >= max) {
-        return status_fail(msg, STATUS_LIMIT, "the cluster has %u nodes, the most it may have",
-                           max);
+        return status_fail(msg, STATUS_LIMIT, "the cluster has %u nodes, which is the limit", max);
     }
     struct name name;
     TRY(name_parse("node name", text, strlen(text), &name, msg));
@@ -357,7 +356,7 @@ struct status catalog_texts_put(struct catalog_setting **table, unsigned max, co
         return status_ok();
     }
     if (HASH_COUNT(*table) >= max) {
-        return status_fail(msg, STATUS_LIMIT, "%s: there are %u, the most there may be", what, max);
+        return status_fail(msg, STATUS_LIMIT, "%s: there are %u, which is the limit", what, max);
     }
     struct catalog_setting *kept = mem_must(mem_dup(&s, sizeof s));
     HASH_ADD_STR(*table, key, kept);

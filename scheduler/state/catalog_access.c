@@ -69,17 +69,16 @@ static struct status revoked_make_room(struct catalog *c, struct errmsg *msg)
     }
     if (catalog_cluster_version(c) < CATALOG_VERSION_NAMES) {
         return status_fail(msg, STATUS_LIMIT,
-                           "%d revocations are held, the most there may be; the oldest make room "
-                           "from cluster version %d on: see skep cluster status",
+                           "%d revocations are stored, which is the limit; dropping the oldest "
+                           "needs cluster version %d: see skep cluster status",
                            CATALOG_REVOKED_MAX, CATALOG_VERSION_NAMES);
     }
     uint64_t ends_ms = oldest->time_ms + CATALOG_REVOKED_MS_MIN;
     if (ends_ms > c->time_ms) {
-        return status_fail(
-            msg, STATUS_LIMIT,
-            "%d revocations are held, the most there may be, and the oldest is still "
-            "needed: try again in %" PRIu64 " hours",
-            CATALOG_REVOKED_MAX, (ends_ms - c->time_ms + HOUR_MS - 1) / HOUR_MS);
+        return status_fail(msg, STATUS_LIMIT,
+                           "%d revocations are stored, which is the limit, and the oldest is still "
+                           "needed: try again in %" PRIu64 " hours",
+                           CATALOG_REVOKED_MAX, (ends_ms - c->time_ms + HOUR_MS - 1) / HOUR_MS);
     }
     HASH_DEL(c->revoked, oldest);
     mem_free(oldest);
@@ -170,7 +169,7 @@ struct status catalog_apply_token_create(struct catalog *c, const struct command
     const struct command_token_create *create = &cmd->command_token_create;
     tokens_expire(c);
     if (HASH_COUNT(c->tokens) >= CATALOG_TOKENS_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "%d join tokens are open, the most there may be",
+        return status_fail(msg, STATUS_LIMIT, "%d join tokens are outstanding, which is the limit",
                            CATALOG_TOKENS_MAX);
     }
     if (catalog_token_find(c, create->id) != NULL) {
@@ -182,7 +181,7 @@ struct status catalog_apply_token_create(struct catalog *c, const struct command
     TRY(catalog_take_text("token name", create->name, t.name, sizeof t.name, msg));
     TRY(access_invite_check(c, cmd, msg));
     if (catalog_cluster_version(c) >= ACCESS_VERSION) {
-        TRY(catalog_take_text("token's maker", access_actor(cmd), t.by, sizeof t.by, msg));
+        TRY(catalog_take_text("token's creator", access_actor(cmd), t.by, sizeof t.by, msg));
         TRY(catalog_take_text("grant", create->grant == NULL ? "" : create->grant, t.grant,
                               sizeof t.grant, msg));
     }

@@ -151,7 +151,7 @@ static struct status import_token(struct catalog *c, const struct state_token *f
     TRY(catalog_take_text("token role", from->role, t.role, sizeof t.role, msg));
     TRY(catalog_take_text("token name", from->name, t.name, sizeof t.name, msg));
     TRY(catalog_take_text("token used by", from->used_by, t.used_by, sizeof t.used_by, msg));
-    TRY(catalog_take_text("token's maker", from->by, t.by, sizeof t.by, msg));
+    TRY(catalog_take_text("token's creator", from->by, t.by, sizeof t.by, msg));
     TRY(catalog_take_text("token's grant", from->grant, t.grant, sizeof t.grant, msg));
     struct catalog_token *kept = mem_must(mem_dup(&t, sizeof t));
     HASH_ADD_STR(c->tokens, id, kept);
@@ -174,7 +174,7 @@ static struct status import_given(struct catalog *c, const struct pair *from, st
     struct catalog_revoked *r;
     HASH_FIND_STR(c->revoked, from->key, r);
     if (r == NULL) {
-        return status_fail(msg, STATUS_CORRUPT, "%.80s was given anew, but not revoked", from->key);
+        return status_fail(msg, STATUS_CORRUPT, "%.80s was reissued, but not revoked", from->key);
     }
     return catalog_take_text("family", from->value, r->kept, sizeof r->kept, msg);
 }

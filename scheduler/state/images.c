@@ -118,8 +118,8 @@ static struct status image_add(struct image_table *t, const struct image_spec *s
     HASH_FIND_STR(t->images, ref, i);
     if (i == NULL && HASH_COUNT(t->images) >= CATALOG_IMAGES_MAX) {
         return status_fail(msg, STATUS_LIMIT,
-                           "the cluster has %d versions of images, the most it may have; skep "
-                           "image gc forgets unused ones",
+                           "the cluster has %d versions of images, which is the limit; skep image "
+                           "gc removes unused versions",
                            CATALOG_IMAGES_MAX);
     }
     if (i != NULL) {
@@ -158,8 +158,8 @@ struct status images_delete(struct catalog *c, const char *name, struct errmsg *
         const char *user = ref_matches(i, &ref) ? images_user(c, i, false) : NULL;
         if (user != NULL) {
             return status_fail(msg, STATUS_CONFLICT,
-                               "function %s uses image %s; deploy it with another one, or delete "
-                               "it, first",
+                               "function %s uses image %s; first deploy the function with another "
+                               "image, or delete it",
                                user, i->ref);
         }
     }

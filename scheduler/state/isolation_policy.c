@@ -32,10 +32,9 @@ struct status isolation_allow(const struct catalog *c, const struct function_spe
                           : of_own == NULL && strcmp(of_default, "gvisor") == 0 ? by_default
                                                                                 : NULL;
     if (setting != NULL && !isolation_is_gvisor(spec)) {
-        return status_fail(msg, STATUS_DENIED,
-                           "isolation: gvisor is demanded (setting %s), and the function asks for "
-                           "cell",
-                           setting);
+        return status_fail(
+            msg, STATUS_DENIED,
+            "isolation: gvisor is required (setting %s), and the function asks for cell", setting);
     }
     return status_ok();
 }

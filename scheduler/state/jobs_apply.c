@@ -42,7 +42,7 @@ static struct status marker_spawn(struct job_table *t, uint64_t index, uint64_t 
 {
     if (t->markers_count == JOB_MARKERS_MAX || id_is_zero(s->invocation) ||
         jobs_find(t, s->invocation) != NULL || s->payload.size >= MARKER_TEXT_BYTES) {
-        return status_fail(msg, STATUS_LIMIT, "there is no room for the marker");
+        return status_fail(msg, STATUS_LIMIT, "the tracer record cannot be stored");
     }
     const struct state_job job = {.invocation = s->invocation,
                                   .function = JOB_MARKER_NAME,
@@ -88,8 +88,8 @@ static struct status spawn_check(const struct job_table *t, const struct command
     }
     if (HASH_COUNT(t->jobs) >= JOBS_MAX || t->bytes >= JOBS_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT,
-                           "the cluster holds as many durable invocations as it may (%u); results "
-                           "leave after their ttl",
+                           "the cluster has reached its limit of durable invocations (%u); results "
+                           "expire after their ttl",
                            HASH_COUNT(t->jobs));
     }
     return status_ok();
@@ -306,7 +306,7 @@ struct status jobs_unknown(struct id128 id, struct errmsg *msg)
     char text[ID_STRING_BYTES];
     id_format(id, INVOCATION_PREFIX, text);
     return status_fail(msg, STATUS_NOT_FOUND,
-                       "no durable invocation %s is known (any more: see ttl)", text);
+                       "no durable invocation %s is known (results expire after their ttl)", text);
 }
 
 static struct status find(struct job_table *t, struct id128 id, struct job **out,
@@ -325,7 +325,7 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
     bool old = !ended && f->code != STATUS_OK && f->attempt != 0 && f->attempt <= j->attempts;
     if (ended || old) {
         t->late++;
-        return status_fail(msg, STATUS_CONFLICT, "late: the attempt's end is known");
+        return status_fail(msg, STATUS_CONFLICT, "late: the attempt's outcome is already recorded");
     }
     struct change c = change_begin(t, j);
     struct state_job *s = &c.content;
@@ -357,7 +357,7 @@ struct status jobs_cancel(struct job_table *t, uint64_t time_ms,
     struct job *j;
     TRY(find(t, k->invocation, &j, msg));
     if (j->state != INVOCATION_QUEUED) {
-        return status_fail(msg, STATUS_CONFLICT, "the invocation has ended already");
+        return status_fail(msg, STATUS_CONFLICT, "the invocation has already finished");
     }
     char text[REASON_TEXT];
     (void)snprintf(text, sizeof text, "canceled%s%.200s", k->reason[0] == '\0' ? "" : ": ",
@@ -379,7 +379,8 @@ static struct status redrive_until(const struct job_table *t, const struct job *
     arena_close(&a);
     if (has_sweep(t) && time_ms + last >= gone) {
         return status_fail(msg, STATUS_CONFLICT,
-                           "the invocation's time is over (" RETENTION_SETTING "); spawn it anew");
+                           "the invocation is past the retention limit (" RETENTION_SETTING
+                           "); spawn it again");
     }
     *out = gone == 0                                   ? UINT64_MAX
            : has_sweep(t) || gone > time_ms + 2 * last ? gone - last
@@ -393,7 +394,7 @@ struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct c
     struct job *j;
     TRY(find(t, r->invocation, &j, msg));
     if (j->state != INVOCATION_DEAD) {
-        return status_fail(msg, STATUS_CONFLICT, "the invocation is no dead letter");
+        return status_fail(msg, STATUS_CONFLICT, "the invocation is not a dead letter");
     }
     if (spec == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND, "function %s was deleted", j->function->name);
@@ -421,7 +422,8 @@ struct status jobs_purge(struct job_table *t, const struct command_purge *p, str
     struct job *j;
     TRY(find(t, p->invocation, &j, msg));
     if (j->state == INVOCATION_QUEUED) {
-        return status_fail(msg, STATUS_CONFLICT, "the invocation has not ended; cancel it first");
+        return status_fail(msg, STATUS_CONFLICT,
+                           "the invocation has not finished; cancel it first");
     }
     job_free(t, j);
     return status_ok();

@@ -230,7 +230,8 @@ static struct status content_check(const struct job_table *t, const struct state
         return t->markers_count < JOB_MARKERS_MAX && s->state == INVOCATION_DONE &&
                        s->key[0] == '\0' && strcmp(s->tenant, JOB_MARKER_NAME) == 0
                    ? status_ok()
-                   : status_fail(msg, STATUS_CORRUPT, "a marker in the snapshot is out of range");
+                   : status_fail(msg, STATUS_CORRUPT,
+                                 "a tracer record in the snapshot is out of range");
     }
     struct name name;
     TRY(qname_parse("invocation's function", s->function, strlen(s->function), &name, msg));

@@ -51,19 +51,18 @@ struct status keys_room(const struct key_table *t, uint32_t cluster_version, uin
     }
     if (cluster_version < KEYS_DROPPED_VERSION) {
         return status_fail(msg, STATUS_LIMIT,
-                           "there are %d data keys, the most there may be; old ones make room from "
-                           "cluster version %d on: see skep cluster status",
+                           "there are %d data keys, which is the limit; dropping old keys needs "
+                           "cluster version %d: see skep cluster status",
                            KEYS_MAX, KEYS_DROPPED_VERSION);
     }
     uint64_t free_ms = t->items[2].time_ms + KEYS_USED_MS_MAX;
     if (free_ms <= time_ms) {
         return status_ok();
     }
-    return status_fail(
-        msg, STATUS_LIMIT,
-        "there are %d data keys, the most there may be, and data key %u may still be "
-        "needed for %" PRIu64 " hours; rotate again then",
-        KEYS_MAX, t->items[1].id, (free_ms - time_ms + HOUR_MS - 1) / HOUR_MS);
+    return status_fail(msg, STATUS_LIMIT,
+                       "there are %d data keys, which is the limit, and data key %u may still be "
+                       "needed for %" PRIu64 " hours; rotate again then",
+                       KEYS_MAX, t->items[1].id, (free_ms - time_ms + HOUR_MS - 1) / HOUR_MS);
 }
 
 static void append(struct key_table *t, uint64_t index, uint64_t time_ms,
@@ -144,7 +143,7 @@ struct status keys_import(struct key_table *t, const struct state *s, struct err
         bool follows = t->count == 1 ? k->key > 1 : k->key == keys_next(t);
         if (!status_is_ok(put_check(&put, msg)) || !follows || k->key == 0 ||
             t->count == KEYS_MAX) {
-            return status_fail(msg, STATUS_CORRUPT, "data key %u of the state is not in its place",
+            return status_fail(msg, STATUS_CORRUPT, "data key %u of the state is out of order",
                                k->key);
         }
         append(t, k->index, k->time_ms, &put);

@@ -87,7 +87,7 @@ static struct status resolve(const struct secret_table *t, const char *function,
     const struct secret *s = find(t, name);
     if (s == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND,
-                           "there is no secret %s; make it: skep secret set %s --file FILE", name,
+                           "there is no secret %s; create it: skep secret set %s --file FILE", name,
                            name);
     }
     const struct secret_version *v = secret_version_find(s, use->version);
@@ -100,8 +100,8 @@ static struct status resolve(const struct secret_table *t, const char *function,
         .name = use->name, .env = use->env, .value = bytes_of(v->value, v->size)};
     if (use->env[0] != '\0' && !fits_variable(out->value)) {
         return status_fail(msg, STATUS_INVALID,
-                           "secret %s cannot be a variable, which holds at most %d bytes and no "
-                           "NUL; leave env out for a file",
+                           "secret %s cannot be an environment variable, which holds at most %d "
+                           "bytes and no NUL; omit env to get a file",
                            name, SECRET_VARIABLE_BYTES_MAX);
     }
     return status_ok();
@@ -234,12 +234,13 @@ static struct status next_check(const struct catalog *c, const struct secret *s,
     const struct uses u = uses_of(c, s);
     if (u.variable != NULL && !fits_variable(value)) {
         return status_fail(msg, STATUS_INVALID,
-                           "function %s has the secret as a variable, which holds at most %d bytes "
-                           "and no NUL",
+                           "function %s uses the secret as an environment variable, which holds at "
+                           "most %d bytes and no NUL",
                            u.variable, SECRET_VARIABLE_BYTES_MAX);
     }
     if (s->versions[s->count - 1].number == UINT32_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "secret %s has had its last version", s->name);
+        return status_fail(msg, STATUS_LIMIT, "secret %s has reached the highest version number",
+                           s->name);
     }
     *goes = s->count < CATALOG_SECRET_VERSIONS_MAX ? s->count : 0;
     while (*goes < s->count && u.pinned[*goes]) {
@@ -247,7 +248,7 @@ static struct status next_check(const struct catalog *c, const struct secret *s,
     }
     if (*goes == CATALOG_SECRET_VERSIONS_MAX) {
         return status_fail(msg, STATUS_LIMIT,
-                           "functions name all %d versions of secret %s, the most it may have",
+                           "functions use all %d versions of secret %s, which is the limit",
                            CATALOG_SECRET_VERSIONS_MAX, s->name);
     }
     return status_ok();
@@ -258,12 +259,13 @@ static struct status first_check(const struct catalog *c, const char *name, stru
     struct name space;
     qname_namespace(name, &space);
     if (!access_has_namespace(&c->access, space.text)) {
-        return status_fail(msg, STATUS_NOT_FOUND,
-                           "no namespace is named %s; a root makes it: skep namespace create %s",
-                           space.text, space.text);
+        return status_fail(
+            msg, STATUS_NOT_FOUND,
+            "no namespace is named %s; a root user can create it: skep namespace create %s",
+            space.text, space.text);
     }
     if (HASH_COUNT(c->secrets.secrets) >= CATALOG_SECRETS_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "the cluster has %d secrets, the most it may have",
+        return status_fail(msg, STATUS_LIMIT, "the cluster has %d secrets, which is the limit",
                            CATALOG_SECRETS_MAX);
     }
     return status_ok();
@@ -357,7 +359,7 @@ static struct status import_one(struct secret_table *t, const struct state_secre
     }
     if (!good) {
         return status_fail(msg, STATUS_CORRUPT,
-                           "secret %.80s is there twice, or has wrong versions", from->name);
+                           "secret %.80s is listed twice, or has wrong versions", from->name);
     }
     struct secret *s = secret_new(t, from->name);
     for (size_t i = 0; i < count; i++) {

@@ -65,7 +65,7 @@ static struct status on_listening(void *data, uint16_t port, struct errmsg *msg)
     if (puts(address) < 0 || fflush(stdout) != 0) {
         return status_fail(msg, STATUS_IO, "the address cannot be printed");
     }
-    (void)fputs("skep: whoever has this address acts as you, until Ctrl-C\n", stderr);
+    (void)fputs("skep: anyone with this URL acts as you; Ctrl-C stops the dashboard\n", stderr);
     if (d->options->browser && (is_set("DISPLAY") || is_set("WAYLAND_DISPLAY"))) {
         browser_open(d, address);
     }
@@ -97,7 +97,7 @@ struct status dashboard_run(const struct dashboard_options *o, struct errmsg *ms
     struct dashboard d = {.options = o, .token = TOKEN_PREFIX};
     uint8_t random[TOKEN_DIGITS / 2];
     if (RAND_bytes(random, sizeof random) != 1) {
-        return status_fail(msg, STATUS_IO, "the system gives no random bytes");
+        return status_fail(msg, STATUS_IO, "cannot get random bytes from the system");
     }
     hex_format(bytes_of(random, sizeof random), d.token + strlen(TOKEN_PREFIX));
     struct context_config *contexts = NULL;

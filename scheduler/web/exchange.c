@@ -121,7 +121,7 @@ struct status exchange_body(struct exchange *x, const struct json_in **out, stru
     http_body_drop(x->http);
     return (*out)->kind == JSON_IN_OBJECT
                ? status_ok()
-               : status_fail(msg, STATUS_INVALID, "the body is no JSON object");
+               : status_fail(msg, STATUS_INVALID, "the body is not a JSON object");
 }
 
 struct status exchange_member_refuse(const struct json_in *member, const char *known,
@@ -142,7 +142,8 @@ struct status exchange_member_put(struct params *p, enum param which, const stru
     }
     return member->kind == JSON_IN_STRING
                ? params_text_put(p, which, (const char *)member->text.data, member->text.size, msg)
-               : status_fail(msg, STATUS_INVALID, "%s: a text is expected", param_rows[which].name);
+               : status_fail(msg, STATUS_INVALID, "%s: a string is expected",
+                             param_rows[which].name);
 }
 
 /* ---- Answers ---- */

@@ -119,7 +119,7 @@ static struct status escape_read(struct parser *p, uint8_t *to, size_t *size)
     }
     uint32_t c, low;
     if (!take(p, "u") || !unit_read(p, &c)) {
-        return wrong(p, "a wrong escape");
+        return wrong(p, "an invalid escape");
     }
     if (c >= 0xD800 && c < 0xE000) {
         if (c >= 0xDC00 || !take(p, "\\u") || !unit_read(p, &low) || low < 0xDC00 ||
@@ -140,7 +140,7 @@ static struct status string_read(struct parser *p, struct bytes *out)
         end += p->text.data[end] == '\\' ? 2 : 1;
     }
     if (end >= p->text.size) {
-        return wrong(p, "a string without an end begins");
+        return wrong(p, "an unterminated string begins");
     }
     uint8_t *text = arena_alloc(p->arena, end - p->at + 1);
     if (text == NULL) {
@@ -155,7 +155,7 @@ static struct status string_read(struct parser *p, struct bytes *out)
         }
         size = json_character_size(bytes_of(p->text.data + p->at, end - p->at));
         if (size == 0 || peek(p) < ' ') {
-            return wrong(p, size == 0 ? "no UTF-8" : "a control character");
+            return wrong(p, size == 0 ? "invalid UTF-8" : "a control character");
         }
         memcpy(text + used, p->text.data + p->at, size);
         p->at += size;
@@ -308,7 +308,7 @@ struct status json_in_base64(const struct json_in *string, struct arena *a, stru
     for (size_t at = 0; at < text.size; at++) {
         int digit = base64_digit(text.data[at]);
         if (digit < 0) {
-            return status_fail(msg, STATUS_INVALID, "no base64 at character %zu", at);
+            return status_fail(msg, STATUS_INVALID, "invalid base64 at character %zu", at);
         }
         bits = (bits << 6 | (uint32_t)digit) & 0xFFFF;
         if (at % 4 != 0) {

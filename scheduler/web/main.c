@@ -167,7 +167,7 @@ static int dispatch(poptContext context, const struct options *o)
     return verb == NULL                     ? main_run(o)
            : strcmp(verb, "join") == 0      ? main_join(o)
            : strcmp(verb, "dashboard") == 0 ? main_dashboard(o)
-                                            : usage("unknown verb");
+                                            : usage("unknown command");
 }
 
 int main(int argc, const char **argv)
@@ -179,18 +179,19 @@ int main(int argc, const char **argv)
     (void)signal(SIGPIPE, SIG_IGN);
     struct options o = {.config = NULL};
     const struct poptOption table[] = {
-        {"config", 'c', POPT_ARG_STRING, &o.config, 0, "its configuration", "FILE"},
+        {"config", 'c', POPT_ARG_STRING, &o.config, 0, "the configuration file", "FILE"},
         {"token-file", 0, POPT_ARG_STRING, &o.token_file, 0,
-         "join: the token; - reads it from standard input", "FILE"},
+         "join: file with the join token; - for stdin", "FILE"},
         {"name", 0, POPT_ARG_STRING, &o.name, 0,
          "join: its name, which is the host name or address that clients use", "HOST"},
-        {"data", 0, POPT_ARG_STRING, &o.data, 0, "join: the data folder", "DIR"},
+        {"data", 0, POPT_ARG_STRING, &o.data, 0, "join: the data directory", "DIR"},
         {"config-out", 0, POPT_ARG_STRING, &o.config_out, 0,
          "join: where the configuration is written", "FILE"},
-        {"contexts", 0, POPT_ARG_STRING, &o.contexts, 0, "dashboard: the file of contexts", "FILE"},
-        {"context", 0, POPT_ARG_STRING, &o.context, 0, "dashboard: another than the current one",
-         "NAME"},
-        {"port", 0, POPT_ARG_INT, &o.port, 0, "dashboard: on 127.0.0.1; else a free one", "N"},
+        {"contexts", 0, POPT_ARG_STRING, &o.contexts, 0, "dashboard: the contexts file", "FILE"},
+        {"context", 0, POPT_ARG_STRING, &o.context, 0,
+         "dashboard: the context; default: the current context", "NAME"},
+        {"port", 0, POPT_ARG_INT, &o.port, 0,
+         "dashboard: the port on 127.0.0.1; default: a free port", "N"},
         {"no-browser", 0, POPT_ARG_NONE, &o.no_browser, 0, "dashboard: only print the address",
          NULL},
         {"version", 'V', POPT_ARG_NONE, &o.version, 0, "print the version", NULL},

@@ -14,10 +14,11 @@ enum { DAY_MS = 24 * 3600 * 1000, WAIT_MS_MAX = 60 * 1000, TEXT_BYTES_MAX = 200 
 #define EXACT_MAX ((UINT64_C(1) << 53) - 1) /* in the numbers of JavaScript */
 
 const struct param_row param_rows[PARAMS_COUNT] = {
-    [PARAM_LIMIT] = {"limit", PARAM_IS_NUMBER, 1, PARAM_LIMIT_MAX, "Rows at most; 200.", NULL},
-    [PARAM_AFTER] = {"after", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "The `next` of the page before.",
-                     NULL},
-    [PARAM_NEWEST] = {"newest", PARAM_IS_BOOL, 0, 1, "The newest first.", NULL},
+    [PARAM_LIMIT] = {"limit", PARAM_IS_NUMBER, 1, PARAM_LIMIT_MAX,
+                     "Maximum number of rows. Default: 200.", NULL},
+    [PARAM_AFTER] = {"after", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
+                     "The `next` value of the previous page.", NULL},
+    [PARAM_NEWEST] = {"newest", PARAM_IS_BOOL, 0, 1, "List the newest first.", NULL},
     [PARAM_STATE] = {"state", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
                      "queued, delayed, running, ending, done, dead or canceled.", NULL},
     [PARAM_FUNCTION] = {"function", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "NAME or NS/NAME.", NULL},
@@ -26,32 +27,38 @@ const struct param_row param_rows[PARAMS_COUNT] = {
                        "A function, node, instance or invocation.", NULL},
     [PARAM_TOPICS] =
         {"topics", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
-         "With commas: functions, nodes, alerts, cluster, instances, invocations, why.", NULL},
+         "Comma-separated: functions, nodes, alerts, cluster, instances, invocations, why.", NULL},
     [PARAM_PART] = {"part", PARAM_IS_TEXT, 1, PARAM_PART_BYTES_MAX,
-                    "Of a large cluster, as 2/8: the second of eight.", NULL},
+                    "One part of a large cluster's metrics: 2/8 is the second of eight.", NULL},
     [PARAM_REVISION] = {"revision", PARAM_IS_TEXT, 1, 2 * DIGEST_BYTES,
-                        "Its digest, or the beginning; else the one before the current.", NULL},
-    [PARAM_REASON] = {"reason", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "Why, for people.", NULL},
-    [PARAM_FOLLOW] = {"follow", PARAM_IS_BOOL, 0, 1, "Go on until the instances end.", NULL},
+                        "The revision's digest or a prefix of it. Default: the previous revision.",
+                        NULL},
+    [PARAM_REASON] = {"reason", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "A human-readable reason.", NULL},
+    [PARAM_FOLLOW] = {"follow", PARAM_IS_BOOL, 0, 1, "Keep streaming until the instances exit.",
+                      NULL},
     [PARAM_TAIL_BYTES] = {"tail_bytes", PARAM_IS_NUMBER, 0, EXACT_MAX,
-                          "How far back each log begins; 65536. 0: all that is held.", NULL},
-    [PARAM_WAIT_MS] = {"wait_ms", PARAM_IS_NUMBER, 0, WAIT_MS_MAX, "How long to wait for an end.",
-                       NULL},
-    [PARAM_TIMEOUT_MS] = {"timeout_ms", PARAM_IS_NUMBER, 1, DAY_MS,
-                          "Of a call, or of one attempt; else the function's own.", NULL},
+                          "Bytes to read from the end of each log; 0 reads all. Default: 65536.",
+                          NULL},
+    [PARAM_WAIT_MS] = {"wait_ms", PARAM_IS_NUMBER, 0, WAIT_MS_MAX,
+                       "How long to wait for the outcome.", NULL},
+    [PARAM_TIMEOUT_MS] =
+        {"timeout_ms", PARAM_IS_NUMBER, 1, DAY_MS,
+         "Time limit of a call or of one attempt. Default: the function's timeout.", NULL},
     [PARAM_PRIORITY] = {"priority", PARAM_IS_NUMBER, 1, SPAWN_PRIORITY_MAX,
-                        "9 is the most urgent; 5.", NULL},
+                        "9 is the most urgent. Default: 5.", NULL},
     [PARAM_DELAY_MS] = {"delay_ms", PARAM_IS_NUMBER, 0, SPAWN_DELAY_MS_MAX,
-                        "Not sooner than so long from now.", NULL},
-    [PARAM_AT_MS] = {"at_ms", PARAM_IS_NUMBER, 1, EXACT_MAX, "Not before this Unix time.", NULL},
+                        "Delay before the first attempt.", NULL},
+    [PARAM_AT_MS] = {"at_ms", PARAM_IS_NUMBER, 1, EXACT_MAX, "Earliest start, as Unix time.", NULL},
     [PARAM_DEADLINE_MS] = {"deadline_ms", PARAM_IS_NUMBER, 1, EXACT_MAX,
-                           "From now to the end of all attempts.", NULL},
+                           "Time limit for all attempts, from now.", NULL},
     [PARAM_TTL_MS] = {"ttl_ms", PARAM_IS_NUMBER, 1, SPAWN_TTL_MS_MAX,
                       "How long the outcome is kept.", NULL},
     [PARAM_KEY] = {"key", PARAM_IS_TEXT, 1, SPAWN_KEY_BYTES_MAX,
-                   "A second spawn with this key answers the first one's id.", "idempotency-key"},
+                   "Idempotency key: a repeated spawn returns the original invocation's id.",
+                   "idempotency-key"},
     [PARAM_IF_MATCH] = {"If-Match", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
-                        "The function's ETag: only if it has not changed since.", "if-match"},
+                        "The function's ETag. The request fails if the function has changed.",
+                        "if-match"},
 };
 
 static struct status given_note(struct params *p, enum param which, struct errmsg *msg)
@@ -86,7 +93,8 @@ struct status params_text_put(struct params *p, enum param which, const char *te
     const struct param_row *row = &param_rows[which];
     if (size < row->min || size > row->max || strlen(text) != size) {
         return status_fail(msg, STATUS_INVALID,
-                           "%s: a text of %" PRIu64 " to %" PRIu64 " bytes without NUL is expected",
+                           "%s: a string of %" PRIu64 " to %" PRIu64
+                           " bytes without NUL is expected",
                            row->name, row->min, row->max);
     }
     p->texts[which] = text;

@@ -109,7 +109,7 @@ static struct status headers_take(struct exchange *x, struct errmsg *msg)
                 continue;
             }
             if ((x->route->params & 1U << i) == 0) {
-                return status_fail(msg, STATUS_INVALID, "this path does not honour %s", name);
+                return status_fail(msg, STATUS_INVALID, "this path does not support %s", name);
             }
             TRY(status_prefix(msg, params_text_put(&x->params, i, value, strlen(value), msg),
                               "header %s", name));
@@ -124,13 +124,14 @@ static const char *token_take(struct exchange *x)
     static const char scheme[] = "Bearer ";
     const char *text = http_header_find(x->http, "authorization"), *own = x->front->own_token;
     if (text == NULL || strncasecmp(text, scheme, strlen(scheme)) != 0) {
-        return "the header Authorization: Bearer TOKEN is missing; skep token create makes a token";
+        return "the header Authorization: Bearer TOKEN is missing; create a token with skep token "
+               "create";
     }
     text += strlen(scheme);
     text += strspn(text, " ");
     if (strlen(text) != TOKEN_STRING_BYTES - 1 || !begins(text, TOKEN_PREFIX) ||
         strspn(text + strlen(TOKEN_PREFIX), "0123456789abcdef") != TOKEN_DIGITS) {
-        return "that is no token: one is " TOKEN_PREFIX " and 64 hexadecimal digits";
+        return "malformed token: expected " TOKEN_PREFIX " and 64 hexadecimal digits";
     }
     memcpy(x->token, text, TOKEN_STRING_BYTES);
     return own == NULL || CRYPTO_memcmp(own, x->token, TOKEN_STRING_BYTES) == 0
@@ -162,8 +163,8 @@ static void stray_answer(struct http_request *r, const struct place *p)
     struct problem problem = {.verdict = {.code = STATUS_NOT_FOUND, .text = text}};
     text_quote(r->path, strlen(r->path), quoted);
     if (p->allow[0] == '\0') {
-        (void)snprintf(text, sizeof text, "no such path: %s; " ROUTE_ROOT "/openapi.json has all",
-                       quoted);
+        (void)snprintf(text, sizeof text,
+                       "no such path: %s; " ROUTE_ROOT "/openapi.json lists all paths", quoted);
     } else {
         (void)snprintf(text, sizeof text, "%s takes %s", quoted, p->allow);
         problem.verdict.code = STATUS_INVALID;
@@ -216,7 +217,7 @@ static void on_head(void *data, struct http_request *r)
     struct front *f = data;
     if (f->own_token != NULL && !host_is_loopback(r->host)) {
         problem_respond(r, &(struct problem){.verdict = {.code = STATUS_DENIED,
-                                                         .text = "Host: not a name of loopback"}});
+                                                         .text = "Host: not a loopback name"}});
         return;
     }
     struct place p = {0};
@@ -260,7 +261,7 @@ static void on_request(void *data, struct http_request *r)
     x->whole = true;
     if (x->route->body == ROUTE_NOTHING && r->body.size > 0) {
         exchange_fail(x, status_of(STATUS_INVALID),
-                      "this path takes no body; parameters stand in the query");
+                      "this path takes no body; pass parameters in the query string");
     } else if (!x->doubted) {
         x->route->serve(x);
     }

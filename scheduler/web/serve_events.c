@@ -331,7 +331,7 @@ static void on_known(struct upstream_request *e, const struct message *m)
     }
     s->feed = feed_of(x);
     if (s->feed == NULL) {
-        exchange_fail(x, status_of(STATUS_LIMIT), "as many tokens follow events as may");
+        exchange_fail(x, status_of(STATUS_LIMIT), "too many tokens have open event streams");
         return;
     }
     s->exchange = x;
@@ -363,7 +363,7 @@ static struct status topics_read(const char *list, unsigned *out, struct errmsg 
         if (i == TOPICS) {
             char quoted[QUOTE_STRING_BYTES];
             text_quote(at, size, quoted);
-            return status_fail(msg, STATUS_INVALID, "topics: \"%s\" is none. %s", quoted,
+            return status_fail(msg, STATUS_INVALID, "topics: \"%s\" is not a topic. %s", quoted,
                                param_rows[PARAM_TOPICS].help);
         }
         *out |= 1U << i;

@@ -43,7 +43,7 @@ static void event_add(struct exchange *x, const char *name)
     struct tail *t = x->part;
     if (x->json.failed ||
         !status_is_ok(http_event_format(&t->events, NULL, name, json_out_bytes(&x->json)))) {
-        t->code = status_fail(&t->why, STATUS_NOMEM, "lines were lost for want of memory").code;
+        t->code = status_fail(&t->why, STATUS_NOMEM, "log lines were dropped: out of memory").code;
     }
     json_out_reset(&x->json);
 }

@@ -14,7 +14,7 @@ static struct verdict outcome_verdict(const struct message *m)
     struct verdict v = verdict_of(m, MESSAGE_OUTCOME);
     if (v.code == STATUS_OK && m->outcome.output.size == 0 && m->outcome.output_bytes > 0) {
         v.code = STATUS_UNAVAILABLE;
-        v.text = "the output is not held where the question went; ask again";
+        v.text = "the scheduler that answered does not have the output; try again";
     }
     return v;
 }

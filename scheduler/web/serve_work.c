@@ -137,7 +137,7 @@ static struct status payload_take(struct exchange *x, const struct json_in *memb
                                   struct bytes *out, struct errmsg *msg)
 {
     if (member->kind != JSON_IN_STRING) {
-        return status_fail(msg, STATUS_INVALID, "%s: a text is expected",
+        return status_fail(msg, STATUS_INVALID, "%s: a string is expected",
                            (const char *)member->key.data);
     }
     *out = member->text;

@@ -81,7 +81,7 @@ struct verdict verdict_of(const struct message *answer, enum message_type expect
         bytes_equal(answer->reply.detail, bytes_of(DETAIL_STRANGER, strlen(DETAIL_STRANGER)));
     if (v.code == STATUS_OK && answer->type != expected) {
         v.code = STATUS_INTERNAL;
-        v.text = "an answer of another kind came";
+        v.text = "unexpected response type";
     }
     return v;
 }
@@ -266,13 +266,13 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
     struct message numbered = *m;
     numbered.request = ++u->request_last;
     if (HASH_COUNT(u->by_request) >= UPSTREAM_REQUESTS_MAX || u->bytes >= UPSTREAM_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "skep-web holds as many requests as it may");
+        return status_fail(msg, STATUS_LIMIT, "skep-web has reached its limit of open requests");
     }
     const char *credential = r->credential != NULL ? r->credential : "";
     r->share = &u->shares[hash_fnv1a(HASH_FNV1A, credential, strlen(credential)) % SHARES];
     if (r->share->count >= UPSTREAM_REQUESTS_MAX / 4 * 3 ||
         r->share->bytes >= UPSTREAM_BYTES_MAX / 4 * 3) {
-        return status_fail(msg, STATUS_LIMIT, "skep-web holds as many requests as one token may");
+        return status_fail(msg, STATUS_LIMIT, "this token has reached its limit of open requests");
     }
     if (!status_is_ok(envelope_make(u, r->credential, &numbered, &r->encoded))) {
         buffer_close(&r->encoded);
@@ -357,7 +357,7 @@ static void waiting_send(struct upstream *u)
     DL_FOREACH_SAFE(u->waiting, r, next) {
         if (u->expired != NULL || uv_now(u->loop) >= r->patience_end_ms) {
             const char *obstacle = upstream_obstacle(u);
-            request_lose(r, obstacle != NULL ? obstacle : "no leader took the request in time");
+            request_lose(r, obstacle != NULL ? obstacle : "no leader accepted the request in time");
         } else {
             (void)request_send(r);
         }
@@ -441,7 +441,7 @@ static void answer_take(struct upstream *u, struct upstream_scheduler *from,
         return;
     } else if (r->maybe && r->type == MESSAGE_SPAWN &&
                (v.code == STATUS_DENIED || v.code == STATUS_NOT_FOUND)) {
-        request_lose(r, "the first try's answer was lost, and the second was refused");
+        request_lose(r, "the first response was lost, and the retry was refused");
         lost_answer(u);
         return;
     } else {

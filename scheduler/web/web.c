@@ -104,8 +104,8 @@ static void on_look(uv_timer_t *timer)
 {
     struct web *w = timer->data;
     if (w->plan->own_token != NULL && now_s() > w->certificate.identity.not_after_s) {
-        static const char why[] =
-            "the certificate of this skep dashboard has expired: start it again with a valid one";
+        static const char why[] = "the certificate of this skep dashboard has expired: restart it "
+                                  "with a valid certificate";
         LOG_WARN(why);
         CHECK(uv_timer_stop(timer) == 0);
         upstream_expire(w->front.upstream, why);
@@ -191,7 +191,7 @@ struct status web_run(const struct web_plan *plan, struct errmsg *msg)
 {
     static uv_loop_t loop; /* Threads of the links may wake it until the very end. */
     if (uv_loop_init(&loop) != 0) {
-        return status_fail(msg, STATUS_IO, "no event loop");
+        return status_fail(msg, STATUS_IO, "cannot create the event loop");
     }
     struct web w = {
         .front = {.loop = &loop, .name = plan->config->name.text, .own_token = plan->own_token},

@@ -149,8 +149,9 @@ static void answer(struct core *c, uint64_t peer, const struct message *m, struc
                    struct status s, struct errmsg *msg)
 {
     if (status_is_ok(s) && t->full) {
-        s = status_fail(msg, STATUS_LIMIT,
-                        "the answer is larger than a message may be; ask about one by its name");
+        s = status_fail(
+            msg, STATUS_LIMIT,
+            "the response exceeds the message size limit; query a single object by name");
     }
     const struct message records = {.type = MESSAGE_RECORDS,
                                     .request = m->request,

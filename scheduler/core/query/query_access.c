@@ -243,7 +243,7 @@ static struct status inquiry_parse(const char *text, bool with_user, struct inqu
     for (text += strspn(text, " "); *text != '\0'; text += strspn(text, " ")) {
         size_t size = strcspn(text, " ");
         if (at == WORDS_MAX || size > ACCESS_SCOPE_BYTES) {
-            return status_fail(msg, STATUS_INVALID, "ask %sPERMISSION [SCOPE]",
+            return status_fail(msg, STATUS_INVALID, "expected %sPERMISSION [SCOPE]",
                                with_user ? "USER " : "");
         }
         memcpy(words[at++], text, size);
@@ -336,8 +336,8 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
     if (b != NULL || k != NULL) {
         (void)snprintf(why.text, sizeof why.text, "%s is %s in %s", i.user, role, scope);
     } else if (hidden) {
-        (void)snprintf(why.text, sizeof why.text, "%s is no token that has it; see skep token list",
-                       i.user);
+        (void)snprintf(why.text, sizeof why.text,
+                       "%s is not a token with that permission; see skep token list", i.user);
     } else {
         (void)access_refusal(a, i.user, i.right, &i.scope, now_ms, &why);
     }

@@ -125,7 +125,7 @@ struct status ask_invocation(const struct core *c, const struct query *q, struct
 {
     size_t size = strlen(q->name);
     if (size >= PREFIX_TEXT) {
-        return status_fail(msg, STATUS_INVALID, "%.40s is no invocation's id", q->name);
+        return status_fail(msg, STATUS_INVALID, "%.40s is not an invocation id", q->name);
     }
     struct id128 id;
     struct errmsg ignored = {.text = ""};
@@ -146,11 +146,12 @@ struct status ask_invocation(const struct core *c, const struct query *q, struct
             }
         }
     }
-    return t->count > 0 ? status_ok()
-                        : status_fail(msg, STATUS_NOT_FOUND,
-                                      "no durable invocation %.40s is known (any more: results "
-                                      "leave after their ttl)",
-                                      q->name);
+    return t->count > 0
+               ? status_ok()
+               : status_fail(
+                     msg, STATUS_NOT_FOUND,
+                     "no durable invocation %.40s is known (results expire after their ttl)",
+                     q->name);
 }
 
 struct status ask_schedules(const struct core *c, const struct query *q, struct table *t,

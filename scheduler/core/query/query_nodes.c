@@ -141,10 +141,11 @@ static const char *isolation_state(const struct node *n)
 {
     const struct node_isolation *i = &n->isolation;
     return i->waiting || i->wanted ? "running"
-           : i->report_ms == 0     ? (i->probe ? "not checked yet" : "no canary")
-           : i->failed[0] != '\0'  ? "breached"
-           : i->code != STATUS_OK  ? "not run"
-                                   : "held";
+           /* lint: allow words: a value of the JSON field checks */
+           : i->report_ms == 0    ? (i->probe ? "not checked yet" : "no canary")
+           : i->failed[0] != '\0' ? "breached"
+           : i->code != STATUS_OK ? "not run"
+                                  : "held";
 }
 
 static uint64_t verdicts_of(const struct node *n, enum isolation_verdict verdict)
@@ -304,9 +305,9 @@ struct status ask_drain(const struct core *c, const struct query *q, struct tabl
         bool silent = n->beat.sequence > 0 && n->beat.results_kept == 0;
         row_begin(t);
         put(t, "waits", VALUE_TEXT,
-            silent ? "the agent is of a version that does not say what it holds; upgrade it"
+            silent ? "the agent is too old to report its pending results; upgrade it"
             : n->beat.results_kept > 1 ? "the agent holds results that are not acknowledged"
-                                       : "the agent has not said yet that it holds nothing");
+                                       : "the agent has not yet reported that it is empty");
     }
     return status_ok();
 }

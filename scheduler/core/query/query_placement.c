@@ -170,8 +170,8 @@ static void put_checks(struct table *t, const char *key, uint32_t set)
 
 static const char *check_text(enum fleet_check k, bool lasting)
 {
-    return lasting && k == FLEET_CHECK_CPU      ? "with less CPU than it wants"
-           : lasting && k == FLEET_CHECK_MEMORY ? "with less memory than it wants"
+    return lasting && k == FLEET_CHECK_CPU      ? "with less CPU than requested"
+           : lasting && k == FLEET_CHECK_MEMORY ? "with less memory than requested"
            : lasting && k == FLEET_CHECK_GPU    ? "without such GPUs"
                                                 : obstacle_text(k);
 }
@@ -189,7 +189,7 @@ static void group_row(struct table *t, const char *subject, const struct group *
             separator = ", ";
         }
     }
-    say(&l, "%s (", g->failing == 0 ? " with room, unless " OBSTACLE_RESERVED : "");
+    say(&l, "%s (", g->failing == 0 ? " with capacity, unless " OBSTACLE_RESERVED : "");
     for (uint32_t k = 0; k < named; k++) {
         say(&l, "%s%s", k == 0 ? "" : ", ", g->named[k]->name);
         say(&names, "%s%s", k == 0 ? "" : ",", g->named[k]->name);
@@ -253,22 +253,22 @@ static void say_labels(struct line *l, const struct node *n, const struct functi
             say(l, " %.40s=%.40s", p->key, p->value);
         }
     }
-    say(l, " or take that out of placement.require");
+    say(l, " or remove that from placement.require");
 }
 
 static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
                      const struct function_state *f)
 {
     static const char *const cures[FLEET_CHECKS] = {
-        [FLEET_CHECK_READY] = "bring its agent back",
+        [FLEET_CHECK_READY] = "restart its agent",
         [FLEET_CHECK_VERSION] = "upgrade its agent",
-        [FLEET_CHECK_NETWORK] = "let it give instances a network, or drop network.egress",
+        [FLEET_CHECK_NETWORK] = "enable egress there, or drop network.egress",
         [FLEET_CHECK_GVISOR] = "install gVisor there",
-        [FLEET_CHECK_IMAGES] = "let it mount images",
+        [FLEET_CHECK_IMAGES] = "enable image mounts there",
         [FLEET_CHECK_GPU] = "free the GPUs that instances hold there",
-        [FLEET_CHECK_GPU_DIRTY] = "end what keeps its GPUs dirty (skep node show)",
+        [FLEET_CHECK_GPU_DIRTY] = "kill the processes that keep its GPUs dirty (skep node show)",
         [FLEET_CHECK_GPU_SHARED] = "set gpu.shared in its agent.yaml",
-        [FLEET_CHECK_ANTI_AFFINITY] = "end the instance that anti_affinity keeps it apart from",
+        [FLEET_CHECK_ANTI_AFFINITY] = "stop the instance that anti_affinity excludes",
     };
     const struct function_spec *spec = &f->current->spec;
     const struct fleet_use use = fleet_node_use(n->placed);
@@ -281,7 +281,7 @@ static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
     } else if (k == FLEET_CHECK_MEMORY) {
         say_size(l, k, spec->memory_bytes, n->memory_bytes, use.memory_bytes);
     } else if (k == FLEET_CHECK_GPU && has(obstacles_lasting(n, f), k)) {
-        say(l, "give it the GPUs that resources.gpu asks for, or ask for others");
+        say(l, "give it the GPUs that resources.gpu requests, or request other GPUs");
     } else {
         say(l, "%s", cures[k]);
     }
@@ -297,7 +297,7 @@ static void change_row(struct table *t, const char *subject, const struct node *
     if (n == NULL) {
         say(&l, "the cheapest change: start an agent");
     } else if (failing == 0) {
-        say(&l, "no change is needed: %s has room", n->name);
+        say(&l, "no change is needed: %s has capacity", n->name);
     } else {
         say(&l, "the cheapest change, for %s", n->name);
     }
@@ -332,8 +332,7 @@ void why_no_place(const struct core *c, const struct function_state *f, const ch
     say(&l, "the next instance of %s %s: %u of %u nodes could take it later", f->name,
         never ? "never fits" : "does not fit now", m->possible, m->nodes);
     if (unheard > 0) {
-        say(&l, "; %u more %s not been heard by this leader", unheard,
-            unheard == 1 ? "has" : "have");
+        say(&l, "; %u more %s not reported to this leader", unheard, unheard == 1 ? "has" : "have");
     }
     row(t, subject, "placement", &l);
     put(t, "fits", VALUE_TEXT, never ? "never" : "not_now");

@@ -134,9 +134,9 @@ static void explain_cold(const struct node *n, const struct catalog_revision *r,
     if (!snapshot_is_wanted(&r->spec)) {
         (void)snprintf(out, out_size, "the manifest does not ask for one (snapshot: memory)");
     } else if (!n->snapshots_said) {
-        (void)snprintf(out, out_size, "the node's agent has said nothing about snapshots");
+        (void)snprintf(out, out_size, "the node's agent has not reported on snapshots");
     } else if (s != NULL && s->state == SNAPSHOT_MAKING) {
-        (void)snprintf(out, out_size, "no snapshot yet: it is being made%s%s",
+        (void)snprintf(out, out_size, "no snapshot yet: it is being created%s%s",
                        s->why[0] == '\0' ? "" : ": ", s->why);
     } else if (s != NULL) {
         (void)snprintf(out, out_size, "the snapshot is %s: %s", snapshot_state_name(s->state),
@@ -145,11 +145,11 @@ static void explain_cold(const struct node *n, const struct catalog_revision *r,
         char revision[DIGEST_STRING_BYTES];
         digest_format(&other->revision, revision);
         (void)snprintf(out, out_size,
-                       "no snapshot of this revision yet: the code no longer matches the one of "
-                       "revision %.*s",
+                       "no snapshot of this revision yet: the code no longer matches the snapshot "
+                       "of revision %.*s",
                        REVISION_SHOWN, revision);
     } else {
-        (void)snprintf(out, out_size, "no snapshot yet: the first start there makes one");
+        (void)snprintf(out, out_size, "no snapshot yet: the first start on the node creates it");
     }
 }
 
@@ -164,7 +164,7 @@ struct status ask_snapshot_why(const struct core *c, const struct query *q, stru
         char why[2 * SNAPSHOT_TEXT_BYTES] = "";
         bool ready = node_ready(n), offers = ready && node_offers_snapshot(n, r);
         if (!ready) {
-            (void)snprintf(why, sizeof why, "the node takes no instances now");
+            (void)snprintf(why, sizeof why, "the node accepts no instances now");
         } else if (!offers) {
             explain_cold(n, r, why, sizeof why);
         }

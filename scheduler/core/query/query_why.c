@@ -57,17 +57,18 @@ static void why_invocation(const struct core *c, const char *name, struct table 
         (void)snprintf(text, sizeof text, "attempt %u runs on %s", j->running->attempt,
                        j->running->instance->node->name);
     } else if (j->delayed) {
-        (void)snprintf(text, sizeof text, "waits for its time (delay, schedule or retry): %" PRIu64,
+        (void)snprintf(text, sizeof text,
+                       "waits for its start time (delay, schedule or retry): %" PRIu64,
                        j->not_before_ms);
     } else if (j->lane != NULL && f != NULL) {
         (void)snprintf(text, sizeof text,
                        "waits for a slot of %s: %" PRIu64
-                       " wait in all, %u instances ready, %u starting, %u attempts run%s%s",
+                       " waiting, %u instances ready, %u starting, %u attempts running%s%s",
                        f->name, f->jobs->waiting, f->side->ready, f->side->starting,
                        f->jobs->running, obstacle[0] == '\0' ? "" : "; ", obstacle);
     } else {
-        (void)snprintf(text, sizeof text, "%s after %u attempts; see skep result",
-                       query_job_state(j), j->attempts);
+        (void)snprintf(text, sizeof text, "%s after %u attempt%s; see skep result",
+                       query_job_state(j), j->attempts, j->attempts == 1 ? "" : "s");
     }
     row_begin(t);
     put_number(t, "time_ms", c->catalog.time_ms);

@@ -23,14 +23,14 @@ export class Problem extends Error {
   }
 }
 
-export const problemOf = (error) => (error instanceof Problem ? error : new Problem(0, "skep-web does not answer"));
+export const problemOf = (error) => (error instanceof Problem ? error : new Problem(0, "skep-web does not respond"));
 
 async function request(path, signal) {
   const headers = { Authorization: `Bearer ${sessionStorage.getItem(TOKEN)}` };
   const response = await fetch(path, { headers, signal, cache: "no-store" });
   if (response.ok) return response;
   const body = await response.json().catch(() => ({}));
-  throw new Problem(response.status, body.detail ?? `the answer has status ${response.status}`);
+  throw new Problem(response.status, body.detail ?? `HTTP status ${response.status}`);
 }
 
 export async function get(path) {

@@ -36,7 +36,7 @@ const logo = () => [h("img", { src: "icon.svg", alt: "", width: 26, height: 26 }
 
 function signIn(token) {
   live.signOut();
-  if (!api.signIn(token)) live.state.refusal = "that is no token";
+  if (!api.signIn(token)) live.state.refusal = "malformed token";
 }
 
 // The token leaves the address, and so the history, before anything else happens.
@@ -58,7 +58,7 @@ function signInPage() {
     h("input.field", { id: "token", type: "password", placeholder: "skep_…", autocomplete: "off", required: true, autofocus: true }),
     live.state.refusal && h("p.bad.toned", { role: "alert" }, `Refused: ${live.state.refusal}`),
     h("button.primary", "Open the dashboard"),
-    quiet("The token stays in this tab. This command needs none, and opens the page with your certificate:"),
+    quiet("The token stays in this tab. To sign in with your certificate instead, run:"),
     command("skep dashboard")));
 }
 
@@ -74,7 +74,7 @@ function turnTheme() {
 function sidebar(shown, needs) {
   const link = ({ page, title, icon: d }) => h("a", { key: page, href: route.to(page), "aria-current": page === shown && "page" },
     icon(d), h("span", title),
-    page === "" && needs?.length > 0 && h("b.count", format.count(needs.length), h("span.unseen", " need you")));
+    page === "" && needs?.length > 0 && h("b.count", format.count(needs.length), h("span.unseen", needs.length === 1 ? " alert" : " alerts")));
   const pages = PAGES.filter(({ page }) => page !== "nodes" || !live.topic("nodes").denied);
   return h("div.side", h("a.logo", { href: route.to("") }, logo()), h("nav", { "aria-label": "Pages" }, pages.map(link)));
 }
@@ -113,8 +113,8 @@ function topBar(address, functions) {
   const [tone, text] = paused ? ["idle", "Paused"] : connected ? ["good", "Live"] : ["warn", "Connecting"];
   const user = whoami().data?.items[0]?.user;
   return h("header.top", schedulers(), search(address, functions),
-    h("button.plain", { id: "pause", type: "button", title: paused ? "Go on" : "Pause", onclick: () => live.pause(!paused) },
-      h("i.dot", { class: tone }), text, h("span.unseen", paused ? ": go on" : ": pause")),
+    h("button.plain", { id: "pause", type: "button", title: paused ? "Resume" : "Pause", onclick: () => live.pause(!paused) },
+      h("i.dot", { class: tone }), text, h("span.unseen", paused ? ": resume" : ": pause")),
     h("button.plain", { id: "theme", type: "button", title: "Dark or light", "aria-label": "Dark or light", onclick: turnTheme },
       icon("M10 2.5a7.5 7.5 0 1 0 .01 0zM10 3v14M12 4v12M14 5v10M16 7v6")),
     h("button.plain", { id: "sign-out", type: "button", title: "Forget the token", "aria-label": "Sign out", onclick: () => live.signOut() },
@@ -123,7 +123,7 @@ function topBar(address, functions) {
 
 function warning() {
   const text = live.doubt();
-  return text && h("p.warning", { role: "alert" }, `What you see may be out of date: ${text}. The page keeps trying.`);
+  return text && h("p.warning", { role: "alert" }, `What you see may be out of date: ${text}. Retrying.`);
 }
 
 // A page that fails must not leave its last picture standing as if it were live.
@@ -146,7 +146,7 @@ function frame() {
   const needs = findNeeds(functions);
   const count = needs?.length ?? 0;
   document.title = `${count > 0 ? `(${count}) ` : ""}${address.name || known?.title || "No such page"} · Skep`;
-  if (count > needsSaid) say(`Needs you: ${count}`);
+  if (count > needsSaid) say(`Alerts: ${count}`);
   needsSaid = count;
   return h("div.frame",
     h("button.skip", { type: "button", onclick: () => document.querySelector("h1").focus() }, "Skip to the content"),

@@ -83,7 +83,7 @@ export function chart({ title, times, series, format = number, least = 1, low = 
 
   const leave = (event) => point(event.currentTarget, null);
   return h("figure.chart", {
-    class: low && "low", tabindex: 0, "aria-label": `${title}, over 15 minutes. The arrow keys read it.`,
+    class: low && "low", tabindex: 0, "aria-label": `${title}, over 15 minutes. Use the arrow keys to read values.`,
     onpointermove, onkeydown, onpointerleave: leave, onblur: leave,
   }, inside(null));
 }

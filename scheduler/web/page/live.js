@@ -97,7 +97,7 @@ function closeEvents() {
 
 async function openEvents() {
   const own = (events = new AbortController());
-  let problem = "the stream of changes has ended";
+  let problem = "the event stream was closed";
   try {
     await api.stream(path("events", "", { topics: Object.keys(KEYS).join() }), own.signal, takeEvent);
   } catch (error) {
@@ -122,7 +122,7 @@ export function asked(address, { everyMs = ASK_MS, all = false } = {}) {
 // Why what is shown may be out of date; "" when it is not.
 export function doubt() {
   const failed = [...answers.values()].find((answer) => answer.data && answer.problem);
-  return state.problem || (leaderless() ? "no scheduler leads" : (failed?.problem.message ?? ""));
+  return state.problem || (leaderless() ? "the cluster has no leader" : (failed?.problem.message ?? ""));
 }
 
 async function ask(address, answer) {

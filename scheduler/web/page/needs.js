@@ -1,4 +1,4 @@
-// "Needs you": what is wrong now, why, and the command that ends it. It is the leader's alerts, and
+// "Alerts": what is wrong now, why, and the command that fixes it. It is the leader's alerts, and
 // functions whose calls fail. Who may not read alerts gets those of his functions from their rows.
 
 import { h } from "./dom.js";
@@ -14,15 +14,15 @@ const NO_ROOM_MS = 30000; // as the alert no_room
 // By an alert's kind: its tone, what its object is, and what is said of that.
 const KINDS = new Map(Object.entries({
   isolation_breach: ["bad", "node", "fails an isolation check"],
-  scheduler_away: ["bad", "scheduler", "is away"],
+  scheduler_away: ["bad", "scheduler", "is unreachable"],
   leader_full: ["bad", "cluster", "The leader's memory is full"],
-  clock_apart: ["bad", "cluster", "The clocks are apart"],
+  clock_apart: ["bad", "cluster", "The clocks disagree"],
   node_lost: ["bad", "node", "is lost"],
   start_fails: ["bad", "function", "does not start"],
   never_fits: ["bad", "function", "fits on no node"],
-  no_room: ["warn", "function", "waits for room"],
+  no_room: ["warn", "function", "waits for capacity"],
   starts_refused: ["warn", "function", "is refused by nodes"],
-  gpu_unhealthy: ["warn", "node", "has a GPU that is not well"],
+  gpu_unhealthy: ["warn", "node", "has an unhealthy GPU"],
   gpu_dirty: ["warn", "node", "has a GPU that stays dirty"],
   dead_letters: ["warn", "function", "has dead letters"],
   work_held: ["warn", "cluster", "Durable work is held"],
@@ -40,7 +40,7 @@ function ofFailures(f) {
   const { lately_failures: failures, lately_calls: calls, failed_code: code, failed_ms: at } = f.used;
   return {
     kind: "calls_fail", tone: "bad", about: "function", object: f.name, title: `fails ${format.percent(failures / calls)} of its calls`,
-    text: `${format.count(failures)} of ${format.count(calls)} in the last minute; the last ended as ${code} ${format.age(at)} ago.`,
+    text: `${format.count(failures)} of ${format.count(calls)} in the last minute; the last failed with ${code} ${format.age(at)} ago.`,
     command: `skep ${code === "FAILED" || code === "CRASHED" ? "logs" : "why"} ${f.name}`,
   };
 }
@@ -76,7 +76,7 @@ function explainPlacement(need) {
 function explainDead(need) {
   const [last] = live.asked(route.api("dead", "", { function: need.object, newest: true, limit: 1 })).data?.items ?? [];
   const count = format.plural(need.count, "invocation");
-  return last ? { lines: [`${count} failed for good. The last: ${last.message.split("\n")[0] || last.code}`] } : {};
+  return last ? { lines: [`${count} failed permanently. Last error: ${last.message.split("\n")[0] || last.code}`] } : {};
 }
 
 // A revision is blamed when calls failed far less often before it.
@@ -114,7 +114,7 @@ export function needList(all) {
     const cure = more.command ?? need.command;
     const notes = [
       need.since_ms > 0 && `for ${format.age(need.since_ms)}`,
-      need.taken_by && `taken by ${need.taken_by}`,
+      need.taken_by && `acknowledged by ${need.taken_by}`,
       need.kind === "dead_letters" && h("a.inline", { href: route.to("invocations", "", { state: "dead", function: need.object }) }, "list them"),
     ];
     return h("li.need", { key: `${need.kind}/${need.object}`, class: need.tone },

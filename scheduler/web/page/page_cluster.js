@@ -13,7 +13,7 @@ export const whoami = () => live.asked(route.api("whoami"), { everyMs: 60000 });
 
 function schedulersCard(members) {
   const newest = Math.max(...members.map((m) => m.commit_index));
-  const state = (m) => (m.connected ? parts.badge("good", m.leader ? "leads" : "follows") : parts.badge("bad", "away"));
+  const state = (m) => (m.connected ? parts.badge("good", m.leader ? "leader" : "follower") : parts.badge("bad", "unreachable"));
   return parts.card("Schedulers", null, parts.table("Schedulers", [
     { title: "Scheduler", cell: (m) => h("b", m.name) },
     { title: "State", cell: state },
@@ -29,9 +29,9 @@ function backupsCard() {
   const backups = answer.data?.items.toSorted((a, b) => b.time_ms - a.time_ms);
   return parts.card("Backups", null,
     !backups && parts.missing(answer, "cluster.read"),
-    backups?.length === 0 && parts.quiet("None is stored yet."),
+    backups?.length === 0 && parts.quiet("No backups yet."),
     backups?.length > 0 && parts.table("Backups", [
-      { title: "Made", cell: (b) => h("time", { title: format.date(b.time_ms) }, `${format.age(b.time_ms)} ago`) },
+      { title: "Created", cell: (b) => h("time", { title: format.date(b.time_ms) }, `${format.age(b.time_ms)} ago`) },
       { title: "Name", class: "wide", cell: (b) => h("span.mono", b.name) },
       { title: "Payloads", cell: (b) => b.payloads },
       { title: "Size", class: "number", cell: (b) => format.bytes(b.bytes) },
@@ -41,7 +41,7 @@ function backupsCard() {
 function youCard() {
   const answer = whoami();
   const [you] = answer.data?.items ?? [];
-  return parts.card("Your rights", null, !you ? parts.missing(answer) : parts.facts([
+  return parts.card("Your access", null, !you ? parts.missing(answer) : parts.facts([
     ["User", you.user],
     ["Roles", you.roles.replaceAll("@", " in ").replaceAll(",", ", ") || "none"],
   ]));

@@ -15,9 +15,9 @@ export function eventList({ filters }) {
   const [rows, pager] = parts.paged(filters.show === "problems" ? problems : found);
   const none = answer.data?.items.length > 0 && rows.length === 0;
   return [
-    parts.heading("Events", { below: "What the leader has decided since it began to lead." }),
+    parts.heading("Events", { below: "The leader's decisions since its election." }),
     parts.toolbar(parts.chips("show", [["", "all", found.length], ["problems", "problems", problems.length]]),
-      parts.field("subject", "Function, node or id", { whole: true }), parts.field("q", "Words")),
+      parts.field("subject", "Function, node or id", { whole: true }), parts.field("q", "Search text")),
     h("div.card", !answer.data ? parts.missing(answer, "function.read") : none ? parts.quiet("No event matches.") : parts.decisions(rows)),
     pager,
   ];

@@ -13,7 +13,7 @@ const INSTANCES_SHOWN = 50;
 const ORIGINS = [["cold", "cold"], ["restored", "from memory"], ["standby", "standby"]];
 const FILTERS = [
   ["", "all", () => true],
-  ["unwell", "not well", (f) => f.tone === "bad" || f.tone === "warn"],
+  ["unwell", "unhealthy", (f) => f.tone === "bad" || f.tone === "warn"],
   ["running", "running", (f) => f.instances > 0],
   ["idle", "idle", (f) => f.state === "idle"],
 ];
@@ -38,7 +38,7 @@ export function functionList({ filters, functions }) {
 function logCard(name, instances) {
   // An instance has a log once its node has begun to start it.
   const log = instances && live.log(name, instances.map((i) => `${i.instance} ${i.state === "starting"}`).join());
-  const empty = log?.problem && log.problem.status !== 404 ? parts.missing(log, "log.read") : parts.quiet("Nothing is printed yet.");
+  const empty = log?.problem && log.problem.status !== 404 ? parts.missing(log, "log.read") : parts.quiet("No log lines yet.");
   const line = ({ number, time, instance, node, text }) => h("div", { key: number },
     h("time", time ? format.clock(Date.parse(time)) : "--:--:--"), " ",
     h("span.info.toned", { title: `${instance} on ${node}` }, instance.slice(-4)), " ",
@@ -53,8 +53,8 @@ function startsCard(instances = []) {
     return { ...took[took.length >> 1], text, count: took.length };
   }).filter(({ count }) => count > 0);
   const longest = Math.max(...medians.map((m) => m.startup_us));
-  return parts.card("What a start takes", null,
-    medians.length === 0 && parts.quiet("No instance runs."),
+  return parts.card("Startup time", null,
+    medians.length === 0 && parts.quiet("No instances are running."),
     medians.map((m) => h("div.start",
       h("div.bar", h("span", m.text), meter([m.startup_us / longest, "info"]), h("b", format.duration(m.startup_us))),
       h("small", [`median of ${format.plural(m.count, "instance")}`, m.origin_why].filter(Boolean).join(" · ")))));
@@ -66,13 +66,13 @@ function revisionsCard(name) {
   return parts.card("Revisions", null, !answer.data ? parts.missing(answer, "function.read") : parts.table("Revisions", [
     { title: "Revision", cell: (r) => h("span.mono", { title: r.revision }, format.short(r.revision)) },
     { title: "Deployed", cell: (r) => h("time", { title: format.date(r.time_ms) }, `${format.age(r.time_ms)} ago`) },
-    { title: "State", class: "number", cell: (r) => (r.current ? parts.badge("good", "current") : parts.command(back(r), "go back")) },
+    { title: "State", class: "number", cell: (r) => (r.current ? parts.badge("good", "current") : parts.command(back(r), "roll back")) },
   ], answer.data.items.toSorted((a, b) => b.index - a.index), (r) => r.revision));
 }
 
 // where: a column that says whose the instance is, or where it runs.
 export function instanceTable(instances, where) {
-  if (instances.length === 0) return parts.quiet("None runs.");
+  if (instances.length === 0) return parts.quiet("No instances are running.");
   const tones = { ready: "good", starting: "info" };
   return [parts.table("Instances", [
     { title: "Instance", cell: (i) => h("span.mono", { title: i.instance }, parts.shortId(i.instance)) },
@@ -89,7 +89,7 @@ function settingsCard(f) {
   return parts.card("Settings", null, parts.facts([
     ["Runs", h("code", f.command || f.handler)],
     ["Image", f.image],
-    ["Instances", `${f.scale_min} to ${f.scale_max}, each ${f.concurrency} at once`],
+    ["Instances", `${f.scale_min} to ${f.scale_max}, concurrency ${f.concurrency}`],
     ["Queue", format.plural(f.queue_max, "call")],
     ["Retries", f.retries_max],
     ["GPUs", f.gpu_count > 0 && `${f.gpu_count} ${f.gpu_model}`],
@@ -97,8 +97,8 @@ function settingsCard(f) {
     ["Snapshot", f.snapshot],
     ["Data class", f.data_class],
     ["Egress", f.egress],
-    ["Needs labels", f.require],
-    ["Variables", f.env_names],
+    ["Required labels", f.require],
+    ["Environment", f.env_names],
     ["Schedules", f.schedule_list],
   ]));
 }

@@ -42,18 +42,18 @@ export function invocationList({ filters, functions }) {
     { title: "Function", cell: (v) => parts.functionLink(v.function) },
     { title: "State", cell: state },
     { title: "Attempts", class: "wide", cell: attempts },
-    { title: "From spawn to end", class: "wide",
+    { title: "Total time", class: "wide",
       cell: (v) => h("span.gauge", meter([lifeMs(v) / longest, TONES[v.state]]), h("small", format.duration(lifeMs(v) * 1000))) },
-    { title: "Last", class: "wide words", cell: last },
+    { title: "Detail", class: "wide words", cell: last },
     { title: "Age", class: "number", cell: (v) => h("time", { title: format.date(v.created_ms) }, format.age(v.created_ms)) },
   ];
   const redrive = only === "dead" && rows?.length > 0 && rows[0].function === name && `skep dead redrive --function ${name}`;
   return [
-    parts.heading("Invocations", { below: "Durable ones, the newest first. Calls are not listed.", commands: [redrive] }),
+    parts.heading("Invocations", { below: "Durable invocations, newest first. Calls are not listed.", commands: [redrive] }),
     parts.toolbar(
       parts.chips("state", [["", "all"], ["queued", "queued"], ["delayed", "delayed"], ["running", "running", count("durable_running")],
         ["dead", "dead letters", count("dead")], ["done", "done"], ["canceled", "canceled"]]),
-      parts.field("function", "Of the function", { whole: true })),
+      parts.field("function", "Function name", { whole: true })),
     h("div.card",
       !rows && parts.missing(answer, "function.read"),
       rows?.length === 0 && parts.quiet("No invocation matches."),
@@ -72,9 +72,9 @@ export function oneInvocation({ name }) {
   const commands = [`skep result ${v.invocation}`, v.state === "dead" && `skep dead redrive ${v.invocation}`, !v.ended_ms && `skep cancel ${v.invocation}`];
   return [
     parts.heading(v.invocation, { back: "Invocations", beside: state(v), commands }),
-    v.message && parts.card(`The last error: ${v.code}`, null, h("pre", v.message)),
+    v.message && parts.card(`Last error: ${v.code}`, null, h("pre", v.message)),
     h("div.columns",
-      parts.card("Facts", null, parts.facts([
+      parts.card("Details", null, parts.facts([
         ["Function", parts.functionLink(v.function)],
         ["Attempts", v.attempts > 0 ? attempts(v) : "none yet"],
         ["Node", v.node && parts.nodeLink(v.node)],
@@ -87,7 +87,7 @@ export function oneInvocation({ name }) {
         ["Spawned", when(v.created_ms)],
         ["Not before", when(v.not_before_ms)],
         ["Deadline", when(v.deadline_ms)],
-        ["Ended", when(v.ended_ms)],
+        ["Finished", when(v.ended_ms)],
         ["Kept until", when(v.expires_ms)],
       ])),
       parts.whyCard(v.invocation)),

@@ -15,7 +15,7 @@ const FILTERS = [
   ["", "all", () => true],
   ["ready", "ready", (n) => n.state === "ready"],
   ["closed", "cordoned or drained", (n) => n.state === "cordoned" || n.state === "draining"],
-  ["away", "away", (n) => n.state === "lost" || n.state === "suspect"],
+  ["away", "unreachable", (n) => n.state === "lost" || n.state === "suspect"],
   ["gpu", "with GPUs", (n) => n.gpu_count > 0],
 ];
 
@@ -36,7 +36,7 @@ function room(n, gpus) {
 
 function isolationText(round) {
   if (!round) return "";
-  return round.checks === "held" ? `isolation held ${format.age(round.time_ms)} ago` : `isolation: ${round.checks} ${round.failed}`;
+  return round.checks === "held" ? `isolation checks passed ${format.age(round.time_ms)} ago` : `isolation: ${round.checks} ${round.failed}`;
 }
 
 const rounds = () => new Map((live.asked(route.api("isolation"), { ...SLOWLY, all: true }).data?.items ?? []).map((r) => [r.node, r]));
@@ -50,7 +50,7 @@ export function nodeList({ filters }) {
   const gpus = (nodes.some((n) => n.gpu_count > 0) && live.asked(route.api("gpus"), SLOWLY).data?.items) || [];
   const checked = rounds();
   return [
-    parts.heading("Nodes", { below: "The bars show what is promised to instances." }),
+    parts.heading("Nodes", { below: "The bars show the resources reserved for instances." }),
     parts.toolbar(parts.chips("state", FILTERS.map(([value, text, holds]) => [value, text, found.filter(holds).length])),
       parts.field("q", "Find a node")),
     nodes.length === 0 && parts.quiet("No node matches."),
@@ -88,17 +88,17 @@ export function oneNode({ name, needs }) {
     needList((needs ?? []).filter((need) => need.about === "node" && need.object === n.name)),
     h("div.columns",
       h("div.stack",
-        parts.card("Promised to instances", null, room(n, gpus)),
+        parts.card("Reserved for instances", null, room(n, gpus)),
         gpusCard(gpus),
         parts.card("Instances", null, instances.data
           ? instanceTable(instances.data.items.filter((i) => i.node === n.name), whose)
           : parts.missing(instances, "function.read"))),
       h("div.stack",
-        parts.card("The machine", null, parts.facts([
-          ["In use", `${format.number(n.cpu_used_millis / 1000)} processors, ${format.bytes(n.memory_used_bytes)}`],
+        parts.card("Machine", null, parts.facts([
+          ["In use", `${format.number(n.cpu_used_millis / 1000)} CPUs, ${format.bytes(n.memory_used_bytes)}`],
           ["Free disk", n.disk_free_bytes > 0 && format.bytes(n.disk_free_bytes)],
           ["Labels", n.labels],
-          ["Walls", n.walls],
+          ["Isolation layers", n.walls],
           ["Checks", isolationText(rounds().get(n.name))],
           ["gVisor", n.gvisor],
           ["GPU driver", n.gpu_driver],

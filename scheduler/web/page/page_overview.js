@@ -14,13 +14,13 @@ const DECISIONS_SHOWN = 7;
 
 function needsYou(needs, filters) {
   const shown = filters.needs === "all" ? needs : needs?.slice(0, NEEDS_SHOWN);
-  const well = live.topic("alerts").denied ? "Your functions are well." : "The cluster and its functions are well.";
+  const well = live.topic("alerts").denied ? "Your functions are healthy." : "The cluster and its functions are healthy.";
   const sure = !live.doubt();
-  return h("section", { key: "needs", "aria-label": "Needs you" },
-    h("h2.section", "Needs you ", needs?.length > 0 && h("span.bad.toned", format.count(needs.length))),
+  return h("section", { key: "needs", "aria-label": "Alerts" },
+    h("h2.section", "Alerts ", needs?.length > 0 && h("span.bad.toned", format.count(needs.length))),
     needs ? needList(shown) : missing({}),
     needs?.length === 0 && h("div.need", { class: sure ? "good" : "idle" },
-      h("div", h("h3", sure ? "Nothing needs you" : "Not known"), h("p", sure ? well : "Nothing was wrong when the cluster last answered."))),
+      h("div", h("h3", sure ? "No alerts" : "Unknown"), h("p", sure ? well : "There were no alerts when the cluster last responded."))),
     needs?.length > shown?.length &&
       h("p.pager", h("a.inline", { href: route.filtered({ needs: "all" }) }, `Show ${format.count(needs.length - shown.length)} more`)));
 }
@@ -31,9 +31,9 @@ function numbers(functions, steps) {
   return tiles(
     usage.callsTile(steps),
     usage.durationTile(steps),
-    ["Cold starts", format.count(format.sum(steps, "cold_starts")), "in 15 min", `${format.count(format.sum(functions, "starting"))} under way`],
+    ["Cold starts", format.count(format.sum(steps, "cold_starts")), "in 15 min", `${format.count(format.sum(functions, "starting"))} in progress`],
     ["Instances", format.count(format.sum(functions, "instances")), nodes && `on ${format.plural(nodes.length, "node")}`,
-      promised === false ? `of ${format.plural(functions.length, "function")}` : `${format.percent(promised)} of CPU promised`],
+      promised === false ? `of ${format.plural(functions.length, "function")}` : `${format.percent(promised)} of CPU reserved`],
     ["Durable work", format.count(format.sum(functions, "durable_queued")), "open",
       `${format.count(format.sum(functions, "durable_running"))} running · ${format.count(format.sum(functions, "dead"))} dead`]);
 }
@@ -49,11 +49,11 @@ export function overview({ filters, functions, needs }) {
     steps && functions && numbers(functions, steps),
     h("div.columns",
       h("div.card", steps ? [usage.callsChart(steps), usage.queueChart(steps)] : missing(recent, "function.read")),
-      card("What Skep decided", h("a.aside", { href: route.to("events") }, "all events"),
+      card("Latest decisions", h("a.aside", { href: route.to("events") }, "all events"),
         why.rows ? decisions(newestFirst(why.rows).slice(0, DECISIONS_SHOWN)) : missing(why, "function.read"))),
     card("Functions", all,
       !functions && missing(live.topic("functions"), "function.read"),
-      functions?.length === 0 && quiet("None is deployed. In a folder with a skep.yaml: ", command("skep deploy .")),
+      functions?.length === 0 && quiet("No functions are deployed. In a directory with a skep.yaml, run: ", command("skep deploy .")),
       functions?.length > 0 && usage.functionTable(usage.sorted(functions).slice(0, FUNCTIONS_SHOWN))),
   ];
 }

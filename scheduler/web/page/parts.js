@@ -133,7 +133,7 @@ export function missing({ problem, denied }, permission) {
 
 const TONES = [
   ["bad", /^lost|failed|did not start|ended with|breach|^instance .* ended|never fits|^cannot/],
-  ["warn", /^no node fits|^connection closed|does not fit|gives way|waits|^back to|held|clock/],
+  ["warn", /^no node fits|^connection closed|does not fit|gives way|is preempted|is evicted|waits|^back to|held|clock/],
   ["good", /^start an|^registered|^adopted|^waited for/],
 ];
 
@@ -143,7 +143,7 @@ export const toneOf = (row) => (row.fits ? "warn" : (TONES.find(([, words]) => w
 export const newestFirst = (rows) => rows.toReversed().sort((a, b) => b.time_ms - a.time_ms);
 
 export function decisions(rows) {
-  if (rows.length === 0) return quiet("Nothing since this leader began.");
+  if (rows.length === 0) return quiet("No events since this leader was elected.");
   const linked = linker();
   const functions = new Set((live.topic("functions").rows ?? []).map((f) => f.name));
   const subject = (name) => {

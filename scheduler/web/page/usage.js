@@ -20,7 +20,7 @@ const STATES = [
   ["at its limit", "warn", (f) => f.waiting > 0 && f.serving >= f.used.scale_max],
   ["dead letters", "warn", (f) => f.dead > 0],
   ["starting", "info", (f) => f.starting > 0 && f.serving === 0],
-  ["well", "good", (f) => f.instances > 0],
+  ["healthy", "good", (f) => f.instances > 0],
   ["idle", "idle", () => true],
 ];
 
@@ -100,18 +100,18 @@ const timesOf = (steps) => steps.map((step) => step.time_ms);
 export function callsTile(steps) {
   const calls = format.sum(steps, "calls");
   const note = calls === 0 ? "none in 15 min" : `${format.percent(1 - format.sum(steps, "failures") / calls)} ok in 15 min`;
-  return ["Calls", format.number(perSecond(steps, (s) => s.calls).at(-1)), "a second", note];
+  return ["Calls", format.number(perSecond(steps, (s) => s.calls).at(-1)), "per second", note];
 }
 
 export function durationTile(steps) {
   const whole = steps.slice(0, -1).findLast((step) => step.p50_us > 0);
   const step = whole ?? steps.at(-1);
-  if (step.p50_us === 0) return ["Duration", format.NOTHING, "", "no call has ended"];
+  if (step.p50_us === 0) return ["Duration", format.NOTHING, "", "no finished calls"];
   return ["Duration", format.duration(step.p50_us), "median", `p99 ${format.duration(step.p99_us)}`];
 }
 
 export function callsChart(steps) {
-  return chart({ title: "Calls a second", times: timesOf(steps), series: [
+  return chart({ title: "Calls per second", times: timesOf(steps), series: [
     { name: "ok", tone: "good", values: perSecond(steps, (s) => s.calls - s.failures) },
     { name: "failed", tone: "bad", values: perSecond(steps, (s) => s.failures) },
   ] });

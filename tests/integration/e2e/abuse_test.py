@@ -192,7 +192,7 @@ class Abuse(ClusterCase):
             wait_for(lambda: cluster.holding("queue", "call"), "the first call runs")
             running += [call(), call()]
             wait_for(lambda: cluster.rows("function", "show", "queue")[0]["queued"] == 2, "two wait")
-            self.fails(FAILED, "call", "queue", says=r"2 calls of queue wait, as many as scaling.queue allows")
+            self.fails(FAILED, "call", "queue", says=r"2 calls of queue are queued, as many as scaling.queue allows")
         finally:
             cluster.release("queue", "call")
             codes = [process.wait(30) for process in running]

@@ -217,7 +217,7 @@ class Team(ClusterCase):
         for secret in (token, hashlib.sha256(token.encode()).hexdigest()):
             self.assertNotIn(secret, self.by("dev", *listing, "-o", "json") + self.cluster.logs(100000))
         self.assertIn("token.ci", self.by("dana", "access", "who", "function.call", "shop"))
-        self.fails(FAILED, *create, says="there is a token ci")
+        self.fails(FAILED, *create, says="token ci already exists")
         self.fails(USAGE, "token", "create", "ever", "--for", "0s", says="--for")
         self.denied("dana", "token", "create", "hers", "--in", "shop")
         self.by("dev", *end)
@@ -308,7 +308,7 @@ class Adopting(unittest.TestCase):
         wait_for(lambda: re.search(r"\nbob +developer +default +function.deploy ", self.skep("alice", *look)), "bob's deploy is noted", 60)
         self.assertNotIn("bob", self.skep("alice", "access", "list"))
         self.assertRegex(self.skep("alice", *apply), r"granted (\d+) of \1\n")
-        self.assertIn("needs 2 emergency users", self.skep("alice", *enforce, code=FAILED))
+        self.assertIn("needs 2 break-glass users", self.skep("alice", *enforce, code=FAILED))
         self.assertIn(mark, prepare)
         self.skep(None, *["safe-1-anew" if before == "--out" else word for before, word in zip(["", *issue], issue)])
         for args in (*prepare, report):
@@ -327,7 +327,7 @@ class Adopting(unittest.TestCase):
         self.skep("bob", *deploy)
         self.skep("carol", "node", "list", code=DENIED)
         self.skep("safe-1", "node", "list", code=DENIED)
-        self.assertIn("only an emergency user", self.skep("alice", *report, code=DENIED))
+        self.assertIn("only a break-glass user", self.skep("alice", *report, code=DENIED))
         self.skep("safe-1", *emergency)
         wait_for(lambda: "emergency/safe-1" in self.skep("alice", "alerts"), "the emergency is an alert")
         self.skep("alice", "backup", "create", "enforced")

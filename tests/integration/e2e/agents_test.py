@@ -217,7 +217,7 @@ class Agents(ClusterCase):
             unknown = pool.submit(cluster.skep, "call", "lengthy", "--data", '"never"', check=False)
             (busy,) = wait_for(lambda: [r["node"] for r in cluster.ps("lengthy") if r["running"] == 1], "it runs")
             self.restore(busy)
-            self.fails(FAILED, "node", "drain", busy, "--deadline", "500ms", "--wait", says="1 instance was ended by force")
+            self.fails(FAILED, "node", "drain", busy, "--deadline", "500ms", "--wait", says="1 instance was killed before the work finished")
             self.assertEqual(unknown.result().returncode, UNKNOWN)
 
     def test_cordon_keeps_what_runs_and_places_nothing_new(self):
@@ -265,7 +265,7 @@ class Agents(ClusterCase):
     def test_deploy_does_not_wait_for_room(self):
         deployed = self.cluster.deploy_python("nowhere", "def handle(p):\n    return p\n", scaling="{min: 1}", placement="{require: {zone: none}}")
         self.addCleanup(self.cluster.skep, "function", "delete", "nowhere", "--yes", check=False)
-        self.assertRegex(deployed.stderr.decode(), "an instance starts when a node has room")
+        self.assertRegex(deployed.stderr.decode(), "an instance starts when a node has capacity")
 
     def test_idle_instances_go(self):
         cluster = self.cluster

@@ -96,7 +96,7 @@ class Audit(ClusterCase):
         cluster = self.cluster
         heads = wait_for(lambda: glob.glob(f"{self.heads}/audit.*.skephead"), "a signed head beside the backups")
         folder = self.export("export")
-        self.fails(FAILED, "audit", "export", "--to", folder, says="has an export already")
+        self.fails(FAILED, "audit", "export", "--to", folder, says="already contains an export")
         for head in heads:
             shutil.copy(head, folder)
         path = os.path.join(folder, "records.jsonl")

@@ -64,10 +64,10 @@ class Saved(ClusterCase):
         self.assertIn(said["signed_by"], ("s1", "s2", "s3"))
 
     def test_a_sealed_backup_needs_its_key_and_hides_payloads(self):
-        self.fails(FAILED, "backup", "verify", self.file, says="content is sealed: give the cluster key")
+        self.fails(FAILED, "backup", "verify", self.file, says="content is encrypted: give the cluster key")
         other = self.path("other.key")
         self.cluster.skep("key", "create", other)
-        self.fails(DENIED, "backup", "verify", self.file, "--cluster-key", other, says="the one given is")
+        self.fails(DENIED, "backup", "verify", self.file, "--cluster-key", other, says="the given key is")
         with open(self.file, "rb") as f:
             self.assertNotIn(MARK.encode(), f.read())
 
@@ -101,10 +101,10 @@ class Saved(ClusterCase):
 
     def test_a_cluster_that_is_not_empty_refuses_a_restore(self):
         self.fails(FAILED, "backup", "restore", self.file, "--yes", "--cluster-key", self.key,
-                   says="this cluster has 1 functions and 2 durable invocations; a backup is restored into an empty cluster only")
+                   says="this cluster has 1 functions and 2 durable invocations; a backup can be restored only into an empty cluster")
 
     def test_a_file_that_is_there_is_not_overwritten(self):
-        self.fails(USAGE, "backup", "create", self.file, says="is there already")
+        self.fails(USAGE, "backup", "create", self.file, says="already exists")
 
     def test_nothing_is_left_of_a_backup_that_was_sent(self):
         for name in ("s1", "s2", "s3"):
@@ -457,7 +457,7 @@ class Scheduled(SchedulingCase):
         os.chmod(credentials, 0o600)
         with Bucket("backups", "AKIATEST", "right") as bucket:
             self.configure(f'{{every: 1s, to: "s3://backups", endpoint: "{bucket.endpoint}", credentials: "{credentials}"}}')
-            self.fails(DENIED, "backup", "list", says="the bucket answers 403 SignatureDoesNotMatch")
+            self.fails(DENIED, "backup", "list", says="the bucket returned HTTP 403 SignatureDoesNotMatch")
             self.assertIn("SignatureDoesNotMatch", bucket.refused)
             self.assertEqual(bucket.objects, {})
 

@@ -264,7 +264,7 @@ class Beside(ClusterCase):
         cluster.skep("dev", "stop", "--data", self.other)
         cluster.skep("dev", "--data", self.other, "--detach")
         first.send_signal(signal.SIGINT)
-        self.assertIn(b"skep dev stop has ended it", first.communicate(timeout=60)[0])
+        self.assertIn(b"the cluster was stopped by skep dev stop", first.communicate(timeout=60)[0])
         cluster.skep("dev", "status", "--data", self.other)
         cluster.skep("dev", "stop", "--data", self.other)
         self.assertFalse(os.path.exists(self.other))

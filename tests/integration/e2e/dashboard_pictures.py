@@ -63,7 +63,7 @@ def stage(cluster: Cluster, folder: str, seconds: float) -> None:
             for name, address, width, height, scheme in SHOTS:
                 browser.screen(width, height, scheme)
                 browser.script("location.hash = arguments[0]", address)
-                browser.shows("main", "It began with revision", "Calls a second", "FileNotFoundError" if name == "function" else "the cheapest change")
+                browser.shows("main", "It began with revision", "Calls per second", "FileNotFoundError" if name == "function" else "the cheapest change")
                 browser.picture(os.path.join(folder, f"{name}.webp"))
         finally:
             browser.close()

@@ -70,7 +70,7 @@ class Dashboard(ClusterCase):
         """Each page, and what it shows once all of it is there."""
         dead = self.cluster.rows("dead", "list", "mailer")[0]["invocation"]
         return {
-            "#/": ["mailer has dead letters", f"ValueError: {MARKUP}", "Calls a second"],
+            "#/": ["mailer has dead letters", f"ValueError: {MARKUP}", "Calls per second"],
             "#/functions": ["team/report"],
             "#/functions/mailer": [f"got {MARKUP}", "current"],
             "#/invocations": [f"ValueError: {MARKUP}"],
@@ -78,7 +78,7 @@ class Dashboard(ClusterCase):
             "#/nodes": [MARKUP],
             "#/nodes/n2": [MARKUP, "skep node uncordon n2"],
             "#/events": [MARKUP],
-            "#/cluster": ["leads", "no scheduled backups"],
+            "#/cluster": ["leader", "no scheduled backups"],
         }
 
     def test_the_token_leaves_the_address_and_a_wrong_one_is_asked_for_again(self) -> None:
@@ -89,7 +89,7 @@ class Dashboard(ClusterCase):
         b.paste("#token", "skep_" + "0" * 64)
         b.shows("[role=alert]", "Refused")
         b.paste("#token", self.web["token"])
-        b.shows("main", "Needs you", "mailer")
+        b.shows("main", "Alerts", "mailer")
 
     def test_needs_you_names_the_nodes_and_the_command_that_ends_it(self) -> None:
         b, cluster = self.browser, self.cluster
@@ -136,7 +136,7 @@ class Dashboard(ClusterCase):
         b.shows(".heading", "skep dead redrive --function team/report")
         self.assertNotIn("mailer", b.text(ROWS))
         b.click(f"{ROWS} a")
-        b.shows("main", "The last error: FAILED")
+        b.shows("main", "Last error: FAILED")
 
     def test_paused_or_hidden_it_has_no_stream_and_catches_up_afterwards(self) -> None:
         b = self.browser
@@ -190,7 +190,7 @@ class Dashboard(ClusterCase):
         b = self.browser
         token = self.cluster.skep("token", "create", "team", "--role", "viewer", "--in", "team").stdout.decode().strip()
         self.go(f"#token={token}")
-        b.shows("main", "team/report has dead letters", "skep dead redrive --function team/report", "Calls a second")
+        b.shows("main", "team/report has dead letters", "skep dead redrive --function team/report", "Calls per second")
         starts = self.cluster.metric_of("skep_function_cold_starts_total", 'function="team/report"')
         b.shows(".tiles", f"\n{starts:.0f} in 15 min")  # Not those of others.
         self.assertNotIn("mailer", b.text("body"))

@@ -74,7 +74,7 @@ class Durable(ClusterCase):
         self.cluster.deploy_python("doomed", ECHO)
         for _ in range(3):
             self.spawn("doomed", "x", "--delay", "1h")
-        refusal = self.fails(FAILED, "function", "delete", "doomed", "--yes", says="3 durable invocations of doomed have not ended")
+        refusal = self.fails(FAILED, "function", "delete", "doomed", "--yes", says="3 durable invocations of doomed have not finished")
         hint = re.search(r"skep (cancel .*)", refusal).group(1).split()
         self.assertIn(b"3 done", self.cluster.skep(*hint).stdout)
         self.cluster.skep("function", "delete", "doomed", "--yes")
@@ -104,7 +104,7 @@ class Durable(ClusterCase):
     def test_a_prefix_of_an_id_suffices(self):
         invocation = self.spawn("echo", "prefix")
         self.assertEqual(self.result(invocation[:-6]).stdout, b"xiferp")
-        self.fails(USAGE, "result", "v-0", says="is the beginning of")
+        self.fails(USAGE, "result", "v-0", says="is ambiguous; it matches")
         self.fails(FAILED, "result", "v-7" + "Z" * 25, says="known")
 
     def test_payloads_over_the_logs_limit_go_around_it(self):
@@ -115,8 +115,8 @@ class Durable(ClusterCase):
         invocation = self.spawn("echo", "later", "--delay", "1h")
         answer = self.cluster.skep("result", invocation, check=False)
         self.assertEqual((answer.returncode, answer.stdout), (UNKNOWN, b""))
-        self.assertIn(b"has not ended", answer.stderr)
-        self.fails(UNKNOWN, "result", invocation, "--wait", "--timeout", "100ms", says="has not ended")
+        self.assertIn(b"has not finished", answer.stderr)
+        self.fails(UNKNOWN, "result", invocation, "--wait", "--timeout", "100ms", says="has not finished")
 
     def test_an_unknown_function_is_told(self):
         self.fails(FAILED, "spawn", "nobody", says="no function is named nobody")
@@ -164,7 +164,7 @@ class Durable(ClusterCase):
         invocation = self.spawn("once", want("dead", "fail"))
         answer = self.result(invocation, check=False)
         self.assertEqual(answer.returncode, FAILED)
-        self.assertIn(b"is a dead letter after 1 attempts: ", answer.stderr)
+        self.assertIn(b"is a dead letter after 1 attempt: ", answer.stderr)
         self.assertIn(b"no luck with dead", answer.stderr)
         dead = self.cluster.rows("dead", "list", "once")
         self.assertIn(invocation, [row["invocation"] for row in dead])
@@ -266,7 +266,7 @@ class Durable(ClusterCase):
             with open(reader, "rb") as filled:
                 answer = self.cluster.skep(verb, "echo", stdin=filled, check=False)
             self.assertEqual(answer.returncode, USAGE)
-            self.assertIn(b"standard input holds data", answer.stderr)
+            self.assertIn(b"standard input has data", answer.stderr)
 
     def test_each_with_a_key_can_be_given_again(self):
         lines = [b"%d\n" % i for i in range(100)]
@@ -296,7 +296,7 @@ class Durable(ClusterCase):
             batch.stdout.close()
             error = batch.stderr.read()
         self.assertEqual(batch.returncode, FAILED, error)
-        self.assertRegex(error, rb"give the same lines again with --key cli-\w+ to go on")
+        self.assertRegex(error, rb"give the same lines again with --key cli-\w+ to continue")
         self.assertLess(int(re.search(rb"(\d+) accepted", error).group(1)), 100000)
 
     def test_a_refused_line_is_named_and_the_others_are_accepted(self):

@@ -122,11 +122,15 @@ class TriedOut(unittest.TestCase):
             # Its cluster has no skep-web, and only a stop that names its folder ends it.
             dev, data = [os.path.join(BIN, "skep"), "dev"], f"{self.folder}/skep/run/dev"
             self.assertEqual(run([*dev, "stop"], env=self.environ).returncode, FAILED)
+            started = run([*dev, "--detach", "--schedulers", "1", "--agents", "0", "--no-web"], env=self.environ, timeout=200)
+            self.assertEqual(started.returncode, 0, started.stderr)
+            self.assertIn(f"to stop it now: skep dev stop --data {data}\n", run([*dev, "stop"], env=self.environ).stdout.decode())
             daemons = json.loads(run([*dev, "status", "--data", data, "-o", "json"], env=self.environ).stdout)
             self.assertEqual([(d["kind"], d["running"]) for d in daemons], [("scheduler", True), ("agent", True)])
             with open(f"{self.folder}/skep/run/users", "rb") as users:
                 fcntl.flock(users, fcntl.LOCK_SH)  # The first run ends meanwhile; the keeper shall not stop the cluster, too.
-                self.assertEqual(run([*dev, "stop", "--data", data], env=self.environ).returncode, 0)
+                stopped = run([*dev, "stop", "--data", data], env=self.environ)
+                self.assertEqual((stopped.returncode, stopped.stdout), (0, b"stopped the cluster and deleted its data\n"))
             self.assertFalse(os.path.exists(data))
         finally:
             os.killpg(sleeper.pid, signal.SIGTERM)

@@ -74,7 +74,7 @@ class Failover(ClusterCase):
         self.assertNotEqual(late.returncode, DONE)
         self.assertIn(late.returncode, (UNREACHABLE, UNKNOWN), late.stderr)
         # The function's own timeout ends a call that has none.
-        self.fails(UNREACHABLE, "call", "brief", says="1 of 3 schedulers is reachable, none leads")
+        self.fails(UNREACHABLE, "call", "brief", says="1 of 3 schedulers is reachable, no leader")
         status = cluster.skep("cluster", "status", "--timeout", "1s", check=False)
         self.assertEqual(status.returncode, FAILED)
         self.assertIn(b"no leader: 1 of 3 schedulers is reachable", status.stdout)

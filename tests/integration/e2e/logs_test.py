@@ -252,7 +252,7 @@ class Logs(ClusterCase):
         result = cluster.skep("logs", "crashed", check=False)
         self.assertEqual(result.returncode, 1)
         self.assertIn(b"last words", result.stdout)
-        self.assertIn(b"no instance of it runs; skep why names those that ended", result.stderr)
+        self.assertIn(b"no instance is running; skep why lists exited instances", result.stderr)
         self.assertRegex(result.stderr, b"end of the log: .* normal for an idle function")
 
     def test_what_is_ended_by_force_hears_sigterm_first(self):

@@ -13,7 +13,7 @@ from cluster import BIN, DENIED, DONE, EXAMPLES, FAILED, STABLE_ELECTION_TIMEOUT
 WITHOUT = os.environ["SKEP_WITHOUT"]
 USER = 61234  # nobody's
 AS_USER = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
-WEAKER = ("skep: functions are limited less here: their memory only process by process, their processor time not at all; "
+WEAKER = ("skep: resource limits are weaker here: memory is limited only per process, CPU time is not limited; "
           "for full limits run skep dev as root")
 
 
@@ -79,7 +79,7 @@ class Runs(unittest.TestCase):
 
     def test_it_says_in_one_line_what_is_weaker(self):
         self.assertRegex(self.started.stdout.decode(), r"\A3 schedulers and 2 agents run; context dev is the current one\n"
-                         r"to call the function hello over HTTPS:\n  curl .*\nthe page: .*\n\Z")
+                         r"to call the function hello over HTTPS:\n  curl .*\ndashboard: .*\n\Z")
         self.assertEqual(self.started.stderr.decode().splitlines(), [WEAKER])
 
     def test_functions_answer(self):
@@ -165,7 +165,7 @@ class StartsNot(unittest.TestCase):
                    after=["unshare", "--user", "--map-user=1000", "--keep-caps", "sh", "-c", off, "sh"])
 
     def test_where_user_namespaces_are_refused(self):
-        self.fails(r"cells need walls that are refused: user_namespace \(Operation not permitted\)",
+        self.fails(r"required isolation layers are unavailable: user_namespace \(Operation not permitted\)",
                    before=[WITHOUT, "userns", "--"])
 
     def test_when_the_agent_refuses(self):

@@ -130,7 +130,7 @@ class Retention(ClusterCase):
                 f.write(data)
         wanted = {("agent/n1", "marker", "old-logs"), ("scheduler/s1", "marker", "old-segments"), ("scheduler/s2", "marker", "old-snapshot")}
         wait_for(lambda: self.findings() == wanted, "each copy is found", PATIENCE)
-        named = re.compile(b"a marker outlives the limit: agent/n1: .*/kept/old-logs")
+        named = re.compile(b"a tracer record is stored past the retention limit: agent/n1: .*/kept/old-logs")
         told = wait_for(lambda: named.search((r := cluster.skep("retention", "verify", check=False)).stderr) and r, "the first is named", PATIENCE)
         self.assertEqual(told.returncode, FAILED)
         wait_for(lambda: self.alerts() and cluster.metric("skep_retention_found", cluster.elected()) == 3, "the alert and the metric", PATIENCE)

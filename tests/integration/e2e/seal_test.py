@@ -142,7 +142,7 @@ class Seal(SealCase):
         before = self.spawn('"under the old key"')
         keys = self.cluster.rows("key", "list")
         said = self.cluster.skep("key", "rotate").stdout.decode()
-        self.assertIn(f"data key {len(keys) + 1} seals from now on", said)
+        self.assertIn(f"data key {len(keys) + 1} encrypts from now on", said)
         after = self.spawn('"under the new key"')
         rows = self.cluster.rows("key", "list")
         self.assertEqual(len(rows), len(keys) + 1)
@@ -161,8 +161,8 @@ class Seal(SealCase):
         try:
             self.start_fails(name, rf"cannot start.*cluster key: read {re.escape(key)}: No such file")
             self.cluster.skep("key", "create", key)
-            self.start_fails(name, rf"cannot start.*the state was sealed by cluster key {own}, this scheduler has [0-9a-f]+")
-            self.fails(FAILED, "key", "create", key, says="is there already")
+            self.start_fails(name, rf"cannot start.*the state was encrypted with cluster key {own}, this scheduler has [0-9a-f]+")
+            self.fails(FAILED, "key", "create", key, says="already exists")
             os.chmod(key, 0o644)
             self.start_fails(name, r"is open to others \(mode 0644\)")
             os.unlink(key)
@@ -170,10 +170,10 @@ class Seal(SealCase):
             os.rename(aside, key)
         sealed = f'seal: {{cluster_key: "file:{key}"}}'
         self.configure(name, [])
-        self.start_fails(name, rf"was sealed by cluster key {own}, this scheduler has none: name it in seal.cluster_key")
+        self.start_fails(name, rf"was encrypted with cluster key {own}, this scheduler has none: set seal.cluster_key")
         # Nor when it knows of the key by the log alone.
         os.rename(os.path.join(self.cluster.data, name, "data", "keys"), aside)
-        self.start_fails(name, rf"sealed by cluster key {own}, this scheduler has none|the log is sealed")
+        self.start_fails(name, rf"encrypted with cluster key {own}, this scheduler has none|the log is encrypted")
         self.configure(name, [sealed])
         self.cluster.restart(name)
         self.catches_up(name)
@@ -229,10 +229,10 @@ class Seal(SealCase):
                       f"127.0.0.1:{port}", "--data", os.path.join(folder, "data"), "--config-out", self.config("s4")],
                      input=token)
         self.assertEqual(joined.returncode, DONE, joined.stderr)
-        self.assertIn(b"give it the cluster's key", joined.stdout)
+        self.assertIn(b"configure the cluster key", joined.stdout)
         with open(os.path.join(folder, "log"), "wb"):
             pass
-        self.start_fails("s4", "was sealed by cluster key [0-9a-f]{16}, this scheduler has none: name it")
+        self.start_fails("s4", "was encrypted with cluster key [0-9a-f]{16}, this scheduler has none: set seal.cluster_key")
         self.configure("s4", [f'seal: {{cluster_key: "file:{self.key_path()}"}}'])
         cluster.adopt("scheduler", "s4", cluster.spawn_daemon("scheduler", "s4"), port)
         cluster.skep("cluster", "add", "s4", "--address", f"127.0.0.1:{port}")
@@ -308,7 +308,7 @@ class Unsealed(SealCase):
         first = self.spawn(f'"{mark}"')
         self.assertIn(mark, self.result(first))
         self.assertNotEqual(self.holding(mark), [])
-        self.fails(USAGE, "key", "rotate", says="is not sealed")
+        self.fails(USAGE, "key", "rotate", says="is not encrypted")
         # From here on it is sealed; what was written before can still be read.
         cluster.kill("s1")
         self.configure("s1", [f'seal: {{cluster_key: "file:{self.key_path()}"}}'])

@@ -175,7 +175,7 @@ class Secrets(ClusterCase):
         python = {"runtime": "python", "handler": "main.py:handle", "check": False}
         missing = cluster.deploy_files("lacks", files, secrets="[absent]", env="{API_TOKEN: abc}", **python)
         self.assertEqual(missing.returncode, FAILED)
-        self.assertRegex(missing.stderr.decode(), r"(?s)env.API_TOKEN sounds like a secret.*there is no secret absent; make it")
+        self.assertRegex(missing.stderr.decode(), r"(?s)env.API_TOKEN looks like a secret.*there is no secret absent; create it")
         self.fails(USAGE, "secret", "set", "db", says="--file")
         self.fails(USAGE, "secret", "set", "db", "--file", "-", input=b"", says="is empty")
         self.fails(USAGE, "secret", "set", "db", "--file", "-", input=b"x" * 32769, says="32768 bytes that a secret")
@@ -216,8 +216,8 @@ class Restored(ClusterCase):
         os.remove(os.path.join(cluster.data, "n1", "data", "term"))
 
         self.found_anew("")
-        self.fails(USAGE, "secret", "set", "db", "--file", "-", input=value(3).encode(), says="a secret needs a sealed cluster")
-        self.fails(USAGE, *restore, says="the backup has secrets, which need a sealed cluster")
+        self.fails(USAGE, "secret", "set", "db", "--file", "-", input=value(3).encode(), says="secrets need encryption at rest")
+        self.fails(USAGE, *restore, says="the backup has secrets, which need encryption at rest")
         self.assertEqual(holding(cluster), [])
 
         cluster.skep("key", "create", other)

@@ -167,7 +167,7 @@ class Security(ClusterCase):
             self.fails(USAGE, "ca", "revoke", slip, "--yes")
             self.fails(USAGE, "ca", "revoke", slip, "--yes", "--unseen")
         self.assertNotIn("rob", str(self.revoked()))
-        self.assertIn(b"revoked: nobody of that name", cluster.skep("ca", "revoke", "user/somebody-else", "--yes").stdout)
+        self.assertIn(b"revoked: the cluster does not know that name", cluster.skep("ca", "revoke", "user/somebody-else", "--yes").stdout)
         cluster.skep("ca", "revoke", "user/robetr", "--yes", "--unseen")
         cluster.skep("ca", "revoke", "user/robert", "--yes")
 
@@ -468,7 +468,7 @@ class OneSigner(ClusterCase):
         cluster.skep("ca", "issue", "user", "warned", "--cluster", "dev", "--dir", os.path.join(cluster.data, "ca"),
                      "--out", folder, "--valid", "1m")
         said = cluster.skep("function", "list", env=cluster.context("warned", folder, ("s2",))).stderr
-        self.assertRegex(said, b"your certificate for warned ends in 0 hours and could not be renewed: .*holds no CA key")
+        self.assertRegex(said, b"your certificate for warned expires in 0 hours and could not be renewed: .*holds no CA key")
         self.assertEqual(cluster.skep("function", "list", env=cluster.context("warned", folder, ("s2", "s1"))).stderr, b"")
 
     def test_the_end_of_a_certificate_that_is_not_renewed_is_told(self):

@@ -245,7 +245,7 @@ class FromTheVersionBefore(Rolling):
             self.replace_schedulers(BIN, stream)
             named = ("ca", "token", "--role", "user", "--name", "gone")
             self.skep_of(BIN, "ca", "revoke", "user/gone", "--yes")
-            self.refused(DENIED, *named, says="was removed or revoked: .* from cluster version 3 on")
+            self.refused(DENIED, *named, says="was removed or revoked: .* needs cluster version 3")
             self.refused(USAGE, "deploy", self.patient(), says=r"stop_grace needs cluster version 3, this cluster has 1: ")
             zoned = os.path.join(cluster.folder, "zoned")
             os.makedirs(zoned)
@@ -279,7 +279,7 @@ class FromTheVersionBefore(Rolling):
             self.assertEqual([shown[key] for key in PLACEMENT], [250, "zone=a", "zone", "hello", 7])
             self.assertEqual([row["name"] for row in json.loads(self.skep_of(BIN, "secret", "list", "-o", "json"))], ["db"])
             self.assertEqual(self.skep_of(BIN, "cluster", "finalize"),
-                             f"nothing to do: the cluster has version {LATEST}, and its schedulers read no more\n".encode())
+                             f"nothing to do: the cluster has version {LATEST}, the highest that its schedulers support\n".encode())
             # An earlier one comes back. It disturbs nobody, and catches up as soon as it is upgraded.
             name = self.others()[1][0]
             others = self.comes_back_and_is_refused(name, BEFORE, stream)
@@ -322,13 +322,13 @@ class ToTheNextVersion(Rolling):
             self.replace_scheduler(leader, NEXT)
             self.refused(USAGE, "deploy", self.made_up(), says=rf"{needs}run `skep cluster finalize`")
             # The version rises by itself once all members have read more for a while.
-            self.assertRegex(self.members()[leader]["cluster_version_why"], r"run `skep cluster finalize`; by itself in 23 h \d+ min")
+            self.assertRegex(self.members()[leader]["cluster_version_why"], r"run `skep cluster finalize`; automatically in 23 h \d+ min")
             self.skep_of(BIN, "setting", "set", "cluster.finalize_after", "1s")
             wait_for(lambda: self.version() == (LATEST + 1, LATEST + 1), "the version rises by itself")
             self.skep_of(BIN, "deploy", self.made_up())
             # An earlier agent would leave out what it does not know: it is not given such functions.
             self.refused(FAILED, "call", "made-up", "--timeout", "1s", says="")
-            self.assertIn("1 with an agent that is too old for it", self.skep_of(BIN, "why", "made-up").decode())
+            self.assertIn("1 with an agent that is too old", self.skep_of(BIN, "why", "made-up").decode())
             self.replace_agent(NEXT)
             cluster.transfer(others[1])
             self.assertEqual(cluster.call("made-up"), b'"yes"')

@@ -237,7 +237,7 @@ class Walls(ClusterCase):
         command = [WITHOUT, "landlock", "--", os.path.join(BIN, "skep"), "dev", "--data", folder, "--detach"]
         said = run(command, env=env)
         self.assertEqual(said.returncode, FAILED)
-        self.assertIn('to run without: --walls-not-needed "landlock"', said.stderr.decode())
+        self.assertIn('to run without them: --walls-not-needed "landlock"', said.stderr.decode())
         self.assertFalse(os.path.exists(folder))
         self.assertFalse(os.path.exists(env["SKEP_CONTEXTS"]))
 

@@ -221,22 +221,22 @@ class WebTest(WebCase):
 
     def test_wrong_requests_are_told_what_is_wrong(self):
         for body, says in ((b"", "value is expected at byte 0"), (b'{"items": [}', "at byte 11"), (b"[" * 100000, "too deeply"),
-                           (b'{"items": ["\xff"]}', "no UTF-8"), (b'{"items": ["\\ud800"]}', "surrogate"), (b"{} {}", "follows"),
-                           (b"[" + b"0," * 5000 + b"0]", "too many"), ([], "no JSON object"), ({}, "items: a list"),
+                           (b'{"items": ["\xff"]}', "invalid UTF-8"), (b'{"items": ["\\ud800"]}', "surrogate"), (b"{} {}", "follows"),
+                           (b"[" + b"0," * 5000 + b"0]", "too many"), ([], "not a JSON object"), ({}, "items: a list"),
                            ({"items": [{}] * 257}, "at most 256"), (b'{"items": [], "items": []}', 'key "items"'),
                            ({"items": [{}, {"paylod": ""}]}, r'items\[1\]: unexpected key "paylod"'),
-                           ({"items": [{"priority": 1.5}]}, "priority: a whole number from 1 to 9"), ({"items": [{"key": "a\0"}]}, "key: a text"),
-                           ({"items": [{"payload_base64": "a=b="}]}, "no base64"), ({"items": [{"at_ms": 1, "delay_ms": 1}]}, "one of")):
+                           ({"items": [{"priority": 1.5}]}, "priority: a whole number from 1 to 9"), ({"items": [{"key": "a\0"}]}, "key: a string"),
+                           ({"items": [{"payload_base64": "a=b="}]}, "invalid base64"), ({"items": [{"at_ms": 1, "delay_ms": 1}]}, "one of")):
             with self.subTest(says):
                 self.refused(400, "INVALID", says, "POST", "/functions/hello/spawns", body)
         self.refused(400, "INVALID", r"ids\[1\]", "POST", "/outcomes", {"ids": [NO_ID, 7]})
         for path, says in (("/functions?limt=1", "takes limit, after"), ("/functions?limit=1001", "1 to 1000"), ("/why?limit=1&limit=1", "twice"),
                            ("/why?subject=%0", "two digits"), ("/why?subject=%00", "without NUL"), ("/functions/A%20", "function"),
                            ("/namespaces//functions", "namespace"), (f"/namespaces/{'a' * 40}/functions/{'b' * 40}", "63"),
-                           ("/invocations/x", '"x"'), ("/invocations?state=gone", "state"), ("/events?topics=nodes,x", '"x" is none')):
+                           ("/invocations/x", '"x"'), ("/invocations?state=gone", "state"), ("/events?topics=nodes,x", '"x" is not a topic')):
             with self.subTest(path):
                 self.refused(400, "INVALID", says, "GET", path)
-        self.refused(400, "INVALID", "does not honour idempotency-key", "POST", "/functions/hello/call", Idempotency_Key="k")
+        self.refused(400, "INVALID", "does not support idempotency-key", "POST", "/functions/hello/call", Idempotency_Key="k")
         self.refused(400, "INVALID", "If-Match", "DELETE", "/functions/hello", If_Match="17")
         self.refused(400, "INVALID", "no body", "POST", "/functions/hello/rollback", {"revision": "ab"})
         self.refused(404, "NOT_FOUND", "no such path", "GET", "/namespaces/team/nodes")
@@ -271,7 +271,7 @@ class WebTest(WebCase):
             self.api.ok("DELETE", "/namespaces/team/functions/shown")
             self.assertEqual(next(data["gone"] for _, data in theirs if data["gone"]), ["team/shown"])
             self.cluster.skep("token", "end", "watcher")
-            self.refused(401, "DENIED", "ended", "GET", "/events", token=token)
+            self.refused(401, "DENIED", "revoked", "GET", "/events", token=token)
             self.assertEqual([data["code"] for name, data in theirs if name == "end"], ["DENIED"])
 
     def test_a_flood_of_empty_lines_is_counted_and_not_blown_up(self):
@@ -326,10 +326,10 @@ class WebTest(WebCase):
 
     def test_a_false_token_is_refused_before_its_body(self):
         for path in ("/functions/hello/call", "/functions/hello/spawn", "/functions/hello/spawns", "/outcomes"):
-            self.refused(401, "DENIED", "not known", "POST", path, token=NOBODY, Content_Length=str(4 << 20))
+            self.refused(401, "DENIED", "unknown", "POST", path, token=NOBODY, Content_Length=str(4 << 20))
         for path, body in (("/functions/hello/call", b"x" * (4 << 20)), ("/functions/hello/spawns", {"items": []}), ("/outcomes", {"ids": []}),
                            ("/outcomes", b"{")):
-            self.refused(401, "DENIED", "not known", "POST", path, body, token=NOBODY)
+            self.refused(401, "DENIED", "unknown", "POST", path, body, token=NOBODY)
 
     def test_nothing_but_the_open_paths_answers_without_a_good_token(self):
         bodies = {"spawns": {"items": [{}]}, "outcomes": {"ids": [NO_ID]}}
@@ -348,7 +348,7 @@ class WebTest(WebCase):
         self.refused(403, "DENIED", "cluster.read", "GET", "/nodes", token=token)
         self.assertEqual(self.api.ask("GET", "/metrics", token=token).status, 403)
         self.cluster.skep("token", "end", "ci")
-        self.refused(401, "DENIED", "ended", "POST", "/functions/hello/call", token=token)
+        self.refused(401, "DENIED", "revoked", "POST", "/functions/hello/call", token=token)
 
     def test_a_skep_web_that_lies_achieves_nothing(self):
         viewer = self.token("seen", "viewer", "default")

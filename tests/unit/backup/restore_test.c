@@ -667,7 +667,7 @@ static void a_leader_refuses_a_time_that_cannot_be(void **state)
     state_of(1, year_10000_ms, &after);
     assert_int_equal(judge_last(&last, &msg).code, STATUS_OK);
     assert_int_equal(judge_last(&after, &msg).code, STATUS_INVALID);
-    assert_string_equal(msg.text, "the backup's time lies after the year 9999");
+    assert_string_equal(msg.text, "the backup's time is after the year 9999");
     buffer_close(&last);
     buffer_close(&after);
 }

@@ -178,9 +178,9 @@ static void a_number_is_a_whole_one_in_its_range(void **state)
         {"spawn", "--priority", "010", "--priority: 010 is not between 1 and 9"},
         {"spawn", "--priority", "99999999999999999999", "--priority: "},
         {"dashboard", "--port", "65536", "--port: 65536 is not between 0 and 65535"},
-        {"spawn", "--ttl", "0s", "--ttl: 0 leaves no time"},
-        {"spawn", "--deadline", "0", "--deadline: 0 leaves no time"},
-        {"call", "--timeout", "0s", "--timeout: 0 leaves no time"},
+        {"spawn", "--ttl", "0s", "--ttl: must be above 0"},
+        {"spawn", "--deadline", "0", "--deadline: must be above 0"},
+        {"call", "--timeout", "0s", "--timeout: must be above 0"},
         {"call", "--timeout", "90", "--timeout: \"90\" has no unit; write 90s, 90m or 90h"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -230,7 +230,7 @@ static void options_may_stand_before_the_verb(void **state)
     assert_int_equal(run("context", "--output=json", "list", NULL), CLI_DONE);
     assert_string_equal(out_text, "[]\n");
     assert_int_equal(run("-o", "json", NULL), CLI_USAGE);
-    one_line("-o belongs to a command, and none is named");
+    one_line("-o needs a command");
 }
 
 static void help_of_a_noun_lists_its_verbs(void **state)
@@ -335,15 +335,15 @@ static void without_a_cluster_it_says_how_to_get_one(void **state)
 {
     (void)state;
     assert_int_equal(run("ps", NULL), CLI_UNREACHABLE);
-    one_line("no cluster is known here; start one with skep dev --detach");
+    one_line("no cluster is configured; start one with skep dev --detach");
     assert_int_equal(run("call", "f", NULL), CLI_UNREACHABLE);
-    one_line("no cluster is known here");
+    one_line("no cluster is configured");
     assert_int_equal(run("function", "delete", "f", "--yes", NULL), CLI_UNREACHABLE);
-    one_line("no cluster is known here");
+    one_line("no cluster is configured");
     assert_int_equal(run("dashboard", "--port", "8080", NULL), CLI_UNREACHABLE);
-    one_line("no cluster is known here");
+    one_line("no cluster is configured");
     assert_int_equal(run("metrics", NULL), CLI_UNREACHABLE);
-    one_line("no cluster is known here");
+    one_line("no cluster is configured");
 }
 
 static void destructive_verbs_want_yes_without_a_terminal(void **state)

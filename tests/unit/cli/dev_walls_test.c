@@ -81,7 +81,7 @@ static void a_program_that_says_nothing_is_told(void **state)
     struct dev_walls w;
     struct errmsg msg = {.text = ""};
     assert_int_equal(dev_walls_find("/bin/true", &w, &msg).code, STATUS_IO);
-    assert_string_equal(msg.text, "/bin/true walls: it said nothing");
+    assert_string_equal(msg.text, "/bin/true walls: no output");
     assert_int_equal(dev_walls_find("/nowhere", &w, &msg).code, STATUS_NOT_FOUND);
 }
 
@@ -91,13 +91,12 @@ static void what_is_weaker_is_one_line(void **state)
     char text[DEV_WALLS_TEXT_BYTES];
     dev_walls_weaker(WALLS_CGROUP, folder, text);
     assert_string_equal(text,
-                        "functions are limited less here: their memory only process by process, "
-                        "their processor time not at all; for full limits run skep dev as root");
+                        "resource limits are weaker here: memory is limited only per process, CPU "
+                        "time is not limited; for full limits run skep dev as root");
     dev_walls_weaker(WALL_BIT(CGROUP_SWAP) | WALL_BIT(LANDLOCK), folder, text);
     assert_string_equal(text,
-                        "functions are limited less here: their swap not at all; for full limits "
-                        "run skep dev as root; this machine's kernel lacks walls of cells: "
-                        "landlock");
+                        "resource limits are weaker here: swap is not limited; for full limits run "
+                        "skep dev as root; this machine's kernel lacks isolation layers: landlock");
     dev_walls_weaker(WALL_BIT(CGROUP_IO), folder, text);
     assert_string_equal(text, "");
 }

@@ -147,10 +147,10 @@ static void a_lost_majority_is_no_leader(void **state)
 {
     (void)state;
     judge((struct view[]){{0}, {2, 0, "5", "9", "13", NULL}, {0}}, 0);
-    expect(HEALTH_NO_LEADER, "1 of 3 schedulers is reachable, none leads");
+    expect(HEALTH_NO_LEADER, "1 of 3 schedulers is reachable, no leader");
     /* A moment after the leader's death its followers still believe in it. */
     judge((struct view[]){{0}, {2, 1, "5", "9", "1", NULL}, {3, 1, "5", "9", "1", NULL}}, 0);
-    expect(HEALTH_NO_LEADER, "2 of 3 schedulers are reachable, none leads");
+    expect(HEALTH_NO_LEADER, "2 of 3 schedulers are reachable, no leader");
     judge((struct view[]){{0}, {0}, {0}}, 0);
     expect(HEALTH_UNKNOWN, "no scheduler answers");
 }

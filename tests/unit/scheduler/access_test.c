@@ -137,7 +137,7 @@ static void nobody_gives_more_than_he_has_or_for_longer(void **state)
     IS(OK, grant("olga", "tim", "owner", "a", HOUR_MS));
     IS(DENIED, grant("tim", "tim", "owner", "a", 0));
     IS(DENIED, grant("tim", "bob", "viewer", "a", HOUR_MS + 1));
-    SAID("ends sooner");
+    SAID("expires sooner");
     IS(OK, grant("tim", "bob", "viewer", "a", HOUR_MS));
 }
 
@@ -337,7 +337,7 @@ static void neither_schedules_nor_tokens_pass_for_people(void **state)
     IS(INVALID, grant("olga", "schedules", "invoker", "a", 0));
     IS(OK, token("olga", "ci", "invoker", "a"));
     IS(INVALID, AS("sam", REVOKE, revoke, .what = "user/token.ci", .reason = ""));
-    SAID("skep token end ci");
+    SAID("skep token revoke ci");
 }
 
 static void a_token_needs_the_isolation_that_its_maker_needs(void **state)

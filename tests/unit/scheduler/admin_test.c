@@ -613,7 +613,7 @@ static void decisions_are_kept_and_found_by_subject(void **state)
     user_query(w, 8, "why", "n1");
     expect_records(w, "subject=n1 decision=registered with 0 instances");
     user_query(w, 9, "why", "");
-    expect_records(w, "subject=cluster decision=s1 leads in term 5");
+    expect_records(w, "subject=cluster decision=s1 is the leader in term 5");
 }
 
 static void the_journal_keeps_the_newest_and_no_more_than_its_limit(void **state)
@@ -629,7 +629,7 @@ static void the_journal_keeps_the_newest_and_no_more_than_its_limit(void **state
     char line[64];
     (void)snprintf(line, sizeof line, "u1 records 7 OK rows=%d\n", CORE_DECISIONS_MAX);
     expect(w, line);
-    assert_null(strstr(w->records, "leads in term"));
+    assert_null(strstr(w->records, "is the leader in term"));
 }
 
 static void what_repeats_is_one_entry_of_the_journal(void **state)
@@ -654,8 +654,9 @@ static void what_repeats_is_one_entry_of_the_journal(void **state)
     user_query(w, 8, "why", "");
     const char *last = strstr(w->records, "connection closed");
     assert_non_null(last);
-    assert_non_null(strstr(w->records, "leads in term"));
-    assert_true(strstr(w->records, "leads in term") < last); /* In the order of their last time. */
+    assert_non_null(strstr(w->records, "is the leader in term"));
+    /* In the order of their last time. */
+    assert_true(strstr(w->records, "is the leader in term") < last);
     forget_lines(w);
 }
 

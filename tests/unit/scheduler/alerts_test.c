@@ -186,7 +186,7 @@ static void those_beyond_the_limit_are_counted_and_hide_no_other_kind(void **sta
     core_memory(w->core, 1);
     run(w, LOST_MS); /* Several passes, each of several slices. */
     expect_listed(w, "alert= kind=node_lost object= since_ms=0 count=1 ",
-                  "1 more of the kind node_lost are not listed");
+                  "1 more alerts of kind node_lost are not listed");
     expect_records(w, "command=skep node remove far255 taken_by=user1");
     expect_records(w, "alert=leader_full/cluster");
     assert_int_equal(metric(w, "node_lost"), ALERTS_OF_KIND_MAX + 1);
@@ -319,7 +319,7 @@ static void refused_starts_are_one_after_a_while(void **state)
     w->spec.scale_min = 1;
     deploy_with(w, 0);
     starts_end(w, STATUS_LIMIT, HALF_MINUTE_MS + 5000);
-    expect_listed(w, "starts_refused/f", "the last was n1: its words");
+    expect_listed(w, "starts_refused/f", "the last refusal was n1: its words");
 }
 
 static void dead_letters_are_one_until_they_are_gone(void **state)
@@ -357,7 +357,7 @@ static void a_clock_that_is_not_followed_is_one(void **state)
     w->now.unix_ms += HOUR_MS;
     w->clocks_ahead_ms -= HOUR_MS;
     run(w, 1000);
-    expect_listed(w, "clock_apart/cluster", "is ahead of most nodes', and is not followed");
+    expect_listed(w, "clock_apart/cluster", "is ahead of most nodes' clocks and is ignored");
     w->now.unix_ms -= HOUR_MS;
     w->clocks_ahead_ms = 0;
     run(w, 1000);

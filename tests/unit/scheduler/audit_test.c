@@ -93,7 +93,8 @@ static void fill(struct world *w, uint64_t bytes)
 }
 
 #define READ "\"action\":\"outcome_query\""
-#define STOPPED "UNAVAILABLE others' data is not read while the audit log cannot be written: "
+#define STOPPED                                                                                    \
+    "UNAVAILABLE other users' data cannot be read while the audit log cannot be written: "
 
 /* ---- Changes ---- */
 
@@ -257,7 +258,7 @@ static void reads_beyond_the_queue_are_refused(void **state)
     }
     expect(w, "");
     assert_false(admits(w, 2, 9));
-    expect(w, "u2 outcome 9 " STOPPED "too many records wait; try again\n");
+    expect(w, "u2 outcome 9 " STOPPED "too many audit records are pending; try again\n");
 }
 
 static void without_files_only_reads_of_others_data_stop(void **state)
@@ -272,7 +273,7 @@ static void without_files_only_reads_of_others_data_stop(void **state)
     audit_files_fail(w->core, NULL);
     fill(w, AUDIT_UNSTORED_BYTES_MAX);
     assert_false(admits(w, 2, 11));
-    expect(w, "u2 outcome 11 " STOPPED "no majority of the schedulers stores its files\n");
+    expect(w, "u2 outcome 11 " STOPPED "its files are not stored on a quorum of schedulers\n");
     audit_apply(w, (struct command_audit){.stored = chain(w)->number});
     assert_false(admits(w, 2, 12));
     world_commit(w);

@@ -130,8 +130,8 @@ static void calls_over_the_queue_are_a_limit(void **state)
     user_call(w, 1, 2, "f", "", 0);
     expect(w, "a1 start i1 f\na1 start i2 f\n");
     user_call(w, 1, 3, "f", "", 0);
-    expect(w,
-           "u1 call_reply 3 LIMIT 2 calls of f wait, as many as scaling.queue allows; try again\n");
+    expect(w, "u1 call_reply 3 LIMIT 2 calls of f are queued, as many as scaling.queue allows; try "
+              "again\n");
     assert_int_equal(w->last.retry_after_ms, 200);
     assert_int_equal(core_stats(w->core).calls_limit, 1);
     agent_ready(w, 1, 1);
@@ -154,7 +154,8 @@ static void calls_over_what_the_core_holds_are_a_limit(void **state)
     user_call(w, 1, 2, "f", "", 0);
     forget_lines(w);
     user_call(w, 1, 3, "f", "", 0);
-    expect(w, "u1 call_reply 3 LIMIT the scheduler holds as many calls as it may; try again\n");
+    expect(w,
+           "u1 call_reply 3 LIMIT the scheduler has reached its limit of open calls; try again\n");
 }
 
 static void calls_take_no_more_than_their_part_of_the_memory(void **state)
@@ -165,7 +166,8 @@ static void calls_take_no_more_than_their_part_of_the_memory(void **state)
     user_call(w, 1, 1, "f", "five!", 0);
     expect(w, "a1 start i1 f\n");
     user_call(w, 1, 2, "f", "x", 0);
-    expect(w, "u1 call_reply 2 LIMIT the scheduler holds as many calls as it may; try again\n");
+    expect(w,
+           "u1 call_reply 2 LIMIT the scheduler has reached its limit of open calls; try again\n");
 }
 
 static void a_payload_over_its_limit_is_refused(void **state)
@@ -211,7 +213,7 @@ static void messages_of_other_kinds_are_refused(void **state)
     struct world *w = *state;
     const struct message m = {.type = MESSAGE_RAFT, .request = 3};
     core_receive(w->core, w->now, 1, &m);
-    expect(w, "u1 reply 3 UNSUPPORTED the scheduler does not take this message\n");
+    expect(w, "u1 reply 3 UNSUPPORTED the scheduler does not accept this message\n");
     assert_int_equal(core_stats(w->core).messages_refused, 1);
 }
 
@@ -546,7 +548,7 @@ static void a_caller_that_goes_takes_its_calls_along(void **state)
     user_call(w, 2, 3, "g", "another's", 0);
     forget_lines(w);
     user_close(w, 1);
-    expect(w, "a1 cancel v1.1 i1 the caller is gone\n");
+    expect(w, "a1 cancel v1.1 i1 the caller disconnected\n");
     assert_int_equal(core_stats(w->core).queued, 1);
     agent_result(w, 1, 1, 1, 1, STATUS_CANCELED, "");
     expect(w, "a1 invoke v2.1 i1 another's\n");
@@ -624,7 +626,7 @@ static void a_deleted_function_ends_its_queue_and_lets_the_rest_finish(void **st
     agent_result(w, 1, 1, 1, 1, STATUS_OK, "done");
     expect(w, "u1 call_reply 1 OK done\n");
     world_run(w, 100);
-    expect(w, "a1 stop i1 of no current revision\n");
+    expect(w, "a1 stop i1 its revision is not current\n");
     agent_ended(w, 1, 1, STATUS_OK, "");
     expect(w, "");
     assert_int_equal(core_stats(w->core).instances, 0);

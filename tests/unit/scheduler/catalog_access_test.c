@@ -48,7 +48,8 @@ static void tokens_over_the_limit_are_refused_until_some_expire(void **state)
         (void)snprintf(id, sizeof id, "t%u", n);
         APPLY(f, token_create(id, "agent", "", 2000));
     }
-    refused(f, token_create("more", "agent", "", 9000), STATUS_LIMIT, "1000 join tokens are open");
+    refused(f, token_create("more", "agent", "", 9000), STATUS_LIMIT,
+            "1000 join tokens are outstanding");
     f->time_ms = 2001;
     APPLY(f, token_create("more", "agent", "", 9000));
     assert_int_equal(HASH_COUNT(f->catalog.tokens), 1);
@@ -233,13 +234,13 @@ static void revocations_over_the_limit_are_refused(void **state)
 {
     struct fixture *f = *state;
     revoke_many(f, CATALOG_REVOKED_MAX);
-    refused(f, revoke("more", ""), STATUS_LIMIT, "from cluster version 3 on");
+    refused(f, revoke("more", ""), STATUS_LIMIT, "needs cluster version 3");
     APPLY(f, named(COMMAND_NODE_ADMIT, "n1"));
     have_version(f, CATALOG_VERSION_NAMES);
-    refused(f, revoke("more", ""), STATUS_LIMIT, "10000 revocations are held");
+    refused(f, revoke("more", ""), STATUS_LIMIT, "10000 revocations are stored");
     refused(f, named(COMMAND_NODE_REMOVE, "n1"), STATUS_LIMIT, "try again in 192 hours");
     APPLY(f, token_create("t", "agent", "", UINT64_MAX));
-    refused(f, join("t", "agent", "n1", FAMILY_A), STATUS_LIMIT, "10000 revocations are held");
+    refused(f, join("t", "agent", "n1", FAMILY_A), STATUS_LIMIT, "10000 revocations are stored");
     APPLY(f, revoke("5", "")); /* known */
     char text[CATALOG_TEXT_BYTES_MAX + 1];
     memset(text, 'x', sizeof text - 1);

@@ -172,7 +172,7 @@ static void revisions_have_room_together(void **state)
     const struct command version = {.type = COMMAND_CLUSTER_VERSION,
                                     .command_cluster_version = {.version = 3}};
     assert_int_equal(apply(f, version).code, STATUS_OK);
-    refused(f, deploy(f, "a", 10, 0), STATUS_LIMIT, "would have 300 MiB, at most 256 are allowed");
+    refused(f, deploy(f, "a", 10, 0), STATUS_LIMIT, "would take 300 MiB, at most 256 are allowed");
     refused(f, deploy(f, "b", 10, 0), STATUS_LIMIT, "delete functions");
     assert_int_equal(apply(f, deploy(f, "a", 1, 0)).code, STATUS_OK); /* It is there already. */
     assert_int_equal(apply(f, named(COMMAND_FUNCTION_DELETE, "a")).code, STATUS_OK);
@@ -513,7 +513,7 @@ static void a_corrupt_state_is_refused_and_leaves_nothing(void **state)
     corrupt(f, bad_token, "token used by: 256 bytes");
     corrupt(f, bad_revoked, "reason: 256 bytes");
     corrupt(f, bad_family, "family: 256 bytes");
-    corrupt(f, bad_given, "agent/none was given anew, but not revoked");
+    corrupt(f, bad_given, "agent/none was reissued, but not revoked");
     corrupt(f, bad_setting, "a: 256 bytes");
     corrupt(f, bad_scheduler, "scheduler: 256 bytes");
 }

@@ -72,8 +72,9 @@ static void a_clock_that_nodes_contradict_is_not_followed(void **state)
     world_run(w, 10000);
     assert_int_equal(cluster_ms(w), before_ms + 10000);
     runs(w, false);
-    why_is(w, "this scheduler's clock is 3h ahead of the cluster's time and most nodes' clocks: "
-              "it is not followed");
+    why_is(
+        w,
+        "this scheduler's clock is 3h ahead of cluster time and most nodes' clocks: it is ignored");
     own_clock_jumps(w, -3 * HOUR_MS);
     world_run(w, 1000);
     assert_int_equal(cluster_ms(w), w->now.unix_ms);
@@ -143,8 +144,8 @@ static void a_time_that_is_ahead_waits_for_the_clocks(void **state)
     w->now.unix_ms -= AHEAD_MS;
     w->clocks_told = true;
     world_run(w, 1000);
-    why_is(w, "behind the cluster's time, as most nodes' clocks are: the time goes at half the "
-              "pace until they have caught up");
+    why_is(w, "behind cluster time, as most nodes' clocks are: cluster time runs at half speed "
+              "until they catch up");
     /* People's times are those of their clocks. */
     struct spawn s = payload("x");
     s.at_ms = w->now.unix_ms + 60000;

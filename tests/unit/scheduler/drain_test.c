@@ -149,7 +149,7 @@ static void nobody_waits_long_for_room(void **state)
     drain(w, NULL, NULL);
     world_run(w, 9000);
     expect(w, "");
-    expect_wait(w, "no node fits one: 2 nodes: 1 cordoned or draining, 1 with too little CPU left");
+    expect_wait(w, "no node fits it: 2 nodes: 1 cordoned or draining, 1 with too little CPU left");
     world_run(w, 21000);
     forget_lines(w);
     world_run(w, 1000);
@@ -179,12 +179,14 @@ static void at_the_deadline_calls_are_unknown_and_durable_attempts_made_again(vo
     world_run(w, 59900);
     expect(w, "");
     world_run(w, 50);
-    expect(w, "a1 stop i1 the node's drain does not wait any longer\n"
-              "a1 kill i1 the node's drain does not wait any longer\n");
+    expect(w, "a1 stop i1 the drain deadline of the node passed\n"
+              "a1 kill i1 the drain deadline of the node passed\n");
     agent_result(w, 1, 2, 1, 1, STATUS_CRASHED, "instance ended");
     agent_durable_result(w, 1, 3, 1, 1, STATUS_UNKNOWN, "instance ended");
-    expect(w, "u1 call_reply 2 UNKNOWN its node was drained, and did not wait any longer; the call "
-              "may have been done\na2 invoke v3.2 i2 b\na1 ack v3.1\n");
+    expect(w, "u1 call_reply 2 UNKNOWN the drain deadline of its node passed; the call may have "
+              "been done\n"
+              "a2 invoke v3.2 i2 b\n"
+              "a1 ack v3.1\n");
     expect_node(w, "drained=false instances_left=1 instances_forced=1");
 }
 
@@ -197,8 +199,8 @@ static void now_means_now(void **state)
     expect(w, "a2 start i2 f\n");
     drain(w, "now", "true"); /* also when it has begun */
     world_run(w, 50);
-    expect(w, "a1 stop i1 the node's drain does not wait any longer\n"
-              "a1 kill i1 the node's drain does not wait any longer\n");
+    expect(w, "a1 stop i1 the drain deadline of the node passed\n"
+              "a1 kill i1 the drain deadline of the node passed\n");
     agent_ended(w, 1, 1, STATUS_OK, "killed"); /* The call's own result was lost. */
     assert_non_null(strstr(w->text, "u1 call_reply 2 UNKNOWN"));
     forget_lines(w);
@@ -230,8 +232,8 @@ static void without_a_deadline_the_last_timeout_is_waited_for(void **state)
     world_run(w, 24000); /* limits: 10 s, and 15 s for the agent to end it by itself */
     forget_lines(w);
     world_run(w, 1500);
-    expect(w, "a1 stop i1 the node's drain does not wait any longer\n"
-              "a1 kill i1 the node's drain does not wait any longer\n");
+    expect(w, "a1 stop i1 the drain deadline of the node passed\n"
+              "a1 kill i1 the drain deadline of the node passed\n");
 }
 
 static void a_deadline_that_is_none_drains_nothing(void **state)
@@ -265,7 +267,7 @@ static void a_node_is_drained_when_its_agent_holds_nothing(void **state)
     expect_node(w, "drained=false");
     beat(w, UINT32_MAX, NULL);
     expect_node(w, "drained=false");
-    expect_wait(w, "the agent is of a version that does not say what it holds; upgrade it");
+    expect_wait(w, "the agent is too old to report its pending results; upgrade it");
     beat(w, 2, NULL);
     expect_node(w, "drained=false");
     expect_wait(w, "the agent holds results that are not acknowledged");

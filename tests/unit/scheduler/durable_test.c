@@ -49,7 +49,7 @@ static void a_long_output_does_not_get_into_the_log(void **state)
     assert_int_equal(core_stats(w->core).jobs_done, 1);
     forget_lines(w);
     user_outcome(w, 1, 9, 3, 0);
-    expect(w, "u1 outcome 9 v3 dead FAILED the agent sent a long output as a short one; see its "
+    expect(w, "u1 outcome 9 v3 dead FAILED the agent sent a large output inline; check the agent's "
               "version\n");
 }
 
@@ -63,7 +63,7 @@ static void why_tells_where_an_invocation_is(void **state)
     expect_records(w, "attempt 1 runs on n1");
     agent_durable_result(w, 1, 2, 1, 1, STATUS_OK, "y");
     user_query(w, 9, "why", id);
-    expect_records(w, "done after 1 attempts; see skep result");
+    expect_records(w, "done after 1 attempt; see skep result");
 }
 
 static void nothing_is_said_or_sent_before_the_commit(void **state)
@@ -110,8 +110,8 @@ static void an_unknown_invocation_is_not_found(void **state)
 {
     struct world *w = *state;
     user_outcome(w, 1, 8, 3, 0);
-    expect(w, "u1 outcome 8 NOT_FOUND no such durable invocation is known (any more: results leave "
-              "after their ttl)\n");
+    expect(w, "u1 outcome 8 NOT_FOUND no such durable invocation is known (results expire after "
+              "their ttl)\n");
 }
 
 static void a_follower_says_where_the_leader_is(void **state)
@@ -136,7 +136,7 @@ static void spawns_out_of_range_are_refused(void **state)
     user_spawn(w, 1, 2, &s);
     s = (struct spawn){.function = "nobody"};
     user_spawn(w, 1, 3, &s);
-    expect(w, "u1 spawn_reply 1 INVALID priority 10: 1 to 9 are possible\n"
+    expect(w, "u1 spawn_reply 1 INVALID priority 10: must be 1 to 9\n"
               "u1 spawn_reply 2 INVALID ttl and deadline may be at most 7 days\n"
               "u1 spawn_reply 2 INVALID delay and at may be at most 6 days from now: inputs and "
               "outcomes are kept for 7 days from the spawn, not longer\n"
@@ -235,7 +235,7 @@ static void a_dead_letter_can_be_redriven_or_purged(void **state)
     user_on_invocation(w, 9, "dead.redrive", 2);
     expect(w, "a1 invoke v2.2 i1 x\nu1 reply 9 OK\n");
     user_on_invocation(w, 10, "dead.purge", 2);
-    expect(w, "u1 reply 10 CONFLICT the invocation has not ended; cancel it first\n");
+    expect(w, "u1 reply 10 CONFLICT the invocation has not finished; cancel it first\n");
     agent_durable_result(w, 1, 2, 2, 1, STATUS_FAILED, "no");
     forget_lines(w);
     user_admin(w, 11, "dead.purge", "", "function", "f");
@@ -311,7 +311,7 @@ static void a_success_that_comes_late_counts_while_another_attempt_runs(void **s
     agent_open(w, 1);
     forget_lines(w);
     agent_durable_result(w, 1, 2, 1, 1, STATUS_OK, "late");
-    expect(w, "a2 cancel v2.2 i2 the invocation has ended\na1 ack v2.1\n");
+    expect(w, "a2 cancel v2.2 i2 the invocation has finished\na1 ack v2.1\n");
     user_outcome(w, 1, 8, 2, 0);
     expect(w, "u1 outcome 8 v2 done OK late\n");
 }
@@ -384,7 +384,7 @@ static void the_time_of_an_attempt_begins_once(void **state)
     world_run(w, 9000);
     expect(w, "a1 cancel v2.1 i1 deadline\n");
     user_outcome(w, 1, 9, 2, 0);
-    expect(w, "u1 outcome 9 v2 dead TIMEOUT the attempt did not end in time\n");
+    expect(w, "u1 outcome 9 v2 dead TIMEOUT the attempt did not finish in time\n");
 }
 
 static void an_attempt_whose_input_was_never_sent_counts_for_nothing(void **state)
@@ -431,8 +431,9 @@ static void what_has_not_ended_by_its_deadline_is_dead(void **state)
     s.deadline_ms = 1000;
     user_spawn(w, 1, 7, &s);
     world_run(w, 1100);
-    expect(w, "a1 invoke v2.1 i1 x\nu1 spawn_reply 7 OK v2\n"
-              "a1 cancel v2.1 i1 the invocation has ended\n");
+    expect(w, "a1 invoke v2.1 i1 x\n"
+              "u1 spawn_reply 7 OK v2\n"
+              "a1 cancel v2.1 i1 the invocation has finished\n");
     user_outcome(w, 1, 8, 2, 0);
     expect(w, "u1 outcome 8 v2 dead TIMEOUT the deadline passed after 0 attempts\n");
 }
@@ -481,11 +482,11 @@ static void a_cancel_ends_it_and_its_attempt(void **state)
     spawn(w, 7, "x");
     forget_lines(w);
     user_on_invocation(w, 8, "invocation.cancel", 2);
-    expect(w, "a1 cancel v2.1 i1 the invocation has ended\nu1 reply 8 OK\n");
+    expect(w, "a1 cancel v2.1 i1 the invocation has finished\nu1 reply 8 OK\n");
     user_outcome(w, 1, 9, 2, 0);
     expect(w, "u1 outcome 9 v2 canceled CANCELED canceled\n");
     user_on_invocation(w, 10, "invocation.cancel", 2);
-    expect(w, "u1 reply 10 CONFLICT the invocation has ended already\n");
+    expect(w, "u1 reply 10 CONFLICT the invocation has already finished\n");
     agent_durable_result(w, 1, 2, 1, 1, STATUS_CANCELED, "canceled");
     expect(w, "a1 ack v2.1\n");
 }
@@ -684,10 +685,9 @@ static void work_takes_no_more_than_its_part_of_the_memory(void **state)
     s.key = "l";
     user_spawn(w, 1, 8, &s);
     assert_true(w->last.retry_after_ms > 0);
-    expect(w,
-           "u1 spawn_reply 8 LIMIT 1 invocations and outcomes with 0 MiB are as much as this "
-           "scheduler's memory allows; cancel or purge some, let outcomes expire sooner (--ttl), "
-           "or give the schedulers more memory\n");
+    expect(w, "u1 spawn_reply 8 LIMIT 1 invocations and outcomes with 0 MiB fill this scheduler's "
+              "memory; cancel or purge some, let outcomes expire sooner (--ttl), or give the "
+              "schedulers more memory\n");
     s.key = "k";
     user_spawn(w, 1, 9, &s);
     expect(w, "u1 spawn_reply 9 OK v1 existing\n"); /* It needs no more room. */
@@ -726,8 +726,8 @@ static void one_user_leaves_room_for_the_spawns_of_others(void **state)
     struct world *w = warm(state);
     w->hold = true;
     unsigned count = fill(w, 1);
-    expect(w, "u1 spawn_reply 7 LIMIT as much work of user1 is on its way into the log as one user "
-              "may have there; try again\n");
+    expect(w, "u1 spawn_reply 7 LIMIT user1 has reached the per-user limit of uncommitted work; "
+              "try again\n");
     assert_true(w->last.retry_after_ms > 0);
     assert_true(fill(w, 2) >= count / 2);
     forget_lines(w);
@@ -791,7 +791,7 @@ static void many_stop_at_the_first_refusal(void **state)
     forget_lines(w);
     w->propose_code = STATUS_LIMIT;
     user_admin(w, 9, "invocation.cancel", "", "function", "f");
-    expect(w, "u1 reply 9 FAILED 0 done, 1 failed; there are more: do it again\n");
+    expect(w, "u1 reply 9 FAILED 0 done, 1 failed; more remain: repeat the command\n");
 }
 
 static void a_rate_is_not_used_up_by_who_may_not_start(void **state)
@@ -817,7 +817,7 @@ static void a_function_with_queued_work_is_not_deleted(void **state)
     spawn(w, 7, "x");
     forget_lines(w);
     user_admin(w, 8, "function.delete", "f", NULL, NULL);
-    expect(w, "u1 reply 8 CONFLICT 1 durable invocations of f have not ended; wait for them or "
+    expect(w, "u1 reply 8 CONFLICT 1 durable invocations of f have not finished; wait for them or "
               "cancel them: skep cancel --function f\n");
     user_admin(w, 9, "invocation.cancel", "", "function", "f");
     user_admin(w, 10, "function.delete", "f", NULL, NULL);
@@ -844,8 +844,8 @@ static void a_flood_gives_back_what_another_function_needs(void **state)
     forget_lines(w);
     agent_durable_result(w, 1, 1, 1, 1, STATUS_OK, "");
     world_run(w, 200);
-    assert_non_null(strstr(w->text, "a1 stop i1 to make room for a function with less than its "
-                                    "share\n"));
+    assert_non_null(
+        strstr(w->text, "a1 stop i1 evicted for a function with less than its share\n"));
     agent_ended(w, 1, 1, STATUS_OK, "stopped");
     world_run(w, 200);
     assert_non_null(strstr(w->text, "a1 start i3 g\n"));

@@ -537,7 +537,7 @@ static void a_token_of_another_namespace_is_not_described(void **state)
 {
     struct world *w = *state;
     assert_true(ask(w, OLGA, "access_can", "token.hidden-token log.read a"));
-    expect_records(w, "why=token.hidden-token is no token that has it;");
+    expect_records(w, "why=token.hidden-token is not a token with that permission;");
     assert_true(ask(w, ALICE, "access_can", "token.hidden-token log.read a"));
     expect_records(w, "invoker in hidden");
 }

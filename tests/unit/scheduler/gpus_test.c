@@ -156,7 +156,7 @@ static void a_warm_instance_with_a_gpu_gives_way_and_one_without_does_not(void *
     agent_result(w, 2, 2, 1, 2, STATUS_OK, "");
     forget_lines(w);
     user_call(w, 1, 2, "two", "", 0);
-    expect(w, "a2 stop i2 to make room for two\n");
+    expect(w, "a2 stop i2 evicted for two\n");
 }
 
 /* Function "low" runs durable attempts on both devices of n2; "g" has a higher priority. */

@@ -75,7 +75,7 @@ static void work_that_fits_nowhere_is_explained_once_too(void **state)
     char id[ID_STRING_BYTES];
     id_format(invocation_n(w, 3), INVOCATION_PREFIX, id);
     user_query(w, 5, "why", id);
-    expect_records(w, "0 attempts run; 1 node: 1 with too little CPU left");
+    expect_records(w, "0 attempts running; 1 node: 1 with too little CPU left");
     forget_lines(w);
 }
 
@@ -88,7 +88,7 @@ static void a_deadline_tells_that_the_instance_fits_nowhere(void **state)
     world_run(w, 1100);
     expect(w, "u1 call_reply 7 TIMEOUT the deadline passed while the call waited for an instance, "
               "which fits on no node; see skep why giant (1 node: 1 with too little CPU left; it "
-              "never fits: it wants 1001m of CPU, the largest node has 1)\n");
+              "never fits: it requests 1001m of CPU, the largest node has 1)\n");
 }
 
 static void a_node_that_comes_takes_what_waited(void **state)
@@ -359,7 +359,7 @@ static void the_longest_idle_instance_makes_room_for_calls_that_wait(void **stat
     fill_with_idle(w, 0);
     world_deploy(w, "other", 2);
     user_call(w, 1, 3, "other", "", 0);
-    expect(w, "a1 stop i1 to make room for other\n");
+    expect(w, "a1 stop i1 evicted for other\n");
     world_run(w, 1000);
     expect(w, ""); /* One at a time: its room comes first. */
     agent_ended(w, 1, 1, STATUS_OK, "");
@@ -376,7 +376,7 @@ static void room_that_was_made_is_taken_at_once(void **state)
     world_deploy(w, "other", 2);
     world_tick(w, 50); /* That was a look. */
     user_call(w, 1, 3, "other", "", 0);
-    expect(w, "a1 stop i1 to make room for other\n");
+    expect(w, "a1 stop i1 evicted for other\n");
     agent_ended(w, 1, 1, STATUS_OK, "");
     world_tick(w, CORE_TICK_MS);
     expect(w, "a1 start i3 other\n");

@@ -130,7 +130,7 @@ static void an_agent_without_a_probe_is_not_asked(void **state)
     struct world *w = *state;
     agent_up(w, 2);
     user_admin(w, 7, "isolation.run", "n2", NULL, NULL);
-    expect(w, "u1 reply 7 UNAVAILABLE the node's agent has no probe\n");
+    expect(w, "u1 reply 7 UNAVAILABLE the node's agent has no isolation probe\n");
     world_run(w, 61000);
     expect(w, "a1 isolation_check 1 cell\n");
 }

@@ -175,7 +175,7 @@ static void members_of_before_keep_all_keys(void **state)
     struct errmsg msg = {.text = ""};
     fill(&c, KEYS_DROPPED_VERSION - 1);
     assert_int_equal(put_at(&c, UINT64_C(1) << 50, KEYS_MAX + 1, &msg).code, STATUS_LIMIT);
-    assert_non_null(strstr(msg.text, "from cluster version 3 on"));
+    assert_non_null(strstr(msg.text, "needs cluster version 3"));
     catalog_close(&c);
 }
 

@@ -250,8 +250,10 @@ static void instances_of_no_current_revision_are_stopped(void **state)
     reports[4].state = INSTANCE_ENDED;
     const struct node_register r = {.instances = reports, .instances_count = 5};
     agent_register(w, 1, &r);
-    expect(w, "a1 stop i1 of no current revision\na1 stop i2 of no current revision\n"
-              "a1 stop i3 of no current revision\na1 stop i4 of no current revision\n");
+    expect(w, "a1 stop i1 its revision is not current\n"
+              "a1 stop i2 its revision is not current\n"
+              "a1 stop i3 its revision is not current\n"
+              "a1 stop i4 its revision is not current\n");
     agent_ended(w, 1, 3, STATUS_OK, "");
     assert_int_equal(core_stats(w->core).instances, 0);
 }
@@ -280,7 +282,7 @@ static void what_runs_on_an_older_revision_ends_under_a_new_leader_too(void **st
     agent_durable_result(w, 1, 1, 1, 1, STATUS_OK, "y");
     expect(w, "a1 ack v1.1\n");
     world_run(w, 50);
-    expect(w, "a1 stop i1 of no current revision\n");
+    expect(w, "a1 stop i1 its revision is not current\n");
 }
 
 static void a_new_leader_starts_nothing_before_agents_had_time_to_report(void **state)

@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-#define FOR_HIGH "to make room for high, which has a higher priority\n"
+#define FOR_HIGH "preempted by high, which has a higher priority\n"
 
 static void deploy(struct world *w, const char *name, unsigned revision, uint32_t cpu_millis,
                    uint32_t priority)
@@ -60,7 +60,7 @@ static void all_that_must_go_stop_at_once_and_no_more(void **state)
     }
     deploy(w, "big", 9, 700, 0);
     user_call(w, 1, 9, "big", "", 0);
-    expect(w, "a1 stop i1 to make room for big\na1 stop i2 to make room for big\n");
+    expect(w, "a1 stop i1 evicted for big\na1 stop i2 evicted for big\n");
     agent_ended(w, 1, 1, STATUS_OK, "");
     world_run(w, 100);
     expect(w, "");
@@ -77,7 +77,7 @@ static void an_older_instance_stays_where_a_later_one_is_enough(void **state)
     have_idle(w, "large", 1, 2);
     deploy(w, "big", 4, 700, 0);
     user_call(w, 1, 9, "big", "", 0);
-    expect(w, "a1 stop i2 to make room for big\n");
+    expect(w, "a1 stop i2 evicted for big\n");
 }
 
 static void nothing_stops_for_room_that_would_not_do(void **state)
@@ -94,7 +94,7 @@ static void nothing_stops_for_room_that_would_not_do(void **state)
     agent_result(w, 1, 2, 1, 2, STATUS_OK, "");
     forget_lines(w);
     world_run(w, 50);
-    expect(w, "a1 stop i1 to make room for big\na1 stop i2 to make room for big\n");
+    expect(w, "a1 stop i1 evicted for big\na1 stop i2 evicted for big\n");
 }
 
 static void a_stop_on_a_node_of_no_use_holds_nobody_up(void **state)
@@ -109,7 +109,7 @@ static void a_stop_on_a_node_of_no_use_holds_nobody_up(void **state)
     deploy(w, "y", 5, WORLD_CPU, 0);
     user_call(w, 1, 8, "x", "", 0);
     user_call(w, 1, 9, "y", "", 0);
-    expect(w, "a1 stop i1 to make room for x\na2 stop i2 to make room for y\n");
+    expect(w, "a1 stop i1 evicted for x\na2 stop i2 evicted for y\n");
     agent_ended(w, 2, 2, STATUS_OK, "");
     expect(w, "a2 start i3 y\n");
 }
@@ -131,7 +131,7 @@ static void what_scaling_min_keeps_is_spare_once_there_are_more(void **state)
     agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
     deploy(w, "half", 4, 500, 0);
     user_call(w, 2, 8, "half", "", 0);
-    expect(w, "a1 stop i1 to make room for half\n");
+    expect(w, "a1 stop i1 evicted for half\n");
 }
 
 /* ---- Priorities ---- */
@@ -333,7 +333,7 @@ static void a_node_that_is_kept_for_long_sends_others_to_make_room_elsewhere(voi
     user_call(w, 1, 8, "high", "", 0);
     world_run(w, 3000);
     user_call(w, 1, 9, "other", "", 0);
-    expect(w, "a1 stop i1 to make room for other\n");
+    expect(w, "a1 stop i1 evicted for other\n");
 }
 
 static void a_revision_that_does_not_start_ends_no_more_work(void **state)
@@ -410,7 +410,7 @@ static void instances_of_the_revision_before_are_spare_down_to_scaling_min(void 
     deploy(w, "y", 5, WORLD_CPU, 0);
     user_call(w, 1, 8, "x", "", 0);
     user_call(w, 1, 9, "y", "", 0);
-    expect(w, "a1 stop i1 to make room for x\n");
+    expect(w, "a1 stop i1 evicted for x\n");
 }
 
 /* ---- Anti-affinity ---- */
@@ -427,7 +427,7 @@ static void an_idle_instance_that_keeps_another_away_gives_way(void **state)
     w->spec.anti_affinity_count = 1;
     deploy(w, "b", 4, 100, 0);
     user_call(w, 1, 9, "b", "", 0);
-    expect(w, "a1 stop i2 to make room for b\n");
+    expect(w, "a1 stop i2 evicted for b\n");
 }
 
 int main(void)

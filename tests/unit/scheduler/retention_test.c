@@ -382,7 +382,7 @@ static void a_survey_judges_each_report_once(void **state)
                     "e unknown it did not report in time\nf unknown it is away\na ok a-file\n");
     assert_int_equal(s.found, 2);
     assert_int_equal(s.unknown, 3);
-    assert_string_equal(s.first, "c has a marker in a-copy");
+    assert_string_equal(s.first, "c has an expired tracer record in a-copy");
     survey_close(&s);
 }
 
@@ -408,10 +408,10 @@ static void many_who_are_away_hide_no_finding(void **state)
 static void what_is_found_is_an_alert_until_it_is_gone(void **state)
 {
     struct world *w = *state;
-    core_retention_found(w->core, 2, "s1 has a marker in x");
+    core_retention_found(w->core, 2, "s1 has an expired tracer record in x");
     user_query(w, 7, "alerts", "");
     expect_records(w, "kept_too_long");
-    expect_records(w, "s1 has a marker in x");
+    expect_records(w, "s1 has an expired tracer record in x");
     core_retention_found(w->core, 0, "");
     user_query(w, 8, "alerts", "");
     assert_null(strstr(w->records, "kept_too_long"));

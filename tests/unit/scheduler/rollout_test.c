@@ -58,7 +58,7 @@ static void the_old_revision_serves_until_the_new_one_is_ready(void **state)
     expect_function(w, "start=ready");
     agent_durable_result(w, 1, 3, 1, 1, STATUS_OK, "");
     world_run(w, 50);
-    expect(w, "a1 ack v3.1\na1 stop i1 of no current revision\n");
+    expect(w, "a1 ack v3.1\na1 stop i1 its revision is not current\n");
 }
 
 static void scaling_max_holds_over_both_revisions(void **state)
@@ -94,10 +94,10 @@ static void scaling_min_holds_over_both_revisions(void **state)
     expect(w, "a1 invoke v3.1 i3 a\na1 invoke v4.1 i1 b\n"); /* The new revision comes first. */
     agent_ready(w, 1, 4);
     world_run(w, 50);
-    expect(w, "a1 stop i2 of no current revision\n");
+    expect(w, "a1 stop i2 its revision is not current\n");
     agent_result(w, 1, 4, 1, 1, STATUS_OK, "");
     world_run(w, 50);
-    expect(w, "u1 call_reply 4 OK \na1 stop i1 of no current revision\n");
+    expect(w, "u1 call_reply 4 OK \na1 stop i1 its revision is not current\n");
 }
 
 static void what_was_busy_lately_is_replaced_before_it_ends(void **state)
@@ -115,8 +115,9 @@ static void what_was_busy_lately_is_replaced_before_it_ends(void **state)
     expect(w, "");
     agent_ready(w, 1, 6);
     world_run(w, 50);
-    expect(w, "a1 stop i1 of no current revision\na1 stop i2 of no current revision\n"
-              "a1 stop i3 of no current revision\n");
+    expect(w, "a1 stop i1 its revision is not current\n"
+              "a1 stop i2 its revision is not current\n"
+              "a1 stop i3 its revision is not current\n");
 }
 
 static void without_room_an_old_instance_gives_way(void **state)
@@ -126,7 +127,7 @@ static void without_room_an_old_instance_gives_way(void **state)
     have_idle(w, 2);
     world_deploy(w, "f", 2);
     world_run(w, 100);
-    expect(w, "a1 stop i1 to make room for the new revision\n");
+    expect(w, "a1 stop i1 evicted for the new revision\n");
     user_call(w, 1, 3, "f", "a", 0);
     expect(w, "a1 invoke v3.1 i2 a\n");
     agent_ended(w, 1, 1, STATUS_OK, "");
@@ -148,7 +149,7 @@ static void the_last_old_instance_serves_on_while_others_use_it(void **state)
     agent_result(w, 1, 3, 1, 1, STATUS_OK, "");
     forget_lines(w);
     world_run(w, 100);
-    expect(w, "a1 stop i1 to make room for the new revision\n");
+    expect(w, "a1 stop i1 evicted for the new revision\n");
 }
 
 static void a_way_back_that_is_refused_is_told(void **state)
@@ -262,7 +263,7 @@ static void the_last_revision_that_was_ready_serves(void **state)
     user_call(w, 1, 2, "f", "a", 0);
     expect(w, "a1 invoke v2.1 i2 a\n");
     world_run(w, 50);
-    expect(w, "a1 stop i1 of no current revision\na1 start i3 f\n");
+    expect(w, "a1 stop i1 its revision is not current\na1 start i3 f\n");
 }
 
 /* ---- Under a new leader ---- */
@@ -287,7 +288,7 @@ static void a_new_leader_adopts_the_old_revision_while_it_is_needed(void **state
     agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
     agent_ready(w, 1, 2);
     world_run(w, 50);
-    expect(w, "u1 call_reply 3 OK \na1 stop i1 of no current revision\n");
+    expect(w, "u1 call_reply 3 OK \na1 stop i1 its revision is not current\n");
 }
 
 static void a_new_leader_stops_the_old_revision_where_the_new_one_serves(void **state)
@@ -308,7 +309,7 @@ static void a_new_leader_stops_the_old_revision_where_the_new_one_serves(void **
     user_call(w, 1, 3, "f", "a", 0);
     expect(w, "a1 invoke v2.1 i2 a\n");
     world_run(w, 50);
-    expect(w, "a1 stop i1 of no current revision\n");
+    expect(w, "a1 stop i1 its revision is not current\n");
 }
 
 /* ---- Starts that fail ---- */

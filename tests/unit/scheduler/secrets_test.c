@@ -118,11 +118,11 @@ static void a_variable_holds_no_nul_and_not_too_much(void **state)
     static char text[SECRET_VARIABLE_BYTES_MAX + 1];
     memset(text, 'x', sizeof text);
     APPLY(f, put_bytes("db", bytes_of("a\0b", 3)));
-    refused(f, deploy(f, "f", "db", 0, "URL"), STATUS_INVALID, "cannot be a variable");
+    refused(f, deploy(f, "f", "db", 0, "URL"), STATUS_INVALID, "cannot be an environment variable");
     APPLY(f, put_bytes("db", bytes_of(text, sizeof text - 1)));
     APPLY(f, deploy(f, "f", "db", 0, "URL"));
-    refused(f, put_bytes("db", bytes_of(text, sizeof text)), STATUS_INVALID, "function f has");
-    refused(f, put_bytes("db", bytes_of("a\0b", 3)), STATUS_INVALID, "function f has");
+    refused(f, put_bytes("db", bytes_of(text, sizeof text)), STATUS_INVALID, "function f uses");
+    refused(f, put_bytes("db", bytes_of("a\0b", 3)), STATUS_INVALID, "function f uses");
 }
 
 static void the_oldest_version_goes_that_nothing_pins(void **state)
@@ -141,7 +141,7 @@ static void the_oldest_version_goes_that_nothing_pins(void **state)
         (void)snprintf(name, sizeof name, "f%u", version);
         APPLY(f, deploy(f, name, "db", version, ""));
     }
-    refused(f, put("db", "more"), STATUS_LIMIT, "name all 10 versions");
+    refused(f, put("db", "more"), STATUS_LIMIT, "use all 10 versions");
 }
 
 /* Returns the name of the first that is not taken. */

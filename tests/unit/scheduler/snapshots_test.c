@@ -158,8 +158,8 @@ static void an_answer_has_a_limit(void **state)
     }
     forget_lines(w);
     user_query(w, 3, "snapshot", "g");
-    expect(w, "u1 records 3 LIMIT rows=0 the answer is larger than a message may be; ask about one "
-              "by its name\n");
+    expect(w, "u1 records 3 LIMIT rows=0 the response exceeds the message size limit; query a "
+              "single object by name\n");
 }
 
 /* ---- Placement ---- */
@@ -253,22 +253,23 @@ static void each_node_says_why_a_start_would_be_cold(void **state)
     tell_one(w, 1, "g", 2, SNAPSHOT_OFFERED, "");
     user_query(w, 3, "snapshot_why", "g");
     expect_records(w, "node=n1 start=from memory sandbox=cell why=\n");
-    expect_records(w, "start=cold sandbox= why=the node's agent has said nothing about snapshots");
+    expect_records(w, "start=cold sandbox= why=the node's agent has not reported on snapshots");
     tell(w, 2, NULL, 0);
     user_query(w, 3, "snapshot_why", "g");
-    expect_records(w, "start=cold sandbox= why=no snapshot yet: the first start there makes one");
+    expect_records(
+        w, "start=cold sandbox= why=no snapshot yet: the first start on the node creates it");
     tell_one(w, 2, "g", 1, SNAPSHOT_OFFERED, "");
     user_query(w, 3, "snapshot_why", "g");
-    expect_records(w, "the code no longer matches the one of revision 01ab");
+    expect_records(w, "the code no longer matches the snapshot of revision 01ab");
     tell_one(w, 2, "g", 2, SNAPSHOT_MAKING, "the kernel has changed");
     user_query(w, 3, "snapshot_why", "g");
-    expect_records(w, "no snapshot yet: it is being made: the kernel has changed");
+    expect_records(w, "no snapshot yet: it is being created: the kernel has changed");
     tell_one(w, 2, "g", 2, SNAPSHOT_REFUSED, "a TCP connection (descriptor 7)");
     user_query(w, 3, "snapshot_why", "g");
     expect_records(w, "the snapshot is refused: a TCP connection (descriptor 7)");
     agent_close(w, 2);
     user_query(w, 3, "snapshot_why", "g");
-    expect_records(w, "node=n2 start=none sandbox=cell why=the node takes no instances now");
+    expect_records(w, "node=n2 start=none sandbox=cell why=the node accepts no instances now");
     user_query(w, 3, "snapshot_why", "f");
     expect_records(w, "node=n1 start=cold sandbox= why=the manifest does not ask for one");
 }

@@ -100,7 +100,7 @@ static void isolation_is_cell_or_gvisor_without_gpus(void **state)
     s.egress_count = 1;
     expect(&s, STATUS_OK, "");
     s.gpu_count = 1;
-    expect(&s, STATUS_UNSUPPORTED, "resources.gpu: gVisor hands no GPUs");
+    expect(&s, STATUS_UNSUPPORTED, "resources.gpu: gVisor does not support GPUs");
     s.gpu_count = 0;
     s.isolation = "trusted";
     expect(&s, STATUS_UNSUPPORTED, "isolation: \"trusted\"");

@@ -59,20 +59,21 @@ static void a_call_is_told_what_it_waited_for(void **state)
     struct world *w = *state;
     user_call(w, 1, 1, "f", "", 0);
     pass(w, 710);
-    ready(w, 1, "cold", "no snapshot yet: it is being made");
+    ready(w, 1, "cold", "no snapshot yet: it is being created");
     pass(w, 5);
     agent_result(w, 1, 1, 1, 1, STATUS_OK, "");
     assert_string_equal(w->last.start,
                         "cold queue=0 place=10000 cell=100000 init=600000 first_result=5000");
-    static const char phases[] = "on n1 (cold: no snapshot yet: it is being made): queue 0.0 ms, "
-                                 "place 10.0 ms, cell 100.0 ms, init 600.0 ms, first_result 5.0 ms";
+    static const char phases[] =
+        "on n1 (cold: no snapshot yet: it is being created): queue 0.0 ms, place 10.0 ms, cell "
+        "100.0 ms, init 600.0 ms, first_result 5.0 ms";
     ask_why(w, invocation_n(w, 1), INVOCATION_PREFIX);
     expect_records(w, phases);
     ask_why(w, instance_n(w, 1), INSTANCE_PREFIX);
     expect_records(w, phases);
-    expect_records(w, "an instance of f on n1, cold: no snapshot yet: it is being made: place");
+    expect_records(w, "an instance of f on n1, cold: no snapshot yet: it is being created: place");
     user_query(w, 3, "instances", "f");
-    expect_records(w, "origin=cold origin_why=no snapshot yet: it is being made");
+    expect_records(w, "origin=cold origin_why=no snapshot yet: it is being created");
     user_call(w, 1, 2, "f", "", 0);
     agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
     assert_string_equal(w->last.start, ""); /* It found the instance warm. */
@@ -126,7 +127,7 @@ static void a_durable_invocation_s_wait_is_in_the_journal(void **state)
     agent_durable_result(w, 1, 1, 1, 1, STATUS_OK, "");
     ask_why(w, invocation_n(w, 1), INVOCATION_PREFIX);
     expect_records(
-        w, "on n1 (restored before, on standby): queue 0.0 ms, place 100.0 ms, cell 100.0 ms");
+        w, "on n1 (restored in advance, on standby): queue 0.0 ms, place 100.0 ms, cell 100.0 ms");
 }
 
 #define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)

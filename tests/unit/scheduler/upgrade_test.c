@@ -71,7 +71,7 @@ static void a_new_cluster_waits_for_its_last_founder(void **state)
     members_are(w, new2, unheard3);
     version_is(w, 1);
     world_deploy(w, "f", 1);
-    why_is(w, "see that scheduler s3 is connected, then run `skep cluster finalize`");
+    why_is(w, "check that scheduler s3 is connected, then run `skep cluster finalize`");
     members_are(w, new2, new3);
     version_is(w, 2);
 }
@@ -99,8 +99,8 @@ static void finalize_raises_it_once(void **state)
     version_is(w, 2);
     members_are(w, new2, new3);
     user_admin(w, 6, "cluster.finalize", "", NULL, NULL);
-    expect(w, "u1 reply 6 OK nothing to do: the cluster has version 2, and its schedulers read no "
-              "more\n");
+    expect(w, "u1 reply 6 OK nothing to do: the cluster has version 2, the highest that its "
+              "schedulers support\n");
     assert_int_equal(w->last.index, 0);
 }
 
@@ -113,9 +113,8 @@ static void finalize_names_those_who_are_not_ready(void **state)
               "upgrade scheduler s3 (Skep 0.1) first\n");
     members_are(w, away2, unheard3);
     user_admin(w, 6, "cluster.finalize", "", NULL, NULL);
-    expect(w,
-           "u1 reply 6 CONFLICT the cluster keeps version 1: see that scheduler s2 is connected, "
-           "see that scheduler s3 is connected first\n");
+    expect(w, "u1 reply 6 CONFLICT the cluster keeps version 1: check that scheduler s2 is "
+              "connected, check that scheduler s3 is connected first\n");
     version_is(w, 1);
 }
 
@@ -143,7 +142,7 @@ static void it_rises_by_itself_after_a_day(void **state)
     members_are(w, new2, old3);
     later(w, 30 * HOUR_MS);
     members_are(w, new2, new3);
-    why_is(w, "run `skep cluster finalize`; by itself in 24 h 0 min");
+    why_is(w, "run `skep cluster finalize`; automatically in 24 h 0 min");
     later(w, 24 * HOUR_MS - 1);
     members_are(w, new2, new3);
     version_is(w, 1);

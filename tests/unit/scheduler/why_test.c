@@ -69,7 +69,8 @@ static void what_no_node_could_take_never_fits(void **state)
     user_call(w, 1, 1, "g", "", 0);
     why(w, "g");
     expect_records(w, "the next instance of g never fits: 0 of 7 nodes could take it");
-    expect_records(w, "never: 7 nodes with less CPU than it wants (n1, n2, n3, n4, n5 and 2 more)");
+    expect_records(w,
+                   "never: 7 nodes with less CPU than requested (n1, n2, n3, n4, n5 and 2 more)");
     expect_records(w, "for n1: lower resources.cpu to 1 kind=change");
 }
 
@@ -99,7 +100,7 @@ static void a_missing_label_is_named(void **state)
     char id[ID_STRING_BYTES];
     id_format(invocation_n(w, 1), INVOCATION_PREFIX, id);
     why(w, id);
-    expect_records(w, "for n1: give it the label zone=a or take that out of placement.require");
+    expect_records(w, "for n1: give it the label zone=a or remove that from placement.require");
 }
 
 static void nodes_without_gpus_never_take_what_wants_one(void **state)
@@ -109,7 +110,7 @@ static void nodes_without_gpus_never_take_what_wants_one(void **state)
     world_deploy(w, "g", 2);
     user_call(w, 1, 1, "g", "", 0);
     why(w, "g");
-    expect_records(w, "it never fits: no node has the GPUs that it wants");
+    expect_records(w, "it never fits: no node has the GPUs that it requests");
     expect_records(w, "never: 1 node without such GPUs (n1)");
     agent_close(w, 1); /* What it has when it returns is not known. */
     why(w, "g");

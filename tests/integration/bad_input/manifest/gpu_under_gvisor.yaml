@@ -1,4 +1,4 @@
-# FILE:6: resources.gpu: gVisor hands no GPUs to functions; use isolation: cell
+# FILE:6: resources.gpu: gVisor does not support GPUs; use isolation: cell
 name: f
 runtime: c
 handler: f
