@@ -105,12 +105,20 @@ _own_lock = threading.Lock()
 _own = set()
 
 
+class _OwnProcess(subprocess.Popen):
+    def __init__(self, *args, **options):
+        with _own_lock:
+            super().__init__(*args, **options)
+            _own.add(self.pid)
+
+
+# For every caller in this process: subprocess reports exit status 0 for a child that collect_orphans has reaped.
+subprocess.Popen = _OwnProcess
+
+
 def spawn(args, **options):
-    """subprocess.Popen, known to the collector of orphans."""
-    with _own_lock:
-        process = subprocess.Popen([str(a) for a in args], **options)
-        _own.add(process.pid)
-    return process
+    """subprocess.Popen, with arguments of any type."""
+    return subprocess.Popen([str(a) for a in args], **options)
 
 
 def run(args, timeout=COMMAND_SECONDS, **options):
