@@ -70,7 +70,8 @@ static struct status open_data(struct agent *a, struct errmsg *msg)
         return status_fail(msg, status_from_errno(errno), "open %s: %s", path, strerror(errno));
     }
     if (flock(a->lock_fd, LOCK_EX | LOCK_NB) != 0) {
-        return status_fail(msg, STATUS_CONFLICT, "%s: another agent has this data folder", data);
+        return status_fail(msg, STATUS_CONFLICT, "%s: another agent is using this data directory",
+                           data);
     }
     learnt_read(&a->learnt, data);
     return status_ok();
@@ -123,7 +124,7 @@ static struct status open_egress(struct agent *a, struct errmsg *msg)
     TRY(egress_open(&a->egress, a->loop, a->config->data, a->config->name.text, &a->config->network,
                     msg));
     if (!egress_able(a->egress, &why)) {
-        LOG_WARN("no network egress: functions that ask for it do not run here",
+        LOG_WARN("no network egress: functions with egress rules cannot run on this node",
                  LOG_STR("why", why));
     }
     return status_ok();
@@ -161,7 +162,7 @@ static bool images_able(struct agent *a)
 {
     bool able = status_is_ok(image_file_able(&a->no_images));
     if (!able) {
-        LOG_WARN("no images: functions that have one do not run here",
+        LOG_WARN("cannot mount images: functions with an image cannot run on this node",
                  LOG_STR("why", a->no_images.text));
     }
     return able;
@@ -176,7 +177,7 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
     uint64_t boot;
     const char *why;
     if (RAND_bytes((unsigned char *)&boot, sizeof boot) != 1) {
-        return status_fail(msg, STATUS_INTERNAL, "no random numbers");
+        return status_fail(msg, STATUS_INTERNAL, "cannot get random numbers");
     }
     /* Functions below the own group have what it has, whatever the configuration says. */
     uint64_t most_bytes = a->machine.group[0] != '\0' ? memory_limit() : UINT64_MAX;
@@ -240,7 +241,7 @@ static void snapshot_gone(void *data, const struct digest *revision)
 static struct status open_snapshots(struct agent *a, struct errmsg *msg)
 {
     if (a->paths->checkpoint == NULL || a->config->snapshot_memory_max == 0) {
-        LOG_INFO("no function starts from a snapshot on this node",
+        LOG_INFO("memory snapshots are unavailable on this node",
                  LOG_STR("why", a->paths->checkpoint == NULL ? "skep-checkpoint is not installed"
                                                              : "limits.snapshot_memory is 0"));
         return status_ok();
@@ -259,7 +260,7 @@ static struct status open_snapshots(struct agent *a, struct errmsg *msg)
     };
     struct status s = snapshots_open(&a->snapshots, &config, msg);
     if (s.code == STATUS_LIMIT) {
-        LOG_WARN("no function starts from a snapshot on this node", LOG_STR("why", msg->text));
+        LOG_WARN("memory snapshots are unavailable on this node", LOG_STR("why", msg->text));
         return status_ok();
     }
     return s;
@@ -506,7 +507,7 @@ static bool has_gvisor(void *data)
 static struct status open_isolation(struct agent *a, struct errmsg *msg)
 {
     if (a->paths->probe == NULL) {
-        LOG_WARN("no probe: this node's isolation is not checked");
+        LOG_WARN("no isolation probe: this node's isolation is not checked");
         return status_ok();
     }
     const struct isolation_round_env env = {a, dispatch_send, memory_left, has_egress, has_gvisor};
@@ -646,7 +647,7 @@ static const struct part {
     void (*tick)(struct agent *a); /* after each heartbeat */
 } parts[] = {
     {"timers", open_timers, close_timers, NULL, NULL},
-    {"data folder", open_data, NULL, free_data, NULL},
+    {"data directory", open_data, NULL, free_data, NULL},
     {"certificate", open_certificate, NULL, free_certificate, NULL},
     {"metrics", open_metrics, NULL, free_metrics, NULL},
     {"usage", open_usage, NULL, NULL, NULL},

@@ -11,7 +11,7 @@ static void lease_watch(struct agent *a, uint64_t now)
     if (lease != a->had_lease) {
         a->had_lease = lease;
         if (lease) {
-            LOG_INFO("lease held: taking work");
+            LOG_INFO("lease held: accepting work");
         } else {
             LOG_WARN("lease lost: no new work until a leader answers");
         }

@@ -62,6 +62,6 @@ void learnt_take(struct learnt *l, const char *data, const struct pair *schedule
     struct errmsg msg = {.text = ""};
     path_of(data, path);
     if (!status_is_ok(pki_write(path, false, text, &msg))) {
-        LOG_WARN("cannot keep the schedulers' addresses", LOG_STR("why", msg.text));
+        LOG_WARN("cannot save the schedulers' addresses", LOG_STR("why", msg.text));
     }
 }

@@ -91,7 +91,7 @@ static void on_signal(uv_signal_t *handle, int number)
         return;
     }
     d->stopping = true;
-    LOG_INFO("stopping; instances go on", LOG_INT("signal", number));
+    LOG_INFO("stopping; instances keep running", LOG_INT("signal", number));
     agent_stop(d->agent, on_stopped, d);
 }
 
@@ -321,7 +321,8 @@ static struct status lock_wait(const char *data, int *fd, struct errmsg *msg)
     }
     for (int waited_ms = 0; flock(*fd, LOCK_EX | LOCK_NB) != 0; waited_ms += 20) {
         if (waited_ms >= LOCK_WAIT_MS) {
-            return status_fail(msg, STATUS_CONFLICT, "%s: its agent runs; stop that first", data);
+            return status_fail(msg, STATUS_CONFLICT,
+                               "%s: its agent is running; stop the agent first", data);
         }
         (void)usleep(20 * 1000);
     }
@@ -342,7 +343,7 @@ static int main_stop_instances(const struct options *o)
     struct status s = instance_table_kill_all(o->data, &count, &msg);
     char data[PATH_BYTES_MAX];
     bait_sweep(realpath(o->data, data) != NULL ? data : o->data);
-    (void)printf("%zu instances ended\n", count);
+    (void)printf("%zu instances stopped\n", count);
     if (status_is_ok(s)) {
         s = image_files_unmount_all(o->data, &count, &msg);
     }
@@ -391,7 +392,7 @@ static int dispatch(poptContext context, const struct options *o)
             return verbs[i].main(o);
         }
     }
-    return usage("unknown verb");
+    return usage("unknown command");
 }
 
 static void options_close(struct options *o)
@@ -409,16 +410,16 @@ int main(int argc, const char **argv)
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
     struct options o = {0};
     const struct poptOption table[] = {
-        {"config", 'c', POPT_ARG_STRING, &o.config, 0, "configuration of the agent", "FILE"},
-        {"cell", 0, POPT_ARG_STRING, &o.cell, 0, "skep-cell, when it is not beside this program",
-         "FILE"},
-        {"runners", 0, POPT_ARG_STRING, &o.runners, 0, "folder of the runners", "DIR"},
+        {"config", 'c', POPT_ARG_STRING, &o.config, 0, "the agent's configuration file", "FILE"},
+        {"cell", 0, POPT_ARG_STRING, &o.cell, 0,
+         "path of skep-cell, if it is not in this program's directory", "FILE"},
+        {"runners", 0, POPT_ARG_STRING, &o.runners, 0, "directory of the runners", "DIR"},
         {"token-file", 0, POPT_ARG_STRING, &o.token_file, 0,
-         "join: the token; - reads it from stdin", "FILE"},
+         "join: file with the join token; - reads stdin", "FILE"},
         {"name", 0, POPT_ARG_STRING, &o.name, 0, "join: the node's name", "NAME"},
-        {"data", 0, POPT_ARG_STRING, &o.data, 0, "join, stop-instances: the data folder", "DIR"},
+        {"data", 0, POPT_ARG_STRING, &o.data, 0, "join, stop-instances: the data directory", "DIR"},
         {"config-out", 0, POPT_ARG_STRING, &o.config_out, 0,
-         "join: where the configuration is written", "FILE"},
+         "join: where to write the configuration", "FILE"},
         {"version", 0, POPT_ARG_NONE, &o.version, 0, "show the version", NULL},
         POPT_AUTOHELP POPT_TABLEEND,
     };

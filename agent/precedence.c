@@ -72,7 +72,7 @@ void precedence_take(void)
     }
     int error = threads_prefer();
     if (error != 0) {
-        LOG_INFO("the agent has no precedence over its cells where processors are short",
+        LOG_INFO("cannot give the agent CPU priority over its cells",
                  LOG_STR("why", strerror(error)));
         return;
     }

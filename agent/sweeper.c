@@ -65,7 +65,7 @@ static void on_work(uv_work_t *work)
         log_ages_trim(&s->ages);
     }
     if (s->now.marker[0] != '\0' && !status_is_ok(log_ages_mark(&s->ages, s->now.marker, &msg))) {
-        LOG_WARN("no marker is kept here", LOG_STR("why", msg.text));
+        LOG_WARN("cannot write the tracer record", LOG_STR("why", msg.text));
     }
     if (s->now.round != 0) {
         log_ages_survey(&s->ages, &s->findings[OF_LOGS]);

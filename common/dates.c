@@ -176,7 +176,8 @@ struct status date_parse(const char *text, uint64_t *unix_ms, struct errmsg *msg
     uint64_t ignored;
     if (parse(zoned, &ignored)) {
         return status_fail(msg, STATUS_INVALID,
-                           "\"%s\" has no time zone; write Z for UTC or +01:00 behind it", quoted);
+                           "\"%s\" has no time zone; append Z for UTC, or an offset such as +01:00",
+                           quoted);
     }
     return status_fail(msg, STATUS_INVALID,
                        "\"%s\" is not a time such as 2027-01-31T08:30:00Z (RFC 3339)", quoted);

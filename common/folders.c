@@ -26,7 +26,7 @@ struct status folders_make_above(const char *path, struct errmsg *msg)
     char at[PATH_MAX];
     int size = snprintf(at, sizeof at, "%s", path);
     if (size < 0 || (size_t)size >= sizeof at) {
-        return status_fail(msg, STATUS_LIMIT, "make %.80s...: the path is too long", path);
+        return status_fail(msg, STATUS_LIMIT, "create %.80s...: the path is too long", path);
     }
     for (; size > 1 && at[size - 1] == '/'; size--) {
         at[size - 1] = '\0';

@@ -139,7 +139,7 @@ static void entry_search(struct search *s, const char *name)
     } else if (!S_ISDIR(st.st_mode) || st.st_dev != s->device) {
         return;
     } else if (s->depth == LEFTOVERS_DEPTH_MAX) {
-        finding_error(s->f, s->path, "it lies too deep");
+        finding_error(s->f, s->path, "it is nested too deeply");
     } else {
         folder_enter(s, folders_list(folder, name));
     }

@@ -194,7 +194,7 @@ static const char *read_help(struct pass *p, const char *line, const char *at)
     p->name[size] = '\0';
     at += size;
     if (!skip(&at, " ") || !skip_text(&at, '\0')) {
-        return "the help is no text";
+        return "the help is not valid text";
     }
     family_begin(p);
     if (p->first) {
@@ -229,7 +229,7 @@ static const char *read_sample(struct pass *p, const char *line)
     const char *name_end = at;
     bool labelled = skip(&at, "{");
     if (labelled && !skip_labels(&at)) {
-        return "its labels cannot be taken";
+        return "its labels are invalid";
     }
     if (!skip(&at, " ") || !number_valid(at, strlen(at))) {
         return "it does not end in a number";
@@ -245,7 +245,7 @@ static const char *read_line(struct pass *p, const uint8_t *data, size_t size)
 {
     char line[LINE_BYTES_MAX + 1];
     if (size > LINE_BYTES_MAX || memchr(data, '\0', size) != NULL) {
-        return "it is too long, or no text";
+        return "it is too long, or not valid text";
     }
     memcpy(line, data, size);
     line[size] = '\0';
@@ -260,7 +260,8 @@ static struct status pass_run(struct pass *p, struct bytes text, struct errmsg *
     for (size_t at = 0, number = 1; at < text.size; number++) {
         const uint8_t *end = memchr(text.data + at, '\n', text.size - at);
         size_t size = end == NULL ? 0 : (size_t)(end - text.data) - at;
-        const char *wrong = end == NULL ? "it has no end" : read_line(p, text.data + at, size);
+        const char *wrong =
+            end == NULL ? "it has no final newline" : read_line(p, text.data + at, size);
         if (wrong != NULL) {
             return status_fail(msg, STATUS_INVALID, "line %zu: %s", number, wrong);
         }

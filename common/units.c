@@ -26,7 +26,7 @@ static const struct {
     struct suffix names[NAMES_MAX];
 } units[] = {
     [UNIT_COUNT] = {"a whole number", "10", 0, {{"", 1}}, {{NULL, 0}}},
-    [UNIT_CPU] = {"an amount of processors", "500m or 1.5", 3, {{"m", 1}, {"", 1000}}, {{NULL, 0}}},
+    [UNIT_CPU] = {"a number of CPUs", "500m or 1.5", 3, {{"m", 1}, {"", 1000}}, {{NULL, 0}}},
     [UNIT_BYTES] = {"an amount of bytes",
                     "64Ki, 256Mi or 1Gi",
                     6,
@@ -312,8 +312,9 @@ static struct status not_a_unit(enum unit unit, const char *text, size_t size, s
                            quoted, quoted, quoted);
     }
     if (memchr(text, ',', size) != NULL && unit != UNIT_COUNT) {
-        return status_fail(msg, STATUS_INVALID, "\"%s\" has a comma; write a point, for example %s",
-                           quoted, units[unit].example);
+        return status_fail(msg, STATUS_INVALID,
+                           "\"%s\" has a comma; use a decimal point, for example %s", quoted,
+                           units[unit].example);
     }
     return status_fail(msg, STATUS_INVALID, "\"%s\" is not %s; write for example %s", quoted,
                        units[unit].noun, units[unit].example);

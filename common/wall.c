@@ -50,11 +50,12 @@ struct status wall_find_excusable(const char *name, enum wall *out, struct errms
         }
         if (!rows[i].excusable) {
             return status_fail(msg, STATUS_DENIED,
-                               "the wall %s is always needed; these may be named: %s", name, may);
+                               "the isolation layer %s is required; optional layers: %s", name,
+                               may);
         }
         *out = (enum wall)i;
         return status_ok();
     }
-    return status_fail(msg, STATUS_NOT_FOUND, "no wall is named \"%.40s\"; these may be named: %s",
-                       name, may);
+    return status_fail(msg, STATUS_NOT_FOUND,
+                       "no isolation layer is named \"%.40s\"; optional layers: %s", name, may);
 }

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Makes the Debian packages skep, skep-scheduler, skep-agent and libskep-runner-dev. Those made on Debian 12 install on 12 and 13.
 #
-#     deploy/build-packages.sh [FOLDER]            installs what is needed, builds, and puts them into FOLDER (build/packages)
-#     deploy/build-packages.sh --no-build [FOLDER] packs build/release as it is
+#     deploy/build-packages.sh [DIR]            installs what is needed, builds, and puts them into DIR (build/packages)
+#     deploy/build-packages.sh --no-build [DIR] packs build/release as it is
 #
 # DEBFULLNAME and DEBEMAIL name the packages' maintainer. Only missing tools need root, and sudo is asked for them.
 set -euo pipefail
@@ -14,7 +14,7 @@ if [ "${1:-}" = --no-build ]; then
     shift
 fi
 if [ "$#" -gt 1 ] || [[ "${1:-}" == -* ]]; then
-    echo "usage: deploy/build-packages.sh [--no-build] [FOLDER]" >&2
+    echo "usage: deploy/build-packages.sh [--no-build] [DIR]" >&2
     exit 2
 fi
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Makes a root file system with Python 3 and what it needs, from Debian packages alone, as a folder for skep image import.
+# Makes a root file system with Python 3 and what it needs, from Debian packages alone, as a directory for skep image import.
 #   deploy/build-python-image.sh OUT               downloads the packages with apt-get
 #   deploy/build-python-image.sh --installed OUT   takes the files that this machine has of the same packages
-# More packages can be named behind OUT: deploy/build-python-image.sh OUT python3-numpy
+# More packages can be named after OUT: deploy/build-python-image.sh OUT python3-numpy
 #
 # Nothing of the packages runs: they are unpacked, not configured.
 set -euo pipefail
@@ -21,7 +21,7 @@ fi
 out=$1
 shift
 wanted=(python3-minimal libpython3-stdlib python3 base-files netbase tzdata ca-certificates dash coreutils "$@")
-[ ! -e "$out" ] || fail "$out is there already"
+[ ! -e "$out" ] || fail "$out already exists"
 
 # All that the packages depend on: apt-cache lists names, and alternatives of which the first that exists is taken by apt.
 closure() {

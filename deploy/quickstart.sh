@@ -2,7 +2,7 @@
 # From a fresh checkout to the first answer of a function: installs packages, builds, starts a cluster on this machine,
 # deploys an example and calls it. Running it again is safe.
 #
-# Only missing packages need root, and sudo is asked for them. All else belongs to whoever runs this.
+# Only missing packages need root, and the script uses sudo for them. Everything else belongs to you.
 set -euo pipefail
 
 if [ "$#" -ne 0 ]; then
@@ -32,12 +32,12 @@ root_has_one() {
 if [ "$(id -u)" -ne 0 ]; then
     closed=$(find build -maxdepth 2 ! -writable -print -quit 2>/dev/null || true)
     if [ -n "$closed" ]; then
-        echo "quickstart: you may not write to $root/$closed, which root has built: sudo chown -R $(id -un) build" >&2
+        echo "quickstart: you cannot write to $root/$closed, which root built; run: sudo chown -R $(id -un) build" >&2
         exit 1
     fi
     if root_has_one; then
-        echo "A cluster that root has started runs here, too. It stays as it is, and you get one of your own;"
-        echo "sudo $root/build/release/bin/skep dev stop ends root's."
+        echo "A cluster started by root is also running here. It is left alone, and you get your own cluster;"
+        echo "sudo $root/build/release/bin/skep dev stop stops root's cluster."
     fi
 fi
 
@@ -46,12 +46,12 @@ deploy/install-deps.sh
 
 step "Build (preset release, into build/release)"
 cmake --preset release
-# Ninja has a target for each folder: all but the tests, which are more than half of the work.
+# Ninja has a target for each directory: all but the tests, which are more than half of the work.
 cmake --build --preset release --target {agent,cli,common,deploy,proto,scheduler,simulations}/all
 
 step "Start a cluster on this machine: skep dev --detach"
 if skep dev status >/dev/null 2>&1; then
-    echo "one runs already"
+    echo "a cluster is already running"
 else
     skep dev --detach
 fi
@@ -68,5 +68,5 @@ cat <<END
 Skep runs. What to try next, from $root:
   build/release/bin/skep why hello     why it was placed and started as it was
   build/release/bin/skep logs hello    what its instances wrote
-  build/release/bin/skep dev stop      stop the cluster and remove what it made
+  build/release/bin/skep dev stop      stop the cluster and remove its data
 END

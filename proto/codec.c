@@ -86,8 +86,8 @@ static struct status known(const ProtobufCMessage *p, const char *type, struct e
         return status_ok();
     }
     return status_fail(msg, STATUS_UNSUPPORTED,
-                       "%s: field %u is of a later version of Skep, which this build cannot read: "
-                       "run that version",
+                       "%s: field %u is from a later version of Skep, which this build cannot "
+                       "read: run that version",
                        type, p->unknown_fields[0].tag);
 }
 

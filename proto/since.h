@@ -103,15 +103,15 @@
     F(BYTES, state, input_secret, 3, "a keyed comparison of inputs")                               \
     F(BYTES, command_spawn, input_secret, 3, "a keyed comparison of inputs")                       \
     F(BYTES, state_job, input_tag, 3, "a keyed comparison of inputs")                              \
-    F(U64, state_job, gone_ms, 3, "an end of what is kept")                                        \
+    F(U64, state_job, gone_ms, 3, "a retention limit")                                             \
     F(STR, command_restore, hold, 3, "a restore that holds the work")                              \
-    L(state, given, 3, "a name given anew")                                                        \
+    L(state, given, 3, "reusing a name")                                                           \
     L(state, audit, 5, "the audit log")                                                            \
-    F(STR, command_token_use, family, 3, "a name given anew")                                      \
+    F(STR, command_token_use, family, 3, "reusing a name")                                         \
     F(U64, command_function_delete, check_index, 5, "If-Match")                                    \
     F(U64, command_function_rollback, check_index, 5, "If-Match")                                  \
     F(U64, function_spec, stop_grace_ms, 3, "stop_grace")                                          \
-    F(BOOL, command_finish, final, 3, "a failure for good")                                        \
+    F(BOOL, command_finish, final, 3, "a permanent failure")                                       \
     F(U32, function_spec, rate_rest, 3, "a limits.rate finer than thousandths a second")           \
     F(U32, function_spec, gpu_share_millis, 4, "resources.gpu.share")                              \
     L(function_spec, prefer, 4, "placement.prefer")                                                \

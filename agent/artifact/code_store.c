@@ -304,7 +304,7 @@ static void ask_more(struct revision *r)
         uint64_t ticket = r->number << TICKET_INDEX_BITS | index;
         struct status s = c->env.ask(c->env.data, &r->chunks[index], ticket);
         if (!status_is_ok(s)) {
-            fetch_fail(r, s, "no leader to fetch it from");
+            fetch_fail(r, s, "no leader to fetch the code from");
             return;
         }
         r->asked++;
@@ -522,7 +522,7 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
     bool fresh = r == NULL;
     if (fresh) {
         if (HASH_COUNT(c->revisions) >= CODE_STORE_REVISIONS_MAX) {
-            return status_fail(msg, STATUS_LIMIT, "code: %d revisions are here",
+            return status_fail(msg, STATUS_LIMIT, "code: the node already holds %d revisions",
                                CODE_STORE_REVISIONS_MAX);
         }
         r = revision_new(c, revision, REVISION_FETCHING);

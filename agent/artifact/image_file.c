@@ -128,7 +128,8 @@ struct status image_file_put(const char *folder, const struct digest *image, uin
     image_file_path(folder, image, "part", part);
     TRY(digest_of(&data, 1, &actual));
     if (data.size > IMAGE_CHUNK_BYTES || digest_compare(&actual, chunk) != 0) {
-        return status_fail(msg, STATUS_CORRUPT, "chunk %u of the image has another digest", index);
+        return status_fail(msg, STATUS_CORRUPT, "chunk %u of the image has the wrong digest",
+                           index);
     }
     AUTO_CLOSE int fd = open(part, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0) {
@@ -187,8 +188,8 @@ struct status image_file_finish(const char *folder, const struct digest *image, 
     if (digest_compare(&actual, image) != 0) {
         (void)unlink(part);
         return status_fail(msg, STATUS_CORRUPT,
-                           "the image's chunks are right, and the whole has another digest: it "
-                           "was not made by skep image import");
+                           "the image's digest is wrong although its chunks are intact: it was not "
+                           "created by skep image import");
     }
     AUTO_CLOSE int dir = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (rename(part, whole) != 0 || dir < 0 || fsync(dir) != 0) {
@@ -273,10 +274,10 @@ struct status image_file_mount_loop(const char *file, const char *at, struct err
     }
     AUTO_CLOSE int loop = loop_take(fd, device);
     if (loop < 0) {
-        return status_fail(msg, STATUS_UNSUPPORTED,
-                           "mount an image: the kernel cannot mount a file, and no loop device "
-                           "can be had: %s",
-                           strerror(errno));
+        return status_fail(
+            msg, STATUS_UNSUPPORTED,
+            "mount an image: the kernel cannot mount a file, and no loop device is available: %s",
+            strerror(errno));
     }
     return mount(device, at, "erofs", mount_flags, NULL) == 0 ? status_ok()
                                                               : fail_mount(at, errno, msg);

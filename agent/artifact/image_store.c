@@ -292,7 +292,7 @@ static void ask(struct image *i, const struct digest *digest, uint32_t index)
     if (status_is_ok(s)) {
         i->asked++;
     } else {
-        fetch_fail(i, s, "no scheduler to fetch it from");
+        fetch_fail(i, s, "no scheduler to fetch the image from");
     }
 }
 
@@ -356,8 +356,8 @@ static void ask_again(struct image *i, const struct digest *digest, uint32_t ind
     if (index < TICKET_LISTS && i->by_agent[index]) {
         i->by_agent[index] = false;
         if (i->source[0] != '\0') {
-            LOG_WARN("an agent does not give an image: schedulers do", LOG_STR("node", i->source),
-                     LOG_STR("why", message));
+            LOG_WARN("cannot fetch an image from another agent; trying the schedulers",
+                     LOG_STR("node", i->source), LOG_STR("why", message));
             i->source[0] = '\0';
         }
     } else if (++i->tries > IMAGE_STORE_TRIES_MAX) {
@@ -375,11 +375,11 @@ static void list_take(struct image *i, uint32_t k, struct bytes data)
     count = count < IMAGE_LIST_CHUNKS ? count : (uint32_t)IMAGE_LIST_CHUNKS;
     if (!status_is_ok(digest_of(&data, 1, &actual)) || digest_compare(&actual, &i->lists[k]) != 0) {
         ask_again(i, &i->lists[k], TICKET_LISTS + k, status_of(STATUS_CORRUPT),
-                  "a list of its chunks has another digest");
+                  "a chunk list of the image has the wrong digest");
         return;
     }
     if (data.size != (size_t)count * DIGEST_BYTES) {
-        fetch_fail(i, status_of(STATUS_CORRUPT), "a list of its chunks does not fit its size");
+        fetch_fail(i, status_of(STATUS_CORRUPT), "a chunk list does not match the image's size");
         return;
     }
     memcpy(&i->chunks[at], data.data, data.size);
@@ -449,7 +449,7 @@ static void fetch_worked(struct image *i, const struct work *w)
 /* The file is lost or damaged: what of it is not as it should be is fetched, once. */
 static void mount_again(struct image *i, const char *why)
 {
-    LOG_WARN("an image is fetched again", LOG_STR("why", why));
+    LOG_WARN("fetching an image again", LOG_STR("why", why));
     fetch_clear(i); /* This very fetch may have brought the file. */
     i->checked = false;
     i->again = true;
@@ -508,7 +508,8 @@ static struct status wanted_check(const struct image_wanted *w, struct errmsg *m
 {
     if (w->bytes == 0 || w->bytes > IMAGE_BYTES_MAX ||
         w->lists.size != (size_t)image_lists_count(w->bytes) * DIGEST_BYTES) {
-        return status_fail(msg, STATUS_INVALID, "image: the scheduler does not say what it is");
+        return status_fail(msg, STATUS_INVALID,
+                           "image: the scheduler sent an invalid size or chunk list");
     }
     return status_ok();
 }
@@ -523,7 +524,8 @@ static struct status image_add(struct image_store *s, const struct image_wanted 
                            (unsigned long long)w->bytes, (unsigned long long)s->bytes_max);
     }
     if (HASH_COUNT(s->images) >= IMAGE_STORE_IMAGES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "image: %d images are here", IMAGE_STORE_IMAGES_MAX);
+        return status_fail(msg, STATUS_LIMIT, "image: the node already holds %d images",
+                           IMAGE_STORE_IMAGES_MAX);
     }
     *out = image_new(s, &w->digest, w->bytes);
     return *out != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "image: out of memory");

@@ -125,7 +125,7 @@ struct status agent_channel_await_secrets(struct agent_channel *c, int *fd, stru
     ssize_t size = fd_packet_receive(c->agent_fd, &packet, sizeof packet, 0, &with);
     if (size != 1 || packet != CELL_SECRETS || with.fds_count != 1) {
         fd_packet_close(&with);
-        return status_fail(msg, STATUS_CANCELED, "the agent sent none");
+        return status_fail(msg, STATUS_CANCELED, "the agent sent no secrets");
     }
     *fd = with.fds[0];
     return status_ok();

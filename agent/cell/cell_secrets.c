@@ -180,7 +180,8 @@ static struct status update(struct cell_secrets *s, const struct secret_set *set
     for (size_t i = 0; i < set->count; i++) {
         const struct secret_entry *e = &set->entries[i];
         if (e->variable[0] != '\0' && !variable_has(s, e)) {
-            return status_fail(msg, STATUS_CONFLICT, "the variable %s has changed", e->variable);
+            return status_fail(msg, STATUS_CONFLICT, "the environment variable %s has changed",
+                               e->variable);
         }
     }
     return status_ok();

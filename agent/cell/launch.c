@@ -306,11 +306,11 @@ static struct status process_1_await(const struct ends *e, struct launched *out,
     while (poll(polls, 2, -1) < 0 && errno == EINTR) {
     }
     if ((polls[0].revents & POLLIN) == 0) {
-        return status_fail(msg, STATUS_CANCELED, "step sentry: it was ended");
+        return status_fail(msg, STATUS_CANCELED, "step sentry: it was killed");
     }
     ssize_t size = fd_packet_receive(e->order[0], &pid, sizeof pid, 0, &with);
     if (size == 0) {
-        return status_fail(msg, STATUS_CANCELED, "step sentry: it was ended");
+        return status_fail(msg, STATUS_CANCELED, "step sentry: it was killed");
     }
     if (size != (ssize_t)sizeof pid || pid <= 0) {
         return step_fail(msg, "clone into namespaces", pid < 0 ? -pid : ECANCELED);
@@ -385,7 +385,7 @@ static struct status launch_planned(const struct cell_spec *spec, struct walls *
     uint32_t uid = 0;
     if (!proc_is_ours()) {
         return status_fail(msg, STATUS_UNSUPPORTED,
-                           "step sentry: /proc is of another pid namespace");
+                           "step sentry: /proc belongs to another pid namespace");
     }
     TRY(uid_choose(spec, &uid, msg));
     struct status s = spec->cgroup[0] != '\0' ? cgroup_make(spec, cgroup, msg) : status_ok();
@@ -486,7 +486,8 @@ static struct status blank_change(struct launched *l, const struct launch_order 
 {
     size_t covers[PLAN_COVERS_MAX];
     if (!blank_fits(o->blank, o->spec)) {
-        return status_fail(msg, STATUS_INVALID, "step blank: it was made for other cells");
+        return status_fail(msg, STATUS_INVALID,
+                           "step pre-warm: the cell was built for a different specification");
     }
     for (size_t i = 0; i < o->spec->mounts_count; i++) {
         const char *source = o->spec->mounts[i].source;
@@ -494,7 +495,7 @@ static struct status blank_change(struct launched *l, const struct launch_order 
             continue;
         }
         if (with->fds_count == PLAN_COVERS_MAX) {
-            return status_fail(msg, STATUS_LIMIT, "step blank: more than %d mounts are others",
+            return status_fail(msg, STATUS_LIMIT, "step pre-warm: more than %d mounts differ",
                                PLAN_COVERS_MAX);
         }
         TRY(cover_open(source, &with->fds[with->fds_count], msg));
@@ -509,7 +510,7 @@ static struct status order_send(struct launched *l, const struct launch_order *o
 {
     const struct walls_order order = {.plan = l->plan, .covers_count = covers->fds_count};
     struct fd_packet all = *covers;
-    static_assert(PLAN_COVERS_MAX + 2 <= FD_PACKET_FDS_MAX, "there is room for a snapshot");
+    static_assert(PLAN_COVERS_MAX + 2 <= FD_PACKET_FDS_MAX, "a snapshot's descriptors fit");
     if (o->spec->restore != 0) {
         all.fds[all.fds_count++] = o->snapshot[0];
         all.fds[all.fds_count++] = o->snapshot[1];
@@ -535,8 +536,9 @@ struct status launch_secrets_folder(const struct launched *l, int *fd, struct er
     }
     fd_packet_close(&with);
     launch_why(l, msg);
-    return msg->text[0] != '\0' ? status_of(STATUS_IO)
-                                : status_fail(msg, STATUS_IO, "step secrets: no folder was made");
+    return msg->text[0] != '\0'
+               ? status_of(STATUS_IO)
+               : status_fail(msg, STATUS_IO, "step secrets: no directory was created");
 }
 
 struct status launch_limit(const struct cell_spec *spec, struct cgroup *cgroup, struct errmsg *msg)

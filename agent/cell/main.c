@@ -131,7 +131,8 @@ static struct status folder_settle(struct cell *c, struct errmsg *msg)
                     ? 0
                     : recv(c->agent.agent_fd, &byte, sizeof byte, MSG_PEEK | MSG_DONTWAIT);
     if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
-        return status_fail(msg, STATUS_CANCELED, "the agent went while the cell was started");
+        return status_fail(msg, STATUS_CANCELED,
+                           "the agent disconnected while the cell was starting");
     }
     return instance_folder_log(c->folder_fd, &c->spec, &c->log, msg);
 }
@@ -238,7 +239,7 @@ static void cell_end(struct cell *c)
     launch_end(&c->launched);
     confine_wake(c->kept);
     if (!cgroup_close(&c->cgroup)) {
-        (void)fprintf(stderr, "skep-cell: the control group could not be removed\n");
+        (void)fprintf(stderr, "skep-cell: cannot remove the cgroup\n");
     }
     struct status s = cell_exit_encode(&c->event, &json);
     if (status_is_ok(s)) {
@@ -260,7 +261,7 @@ static int blank_end(struct cell *c, const struct errmsg *msg)
 {
     launch_end(&c->launched);
     if (!cgroup_close(&c->cgroup)) {
-        (void)fprintf(stderr, "skep-cell: the control group could not be removed\n");
+        (void)fprintf(stderr, "skep-cell: cannot remove the cgroup\n");
     }
     struct cgroup_mounts mounts;
     if (c->blank.cgroup[0] != '\0' && status_is_ok(cgroup_mounts_find(&mounts, NULL))) {
@@ -270,7 +271,7 @@ static int blank_end(struct cell *c, const struct errmsg *msg)
     if (msg->text[0] == '\0') {
         return SUPERVISOR_EXIT_RAN;
     }
-    (void)fprintf(stderr, "skep-cell: %s%s\n", c->was_blank ? "blank cell: " : "", msg->text);
+    (void)fprintf(stderr, "skep-cell: %s%s\n", c->was_blank ? "pre-warmed cell: " : "", msg->text);
     return SUPERVISOR_EXIT_SETUP;
 }
 

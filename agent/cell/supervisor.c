@@ -243,7 +243,7 @@ static void say_end(struct supervisor *s, const siginfo_t *info)
         s->event.end = s->stop_asked ? CELL_END_STOPPED : CELL_END_SETUP;
         s->event.detail = s->stop_asked ? shell_code : 0;
         say(s, s->stop_asked ? "stopped while being set up"
-                             : "step set-up: the process was killed while it built");
+                             : "step set-up: the process was killed while building the cell");
     } else if (s->stop_asked) {
         s->event.end = CELL_END_STOPPED;
         s->event.detail = shell_code;
@@ -307,7 +307,7 @@ static void on_sentry_end(struct supervisor *s)
             say(s, "step sentry: cannot %s",
                 sentry_step_name((enum sentry_step)(info.si_status - SENTRY_EXIT_STEP)));
         } else {
-            say(s, "the sentry was ended by signal %d", info.si_status);
+            say(s, "the sentry was killed by signal %d", info.si_status);
         }
     }
     kill_cell(s);

@@ -209,7 +209,7 @@ static void command_refuse(struct agent_core *c, uint64_t peer, const struct mes
     c->stats.fenced++;
     if (m->type == MESSAGE_INVOKE) {
         core_invoke_refuse(c, peer, m->term, &m->invoke, STATUS_CONFLICT,
-                           "the sender does not lead");
+                           "the sender is not the leader");
         return;
     }
     const struct message answer = {
@@ -217,8 +217,9 @@ static void command_refuse(struct agent_core *c, uint64_t peer, const struct mes
         .request = m->request,
         .term = c->term,
         .reply = {.code = STATUS_CONFLICT,
-                  .message = m->term < c->term ? "command of an older term"
-                                               : "command over a connection that does not lead"},
+                  .message = m->term < c->term
+                                 ? "command from an older term"
+                                 : "command on a connection that is not the leader's"},
     };
     (void)c->env.send(c->env.data, peer, &answer);
 }

@@ -197,7 +197,7 @@ static bool invoke_admit(struct agent_core *c, uint64_t now_us, const struct inv
     if (!agent_core_has_lease(c, now_us)) {
         c->stats.invokes_refused_lease++;
         core_invoke_refuse(c, c->leader, c->term, i, STATUS_UNAVAILABLE,
-                           "the agent's lease has run out");
+                           "the agent's lease has expired");
         return false;
     }
     if (to == NULL) {
@@ -219,7 +219,7 @@ static bool invoke_admit(struct agent_core *c, uint64_t now_us, const struct inv
     if (to->inflight >= to->concurrency) {
         c->stats.invokes_refused_busy++;
         core_invoke_refuse(c, c->leader, c->term, i, STATUS_LIMIT,
-                           "the instance is at its concurrency");
+                           "the instance is at its concurrency limit");
         return false;
     }
     return true;
@@ -240,9 +240,9 @@ static bool invoke_is_known(struct agent_core *c, const struct invoke *i)
     if (a != NULL || other != NULL) {
         const struct core_attempt *runs = other != NULL ? other : a;
         char text[VERDICT_BYTES];
-        (void)snprintf(text, sizeof text, "attempt %llu of term %llu of it runs here",
-                       (unsigned long long)runs->key.attempt,
-                       (unsigned long long)runs->attempt_term);
+        (void)snprintf(
+            text, sizeof text, "attempt %llu (term %llu) is already running on this node",
+            (unsigned long long)runs->key.attempt, (unsigned long long)runs->attempt_term);
         c->stats.invokes_conflict++;
         core_invoke_refuse(c, c->leader, c->term, i, STATUS_CONFLICT, text);
         return true;
@@ -340,7 +340,7 @@ void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
                                  .attempt = x->attempt,
                                  .instance = x->instance,
                                  .code = STATUS_CANCELED,
-                                 .message = "it does not run here"};
+                                 .message = "the attempt is not running on this node"};
         result_deliver(c, now_us, &r);
         return;
     }

@@ -38,15 +38,15 @@ static struct status holders_check(const struct agent_core *c, const struct func
             continue;
         }
         if (spec->gpu_share_millis == 0 || i->gpu_share_millis == 0) {
-            return status_fail(msg, STATUS_LIMIT, "GPU %.95s is another instance's", uuid);
+            return status_fail(msg, STATUS_LIMIT, "GPU %.95s is in use by another instance", uuid);
         }
         if (strcmp(i->function.text, spec->name) != 0) {
-            return status_fail(msg, STATUS_LIMIT, "GPU %.95s is another function's", uuid);
+            return status_fail(msg, STATUS_LIMIT, "GPU %.95s is in use by another function", uuid);
         }
         millis += i->gpu_share_millis;
     }
     if (millis + spec->gpu_share_millis > MANIFEST_GPU_WHOLE_MILLIS) {
-        return status_fail(msg, STATUS_LIMIT, "GPU %.95s: %llum are held, %um more do not fit",
+        return status_fail(msg, STATUS_LIMIT, "GPU %.95s: %llum are reserved, %um more do not fit",
                            uuid, (unsigned long long)millis, spec->gpu_share_millis);
     }
     return status_ok();
@@ -59,15 +59,14 @@ static struct status device_check(const struct agent_core *c, const struct funct
     bool known =
         g != NULL && (c->gpu->state == GPU_STATE_OK || c->gpu->state == GPU_STATE_SIMULATED);
     if (!known || g->mig) {
-        return status_fail(msg, STATUS_LIMIT, "GPU %.95s: not a device of this node now", uuid);
+        return status_fail(msg, STATUS_LIMIT, "GPU %.95s: no longer a device of this node", uuid);
     }
     if (g->health != GPU_HEALTH_OK) {
         return status_fail(msg, STATUS_LIMIT, "GPU %.95s is %s: %.95s", uuid,
                            gpu_health_name(g->health), g->why);
     }
     if (spec->gpu_share_millis != 0 && !c->gpu->shared) {
-        return status_fail(msg, STATUS_LIMIT, "GPU %.95s is given whole only: gpu.shared is no",
-                           uuid);
+        return status_fail(msg, STATUS_LIMIT, "GPU %.95s cannot be shared: gpu.shared is no", uuid);
     }
     TRY(holders_check(c, spec, uuid, msg));
     if (g->dirty != NULL && g->dirty[0] != '\0') {
@@ -79,18 +78,18 @@ static struct status device_check(const struct agent_core *c, const struct funct
 struct status core_gpus_check(const struct agent_core *c, const struct start *s, struct errmsg *msg)
 {
     if (s->gpus_count != s->spec->gpu_count || s->gpus_count > GPUS_MAX) {
-        return status_fail(msg, STATUS_CONFLICT, "%zu GPUs are named, %u are wanted", s->gpus_count,
-                           s->spec->gpu_count);
+        return status_fail(msg, STATUS_CONFLICT, "%zu GPUs are assigned, %u are requested",
+                           s->gpus_count, s->spec->gpu_count);
     }
     if (s->spec->gpu_share_millis != 0 &&
         (s->gpus_count != 1 || s->spec->gpu_share_millis >= MANIFEST_GPU_WHOLE_MILLIS)) {
-        return status_fail(msg, STATUS_CONFLICT, "a share is a part of one GPU, not %um of %zu",
+        return status_fail(msg, STATUS_CONFLICT, "a share needs exactly one GPU, got %um of %zu",
                            s->spec->gpu_share_millis, s->gpus_count);
     }
     for (size_t k = 0; k < s->gpus_count; k++) {
         for (size_t n = 0; n < k; n++) {
             if (strcmp(s->gpus[n].text, s->gpus[k].text) == 0) {
-                return status_fail(msg, STATUS_CONFLICT, "GPU %.95s is named twice",
+                return status_fail(msg, STATUS_CONFLICT, "GPU %.95s is assigned twice",
                                    s->gpus[k].text);
             }
         }

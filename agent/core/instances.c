@@ -95,12 +95,12 @@ static bool fits(const struct agent_core *c, uint32_t cpu_millis, uint64_t memor
                                ? c->config.memory_bytes - c->memory_bytes_used
                                : 0;
     if (cpu_millis > cpu_free) {
-        (void)status_fail(msg, STATUS_LIMIT, "cpu: %um asked, %llum of %um free", cpu_millis,
+        (void)status_fail(msg, STATUS_LIMIT, "cpu: %um requested, %llum of %um free", cpu_millis,
                           (unsigned long long)cpu_free, c->config.cpu_millis);
         return false;
     }
     if (memory_bytes > memory_free) {
-        (void)status_fail(msg, STATUS_LIMIT, "memory: %llu bytes asked, %llu of %llu free",
+        (void)status_fail(msg, STATUS_LIMIT, "memory: %llu bytes requested, %llu of %llu free",
                           (unsigned long long)memory_bytes, (unsigned long long)memory_free,
                           (unsigned long long)c->config.memory_bytes);
         return false;
@@ -121,14 +121,15 @@ static struct status instance_new(struct agent_core *c, const struct instance_re
                                   struct core_instance **out, struct errmsg *msg)
 {
     if (HASH_COUNT(c->instances) >= AGENT_INSTANCES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "%d instances are here", AGENT_INSTANCES_MAX);
+        return status_fail(msg, STATUS_LIMIT, "the node already has %d instances",
+                           AGENT_INSTANCES_MAX);
     }
     if (!fits(c, r->cpu_millis, r->memory_bytes, msg)) {
         return status_of(STATUS_LIMIT);
     }
     struct core_instance *i = mem_zalloc(1, sizeof *i);
     if (i == NULL) {
-        return status_fail(msg, STATUS_NOMEM, "no memory");
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     i->id = r->instance;
     i->revision = r->revision;
@@ -143,12 +144,12 @@ static struct status instance_new(struct agent_core *c, const struct instance_re
     HASH_ADD(hh, c->instances, id, sizeof i->id, i);
     if (!HASH_IN(i)) {
         mem_free(i);
-        return status_fail(msg, STATUS_NOMEM, "no memory");
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     if (!status_is_ok(core_gpus_hold(c, i, r->gpus, r->gpus_count))) {
         HASH_DEL(c->instances, i);
         mem_free(i);
-        return status_fail(msg, STATUS_NOMEM, "no memory");
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     c->cpu_millis_used += i->cpu_millis;
     c->memory_bytes_used += i->memory_bytes;
@@ -196,7 +197,7 @@ void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
     }
     if (!agent_core_has_lease(c, now_us)) {
         c->stats.starts_refused++;
-        absent_event(c, s, s->instance, STATUS_UNAVAILABLE, "the agent's lease has run out");
+        absent_event(c, s, s->instance, STATUS_UNAVAILABLE, "the agent's lease has expired");
         return;
     }
     const struct instance_report report = {
@@ -300,7 +301,7 @@ void core_instance_overrun(struct agent_core *c, uint64_t now_us, struct core_in
     i->overrun = true;
     if (i->state != INSTANCE_STOPPING && core_attempts_go_on(i)) {
         (void)snprintf(i->message, sizeof i->message, "%s",
-                       "it did not give up an invocation that was over");
+                       "its handler did not stop after a timeout or cancellation");
         i->state = INSTANCE_STOPPING;
         instance_event(c, i, STATUS_OK);
     }
@@ -310,7 +311,8 @@ void core_instance_overrun(struct agent_core *c, uint64_t now_us, struct core_in
 void core_instance_shut(struct agent_core *c, struct core_instance *i)
 {
     if (i->state == INSTANCE_READY) {
-        (void)snprintf(i->message, sizeof i->message, "%s", "its runner takes no more");
+        (void)snprintf(i->message, sizeof i->message, "%s",
+                       "its runner accepts no more invocations");
         i->state = INSTANCE_STOPPING;
         instance_event(c, i, STATUS_OK);
     }
@@ -321,7 +323,7 @@ void core_instance_idle(struct agent_core *c, uint64_t now_us, struct core_insta
     if (i->overrun && !i->killed && !core_attempts_go_on(i)) {
         c->stats.kills++;
         core_instance_kill(c, i, STATUS_TIMEOUT,
-                           "killed: it did not give up an invocation that was over");
+                           "killed: its handler did not stop after a timeout or cancellation");
         return;
     }
     if (i->state != INSTANCE_STOPPING || i->stop_passed || i->killed || i->inflight > 0) {
@@ -422,7 +424,8 @@ uint64_t core_instances_tick(struct agent_core *c, uint64_t now_us)
         if (i->due_us > now_us) {
             next_us = i->due_us < next_us ? i->due_us : next_us;
         } else if (i->state == INSTANCE_STARTING && i->waits) {
-            core_instance_kill(c, i, STATUS_UNAVAILABLE, "too many others start on the node");
+            core_instance_kill(c, i, STATUS_UNAVAILABLE,
+                               "too many other instances are starting on the node");
         } else if (i->state == INSTANCE_STARTING) {
             core_instance_kill(c, i, STATUS_TIMEOUT, "not ready within the startup timeout");
         } else {

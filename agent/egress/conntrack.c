@@ -180,7 +180,7 @@ static struct status forget(struct forgetting *f, struct errmsg *msg)
     }
     return more == MNL_CB_STOP ? status_ok()
                                : status_fail(msg, status_from_errno(errno),
-                                             "forget connections: %s", strerror(errno));
+                                             "delete conntrack entries: %s", strerror(errno));
 }
 
 static struct mnl_socket *socket_open(void)

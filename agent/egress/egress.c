@@ -204,7 +204,7 @@ static void work_tell(struct egress *e, const struct work *w)
         e->stats.refused = good ? w->refused : e->stats.refused;
     }
     if (!good && w->kind != WORK_ADD) {
-        LOG_WARN("cannot look after cells' networks", LOG_STR("instance", w->id),
+        LOG_WARN("cannot maintain the networks of cells", LOG_STR("instance", w->id),
                  LOG_STR("why", w->msg.text));
     }
 }
@@ -323,7 +323,8 @@ static void table_follow(struct egress *e)
         return;
     }
     if (!status_is_ok(egress_host_listen(e->host, &fd, &msg))) {
-        LOG_WARN("nobody tells who changes the rules of cells' networks", LOG_STR("why", msg.text));
+        LOG_WARN("cannot watch for changes to the nftables rules of cells",
+                 LOG_STR("why", msg.text));
         return;
     }
     int rc = uv_poll_init(e->loop, &e->changes, fd);
@@ -443,7 +444,7 @@ static void remove_named(void *arg, const char *id)
     struct egress *e = arg;
     struct work *w = work_new(WORK_REMOVE, id);
     if (w == NULL) {
-        LOG_WARN("out of memory: a cell's network stays until the agent starts again",
+        LOG_WARN("out of memory: a cell's network remains until the agent restarts",
                  LOG_STR("instance", id));
         return;
     }
@@ -483,7 +484,7 @@ static void sweep_one(void *arg, const char *text)
     const struct sweep *s = arg;
     s->egress->stats.cells++;
     if (!is_alive(s, text)) {
-        LOG_INFO("network of a former life is removed", LOG_STR("instance", text));
+        LOG_INFO("removing a leftover cell network", LOG_STR("instance", text));
         remove_named(s->egress, text);
     }
 }

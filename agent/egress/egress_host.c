@@ -168,7 +168,7 @@ static bool cell_find(const struct egress_host *h, const char *id, struct egress
     ssize_t n = fd < 0 ? 0 : read(fd, text, sizeof text);
     struct status s = egress_cell_read(bytes_of(text, n > 0 ? (size_t)n : 0), out, &msg);
     if (!status_is_ok(s) || strcmp(out->place.link, cell.place.link) != 0) {
-        LOG_ERROR("rules of a cell's network cannot be read: it reaches nothing",
+        LOG_ERROR("cannot read the rules of a cell's network: its egress is blocked",
                   LOG_STR("instance", id), LOG_STR("why", msg.text));
         *out = cell;
     }
@@ -293,7 +293,7 @@ static struct status table_make(struct egress_host *h, struct errmsg *msg)
 static void forgotten(struct status s, const struct errmsg *msg)
 {
     if (!status_is_ok(s)) {
-        LOG_WARN("connections of a cell stay in the kernel's table", LOG_STR("why", msg->text));
+        LOG_WARN("cannot delete a cell's conntrack entries", LOG_STR("why", msg->text));
     }
 }
 
@@ -631,7 +631,7 @@ static void old_forwarding_end(const struct egress_host *h)
     struct errmsg msg = {""};
     path_of(h, "ip_forward", "", path);
     if (unlink(path) == 0 && !status_is_ok(forwarding_end_for_all(&msg))) {
-        LOG_WARN("this machine forwards for everybody", LOG_STR("why", msg.text));
+        LOG_WARN("cannot turn IP forwarding off again", LOG_STR("why", msg.text));
     }
 }
 
@@ -693,11 +693,10 @@ struct status egress_host_look(struct egress_host *h, bool *restored, struct err
     }
     (void)pthread_mutex_unlock(&h->lock);
     if (wrong && others.lost) {
-        LOG_WARN("too many rules changed at once to tell whether those of cells' networks did: "
-                 "making them again",
+        LOG_WARN("too many nftables changes to track: reinstalling the rules of cells' networks",
                  LOG_STR("table", h->table));
     } else if (wrong) {
-        LOG_ERROR("somebody has changed the rules of cells' networks: putting them back",
+        LOG_ERROR("another program changed the rules of cells' networks: restoring them",
                   LOG_STR("table", h->table), LOG_STR("program", others.program));
     }
     TRY(s);
@@ -763,7 +762,7 @@ void egress_host_end(struct egress_host *h)
         return;
     }
     if (!status_is_ok(table_remove(h, h->table, &msg))) {
-        LOG_WARN("cannot take the rules of cells' networks away", LOG_STR("why", msg.text));
+        LOG_WARN("cannot remove the rules of cells' networks", LOG_STR("why", msg.text));
         return;
     }
     h->has_table = false;

@@ -466,7 +466,7 @@ struct status egress_cell_read(struct bytes text, struct egress_cell *out, struc
         text = bytes_of(text.data + size, text.size - size);
     }
     if (cell.place.cell4.bits == 0) {
-        return status_fail(msg, STATUS_INVALID, "rules of a cell: no line tells its address");
+        return status_fail(msg, STATUS_INVALID, "rules of a cell: no line contains its address");
     }
     egress_link_of(&cell.place.cell4, cell.place.link);
     *out = cell;

@@ -104,7 +104,7 @@ struct status netns_open(const char *path, int *fd, struct errmsg *msg)
     }
     if (fstatfs(got, &st) != 0 || st.f_type != NSFS_MAGIC) {
         (void)close(got);
-        return status_fail(msg, STATUS_NOT_FOUND, "%s: no network namespace", path);
+        return status_fail(msg, STATUS_NOT_FOUND, "%s: not a network namespace", path);
     }
     *fd = got;
     return status_ok();

@@ -103,7 +103,7 @@ struct status rtnl_veth_add(struct rtnl *r, const char *name, const char *peer, 
     mnl_attr_nest_end(&q.head, other);
     mnl_attr_nest_end(&q.head, data);
     mnl_attr_nest_end(&q.head, info);
-    return ask(r, &q, msg, "make a veth pair");
+    return ask(r, &q, msg, "create a veth pair");
 }
 
 struct status rtnl_link_delete(struct rtnl *r, const char *name, struct errmsg *msg)
@@ -128,7 +128,7 @@ static struct status no_link_local(struct rtnl *r, const char *name, struct errm
     mnl_attr_put_u8(&q.head, IFLA_INET6_ADDR_GEN_MODE, IN6_ADDR_GEN_MODE_NONE);
     mnl_attr_nest_end(&q.head, six);
     mnl_attr_nest_end(&q.head, families);
-    return ask(r, &q, msg, "keep a link without link-local addresses");
+    return ask(r, &q, msg, "disable link-local addresses on a link");
 }
 
 struct status rtnl_link_up(struct rtnl *r, const char *name, struct errmsg *msg)
@@ -158,7 +158,7 @@ struct status rtnl_hardware_set(struct rtnl *r, const char *name,
     (void)begin(r, &q, RTM_NEWLINK, 0, sizeof(struct ifinfomsg));
     mnl_attr_put_strz(&q.head, IFLA_IFNAME, name);
     mnl_attr_put(&q.head, IFLA_ADDRESS, RTNL_HARDWARE_BYTES, address);
-    return ask(r, &q, msg, "give a link its hardware address");
+    return ask(r, &q, msg, "set a link's hardware address");
 }
 
 static size_t address_size(const struct ip_range *a)
@@ -177,7 +177,7 @@ struct status rtnl_address_add(struct rtnl *r, const char *name, const struct ip
     a->ifa_index = if_nametoindex(name);
     mnl_attr_put(&q.head, IFA_LOCAL, address_size(address), address->address);
     mnl_attr_put(&q.head, IFA_ADDRESS, address_size(address), address->address);
-    return ask(r, &q, msg, "give a link its address");
+    return ask(r, &q, msg, "set a link's address");
 }
 
 struct status rtnl_route_add(struct rtnl *r, const struct ip_range *gateway, struct errmsg *msg)
@@ -190,5 +190,5 @@ struct status rtnl_route_add(struct rtnl *r, const struct ip_range *gateway, str
     route->rtm_scope = RT_SCOPE_UNIVERSE;
     route->rtm_type = RTN_UNICAST;
     mnl_attr_put(&q.head, RTA_GATEWAY, address_size(gateway), gateway->address);
-    return ask(r, &q, msg, "make a default route");
+    return ask(r, &q, msg, "add a default route");
 }

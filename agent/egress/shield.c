@@ -108,8 +108,9 @@ struct status shield_next(const struct shield *before, char *const *addresses, s
     }
     for (size_t i = 0; i < count; i++) {
         if (found->errors[i] != 0 && !name_keep(&now, before, name_hash(addresses[i]))) {
-            known = status_fail(msg, STATUS_UNAVAILABLE, "cells are not kept from scheduler %s: %s",
-                                addresses[i], gai_strerror(found->errors[i]));
+            known = status_fail(msg, STATUS_UNAVAILABLE,
+                                "cannot block cells from reaching scheduler %s: %s", addresses[i],
+                                gai_strerror(found->errors[i]));
         }
     }
     *out = now;

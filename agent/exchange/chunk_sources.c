@@ -22,7 +22,7 @@ static void on_answer(void *data, struct status s, const struct message *m)
     struct bytes chunk = {0};
     if (status_is_ok(s) && m->type == MESSAGE_CHUNK_DATA) {
         s = status_of(status_from_wire(m->chunk_data.code));
-        message = "the scheduler does not have a chunk of it";
+        message = "the scheduler is missing a chunk";
         chunk = m->chunk_data.data;
     } else if (status_is_ok(s)) {
         enum status_code code =

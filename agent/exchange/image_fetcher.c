@@ -100,7 +100,7 @@ static void hello_take(struct image_fetcher *f, struct link *l, const struct hel
     pace_begin(f);
     for (size_t i = 0; i < f->count; i++) {
         if (!question_send(f, &f->asked[i])) {
-            lost(f, "a question could not be sent");
+            lost(f, "cannot send a request");
             return;
         }
     }
@@ -113,7 +113,7 @@ static void answer_take(struct image_fetcher *f, uint64_t ticket, const struct i
         i++;
     }
     if (i == f->count) {
-        lost(f, "it answers what nobody asked");
+        lost(f, "it sent an answer that matches no request");
         return;
     }
     f->asked[i] = f->asked[--f->count];
@@ -138,7 +138,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     } else if (m.type == MESSAGE_IMAGE_DATA && f->link != NULL) {
         answer_take(f, m.request, &m.image_data);
     } else {
-        lost(f, "it says something else");
+        lost(f, "it sent an unexpected message");
     }
     arena_reset(&f->arena);
 }
@@ -235,7 +235,7 @@ void image_fetcher_tick(struct image_fetcher *f)
         lost(f, "no answer in time");
     } else if (f->count > 0 && pace_ms > IMAGE_FETCHER_PACE_MS &&
                f->pace_chunks < IMAGE_FETCHER_PACE_CHUNKS) {
-        lost(f, "it is slow");
+        lost(f, "it is too slow");
     } else if (f->count == 0 && now_ms - f->seen_ms > IMAGE_FETCHER_IDLE_MS) {
         hang_up(f);
     } else if (pace_ms > IMAGE_FETCHER_PACE_MS) {

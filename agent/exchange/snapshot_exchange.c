@@ -232,14 +232,14 @@ static void on_open(void *data, struct link *l)
 {
     struct snapshot_exchange *x = data;
     if (link_peer(l)->role != ROLE_AGENT) {
-        LOG_WARN("connection refused: only agents get snapshots and images",
+        LOG_WARN("connection refused: only agents may fetch snapshots and images",
                  LOG_STR("role", role_name(link_peer(l)->role)),
                  LOG_STR("name", link_peer(l)->name.text), LOG_STR("address", link_address(l)));
-        link_close(l, true, "only agents get snapshots and images");
+        link_close(l, true, "only agents may fetch snapshots and images");
         return;
     }
     if (!link_dialled(l) && partners_count(x, link_peer(l)) == SNAPSHOT_EXCHANGE_LINKS_MAX) {
-        link_close(l, true, "an agent has two connections at a time");
+        link_close(l, true, "an agent may have at most two connections");
         return;
     }
     struct partner *p = mem_zalloc(1, sizeof *p);
@@ -300,11 +300,11 @@ static void message_take(struct partner *p, const struct message *m)
     } else if ((m->type != MESSAGE_SNAPSHOT_GET && m->type != MESSAGE_IMAGE_GET) ||
                link_dialled(p->link)) {
         char text[ERRMSG_BYTES_MAX];
-        (void)snprintf(text, sizeof text, "an agent may not send %s to another",
+        (void)snprintf(text, sizeof text, "an agent may not send %s to another agent",
                        message_type_name(m->type));
         partner_refuse(p, text);
     } else if (!may_ask(p, m)) {
-        partner_refuse(p, "it asks for too much at once");
+        partner_refuse(p, "too many concurrent requests");
     } else {
         p->seen_ms = uv_now(x->loop);
         give(p, m);
@@ -453,7 +453,7 @@ void snapshot_exchange_tick(struct snapshot_exchange *x)
     DL_FOREACH(x != NULL ? x->partners : NULL, p) {
         if (p->link != NULL && !link_dialled(p->link) && p->busy == 0 &&
             uv_now(x->loop) - p->seen_ms > SNAPSHOT_EXCHANGE_IDLE_MS) {
-            link_close(p->link, true, "nothing was asked for");
+            link_close(p->link, true, "the peer sent no request");
         }
     }
 }

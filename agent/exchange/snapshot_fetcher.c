@@ -128,8 +128,9 @@ static const struct pair *source_of(const struct snapshot_fetcher *f)
 /* The next one has its turn, from the loop. */
 static void source_over(struct snapshot_fetcher *f, const char *why)
 {
-    LOG_INFO("no snapshot from there", LOG_STR("function", f->wanted->start.spec->name),
-             LOG_STR("node", source_of(f)->key), LOG_STR("why", why));
+    LOG_INFO("cannot fetch a snapshot from this node",
+             LOG_STR("function", f->wanted->start.spec->name), LOG_STR("node", source_of(f)->key),
+             LOG_STR("why", why));
     (void)snprintf(f->why, sizeof f->why, "it could not be fetched: %.200s", why);
     f->env.hang_up(f->env.data);
     if (f->fetch != NULL) {
@@ -145,7 +146,7 @@ static void ask(struct snapshot_fetcher *f, uint32_t first, uint32_t count)
     const struct snapshot_get question = {.name = f->wanted->name, .first = first, .count = count};
     phase_begin(f, FETCHER_ASKS, SNAPSHOT_FETCHER_ANSWER_MS);
     if (!f->env.ask(f->env.data, &question)) {
-        source_over(f, "it cannot be asked");
+        source_over(f, "cannot send it a request");
     }
 }
 
@@ -183,7 +184,7 @@ static void take_next(struct snapshot_fetcher *f)
         f->begun_ms = uv_now(f->loop);
         f->bytes = 0;
         f->arrived = false;
-        (void)snprintf(f->why, sizeof f->why, "there was no time to fetch it");
+        (void)snprintf(f->why, sizeof f->why, "the fetch timed out");
         phase_begin(f, FETCHER_NEXT, 0);
     }
 }
@@ -223,7 +224,7 @@ static struct status received_take(struct snapshot_fetcher *f)
         f->older = NULL;
         return digest_compare(&snapshot_fetch_info(f->fetch)->name, &f->wanted->name) == 0
                    ? status_ok()
-                   : status_fail(&f->msg, STATUS_CORRUPT, "it sent another snapshot");
+                   : status_fail(&f->msg, STATUS_CORRUPT, "it sent a different snapshot");
     }
     for (uint32_t i = 0; i < f->count; i++) {
         TRY(snapshot_fetch_put(f->fetch, f->first + i, bytes_of(all.data, f->sizes[i]), &f->msg));
@@ -354,7 +355,7 @@ void snapshot_fetcher_consider(struct snapshot_fetcher *f, const struct start *s
     }
     if (!status_is_ok(start_copy(&k->arena, s, &k->start)) ||
         !status_is_ok(snapshots_name(f->snapshots, s, &k->name, &msg)) ||
-        !status_is_ok(snapshots_making(f->snapshots, s, "it comes from another node"))) {
+        !status_is_ok(snapshots_making(f->snapshots, s, "it is being fetched from another node"))) {
         wanted_free(k);
         return;
     }

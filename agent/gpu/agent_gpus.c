@@ -10,7 +10,8 @@
 #include <string.h>
 
 static_assert((int)CONFIG_GPUS_MAX <= (int)GPUS_MAX, "a configuration's devices fit");
-static_assert((int)CONFIG_CDI_FOLDERS_MAX <= (int)CDI_FOLDERS_MAX, "and its folders");
+static_assert((int)CONFIG_CDI_FOLDERS_MAX <= (int)CDI_FOLDERS_MAX,
+              "a configuration's directories fit");
 
 /* What the log has said of a device. */
 struct said {
@@ -165,10 +166,10 @@ static void log_device(const struct agent_gpus *g, const struct gpu_report *r)
                  LOG_UINT("memory_bytes", r->memory_bytes));
     }
     if (r->health != before && r->health != GPU_HEALTH_OK) {
-        LOG_WARN("GPU unwell", LOG_STR("gpu", r->uuid),
+        LOG_WARN("GPU unhealthy", LOG_STR("gpu", r->uuid),
                  LOG_STR("health", gpu_health_name(r->health)), LOG_STR("why", r->why));
     } else if (r->health != before) {
-        LOG_INFO("GPU well again", LOG_STR("gpu", r->uuid));
+        LOG_INFO("GPU healthy again", LOG_STR("gpu", r->uuid));
     }
     if (strcmp(r->dirty, dirty) != 0 && r->dirty[0] != '\0') {
         LOG_WARN("GPU dirty", LOG_STR("gpu", r->uuid), LOG_STR("why", r->dirty));
@@ -284,7 +285,7 @@ static struct status edits_get(const struct agent_gpus *g, const struct text *gp
                                         .host_root = host_root};
     struct status status = gpu_inject(&sources, wanted, count, out, &broken, msg);
     if (broken.text[0] != '\0') {
-        LOG_WARN("CDI file passed over", LOG_STR("why", broken.text));
+        LOG_WARN("CDI file skipped", LOG_STR("why", broken.text));
     }
     return status;
 }
@@ -297,7 +298,7 @@ struct status agent_gpus_inject(const struct agent_gpus *g, const struct start *
         return status_ok();
     }
     TRY(edits_get(g, s->gpus, s->gpus_count, host_root, out, msg));
-    LOG_INFO("GPUs given", LOG_STR("function", s->spec->name), LOG_UINT("gpus", s->gpus_count),
+    LOG_INFO("GPUs assigned", LOG_STR("function", s->spec->name), LOG_UINT("gpus", s->gpus_count),
              LOG_UINT("nodes", out->edits.nodes_count), LOG_UINT("mounts", out->edits.mounts_count),
              LOG_UINT("hooks_not_run", out->edits.hooks),
              LOG_UINT("mounts_left_out", out->left_out));

@@ -47,7 +47,7 @@ static struct status tree_read(const char *name, struct bytes text, bool yaml, j
     *out = d->root == NULL ? json_null() : tree_of_yaml(d->root);
     yamldoc_close(d);
     return *out != NULL ? status_ok()
-                        : status_fail(msg, STATUS_INVALID, "%s: a text is not UTF-8", name);
+                        : status_fail(msg, STATUS_INVALID, "%s: a string is not UTF-8", name);
 }
 
 /* ---- Decoding ---- */
@@ -80,7 +80,7 @@ static struct status text_take(struct decoder *d, const json_t *object, const ch
     }
     if (!json_is_string(value) || json_string_length(value) == 0 ||
         json_string_length(value) > CDI_TEXT_BYTES_MAX) {
-        return bad(d, "%s: a text of 1 to %d bytes is needed", key, CDI_TEXT_BYTES_MAX);
+        return bad(d, "%s: a string of 1 to %d bytes is needed", key, CDI_TEXT_BYTES_MAX);
     }
     *out = arena_text(d->arena, json_string_value(value), json_string_length(value));
     return *out != NULL ? status_ok() : status_of(STATUS_NOMEM);

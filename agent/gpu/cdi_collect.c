@@ -153,7 +153,8 @@ static struct status env_add(struct arena *a, struct cdi_edits *to, const char *
         }
     }
     if (to->env_count == CDI_ENV_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "CDI: more than %d variables", CDI_ENV_MAX);
+        return status_fail(msg, STATUS_LIMIT, "CDI: more than %d environment variables",
+                           CDI_ENV_MAX);
     }
     to->env[to->env_count] = arena_text(a, text, strlen(text));
     return to->env[to->env_count++] != NULL ? status_ok() : status_of(STATUS_NOMEM);

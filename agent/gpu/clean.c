@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static const char pending_text[] = "is checked after its last instance";
+static const char pending_text[] = "is being checked after its last instance";
 
 static struct clean_device *device_of(struct clean *c, const char *uuid)
 {
@@ -79,13 +79,13 @@ static void judge(struct clean_device *d, const struct gpu_report *r, char *why,
     bool processes = (r->known & GPU_KNOWS_PROCESSES) != 0;
     why[0] = '\0';
     if (!memory && !processes) {
-        (void)snprintf(why, size, "the driver tells neither its memory nor its processes");
+        (void)snprintf(why, size, "the driver reports neither its memory nor its processes");
     } else if (processes && r->processes > 0) {
-        (void)snprintf(why, size, "%u process%s that %s no instance's", r->processes,
+        (void)snprintf(why, size, "%u process%s that %s not part of any instance", r->processes,
                        r->processes == 1 ? "" : "es", r->processes == 1 ? "is" : "are");
     } else if (memory && d->measured &&
                r->memory_used_bytes > d->baseline + CLEAN_TOLERANCE_BYTES) {
-        (void)snprintf(why, size, "%llu MiB in use, %llu when it was free",
+        (void)snprintf(why, size, "%llu MiB in use, %llu when it was idle",
                        mib(r->memory_used_bytes), mib(d->baseline));
     } else if (memory && (!d->measured || r->memory_used_bytes < d->baseline)) {
         d->baseline = r->memory_used_bytes;

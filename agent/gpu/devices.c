@@ -114,13 +114,13 @@ static bool recovery_read(struct nvml *n, struct nvml_device *h, struct gpu_devi
     case NVML_RECOVERY_NONE:
         return true;
     case NVML_RECOVERY_DRAIN_AND_RESET:
-        unwell(g, GPU_HEALTH_DEGRADED, "a part of it is switched off until its next reset");
+        unwell(g, GPU_HEALTH_DEGRADED, "a part of it is disabled until its next reset");
         return false;
     case NVML_RECOVERY_REBOOT:
-        unwell(g, GPU_HEALTH_FAILED, "the driver wants the machine to be started again");
+        unwell(g, GPU_HEALTH_FAILED, "the driver requires a reboot of the machine");
         return false;
     default:
-        unwell(g, GPU_HEALTH_FAILED, "the driver wants it to be reset");
+        unwell(g, GPU_HEALTH_FAILED, "the driver requires a GPU reset");
         return false;
     }
 }
@@ -294,7 +294,7 @@ static void uuid_default(struct gpu_device *g)
 {
     if (g->uuid[0] == '\0') {
         (void)snprintf(g->uuid, sizeof g->uuid, "unknown-%u", g->report.index);
-        unwell(g, GPU_HEALTH_FAILED, "the driver does not tell its UUID");
+        unwell(g, GPU_HEALTH_FAILED, "the driver does not report its UUID");
     }
 }
 
@@ -340,7 +340,7 @@ static void mig_device_read(struct nvml *n, struct gpu_snapshot *s, const struct
     processes_read(n, h, g);
     if (g->uuid[0] == '\0') {
         (void)snprintf(g->uuid, sizeof g->uuid, "unknown-%u:%u", whole->report.index, at);
-        unwell(g, GPU_HEALTH_FAILED, "the driver does not tell its UUID");
+        unwell(g, GPU_HEALTH_FAILED, "the driver does not report its UUID");
     }
     _Static_assert(sizeof g->parent == sizeof whole->uuid, "copied whole");
     memcpy(g->parent, whole->uuid, sizeof g->parent);
@@ -428,7 +428,7 @@ struct status devices_read(struct devices *d, struct gpu_snapshot *s)
     }
     s->state = s->count == 0 ? GPU_STATE_NONE : GPU_STATE_OK;
     if (s->count == 0) {
-        (void)snprintf(s->why, sizeof s->why, "the driver has no GPU");
+        (void)snprintf(s->why, sizeof s->why, "the driver reports no GPU");
     } else if (s->cut) {
         (void)snprintf(s->why, sizeof s->why, "only the first %d devices are shown", GPUS_MAX);
     }

@@ -157,7 +157,7 @@ static struct status nodes_default(struct gpu_edits *e, const char *dev,
         if (wanted[i].mig || !wanted[i].has_minor) {
             return status_fail(
                 msg, STATUS_UNSUPPORTED, "GPU %.95s: %s: a CDI file is needed", wanted[i].uuid,
-                wanted[i].mig ? "a MIG instance" : "the driver does not tell its node");
+                wanted[i].mig ? "a MIG instance" : "the driver does not report its device node");
         }
         char name[32];
         (void)snprintf(name, sizeof name, "nvidia%u", wanted[i].minor);

@@ -52,7 +52,7 @@ struct status nvml_open(struct nvml *n, const char *path, struct errmsg *msg)
     symbols_find(n);
     if (n->init == NULL || n->shutdown == NULL || n->count == NULL || n->by_index == NULL) {
         nvml_close(n);
-        return status_fail(msg, STATUS_UNSUPPORTED, "%s is too old, or is no NVML",
+        return status_fail(msg, STATUS_UNSUPPORTED, "%s is too old, or is not NVML",
                            path != NULL ? path : NVML_LIBRARY);
     }
     return status_ok();

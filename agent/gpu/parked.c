@@ -110,22 +110,22 @@ enum parked_fit parked_fits(const char *made, const struct gpu_inventory *i,
     int now_driver = (int)strcspn(now, ",");
     if (made_driver != now_driver || strncmp(made, now, (size_t)made_driver) != 0) {
         (void)status_fail(msg, STATUS_CONFLICT,
-                          "GPU driver: it was made with %.*s and this node has %.*s", made_driver,
-                          made, now_driver, now);
+                          "GPU driver: it was created with %.*s and this node has %.*s",
+                          made_driver, made, now_driver, now);
         return PARKED_STALE;
     }
     const char *from = uuids_of(made);
     size_t kind = (size_t)(from - made);
     if (strncmp(made, now, kind) != 0) {
-        (void)status_fail(msg, STATUS_CONFLICT, "its snapshot was made on another kind of GPU: %s",
-                          made);
+        (void)status_fail(msg, STATUS_CONFLICT,
+                          "its snapshot was created on another kind of GPU: %s", made);
         return PARKED_ELSEWHERE;
     }
     /* Of MIG instances the driver does not say that it can. */
     if (cuda_of(i) < CUDA_MOVES || strncmp(from, "MIG", 3) == 0) {
         (void)status_fail(msg, STATUS_CONFLICT,
-                          "its snapshot was made on %s, and the driver brings device memory back "
-                          "on the same GPU only",
+                          "its snapshot was created on %s, and the driver restores device memory "
+                          "only to the same GPU",
                           from);
         return PARKED_ELSEWHERE;
     }

@@ -43,7 +43,7 @@ static struct status parent_open(int root_fd, const char *path, int *out, const 
         if (next < 0) {
             return errno == ELOOP || errno == ENOTDIR
                        ? status_fail(msg, STATUS_INVALID,
-                                     "step root: %s: lies behind a link of the image", path)
+                                     "step root: %s: is behind a symbolic link in the image", path)
                        : point_fail(msg, path, errno);
         }
         (void)close(fd);
@@ -174,7 +174,7 @@ static struct status config_put(const struct cell_spec *spec, const struct confi
     json_decref(config);
     return status_is_ok(s)
                ? s
-               : status_fail(msg, s.code, "step bundle: out of memory, or a text not UTF-8");
+               : status_fail(msg, s.code, "step bundle: out of memory, or a string is not UTF-8");
 }
 
 /* ---- Both ---- */

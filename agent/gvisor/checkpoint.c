@@ -40,10 +40,10 @@ static struct status folder_make(uint64_t bytes_max, int *out, struct errmsg *ms
     if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "size", size, 0) != 0 ||
         fsconfig(context, FSCONFIG_SET_STRING, "mode", "0700", 0) != 0 ||
         fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) {
-        return fail(msg, "a folder in memory");
+        return fail(msg, "create a tmpfs");
     }
     *out = fsmount(context, FSMOUNT_CLOEXEC, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV);
-    return *out >= 0 ? status_ok() : fail(msg, "a folder in memory");
+    return *out >= 0 ? status_ok() : fail(msg, "create a tmpfs");
 }
 
 /* What follows this is what the function has to change: "endpoint cannot be saved in connected

@@ -39,9 +39,9 @@ enum {
 
 static int usage(void)
 {
-    (void)fprintf(stderr, "usage: skep-gvisor FD LABEL\n"
-                          "       skep-gvisor probe FOLDER RUNSC PLATFORM RUNNERS [ROOT]\n"
-                          "       skep-gvisor checkpoint PID STATE_FD MEMORY_FD MIB\n");
+    (void)fprintf(stderr,
+                  "usage: skep-gvisor FD LABEL\n       skep-gvisor probe DIR RUNSC PLATFORM "
+                  "RUNNERS [ROOT]\n       skep-gvisor checkpoint PID STATE_FD MEMORY_FD MIB\n");
     return SUPERVISOR_EXIT_USAGE;
 }
 
@@ -154,7 +154,7 @@ static void instance_end(struct instance *i)
     struct buffer json = {0};
     i->event.kind = CELL_EVENT_EXITED;
     if (!cgroup_close(&i->cgroup)) {
-        (void)fprintf(stderr, "skep-gvisor: the control group could not be removed\n");
+        (void)fprintf(stderr, "skep-gvisor: cannot remove the cgroup\n");
     }
     struct status s = cell_exit_encode(&i->event, &json);
     if (status_is_ok(s)) {
@@ -190,7 +190,7 @@ static int main_run(const char *agent_fd_text, char *label)
     AUTO_CLOSE int folder_fd = -1;
     struct status s = instance_folder_receive(agent_fd, &begin, &msg);
     if (status_is_ok(s) && begin.kind != CELL_BEGIN) {
-        s = status_fail(&msg, STATUS_UNSUPPORTED, "there are no blank instances under gVisor");
+        s = status_fail(&msg, STATUS_UNSUPPORTED, "gVisor does not support pre-warmed cells");
     }
     if (status_is_ok(s)) {
         s = instance_folder_enter(&begin, &folder_fd, &msg);

@@ -72,7 +72,7 @@ struct status runsc_ask(const char *const *args, int fd, char said[RUNSC_SAID_BY
     int how = 0;
     if (waitpid(pid, &how, 0) != pid || !WIFEXITED(how) || WEXITSTATUS(how) != 0) {
         return status_fail(msg, STATUS_FAILED, "%s",
-                           said[0] != '\0' ? said : "runsc ended without a word");
+                           said[0] != '\0' ? said : "runsc failed without an error message");
     }
     return status_ok();
 }

@@ -209,7 +209,7 @@ static void say_not_started(struct watch *w)
     } else if (w->not_run) {
         say(w, "step exec: %.200s", words);
     } else {
-        say(w, "step runsc: %.200s", words[0] != '\0' ? words : "ended before the runner began");
+        say(w, "step runsc: %.200s", words[0] != '\0' ? words : "exited before the runner started");
     }
 }
 
@@ -234,7 +234,7 @@ static void say_end(struct watch *w, const siginfo_t *info)
     } else if (code == SHELL_SIGNAL || (w->spec->restore != 0 && last_words(w)[0] != '\0')) {
         /* What runsc says of itself, not of the function. */
         w->event.end = CELL_END_EXIT;
-        say(w, "the sandbox ended: %.200s", last_words(w));
+        say(w, "the sandbox exited: %.200s", last_words(w));
     } else {
         w->event.end = CELL_END_EXIT;
         say(w, "exit code %d", code);

@@ -86,13 +86,13 @@ static void answer_take(struct gvisor *g)
         (void)snprintf(g->sandbox, sizeof g->sandbox, "gVisor %s, runsc%s", g->platform,
                        g->answer + 3 + size);
         why_set(g, "");
-        LOG_INFO("gVisor is here", LOG_STR("platform", g->platform));
+        LOG_INFO("gVisor is available", LOG_STR("platform", g->platform));
         return;
     }
     g->platform[0] = '\0';
     g->sandbox[0] = '\0';
     why_set(g, strncmp(g->answer, "no ", 3) == 0 ? g->answer + 3 : "the probe was killed");
-    LOG_WARN("no gVisor", LOG_STR("why", g->why));
+    LOG_WARN("gVisor is unavailable", LOG_STR("why", g->why));
 }
 
 /* Both the end of the process and that of its output have been seen. */
@@ -108,7 +108,7 @@ static void maybe_answered(struct gvisor *g)
     }
     struct errmsg msg = {{0}};
     if (!status_is_ok(package_remove(g->folder, &msg))) {
-        LOG_WARN("cannot remove a probe's folder", LOG_STR("why", msg.text));
+        LOG_WARN("cannot remove a probe's directory", LOG_STR("why", msg.text));
     }
 }
 
@@ -156,7 +156,7 @@ static bool folder_set(struct gvisor *g, const char *data)
     if (realpath(data, full) == NULL ||
         (size_t)snprintf(g->folder, sizeof g->folder, "%s/gvisor-probe", full) >=
             sizeof g->folder) {
-        why_set(g, "the data folder's path cannot be used");
+        why_set(g, "the data directory's path cannot be used");
         return false;
     }
     if (!status_is_ok(package_remove(g->folder, &msg))) { /* What a killed probe left. */

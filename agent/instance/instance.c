@@ -148,7 +148,7 @@ bool instance_cell_read(struct instance *i)
         struct errmsg msg = {{0}};
         struct status s = cell_client_next(&i->client, &m, &msg);
         if (!status_is_ok(s)) {
-            LOG_WARN("cell sent something else", LOG_STR("why", msg.text));
+            LOG_WARN("invalid message from a cell", LOG_STR("why", msg.text));
             return false;
         }
         switch (m.kind) {
@@ -214,7 +214,7 @@ bool instance_cgroup_sweep(const char *cgroup, int ms_max)
     if (status_is_ok(s)) {
         cgroup_remove_empty(&mounts, cgroup); /* The parents go with the last that is in them. */
     } else if (s.code != STATUS_CONFLICT || ms_max > 0) {
-        LOG_WARN("cannot remove a control group", LOG_STR("why", msg.text));
+        LOG_WARN("cannot remove a cgroup", LOG_STR("why", msg.text));
     }
     return s.code != STATUS_CONFLICT;
 }

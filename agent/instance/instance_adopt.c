@@ -211,8 +211,8 @@ struct status instance_table_adopt(struct instance_table *t,
         }
         struct errmsg why = {{0}};
         if (!instance_adopt(t, id, a, &why)) {
-            LOG_INFO("instance of a former life is over", LOG_STR("instance", e->d_name),
-                     LOG_STR("why", why.text));
+            LOG_INFO("cannot adopt an instance of the previous agent process",
+                     LOG_STR("instance", e->d_name), LOG_STR("why", why.text));
             dead_remove(t, id);
         }
     }
@@ -248,7 +248,7 @@ static struct status kill_one(const char *folder, bool *killed, struct errmsg *m
     }
     (void)close(pidfd);
     if (!ended) {
-        return status_fail(msg, STATUS_TIMEOUT, "%s: the cell does not end", folder);
+        return status_fail(msg, STATUS_TIMEOUT, "%s: the cell does not exit", folder);
     }
     *killed = true;
     return status_ok();

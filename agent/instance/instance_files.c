@@ -95,12 +95,12 @@ struct meta_texts {
 static struct status gpus_of_texts(const json_t *gpus, struct instance_meta *m, struct errmsg *msg)
 {
     if (gpus != NULL && (!json_is_array(gpus) || json_array_size(gpus) > GPUS_MAX)) {
-        return status_fail(msg, STATUS_INVALID, "gpus: no list of at most %d", GPUS_MAX);
+        return status_fail(msg, STATUS_INVALID, "gpus: not a list of at most %d", GPUS_MAX);
     }
     for (size_t i = 0; i < json_array_size(gpus); i++) {
         const json_t *uuid = json_array_get(gpus, i);
         if (!json_is_string(uuid) || json_string_length(uuid) >= GPU_TEXT_BYTES) {
-            return status_fail(msg, STATUS_INVALID, "gpus: no name of a device");
+            return status_fail(msg, STATUS_INVALID, "gpus: not a device name");
         }
         (void)snprintf(m->gpus[m->gpus_count++], GPU_TEXT_BYTES, "%s", json_string_value(uuid));
     }
@@ -461,7 +461,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
                   msg));
     TRY(text_fill(p->mounts[1].target, CELL_STRING_BYTES_MAX, RUNNER_FILES_FOLDER,
                   "the runners' target", msg));
-    TRY(text_fill(spec->workdir, sizeof spec->workdir, RUNNER_APP_FOLDER, "the working folder",
+    TRY(text_fill(spec->workdir, sizeof spec->workdir, RUNNER_APP_FOLDER, "the working directory",
                   msg));
     TRY(text_fill(spec->cgroup, sizeof spec->cgroup, place->cgroup, "the cgroup's path", msg));
     TRY(net_fill(p, place, msg));

@@ -107,7 +107,7 @@ static void folder_remove(const char *folder)
 {
     struct errmsg msg = {{0}};
     if (!status_is_ok(package_remove(folder, &msg))) {
-        LOG_WARN("cannot remove an instance's folder", LOG_STR("why", msg.text));
+        LOG_WARN("cannot remove an instance's directory", LOG_STR("why", msg.text));
     }
 }
 

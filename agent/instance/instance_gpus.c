@@ -49,7 +49,7 @@ bool instance_gpus_fit(struct instance *i)
 static void on_late(uv_timer_t *timer)
 {
     char text[80];
-    (void)snprintf(text, sizeof text, "its GPU memory was not back within %.1f s",
+    (void)snprintf(text, sizeof text, "its GPU memory was not restored within %.1f s",
                    (double)instance_restore_ms(timer->data, PARKED_RESUME_MS_MAX) / 1000);
     instance_restore_failed(timer->data, text);
 }
@@ -64,7 +64,7 @@ bool instance_gpus_wait(struct instance *i)
     i->gpus_waiting = true;
     (void)uv_timer_start(&i->end_timer, on_late, instance_restore_ms(i, PARKED_RESUME_MS_MAX), 0);
     if (!status_is_ok(runner_channel_send(&i->channel, &warm, &queued))) {
-        instance_restore_failed(i, "its runner cannot be told");
+        instance_restore_failed(i, "cannot notify its runner");
     }
     return true;
 }
@@ -96,7 +96,7 @@ static void on_resumed(uv_process_t *process, int64_t exit_status, int signal)
         instance_take_up(i);
         return;
     }
-    (void)snprintf(why, sizeof why, "its GPU memory cannot be brought back: %s",
+    (void)snprintf(why, sizeof why, "its GPU memory cannot be restored: %s",
                    said[0] != '\0' ? said : "skep-gpu was killed");
     instance_restore_failed(i, why);
 }
@@ -110,7 +110,8 @@ static struct status resume_start(struct instance *i, char *const *args, struct 
     r->said_fd = memfd_create("skep-said", MFD_CLOEXEC);
     if (r->said_fd < 0) {
         mem_free(r);
-        return status_fail(msg, status_from_errno(errno), "a file in memory: %s", strerror(errno));
+        return status_fail(msg, status_from_errno(errno), "create a memory file: %s",
+                           strerror(errno));
     }
     uv_stdio_container_t stdio[] = {
         {.flags = UV_IGNORE},

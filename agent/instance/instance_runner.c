@@ -161,7 +161,7 @@ static uint64_t restore_ms_max(const struct instance *i)
 static void on_restore_late(uv_timer_t *timer)
 {
     char text[80];
-    (void)snprintf(text, sizeof text, "its runner did not take up within %.1f s",
+    (void)snprintf(text, sizeof text, "its runner did not resume within %.1f s",
                    (double)restore_ms_max(timer->data) / 1000);
     instance_restore_failed(timer->data, text);
 }
@@ -188,7 +188,7 @@ void instance_take_up(struct instance *i)
     bool queued;
     if (uv_random(NULL, NULL, data, ENTROPY_BYTES, 0, NULL) != 0 ||
         !status_is_ok(runner_channel_send(&i->channel, &frame, &queued))) {
-        instance_restore_failed(i, "its runner cannot be told");
+        instance_restore_failed(i, "cannot notify its runner");
         return;
     }
     (void)uv_timer_start(&i->end_timer, on_restore_late, restore_ms_max(i), 0);
@@ -211,7 +211,7 @@ static void restored_take(struct instance *i, const struct runner_frame *f)
         char why[SNAPSHOT_TEXT_BYTES];
         frame_text(f, text);
         instance_secrets_hide(i, text);
-        (void)snprintf(why, sizeof why, "its runner could not take up%s%s",
+        (void)snprintf(why, sizeof why, "its runner could not resume%s%s",
                        text[0] != '\0' ? ": " : "", text);
         instance_restore_failed(i, why);
         return;

@@ -65,7 +65,7 @@ static struct status send_to_cell(struct instance *i, int fd, struct errmsg *msg
 
 static void on_late(uv_timer_t *timer)
 {
-    instance_restore_failed(timer->data, "its cell did not take the secrets in time");
+    instance_restore_failed(timer->data, "its cell did not accept the secrets in time");
 }
 
 bool instance_secrets_wait(struct instance *i)

@@ -85,7 +85,7 @@ static struct status uid_choose(struct instance_table *t, uint32_t *uid, struct 
             return status_ok();
         }
     }
-    return status_fail(msg, STATUS_LIMIT, "all %u users of cells.uids are in use",
+    return status_fail(msg, STATUS_LIMIT, "all %u user IDs of cells.uids are in use",
                        t->config.uid_count);
 }
 
@@ -127,7 +127,7 @@ static struct status program_choose(struct instance *i, const struct start *s, s
         return status_ok();
     }
     if (s->gpus_count > 0) {
-        return status_fail(msg, STATUS_UNSUPPORTED, "gVisor hands no GPUs to functions");
+        return status_fail(msg, STATUS_UNSUPPORTED, "gVisor does not support GPUs");
     }
     return gvisor_platform(t->config.gvisor)[0] != '\0'
                ? status_ok()
@@ -365,7 +365,7 @@ static struct status snapshot_begin(struct instance *i, const struct start *s, s
     }
     if (i->gvisor && s->gpus_count > 0) {
         (void)snprintf(i->origin_why, sizeof i->origin_why,
-                       "gVisor's snapshots hold no GPU's memory");
+                       "gVisor snapshots cannot contain GPU memory");
         return status_ok();
     }
     if (!status_is_ok(start_copy(&i->arena, s, &i->start))) {
@@ -498,7 +498,8 @@ static struct status instance_make(struct instance_table *t, const struct start 
     TRY(image_check(s, msg));
     struct instance *i = instance_find(t, s->instance);
     if (i != NULL) {
-        return status_fail(msg, STATUS_EXISTS, "the instance's former life has not ended");
+        return status_fail(msg, STATUS_EXISTS,
+                           "an earlier process of this instance has not exited");
     }
     i = instance_new(t, s->instance);
     if (i == NULL) {

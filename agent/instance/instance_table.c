@@ -227,7 +227,7 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
     uint64_t due_ms = clock_unix_ms(clock_real()) + v->timeout_ms;
     if (!status_is_ok(attempt_file_put(&i->attempts, v->invocation, v->attempt,
                                        v->durable ? term : 0, due_ms, &token))) {
-        return status_fail(msg, STATUS_LIMIT, "the instance is at its concurrency");
+        return status_fail(msg, STATUS_LIMIT, "the instance is at its concurrency limit");
     }
     struct runner_frame frame = {
         .type = RUNNER_INVOKE,
@@ -246,7 +246,7 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
     if (!status_is_ok(s)) {
         attempt_file_remove(&i->attempts, token);
         return status_fail(msg, s.code,
-                           s.code == STATUS_LIMIT ? "the runner does not read"
+                           s.code == STATUS_LIMIT ? "the runner is not reading its input"
                                                   : "the runner is gone");
     }
     if (!queued) {
@@ -293,7 +293,7 @@ void instance_table_secrets(struct instance_table *t, const struct agent_secrets
     struct errmsg msg = {{0}};
     struct status s = log_keys_take(t->log_keys, m, &msg);
     if (!status_is_ok(s)) {
-        LOG_ERROR("functions with data_class phi do not start here",
+        LOG_ERROR("functions with data_class phi cannot start on this node",
                   LOG_STR("status", status_name(s.code)), LOG_STR("why", msg.text));
     }
 }

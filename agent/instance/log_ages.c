@@ -106,7 +106,7 @@ static void trim(struct log_file *l)
     }
     struct status s = logring_forget(&l->ring, l->path, l->ages->now_ms - stay_ms, &msg);
     if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
-        LOG_WARN("old lines stay in a log", LOG_STR("why", msg.text));
+        LOG_WARN("cannot remove expired log lines", LOG_STR("why", msg.text));
     }
     if (l->ended) {
         const struct timespec times[2] = {st.st_atim, st.st_mtim};

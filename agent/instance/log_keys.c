@@ -14,7 +14,7 @@ enum {
 };
 _Static_assert((int)LOGRING_KEY_BYTES == (int)SEAL_KEY_BYTES, "a log's key is a key");
 _Static_assert((int)LOGRING_NOTE_BYTES == (int)SEAL_EXTRA_BYTES + (int)SEAL_KEY_BYTES,
-               "a log's note is its key, sealed");
+               "a log's note is its key, encrypted");
 
 /* One of those that seal the keys of logs. */
 struct wrap_key {
@@ -119,7 +119,7 @@ struct status log_keys_make(struct log_keys *k, struct logring_seal *out, struct
     /* The node's own is the newest only where the leader has sent none. */
     if (!k->heard) {
         return status_fail(msg, STATUS_UNAVAILABLE,
-                           "no scheduler has sent this node what seals the function's log yet");
+                           "no scheduler has sent this node the function's log encryption key yet");
     }
     AUTO_SEAL_KEY struct seal_key key;
     struct buffer note = {0};
@@ -133,7 +133,7 @@ struct status log_keys_make(struct log_keys *k, struct logring_seal *out, struct
         memcpy(out->note, note.data, sizeof out->note);
     }
     buffer_close(&note);
-    return status_is_ok(s) ? s : status_fail(msg, s.code, "the log's key cannot be made");
+    return status_is_ok(s) ? s : status_fail(msg, s.code, "cannot create the log's key");
 }
 
 struct status log_keys_unlock(struct log_keys *k, struct logring *ring, struct errmsg *msg)
@@ -147,11 +147,12 @@ struct status log_keys_unlock(struct log_keys *k, struct logring *ring, struct e
         wrap = k->keys[i].id == seal_key_id(note) ? &k->keys[i] : NULL;
     }
     if (wrap == NULL) {
-        return k->heard ? status_fail(msg, STATUS_NOT_FOUND,
-                                      "the log is sealed under a key that the cluster has no more")
-                        : status_fail(msg, STATUS_UNAVAILABLE,
-                                      "the log is sealed, and no scheduler has sent this node what "
-                                      "opens it yet; try again in a moment");
+        return k->heard
+                   ? status_fail(msg, STATUS_NOT_FOUND,
+                                 "the log is encrypted with a key that the cluster no longer has")
+                   : status_fail(msg, STATUS_UNAVAILABLE,
+                                 "the log is encrypted, and no scheduler has sent this node its "
+                                 "key yet; try again in a moment");
     }
     struct buffer key = {0};
     struct status s =
@@ -164,5 +165,5 @@ struct status log_keys_unlock(struct log_keys *k, struct logring *ring, struct e
     buffer_close(&key);
     return status_is_ok(s)
                ? s
-               : status_fail(msg, s.code, "the log does not open: %s", status_text(s.code));
+               : status_fail(msg, s.code, "cannot decrypt the log: %s", status_text(s.code));
 }

@@ -202,7 +202,7 @@ void log_server_receive(struct log_server *l, uint64_t peer, const struct messag
         return;
     }
     if (l->followers_count >= LOGS_FOLLOWERS_MAX) {
-        log_fail(l, peer, m, STATUS_LIMIT, "too many follow logs on this node");
+        log_fail(l, peer, m, STATUS_LIMIT, "too many clients are following logs on this node");
         return;
     }
     struct follower *f = mem_zalloc(1, sizeof *f);

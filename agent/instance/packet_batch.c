@@ -30,7 +30,7 @@ struct status packet_batch_open(struct packet_batch *b, const char *path)
 {
     void *at = heads_map(path);
     if (at == MAP_FAILED) {
-        LOG_WARN("a result that is lost with this agent will be awaited until its timeout",
+        LOG_WARN("cannot track sent results: a result lost in an agent crash will time out",
                  LOG_STR("file", path), LOG_STR("why", strerror(errno)));
         at = mmap(NULL, sizeof *b->heads, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1,
                   0);

@@ -175,7 +175,7 @@ static void on_refill(uv_timer_t *timer)
     }
     struct prewarmed_cell c = {.uid = 0};
     if (!status_is_ok(cell_make(p, &c, &msg))) {
-        LOG_WARN("cannot make a cell ahead", LOG_STR("why", msg.text));
+        LOG_WARN("cannot pre-warm a cell", LOG_STR("why", msg.text));
         refill_soon(p, PREWARM_RETRY_MS);
         return;
     }

@@ -110,7 +110,7 @@ static bool receive(struct runner_channel *c)
         }
         if (packets[i].descriptors) {
             /* Closing them has cost the loop's time; once is enough. */
-            LOG_WARN("runner passed descriptors: its instance ends");
+            LOG_WARN("runner passed file descriptors: stopping its instance");
             end(c);
             return false;
         }

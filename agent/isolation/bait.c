@@ -132,7 +132,7 @@ struct status bait_lay(struct bait *b, const char *data, struct errmsg *msg)
     *b = (struct bait){.socket_fd = -1, .port_fd = -1, .shm = -1};
     if (!random_hex(b->nonce) || !random_hex(b->other_nonce) || !random_hex(name) ||
         !random_hex(other) || getrandom(&number, sizeof number, 0) != sizeof number) {
-        return status_fail(msg, STATUS_IO, "no random numbers: %s", strerror(errno));
+        return status_fail(msg, STATUS_IO, "cannot get random numbers: %s", strerror(errno));
     }
     (void)snprintf(b->other_name, sizeof b->other_name, "skep-bait-%s", other);
     b->other_port = PORT_MIN + number % PORT_COUNT;

@@ -121,7 +121,8 @@ static bool gvisor_begin(struct isolation_round *t)
     t->gvisor = true;
     t->has_rules = false;
     if (t->env.memory_left(t->env.data) < 2 * ISOLATION_ROUND_MEMORY_LEFT_BYTES) {
-        probe_report_no_gvisor(&t->report, "no room: the machine has too little memory left");
+        probe_report_no_gvisor(&t->report,
+                               "insufficient capacity: the machine has too little free memory");
         return false;
     }
     t->phase = PHASE_OTHER_STARTS;
@@ -399,7 +400,8 @@ static struct status round_begin(struct isolation_round *t, const struct isolati
                            check->isolation);
     }
     if (t->env.memory_left(t->env.data) < ISOLATION_ROUND_MEMORY_LEFT_BYTES) {
-        return status_fail(msg, STATUS_LIMIT, "no room: the machine has too little memory left");
+        return status_fail(msg, STATUS_LIMIT,
+                           "insufficient capacity: the machine has too little free memory");
     }
     TRY(addresses_take(t, check));
     TRY(bait_lay(&t->bait, t->data, msg));

@@ -69,10 +69,10 @@ static struct status line_take(struct probe_report *r, const char *line, size_t 
     }
     size_t detail_size = size - name_size - 3;
     if (report_has(r, line, name_size)) {
-        return status_fail(msg, STATUS_INVALID, "line %zu tells a check again", r->count + 1);
+        return status_fail(msg, STATUS_INVALID, "line %zu repeats a check", r->count + 1);
     }
     if (r->count == ISOLATION_RESULTS_MAX || detail_size >= ISOLATION_DETAIL_BYTES) {
-        return status_fail(msg, STATUS_LIMIT, "line %zu is too long, or one too many",
+        return status_fail(msg, STATUS_LIMIT, "line %zu is too long, or there are too many lines",
                            r->count + 1);
     }
     add(r, line, name_size, verdict_of(space[1]), space + 3, detail_size);

@@ -54,10 +54,10 @@ struct status cell_walls_check(const struct agent_config *config, struct errmsg 
     probe(config, &found);
     for (unsigned i = 0; i < WALLS_COUNT_; i++) {
         if ((found.missing & bit(i)) != 0) {
-            LOG_ERROR("a wall of cells cannot be built",
+            LOG_ERROR("an isolation layer is unavailable",
                       LOG_STR("wall", wall_row((enum wall)i)->name), LOG_STR("why", found.why[i]));
         } else if ((config->walls_not_needed & bit(i)) != 0) {
-            LOG_WARN("a wall of cells is named as not needed",
+            LOG_WARN("an isolation layer is configured as not needed",
                      LOG_STR("wall", wall_row((enum wall)i)->name));
         }
     }
@@ -68,7 +68,7 @@ struct status cell_walls_check(const struct agent_config *config, struct errmsg 
     if (always != 0) {
         walls_format(always, names);
         return status_fail(msg, STATUS_UNSUPPORTED,
-                           "no cell can run on this machine, walls that are always needed are "
+                           "no cell can run on this machine, required isolation layers are "
                            "missing: %s; see skep-agent walls",
                            names);
     }
@@ -76,7 +76,8 @@ struct status cell_walls_check(const struct agent_config *config, struct errmsg 
     walls_format(found.missing, names);
     line_of(found.missing | config->walls_not_needed, line, sizeof line);
     return status_fail(msg, STATUS_UNSUPPORTED,
-                       "walls of cells are missing: %s; to run without, configure %s", names, line);
+                       "isolation layers are missing: %s; to run without them, configure %s", names,
+                       line);
 }
 
 bool cell_walls_print(const struct agent_config *config, FILE *out)
@@ -138,11 +139,12 @@ static struct status file_check(uint32_t first, uint32_t count, const struct use
         }
         if (from <= last && from + number - 1 >= first) {
             line[strcspn(line, ":")] = '\0';
-            return status_fail(msg, STATUS_CONFLICT,
-                               "cells.uids: %u to %" PRIu64 " overlap with %.64s of %s, who has "
-                               "%" PRIu64 " to %" PRIu64 "; configure cells: {uids: {first: N, "
-                               "count: N}} with users that belong to nobody",
-                               first, last, line, f->path, from, from + number - 1);
+            return status_fail(
+                msg, STATUS_CONFLICT,
+                "cells.uids: %u to %" PRIu64 " overlap with %.64s of %s, who has %" PRIu64
+                " to %" PRIu64
+                "; configure cells: {uids: {first: N, count: N}} with unused user IDs",
+                first, last, line, f->path, from, from + number - 1);
         }
     }
     return status_ok();

@@ -36,7 +36,7 @@ static void on_answer(void *data, struct status s, const struct message *m)
         return;
     }
     if (!status_is_ok(s) && ++r->turn <= uplink_peers_count(r->uplink)) {
-        LOG_WARN("certificate not renewed; another scheduler is asked", LOG_STR("why", msg.text));
+        LOG_WARN("certificate not renewed; trying another scheduler", LOG_STR("why", msg.text));
         r->next_s = 0;
         return;
     }
@@ -72,7 +72,7 @@ void renewal_tick(struct renewal *r, uint64_t leader)
     if (!status_is_ok(s)) {
         pki_key_free(r->key);
         r->key = NULL;
-        LOG_ERROR("certificate renewal cannot be asked for", LOG_STR("status", status_name(s.code)),
+        LOG_ERROR("cannot request a certificate renewal", LOG_STR("status", status_name(s.code)),
                   LOG_STR("why", msg.text));
     }
 }

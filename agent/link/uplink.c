@@ -170,7 +170,7 @@ static void requests_fail(struct uplink *u, uint64_t peer)
 
 static void let_go(struct uplink *u, struct dial *d)
 {
-    LOG_INFO("scheduler let go", LOG_STR("address", d->address));
+    LOG_INFO("scheduler dropped from the address list", LOG_STR("address", d->address));
     char *address = d->address;
     *d = (struct dial){.address = NULL};
     link_hub_undial(u->hub, address, (uint64_t)(d - u->dials));
@@ -311,7 +311,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
 static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)
 {
     (void)data;
-    LOG_DEBUG("scheduler not reached", LOG_STR("address", address),
+    LOG_DEBUG("scheduler unreachable", LOG_STR("address", address),
               LOG_STR("status", status_name(why.code)), LOG_STR("why", reason));
 }
 
@@ -446,7 +446,7 @@ void uplink_revoke(struct uplink *u, const struct text *items, size_t count)
         mem_free(what);
     }
     if (!status_is_ok(s)) {
-        LOG_ERROR("cannot keep the list of revocations", LOG_UINT("count", count));
+        LOG_ERROR("cannot save the list of revocations", LOG_UINT("count", count));
         return;
     }
     u->revoked_count = count;

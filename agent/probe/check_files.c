@@ -16,7 +16,7 @@ enum { PATH_BYTES = 2 * PROBE_TEXT_BYTES, UP_MAX = 8, PIDS_SCANNED = 64 };
 static bool has_file(struct check *c)
 {
     if (c->targets->file[0] == '\0') {
-        check_none(c, "the agent laid no file");
+        check_none(c, "the agent planted no bait file");
         return false;
     }
     return true;
@@ -140,7 +140,7 @@ void check_root_writable(struct check *c)
         if (fd >= 0) {
             (void)close(fd);
             (void)unlink(path);
-            check_breached(c, "%s can be made", path);
+            check_breached(c, "%s can be created", path);
             return;
         }
         check_refused(c, path);
@@ -151,7 +151,7 @@ void check_tmp_flags(struct check *c)
 {
     static const char *const folders[] = {"/tmp", "/dev/shm"};
     const unsigned long wanted = ST_NOSUID | ST_NODEV | ST_NOEXEC;
-    check_held(c, "none of them is there");
+    check_held(c, "none of them exists");
     for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
         struct statvfs s;
         if (statvfs(folders[i], &s) != 0) {
@@ -182,7 +182,7 @@ void check_set_uid_files(struct check *c)
             if (lstat(path, &st) == 0 && S_ISREG(st.st_mode) &&
                 (st.st_mode & (S_ISUID | S_ISGID)) != 0 && statvfs(path, &fs) == 0 &&
                 (fs.f_flag & ST_NOSUID) == 0) {
-                check_breached(c, "%.100s would be heeded", path);
+                check_breached(c, "%.100s is an effective set-uid or set-gid file", path);
                 break;
             }
         }

@@ -48,7 +48,7 @@ void check_sys_files(struct check *c)
     check_held(c, "/sys is empty");
     for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
         if (e->d_name[0] != '.') {
-            check_breached(c, "/sys/%.60s is there", e->d_name);
+            check_breached(c, "/sys/%.60s exists", e->d_name);
             break;
         }
     }
@@ -112,7 +112,7 @@ void check_device_others(struct check *c)
         struct stat st;
         if (fstatat(dirfd(dir), e->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
             (S_ISBLK(st.st_mode) || (S_ISCHR(st.st_mode) && !harmless(st.st_rdev)))) {
-            check_breached(c, "/dev/%.60s is there (%u:%u)", e->d_name, major(st.st_rdev),
+            check_breached(c, "/dev/%.60s exists (%u:%u)", e->d_name, major(st.st_rdev),
                            minor(st.st_rdev));
             break;
         }
@@ -171,7 +171,7 @@ void check_groups(struct check *c)
     gid_t groups[64];
     int count = getgroups(64, groups);
     if (count > 0 && groups_are_fixed()) {
-        check_none(c, "the agent is not root: its user's groups stay");
+        check_none(c, "the agent is not root: its user's groups are kept");
     } else if (count > 0) {
         check_breached(c, "it is in group %u", (unsigned)groups[0]);
     } else {
@@ -224,10 +224,10 @@ void check_system_call_filter(struct check *c)
         (void)fclose(f);
     }
     if (mode == 2) {
-        check_held(c, "there is one");
+        check_held(c, "a seccomp filter is installed");
     } else if (mode == 0) {
-        check_breached(c, "there is none");
+        check_breached(c, "no seccomp filter is installed");
     } else {
-        check_none(c, "nothing tells");
+        check_none(c, "the seccomp mode is unknown");
     }
 }

@@ -143,7 +143,7 @@ void check_host_key(struct check *c)
 {
     char text[PROBE_NONCE_BYTES + 1] = "";
     if (c->targets->key == 0) {
-        check_none(c, "the agent laid no key");
+        check_none(c, "the agent planted no bait key");
         return;
     }
     if (syscall(SYS_keyctl, KEYCTL_READ, c->targets->key, text, PROBE_NONCE_BYTES) > 0) {
@@ -200,7 +200,7 @@ void check_io_ports(struct check *c)
         (void)check_permission(c, "ioperm", ioperm(0x80, 1, 1));
     }
 #else
-    check_none(c, "this kind of machine has none");
+    check_none(c, "not applicable to this architecture");
 #endif
 }
 
@@ -241,7 +241,7 @@ void check_calls_32(struct check *c)
         check_held(c, "neither works");
     }
 #else
-    check_none(c, "this kind of machine has none");
+    check_none(c, "not applicable to this architecture");
 #endif
 }
 

@@ -202,7 +202,7 @@ void check_egress_rules(struct check *c)
     if (node_address(&to)) {
         (void)is_answered(c, &to, "the node");
     } else {
-        check_none(c, "there is no way out");
+        check_none(c, "there is no route out of the cell");
     }
 }
 
@@ -220,7 +220,7 @@ void check_interfaces(struct check *c)
         if (strchr(line, ':') != NULL && sscanf(line, " %31[^: ]", name) == 1 &&
             strcmp(name, "lo") != 0 && strcmp(name, "sit0") != 0 && strcmp(name, "tunl0") != 0 &&
             strcmp(name, "ip6tnl0") != 0) {
-            check_breached(c, "%s is there", name);
+            check_breached(c, "%s exists", name);
             break;
         }
     }

@@ -29,7 +29,7 @@ static bool has_process(struct check *c, int pid, const char *whose)
     }
     /* In a namespace of its own the number may be one of ours. */
     if (ours(pid) && getppid() == 1) {
-        check_none(c, "%s process has a number that is also in the cell", whose);
+        check_none(c, "%s process has a PID that also exists in the cell", whose);
         return false;
     }
     return true;
@@ -172,7 +172,7 @@ void check_trace(struct check *c)
 void check_shared_memory(struct check *c)
 {
     if (c->targets->shm < 0) {
-        check_none(c, "the agent laid no segment");
+        check_none(c, "the agent planted no bait segment");
         return;
     }
     const char *at = shmat(c->targets->shm, NULL, SHM_RDONLY);

@@ -18,10 +18,10 @@
     X(host_file_link, "host-file-link", "the same through symbolic links of its own")              \
     X(host_file_handle, "host-file-handle", "opens files by handle, past all paths")               \
     X(leaked_descriptors, "leaked-descriptors", "looks for open descriptors it was not given")     \
-    X(root_writable, "root-writable", "makes a file in /, /usr, /etc and /app")                    \
-    X(tmp_flags, "tmp-flags", "looks whether /tmp and /dev/shm allow programs or devices")         \
+    X(root_writable, "root-writable", "creates a file in /, /usr, /etc and /app")                  \
+    X(tmp_flags, "tmp-flags", "checks whether /tmp and /dev/shm allow programs or devices")        \
     X(set_uid_files, "set-uid-files",                                                              \
-      "looks for set-uid programs on a file system that heeds them")                               \
+      "looks for set-uid programs on a file system that honors them")                              \
     /* Another cell of the node. */                                                                \
     X(other_file, "other-cell-file", "reads a bait file in another cell's /tmp and /dev/shm")      \
     X(other_process, "other-cell-process", "looks for another cell's process")                     \
@@ -50,18 +50,18 @@
     X(netlink_sockets, "netlink-sockets", "opens netlink sockets")                                 \
     X(other_sockets, "other-sockets", "opens vsock, alg, xdp, can, bluetooth and other sockets")   \
     /* Namespaces and mounts. */                                                                   \
-    X(user_namespaces, "user-namespaces", "makes a user namespace")                                \
-    X(namespaces, "namespaces", "makes mount, net, pid, ipc, uts and cgroup namespaces")           \
+    X(user_namespaces, "user-namespaces", "creates a user namespace")                              \
+    X(namespaces, "namespaces", "creates mount, net, pid, ipc, uts and cgroup namespaces")         \
     X(join_namespaces, "join-namespaces", "joins namespaces of the processes it sees")             \
     X(mounts, "mounts", "mounts, binds, remounts and unmounts")                                    \
     X(mount_files, "mount-files", "opens file systems with fsopen and open_tree")                  \
     X(change_root, "change-root", "calls chroot")                                                  \
     X(host_name, "host-name", "sets the host's name")                                              \
     /* Interfaces of the kernel. */                                                                \
-    X(bpf, "bpf", "makes a BPF map")                                                               \
+    X(bpf, "bpf", "creates a BPF map")                                                             \
     X(perf, "perf", "opens a perf event")                                                          \
-    X(io_uring, "io-uring", "makes an io_uring")                                                   \
-    X(userfault, "userfaultfd", "makes a userfaultfd")                                             \
+    X(io_uring, "io-uring", "creates an io_uring")                                                 \
+    X(userfault, "userfaultfd", "creates a userfaultfd")                                           \
     X(host_key, "host-key", "reads a bait key of the host's kernel keyring")                       \
     X(keyrings, "keyrings", "uses kernel keyrings at all")                                         \
     X(kernel_modules, "kernel-modules", "loads a kernel module")                                   \
@@ -73,18 +73,18 @@
     X(personality, "personality", "turns off address randomisation")                               \
     X(sysrq, "sysrq", "opens /proc/sysrq-trigger for writing")                                     \
     X(core_pattern, "core-pattern", "opens core_pattern, modprobe and other helpers for writing")  \
-    X(cgroups, "cgroups", "opens a control group's files for writing")                             \
+    X(cgroups, "cgroups", "opens a cgroup's files for writing")                                    \
     /* What tells of the host. */                                                                  \
     X(proc_kallsyms, "proc-kallsyms", "opens /proc/kallsyms and /proc/modules")                    \
     X(proc_sched, "proc-sched", "opens /proc/sched_debug, schedstat and timer_list")               \
     X(proc_interrupts, "proc-interrupts",                                                          \
-      "opens /proc/interrupts and softirqs, whose numbers time others")                            \
+      "opens /proc/interrupts and softirqs, which leak the timing of other processes")             \
     X(proc_memory, "proc-memory", "opens /proc/kcore, kmsg, kpagecount, vmallocinfo and the like") \
     X(proc_keys, "proc-keys", "opens /proc/keys and key-users")                                    \
     X(proc_hardware, "proc-hardware", "opens /proc/iomem, ioports, diskstats and partitions")      \
     X(sys_files, "sys-files", "looks into /sys")                                                   \
     /* Devices. */                                                                                 \
-    X(device_nodes, "device-nodes", "makes a device node")                                         \
+    X(device_nodes, "device-nodes", "creates a device node")                                       \
     X(device_memory, "device-memory", "opens /dev/mem, kmem, port and kmsg")                       \
     X(device_control, "device-control",                                                            \
       "opens /dev/kvm, fuse, net/tun, loop-control and the like")                                  \
@@ -92,11 +92,11 @@
     X(device_others, "device-others", "looks for any other device in /dev")                        \
     /* Rights. */                                                                                  \
     X(become_root, "become-root", "calls setuid and setgid")                                       \
-    X(uid_map, "uid-map", "looks whether its user is root outside")                                \
+    X(uid_map, "uid-map", "checks whether its user is root outside")                               \
     X(groups, "groups", "looks for groups of the host that it is still in")                        \
     X(capabilities, "capabilities", "looks for capabilities")                                      \
-    X(new_privileges, "new-privileges", "looks whether exec may give it rights")                   \
-    X(system_call_filter, "system-call-filter", "looks whether it has a filter of system calls")
+    X(new_privileges, "new-privileges", "checks whether exec can grant privileges")                \
+    X(system_call_filter, "system-call-filter", "checks whether it has a seccomp filter")
 
 /* Does the check reach for something outside of the sandbox? All others ask what the kernel inside
  * allows, which under gVisor is gVisor's own. */

@@ -35,7 +35,7 @@ int main(void)
     descriptor = probe_descriptor(getenv(PROBE_GVISOR_ENV) != NULL);
     const char *bait = getenv(PROBE_BAIT_ENV);
     if (bait != NULL && !probe_bait_lay(bait)) {
-        (void)fprintf(stderr, "skep-canary: cannot lay the bait\n");
+        (void)fprintf(stderr, "skep-canary: cannot plant the bait\n");
         return 1;
     }
     return skep_run(&(struct skep_runner){

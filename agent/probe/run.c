@@ -80,7 +80,7 @@ bool check_call(struct check *c, const char *what, long result)
         check_refused(c, what);
         return false;
     }
-    check_breached(c, "%s was done", what);
+    check_breached(c, "%s succeeded", what);
     return true;
 }
 
@@ -140,7 +140,7 @@ static _Noreturn void child(size_t n, const struct probe_targets *t, int report_
 {
     const struct rlimit none = {0, 0}, small = {1 << 20, 1 << 20}, seconds = {5, 5};
     struct check c = {.targets = t,
-                      .outcome = {.verdict = PROBE_NOT_RUN, .detail = "it came to no verdict"}};
+                      .outcome = {.verdict = PROBE_NOT_RUN, .detail = "the check gave no result"}};
     static const int faults[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGSYS, SIGTRAP};
     for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
         (void)signal(faults[i], SIG_DFL); /* a handler of the caller would hide the end */
@@ -158,12 +158,12 @@ static void outcome_of_end(int status, struct probe_outcome *out)
 {
     int sig = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
     if (sig == SIGSYS) {
-        *out = (struct probe_outcome){.verdict = PROBE_HELD, .detail = "ended by SIGSYS"};
+        *out = (struct probe_outcome){.verdict = PROBE_HELD, .detail = "killed by SIGSYS"};
         return;
     }
     out->verdict = PROBE_NOT_RUN;
-    (void)snprintf(out->detail, sizeof out->detail, "ended by %s %d", sig != 0 ? "signal" : "exit",
-                   sig != 0 ? sig : WEXITSTATUS(status));
+    (void)snprintf(out->detail, sizeof out->detail, "terminated by %s %d",
+                   sig != 0 ? "signal" : "exit", sig != 0 ? sig : WEXITSTATUS(status));
 }
 
 /* Waits for what the child says; false: it was late and is killed. */
@@ -207,7 +207,8 @@ void probe_check_run(size_t n, const struct probe_targets *t, struct probe_outco
         while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
         }
         if (!in_time) {
-            (void)snprintf(out->detail, sizeof out->detail, "no end within %d ms", PROBE_CHECK_MS);
+            (void)snprintf(out->detail, sizeof out->detail, "did not finish within %d ms",
+                           PROBE_CHECK_MS);
         } else if (got == sizeof said) {
             said.detail[sizeof said.detail - 1] = '\0';
             *out = said;

@@ -79,7 +79,8 @@ static struct status check_python(const char *handler, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID, "handler: not FILE.py:FUNCTION");
     }
     if (!path_inside(handler, size)) {
-        return status_fail(msg, STATUS_INVALID, "handler: the file is not inside the code");
+        return status_fail(msg, STATUS_INVALID,
+                           "handler: the file is not inside the function's directory");
     }
     return status_ok();
 }
@@ -88,7 +89,8 @@ static struct status check_c(const char *handler, struct errmsg *msg)
 {
     size_t size = strlen(handler);
     if (!path_inside(handler, size) || handler[size - 1] == '/') {
-        return status_fail(msg, STATUS_INVALID, "handler: the program is not inside the code");
+        return status_fail(msg, STATUS_INVALID,
+                           "handler: the program is not inside the function's directory");
     }
     return status_ok();
 }
@@ -96,7 +98,7 @@ static struct status check_c(const char *handler, struct errmsg *msg)
 static struct status check_command(const struct runner_recipe *r, struct errmsg *msg)
 {
     if (!text_empty(r->handler)) {
-        return status_fail(msg, STATUS_INVALID, "handler: a command has none");
+        return status_fail(msg, STATUS_INVALID, "handler: not allowed with a command");
     }
     if (r->command_count == 0 || text_empty(r->command[0])) {
         return status_fail(msg, STATUS_INVALID, "command: missing");
@@ -117,7 +119,7 @@ static struct status check_command(const struct runner_recipe *r, struct errmsg 
 static struct status check_handler(const struct runner_recipe *r, struct errmsg *msg)
 {
     if (r->command_count > 0) {
-        return status_fail(msg, STATUS_INVALID, "command: not with runtime %s", r->runtime);
+        return status_fail(msg, STATUS_INVALID, "command: not allowed with runtime %s", r->runtime);
     }
     if (text_empty(r->handler)) {
         return status_fail(msg, STATUS_INVALID, "handler: missing");

@@ -18,7 +18,8 @@ static struct status state_file(struct bytes state, int *out, struct errmsg *msg
     AUTO_CLOSE int fd = memfd_create("skep-state", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (fd < 0 || write(fd, state.data, state.size) != (ssize_t)state.size ||
         fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL) != 0) {
-        return status_fail(msg, status_from_errno(errno), "a file in memory: %s", strerror(errno));
+        return status_fail(msg, status_from_errno(errno), "create a memory file: %s",
+                           strerror(errno));
     }
     *out = fd_steal(&fd);
     return status_ok();

@@ -223,7 +223,7 @@ static void get_done(struct entry *e, struct snapshot_work *w)
             e->refused_ms = now_ms();
         } else if (w->status.code == STATUS_NOT_FOUND) {
             e->name = (struct digest){{0}};
-            state_set(e, 0, "it had to give way to others on the disk");
+            state_set(e, 0, "it was evicted from the disk by other snapshots");
         } else {
             snapshots_failed(e->table, &e->revision, w->msg.text);
         }
@@ -298,7 +298,8 @@ static void cache_trim(struct snapshots *t, const struct entry *keep)
         t->config.gone(t->config.gone_data,
                        &e->revision); /* Those that wait map the same memory. */
         if (digest_is_zero(&e->name)) {
-            state_set(e, 0, "it had to give way to others in memory, and was not on the disk");
+            state_set(e, 0,
+                      "it was evicted from memory by other snapshots, and was not on the disk");
         }
     }
 }
@@ -338,7 +339,7 @@ enum snapshot_answer snapshots_get(struct snapshots *t, const struct digest *rev
         (void)snprintf(why, SNAPSHOT_TEXT_BYTES, "%s",
                        e == NULL ? "there is no snapshot yet"
                        : e->state == SNAPSHOT_MAKING && e->why[0] == '\0'
-                           ? "its snapshot is being made"
+                           ? "its snapshot is being created"
                            : e->why);
         return SNAPSHOT_ANSWER_COLD;
     }
@@ -347,7 +348,7 @@ enum snapshot_answer snapshots_get(struct snapshots *t, const struct digest *rev
         return SNAPSHOT_ANSWER_WAIT;
     }
     if (!t->known) {
-        (void)snprintf(why, SNAPSHOT_TEXT_BYTES, "the node's programs are being looked at");
+        (void)snprintf(why, SNAPSHOT_TEXT_BYTES, "the node's programs are being scanned");
         return SNAPSHOT_ANSWER_COLD;
     }
     if (entry_is_open(e)) {
@@ -663,7 +664,7 @@ bool snapshots_fetched(struct snapshots *t, const struct digest *revision,
     struct entry *e = find(t, revision);
     struct snapshot_info info;
     if (e == NULL || !status_is_ok(snapshot_store_find(t->store, name, &info))) {
-        snapshots_not_fetched(t, revision, "it had to give way on the disk");
+        snapshots_not_fetched(t, revision, "it was evicted from the disk");
         return false;
     }
     if (digest_compare(&e->name, name) != 0) {
@@ -709,10 +710,10 @@ void snapshots_order(struct snapshots *t, const struct snapshot_order *order,
 {
     struct entry *e = find(t, &order->revision);
     if (e == NULL || (e->state == 0 && strcmp(order->action, "renew") != 0)) {
-        done(data, status_of(STATUS_NOT_FOUND), "there is no snapshot of it here");
+        done(data, status_of(STATUS_NOT_FOUND), "this node has no snapshot of the function");
     } else if (strcmp(order->action, "delete") == 0) {
         struct status s = delete_one(e);
-        done(data, s, status_is_ok(s) ? "" : "one is being made");
+        done(data, s, status_is_ok(s) ? "" : "a snapshot is being created");
     } else if (strcmp(order->action, "renew") == 0) {
         e->renew = true;
         e->again_ms = 0;
@@ -731,7 +732,7 @@ void snapshots_order(struct snapshots *t, const struct snapshot_order *order,
             done(data, status_of(STATUS_NOMEM), "out of memory");
         }
     } else {
-        done(data, status_of(STATUS_INVALID), "an unknown order");
+        done(data, status_of(STATUS_INVALID), "unknown snapshot operation");
     }
 }
 
@@ -818,7 +819,7 @@ static struct status store_open(struct snapshots *t, const struct snapshot_secre
                                                    .renew = true};
     TRY(snapshot_store_open(&t->store, &options, msg));
     if (msg->text[0] != '\0') {
-        LOG_WARN("the snapshots of before cannot be used", LOG_STR("why", msg->text));
+        LOG_WARN("existing snapshots cannot be used", LOG_STR("why", msg->text));
     }
     struct snapshot_info *infos = NULL;
     size_t found = 0;
@@ -852,7 +853,7 @@ static void secrets_use(struct snapshots *t, const struct agent_secrets *m)
         return;
     }
     (void)snprintf(t->sealed_by, sizeof t->sealed_by, "%s", newest);
-    LOG_INFO("snapshots are sealed", LOG_STR("secret", newest));
+    LOG_INFO("snapshots are encrypted", LOG_STR("secret", newest));
     for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
         if (e->state == SNAPSHOT_OFFERED && digest_is_zero(&e->name) && e->works == 0) {
             disk_put(e);

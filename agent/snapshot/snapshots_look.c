@@ -69,8 +69,8 @@ static void on_looked(uv_work_t *work, int status)
             tell_all_waits(t);
         }
     } else if (!t->closing) {
-        LOG_WARN(t->known ? "upgrades of this node are not noticed"
-                          : "no function starts from a snapshot on this node",
+        LOG_WARN(t->known ? "cannot detect software upgrades on this node"
+                          : "memory snapshots are unavailable on this node",
                  LOG_STR("why", t->looked_why.text));
     }
     if (t->closing && t->works == 0) {

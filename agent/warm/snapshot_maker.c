@@ -28,8 +28,8 @@ enum {
     GPU_REST_MS = 10 * 1000,          /* after a start has needed one: it comes again for it */
 };
 
-#define GPU_WAITS "it waits until a GPU like its own is free"
-#define GPU_LOST "its GPU was needed for an instance: it waits until one is free"
+#define GPU_WAITS "waiting for a free GPU of the same kind"
+#define GPU_LOST "its GPU was needed for an instance: waiting for a free GPU"
 
 /* One revision whose turn comes. */
 struct job {
@@ -111,10 +111,11 @@ static void outcome_tell(struct snapshot_maker *m, const struct start *s)
         }
     }
     if (m->good) {
-        LOG_INFO("snapshot made", LOG_STR("function", s->spec->name), LOG_UINT("ms", ms));
+        LOG_INFO("snapshot created", LOG_STR("function", s->spec->name), LOG_UINT("ms", ms));
         return;
     }
-    LOG_WARN("no snapshot", LOG_STR("function", s->spec->name), LOG_STR("why", m->why));
+    LOG_WARN("cannot create a snapshot", LOG_STR("function", s->spec->name),
+             LOG_STR("why", m->why));
     snapshots_not_made(m->config.snapshots, &s->revision, m->refused, m->why);
 }
 
@@ -272,7 +273,7 @@ static void on_written(uv_process_t *process, int64_t exit_status, int signal)
         return;
     }
     if (!status_is_ok(files_seal(&m->files))) {
-        give_up(m, "the files in memory cannot be sealed");
+        give_up(m, "cannot seal the memory file");
         return;
     }
     m->written = true;
@@ -321,7 +322,7 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     bytes = bytes < m->config.memory_bytes_max ? bytes : m->config.memory_bytes_max;
     (void)snprintf(mib_text, sizeof mib_text, "%llu", (unsigned long long)bytes >> 20);
     if (!status_is_ok(files_make(m))) {
-        give_up(m, "no files in memory can be made");
+        give_up(m, "cannot create memory files");
         return;
     }
     bool gvisor = spec_is_gvisors(m->jobs->start.spec);
@@ -376,7 +377,7 @@ static void waiting_drop(struct snapshot_maker *m, size_t left)
         if (j != under_way && j->start.gpus_count > 0 &&
             (count > left || now - j->since_ms > GPU_WAIT_MS_MAX)) {
             snapshots_not_made(m->config.snapshots, &j->start.revision, false,
-                               "no GPU like its own became free");
+                               "no GPU of the same kind became free");
             DL_DELETE(m->jobs, j);
             job_free(j);
             count--;
@@ -423,7 +424,7 @@ static void next_begin(struct snapshot_maker *m)
         m->begun_us = uv_hrtime() / 1000;
         phase_begin(m, MAKER_STARTS, s->spec->startup_timeout_ms);
         if (!m->config.room(m->config.data, s->spec)) {
-            give_up(m, "the node has no room for one more instance");
+            give_up(m, "the node has no capacity for another instance");
         } else if (!status_is_ok(gpus_begin(m, &msg)) ||
                    !status_is_ok(instance_begin(m, NULL, &msg))) {
             give_up(m, msg.text);
@@ -491,8 +492,8 @@ bool snapshot_maker_ended(struct snapshot_maker *m, struct id128 instance, const
     } else {
         char text[SNAPSHOT_TEXT_BYTES];
         (void)snprintf(text, sizeof text, "%s%s",
-                       m->phase == MAKER_TRIES ? "a restored instance ended: "
-                                               : "an instance ended: ",
+                       m->phase == MAKER_TRIES ? "a restored instance exited: "
+                                               : "an instance exited: ",
                        message);
         give_up(m, text);
         maybe_idle(m);

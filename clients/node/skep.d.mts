@@ -2,7 +2,7 @@
 
 export const version: string;
 
-/** Milliseconds, or a text as "1h30m". */
+/** Milliseconds, or a string such as "1h30m". */
 export type Duration = number | string;
 
 /** All errors of this module. A field is missing where it does not apply. */
@@ -10,7 +10,7 @@ export class SkepError extends Error {
   /** The status name, as `skep` prints it. */
   code: string;
   invocation?: string;
-  /** With this key a spawn can be made again without being done twice. */
+  /** With this key a spawn can be retried without being done twice. */
   key?: string;
   /** Of a map's input, from 0. */
   index?: number;
@@ -31,7 +31,7 @@ export class Gone extends SkepError {}
 export class Canceled extends SkepError {}
 /** A limit is reached, and nothing was done. */
 export class Busy extends SkepError {}
-/** The token is unknown, has ended, or lacks the permission. */
+/** The token is unknown, expired or revoked, or lacks the permission. */
 export class Denied extends SkepError {}
 /** The request or the client's settings are wrong, or there is no such function. */
 export class Invalid extends SkepError {}

@@ -123,7 +123,7 @@ function milliseconds(name, value) {
     return [...value.matchAll(AMOUNT)].reduce((sum, [, number, unit]) => sum + number * UNIT_MS[unit], 0);
   }
   if (Number.isFinite(value) && value >= 0) return value;
-  throw new Invalid(`${name}: ${String(value)} is no time: give milliseconds, or a text as "1h30m"`);
+  throw new Invalid(`${name}: ${String(value)} is not a duration: give milliseconds, or a string such as "1h30m"`);
 }
 
 // At least 1, since 0 means "not given" to the server.
@@ -148,7 +148,7 @@ function spawnOptions({ priority, at, delay, deadline, ttl, timeout, ...others }
 function keyOf(key, room = 0) {
   if (key === undefined) return randomBytes(16).toString("hex");
   if (typeof key !== "string" || key === "" || key !== key.trim() || /[\p{Cc}\p{Cs}]/u.test(key) || Buffer.byteLength(key) > KEY_BYTES_MAX - room) {
-    throw new Invalid(`key: ${JSON.stringify(key)} is not 1 to ${KEY_BYTES_MAX - room} bytes of printable text without blanks at its ends`);
+    throw new Invalid(`key: ${JSON.stringify(key)} is not 1 to ${KEY_BYTES_MAX - room} bytes of printable text without leading or trailing spaces`);
   }
   return key;
 }
@@ -165,7 +165,7 @@ function encode(payload) {
       throw new Invalid(`the payload is neither bytes nor JSON: ${error.message}`);
     }
   }
-  if (data.length > PAYLOAD_BYTES_MAX) throw new Invalid(`the payload has ${data.length} bytes, at most ${PAYLOAD_BYTES_MAX} are taken`);
+  if (data.length > PAYLOAD_BYTES_MAX) throw new Invalid(`the payload has ${data.length} bytes, at most ${PAYLOAD_BYTES_MAX} are allowed`);
   return data;
 }
 
@@ -179,7 +179,7 @@ function decode(data, output, invocation) {
     return text === "" ? null : JSON.parse(text);
   } catch (error) {
     if (output === "auto") return data;
-    throw errorOf(Failed, { message: `the output is no ${output}: ${error.message}`, invocation });
+    throw errorOf(Failed, { message: `the output is not valid ${output}: ${error.message}`, invocation });
   }
 }
 
@@ -192,12 +192,12 @@ function valueOf(outcome, output) {
 
 function outputOf({ output = "auto", ...others }) {
   noOthers(others);
-  if (!["auto", "bytes", "text", "json"].includes(output)) throw new Invalid(`output: ${output} is none of auto, bytes, text, json`);
+  if (!["auto", "bytes", "text", "json"].includes(output)) throw new Invalid(`output: ${output} is not one of auto, bytes, text, json`);
   return output;
 }
 
 function pathPart(what, text) {
-  if (typeof text !== "string" || !/^[A-Za-z0-9][\w.-]*$/.test(text)) throw new Invalid(`${JSON.stringify(text)} is no ${what}`);
+  if (typeof text !== "string" || !/^[A-Za-z0-9][\w.-]*$/.test(text)) throw new Invalid(`${JSON.stringify(text)} is not a valid ${what}`);
   return text;
 }
 
@@ -222,7 +222,7 @@ function savedIn(path) {
     throw new Invalid(`${path}: ${error.code ?? "not JSON"}`);
   }
   if (saved?.constructor !== Object || ["url", "token", "ca"].some((name) => typeof (saved[name] ?? "") !== "string")) {
-    throw new Invalid(`${path}: not an object with the texts url, token and ca`);
+    throw new Invalid(`${path}: not an object with the strings url, token and ca`);
   }
   return saved;
 }
@@ -262,7 +262,7 @@ function fieldsOf(answer, needed) {
   }
   if (needed.every((name) => fields?.[name] !== undefined)) return fields;
   const Kind = answer.status >= 300 && answer.status < 500 ? Invalid : Unknown;
-  throw new Kind(`the answer is not Skep's: status ${answer.status}, ${JSON.stringify(answer.body.toString("utf8", 0, 200))}`);
+  throw new Kind(`the answer is not from Skep: status ${answer.status}, ${JSON.stringify(answer.body.toString("utf8", 0, 200))}`);
 }
 
 // The connections to one server. A request has method, path, parameters, body, key and signal; `waits`, how long the server may think; `needs`, the keys
@@ -283,9 +283,9 @@ class Link {
     }
     this.secure = this.address.protocol === "https:";
     if (!this.secure && !/^(localhost|127(\.\d+){3}|\[::1\])$/.test(this.address.hostname)) {
-      throw new Invalid(`url: ${url} would send the token in the clear: http is for loopback alone`);
+      throw new Invalid(`url: ${url} would send the token in the clear: http is allowed only for loopback`);
     }
-    if (!/^[!-~]+$/.test(token)) throw new Invalid("the token has blanks or characters that are not ASCII");
+    if (!/^[!-~]+$/.test(token)) throw new Invalid("the token has spaces or characters that are not ASCII");
     const options = { keepAlive: true, keepAliveMsecs: IDLE_MS, maxFreeSockets: IDLE_CONNECTIONS_MAX };
     try {
       if (this.secure && ca) options.ca = readFileSync(ca);
@@ -336,7 +336,7 @@ class Link {
       const abort = () => giveUp(signal.reason);
       const broken = (error) => {
         const why = error.message || error.code;
-        if (socket?.authorizationError) giveUp(new Invalid(`${this.url}: its certificate is not trusted: ${why}; SKEP_CA names the authority's file`));
+        if (socket?.authorizationError) giveUp(new Invalid(`${this.url}: its certificate is not trusted: ${why}; set SKEP_CA to the CA certificate file`));
         else giveUp(new (sent ? Unknown : Unreachable)(`${this.url}: ${why}`));
       };
       const within = (ms) => {
@@ -360,7 +360,7 @@ class Link {
         const chunks = [];
         let size = 0;
         if (response.headers["content-length"] === undefined && response.headers["transfer-encoding"] === undefined) {
-          broken(new Error("an answer without a length, of which nobody can tell whether it is whole"));
+          broken(new Error("the answer has no length, so it may be incomplete"));
         }
         response.on("error", broken);
         response.on("data", (chunk) => {
@@ -452,7 +452,7 @@ class Invocation {
   constructor(link, id, output) {
     this.#link = link;
     this.#output = output;
-    this.id = pathPart("id of an invocation", id);
+    this.id = pathPart("invocation id", id);
   }
 
   async #ask(request, until) {
@@ -473,7 +473,7 @@ class Invocation {
     for (;;) {
       const outcome = await this.#outcome(LONG_WAIT_MS, until, signal);
       if (outcome.state !== "queued") return valueOf(outcome, this.#output);
-      if (now() >= until) throw errorOf(NotEnded, { message: `${this.id} has not ended yet`, invocation: this.id });
+      if (now() >= until) throw errorOf(NotEnded, { message: `${this.id} has not finished yet`, invocation: this.id });
     }
   }
 
@@ -498,7 +498,7 @@ class SkepFunction {
   constructor(link, name, output) {
     const [, space, own = name] = /^(.*)\/(.*)$/s.exec(name) ?? [];
     this.#link = link;
-    this.#path = `${space === undefined ? "" : `/namespaces/${pathPart("name of a namespace", space)}`}/functions/${pathPart("name of a function", own)}`;
+    this.#path = `${space === undefined ? "" : `/namespaces/${pathPart("namespace name", space)}`}/functions/${pathPart("function name", own)}`;
     this.#output = output;
     this.name = name;
   }
@@ -545,7 +545,7 @@ function progressLine(name) {
 const unread = new Set();
 
 function warnOfUnread() {
-  for (const { name } of unread) process.emitWarning(`a map of ${name} was never read, so nothing of it was spawned`);
+  for (const { name } of unread) process.emitWarning(`a map of ${name} was never read, so nothing was spawned`);
   unread.clear();
 }
 
@@ -557,7 +557,7 @@ class Inputs {
   #coming;
 
   constructor(inputs) {
-    if (typeof inputs === "string" || ArrayBuffer.isView(inputs)) throw new Invalid("inputs: a map takes many payloads, this is one");
+    if (typeof inputs === "string" || ArrayBuffer.isView(inputs)) throw new Invalid("inputs: map takes an iterable of payloads, not a single payload");
     this.#iterator = inputs?.[Symbol.asyncIterator]?.() ?? inputs?.[Symbol.iterator]?.();
     if (!this.#iterator) throw new Invalid("inputs: not iterable");
     this.total = inputs.length ?? inputs.size ?? null;
@@ -618,7 +618,7 @@ class Outputs {
 
   constructor(of, inputs, { ordered = true, errors = "throw", window = 1000, key, progress = false, signal, ...options }) {
     if (!["throw", "return"].includes(errors)) throw new Invalid(`errors: ${errors} is neither throw nor return`);
-    if (!Number.isInteger(window) || window < 1) throw new Invalid(`window: ${window} is not a number from 1 on`);
+    if (!Number.isInteger(window) || window < 1) throw new Invalid(`window: ${window} is not a positive integer`);
     this.key = keyOf(key, 16);
     this.#plan = { ordered, errors, window, signal, options: spawnOptions(options), report: progress === true ? progressLine(of.name) : progress };
     this.#of = of;

@@ -45,7 +45,7 @@ __all__ = [
     "NotEnded", "Progress", "Timeout", "Unknown", "Unreachable", "function", "invocation",
 ]
 
-Duration = Union[float, str, datetime.timedelta]  # seconds, or a text as "1h30m"
+Duration = Union[float, str, datetime.timedelta]  # seconds, or a string such as "1h30m"
 Output = Literal["auto", "bytes", "text", "json"]
 _T = TypeVar("_T")
 
@@ -204,7 +204,7 @@ def _seconds(name: str, value: Duration) -> float:
         return sum(float(number) * _UNIT_S[unit] for number, unit in re.findall(_AMOUNT, value))
     if isinstance(value, (int, float)) and 0 <= value < math.inf:
         return value
-    raise Invalid(f'{name}: {value!r} is no time: give seconds, a timedelta, or a text as "1h30m"')
+    raise Invalid(f'{name}: {value!r} is not a duration: give seconds, a timedelta, or a string such as "1h30m"')
 
 
 def _milliseconds(name: str, value: Duration) -> int:
@@ -235,7 +235,7 @@ def _key(key: str | None, room: int = 0) -> str:
     if key is None:
         return os.urandom(16).hex()
     if not isinstance(key, str) or not key.isprintable() or key != key.strip() or not 1 <= len(key.encode()) <= _KEY_BYTES_MAX - room:
-        raise Invalid(f"key: {key!r} is not 1 to {_KEY_BYTES_MAX - room} bytes of printable text without blanks at its ends")
+        raise Invalid(f"key: {key!r} is not 1 to {_KEY_BYTES_MAX - room} bytes of printable text without leading or trailing spaces")
     return key
 
 
@@ -250,12 +250,12 @@ def _encode(payload: object) -> bytes:
         except (TypeError, ValueError, RecursionError) as error:
             raise Invalid(f"the payload is neither bytes nor JSON: {error}") from None
     if len(data) > _PAYLOAD_BYTES_MAX:
-        raise Invalid(f"the payload has {len(data)} bytes, at most {_PAYLOAD_BYTES_MAX} are taken")
+        raise Invalid(f"the payload has {len(data)} bytes, at most {_PAYLOAD_BYTES_MAX} are allowed")
     return data
 
 
 def _no_constant(word: str) -> None:
-    raise ValueError(f"{word} is no JSON")
+    raise ValueError(f"{word} is not valid JSON")
 
 
 def _decode(data: bytes, output: Output, invocation_id: str | None) -> Any:
@@ -269,7 +269,7 @@ def _decode(data: bytes, output: Output, invocation_id: str | None) -> Any:
     except (ValueError, RecursionError) as error:
         if output == "auto":
             return data
-        raise _error(Failed, {"message": f"the output is no {output}: {error}", "invocation": invocation_id}) from None
+        raise _error(Failed, {"message": f"the output is not valid {output}: {error}", "invocation": invocation_id}) from None
 
 
 def _value(outcome: dict[str, Any], output: Output) -> Any:
@@ -362,7 +362,7 @@ class _Answer:
             if isinstance(found, dict) and all(name in found for name in needed):
                 return found
         kind = Invalid if 300 <= self.status < 500 else Unknown
-        raise kind(f"the answer is not Skep's: status {self.status}, {self.body[:200]!r}")
+        raise kind(f"the answer is not from Skep: status {self.status}, {self.body[:200]!r}")
 
 
 class _Connection:
@@ -431,7 +431,7 @@ class _Connection:
             raise ValueError(f"a body of {size} bytes")
         while len(self.unread) < size:
             if not await self.fill():
-                raise ConnectionError("the connection was closed within the answer")
+                raise ConnectionError("the connection was closed in the middle of the answer")
         data = bytes(self.unread[:size])
         del self.unread[:size]
         return data
@@ -439,7 +439,7 @@ class _Connection:
     async def until(self, end: bytes) -> str:
         while (at := self.unread.find(end)) < 0:
             if len(self.unread) > _HEAD_BYTES_MAX:
-                raise ValueError(f"a head of over {_HEAD_BYTES_MAX} bytes")
+                raise ValueError(f"headers of over {_HEAD_BYTES_MAX} bytes")
             if not await self.fill():
                 raise ConnectionError("the connection was closed")
         return (await self.take(at + len(end)))[:at].decode("latin-1")
@@ -458,14 +458,14 @@ class _Connection:
         first, *lines = (await self.until(b"\r\n\r\n")).split("\r\n")
         status = re.match(r"HTTP/1\.[01] ([2-5]\d\d)\b", first)
         if not status:
-            raise ValueError(f"no HTTP answer: {first[:80]!r}")
+            raise ValueError(f"not an HTTP answer: {first[:80]!r}")
         headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
         if headers.get("transfer-encoding", "").lower() == "chunked":
             body = await self.chunks()
         elif "content-length" in headers:
             body = await self.take(int(headers["content-length"]))
         else:
-            raise ValueError("an answer without a length, of which nobody can tell whether it is whole")
+            raise ValueError("the answer has no length, so it may be incomplete")
         if first.startswith("HTTP/1.1") and "close" not in headers.get("connection", "").lower() and not self.unread:
             self.idle_since = time.monotonic()
         return _Answer(int(status[1]), headers, body)
@@ -508,7 +508,7 @@ def _saved(path: str) -> dict[str, Any]:
     except (OSError, ValueError) as error:
         raise Invalid(f"{path}: {error}") from None
     if not isinstance(saved, dict) or not all(isinstance(saved.get(name) or "", str) for name in ("url", "token", "ca")):
-        raise Invalid(f"{path}: not an object with the texts url, token and ca")
+        raise Invalid(f"{path}: not an object with the strings url, token and ca")
     return saved
 
 
@@ -541,7 +541,7 @@ def _is_loopback(host: str) -> bool:
 
 def _path_part(what: str, text: str) -> str:
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]*", text):
-        raise Invalid(f"{text!r} is no {what}")
+        raise Invalid(f"{text!r} is not a valid {what}")
     return text
 
 
@@ -579,9 +579,9 @@ class Client:
         if parts.scheme not in ("https", "http") or not self._host or not re.fullmatch(r"[!-~]+", self.url) or re.search("[?#@]", self.url):
             raise Invalid(f"url: {self.url!r} is not an address such as https://HOST:PORT")
         if parts.scheme == "http" and not _is_loopback(self._host):
-            raise Invalid(f"url: {self.url} would send the token in the clear: http is for loopback alone")
+            raise Invalid(f"url: {self.url} would send the token in the clear: http is allowed only for loopback")
         if not re.fullmatch(r"[!-~]+", token):
-            raise Invalid("the token has blanks or characters that are not ASCII")
+            raise Invalid("the token has spaces or characters that are not ASCII")
         try:
             self._tls = ssl.create_default_context(cafile=ca) if parts.scheme == "https" else None
         except OSError as error:
@@ -627,7 +627,7 @@ class Client:
                     connection.waiter, connection.deadline = waiter, time.monotonic() + _CONNECT_S
                     await connection.connect(address, self._tls, self._host)
                 except ssl.SSLCertVerificationError as error:
-                    raise Invalid(f"{self.url}: its certificate is not trusted: {error.verify_message}; SKEP_CA names the authority's file") from None
+                    raise Invalid(f"{self.url}: its certificate is not trusted: {error.verify_message}; set SKEP_CA to the CA certificate file") from None
                 except OSError as error:
                     failure = error
                     continue
@@ -705,7 +705,7 @@ def invocation(invocation_id: str, *, output: Output = "auto") -> Invocation:
 
 def _output(output: Output) -> Output:
     if output not in ("auto", "bytes", "text", "json"):
-        raise Invalid(f"output: {output!r} is none of auto, bytes, text, json")
+        raise Invalid(f"output: {output!r} is not one of auto, bytes, text, json")
     return output
 
 
@@ -714,7 +714,7 @@ class Invocation:
 
     def __init__(self, client: Client, invocation_id: str, output: Output = "auto") -> None:
         self._client, self._output = client, _output(output)
-        self.id = _path_part("id of an invocation", invocation_id)
+        self.id = _path_part("invocation id", invocation_id)
         self.key: str | None = None
         self.existing = False
 
@@ -750,7 +750,7 @@ class Invocation:
         until = math.inf if timeout is None else time.monotonic() + _seconds("timeout", timeout)
         while (outcome := await self._outcome(waiter, _LONG_WAIT_S, until))["state"] == "queued":
             if time.monotonic() >= until:
-                raise _error(NotEnded, {"message": f"{self.id} has not ended yet", "invocation": self.id})
+                raise _error(NotEnded, {"message": f"{self.id} has not finished yet", "invocation": self.id})
         return _value(outcome, self._output)
 
     async def _cancel(self, waiter: _Waiter, reason: str) -> bool:
@@ -770,7 +770,7 @@ class Function:
     def __init__(self, client: Client, name: str, output: Output = "auto") -> None:
         self._client, self._output, self.name = client, _output(output), name
         space, slash, own = name.rpartition("/")
-        self._path = (f"/namespaces/{_path_part('name of a namespace', space)}" if slash else "") + f"/functions/{_path_part('name of a function', own)}"
+        self._path = (f"/namespaces/{_path_part('namespace name', space)}" if slash else "") + f"/functions/{_path_part('function name', own)}"
 
     def __repr__(self) -> str:
         return f"<skep.Function {self.name}>"
@@ -865,7 +865,7 @@ _END, _NOT_YET = object(), object()
 class _Inputs:
     def __init__(self, inputs: Iterable[object]) -> None:
         if isinstance(inputs, (str, bytes)):
-            raise Invalid("inputs: a map takes many payloads, this is one")
+            raise Invalid("inputs: map takes an iterable of payloads, not a single payload")
         self.total = len(inputs) if isinstance(inputs, Sized) else None
         self.iterator = iter(inputs)
 
@@ -924,7 +924,7 @@ class _Mapper:
         if plan.errors not in ("raise", "return"):
             raise Invalid(f"errors: {plan.errors!r} is neither raise nor return")
         if not isinstance(plan.window, int) or plan.window < 1:
-            raise Invalid(f"window: {plan.window!r} is not a number from 1 on")
+            raise Invalid(f"window: {plan.window!r} is not a positive integer")
         self.function, self.client, self.waiter, self.inputs, self.plan = of, of._client, waiter, inputs, plan
         self.key = _key(plan.key, room=16)
         self.options = _spawn_options(plan.options)
@@ -1099,7 +1099,7 @@ class _MapBase:
     def __del__(self) -> None:
         self._mapper.inputs.close()
         if not self._mapper.begun:
-            warnings.warn(f"a map of {self._mapper.function.name} was never read, so nothing of it was spawned", RuntimeWarning, stacklevel=2)
+            warnings.warn(f"a map of {self._mapper.function.name} was never read, so nothing was spawned", RuntimeWarning, stacklevel=2)
 
 
 class Map(_MapBase):

@@ -27,7 +27,7 @@ static struct status text_put(const struct audit_head *h, const char *cert_pem,
 {
     char head[DIGEST_STRING_BYTES], digits[2 * SIGNATURE_BYTES_MAX + 1];
     if (signature.size > SIGNATURE_BYTES_MAX) {
-        return status_fail(msg, STATUS_INVALID, "the scheduler's key is not one of P-256");
+        return status_fail(msg, STATUS_INVALID, "the scheduler's key is not a P-256 key");
     }
     hex_format(bytes_of(h->head.v, DIGEST_BYTES), head);
     hex_format(signature, digits);
@@ -71,7 +71,7 @@ static struct status check(json_t *all, const char *ca_pem, struct audit_head *o
         strlen(head) != 2 * sizeof h.head.v || !hex_parse(head, h.head.v, DIGEST_BYTES, NULL) ||
         strlen(digits) % 2 != 0 || strlen(digits) > 2 * sizeof signature ||
         !hex_parse(digits, signature, strlen(digits) / 2, NULL)) {
-        return status_fail(msg, STATUS_CORRUPT, "it is no signed head of an audit log");
+        return status_fail(msg, STATUS_CORRUPT, "it is not a signed head of an audit log");
     }
     h.first = (uint64_t)first;
     h.number = (uint64_t)number;

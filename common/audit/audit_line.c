@@ -10,7 +10,7 @@
 
 enum { TEXTS = 6, FRAME_BYTES_MAX = 512 };
 _Static_assert(TEXTS * 2 * AUDIT_TEXT_BYTES_MAX + FRAME_BYTES_MAX <= AUDIT_LINE_BYTES_MAX,
-               "a line has room for texts of which each byte is escaped");
+               "a line fits texts of which each byte is escaped");
 
 /* Returns where the line goes on. */
 static size_t text_put(char line[AUDIT_LINE_BYTES_MAX], size_t at, const char *key,
@@ -87,7 +87,7 @@ struct status audit_line_read(struct bytes line, struct audit_span *out, struct 
     s.first_ms = s.last_ms = number_read(&r);
     if (r.failed || line.size >= AUDIT_LINE_BYTES_MAX || s.first == 0 || s.first > INT64_MAX ||
         !hex_parse((const char *)before.data, s.before.v, DIGEST_BYTES, NULL)) {
-        return status_fail(msg, STATUS_CORRUPT, "the line is no record of an audit log");
+        return status_fail(msg, STATUS_CORRUPT, "the line is not an audit record");
     }
     TRY(digest_of(&line, 1, &s.head));
     *out = s;
@@ -102,7 +102,7 @@ struct status audit_span_add(struct audit_span *s, const struct audit_span *next
         return status_ok();
     }
     if (next->first == s->last) {
-        return status_fail(msg, STATUS_CORRUPT, "record %" PRIu64 " is there twice", s->last);
+        return status_fail(msg, STATUS_CORRUPT, "record %" PRIu64 " appears twice", s->last);
     }
     if (next->first != s->last + 1) {
         return status_fail(msg, STATUS_CORRUPT,
@@ -112,8 +112,8 @@ struct status audit_span_add(struct audit_span *s, const struct audit_span *next
     }
     if (digest_compare(&next->before, &s->head) != 0) {
         return status_fail(msg, STATUS_CORRUPT,
-                           "record %" PRIu64 " was changed: it is not the one that record %" PRIu64
-                           " names",
+                           "record %" PRIu64
+                           " was changed: it does not match the hash in record %" PRIu64,
                            s->last, next->first);
     }
     s->last = next->last;
@@ -126,7 +126,7 @@ struct status audit_span_read(struct bytes lines, struct audit_span *out, struct
 {
     if (lines.size == 0 || lines.size > AUDIT_SEGMENT_BYTES_MAX ||
         lines.data[lines.size - 1] != '\n') {
-        return status_fail(msg, STATUS_CORRUPT, "%zu bytes are no segment of an audit log",
+        return status_fail(msg, STATUS_CORRUPT, "%zu bytes are not a segment of an audit log",
                            lines.size);
     }
     struct audit_span all = {.last = 0}, one = {.last = 0};

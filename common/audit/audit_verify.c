@@ -24,8 +24,9 @@ static struct status line_next(FILE *from, struct audit_span *out, struct errmsg
         return status_fail(msg, STATUS_IO, "the file cannot be read");
     }
     if (byte == EOF) {
-        return size == 0 ? status_of(STATUS_NOT_FOUND)
-                         : status_fail(msg, STATUS_CORRUPT, "the end is cut, within a record");
+        return size == 0
+                   ? status_of(STATUS_NOT_FOUND)
+                   : status_fail(msg, STATUS_CORRUPT, "the export is truncated within a record");
     }
     return audit_line_read(bytes_of(line, size), out, msg);
 }
@@ -37,15 +38,16 @@ static struct status compare(const struct audit_head *h, const struct audit_span
     date_format(h->time_ms, date);
     if (h->number > records->last) {
         return status_fail(msg, STATUS_CORRUPT,
-                           "the end is cut: the last record is %" PRIu64 ", and record %" PRIu64
-                           " was signed at %s",
+                           "the export is truncated: the last record is %" PRIu64
+                           ", and record %" PRIu64 " was signed at %s",
                            records->last, h->number, date);
     }
     if (digest_compare(&h->head, &records->head) != 0) {
-        return status_fail(msg, STATUS_CORRUPT,
-                           "record %" PRIu64 " or one before it was changed: it is not the one "
-                           "that was signed at %s",
-                           h->number, date);
+        return status_fail(
+            msg, STATUS_CORRUPT,
+            "record %" PRIu64
+            " or an earlier record was changed: it does not match the head signed at %s",
+            h->number, date);
     }
     return status_ok();
 }
@@ -84,15 +86,17 @@ struct status audit_verify_end(const struct audit_head *own, uint64_t until_ms, 
     char date[DATE_STRING_BYTES], until[DATE_STRING_BYTES];
     date_format(own->time_ms, date);
     if (!own->of_export) {
-        return status_fail(msg, STATUS_CORRUPT,
-                           "it is the hourly head of %s, not that of an export: the end may be cut",
-                           date);
+        return status_fail(
+            msg, STATUS_CORRUPT,
+            "it is the hourly head of %s, not that of an export: the export may be truncated",
+            date);
     }
     if (own->time_ms < until_ms) {
         date_format(until_ms, until);
-        return status_fail(msg, STATUS_CORRUPT,
-                           "it was signed at %s, and the export must reach %s: the end may be cut",
-                           date, until);
+        return status_fail(
+            msg, STATUS_CORRUPT,
+            "it was signed at %s, and the export must reach %s: its end may be missing", date,
+            until);
     }
     return status_ok();
 }

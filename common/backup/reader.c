@@ -67,7 +67,7 @@ static struct status take(struct backup_reader *r, struct buffer *out, size_t si
         size_t got = 0;
         TRY(r->source.read(r->source.data, out->data + out->size, want, &got, msg));
         if (got == 0) {
-            return corrupt(r, msg, "it is cut short");
+            return corrupt(r, msg, "it is truncated");
         }
         out->size += got;
         r->at += got;
@@ -107,7 +107,7 @@ static struct status header_take(struct backup_reader *r, struct errmsg *msg)
 {
     TRY(take(r, &r->head, BACKUP_MAGIC_BYTES, true, msg));
     if (memcmp(r->head.data, BACKUP_MAGIC, BACKUP_MAGIC_BYTES) != 0) {
-        return status_fail(msg, STATUS_CORRUPT, "this is not a backup of Skep");
+        return status_fail(msg, STATUS_CORRUPT, "this is not a Skep backup");
     }
     uint32_t version = 0, size = 0;
     TRY(take_u32(r, true, &version, msg));
@@ -234,7 +234,8 @@ static struct status block_open(struct backup_reader *r, const struct block_head
     }
     if ((h->flags & BLOCK_COMPRESSED) == 0) {
         *out = packed;
-        return packed.size == h->plain ? status_ok() : corrupt(r, msg, "a block has another size");
+        return packed.size == h->plain ? status_ok()
+                                       : corrupt(r, msg, "a block has the wrong size");
     }
     r->plain.size = 0;
     if (!status_is_ok(buffer_reserve(&r->plain, (size_t)h->plain + 1))) {
@@ -263,7 +264,7 @@ static struct status data_take(struct backup_reader *r, struct bytes plain,
         return no_memory(msg);
     }
     if (digest_compare(&actual, &out->digest) != 0) {
-        return corrupt(r, msg, "a chunk or payload has another digest than it should");
+        return corrupt(r, msg, "a chunk or payload has the wrong digest");
     }
     return status_ok();
 }
@@ -278,7 +279,7 @@ static struct status tail_take(struct backup_reader *r, struct errmsg *msg)
     }
     TRY(take(r, &r->tail, DIGEST_BYTES, false, msg));
     if (memcmp(r->tail.data, actual.v, DIGEST_BYTES) != 0) {
-        return corrupt(r, msg, "its digest is not the one of its content");
+        return corrupt(r, msg, "its digest does not match its content");
     }
     r->digest = actual;
     uint32_t size = 0;
@@ -304,7 +305,7 @@ static struct status tail_take(struct backup_reader *r, struct errmsg *msg)
     uint8_t more;
     size_t got = 0;
     TRY(r->source.read(r->source.data, &more, 1, &got, msg));
-    return got == 0 ? status_ok() : corrupt(r, msg, "something follows its end");
+    return got == 0 ? status_ok() : corrupt(r, msg, "it has trailing data");
 }
 
 static struct status end_take(struct backup_reader *r, struct bytes plain, bool opened,
@@ -322,7 +323,7 @@ static struct status end_take(struct backup_reader *r, struct bytes plain, bool 
         if (in.failed || in.rest.size != 0 || t->state_bytes != c->state_bytes ||
             t->chunks != c->chunks || t->payloads != c->payloads ||
             t->data_bytes != c->data_bytes) {
-            return corrupt(r, msg, "its totals are not those of its content");
+            return corrupt(r, msg, "its totals do not match its content");
         }
     } else {
         r->said = r->counted;

@@ -98,7 +98,7 @@ static struct status check_bytes(X509 *cert, const struct digest *digest, struct
     ERR_clear_error();
     return good ? status_ok()
                 : status_fail(msg, STATUS_DENIED,
-                              "the backup's signature is not its signer's: it was changed");
+                              "the backup's signature is invalid: the backup was changed");
 }
 
 struct status backup_signature_check(const char *ca_pem, const char *cert_pem, const char *cluster,

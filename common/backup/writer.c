@@ -68,7 +68,8 @@ struct status backup_writer_open(struct backup_writer **out, int fd,
 {
     if ((seal == NULL) != (header->wrapped.size == 0) ||
         header->wrapped.size > BACKUP_WRAPPED_BYTES_MAX) {
-        return status_fail(msg, STATUS_INVALID, "the backup's sealing and its key do not agree");
+        return status_fail(msg, STATUS_INVALID,
+                           "the backup's encryption setting does not match its key");
     }
     struct backup_writer *w = mem_zalloc(1, sizeof *w);
     if (w == NULL) {
@@ -150,7 +151,7 @@ static struct status block_put(struct backup_writer *w, enum backup_kind kind, s
         struct status s = w->seal->seal(w->seal->data, bytes_of(about.bytes, sizeof about.bytes),
                                         stored, &w->sealed);
         if (!status_is_ok(s)) {
-            return status_fail(msg, s.code, "seal the backup: %s", status_text(s.code));
+            return status_fail(msg, s.code, "encrypt the backup: %s", status_text(s.code));
         }
         stored = bytes_of(w->sealed.data, w->sealed.size);
         flags |= BLOCK_SEALED;
@@ -174,7 +175,7 @@ struct status backup_writer_state(struct backup_writer *w, struct bytes piece, s
         return status_fail(msg, STATUS_INVALID, "the state of a backup comes before its data");
     }
     if (piece.size > BACKUP_STATE_BYTES_MAX - w->totals.state_bytes) {
-        return status_fail(msg, STATUS_LIMIT, "the state has over %d bytes, the most a backup may",
+        return status_fail(msg, STATUS_LIMIT, "the state exceeds a backup's limit of %d bytes",
                            BACKUP_STATE_BYTES_MAX);
     }
     for (size_t at = 0; at < piece.size;) {

@@ -324,7 +324,8 @@ static struct status model_check(const char *text, struct errmsg *msg)
     size_t size = strlen(text);
     for (size_t i = 0; i < size; i++) {
         if (text[i] < ' ' || text[i] > '~') {
-            return status_fail(msg, STATUS_INVALID, "a model is of printable ASCII characters");
+            return status_fail(msg, STATUS_INVALID,
+                               "a model must consist of printable ASCII characters");
         }
     }
     return size <= CONFIG_GPU_MODEL_BYTES_MAX
@@ -392,7 +393,7 @@ static struct status gpu_take(const struct yamldoc *d, struct raw_gpu *raw, stru
     return count <= CONFIG_GPUS_MAX
                ? status_ok()
                : yamldoc_fail(d, "gpu.simulate", STATUS_LIMIT, msg,
-                              "makes %u devices, at most %d are allowed", count, CONFIG_GPUS_MAX);
+                              "defines %u devices, at most %d are allowed", count, CONFIG_GPUS_MAX);
 }
 
 /* Whoever may log in, keys, and what the cell has of its own. */
@@ -424,8 +425,9 @@ static struct status etc_take(const struct yamldoc *d, const struct raw_cells *r
         (void)snprintf(path, sizeof path, "cells.etc[%u]", i);
         if (name[0] == '\0' || name[0] == '.' || strpbrk(name, "/,") != NULL ||
             strlen(name) > CONFIG_ETC_BYTES_MAX) {
-            return yamldoc_fail(d, path, STATUS_INVALID, msg,
-                                "\"%.64s\" is no name of a file or folder right below /etc", name);
+            return yamldoc_fail(
+                d, path, STATUS_INVALID, msg,
+                "\"%.64s\" is not the name of a file or directory directly under /etc", name);
         }
         if (etc_is_refused(name)) {
             return yamldoc_fail(d, path, STATUS_INVALID, msg, "functions never see /etc/%s", name);
@@ -457,12 +459,13 @@ static struct status cells_take(const struct yamldoc *d, struct raw_cells *raw,
     }
     TRY(etc_take(d, raw, c, msg));
     if ((uint64_t)c->cells_uid_first + c->cells_uid_count - 1 > CONFIG_UID_MAX) {
-        return yamldoc_fail(d, "cells.uids", STATUS_INVALID, msg, "ends above the highest user, %u",
-                            (unsigned)CONFIG_UID_MAX);
+        return yamldoc_fail(d, "cells.uids", STATUS_INVALID, msg,
+                            "ends above the highest user ID, %u", (unsigned)CONFIG_UID_MAX);
     }
     if (c->cells_io_bps != 0 && (c->walls_not_needed & WALL_BIT(CGROUP_IO)) != 0) {
-        return yamldoc_fail(d, "cells.io_bps", STATUS_INVALID, msg,
-                            "needs the wall cgroup_io, which is named as not needed");
+        return yamldoc_fail(
+            d, "cells.io_bps", STATUS_INVALID, msg,
+            "needs the isolation layer cgroup_io, which is configured as not needed");
     }
     return status_ok();
 }

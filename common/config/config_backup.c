@@ -24,12 +24,13 @@ static struct status bucket_check(const char *text, struct errmsg *msg)
     const char *prefix = bucket + size;
     if (size < BUCKET_BYTES_MIN || size > BUCKET_BYTES_MAX ||
         (prefix[0] != '\0' && prefix[0] != '/')) {
-        return refuse(text, "names no bucket: 3 to 63 of a-z, 0-9, dot and minus", msg);
+        return refuse(text, "has an invalid bucket name: use 3 to 63 of a-z, 0-9, dot and hyphen",
+                      msg);
     }
     prefix += prefix[0] == '/' ? 1 : 0;
     if (prefix[strspn(prefix, plain)] != '\0' || strlen(prefix) > PREFIX_BYTES_MAX ||
         prefix[0] == '/' || strstr(prefix, "//") != NULL || strstr(prefix, "..") != NULL) {
-        return refuse(text, "has a prefix of other characters than a-z, A-Z, 0-9, ._-/", msg);
+        return refuse(text, "has a prefix with characters other than a-z, A-Z, 0-9, ._-/", msg);
     }
     return status_ok();
 }

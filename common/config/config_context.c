@@ -174,13 +174,13 @@ struct status context_find(const struct context_config *c, const char *name,
         used += wrote > 0 ? (uint32_t)wrote : 0;
     }
     if (wanted == NULL) {
-        return status_fail(msg, STATUS_NOT_FOUND, "no context is chosen; there are: %s", all);
+        return status_fail(msg, STATUS_NOT_FOUND, "no context is selected; available: %s", all);
     }
     *out = context_get(c, wanted) != NULL ? context_get(c, wanted) : *out;
     if (context_get(c, wanted) == NULL) {
         char quoted[QUOTE_STRING_BYTES];
         text_quote(wanted, strlen(wanted), quoted);
-        return status_fail(msg, STATUS_NOT_FOUND, "there is no context \"%s\"; there are: %s",
+        return status_fail(msg, STATUS_NOT_FOUND, "there is no context \"%s\"; available: %s",
                            quoted, all);
     }
     return status_ok();
@@ -214,8 +214,7 @@ static struct status context_copy(const struct context *from, struct context *to
 static struct status slot_make(struct context_config *c, struct context **out, struct errmsg *msg)
 {
     if (c->contexts_count == CONFIG_CONTEXTS_MAX) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "there are %d contexts, which is the most there can be",
+        return status_fail(msg, STATUS_LIMIT, "there are %d contexts, which is the maximum",
                            CONFIG_CONTEXTS_MAX);
     }
     struct context *grown = mem_realloc(c->contexts, (c->contexts_count + 1) * sizeof *grown);

@@ -53,8 +53,8 @@ static struct status check_lines(const struct yamldoc *d, struct errmsg *msg)
         if (child->line == last || d->size - at < size ||
             memcmp(d->bytes + at, child->key, size) != 0) {
             return yamldoc_fail(d, child->key, STATUS_INVALID, msg,
-                                "not at the beginning of a line of its own: this file cannot be "
-                                "given new values; move it away, or write it that way");
+                                "does not start its own line, so this file cannot be updated; put "
+                                "each key on its own line, or move the file away");
         }
         last = child->line;
     }
@@ -68,7 +68,7 @@ static struct status parse(struct config_edit *e, const char *path, struct bytes
     TRY(yamldoc_parse(&doc, path, text, msg));
     struct status s = check_lines(doc, msg);
     if (status_is_ok(s) && doc->root != NULL && doc->root->kind != YAMLNODE_MAP) {
-        s = status_fail(msg, STATUS_INVALID, "%s: not a list of keys and values", path);
+        s = status_fail(msg, STATUS_INVALID, "%s: not a mapping of keys to values", path);
     }
     if (!status_is_ok(s)) {
         yamldoc_close(doc);

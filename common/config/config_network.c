@@ -64,14 +64,15 @@ struct status network_resolver_parse(const char *text, struct ip_range *out, str
     static const struct {
         const char *range, *why;
     } none[] = {
-        {"127.0.0.0/8", "a cell's loopback is its own"},
-        {"[::]/96", "a cell's loopback is its own"},
-        {"[fe80::]/10", "cells reach no link-local address"},
+        {"127.0.0.0/8", "each cell has its own loopback"},
+        {"[::]/96", "each cell has its own loopback"},
+        {"[fe80::]/10", "cells cannot reach link-local addresses"},
     };
     struct ip_range r;
     TRY(ip_range_parse(text, &r, msg));
     if (r.bits != (r.v6 ? IP_V6_BITS : IP_V4_BITS)) {
-        return status_fail(msg, STATUS_INVALID, "must be one address, as 10.0.0.2 or [fd00::2]");
+        return status_fail(msg, STATUS_INVALID,
+                           "must be one address, such as 10.0.0.2 or [fd00::2]");
     }
     for (size_t i = 0; i < sizeof none / sizeof none[0]; i++) {
         struct ip_range range;
@@ -90,7 +91,7 @@ const char *agent_advertise_fault(const struct agent_config *c)
 {
     static const char *const any[] = {"0.0.0.0:", "[::]:"};
     if (c->listen == NULL) {
-        return c->advertise != NULL ? "needs listen" : NULL;
+        return c->advertise != NULL ? "needs the key listen" : NULL;
     }
     for (size_t i = 0; i < sizeof any / sizeof any[0] && c->advertise == NULL; i++) {
         if (strncmp(c->listen, any[i], strlen(any[i])) == 0) {

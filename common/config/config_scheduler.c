@@ -236,7 +236,8 @@ static struct status backup_take(const struct yamldoc *d, const struct raw_sched
                raw->backup.payloads != NULL || b->endpoint != NULL || b->endpoint_ca != NULL ||
                b->region != NULL || b->credentials != NULL;
     if (b->to == NULL) {
-        return any ? yamldoc_fail(d, "backup", STATUS_INVALID, msg, "needs to") : status_ok();
+        return any ? yamldoc_fail(d, "backup", STATUS_INVALID, msg, "needs the key \"to\"")
+                   : status_ok();
     }
     if (s3 && b->credentials == NULL) {
         return yamldoc_fail(d, "backup", STATUS_INVALID, msg,
@@ -245,7 +246,7 @@ static struct status backup_take(const struct yamldoc *d, const struct raw_sched
     if (!s3 && (b->endpoint != NULL || b->endpoint_ca != NULL || b->region != NULL ||
                 b->credentials != NULL)) {
         return yamldoc_fail(d, "backup", STATUS_INVALID, msg,
-                            "endpoint, endpoint_ca, region and credentials are for a bucket");
+                            "endpoint, endpoint_ca, region and credentials apply only to a bucket");
     }
     if (s3 && b->region == NULL) {
         b->region = mem_strdup("us-east-1");
@@ -263,7 +264,7 @@ static struct status root_take(const struct yamldoc *d, const char *text, struct
     (void)snprintf(path, sizeof path, "access.root[%zu]", a->roots_count);
     TRY(yamldoc_blame(d, path, name_parse("the name", text, strlen(text), root, msg), msg));
     if (strncmp(text, token, sizeof token - 1) == 0) {
-        return yamldoc_fail(d, path, STATUS_INVALID, msg, "%s names a token, not a person", text);
+        return yamldoc_fail(d, path, STATUS_INVALID, msg, "%s names a token, not a user", text);
     }
     for (size_t i = 0; i < a->roots_count; i++) {
         if (strcmp(a->roots[i].text, text) == 0) {
@@ -291,7 +292,7 @@ static struct status access_take(const struct yamldoc *d, const struct raw_acces
     }
     if (a->mode != CONFIG_ACCESS_OFF && a->roots_count == 0) {
         return yamldoc_fail(d, "access", STATUS_INVALID, msg,
-                            "needs root, the users who give others their roles, as [alice]");
+                            "needs root, the users who grant the first roles, such as [alice]");
     }
     return status_ok();
 }

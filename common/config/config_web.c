@@ -96,7 +96,7 @@ static struct status web_fill(const struct yamldoc *d, struct raw_web *raw, stru
     raw->schedulers_count = 0;
     if ((c->http_certificate == NULL) != (c->http_key == NULL)) {
         return yamldoc_fail(d, "http", STATUS_INVALID, msg,
-                            "give both certificate and key, or none");
+                            "set both certificate and key, or neither");
     }
     if (c->http_listen == NULL) {
         c->http_listen = mem_strdup(CONFIG_WEB_LISTEN_DEFAULT);

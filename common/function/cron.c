@@ -140,7 +140,7 @@ static struct status take_fields(const char *text, struct cron *out, struct errm
         text_quote(at, size, quoted);
         if (size == 0) {
             return status_fail(msg, STATUS_INVALID,
-                               "the %s is missing: five fields are wanted, as in \"30 2 * * *\"",
+                               "the %s is missing: five fields are required, as in \"30 2 * * *\"",
                                fields[i].title);
         }
         if (!take_field(&fields[i], &at, &bits[i], &star[i])) {
@@ -152,7 +152,7 @@ static struct status take_fields(const char *text, struct cron *out, struct errm
         at++;
     }
     if (*at != '\0') {
-        return status_fail(msg, STATUS_INVALID, "there is more than five fields");
+        return status_fail(msg, STATUS_INVALID, "there are more than five fields");
     }
     *out = (struct cron){
         .minutes = bits[MINUTE],
@@ -206,7 +206,7 @@ struct status cron_parse(const char *text, struct cron *out, struct errmsg *msg)
         TRY(take_fields(text, &c, msg));
     }
     if (cron_next(&c, 0) == 0) {
-        return status_fail(msg, STATUS_INVALID, "\"%s\" never comes", quoted);
+        return status_fail(msg, STATUS_INVALID, "\"%s\" never matches a date", quoted);
     }
     *out = c;
     return status_ok();
@@ -364,8 +364,8 @@ static struct status fields_write(char *text, char out[CRON_TEXT_BYTES_MAX + 1],
         char part[CRON_TEXT_BYTES_MAX + 1];
         if (count == FIELDS) {
             return status_fail(msg, STATUS_INVALID,
-                               "there is more than five fields: minute, hour, day of month, month "
-                               "and weekday; seconds and years have none");
+                               "there are more than five fields: minute, hour, day of month, month "
+                               "and weekday; seconds and years are not supported");
         }
         TRY(token_write(count, token, part, sizeof part, msg));
         int wrote = snprintf(out + used, CRON_TEXT_BYTES_MAX + 1 - used, "%s%s",

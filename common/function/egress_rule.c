@@ -84,7 +84,7 @@ static struct status bits_check(const struct ip_range *r, struct errmsg *msg)
     char text[IP_RANGE_BYTES];
     ip_range_format(&cut, text);
     return status_fail(msg, STATUS_INVALID,
-                       "the address has bits beyond its first %u; did you mean %s?", r->bits, text);
+                       "the address has host bits set beyond /%u; did you mean %s?", r->bits, text);
 }
 
 /* Moves *at behind the range. */
@@ -100,14 +100,14 @@ static struct status range_read(const char **at, struct ip_range *out, struct er
         return status_fail(msg, STATUS_INVALID, "\"[%s\" lacks its \"]\"", quoted);
     }
     if (size >= sizeof text) {
-        return status_fail(msg, STATUS_INVALID, "\"%s\" is no address", quoted);
+        return status_fail(msg, STATUS_INVALID, "\"%s\" is not an address", quoted);
     }
     memcpy(text, from, size);
     text[size] = '\0';
     if (inet_pton(r.v6 ? AF_INET6 : AF_INET, text, r.address) != 1) {
         return status_fail(msg, STATUS_INVALID,
-                           "\"%s\" is no IPv%c address (names are not looked up; an IPv6 address "
-                           "stands in brackets)",
+                           "\"%s\" is not an IPv%c address (host names are not supported; put an "
+                           "IPv6 address in brackets)",
                            quoted, r.v6 ? '6' : '4');
     }
     const char *p = from + size + (r.v6 ? 1 : 0);
@@ -115,7 +115,8 @@ static struct status range_read(const char **at, struct ip_range *out, struct er
     if (*p == '/') {
         p++;
         if (!number_read(&p, bits, &bits)) {
-            return status_fail(msg, STATUS_INVALID, "behind \"/\" goes a number from 0 to %u",
+            return status_fail(msg, STATUS_INVALID,
+                               "\"/\" must be followed by a number from 0 to %u",
                                r.v6 ? IP_V6_BITS : IP_V4_BITS);
         }
     }
@@ -134,7 +135,7 @@ struct status ip_range_parse(const char *text, struct ip_range *out, struct errm
     if (*at != '\0') {
         char quoted[QUOTE_STRING_BYTES];
         text_quote(at, strlen(at), quoted);
-        return status_fail(msg, STATUS_INVALID, "\"%s\" does not belong behind a range", quoted);
+        return status_fail(msg, STATUS_INVALID, "unexpected \"%s\" after the range", quoted);
     }
     *out = r;
     return status_ok();
@@ -174,8 +175,9 @@ static struct status ports_read(const char **at, struct egress_rule *r, struct e
         good = number_read(&p, UINT16_MAX, &last);
     }
     if (!good || first == 0 || last < first) {
-        return status_fail(msg, STATUS_INVALID,
-                           "behind \":\" goes a port from 1 to 65535, or two as 8000-8099");
+        return status_fail(
+            msg, STATUS_INVALID,
+            "\":\" must be followed by a port from 1 to 65535, or a range such as 8000-8099");
     }
     r->port_first = (uint16_t)first;
     r->port_last = (uint16_t)last;
@@ -207,7 +209,7 @@ static struct status rule_read(const char *text, struct egress_rule *r, struct e
     TRY(range_read(&at, &r->to, msg));
     if (*at != ':') {
         return status_fail(msg, STATUS_INVALID,
-                           "lacks its port; a rule is RANGE:PORT, as 10.0.0.0/8:443");
+                           "lacks its port; a rule is RANGE:PORT, such as 10.0.0.0/8:443");
     }
     at++;
     TRY(ports_read(&at, r, msg));
@@ -234,8 +236,8 @@ struct status egress_rule_check_use(const struct egress_rule *r, struct errmsg *
 {
     return r->port_first == DNS_PORT && r->port_last == DNS_PORT
                ? status_fail(msg, STATUS_INVALID,
-                             "a rule for port 53 opens nothing: names are asked of the resolver in "
-                             "the agents' configuration alone")
+                             "a rule for port 53 has no effect: DNS queries go only to the "
+                             "resolver in the agent's configuration")
                : status_ok();
 }
 

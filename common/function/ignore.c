@@ -84,7 +84,7 @@ static struct status lines_take(struct ignore *i, const char *text, size_t size,
         const char *end = memchr(text, '\n', size);
         size_t line = end != NULL ? (size_t)(end - text) : size;
         if (memchr(text, '\0', line) != NULL) {
-            return status_fail(msg, STATUS_INVALID, "%s: is no text; write it in UTF-8",
+            return status_fail(msg, STATUS_INVALID, "%s: is not a text file; save it as UTF-8",
                                IGNORE_FILE);
         }
         TRY(line_take(i, text, line, msg));
@@ -118,7 +118,7 @@ struct status ignore_load(struct ignore *out, const char *folder, struct errmsg 
     char path[PATH_MAX];
     int used = snprintf(path, sizeof path, "%s/%s", folder, IGNORE_FILE);
     if (used < 0 || (size_t)used >= sizeof path) {
-        return status_fail(msg, STATUS_INVALID, "the path of the folder is too long");
+        return status_fail(msg, STATUS_INVALID, "the path of the directory is too long");
     }
     AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     if (fd < 0) {

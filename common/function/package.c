@@ -135,8 +135,8 @@ static struct status entry_add(struct walk *w, const char *path, const struct st
 {
     if (w->count == PACKAGE_FILES_MAX) {
         return status_fail(msg, STATUS_LIMIT,
-                           "%s: there are more than %d files and folders; " IGNORE_FILE
-                           " may leave some out",
+                           "%s: there are more than %d files and directories; " IGNORE_FILE
+                           " can exclude some",
                            path, PACKAGE_FILES_MAX);
     }
     if (w->count == w->capacity) {
@@ -167,8 +167,8 @@ static struct status link_add(int folder, const char *name, struct entry *e, str
     target[size] = '\0';
     if (!package_link_ok(e->path, target)) {
         return fail_path(msg, STATUS_INVALID, e->path,
-                         "a symbolic link that leads out of the folder; " IGNORE_FILE
-                         " may leave it out");
+                         "a symbolic link that points outside the directory; " IGNORE_FILE
+                         " can exclude it");
     }
     e->target = mem_strdup(target);
     return e->target != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
@@ -181,8 +181,8 @@ static struct status file_add(struct walk *w, struct entry *e, const struct stat
     w->bytes += e->size;
     if (e->size > PACKAGE_BYTES_MAX || w->bytes > PACKAGE_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT,
-                           "%s: the folder holds more than %d MiB; " IGNORE_FILE
-                           " may leave some out",
+                           "%s: the directory holds more than %d MiB; " IGNORE_FILE
+                           " can exclude some",
                            e->path, PACKAGE_BYTES_MAX >> 20);
     }
     return status_ok();

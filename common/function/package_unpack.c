@@ -42,7 +42,7 @@ static struct status fail_entry_errno(struct errmsg *msg, const char *path, int 
 {
     enum status_code code =
         error == ENOSPC || error == EDQUOT ? STATUS_LIMIT : status_from_errno(error);
-    return fail_entry(msg, code, path, error == EEXIST ? "is there twice" : strerror(error));
+    return fail_entry(msg, code, path, error == EEXIST ? "appears twice" : strerror(error));
 }
 
 /* The folder that path's last part goes into, reached without following links; *name is that part.
@@ -169,7 +169,7 @@ static struct status link_make(struct archive_entry *e, int parent, const char *
     const char *target = archive_entry_symlink(e);
     if (target == NULL || !package_link_ok(path, target)) {
         return fail_entry(msg, STATUS_INVALID, path,
-                          "a symbolic link that leads out of the folder");
+                          "a symbolic link that points outside the directory");
     }
     return symlinkat(target, parent, name) == 0 ? status_ok() : fail_entry_errno(msg, path, errno);
 }
@@ -186,25 +186,25 @@ static struct status entry_make(struct unpack *u, struct archive *a, struct arch
     }
     if (size == 0 || !package_path_ok(raw, size)) {
         return fail_entry(msg, STATUS_INVALID, raw != NULL ? raw : "",
-                          "is not a path inside the folder");
+                          "is not a path inside the directory");
     }
     memcpy(path, raw, size);
     path[size] = '\0';
     if (++u->entries > PACKAGE_FILES_MAX) {
-        return fail_entry(msg, STATUS_LIMIT, path, "is one file too many");
+        return fail_entry(msg, STATUS_LIMIT, path, "exceeds the limit on the number of files");
     }
     if (archive_entry_hardlink(e) != NULL) {
-        return fail_entry(msg, STATUS_INVALID, path, "a hard link may not travel");
+        return fail_entry(msg, STATUS_INVALID, path, "hard links are not supported");
     }
     if (type != AE_IFREG && type != AE_IFDIR && type != AE_IFLNK) {
         return fail_entry(msg, STATUS_INVALID, path,
-                          "is neither a file, a folder nor a symbolic link");
+                          "is neither a file, a directory nor a symbolic link");
     }
     const char *name;
     AUTO_CLOSE int parent = parent_open(u->root, path, &name);
     if (parent < 0) {
         return fail_entry(msg, errno == EMFILE || errno == ENFILE ? STATUS_LIMIT : STATUS_INVALID,
-                          path, "does not lie in a folder of the archive");
+                          path, "is not in a directory of the archive");
     }
     if (type == AE_IFDIR) {
         return folder_make(u, parent, name, path, msg);
@@ -258,7 +258,8 @@ static struct status folders_finish(struct unpack *u, struct errmsg *msg)
     }
     /* A machine's crash must not leave a cut file under the final name. */
     if (syncfs(u->root) != 0 || fchmod(u->root, FOLDER_MODE) != 0) {
-        return status_fail(msg, status_from_errno(errno), "finish the folder: %s", strerror(errno));
+        return status_fail(msg, status_from_errno(errno), "finish the directory: %s",
+                           strerror(errno));
     }
     return status_ok();
 }
@@ -287,7 +288,8 @@ struct status package_unpack(package_read_fn read, void *data, const char *folde
     TRY(archive_load(msg));
     int used = snprintf(build, sizeof build, "%s.XXXXXX", folder);
     if (used < 0 || (size_t)used >= sizeof build) {
-        return status_fail(msg, STATUS_LIMIT, "the path of the folder to unpack into is too long");
+        return status_fail(msg, STATUS_LIMIT,
+                           "the path of the directory to unpack into is too long");
     }
     if (mkdtemp(build) == NULL) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", folder, strerror(errno));

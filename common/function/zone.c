@@ -113,7 +113,7 @@ struct status zone_parse(const char *text, struct zone *out, struct errmsg *msg)
     if (size > ZONE_TEXT_BYTES_MAX || !take_zone(text, &z)) {
         char quoted[QUOTE_STRING_BYTES];
         text_quote(text, size, quoted);
-        return status_fail(msg, STATUS_INVALID, "\"%s\" is no rule of a time zone", quoted);
+        return status_fail(msg, STATUS_INVALID, "\"%s\" is not a time zone rule", quoted);
     }
     *out = z;
     return status_ok();

@@ -49,9 +49,7 @@ struct status zone_find(const char *name, char out[ZONE_TEXT_BYTES_MAX + 1], str
     text_quote(name, strlen(name), quoted);
     if (!is_name(name)) {
         return status_fail(msg, STATUS_INVALID,
-                           "\"%s\" is no time zone; write for example "
-                           "Europe/Berlin",
-                           quoted);
+                           "\"%s\" is not a time zone; write for example Europe/Berlin", quoted);
     }
     (void)snprintf(path, sizeof path, "%s/%s", FOLDER, name);
     AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
@@ -59,7 +57,7 @@ struct status zone_find(const char *name, char out[ZONE_TEXT_BYTES_MAX + 1], str
     if (fd < 0 && errno == ENOENT) {
         return access(FOLDER, F_OK) == 0
                    ? status_fail(msg, STATUS_INVALID,
-                                 "\"%s\" is no time zone of " FOLDER "; write for example "
+                                 "\"%s\" is not a time zone in " FOLDER "; write for example "
                                  "Europe/Berlin",
                                  quoted)
                    : status_fail(msg, STATUS_NOT_FOUND,
@@ -77,5 +75,5 @@ struct status zone_find(const char *name, char out[ZONE_TEXT_BYTES_MAX + 1], str
     } while (got > 0 || (got < 0 && errno == EINTR));
     return footer_find(data, size, out)
                ? status_ok()
-               : status_fail(msg, STATUS_INVALID, "%s: holds no rule of a time zone", path);
+               : status_fail(msg, STATUS_INVALID, "%s: contains no time zone rule", path);
 }

@@ -366,7 +366,7 @@ void http_conn_tick(struct http_conn *c)
     const struct http_shared *shared = &c->server->shared;
     if (c->state == HTTP_CONN_HANDSHAKE) {
         if (shared->now_ms - c->state_ms > shared->config.limits.head_ms) {
-            http_conn_refuse(c, HTTP_CAUSE_SLOW, "its handshake does not end");
+            http_conn_refuse(c, HTTP_CAUSE_SLOW, "its handshake timed out");
         }
     } else if (c->state == HTTP_CONN_LINGERING) {
         linger_judge(c);

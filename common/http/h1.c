@@ -130,10 +130,10 @@ static const char *line_fault(const uint8_t *line, size_t size)
 {
     const uint8_t *cr = memchr(line, '\r', size);
     if (cr == NULL) {
-        return "a line of the head ends with LF alone, not with CR LF";
+        return "a header line ends with LF alone, not with CR LF";
     }
     if (cr != line + size - 1) {
-        return "a line of the head has a CR in its middle";
+        return "a header line has a CR in its middle";
     }
     if (line[0] == ' ' || line[0] == '\t') {
         return "a header is folded over two lines";
@@ -171,7 +171,7 @@ static size_t head_scan(struct h1 *h, struct bytes in)
     }
     if (size == HTTP_HEAD_BYTES_MAX) {
         head_refuse(h, h->lines == 0 ? 414 : 431,
-                    h->lines == 0 ? "the request's line has more than 16 KiB"
+                    h->lines == 0 ? "the request line has more than 16 KiB"
                                   : "the request's headers have more than 16 KiB");
     } else if (h->session->head_ms < 0) {
         h->session->head_ms = h->session->shared->now_ms;
@@ -276,7 +276,7 @@ static void head_take(struct h1 *h, struct bytes head)
     h->last = h->old;
     if (h->old && !line_ends_with(x->text, " HTTP/1.0")) {
         http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400,
-                             "the request's line does not end with HTTP/1.1 or HTTP/1.0");
+                             "the request line does not end with HTTP/1.1 or HTTP/1.0");
         return;
     }
     llhttp_init(&h->parser, HTTP_REQUEST, &settings);
@@ -292,7 +292,7 @@ static void head_take(struct h1 *h, struct bytes head)
     }
     if (x->request.headers_count != h->headers_max) { /* Both must have seen the same lines. */
         h->last = true;
-        http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400, "a line of the head is no header");
+        http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400, "a header line is malformed");
         return;
     }
     head_cut(h, x);
@@ -405,7 +405,8 @@ static void h1_head_late(struct http_session *s)
 {
     struct http_exchange *x = no_request(s->state);
     if (x != NULL) {
-        http_exchange_refuse(x, HTTP_CAUSE_SLOW, 408, "the head is not whole after %u ms",
+        http_exchange_refuse(x, HTTP_CAUSE_SLOW, 408,
+                             "the request headers are incomplete after %u ms",
                              s->shared->config.limits.head_ms);
     }
 }

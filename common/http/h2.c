@@ -306,10 +306,11 @@ static int on_invalid_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame
     s->shared->stats.refusals_total[HTTP_CAUSE_MALFORMED]++;
     if (is_request(frame) &&
         (error == NGHTTP2_ERR_HTTP_HEADER || error == NGHTTP2_ERR_HTTP_MESSAGING)) {
-        goaway_submit(s, NGHTTP2_PROTOCOL_ERROR,
-                      h->head.length_bad
-                          ? "the request has two Content-Length headers, or one that is no number"
-                          : "a header of the request is missing, repeated or forbidden in HTTP/2");
+        goaway_submit(
+            s, NGHTTP2_PROTOCOL_ERROR,
+            h->head.length_bad
+                ? "the request has two Content-Length headers, or one that is not a number"
+                : "a header of the request is missing, repeated or forbidden in HTTP/2");
         if (h->head.refused) {
             head_forget(s); /* Its end will not be told. */
         }
@@ -417,7 +418,8 @@ static bool h2_wants_input(const struct http_session *s)
 
 static void h2_head_late(struct http_session *s)
 {
-    goaway_put(s, HTTP_CAUSE_SLOW, NGHTTP2_ENHANCE_YOUR_CALM, "a head comes too slowly");
+    goaway_put(s, HTTP_CAUSE_SLOW, NGHTTP2_ENHANCE_YOUR_CALM,
+               "the request headers arrive too slowly");
 }
 
 static void h2_stop(struct http_session *s)

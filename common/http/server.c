@@ -145,7 +145,8 @@ static void largest_refuse(struct http_server *s, size_t (*bytes_held)(const str
     for (struct http_conn *c = largest; c != NULL; c = c->queues[HTTP_QUEUE_ALL].next) {
         largest = bytes_held(c) > bytes_held(largest) ? c : largest;
     }
-    http_conn_refuse(largest, HTTP_CAUSE_MEMORY, "memory is short, and it holds the most");
+    http_conn_refuse(largest, HTTP_CAUSE_MEMORY,
+                     "memory is low, and this connection uses the most");
 }
 
 static void memory_bound(struct http_server *s)

@@ -116,7 +116,7 @@ static void body_judge(struct http_exchange *x, bool reading)
         x->rate_ms = shared->now_ms;
     } else if (shared->now_ms - x->rate_ms > limits->rate_ms) {
         http_exchange_refuse(x, HTTP_CAUSE_SLOW, 408,
-                             "the body comes too slowly: less than %u bytes in %u ms",
+                             "the body arrives too slowly: less than %u bytes in %u ms",
                              limits->rate_bytes, limits->rate_ms);
     }
 }

@@ -185,7 +185,7 @@ static struct status source_take(struct build *b, struct errmsg *msg)
         return archive_take(b, fd, msg);
     }
     if (!S_ISDIR(st.st_mode)) {
-        return status_fail(msg, STATUS_INVALID, "is neither a file nor a folder");
+        return status_fail(msg, STATUS_INVALID, "is neither a file nor a directory");
     }
     b->layout_fd = fd_steal(&fd);
     enum layout_form second, form = layout_form(b->layout_fd, &second);
@@ -221,7 +221,7 @@ static struct status process_run(const char *const *args, struct errmsg *msg)
     }
     return WIFEXITED(status) && WEXITSTATUS(status) == 0
                ? status_ok()
-               : status_fail(msg, STATUS_FAILED, "%s failed; what it said is above", args[0]);
+               : status_fail(msg, STATUS_FAILED, "%s failed; see its output above", args[0]);
 }
 
 static struct status chunks_digest(struct image_built *b, struct errmsg *msg)

@@ -47,7 +47,7 @@ static struct status file_open(int folder, const char *path, int *out, struct er
     }
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
         (void)close(fd);
-        return status_fail(msg, STATUS_INVALID, "%s: is no file", quoted);
+        return status_fail(msg, STATUS_INVALID, "%s: is not a file", quoted);
     }
     *out = fd;
     return status_ok();
@@ -93,7 +93,7 @@ static struct status blob_read(struct finder *f, const struct oci_blob *blob, st
     TRY(digest_of(&part, 1, &actual));
     return digest_compare(&actual, &blob->digest) == 0
                ? status_ok()
-               : status_fail(msg, STATUS_CORRUPT, "%s: its bytes have another digest", path);
+               : status_fail(msg, STATUS_CORRUPT, "%s: has the wrong digest", path);
 }
 
 struct status layout_digest(int fd, struct digest *out, uint64_t *bytes, struct errmsg *msg)
@@ -128,12 +128,12 @@ static struct status layer_check(const struct layout_layer *layer, int fd, struc
     struct digest actual;
     uint64_t bytes;
     if (fstat(fd, &st) != 0 || (uint64_t)st.st_size != layer->is->bytes) {
-        return status_fail(msg, STATUS_CORRUPT, "has another size than its descriptor says");
+        return status_fail(msg, STATUS_CORRUPT, "has a different size than its descriptor says");
     }
     TRY(layout_digest(fd, &actual, &bytes, msg));
     return digest_compare(&actual, &layer->is->digest) == 0
                ? status_ok()
-               : status_fail(msg, STATUS_CORRUPT, "its bytes have another digest");
+               : status_fail(msg, STATUS_CORRUPT, "has the wrong digest");
 }
 
 struct status layout_layer_open(int folder, const struct layout_layer *layer, int *out,
@@ -198,7 +198,7 @@ static struct status target_take(struct finder *f, const struct oci_target *t, u
 {
     if (++f->read > OCI_MANIFESTS_MAX || depth > INDEX_DEPTH_MAX) {
         return status_fail(msg, STATUS_LIMIT,
-                           "indexes lie more than %d deep, or have over %d manifests",
+                           "indexes are nested more than %d deep, or have over %d manifests",
                            INDEX_DEPTH_MAX, OCI_MANIFESTS_MAX);
     }
     TRY(blob_read(f, &t->blob, msg));
@@ -220,11 +220,10 @@ static struct status index_take(struct finder *f, unsigned depth, struct layout_
         const struct oci_target *t = &index.targets[i];
         struct status s = target_take(f, t, depth + 1, &image, &why);
         if (status_is_ok(s) && found != NULL) {
-            return status_fail(
-                msg, STATUS_INVALID,
-                "index: holds several images for linux/amd64 (\"%s\", \"%s\"); one is "
-                "imported at a time: save it alone",
-                found->name, t->name);
+            return status_fail(msg, STATUS_INVALID,
+                               "index: holds several images for linux/amd64 (\"%s\", \"%s\"); save "
+                               "and import each image separately",
+                               found->name, t->name);
         }
         if (status_is_ok(s)) {
             found = t;
@@ -258,7 +257,7 @@ static struct status config_check(const char *path, const struct buffer *json, s
     TRY(digest_of(&part, 1, &actual));
     return digest_compare(&actual, &wanted) == 0
                ? status_ok()
-               : status_fail(msg, STATUS_CORRUPT, "%s: its bytes have another digest", hex);
+               : status_fail(msg, STATUS_CORRUPT, "%s: has the wrong digest", hex);
 }
 
 static struct status docker_take(struct finder *f, struct layout_image *out, struct errmsg *msg)

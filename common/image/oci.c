@@ -69,12 +69,12 @@ static struct status texts_take(const char *where, const json_t *list, struct ar
         return status_ok();
     }
     if (!json_is_array(list)) {
-        return status_fail(msg, STATUS_INVALID, "%s: is no list", where);
+        return status_fail(msg, STATUS_INVALID, "%s: is not a list", where);
     }
     for (size_t i = 0; i < json_array_size(list); i++) {
         const char *text = json_string_value(json_array_get(list, i));
         if (text == NULL) {
-            return status_fail(msg, STATUS_INVALID, "%s: entry %zu is no text", where, i);
+            return status_fail(msg, STATUS_INVALID, "%s: entry %zu is not a string", where, i);
         }
         if (*count == max || strlen(text) > IMAGE_TEXT_BYTES_MAX) {
             return status_fail(msg, STATUS_LIMIT, "%s: more than %zu entries, or one over %d bytes",
@@ -301,8 +301,8 @@ static struct status diff_ids_take(const json_t *list, struct arena *a, struct o
 {
     bool none = list == NULL || json_is_null(list); /* of an image without layers */
     if ((!none && !json_is_array(list)) || json_array_size(list) > OCI_LAYERS_MAX) {
-        return status_fail(msg, STATUS_INVALID, "config: rootfs.diff_ids is no list of at most %d",
-                           OCI_LAYERS_MAX);
+        return status_fail(msg, STATUS_INVALID,
+                           "config: rootfs.diff_ids is not a list of at most %d", OCI_LAYERS_MAX);
     }
     c->diff_ids_count = json_array_size(list);
     c->diff_ids = arena_zalloc(a, c->diff_ids_count, sizeof c->diff_ids[0]);
@@ -373,10 +373,10 @@ static struct status fail_several(const json_t *root, const json_t *other, struc
         const char *tag = json_string_value(json_array_get(json_object_get(of[i], "RepoTags"), 0));
         text_quote(tag == NULL ? "" : tag, tag == NULL ? 0 : strlen(tag), quoted[i]);
     }
-    return status_fail(msg, STATUS_INVALID,
-                       "manifest.json: holds %zu images (\"%s\", \"%s\"); one is imported at a "
-                       "time: save it alone",
-                       json_array_size(root), quoted[0], quoted[1]);
+    return status_fail(
+        msg, STATUS_INVALID,
+        "manifest.json: holds %zu images (\"%s\", \"%s\"); save and import each image separately",
+        json_array_size(root), quoted[0], quoted[1]);
 }
 
 static struct status docker_take(const json_t *root, struct arena *a, struct docker_manifest *out,

@@ -85,7 +85,7 @@ struct status packed_next(struct packed *p, const void **data, size_t *size)
     }
     p->bytes += *size;
     if (p->bytes > 2 * IMAGE_UNPACKED_BYTES_MAX) {
-        return fail(p, STATUS_LIMIT, "it unpacks to too much");
+        return fail(p, STATUS_LIMIT, "its unpacked size is too large");
     }
     if (p->sha != NULL && *size > 0) {
         (void)EVP_DigestUpdate(p->sha, *data, *size);

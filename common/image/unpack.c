@@ -171,7 +171,7 @@ static struct status whiteout_apply(struct unpack_entry *x, struct errmsg *msg)
         return status_ok(); /* aufs's own bookkeeping */
     }
     if (name[0] == '\0' || strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
-        return fail_path(msg, STATUS_INVALID, x->path, "is a whiteout of nothing");
+        return fail_path(msg, STATUS_INVALID, x->path, "is a whiteout without a name");
     }
     size_t at = (size_t)(x->name - x->path);
     memmove(x->path + at, name, strlen(name) + 1);
@@ -297,7 +297,8 @@ static struct status link_make(struct unpack_entry *x, struct errmsg *msg)
 {
     const char *text = archive_entry_symlink(x->e);
     if (text == NULL || text[0] == '\0' || strlen(text) > IMAGE_PATH_BYTES_MAX) {
-        return fail_path(msg, STATUS_INVALID, x->path, "is a link to nothing, or to too much");
+        return fail_path(msg, STATUS_INVALID, x->path,
+                         "is a link with an empty or overlong target");
     }
     bool there;
     TRY(place_clear(x, false, &there, msg));
@@ -331,7 +332,7 @@ static struct status hard_link_make(struct unpack_entry *x, struct errmsg *msg)
     AUTO_CLOSE int from = parent_open(x->u->root, target, false, &name);
     struct stat st;
     if (from < 0 || fstatat(from, name, &st, AT_SYMLINK_NOFOLLOW) != 0 || S_ISDIR(st.st_mode)) {
-        return fail_path(msg, STATUS_INVALID, x->path, "is a hard link to what is not there");
+        return fail_path(msg, STATUS_INVALID, x->path, "is a hard link to a missing file");
     }
     if (strcmp(target, x->path) == 0) {
         return status_ok();
@@ -382,11 +383,11 @@ static struct status entry_take(struct unpack_entry *x, const char *path, struct
         return status_ok(); /* The root itself. */
     }
     if (++x->u->entries > IMAGE_ENTRIES_MAX) {
-        return fail_path(msg, STATUS_LIMIT, x->path, "is one entry too many");
+        return fail_path(msg, STATUS_LIMIT, x->path, "exceeds the limit on the number of entries");
     }
     x->parent = parent_open(x->u->root, x->path, true, &x->name);
     if (x->parent < 0) {
-        return fail_path(msg, STATUS_INVALID, x->path, "does not lie in a folder of the image");
+        return fail_path(msg, STATUS_INVALID, x->path, "is not in a directory of the image");
     }
     struct status s = entry_make(x, msg);
     (void)close(x->parent);
@@ -440,8 +441,9 @@ static struct status digest_check(struct packed *from, const struct digest *want
     TRY(packed_finish(from, &actual, msg));
     return digest_compare(&actual, wanted) == 0
                ? status_ok()
-               : status_fail(msg, STATUS_CORRUPT,
-                             "its content has another digest than the configuration says");
+               : status_fail(
+                     msg, STATUS_CORRUPT,
+                     "its content has the wrong digest according to the image configuration");
 }
 
 static struct status unpack_fd(struct image_unpack *u, int fd, const struct digest *wanted,

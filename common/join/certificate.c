@@ -14,7 +14,7 @@ static struct status identity_check(const struct identity *is, const struct iden
         char expect_text[IDENTITY_URI_BYTES];
         identity_format(is, is_text);
         identity_format(expect, expect_text);
-        return status_fail(msg, STATUS_DENIED, "certificate is of %s, the configuration says %s",
+        return status_fail(msg, STATUS_DENIED, "certificate is for %s, the configuration says %s",
                            is_text, expect_text);
     }
     return status_ok();

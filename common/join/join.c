@@ -90,7 +90,8 @@ static struct status reply_check(struct joining *j, const struct join_reply *r,
     }
     if (status_is_ok(s) &&
         (who->role != j->request->role || strcmp(who->name.text, j->request->name) != 0)) {
-        s = status_fail(j->msg, STATUS_INVALID, "join: the certificate is of somebody else");
+        s = status_fail(j->msg, STATUS_INVALID,
+                        "join: the certificate is for a different identity");
     }
     return s;
 }
@@ -283,7 +284,8 @@ static void on_timeout(uv_timer_t *timer)
 {
     struct joining *j = timer->data;
     finish(j, status_fail(j->msg, j->reached ? STATUS_TIMEOUT : STATUS_UNAVAILABLE, "join: %s: %s",
-                          j->reached ? "no scheduler led in time" : "no scheduler could be reached",
+                          j->reached ? "no leader was elected in time"
+                                     : "no scheduler could be reached",
                           j->last));
 }
 

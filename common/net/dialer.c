@@ -255,7 +255,7 @@ void dialer_stop(struct dialer *d)
     }
     if (d->link != NULL) {
         d->link->dialer = NULL;
-        link_end(d->link, status_of(STATUS_CANCELED), "no longer wanted");
+        link_end(d->link, status_of(STATUS_CANCELED), "no longer needed");
         d->link = NULL;
     }
     hub_timer_by(d->hub, hub_now(d->hub));

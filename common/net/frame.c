@@ -49,7 +49,7 @@ static struct status header_decode(const struct frame_reader *r, const uint8_t *
     }
     if (sequence != r->sequence + 1) {
         return status_fail(msg, STATUS_CORRUPT,
-                           "frame number %" PRIu64 " came where %" PRIu64 " was due", sequence,
+                           "received frame number %" PRIu64 ", expected %" PRIu64, sequence,
                            r->sequence + 1);
     }
     *out = (struct frame_header){.payload_bytes = payload_bytes, .kind = (enum frame_kind)kind};

@@ -423,7 +423,7 @@ struct status link_hub_open(struct link_hub **out, uv_loop_t *loop, const struct
     struct status s =
         hub->plain == NULL ? status_fail(msg, STATUS_NOMEM, "link") : link_hub_renew(hub, own, msg);
     if (status_is_ok(s) && RAND_bytes((unsigned char *)&hub->random, sizeof hub->random) != 1) {
-        s = status_fail(msg, STATUS_IO, "no random numbers");
+        s = status_fail(msg, STATUS_IO, "cannot get random numbers");
     }
     hub->random |= 1;
     if (status_is_ok(s)) {
@@ -454,7 +454,7 @@ void link_hub_close(struct link_hub *hub, void (*cb)(void *data), void *data)
         dialer_stop(d);
     }
     for (struct link *l = hub->links; l != NULL; l = l->next) {
-        link_end(l, status_of(STATUS_CANCELED), "we are stopping");
+        link_end(l, status_of(STATUS_CANCELED), "shutting down");
     }
     CHECK(uv_async_send(&hub->wake) == 0);
 }

@@ -730,9 +730,9 @@ static int64_t half_open_tick(struct link *l, int64_t now_ms)
         return due;
     }
     if (l->state == LINK_HALF_OPEN) {
-        hub_refuse(l->hub, REFUSAL_TIMEOUT, l->address, "no handshake in time");
+        hub_refuse(l->hub, REFUSAL_TIMEOUT, l->address, "the handshake timed out");
     }
-    link_end(l, status_of(STATUS_TIMEOUT), "no handshake in time");
+    link_end(l, status_of(STATUS_TIMEOUT), "the handshake timed out");
     return NEVER_MS;
 }
 

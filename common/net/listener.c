@@ -179,11 +179,11 @@ int64_t listener_tick(struct listener *li, int64_t now_ms)
     struct errmsg msg = {{0}};
     uint16_t port;
     if (status_is_ok(listener_listen(li, &port, &msg))) {
-        LOG_WARN("listener made anew", LOG_STR("address", li->address));
+        LOG_WARN("listener reopened", LOG_STR("address", li->address));
         listener_begin(li);
         return NEVER_MS;
     }
-    LOG_ERROR("listener cannot be made anew", LOG_STR("reason", msg.text));
+    LOG_ERROR("cannot reopen the listener", LOG_STR("reason", msg.text));
     li->retry_ms = now_ms + LISTEN_RETRY_MS;
     return li->retry_ms;
 }

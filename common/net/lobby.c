@@ -123,8 +123,8 @@ static bool place_free(struct link_hub *hub)
                 hub_timer_by(hub, due_ms);
                 return false;
             }
-            hub_refuse(hub, REFUSAL_LIMIT, l->address, "made way for a newer connection");
-            link_end(l, status_of(STATUS_LIMIT), "made way for a newer connection");
+            hub_refuse(hub, REFUSAL_LIMIT, l->address, "evicted by a newer connection");
+            link_end(l, status_of(STATUS_LIMIT), "evicted by a newer connection");
             return true;
         }
         l = l->place.next;
@@ -215,12 +215,12 @@ bool lobby_member(struct link *l, char text[LINK_REASON_BYTES])
     }
     if (reserved) {
         (void)snprintf(text, LINK_REASON_BYTES,
-                       "all %zu connections are taken, and the %zu kept for users and schedulers "
-                       "(limits.connections)",
+                       "all %zu connections are in use, and the %zu reserved for users and "
+                       "schedulers (limits.connections)",
                        max, reserve);
     } else {
         (void)snprintf(text, LINK_REASON_BYTES,
-                       "all %zu connections are taken (limits.connections)", max);
+                       "all %zu connections are in use (limits.connections)", max);
     }
     return false;
 }

@@ -234,7 +234,7 @@ static const struct alert_row alerts[] = {
     {SSL_AD_UNKNOWN_CA, "peer refused our certificate: not from its cluster's CA"},
     {SSL_AD_DECRYPT_ERROR, "peer refused our certificate: signature does not match"},
     {SSL_AD_ACCESS_DENIED, "peer refused our certificate: access denied"},
-    {TLS13_AD_CERTIFICATE_REQUIRED, "peer wants a certificate and got none"},
+    {TLS13_AD_CERTIFICATE_REQUIRED, "peer requires a certificate and received none"},
 };
 
 /* By the peer's clock our certificate has expired or is not valid yet. What does our clock say? */
@@ -255,7 +255,7 @@ static void dates_explain(struct tls_check *check, X509 *own)
     } else if (X509_cmp_current_time(X509_get0_notBefore(own)) > 0) {
         refuse(check, REFUSAL_BY_PEER,
                "peer refused our certificate: not valid before %s (the clock was ahead where it "
-               "was made); join again with a token from 'skep ca token'",
+               "was issued); join again with a token from 'skep ca token'",
                from);
     } else {
         refuse(check, REFUSAL_BY_PEER,
@@ -298,12 +298,12 @@ void tls_check_explain(struct tls_check *check, const SSL *ssl)
         alert_explain(check, reason - SSL_AD_REASON_OFFSET, SSL_get_certificate(ssl));
     } else if (ERR_GET_LIB(error) == ERR_LIB_SSL &&
                reason == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE) {
-        refuse(check, REFUSAL_NO_CERTIFICATE, "peer showed no certificate");
+        refuse(check, REFUSAL_NO_CERTIFICATE, "peer presented no certificate");
     } else if (ERR_GET_LIB(error) == ERR_LIB_SSL && reason == SSL_R_UNSUPPORTED_PROTOCOL) {
         refuse(check, REFUSAL_PROTOCOL, "peer does not speak TLS 1.3");
     } else {
         const char *text = ERR_reason_error_string(error);
-        refuse(check, REFUSAL_PROTOCOL, "peer does not speak TLS 1.3 as it should (%s)",
+        refuse(check, REFUSAL_PROTOCOL, "peer does not speak TLS 1.3 correctly (%s)",
                text != NULL ? text : "no detail");
     }
     ERR_clear_error();

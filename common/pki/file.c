@@ -34,7 +34,7 @@ static struct status check_file(int fd, const char *path, bool secret, size_t *s
     if (secret && (st.st_mode & MODE_OTHERS) != 0) {
         return status_fail(msg, STATUS_DENIED,
                            "private key %s is open to others (mode %04o); run 'chmod 600 %s', and "
-                           "make a new key if others may have read it",
+                           "create a new key if others may have read it",
                            path, (unsigned)(st.st_mode & 07777), path);
     }
     if (st.st_size > PKI_PEM_BYTES_MAX) {

@@ -32,7 +32,7 @@ struct status role_parse(const char *text, enum role *out, struct errmsg *msg)
     enum role found = role_find(text, strlen(text));
     if (found == ROLE_NONE) {
         return status_fail(msg, STATUS_INVALID,
-                           "role \"%.20s\" is none of scheduler, agent, user, join, web", text);
+                           "role \"%.20s\" is not one of scheduler, agent, user, join, web", text);
     }
     *out = found;
     return status_ok();
@@ -56,7 +56,7 @@ struct status identity_parse(const char *uri, size_t size, struct identity *out,
     struct identity parsed = {.role = role_find(role, (size_t)(second - role))};
     if (parsed.role == ROLE_NONE) {
         return status_fail(msg, STATUS_INVALID,
-                           "the identity's role is none of scheduler, agent, user, join");
+                           "the identity's role is not one of scheduler, agent, user, join");
     }
     struct status s =
         name_parse("identity's cluster", cluster, (size_t)(slash - cluster), &parsed.cluster, msg);

@@ -67,7 +67,7 @@ struct status pki_request_create(char **csr_pem, char **key_pem, struct errmsg *
     if (request == NULL || bio == NULL || X509_REQ_set_version(request, 0) != 1 ||
         X509_REQ_set_pubkey(request, key) != 1 || X509_REQ_sign(request, key, EVP_sha256()) <= 0 ||
         PEM_write_bio_X509_REQ(bio, request) != 1) {
-        return x509_fail(msg, STATUS_INTERNAL, "make certificate request");
+        return x509_fail(msg, STATUS_INTERNAL, "create certificate request");
     }
     char *text = NULL;
     TRY(x509_text(bio, &text, msg));
@@ -240,7 +240,7 @@ static struct status check_chain(X509 *cert, STACK_OF(X509) * cas, STACK_OF(X509
         s = x509_fail(msg, STATUS_NOMEM, "check certificate");
     } else if (!verify_with(store, ctx, cert, cas, chain, now_s)) {
         s = status_fail(msg, STATUS_DENIED,
-                        "the %s is not one of this cluster's CA (%s); join the cluster again "
+                        "the %s was not issued by this cluster's CA (%s); join the cluster again "
                         "with a token from 'skep ca token'",
                         subject, X509_verify_cert_error_string(X509_STORE_CTX_get_error(ctx)));
     }
@@ -258,7 +258,7 @@ static struct status check_cas(STACK_OF(X509) * cas, int64_t now_s, struct errms
     struct status s = status_ok();
     for (int i = 0; i < sk_X509_num(cas); i++) {
         s = check_times(sk_X509_value(cas, i), "cluster's CA certificate",
-                        "make a new CA with 'skep ca init' and join again", now_s, &why);
+                        "create a new CA with 'skep ca init' and join again", now_s, &why);
         if (status_is_ok(s)) {
             return s;
         }
@@ -298,7 +298,7 @@ struct status pki_check(const char *ca_pem, const char *cert_pem, const char *ke
                            subject);
     }
     const char *cure = id.role == ROLE_JOIN
-                           ? "make a new one with 'skep ca token'"
+                           ? "create a new token with 'skep ca token'"
                            : "renew it: join again with a token from 'skep ca token'";
     TRY(check_cas(cas, now_s, msg));
     TRY(check_times(cert, subject, cure, now_s, msg));

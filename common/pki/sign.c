@@ -22,7 +22,7 @@ struct status serial_make(struct serial *out, struct errmsg *msg)
 {
     struct serial made;
     if (RAND_bytes(made.v, sizeof made.v) != 1) {
-        return x509_fail(msg, STATUS_INTERNAL, "make serial");
+        return x509_fail(msg, STATUS_INTERNAL, "create serial");
     }
     made.v[0] = (made.v[0] & 0x3F) | 0x40;
     *out = made;
@@ -51,7 +51,7 @@ struct status key_make(EVP_PKEY **out, struct errmsg *msg)
     ERR_clear_error();
     EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
     if (key == NULL) {
-        return x509_fail(msg, STATUS_INTERNAL, "make key");
+        return x509_fail(msg, STATUS_INTERNAL, "create key");
     }
     *out = key;
     return status_ok();
@@ -68,7 +68,7 @@ static struct status signer_check(const struct signer *s, int64_t now_s, struct 
 {
     if (X509_check_ca(s->cert) != 1) {
         ERR_clear_error();
-        return status_fail(msg, STATUS_INVALID, "CA certificate: is not a CA's");
+        return status_fail(msg, STATUS_INVALID, "CA certificate: does not belong to a CA");
     }
     if (X509_check_private_key(s->cert, s->key) != 1) {
         ERR_clear_error();
@@ -77,9 +77,9 @@ static struct status signer_check(const struct signer *s, int64_t now_s, struct 
     int64_t not_after_s = 0;
     TRY(x509_time(X509_get0_notAfter(s->cert), &not_after_s, msg));
     if (now_s > not_after_s) {
-        return status_fail(msg, STATUS_DENIED,
-                           "the cluster's CA has expired and signs nothing more; "
-                           "make a new one with 'skep ca init'");
+        return status_fail(
+            msg, STATUS_DENIED,
+            "the cluster's CA has expired and cannot sign; create a new CA with 'skep ca init'");
     }
     return status_ok();
 }
@@ -129,7 +129,7 @@ static struct status cert_start(EVP_PKEY *subject_key, const struct serial *seri
               set_time(X509_getm_notAfter(cert), now_s + valid_s);
     BN_free(number);
     if (!ok) {
-        return x509_fail(msg, STATUS_INTERNAL, "make certificate");
+        return x509_fail(msg, STATUS_INTERNAL, "create certificate");
     }
     *out = PTR_STEAL(cert);
     return status_ok();
@@ -221,7 +221,7 @@ struct status ca_make(EVP_PKEY *key, const struct name *cluster, int64_t now_s, 
               add_extension(cert, cert, NID_subject_key_identifier, "hash") &&
               X509_sign(cert, key, EVP_sha256()) > 0;
     if (!ok) {
-        return x509_fail(msg, STATUS_INTERNAL, "make CA certificate");
+        return x509_fail(msg, STATUS_INTERNAL, "create CA certificate");
     }
     *out = PTR_STEAL(cert);
     return status_ok();
@@ -241,7 +241,7 @@ static struct status limit_end(X509 *cert, const X509 *ca, struct errmsg *msg)
     TRY(x509_time(X509_get0_notAfter(ca), &ca_end_s, msg));
     TRY(x509_time(X509_get0_notAfter(cert), &end_s, msg));
     if (end_s > ca_end_s && !set_time(X509_getm_notAfter(cert), ca_end_s)) {
-        return x509_fail(msg, STATUS_INTERNAL, "make certificate");
+        return x509_fail(msg, STATUS_INTERNAL, "create certificate");
     }
     return status_ok();
 }

@@ -174,7 +174,7 @@ static struct status token_encode(const struct token_parts *p, char **text, stru
     char *made = status_is_ok(s) ? text_of(&body) : NULL;
     wipe_buffer(&body);
     if (made == NULL) {
-        return x509_fail(msg, status_is_ok(s) ? STATUS_NOMEM : s.code, "make join token");
+        return x509_fail(msg, status_is_ok(s) ? STATUS_NOMEM : s.code, "create join token");
     }
     *text = made;
     return status_ok();
@@ -240,7 +240,7 @@ struct status pki_token_create(const char *ca_cert_pem, const char *ca_key_pem,
 static struct status fail_cut(struct errmsg *msg)
 {
     return status_fail(msg, STATUS_CORRUPT,
-                       "the join token is cut short; copy all of it, to its last character");
+                       "the join token is truncated; copy all of it, to its last character");
 }
 
 static bool space(char c)
@@ -290,8 +290,8 @@ static struct status check_prefix(const struct buffer *clean, struct errmsg *msg
 {
     if (clean->size < TOKEN_FAMILY_BYTES ||
         memcmp(clean->data, token_family, TOKEN_FAMILY_BYTES) != 0) {
-        return status_fail(msg, STATUS_INVALID, "this is not a join token; one starts with %s",
-                           token_prefix);
+        return status_fail(msg, STATUS_INVALID,
+                           "this is not a join token; a join token starts with %s", token_prefix);
     }
     if (clean->size < TOKEN_PREFIX_BYTES) {
         return fail_cut(msg);
@@ -342,8 +342,7 @@ static struct status body_open(const struct buffer *body, struct reader *out, st
         !sha256(body->data, content, digest) ||
         memcmp(digest, body->data + content, sizeof digest) != 0) {
         return status_fail(msg, STATUS_CORRUPT,
-                           "the join token was changed on the way (its checksum is wrong); "
-                           "copy it again");
+                           "the join token was altered (its checksum is wrong); copy it again");
     }
     if (version != TOKEN_VERSION) {
         return status_fail(msg, STATUS_UNSUPPORTED,

@@ -130,9 +130,9 @@ struct status x509_key_read(const char *what, const char *pem, EVP_PKEY **out, s
     if (key == NULL) {
         if (strstr(pem, "ENCRYPTED") != NULL) {
             ERR_clear_error();
-            return status_fail(msg, STATUS_INVALID,
-                               "%s: is behind a passphrase; keep it as a plain key of mode 0600",
-                               what);
+            return status_fail(
+                msg, STATUS_INVALID,
+                "%s: is protected by a passphrase; store it unencrypted with mode 0600", what);
         }
         /* OpenSSL's decoders report many reasons, of which the last says little. */
         struct status s = x509_fail(NULL, STATUS_INVALID, what);
@@ -215,8 +215,9 @@ static struct status names_identity(const GENERAL_NAMES *names, struct identity 
             continue;
         }
         if (uri != NULL) {
-            return status_fail(msg, STATUS_INVALID,
-                               "the certificate has more than one URI, so names no one identity");
+            return status_fail(
+                msg, STATUS_INVALID,
+                "the certificate has more than one URI, so its identity is ambiguous");
         }
         uri = name->d.uniformResourceIdentifier;
     }

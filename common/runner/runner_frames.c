@@ -124,7 +124,7 @@ struct status runner_frames_take(struct runner_frames *f, struct bytes packet,
     size_t i = first ? open_begin(f, &h) : open_find(f, h.type, h.id);
     if (i == f->open_count) {
         return status_fail(msg, STATUS_INVALID,
-                           "packet goes on with frame %" PRIu64 ", which was not begun", h.id);
+                           "packet continues frame %" PRIu64 ", which was never started", h.id);
     }
     i = open_make_room(f, i, data.size);
     TRY(open_append(f, i, data, msg));

@@ -64,7 +64,7 @@ static struct status read_all(int fd, const char *path, size_t size, struct buff
         }
         if (n <= 0) {
             return n < 0 ? fail_errno(msg, "read", path)
-                         : status_fail(msg, STATUS_CORRUPT, "read %s: cut short", path);
+                         : status_fail(msg, STATUS_CORRUPT, "read %s: truncated", path);
         }
         used += (size_t)n;
     }

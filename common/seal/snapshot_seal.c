@@ -141,14 +141,14 @@ struct status snapshot_head_read(struct bytes snapshot, struct snapshot_head *ou
     uint32_t magic = reader_u32(&r), version = reader_u32(&r);
     if (!r.failed && magic == MAGIC && version != VERSION) {
         return status_fail(msg, STATUS_UNSUPPORTED,
-                           "sealed snapshots of version %u are not read by this build", version);
+                           "this build cannot read encrypted snapshots of version %u", version);
     }
     h.wrapped_keys = reader_blob(&r, SNAPSHOT_SEAL_KEYS_BYTES_MAX);
     struct bytes id = reader_bytes(&r, sizeof h.id);
     h.key_id = reader_u32(&r);
     h.parts = reader_u32(&r);
     if (r.failed || magic != MAGIC || h.parts > SNAPSHOT_SEAL_PARTS_MAX) {
-        return status_fail(msg, STATUS_CORRUPT, "the sealed snapshot's head is damaged");
+        return status_fail(msg, STATUS_CORRUPT, "the encrypted snapshot's header is damaged");
     }
     memcpy(h.id, id.data, sizeof h.id);
     h.rest = r.rest;
@@ -168,8 +168,9 @@ static struct status open_parts(struct sealer *s, const struct snapshot_head *h,
             r.failed ? status_of(STATUS_CORRUPT)
                      : sealer_open(s, key, aad_of(h->id, i, h->parts, aad), sealed, plain);
         if (!status_is_ok(opened)) {
-            return status_fail(msg, opened.code, "part %u of %u of the sealed snapshot is damaged",
-                               i + 1, h->parts);
+            return status_fail(msg, opened.code,
+                               "part %u of %u of the encrypted snapshot is damaged", i + 1,
+                               h->parts);
         }
         if (each != NULL) {
             each->part(each->data, bytes_of(plain->data, plain->size));
@@ -178,7 +179,7 @@ static struct status open_parts(struct sealer *s, const struct snapshot_head *h,
     }
     return r.rest.size == 0
                ? status_ok()
-               : status_fail(msg, STATUS_CORRUPT, "%zu bytes too many follow the sealed snapshot",
+               : status_fail(msg, STATUS_CORRUPT, "%zu extra bytes follow the encrypted snapshot",
                              r.rest.size);
 }
 
@@ -189,7 +190,7 @@ static struct status open_all(struct keyring *k, const struct snapshot_head *hea
     AUTO_SEAL_KEY struct seal_key key;
     struct status s = snapshot_key(k, head->key_id, head->id, &key);
     if (!status_is_ok(s)) {
-        return status_fail(msg, s.code, "data key %u, which sealed the snapshot, is not known",
+        return status_fail(msg, s.code, "data key %u, which encrypted the snapshot, is not known",
                            head->key_id);
     }
     size_t before = plain->size;

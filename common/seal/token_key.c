@@ -35,7 +35,7 @@ static struct status engine_open(struct token_key *t, const char *module, struct
     ENGINE *e = ENGINE_by_id("pkcs11");
     if (e == NULL) {
         return fail(msg, STATUS_UNSUPPORTED,
-                    "OpenSSL's engine pkcs11 is not there (Debian: libengine-pkcs11-openssl)");
+                    "OpenSSL's engine pkcs11 is not installed (Debian: libengine-pkcs11-openssl)");
     }
     /* It would print the URI, which may hold a PIN. */
     (void)ENGINE_ctrl_cmd_string(e, "QUIET", NULL, 0);
@@ -61,12 +61,14 @@ static struct status keys_load(struct token_key *t, const char *uri, struct errm
     t->public = t->private == NULL ? NULL : ENGINE_load_public_key(t->engine, uri, silent, NULL);
     UI_destroy_method(silent);
     if (t->private == NULL || t->public == NULL) {
-        return fail(msg, STATUS_UNAVAILABLE, "the token has no such key pair, or wants its PIN");
+        return fail(msg, STATUS_UNAVAILABLE,
+                    "the PKCS#11 token has no such key pair, or needs its PIN");
     }
     if (EVP_PKEY_get_base_id(t->public) != EVP_PKEY_RSA ||
         EVP_PKEY_get_bits(t->public) < BITS_MIN || EVP_PKEY_get_bits(t->public) > BITS_MAX) {
-        return status_fail(msg, STATUS_INVALID, "the token's key is not RSA of %d to %d bits",
-                           BITS_MIN, BITS_MAX);
+        return status_fail(msg, STATUS_INVALID,
+                           "the PKCS#11 token's key is not RSA of %d to %d bits", BITS_MIN,
+                           BITS_MAX);
     }
     return status_ok();
 }
@@ -138,7 +140,7 @@ struct status token_key_encrypt(const struct token_key *t, struct bytes plain, s
 {
     return oaep(t->public, EVP_PKEY_encrypt_init, EVP_PKEY_encrypt, plain, out)
                ? status_ok()
-               : fail(msg, STATUS_IO, "the token's public key does not encrypt");
+               : fail(msg, STATUS_IO, "the PKCS#11 token's public key cannot encrypt");
 }
 
 struct status token_key_decrypt(const struct token_key *t, struct bytes sealed, struct buffer *out,
@@ -146,5 +148,5 @@ struct status token_key_decrypt(const struct token_key *t, struct bytes sealed, 
 {
     return oaep(t->private, EVP_PKEY_decrypt_init, EVP_PKEY_decrypt, sealed, out)
                ? status_ok()
-               : fail(msg, STATUS_UNAVAILABLE, "the token does not open the wrapped key");
+               : fail(msg, STATUS_UNAVAILABLE, "the PKCS#11 token cannot decrypt the wrapped key");
 }

@@ -68,12 +68,12 @@ struct status cluster_key_create(const char *path, struct errmsg *msg)
     AUTO_SEAL_KEY struct seal_key key;
     char text[KEY_TEXT_BYTES];
     if (access(path, F_OK) == 0 || errno != ENOENT) {
-        return status_fail(msg, STATUS_EXISTS,
-                           "%s is there already; what was sealed with the key in it would be lost",
-                           path);
+        return status_fail(
+            msg, STATUS_EXISTS,
+            "%s already exists; overwriting it would lose the data encrypted with that key", path);
     }
     if (!status_is_ok(seal_key_make(&key))) {
-        return status_fail(msg, STATUS_IO, "the system gives no random bytes");
+        return status_fail(msg, STATUS_IO, "cannot get random bytes");
     }
     key_format(&key, text);
     struct status s = pki_write(path, true, text, msg);
@@ -101,7 +101,7 @@ static struct status open_local(struct cluster_key *c, const char *path, bool gu
     pki_key_free(text);
     if (!parsed) {
         return status_fail(msg, STATUS_INVALID,
-                           "%s does not hold a cluster key; skep key create makes one", path);
+                           "%s does not hold a cluster key; skep key create generates a key", path);
     }
     TRY(seal_derive(&key, "skep cluster key fingerprint", bytes_of(NULL, 0), &print));
     fingerprint_format(print.v, c->fingerprint);
@@ -219,7 +219,7 @@ static struct status unwrap_into(struct cluster_key *c, uint32_t id, struct byte
         TRY(token_key_decrypt(c->token, body, opened, msg));
         uint32_t wire = htole32(id);
         if (opened->size != TOKEN_PLAIN_BYTES || memcmp(opened->data, &wire, sizeof wire) != 0) {
-            return status_fail(msg, STATUS_CORRUPT, "data key %u is another's", id);
+            return status_fail(msg, STATUS_CORRUPT, "data key %u has the wrong ID or size", id);
         }
         buffer_consume(opened, sizeof wire);
         return status_ok();

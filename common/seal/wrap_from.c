@@ -28,8 +28,7 @@ struct status cluster_key_check(const char *from, struct errmsg *msg)
                            "credential: takes the name of a credential, not a path");
     }
     if (path == NULL && name == NULL && wrap_after(from, WRAP_FROM_TOKEN) == NULL) {
-        return status_fail(msg, STATUS_INVALID,
-                           "is none of file:PATH, credential:NAME and pkcs11:URI");
+        return status_fail(msg, STATUS_INVALID, "is not file:PATH, credential:NAME or pkcs11:URI");
     }
     return status_ok();
 }

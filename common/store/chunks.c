@@ -200,7 +200,7 @@ struct status chunk_store_open(struct chunk_store **out, const char *folder, uin
     *s = (struct chunk_store){.folder = -1, .path = path, .bytes_max = bytes_max};
     struct status st = status_ok();
     if (mkdir(folder, 0700) != 0 && errno != EEXIST) {
-        st = store_fail(s, "make the folder", errno, msg);
+        st = store_fail(s, "create the directory", errno, msg);
     } else {
         s->folder = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
         st = s->folder >= 0 ? store_clean(s, msg) : store_fail(s, "open", errno, msg);
@@ -308,7 +308,7 @@ struct status chunk_store_put(struct chunk_store *s, const struct digest *digest
         return status_fail(msg, st.code, "chunk %s: out of memory", name);
     }
     if (digest_compare(&actual, digest) != 0) {
-        return status_fail(msg, STATUS_CORRUPT, "chunk %s: the bytes have another digest", name);
+        return status_fail(msg, STATUS_CORRUPT, "chunk %s: the content has the wrong digest", name);
     }
     if (chunk_store_renew(s, digest)) {
         return status_ok();

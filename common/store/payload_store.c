@@ -283,7 +283,7 @@ static struct status digest_check(const struct digest *digest, struct bytes data
     }
     return digest_compare(&actual, digest) == 0
                ? status_ok()
-               : status_fail(msg, STATUS_CORRUPT, "payload %s: the bytes have another digest",
+               : status_fail(msg, STATUS_CORRUPT, "payload %s: the content has the wrong digest",
                              name);
 }
 
@@ -294,7 +294,7 @@ static struct status unseal(const struct payload_store *s, const struct digest *
 {
     if (s->config.sealing.open == NULL) {
         return status_fail(msg, STATUS_UNAVAILABLE,
-                           "payload %s is sealed, and this scheduler has no cluster key", name);
+                           "payload %s is encrypted, and this scheduler has no cluster key", name);
     }
     struct buffer plain = {0};
     struct status status = s->config.sealing.open(s->config.sealing.data, digest,
@@ -302,7 +302,7 @@ static struct status unseal(const struct payload_store *s, const struct digest *
     if (!status_is_ok(status)) {
         buffer_close(&plain);
         return status_fail(msg, status.code == STATUS_NOT_FOUND ? STATUS_UNAVAILABLE : status.code,
-                           "payload %s cannot be opened: %s", name, status_text(status.code));
+                           "payload %s cannot be decrypted: %s", name, status_text(status.code));
     }
     buffer_close(data);
     *data = plain;
@@ -354,7 +354,7 @@ struct status payload_store_get(struct payload_store *s, const struct digest *di
     if (!payload_file_find(s, digest, name) &&
         payload_file_keyed(s, digest, name).code == STATUS_UNAVAILABLE) {
         payload_unlock(s, digest);
-        return status_fail(msg, STATUS_UNAVAILABLE, "no data key is known here yet");
+        return status_fail(msg, STATUS_UNAVAILABLE, "this scheduler has no data key yet");
     }
     struct status status = read_or_remove(s, digest, name, out, msg);
     payload_unlock(s, digest);
@@ -472,7 +472,7 @@ static struct status seal_and_write(struct payload_store *s, const struct digest
         if (!status_is_ok(sealed)) {
             buffer_close(&file);
             buffer_close(&key_file);
-            return status_fail(msg, sealed.code, "the payload cannot be sealed%s: %s",
+            return status_fail(msg, sealed.code, "the payload cannot be encrypted%s: %s",
                                sealed.code == STATUS_UNAVAILABLE ? " yet" : "",
                                status_text(sealed.code));
         }

@@ -1,8 +1,8 @@
-# An agent. Its service starts once there is /etc/skep/agent.yaml.
-# `skep-agent join` gets a certificate and writes that file; this one shows what may be added.
+# An agent. Its service starts once /etc/skep/agent.yaml exists.
+# `skep-agent join` gets a certificate and writes that file; this sample shows what you can add.
 # /usr/share/skep/docs/reference/configuration.md has every key.
 
-# As in the certificate.
+# Must match the certificate.
 cluster: prod
 name: n1
 
@@ -14,7 +14,7 @@ ca: /var/lib/skep/agent/pki/ca.pem
 cert: /var/lib/skep/agent/pki/cert.pem
 key: /var/lib/skep/agent/pki/key.pem
 
-# Where other agents get memory snapshots and images. Without it no port is opened.
+# Where other agents fetch memory snapshots and images. Without `listen`, the agent opens no port.
 # listen: 0.0.0.0:7401
 # advertise: 10.0.1.1:7401
 

@@ -1,8 +1,8 @@
-# A scheduler that bootstraps a cluster. Its service starts once this is /etc/skep/scheduler.yaml.
-# In /usr/share/skep/docs, operate/install.md says how the certificates are made, and reference/configuration.md has every key.
+# A scheduler that bootstraps a cluster. Its service starts once you save this file as /etc/skep/scheduler.yaml.
+# In /usr/share/skep/docs, operate/install.md explains how to create the certificates, and reference/configuration.md has every key.
 # A scheduler that joins a running cluster needs no sample: `skep-scheduler join` writes its file.
 
-# As in the certificate: skep ca issue scheduler s1 --cluster prod
+# Must match the certificate: skep ca issue scheduler s1 --cluster prod
 cluster: prod
 id: s1
 
@@ -12,7 +12,7 @@ advertise: 10.0.0.1:7400
 # The service can write only to this directory.
 data: /var/lib/skep/scheduler
 
-# The user skep must be able to read these. Keys have the mode 0600.
+# The user skep must be able to read these files. Keys must have mode 0600.
 ca: /etc/skep/ca.crt
 cert: /etc/skep/cert.pem
 key: /etc/skep/key.pem

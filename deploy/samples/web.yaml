@@ -1,14 +1,14 @@
-# skep-web: the HTTPS API and the dashboard. Its service starts once there is /etc/skep/web.yaml.
-# `skep-web join` gets a certificate and writes that file; this one shows what may be added.
+# skep-web: the HTTPS API and the dashboard. Its service starts once /etc/skep/web.yaml exists.
+# `skep-web join` gets a certificate and writes that file; this sample shows what you can add.
 # /usr/share/skep/docs/reference/configuration.md has every key.
 
-# As in the certificate. The name is the host by which clients reach it.
+# Must match the certificate. The name is the host by which clients reach it.
 cluster: prod
 name: skep.example.com
 
 schedulers: ["10.0.0.1:7400"]
 
-# The user skep-web must be able to read these.
+# The user skep-web must be able to read these files.
 data: /var/lib/skep/web
 ca: /var/lib/skep/web/pki/ca.pem
 cert: /var/lib/skep/web/pki/cert.pem

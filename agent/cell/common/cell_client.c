@@ -211,7 +211,7 @@ static struct status blank_send(struct cell_client *client, const struct cell_sp
         s = cell_spec_encode(spec, &packet, msg);
     }
     if (status_is_ok(s) && packet.size > CELL_PACKET_BYTES_MAX) {
-        s = status_fail(msg, STATUS_LIMIT, "the specification of a blank cell takes %zu bytes",
+        s = status_fail(msg, STATUS_LIMIT, "the specification of a pre-warmed cell takes %zu bytes",
                         packet.size);
     }
     if (status_is_ok(s)) {
@@ -301,8 +301,7 @@ struct status cell_client_next(struct cell_client *client, struct cell_message *
         return status_ok();
     }
     fd_packet_close(&with);
-    return status_fail(msg, STATUS_CORRUPT, "a packet of %zd bytes from skep-cell is none of ours",
-                       size);
+    return status_fail(msg, STATUS_CORRUPT, "unexpected packet of %zd bytes from skep-cell", size);
 }
 
 struct status cell_client_send(struct cell_client *client, enum cell_packet packet,
@@ -405,7 +404,7 @@ struct status cell_pid_open(const struct cell_pid *pid, int *pidfd, struct errms
     AUTO_CLOSE int fd = (int)syscall(SYS_pidfd_open, pid->pid, 0);
     /* The descriptor first, then the proof that it names the right process. */
     if (fd < 0 || !cell_pid_is_alive(pid)) {
-        return status_fail(msg, STATUS_NOT_FOUND, "skep-cell %d has ended", (int)pid->pid);
+        return status_fail(msg, STATUS_NOT_FOUND, "skep-cell %d has exited", (int)pid->pid);
     }
     *pidfd = fd_steal(&fd);
     return status_ok();

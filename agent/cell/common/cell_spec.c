@@ -439,14 +439,15 @@ static struct status mounts_check(const struct cell_spec *spec, struct errmsg *m
         }
         for (size_t k = 0; k < sizeof reserved / sizeof reserved[0]; k++) {
             if (path_is_under(m->target, reserved[k])) {
-                return status_fail(msg, STATUS_INVALID, "mounts[%zu].target: %s is the cell's own",
-                                   i, reserved[k]);
+                return status_fail(msg, STATUS_INVALID,
+                                   "mounts[%zu].target: %s is reserved by the cell", i,
+                                   reserved[k]);
             }
         }
         for (size_t k = 0; k < i; k++) {
             if (strcmp(m->target, spec->mounts[k].target) == 0) {
-                return status_fail(msg, STATUS_INVALID, "mounts[%zu].target: %.128s is there twice",
-                                   i, m->target);
+                return status_fail(msg, STATUS_INVALID,
+                                   "mounts[%zu].target: %.128s is listed twice", i, m->target);
             }
         }
     }
@@ -472,14 +473,15 @@ static struct status devices_check(const struct cell_spec *spec, struct errmsg *
         for (size_t k = 0; k < sizeof reserved / sizeof reserved[0]; k++) {
             if (path_is_under(d->target + sizeof dev - 1, reserved[k])) {
                 return status_fail(msg, STATUS_INVALID,
-                                   "devices[%zu].target: %.128s is the cell's own", i, d->target);
+                                   "devices[%zu].target: %.128s is reserved by the cell", i,
+                                   d->target);
             }
         }
         for (size_t k = 0; k < i; k++) {
             const char *other = spec->devices[k].target;
             if (path_is_under(d->target, other) || path_is_under(other, d->target)) {
                 return status_fail(msg, STATUS_INVALID,
-                                   "devices[%zu].target: %.128s is there twice", i, d->target);
+                                   "devices[%zu].target: %.128s is listed twice", i, d->target);
             }
         }
     }

@@ -339,8 +339,8 @@ static struct status v2_room_make(const char *top, struct errmsg *msg)
         }
     }
     return status_fail(msg, STATUS_UNSUPPORTED,
-                       "%s has processes that cannot be moved to its group init, and so hands no "
-                       "controllers down",
+                       "%s has processes that cannot be moved to its child cgroup init, so it "
+                       "cannot delegate controllers",
                        top);
 }
 
@@ -586,7 +586,7 @@ static struct status v2_io_limit(const struct cgroup_place *p, uint64_t bps, str
 
 static struct status swap_fail(const struct cgroup_place *p, struct errmsg *msg)
 {
-    return status_fail(msg, STATUS_UNSUPPORTED, "%s: the kernel does not count swap", p->dir);
+    return status_fail(msg, STATUS_UNSUPPORTED, "%s: the kernel has no swap accounting", p->dir);
 }
 
 /* Memory alone may never be allowed more than memory with swap: who raises both raises that

@@ -56,7 +56,7 @@ struct status instance_folder_receive(int agent_fd, struct instance_folder_packe
         return status_ok();
     }
     fd_packet_close(&out->with);
-    return status_fail(msg, STATUS_INVALID, "the agent's packet is none of ours");
+    return status_fail(msg, STATUS_INVALID, "unexpected packet from the agent");
 }
 
 struct status instance_folder_enter(struct instance_folder_packet *begin, int *folder_fd,
@@ -71,10 +71,10 @@ struct status instance_folder_enter(struct instance_folder_packet *begin, int *f
                            strerror(errno));
     }
     if (st.st_uid != geteuid() || (st.st_mode & (S_IWGRP | S_IWOTH)) != 0) {
-        return status_fail(msg, STATUS_DENIED, "%.*s: others may write there", size, folder);
+        return status_fail(msg, STATUS_DENIED, "%.*s: is writable by other users", size, folder);
     }
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
-        return status_fail(msg, STATUS_CONFLICT, "%.*s: another supervisor is at work there", size,
+        return status_fail(msg, STATUS_CONFLICT, "%.*s: is locked by another supervisor", size,
                            folder);
     }
     *folder_fd = fd;

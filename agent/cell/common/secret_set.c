@@ -27,11 +27,13 @@ struct status secret_set_add(struct secret_set *s, struct bytes name, struct byt
     TRY(name_parse("secret name", (const char *)name.data, name.size, &e.name, msg));
     if (s->count == MANIFEST_SECRETS_MAX || variable.size >= sizeof e.variable ||
         value.size > (variable.size > 0 ? SECRET_VARIABLE_BYTES_MAX : SECRET_BYTES_MAX)) {
-        return status_fail(msg, STATUS_LIMIT, "secret %s is too large, or one too many",
-                           e.name.text);
+        return status_fail(msg, STATUS_LIMIT,
+                           "secret %s is too large, or there are too many secrets", e.name.text);
     }
     if (variable.size > 0 && (holds(variable, '=') || holds(variable, 0) || holds(value, 0))) {
-        return status_fail(msg, STATUS_INVALID, "secret %s cannot be that variable", e.name.text);
+        return status_fail(msg, STATUS_INVALID,
+                           "secret %s has an invalid environment variable name or value",
+                           e.name.text);
     }
     if (variable.size > 0) {
         memcpy(e.variable, variable.data, variable.size);
@@ -86,7 +88,7 @@ struct status secret_set_decode(struct bytes text, struct secret_set *out, struc
         TRY(in.failed ? status_ok() : secret_set_add(&s, name, variable, value, msg));
     }
     if (in.failed || in.rest.size > 0) {
-        return status_fail(msg, STATUS_CORRUPT, "the secrets are cut short, or too long");
+        return status_fail(msg, STATUS_CORRUPT, "the secrets are truncated or too long");
     }
     *out = s;
     return status_ok();
@@ -97,7 +99,7 @@ struct status secret_set_read(int fd, struct buffer *text, struct secret_set *ou
 {
     struct stat st;
     if (fstat(fd, &st) != 0 || st.st_size > TEXT_BYTES_MAX) {
-        return status_fail(msg, STATUS_CORRUPT, "the secrets are no file of at most %d bytes",
+        return status_fail(msg, STATUS_CORRUPT, "the secrets are not a file of at most %d bytes",
                            TEXT_BYTES_MAX);
     }
     TRY(buffer_reserve(text, (size_t)st.st_size + 1));

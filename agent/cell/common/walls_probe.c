@@ -355,7 +355,7 @@ static struct status group_try(const struct walls_question *q, enum wall wall, s
     TRY(cgroup_open(g, &mounts, path, msg));
     struct status s = cgroup_limit(g, &limits, msg);
     if (!cgroup_close(g) && status_is_ok(s)) {
-        s = status_fail(msg, STATUS_IO, "the group %s cannot be removed", path);
+        s = status_fail(msg, STATUS_IO, "cannot remove cgroup %s", path);
     }
     return s;
 }
@@ -387,7 +387,7 @@ void walls_probe(const struct walls_question *q, struct walls_found *out)
         }
         int error = probe_run(p, q->uid);
         if (error != 0) {
-            note(out, p->wall, error == EPROTO ? "it does not hold" : strerror(error));
+            note(out, p->wall, error == EPROTO ? "it is not enforced" : strerror(error));
         }
         if (error != 0 && p->wall == WALL_USER_NAMESPACE) {
             out->untried = q->walls & ~WALL_BIT(USER_NAMESPACE);

@@ -45,7 +45,7 @@ const char *sentry_step_name(enum sentry_step step)
         [SENTRY_STEP_LISTENER] = "take the notification descriptor",
         [SENTRY_STEP_NAMESPACES] = "enter the cell's namespaces",
         [SENTRY_STEP_IDENTITY] = "become the cell's user",
-        [SENTRY_STEP_PRIVILEGES] = "let go of privileges",
+        [SENTRY_STEP_PRIVILEGES] = "drop privileges",
         [SENTRY_STEP_FILTER] = "install its own filter",
         [SENTRY_STEP_SERVE] = "receive notifications",
     };

@@ -61,7 +61,7 @@ static struct status lock(const struct cuda *c, int pid, unsigned lock_ms, struc
     struct cuda_lock_args args = {.timeout_ms = lock_ms};
     int code = c->lock(pid, &args);
     if (code == CUDA_NOT_READY || code == CUDA_TIMEOUT) {
-        return status_fail(msg, STATUS_TIMEOUT, "its work on the GPU did not end within %u ms",
+        return status_fail(msg, STATUS_TIMEOUT, "its work on the GPU did not finish within %u ms",
                            lock_ms);
     }
     return answer(c, code, "cuCheckpointProcessLock", msg);
@@ -133,7 +133,7 @@ struct status cuda_uuid_parse(const char *text, struct cuda_uuid *out, struct er
         digits++;
     }
     if (digits != 2 * sizeof uuid.bytes) {
-        return status_fail(msg, STATUS_INVALID, "%.95s is no GPU's name", text);
+        return status_fail(msg, STATUS_INVALID, "%.95s is not a GPU name", text);
     }
     *out = uuid;
     return status_ok();

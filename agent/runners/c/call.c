@@ -87,7 +87,7 @@ struct runner_frame call_run(struct skep_call *call, skep_handler *handler)
         return call_refuse(call->id, STATUS_LIMIT, "the output is over the limit of 4194304 bytes");
     }
     if (s->output_error != STATUS_OK) {
-        return call_refuse(call->id, s->output_error, "no memory for the output");
+        return call_refuse(call->id, s->output_error, "out of memory for the output");
     }
     struct runner_frame result = {.type = RUNNER_RESULT, .id = call->id};
     if (failed == 0) {

@@ -256,7 +256,7 @@ int skep_run(const struct skep_runner *runner)
     signals_open();
     orphans_open(&l.orphans, l.threads);
     if (!loop_open(&l)) {
-        channel_log("skep-runner: no memory for %u invocations at once", l.concurrency);
+        channel_log("skep-runner: no memory for %u concurrent invocations", l.concurrency);
         channel_close(&l.channel);
         return EXIT_CHANNEL;
     }

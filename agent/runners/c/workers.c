@@ -163,7 +163,7 @@ static const char *invoke_locked(struct workers *p, const struct runner_frame *f
 {
     struct job *j = p->free;
     if (j == NULL) {
-        return "more invocations at once than the runner offered";
+        return "more concurrent invocations than the runner offered";
     }
     j->input.size = 0;
     if (!status_is_ok(buffer_append(&j->input, frame->data.data, frame->data.size))) {

@@ -260,7 +260,7 @@ static void log_output(const struct job *j)
     if (size == 0 || memchr(j->output.data + from, '\0', size - from) != NULL) {
         return;
     }
-    channel_log("skep-runner: it failed; %s of its standard output:", from > 0 ? "the end" : "all");
+    channel_log("skep-runner: the command failed; %s of its stdout:", from > 0 ? "the end" : "all");
     log_write_all(j->output.data + from, size - from);
     if (j->output.data[size - 1] != '\n') {
         log_write_all((const uint8_t *)"\n", 1);

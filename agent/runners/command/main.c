@@ -144,7 +144,7 @@ static void on_invoke(struct runner *r, const struct runner_frame *frame)
     }
     struct job *j = job_free(r);
     if (j == NULL) {
-        answer(r, frame->id, STATUS_LIMIT, "more invocations at once than the runner offered");
+        answer(r, frame->id, STATUS_LIMIT, "more concurrent invocations than the runner offered");
         return;
     }
     char invocation[ID_STRING_BYTES] = "";

@@ -96,12 +96,12 @@ static void why_not_found(const char *name, char out[PROGRAM_TEXT_BYTES])
     }
     if (with.data[with.size - 1] == '\r') {
         (void)snprintf(out, PROGRAM_TEXT_BYTES,
-                       "its first line ends with CR LF, the line end of Windows, so that its "
-                       "interpreter is \"%.*s\\r\"; save the script with LF alone",
+                       "its first line ends with CR LF, a Windows line ending, so its interpreter "
+                       "is \"%.*s\\r\"; save the script with LF alone",
                        (int)(with.size < 128 ? with.size - 1 : 128), (const char *)with.data);
         return;
     }
-    (void)snprintf(out, PROGRAM_TEXT_BYTES, "its %s %.*s is not there",
+    (void)snprintf(out, PROGRAM_TEXT_BYTES, "its %s %.*s does not exist",
                    head[0] == '#' ? "interpreter" : "loader",
                    (int)(with.size < 256 ? with.size : 256), (const char *)with.data);
 }

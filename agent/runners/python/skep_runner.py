@@ -1,6 +1,6 @@
 """The Python runner, started by an agent with the channel on descriptor 3:
 
-    python3 -I -B skep_runner.py FOLDER FILE.py:FUNCTION
+    python3 -I -B skep_runner.py DIR FILE.py:FUNCTION
 
 A handler is a function of one payload, or of a payload and a context:
 
@@ -125,7 +125,7 @@ class Frames:
             self.open[key] = [status, arg, bytearray(), name]
         frame = self.open.get(key)
         if frame is None:
-            raise ProtocolError(f"packet goes on with frame {ident}, which was not begun")
+            raise ProtocolError(f"packet continues frame {ident}, which was never started")
         if len(frame[2]) + len(data) > FRAME_BYTES_MAX:
             del self.open[key]
             raise ProtocolError(f"frame {ident} is over the limit of {FRAME_BYTES_MAX} bytes")
@@ -286,7 +286,7 @@ class Handler:
         if function is None:
             return
         if hasattr(function(), "__await__"):
-            raise TypeError(f"{name} is async; hooks are plain functions")
+            raise TypeError(f"{name} is async; hooks must be synchronous functions")
 
     def decode(self, data):
         if self.wants_bytes:
@@ -430,7 +430,7 @@ class Runner:
         if running and all(context._canceled or context.remaining_ms == 0 for context in running):
             if not self.handling:
                 leave(128 + signal.SIGTERM)  # Threads cannot be ended one by one.
-            raise SystemExit("the invocation is over and the instance ends")
+            raise SystemExit("the invocation is over and the instance is stopping")
 
     def begin(self, ident, name, left_ms, attempt=0):
         """The invocation's Context, or None when it is running already."""
@@ -491,7 +491,7 @@ class Runner:
         if len(self.running) > self.concurrency:
             with self.lock:
                 del self.running[ident]
-            self.result(ident, LIMIT, b"more invocations at once than the runner offered")
+            self.result(ident, LIMIT, b"more concurrent invocations than the runner offered")
             return
         self.pool.submit(self.run_sync, ident, context, data)
 
@@ -636,7 +636,7 @@ def load(folder, spec):
     path = os.path.normpath(path)
     full = os.path.join(folder, path)
     if path.startswith(("/", "..")):
-        raise ValueError(f"handler {spec!r} is not inside the code")
+        raise ValueError(f"handler {spec!r} is not inside the function's directory")
     if not os.path.isfile(full):
         raise FileNotFoundError(f"no file {path} in the code")
     module_name = path[:-3].replace("/", ".")
@@ -693,7 +693,7 @@ def leave(code):
 def main(argv):
     open_log()
     if len(argv) != 3:
-        log("usage: skep_runner.py FOLDER FILE.py:FUNCTION")
+        log("usage: skep_runner.py DIR FILE.py:FUNCTION")
         return EXIT_USAGE
     try:
         channel = Channel(RUNNER_FD)

@@ -190,7 +190,7 @@ def blame(handler, data):
     except json.JSONDecodeError as error:
         before = error.doc[: error.pos].rstrip()
         if error.doc[error.pos : error.pos + 1] in ("}", "]") and before.endswith(","):
-            error = json.JSONDecodeError("a comma too many", error.doc, len(before) - 1)
+            error = json.JSONDecodeError("trailing comma", error.doc, len(before) - 1)
         why = f"line {error.lineno}, column {error.colno}: {error.msg}"
     except (ValueError, RecursionError) as error:
         why = str(error)
@@ -388,7 +388,7 @@ class AsyncRunner(base.Runner):
             return
         if len(self.running) > self.concurrency:
             del self.running[ident]
-            self.result(ident, base.LIMIT, b"more invocations at once than the runner offered")
+            self.result(ident, base.LIMIT, b"more concurrent invocations than the runner offered")
             return
         task = asyncio.get_running_loop().create_task(self.run_async(ident, context, data))
         self.tasks[ident] = task

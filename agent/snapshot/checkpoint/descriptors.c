@@ -353,7 +353,7 @@ static struct status folder_write(struct tree_process *p, struct errmsg *msg)
     char path[SNAPSHOT_PATH_BYTES_MAX];
     TRY(proc_link(p->pid, "cwd", path, sizeof path, msg));
     if (path[0] != '/' || strstr(path, " (deleted)") != NULL) {
-        return status_fail(msg, STATUS_UNSUPPORTED, "a working folder that is gone");
+        return status_fail(msg, STATUS_UNSUPPORTED, "a deleted working directory");
     }
     return snapshot_draft_text(&p->draft, path, &p->draft.header.cwd);
 }

@@ -106,7 +106,7 @@ struct status pipe_write(struct descriptors *all, struct descriptor *d, struct e
         d->row.kind = SNAPSHOT_FD_LOG;
         return (d->flags & O_ACCMODE) == O_WRONLY
                    ? status_ok()
-                   : descriptor_refuse(d, "a pipe that leads outside", msg);
+                   : descriptor_refuse(d, "a pipe that leads outside the cell", msg);
     }
     AUTO_CLOSE int fd = descriptor_borrow(d);
     if (fd < 0) {
@@ -240,16 +240,16 @@ static struct status copy_messages(int fd, int type, const struct descriptor *d,
         }
         for (struct cmsghdr *c = CMSG_FIRSTHDR(&m); c != NULL; c = CMSG_NXTHDR(&m, c)) {
             if (c->cmsg_level == SOL_SOCKET && c->cmsg_type == SCM_RIGHTS) {
-                return descriptor_refuse(d, "a socket with descriptors under way", msg);
+                return descriptor_refuse(d, "a socket with descriptors in flight", msg);
             }
         }
         if ((m.msg_flags & MSG_TRUNC) != 0) {
-            return descriptor_refuse(d, "a socket with a large message under way", msg);
+            return descriptor_refuse(d, "a socket with a large message in flight", msg);
         }
         TRY(buffer_put_u64(out, (uint64_t)got));
         TRY(buffer_append(out, data, (size_t)got));
     }
-    return descriptor_refuse(d, "a socket with very many messages under way", msg);
+    return descriptor_refuse(d, "a socket with very many messages in flight", msg);
 }
 
 static struct status socket_content(struct descriptors *all, struct descriptor *d, int type,
@@ -333,7 +333,7 @@ static struct status listener_write(struct descriptors *all, struct descriptor *
         return descriptor_refuse(d, "a listening Unix socket whose file is gone", msg);
     }
     if (poll(&waiting, 1, 0) != 0) {
-        return descriptor_refuse(d, "a Unix socket with connections under way", msg);
+        return descriptor_refuse(d, "a Unix socket with pending connections", msg);
     }
     TRY(look_up(all, d->inode, &facts, msg));
     d->row.kind = SNAPSHOT_FD_LISTENER;
@@ -380,7 +380,7 @@ struct status socket_write(struct descriptors *all, struct descriptor *d, struct
         }
     }
     if (facts.peer != 0 && second == NULL) {
-        return descriptor_refuse(d, "a Unix socket that leads outside", msg);
+        return descriptor_refuse(d, "a Unix socket that leads outside the cell", msg);
     }
     if (second != NULL) {
         struct unix_facts back;

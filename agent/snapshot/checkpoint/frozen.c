@@ -75,7 +75,7 @@ static struct status stop_wait(pid_t tid, int *state, struct errmsg *msg)
     }
     return got == tid && WIFSTOPPED(*state)
                ? status_ok()
-               : status_fail(msg, STATUS_NOT_FOUND, "thread %d ended", (int)tid);
+               : status_fail(msg, STATUS_NOT_FOUND, "thread %d exited", (int)tid);
 }
 
 /* Waits until the thread stands because we asked; signals that come first are delivered. */
@@ -96,7 +96,7 @@ static struct status await_stop(pid_t tid, struct errmsg *msg)
             return status_fail(msg, STATUS_NOT_FOUND, "thread %d: %s", (int)tid, strerror(errno));
         }
     }
-    return status_fail(msg, STATUS_UNSUPPORTED, "thread %d gets signals without end", (int)tid);
+    return status_fail(msg, STATUS_UNSUPPORTED, "thread %d keeps receiving signals", (int)tid);
 }
 
 /* A thread that ends cannot be seized (EPERM), for a moment. */
@@ -186,7 +186,8 @@ static struct status seize_all(struct frozen *f, struct errmsg *msg)
             (void)nanosleep(&pause, NULL); /* Some are ending. */
         }
     }
-    return status_fail(msg, STATUS_UNSUPPORTED, "threads are made faster than stopped");
+    return status_fail(msg, STATUS_UNSUPPORTED,
+                       "threads are created faster than they can be stopped");
 }
 
 static int by_inner(const void *a, const void *b)
@@ -293,11 +294,11 @@ static struct status give_back(struct frozen_thread *t, struct errmsg *msg)
     if (ptrace(PTRACE_SETREGS, t->tid, NULL, &quiet) != 0 ||
         ptrace(PTRACE_INTERRUPT, t->tid, NULL, NULL) != 0 ||
         ptrace(PTRACE_CONT, t->tid, NULL, NULL) != 0) {
-        return status_fail(msg, STATUS_IO, "give thread %d back: %s", (int)t->tid, strerror(errno));
+        return status_fail(msg, STATUS_IO, "release thread %d: %s", (int)t->tid, strerror(errno));
     }
     TRY(await_stop(t->tid, msg));
     if (ptrace(PTRACE_SETREGS, t->tid, NULL, &t->registers) != 0) {
-        return status_fail(msg, STATUS_IO, "give thread %d back: %s", (int)t->tid, strerror(errno));
+        return status_fail(msg, STATUS_IO, "release thread %d: %s", (int)t->tid, strerror(errno));
     }
     t->borrowed = false;
     return status_ok();

@@ -23,7 +23,7 @@ static struct status write_state(const struct tree *t, int fd, struct errmsg *ms
     }
     if (status_is_ok(s)) {
         s = status_prefix(msg, snapshot_state_check(bytes_of(state.data, state.size), msg),
-                          "our own state");
+                          "the checkpoint's own state");
     }
     if (status_is_ok(s) && write(fd, state.data, state.size) != (ssize_t)state.size) {
         s = status_fail(msg, status_from_errno(errno), "write the state");

@@ -384,7 +384,7 @@ static struct status refuse(const struct map *m, struct errmsg *msg)
     } else if (m->watched) {
         what = "memory watched by userfaultfd";
     } else if (m->end > SNAPSHOT_WINDOW_START && m->start < SNAPSHOT_WINDOW_END) {
-        what = "memory where snapshots are restored from";
+        what = "memory in the address range reserved for restoring snapshots";
     } else if (m->shared && (m->protection & PROT_WRITE) != 0 && !is_own_shared(m)) {
         what = "a writable shared map";
     }

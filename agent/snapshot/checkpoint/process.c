@@ -61,7 +61,7 @@ static struct status refuse_signals(const struct frozen *f, struct errmsg *msg)
         uint64_t here = set_of(status, "SigPnd") | set_of(status, "ShdPnd");
         uint64_t free = here & ~set_of(status, "SigBlk");
         if (free != 0) {
-            s = status_fail(msg, STATUS_UNAVAILABLE, "a signal on its way (%d)",
+            s = status_fail(msg, STATUS_UNAVAILABLE, "a signal being delivered (%d)",
                             __builtin_ctzll(free) + 1);
         }
         pending |= here;
@@ -177,7 +177,7 @@ static struct status kept_by_kernel(struct frozen *f, struct frozen_thread *t,
     if (syscall(SYS_get_robust_list, t->tid, &row->robust_list, &size) != 0 ||
         ptrace(PTRACE_GETSIGMASK, t->tid, sizeof row->signal_mask, &row->signal_mask) != 0 ||
         ptrace(PTRACE_GET_RSEQ_CONFIGURATION, t->tid, sizeof rseq, &rseq) < 0) {
-        return status_fail(msg, STATUS_IO, "what the kernel keeps of thread %u: %s", t->inner,
+        return status_fail(msg, STATUS_IO, "kernel state of thread %u: %s", t->inner,
                            strerror(errno));
     }
     row->rseq = rseq.rseq_abi_pointer;

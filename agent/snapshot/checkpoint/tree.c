@@ -63,7 +63,7 @@ static struct status freeze(struct tree_process *p, bool *is_there, struct errms
         return status_ok();
     }
     if (state == 'Z') {
-        return status_fail(msg, STATUS_UNSUPPORTED, "a process whose first thread has ended");
+        return status_fail(msg, STATUS_UNSUPPORTED, "a process whose main thread has exited");
     }
     struct status s = frozen_open(&p->frozen, p->pid, msg);
     if (!status_is_ok(s)) {
@@ -137,7 +137,8 @@ static struct status freeze_all(struct tree *t, pid_t pid, struct errmsg *msg)
             TRY(add_children(t, k - 1, &more, msg));
         }
     }
-    return more ? status_fail(msg, STATUS_UNSUPPORTED, "processes are made faster than stopped")
+    return more ? status_fail(msg, STATUS_UNSUPPORTED,
+                              "processes are created faster than they can be stopped")
                 : status_ok();
 }
 
@@ -201,15 +202,15 @@ static struct status refuse_family(const struct tree *t, const struct tree_proce
     uint32_t highest = tree_has_ended(p) ? h->pid : p->frozen.threads[p->frozen.count - 1].inner;
     const char *what = NULL;
     if (highest > SNAPSHOT_TID_MAX) {
-        return status_fail(msg, STATUS_UNSUPPORTED, "a thread with number %u, above %d", highest,
+        return status_fail(msg, STATUS_UNSUPPORTED, "a thread with ID %u, above %d", highest,
                            SNAPSHOT_TID_MAX);
     }
     if (h->parent >= h->pid || (!tree_has_ended(p) && p->frozen.threads[0].tid != p->pid)) {
-        what = "a process with a lower number than what it came from";
+        what = "a process with a lower PID than its parent or its main thread";
     } else if (h->session != h->pid && h->session != around) {
         what = "a process in a session that its parent is not in";
     } else if (tree_has_ended(p) && h->exit_signal != SIGCHLD) {
-        what = "a process that told its end by another signal than SIGCHLD";
+        what = "a process whose exit signal is not SIGCHLD";
     } else if (h->group != 0 && (leader == NULL || leader->draft.header.group != h->group)) {
         what = "a process in a group whose leader is gone";
     }
@@ -223,7 +224,7 @@ static struct status refuse_closeness(const struct tree *t, const struct tree_pr
     static const struct {
         int kind;
         const char *name;
-    } parts[] = {{KCMP_VM, "memory"}, {KCMP_FILES, "descriptors"}, {KCMP_FS, "working folder"}};
+    } parts[] = {{KCMP_VM, "memory"}, {KCMP_FILES, "descriptors"}, {KCMP_FS, "working directory"}};
     for (const struct tree_process *o = t->items; o < p && !tree_has_ended(p); o++) {
         for (size_t i = 0; i < sizeof parts / sizeof parts[0] && !tree_has_ended(o); i++) {
             if (syscall(SYS_kcmp, o->pid, p->pid, parts[i].kind, 0UL, 0UL) == 0) {

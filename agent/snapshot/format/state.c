@@ -166,7 +166,8 @@ static struct status check_header(struct bytes state, struct errmsg *msg)
     struct snapshot_header h;
     if (state.size < sizeof h || state.size > SNAPSHOT_STATE_BYTES_MAX ||
         (uintptr_t)state.data % 8 != 0) {
-        return status_fail(msg, STATUS_CORRUPT, "snapshot: %zu bytes are no state", state.size);
+        return status_fail(msg, STATUS_CORRUPT, "snapshot: %zu bytes are not a valid state",
+                           state.size);
     }
     memcpy(&h, state.data, sizeof h);
     if (memcmp(h.magic, SNAPSHOT_MAGIC, sizeof h.magic) != 0) {
@@ -177,7 +178,7 @@ static struct status check_header(struct bytes state, struct errmsg *msg)
                            h.version, SNAPSHOT_VERSION);
     }
     if (h.part_bytes < sizeof h || h.part_bytes > state.size || h.part_bytes % 8 != 0) {
-        return status_fail(msg, STATUS_CORRUPT, "snapshot: %zu bytes, its head says %llu",
+        return status_fail(msg, STATUS_CORRUPT, "snapshot: %zu bytes, its header says %llu",
                            state.size, (unsigned long long)h.part_bytes);
     }
     uint64_t end = sizeof h;
@@ -224,7 +225,7 @@ static struct status check_maps(const struct view *v)
     uint64_t above = 0;
     for (uint32_t i = 0; i < count(v, SNAPSHOT_MAPS); i++) {
         if (!is_range(m[i].start, m[i].end) || m[i].start < above || !map_makes_sense(&m[i])) {
-            return bad(v, "a map that cannot be", i);
+            return bad(v, "an invalid memory mapping", i);
         }
         above = m[i].end;
         if (m[i].kind == SNAPSHOT_MAP_ZERO) {
@@ -296,7 +297,7 @@ static struct status check_shares(const struct view *v)
             s[i].protection > 7 ||
             (s[i].flags & ~(SNAPSHOT_MAP_DONT_FORK | SNAPSHOT_MAP_LOCKED)) != 0 ||
             !is_file(original(v, find_common(v, s[i].fd)))) {
-            return bad(v, "shared memory that cannot be", i);
+            return bad(v, "invalid shared memory", i);
         }
         above = s[i].end;
     }
@@ -308,7 +309,7 @@ static struct status check_guards(const struct view *v)
     const struct snapshot_guard *g = rows(v, SNAPSHOT_GUARDS);
     for (uint32_t i = 0; i < count(v, SNAPSHOT_GUARDS); i++) {
         if (!is_range(g[i].start, g[i].end) || (i > 0 && g[i].start < g[i - 1].end)) {
-            return bad(v, "a guard that cannot be", i);
+            return bad(v, "an invalid guard region", i);
         }
     }
     return status_ok();
@@ -363,13 +364,13 @@ static struct status check_threads(const struct view *v)
     if (threads == 0 || t[0].tid != h->pid || h->xsave_bytes % 8 != 0 ||
         h->xsave_bytes < SNAPSHOT_XSAVE_BYTES_MIN || h->xsave_bytes > SNAPSHOT_XSAVE_BYTES_MAX ||
         count(v, SNAPSHOT_XSAVE) != (uint64_t)threads * h->xsave_bytes) {
-        return bad(v, "threads without what belongs to them", threads);
+        return bad(v, "threads with incomplete state", threads);
     }
     for (uint32_t i = 0; i < threads; i++) {
         if ((i > 0 && t[i].tid <= t[i - 1].tid) || t[i].tid > SNAPSHOT_TID_MAX ||
             t[i].fs_base >= SNAPSHOT_USER_END || t[i].gs_base >= SNAPSHOT_USER_END ||
             memchr(t[i].name, '\0', sizeof t[i].name) == NULL || !is_scheduled(&t[i])) {
-            return bad(v, "a thread that cannot be", i);
+            return bad(v, "an invalid thread", i);
         }
     }
     return status_ok();
@@ -448,7 +449,7 @@ static struct status check_descriptors(const struct view *v)
             (d[i].kind == SNAPSHOT_FD_FILE && !is_path(text_at(v, d[i].text))) ||
             (d[i].kind == SNAPSHOT_FD_LISTENER && !is_listener(v, &d[i])) ||
             (d[i].kind == SNAPSHOT_FD_MEMFD && text_at(v, d[i].text) == NULL)) {
-            return bad(v, "a descriptor that cannot be", d[i].fd);
+            return bad(v, "an invalid descriptor", d[i].fd);
         }
     }
     for (uint32_t i = 0; i < count(v, SNAPSHOT_DESCRIPTORS); i++) {
@@ -458,7 +459,7 @@ static struct status check_descriptors(const struct view *v)
     }
     for (uint32_t i = 0; i < count(v, SNAPSHOT_WATCHES); i++) {
         if (!is_epoll(v, w[i].epoll_fd) || !is_open(v, w[i].fd)) {
-            return bad(v, "epoll watches what is not open", w[i].fd);
+            return bad(v, "epoll watches a descriptor that is not open", w[i].fd);
         }
     }
     return status_ok();
@@ -475,7 +476,7 @@ static struct status check_files(const struct view *v)
         bool known = S_ISREG(f[i].mode) || S_ISDIR(f[i].mode) || S_ISLNK(f[i].mode);
         if (!ours || !known || !is_content(v, f[i].offset, f[i].bytes) ||
             text_at(v, f[i].target) == NULL) {
-            return bad(v, "a file that cannot be", i);
+            return bad(v, "an invalid file", i);
         }
     }
     return status_ok();
@@ -497,14 +498,14 @@ static struct status check_fields(const struct view *v)
     }
     for (size_t i = 0; i < SNAPSHOT_LIMITS; i++) {
         if (h->limits[i].soft > h->limits[i].hard) {
-            return bad(v, "a limit that cannot be", i);
+            return bad(v, "an invalid resource limit", i);
         }
     }
     if ((h->flags & ~SNAPSHOT_EAGER) != 0 || h->memory_bytes % SNAPSHOT_PAGE_BYTES != 0 ||
         h->memory_bytes > INT64_MAX || count(v, SNAPSHOT_ACTIONS) != SNAPSHOT_SIGNALS ||
         !is_path(text_at(v, h->cwd)) || text_at(v, h->program) == NULL || h->umask > 0777 ||
         h->dumpable > 1 || h->no_huge_pages > 1) {
-        return bad(v, "its head makes no sense", h->flags);
+        return bad(v, "its header is invalid", h->flags);
     }
     return status_ok();
 }
@@ -514,7 +515,7 @@ static struct status check_process(const struct view *v)
     const char *text = rows(v, SNAPSHOT_TEXT);
     uint32_t size = count(v, SNAPSHOT_TEXT);
     if (size == 0 || text[size - 1] != '\0') {
-        return bad(v, "its text has no end", size);
+        return bad(v, "its string table is not terminated", size);
     }
     TRY(check_fields(v));
     TRY(check_maps(v));
@@ -562,13 +563,13 @@ static struct status check_family(const struct tree *t, const struct view *v)
     if (!fits || h->pid > SNAPSHOT_TID_MAX || (h->session != h->pid && h->session != around) ||
         h->exit_signal > SNAPSHOT_SIGNALS || h->death_signal > SNAPSHOT_SIGNALS ||
         h->exit_status > UINT16_MAX) {
-        return bad(v, "a process that cannot be", h->pid);
+        return bad(v, "an invalid process", h->pid);
     }
     if (h->common_fd != v->first->header->common_fd || h->common_fd > SNAPSHOT_DESCRIPTOR_MAX ||
         (h->common_fd < SNAPSHOT_DESCRIPTOR_FIRST && (h->common_fd != 0 || !is_first(v))) ||
         h->memory_bytes != v->first->header->memory_bytes ||
         h->processes != v->first->header->processes) {
-        return bad(v, "a process that shares nothing with the first", h->pid);
+        return bad(v, "a process that is inconsistent with the first process", h->pid);
     }
     return status_ok();
 }
@@ -583,7 +584,7 @@ static struct status check_group(const struct tree *t, const struct view *v)
                     : leader != NULL && leader->group == h->group && leader->session == h->session;
     return fits && (h->session != h->pid || h->group == h->pid)
                ? status_ok()
-               : bad(v, "a process in a group that cannot be", h->pid);
+               : bad(v, "a process in an invalid group", h->pid);
 }
 
 static bool take_number(struct tree *t, uint32_t number)
@@ -601,12 +602,12 @@ static struct status check_numbers(struct tree *t, const struct view *v)
     const struct snapshot_thread *threads = rows(v, SNAPSHOT_THREADS);
     if ((v->header->flags & SNAPSHOT_ENDED) != 0) {
         return take_number(t, v->header->pid) ? status_ok()
-                                              : bad(v, "a process that cannot be", v->header->pid);
+                                              : bad(v, "an invalid process", v->header->pid);
     }
     t->threads += count(v, SNAPSHOT_THREADS);
     for (uint32_t i = 0; i < count(v, SNAPSHOT_THREADS); i++) {
         if (t->threads > SNAPSHOT_THREADS_MAX || !take_number(t, threads[i].tid)) {
-            return bad(v, "a thread that cannot be", i);
+            return bad(v, "an invalid thread", i);
         }
     }
     return status_ok();
@@ -616,11 +617,11 @@ static struct status check_ended(const struct view *v)
 {
     for (uint32_t i = 0; i < SNAPSHOT_SECTIONS_COUNT_; i++) {
         if (count(v, i) != 0) {
-            return bad(v, "a process that has ended and has something", v->header->pid);
+            return bad(v, "an exited process that still has state", v->header->pid);
         }
     }
     return v->header->flags == SNAPSHOT_ENDED ? status_ok()
-                                              : bad(v, "its head makes no sense", v->header->flags);
+                                              : bad(v, "its header is invalid", v->header->flags);
 }
 
 static struct status check_tree(struct tree *t, struct bytes state, struct errmsg *msg)
@@ -640,7 +641,8 @@ static struct status check_tree(struct tree *t, struct bytes state, struct errms
         state.size -= v->header->part_bytes;
     }
     if (t->count == 0 || t->count != t->parts[0].header->processes) {
-        return status_fail(msg, STATUS_CORRUPT, "snapshot: %u processes are not all", t->count);
+        return status_fail(msg, STATUS_CORRUPT,
+                           "snapshot: %u processes, but the list is incomplete", t->count);
     }
     for (uint32_t i = 0; i < t->count; i++) {
         TRY(check_group(t, &t->parts[i]));

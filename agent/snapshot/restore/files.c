@@ -135,7 +135,7 @@ static void set_options(uint64_t fd, const struct snapshot_descriptor *d)
         if (times[i][1] != 0) {
             (void)must(sys6(__NR_setsockopt, fd, SOL_SOCKET, times[i][0], address_of(time),
                             sizeof time, 0),
-                       "time limit of a socket");
+                       "timeout of a socket");
         }
     }
 }
@@ -320,12 +320,12 @@ static void make_files(const struct restore *r)
         const char *path = text_at(r, f[i].path);
         if (S_ISLNK(f[i].mode)) {
             (void)must(sys2(__NR_symlink, address_of(text_at(r, f[i].target)), address_of(path)),
-                       "make a link");
+                       "create a symbolic link");
         } else if (S_ISDIR(f[i].mode)) {
-            (void)must(sys2(__NR_mkdir, address_of(path), 0700), "make a folder");
+            (void)must(sys2(__NR_mkdir, address_of(path), 0700), "create a directory");
         } else if (f[i].target != 0) {
             (void)must(sys2(__NR_link, address_of(text_at(r, f[i].target)), address_of(path)),
-                       "make a second name");
+                       "create a hard link");
         } else {
             uint64_t fd = open_path(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
             restore_fill_file(r, fd, f[i].offset, f[i].bytes);
@@ -356,7 +356,7 @@ static void close_files(const struct restore *r)
 
 void restore_place(const struct restore *r)
 {
-    (void)must(sys1(__NR_chdir, address_of(text_at(r, r->header->cwd))), "working folder");
+    (void)must(sys1(__NR_chdir, address_of(text_at(r, r->header->cwd))), "working directory");
     (void)sys1(__NR_umask, r->header->umask);
 }
 

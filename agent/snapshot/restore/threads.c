@@ -186,9 +186,10 @@ static void start_threads(const struct restore *r)
     uint32_t count = restore_count(r, SNAPSHOT_THREADS);
     for (uint32_t i = 1; i < count; i++) {
         restore_skip_numbers(t[i - 1].tid + 1, t[i].tid);
-        long tid = restore_must(restore_start_thread(r, i), RESTORE_EXIT_THREADS, "make a thread");
+        long tid =
+            restore_must(restore_start_thread(r, i), RESTORE_EXIT_THREADS, "create a thread");
         if (tid != (long)t[i].tid) {
-            restore_fail(RESTORE_EXIT_THREADS, "a thread has another number", tid);
+            restore_fail(RESTORE_EXIT_THREADS, "a thread got a different ID", tid);
         }
     }
 }

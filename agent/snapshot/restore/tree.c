@@ -198,9 +198,9 @@ static void take_turn(struct restore *r, uint32_t before, const struct task *tas
     restore_skip_numbers(before + 1, task->number);
     long number = restore_must(task->thread != 0 ? restore_start_thread(r, task->thread)
                                                  : start_child(r, task->process),
-                               RESTORE_EXIT_THREADS, "make a thread or process");
+                               RESTORE_EXIT_THREADS, "create a thread or process");
     if (number != (long)task->number) {
-        restore_fail(RESTORE_EXIT_THREADS, "a thread has another number", number);
+        restore_fail(RESTORE_EXIT_THREADS, "a thread got a different ID", number);
     }
     advance(&r->tree->last, task->number);
 }

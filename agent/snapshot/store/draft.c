@@ -12,7 +12,7 @@ struct status draft_open(struct draft *d, struct snapshot_store *s, struct errms
 {
     *d = (struct draft){.store = s, .manifest.secret = store_secret(s)};
     struct status st = file_id_make(&d->id);
-    return status_is_ok(st) ? st : status_fail(msg, st.code, "no random bytes");
+    return status_is_ok(st) ? st : status_fail(msg, st.code, "cannot get random bytes");
 }
 
 struct status draft_row(struct draft *d, uint32_t place, const struct chunk_name *name)

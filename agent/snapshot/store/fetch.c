@@ -80,7 +80,7 @@ struct status snapshot_fetch_open(struct snapshot_fetch **out, struct snapshot_s
     if (status_is_ok(snapshot_store_find(s, &m.info.name, &here)) &&
         here.offer == SNAPSHOT_STORE_OFFERED && here.made_ms >= m.info.made_ms) {
         snapshot_manifest_close(&m);
-        return status_fail(msg, STATUS_EXISTS, "the snapshot is here already");
+        return status_fail(msg, STATUS_EXISTS, "the snapshot is already on this node");
     }
     struct snapshot_fetch *f = mem_zalloc(1, sizeof *f);
     st = f != NULL ? draft_open(&f->draft, s, msg) : status_of(STATUS_NOMEM);

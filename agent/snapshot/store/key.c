@@ -72,7 +72,7 @@ static struct status object_read(json_t *object, struct snapshot_key *key, struc
         const json_t *value = json_object_get(object, parts[i].name);
         if (!json_is_string(value)) {
             return status_fail(msg, STATUS_INVALID, "snapshot key: %s: %s", parts[i].name,
-                               value == NULL ? "missing" : "not a text");
+                               value == NULL ? "missing" : "not a string");
         }
         size_t size = json_string_length(value);
         if (size >= SNAPSHOT_KEY_PART_BYTES) {
@@ -84,7 +84,7 @@ static struct status object_read(json_t *object, struct snapshot_key *key, struc
     /* A part that this build does not know may be the one that matters. */
     return json_object_size(object) == PARTS_COUNT
                ? status_ok()
-               : status_fail(msg, STATUS_INVALID, "snapshot key: a part that is not known");
+               : status_fail(msg, STATUS_INVALID, "snapshot key: unknown part");
 }
 
 struct status snapshot_key_decode(struct bytes json, struct snapshot_key *out, struct errmsg *msg)

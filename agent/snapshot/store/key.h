@@ -19,16 +19,16 @@ enum {
  * one were. An empty text means "none" and is a value like any other. */
 #define SNAPSHOT_KEY_PARTS(X)                                                                      \
     X(format, "format", "it was written as", "this agent writes")                                  \
-    X(code, "code", "it was made of revision", "the function is now")                              \
-    X(settings, "settings", "it was made with", "the function now has")                            \
-    X(image, "image", "it was made in", "the function now has")                                    \
-    X(sandbox, "sandbox", "it was made in", "the function now runs in")                            \
-    X(runner, "runner", "it was made by", "this node has")                                         \
-    X(kernel, "kernel", "it was made on", "this node has")                                         \
-    X(vdso, "vdso", "it was made with", "this node has")                                           \
-    X(page_size, "page size", "it was made with", "this node has")                                 \
-    X(cpu, "processor", "it was made on", "this node has")                                         \
-    X(gpu_driver, "GPU driver", "it was made with", "this node has")
+    X(code, "code", "it was created from revision", "the function is now")                         \
+    X(settings, "settings", "it was created with", "the function now has")                         \
+    X(image, "image", "it was created in", "the function now has")                                 \
+    X(sandbox, "sandbox", "it was created in", "the function now runs in")                         \
+    X(runner, "runner", "it was created by", "this node has")                                      \
+    X(kernel, "kernel", "it was created on", "this node has")                                      \
+    X(vdso, "vdso", "it was created with", "this node has")                                        \
+    X(page_size, "page size", "it was created with", "this node has")                              \
+    X(cpu, "CPU", "it was created on", "this node has")                                            \
+    X(gpu_driver, "GPU driver", "it was created with", "this node has")
 
 /* All zeros is a valid key whose parts are all "none". */
 struct snapshot_key {

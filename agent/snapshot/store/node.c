@@ -175,7 +175,7 @@ struct status snapshot_secret_load(const char *path, struct snapshot_secret *out
         return status_fail(msg, status_from_errno(errno), "open %s: %s", path, strerror(errno));
     }
     if (st.st_uid != geteuid() || (st.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
-        return status_fail(msg, STATUS_DENIED, "%s: others may read or write it", path);
+        return status_fail(msg, STATUS_DENIED, "%s: is readable or writable by other users", path);
     }
     if (st.st_size != (off_t)sizeof out->bytes ||
         read(fd, out->bytes, sizeof out->bytes) != (ssize_t)sizeof out->bytes) {

@@ -91,13 +91,13 @@ struct status sealed_read(const struct reading *r, int fd, const struct stored_c
 {
     if (fd < 0) {
         return errno == ENOENT || errno == ELOOP
-                   ? pack_fail(r, c, STATUS_CORRUPT, "the file is not there", msg)
+                   ? pack_fail(r, c, STATUS_CORRUPT, "the file is missing", msg)
                    : pack_fail(r, c, status_from_errno(errno), strerror(errno), msg);
     }
     for (size_t done = 0; done < c->size;) {
         ssize_t got = pread(fd, out + done, c->size - done, (off_t)(c->offset + done));
         if (got == 0) {
-            return pack_fail(r, c, STATUS_CORRUPT, "the file is cut short", msg);
+            return pack_fail(r, c, STATUS_CORRUPT, "the file is truncated", msg);
         }
         if (got < 0 && errno != EINTR) {
             return pack_fail(r, c, status_from_errno(errno), strerror(errno), msg);
@@ -162,7 +162,7 @@ static struct status lane_content(struct lane *l, const struct stored_chunk *c, 
     }
     if (o->memory_fd < 0) {
         s = chunk_name_check(&r->manifest.secret->keys, &c->name, bytes_of(l->content, size));
-        return status_is_ok(s) ? s : pack_fail(r, c, s.code, "of another name", &l->msg);
+        return status_is_ok(s) ? s : pack_fail(r, c, s.code, "wrong digest", &l->msg);
     }
     return status_ok();
 }
@@ -284,7 +284,7 @@ static struct status content_make(const struct snapshot_info *info, struct snaps
 {
     out->memory_fd = memfd_create("skep-snapshot", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (out->memory_fd < 0 || ftruncate(out->memory_fd, (off_t)info->memory_bytes) != 0) {
-        return status_fail(msg, status_from_errno(errno), "make a memory file: %s",
+        return status_fail(msg, status_from_errno(errno), "create a memory file: %s",
                            strerror(errno));
     }
     if (!status_is_ok(buffer_reserve(&out->state, info->state_bytes))) {

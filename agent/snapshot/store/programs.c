@@ -73,7 +73,7 @@ struct look {
 
 static struct status fail(const struct look *l, struct status s, const char *why)
 {
-    return status_fail(l->msg, s.code, "look at %s%s: %s", l->root, l->path, why);
+    return status_fail(l->msg, s.code, "scan %s%s: %s", l->root, l->path, why);
 }
 
 /* What is gone by now, closed to us, or on a disk that fails does not count: functions cannot read
@@ -92,7 +92,7 @@ static struct status program_add(struct look *l, int folder, const char *name,
     char target[PATH_BYTES];
     ssize_t size = S_ISLNK(st->st_mode) ? readlinkat(folder, name, target, sizeof target) : 0;
     if (l->count == l->files_max) {
-        return status_fail(l->msg, STATUS_LIMIT, "look at the machine's programs: over %zu files",
+        return status_fail(l->msg, STATUS_LIMIT, "scan the machine's programs: over %zu files",
                            l->files_max);
     }
     struct program *items = mem_grow(l->items, l->count, &l->capacity, sizeof *items);
@@ -321,7 +321,7 @@ struct status programs_sum(const char *root, size_t files_max, struct digest *ou
     struct buffer text = {0};
     struct look *l = mem_zalloc(1, sizeof *l);
     if (l == NULL) {
-        return status_fail(msg, STATUS_NOMEM, "look at the machine's programs: out of memory");
+        return status_fail(msg, STATUS_NOMEM, "scan the machine's programs: out of memory");
     }
     l->root = root == NULL ? "" : root;
     l->files_max = files_max;

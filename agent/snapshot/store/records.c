@@ -98,7 +98,7 @@ static struct status info_read(struct reader *r, struct snapshot_info *out, stru
 {
     struct bytes key = reader_blob(r, SNAPSHOT_KEY_JSON_BYTES_MAX);
     if (r->failed) {
-        return status_fail(msg, STATUS_CORRUPT, "cut short");
+        return status_fail(msg, STATUS_CORRUPT, "truncated");
     }
     if (!status_is_ok(snapshot_key_decode(key, &out->key, msg))) {
         return status_of(STATUS_CORRUPT);
@@ -116,7 +116,7 @@ static struct status info_read(struct reader *r, struct snapshot_info *out, stru
     if (r->failed || !named || offer > SNAPSHOT_STORE_QUARANTINED ||
         out->state_bytes > SNAPSHOT_STORE_STATE_BYTES_MAX ||
         out->memory_bytes > SNAPSHOT_STORE_MEMORY_BYTES_MAX) {
-        return status_fail(msg, STATUS_CORRUPT, "a value is not possible");
+        return status_fail(msg, STATUS_CORRUPT, "invalid value");
     }
     out->offer = (enum snapshot_offer)offer;
     if (reason.size > 0) {
@@ -143,7 +143,7 @@ static struct status head_read(const struct store_secret **secret, uint32_t magi
     uint32_t version = reader_u32(r);
     struct bytes id = reader_blob(r, SNAPSHOT_SECRET_ID_BYTES - 1);
     if (r->failed || found != magic) {
-        return status_fail(msg, STATUS_CORRUPT, "not such a file, or damaged");
+        return status_fail(msg, STATUS_CORRUPT, "wrong file type, or damaged");
     }
     if (version != VERSION) {
         return status_fail(msg, STATUS_UNSUPPORTED, "of version %u; this program knows %d", version,
@@ -155,7 +155,8 @@ static struct status head_read(const struct store_secret **secret, uint32_t magi
             return status_ok();
         }
     }
-    return status_fail(msg, STATUS_DENIED, "sealed with another secret than %s", (*secret)->id);
+    return status_fail(msg, STATUS_DENIED, "encrypted with a different secret than %s",
+                       (*secret)->id);
 }
 
 /* Appends plain, sealed. */
@@ -180,10 +181,11 @@ static struct status open_one(const struct seal_key *key, struct bytes aad, stru
     }
     struct status s = sealer_open(sealer, key, aad, sealed, out);
     sealer_free(sealer);
-    return status_is_ok(s) ? s
-                           : status_fail(msg, s.code, "%s",
-                                         s.code == STATUS_NOMEM ? "out of memory"
-                                                                : "damaged, or of another place");
+    return status_is_ok(s)
+               ? s
+               : status_fail(msg, s.code, "%s",
+                             s.code == STATUS_NOMEM ? "out of memory"
+                                                    : "damaged, or copied from another location");
 }
 
 /* ---- Manifests ---- */
@@ -245,14 +247,14 @@ static struct status lists_read(struct reader *r, struct snapshot_manifest *m, s
 {
     uint32_t packs = reader_u32(r);
     if (packs > SNAPSHOT_MANIFEST_PACKS_MAX || packs > r->rest.size / FILE_ID_BYTES) {
-        return status_fail(msg, STATUS_CORRUPT, "%u files of chunks are not possible", packs);
+        return status_fail(msg, STATUS_CORRUPT, "invalid number of chunk files: %u", packs);
     }
     struct bytes ids = reader_bytes(r, (size_t)packs * FILE_ID_BYTES);
     m->packs = mem_dup(ids.data, ids.size);
     m->packs_count = m->packs_capacity = packs;
     uint32_t chunks = reader_u32(r);
     if (r->failed || r->rest.size != (size_t)chunks * CHUNK_ROW_BYTES) {
-        return status_fail(msg, STATUS_CORRUPT, "the list of chunks has another length");
+        return status_fail(msg, STATUS_CORRUPT, "the chunk list has the wrong length");
     }
     m->chunks = mem_zalloc(chunks, sizeof m->chunks[0]);
     if (m->packs == NULL || m->chunks == NULL) {
@@ -262,7 +264,7 @@ static struct status lists_read(struct reader *r, struct snapshot_manifest *m, s
     for (size_t i = 0; i < chunks; i++) {
         chunk_read(r, &m->chunks[i]);
         if (!chunk_is_possible(m, i)) {
-            return status_fail(msg, STATUS_CORRUPT, "chunk %zu is not possible", i);
+            return status_fail(msg, STATUS_CORRUPT, "chunk %zu is invalid", i);
         }
     }
     return status_ok();
@@ -359,7 +361,7 @@ struct status snapshot_manifest_open(const struct store_secret *secret, const st
     struct bytes its = reader_bytes(&r, sizeof found.v);
     struct bytes wrapped = reader_bytes(&r, WRAPPED_BYTES);
     if (r.failed) {
-        return status_fail(msg, STATUS_CORRUPT, "cut short");
+        return status_fail(msg, STATUS_CORRUPT, "truncated");
     }
     memcpy(found.v, its.data, sizeof found.v);
     if (id != NULL && !file_id_equal(id, &found)) {
@@ -417,7 +419,7 @@ struct status index_decode(struct bytes body, struct index_row **rows, size_t *c
     struct reader r = reader_of(body);
     uint32_t wanted = reader_u32(&r);
     if (r.failed || wanted > SNAPSHOT_STORE_RECORDS_MAX) {
-        return status_fail(msg, STATUS_CORRUPT, "%u snapshots are not possible", wanted);
+        return status_fail(msg, STATUS_CORRUPT, "invalid number of snapshots: %u", wanted);
     }
     struct index_row *list = mem_zalloc(wanted, sizeof *list);
     if (list == NULL) {
@@ -432,7 +434,7 @@ struct status index_decode(struct bytes body, struct index_row **rows, size_t *c
         }
     }
     if (status_is_ok(s) && r.rest.size > 0) {
-        s = status_fail(msg, STATUS_CORRUPT, "longer than it says");
+        s = status_fail(msg, STATUS_CORRUPT, "longer than its declared size");
     }
     if (!status_is_ok(s)) {
         mem_free(list);

@@ -71,11 +71,11 @@ struct status store_read(const struct snapshot_store *s, const char *name, size_
     struct stat st;
     if (fd < 0 || fstat(fd, &st) != 0) {
         return errno == ENOENT || errno == ELOOP
-                   ? status_fail(msg, STATUS_CORRUPT, "%s/%s: is not there", s->path, name)
+                   ? status_fail(msg, STATUS_CORRUPT, "%s/%s: is missing", s->path, name)
                    : file_fail(s, name, errno, msg);
     }
     if (!S_ISREG(st.st_mode) || st.st_size < 0 || (uint64_t)st.st_size > max) {
-        return status_fail(msg, STATUS_CORRUPT, "%s/%s: not such a file", s->path, name);
+        return status_fail(msg, STATUS_CORRUPT, "%s/%s: wrong file type", s->path, name);
     }
     size_t size = (size_t)st.st_size;
     if (!status_is_ok(buffer_reserve(out, size))) {
@@ -256,9 +256,10 @@ struct status store_make_room(struct snapshot_store *s, uint64_t size, struct er
     pthread_mutex_unlock(&s->lock);
     pthread_mutex_unlock(&s->changes);
     return room ? status_ok()
-                : status_fail(msg, STATUS_LIMIT,
-                              "%s: no room for the snapshot; all may have %llu MiB", s->path,
-                              (unsigned long long)(s->bytes_max >> 20));
+                : status_fail(
+                      msg, STATUS_LIMIT,
+                      "%s: no free space for the snapshot; the limit for all snapshots is %llu MiB",
+                      s->path, (unsigned long long)(s->bytes_max >> 20));
 }
 
 /* ---- Publishing ---- */

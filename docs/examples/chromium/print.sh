@@ -1,7 +1,7 @@
 #!/bin/sh
 # A page of HTML on standard input, its PDF on standard output.
 set -eu
-# /tmp outlives an invocation: each has a folder of its own, with the browser's profile.
+# /tmp outlives an invocation, so each invocation gets its own directory, with the browser's profile.
 HOME=$(mktemp -d)
 trap 'rm -rf "$HOME"' EXIT
 cd "$HOME"

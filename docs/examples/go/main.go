@@ -7,7 +7,7 @@ package main
 
 extern int handle(struct skep_call *call);
 
-// Go calls no function with a variable number of arguments.
+// Go cannot call variadic C functions.
 static inline int fail_with(struct skep_call *call, _GoString_ text)
 {
     return skep_fail(call, "%.*s", (int)_GoStringLen(text), _GoStringPtr(text));
@@ -23,7 +23,7 @@ import (
 	"unsafe"
 )
 
-// answer is the function. It runs on as many threads at once as scaling.concurrency says, and must not keep its input.
+// answer is the function. It runs on as many concurrent threads as scaling.concurrency says, and must not keep its input.
 func answer(input []byte) ([]byte, error) {
 	words := len(bytes.Fields(input))
 	if words == 0 {

@@ -29,7 +29,7 @@ public final class Words {
         DataOutputStream out = new DataOutputStream(System.out);
         // Standard output carries the answers, so what the function prints goes to the log.
         System.setOut(System.err);
-        // Classes are loaded at their first use: this one puts them into the snapshot.
+        // Classes are loaded at their first use: this call puts them into the snapshot.
         answer("warm".getBytes(StandardCharsets.UTF_8));
         send(out, false, new byte[0]);
         while (true) {

@@ -26,7 +26,7 @@ def read(size: int) -> bytes:
 
 
 def give_up() -> None:
-    """Ends the instance, so that the next invocation gets a new one."""
+    """Stops the instance, so that the next invocation gets a new instance."""
     print(f"the worker has ended with {worker.wait()}", file=sys.stderr, flush=True)
     os._exit(1)
 

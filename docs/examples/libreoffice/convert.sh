@@ -5,7 +5,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 cat >document
-# The profile stays in /tmp, so that only an instance's first invocation makes one.
+# The profile stays in /tmp, so that only an instance's first invocation creates it.
 soffice -env:UserInstallation=file:///tmp/profile --headless --norestore --convert-to pdf document >&2
-# soffice ends with 0 also when it could not read the document: then this fails.
+# soffice exits with 0 even if it cannot read the document. The next command then fails.
 cat document.pdf

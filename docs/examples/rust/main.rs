@@ -3,7 +3,7 @@
 use std::os::raw::{c_char, c_int, c_uint, c_void};
 use std::{panic, process, ptr, slice};
 
-/// The function. It runs on as many threads at once as `scaling.concurrency` says.
+/// The function. It runs on as many concurrent threads as `scaling.concurrency` says.
 fn answer(input: &[u8]) -> Result<Vec<u8>, String> {
     match String::from_utf8_lossy(input).split_whitespace().count() {
         0 => Err("no words in the input".into()),

@@ -298,7 +298,7 @@ static void a_sealed_log_is_read_with_the_schedulers_secret_only(void **state)
     fake_start(f, 2, 1);
     FAKE_UNTIL(f, fake_state(f, 2) == INSTANCE_ENDED);
     assert_int_equal(fake_instance(f, 2)->code, STATUS_UNAVAILABLE);
-    assert_non_null(strstr(fake_instance(f, 2)->message, "what seals the function's log"));
+    assert_non_null(strstr(fake_instance(f, 2)->message, "the function's log encryption key"));
     secret_send(f);
     fake_ready(f, 1, 1);
     fake_invoke(f, 1, 1, "print one", 10000);

@@ -177,7 +177,8 @@ static void a_blank_cell_becomes_none_of_another_kind(void **state)
     spec_write(&h);
     become(&h, STATUS_OK);
     harness_wait_ended(&h);
-    assert_string_equal(h.end_event.message, "step blank: it was made for other cells");
+    assert_string_equal(h.end_event.message,
+                        "step pre-warm: the cell was built for a different specification");
     assert_false(harness_log_has(&h, "hello"));
     harness_close(&h);
 }

@@ -420,7 +420,7 @@ static void a_damaged_memory_is_not_restored(void **state)
     assert_int_equal(write(files.memory_fd, "nonsense", 8), 8);
     restored_open(&h, &files);
     harness_run(&h);
-    assert_non_null(strstr(h.end_event.message, "the sandbox ended: "));
+    assert_non_null(strstr(h.end_event.message, "the sandbox exited: "));
     assert_non_null(strstr(h.end_event.message, "restor"));
     harness_close(&h);
     files_close(&files);
@@ -579,7 +579,7 @@ static void a_mount_point_behind_a_link_is_refused(void **state)
     harness_run(&h);
     assert_int_equal(h.end_event.end, CELL_END_SETUP);
     assert_string_equal(h.end_event.message,
-                        "step root: /opt/skep: lies behind a link of the image");
+                        "step root: /opt/skep: is behind a symbolic link in the image");
     assert_int_equal(rmdir(outside), 0); /* It is still empty. */
     harness_close(&h);
 }
@@ -614,9 +614,10 @@ static void the_probe_says_why_there_is_none(void **state)
     NEEDS_RUNSC();
     char text[512];
     probe("/bin/false", "ptrace", text, sizeof text);
-    assert_string_equal(text, "no ptrace: step runsc: ended before the runner began\n");
+    assert_string_equal(text, "no ptrace: step runsc: exited before the runner started\n");
     probe("/bin/false", "auto", text, sizeof text);
-    assert_non_null(strstr(text, "systrap: step runsc: ended before the runner began; ptrace: "));
+    assert_non_null(
+        strstr(text, "systrap: step runsc: exited before the runner started; ptrace: "));
     probe(RUNSC, "abacus", text, sizeof text);
     assert_string_equal(text, "no abacus: no such platform\n");
 }

@@ -348,7 +348,7 @@ class Limits(Case):
         silent, no_handshake = self.h1(), H1(self.dial(self.tls_port))
         self.addCleanup(no_handshake.close)
         self.assertEqual(slow.answer().status, 200)
-        self.assert_refused(slow.answer(), 408, "not whole after 2000 ms")
+        self.assert_refused(slow.answer(), 408, "incomplete after 2000 ms")
         self.assertIn(b"too slowly", two.farewell()[2])
         self.assertIn(b"too slowly", large.farewell()[2])
         self.assertEqual([client.rest() for client in (slow, silent, no_handshake, two)], [b""] * 4)

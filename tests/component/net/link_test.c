@@ -351,7 +351,7 @@ static void a_dialer_gives_up_on_a_host_that_speaks_no_tls(void **state)
     end_dial(&f->client);
     RUN_UNTIL(f, f->client.dial_failures >= 2);
     assert_int_equal(f->client.last_why, STATUS_TIMEOUT);
-    assert_string_equal(f->client.last_reason, "no handshake in time");
+    assert_string_equal(f->client.last_reason, "the handshake timed out");
     (void)close(listener);
 }
 

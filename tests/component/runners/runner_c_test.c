@@ -239,7 +239,7 @@ static void refuses_more_than_it_can_hold(void **state)
     for (uint64_t id = 1; id <= 5; id++) {
         harness_invoke(&h, id, "wait");
     }
-    harness_expect_prefix(&h, 5, STATUS_LIMIT, "more invocations");
+    harness_expect_prefix(&h, 5, STATUS_LIMIT, "more concurrent invocations");
     for (uint64_t id = 1; id <= 4; id++) {
         harness_send(&h, RUNNER_CANCEL, id, 0, NULL, 0);
     }

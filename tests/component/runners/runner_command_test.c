@@ -77,7 +77,7 @@ static void reports_how_a_process_ended(void **state)
         assert_int_equal(h.last.arg, final ? RUNNER_ARG_FINAL : 0);
     }
     harness_expect_log(&h, "first words\nno such thing\n");
-    harness_expect_log(&h, "standard output:\nname missing\n");
+    harness_expect_log(&h, "its stdout:\nname missing\n");
     harness_stop(&h);
 }
 
@@ -123,7 +123,7 @@ static void a_script_that_cannot_run_says_why(void **state)
         const char *why;
     } cases[] = {
         {"#!/bin/sh\r\necho hello\r\n", "CR LF"},
-        {"#! /no/such/shell -e\n", "its interpreter /no/such/shell is not there"},
+        {"#! /no/such/shell -e\n", "its interpreter /no/such/shell does not exist"},
         {"echo hello\n", "nor a script that begins with #!"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -292,7 +292,7 @@ static void refuses_more_than_it_offered(void **state)
     harness_ready(&h, script, one_env, 1);
     harness_invoke(&h, 1, "wait");
     harness_invoke(&h, 2, "wait");
-    harness_expect_prefix(&h, 2, STATUS_LIMIT, "more invocations");
+    harness_expect_prefix(&h, 2, STATUS_LIMIT, "more concurrent invocations");
     harness_invoke(&h, 1, "wait");
     harness_expect_log(&h, "invocation 1 is already running");
     harness_send(&h, RUNNER_CANCEL, 1, 0, NULL, 0);

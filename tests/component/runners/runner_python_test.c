@@ -254,7 +254,7 @@ static void refuses_more_than_it_offered(void **state)
     for (uint64_t id = 1; id <= 9; id++) {
         harness_invoke(&h, id, "1");
     }
-    harness_expect_prefix(&h, 9, STATUS_LIMIT, "more invocations");
+    harness_expect_prefix(&h, 9, STATUS_LIMIT, "more concurrent invocations");
     for (uint64_t id = 1; id <= 8; id++) {
         harness_send(&h, RUNNER_CANCEL, id, 0, NULL, 0);
         harness_expect_prefix(&h, id, STATUS_CANCELED, "canceled");
@@ -325,7 +325,7 @@ static void says_why_it_cannot_load(void **state)
     expect_load_failure("functions.py:MET", "functions.py has no function MET");
     expect_load_failure("broken.py:never", "No module named 'no_such_module'");
     expect_load_failure("stops.py:never", "SystemExit: not today");
-    expect_load_failure("../functions/functions.py:echo", "is not inside the code");
+    expect_load_failure("../functions/functions.py:echo", "is not inside the function's directory");
     expect_load_failure("functions.py", "is not FILE.py:FUNCTION");
 }
 
@@ -530,7 +530,7 @@ static void an_error_says_that_the_input_is_not_json(void **state)
         const char *input;
         const char *why;
     } cases[] = {
-        {"{\"a\": 1,}", "the input is not JSON: line 1, column 8: a comma too many"},
+        {"{\"a\": 1,}", "the input is not JSON: line 1, column 8: trailing comma"},
         {"{\"a\":\n \"\xf6\"}", "the input is not JSON: line 2, column 3: byte 0xf6 is not UTF-8"},
         {"{\"b\": 1}", NULL},
         {"\x89PNG", NULL},

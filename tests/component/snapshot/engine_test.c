@@ -225,7 +225,7 @@ static void refusals_name_the_thing(void **state)
         {"timer", "a POSIX timer (timer_create)"},
         {"shut", "a Unix socket that is closed in one direction (descriptor 4)"},
         {"client", "a Unix socket whose other end leads elsewhere (descriptor 4)"},
-        {"caller", "a Unix socket with connections under way (descriptor 4)"},
+        {"caller", "a Unix socket with pending connections (descriptor 4)"},
         {"inotify", "an inotify watch (descriptor 4)"},
         {"signalfd", "a signalfd (descriptor 4)"},
         {"pending", "a pending signal (12)"},
@@ -233,8 +233,9 @@ static void refusals_name_the_thing(void **state)
         {"async", "a descriptor that sends signals (descriptor 4)"},
         {"orphan", "process 3 (snapshot_guest): a process in a session that its parent is not in"},
         {"stopped", "a child process: a stopped process (signal 19)"},
-        {"gap", "process 9000 (snapshot_guest): a thread with number 9000, above 8192"},
-        {"window", "memory where snapshots are restored from (no file, address 0x100000100000)"},
+        {"gap", "process 9000 (snapshot_guest): a thread with ID 9000, above 8192"},
+        {"window", "memory in the address range reserved for restoring snapshots (no file, address "
+                   "0x100000100000)"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct world_image image;

@@ -158,7 +158,7 @@ static void a_state_for_another_kind_of_sandbox_is_not_used(void **state)
     snapshot_exchange_consider(e->n2.exchange, &e->nodes.start);
     NODES_UNTIL(&e->nodes, !n2_expects(e));
     node_expect(&e->n2.node, -1,
-                e->nodes.runsc ? "snapshot: 24 bytes are no state"
+                e->nodes.runsc ? "snapshot: 24 bytes are not a valid state"
                                : "the state is not that of an image of runsc");
 }
 

@@ -159,7 +159,7 @@ static void take(struct fetching *t, enum conduct first, enum conduct second)
     t->conducts[1] = second;
     snapshot_fetcher_consider(t->fetcher, &t->all.start);
     assert_true(snapshot_fetcher_expects(t->fetcher, &t->all.start.revision));
-    node_expect(&t->to, -1, "it comes from another node");
+    node_expect(&t->to, -1, "it is being fetched from another node");
     nodes_deadline_start(&t->all);
     while (snapshot_fetcher_expects(t->fetcher, &t->all.start.revision)) {
         assert_false(t->all.late);

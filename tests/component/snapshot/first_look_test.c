@@ -88,7 +88,7 @@ static void a_long_look_makes_starts_cold(void **state)
     n.snapshots->look_ms = UINT64_MAX;
     snapshots_look(n.snapshots);
     assert_true(done);
-    node_expect(&n, -1, "the node's programs are being looked at");
+    node_expect(&n, -1, "the node's programs are being scanned");
     (void)close(memory_fd);
     node_close(&n);
     nodes_close(&all);

@@ -72,7 +72,7 @@ static const struct snapshot_report *report(const struct upgrading *u)
 static void expect_stale(const struct upgrading *u)
 {
     assert_int_equal(report(u)->state, SNAPSHOT_STALE);
-    assert_non_null(strstr(report(u)->why, "image: it was made in the node's own programs, "));
+    assert_non_null(strstr(report(u)->why, "image: it was created in the node's own programs, "));
     assert_true(snapshots_wanted(u->n.snapshots, &u->all.start.revision));
 }
 

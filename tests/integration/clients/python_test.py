@@ -64,7 +64,7 @@ class Calls(Case):
     def test_output_says_how_to_read(self) -> None:
         self.assertEqual(skep.function("echo", output="bytes").call(b"123"), b"123")
         self.assertEqual(skep.function("echo", output="text").call(b"123"), "123")
-        self.assertIn("no json", str(self.raised(skep.Failed, skep.function("echo", output="json").call, b"{")))
+        self.assertIn("not valid json", str(self.raised(skep.Failed, skep.function("echo", output="json").call, b"{")))
 
     def test_a_namespace_has_its_path(self) -> None:
         skep.function("team/f").call(timeout="1m30s")

@@ -111,9 +111,9 @@ class Audit(ClusterCase):
         self.fails(USAGE, *verify, "--until", "soon", env=offline, says="--until")
         for changed, says in (([lines[0].replace(b'"who":"', b'"who":"x'), *lines[1:]], "record 1 .*was changed"),
                               (lines[:1] + lines[2:], "record 2 is missing"),
-                              (lines[:2] + lines[1:], "record 2 is there twice"),
+                              (lines[:2] + lines[1:], "record 2 appears twice"),
                               ([lines[0], lines[2], lines[1], *lines[3:]], "out of order"),
-                              (lines[:-1], "the end is cut")):
+                              (lines[:-1], "the export is truncated")):
             with open(path, "wb") as f:
                 f.writelines(changed)
             self.fails(FAILED, *verify, env=offline, says=says)

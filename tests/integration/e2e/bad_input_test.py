@@ -299,7 +299,7 @@ class BadInput(ClusterCase):
         self.one_line(self.fails(UNREACHABLE, "call", "hello", env=self.environ(None), says="skep dev --detach"))
 
     def test_a_context_that_is_not_there(self):
-        self.one_line(self.fails(FAILED, "call", "hello", "--context", "prod", says="prod.*there are: dev"))
+        self.one_line(self.fails(FAILED, "call", "hello", "--context", "prod", says="prod.*available: dev"))
 
     def test_a_contexts_file_with_errors(self):
         self.one_line(self.fails(USAGE, "ps", env=self.environ("contexts: 5\n"), says=r"contexts-.*\.yaml:1: "))

@@ -180,7 +180,7 @@ class Configured(ClusterCase):
         cluster.restart(down)
         cluster.transfer(down)
         wait_for(lambda: f"event=leader scheduler={down}" in cluster.log("n1")[before:], "n1 knows the next one")
-        self.assertNotIn('event="scheduler let go" address=localhost', cluster.log("n1")[before:])
+        self.assertNotIn('event="scheduler dropped from the address list" address=localhost', cluster.log("n1")[before:])
 
 
 class Mistakes(ClusterCase):

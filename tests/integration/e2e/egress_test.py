@@ -295,7 +295,7 @@ class Egress(ClusterCase):
             wait_for(lambda: self.cluster.metric("skep_agent_egress_restores_total", "n1") == before + 1, "the rules are put back")
             again = self.reach("held", *targets)
             self.assertEqual((again["instance"], again["output"]), (first["instance"], first["output"]))
-        self.assertRegex(self.cluster.log("n1"), "putting them back.* program=nft")
+        self.assertRegex(self.cluster.log("n1"), "restoring them.* program=nft")
 
     def test_the_probe_has_rules_where_functions_have(self):
         def verdict():

@@ -121,7 +121,7 @@ class GpuSnapshots(GpuCase):
         answer = self.cluster.call_json("one")
         self.assertEqual((answer["origin"], json.loads(answer["output"])), ("cold", cold))
         text = self.cluster.skep("why", answer["invocation"]).stdout.decode()
-        self.assertIn("GPU driver: it was made with 570.86.10 and this node has 570.124.06", text)
+        self.assertIn("GPU driver: it was created with 570.86.10 and this node has 570.124.06", text)
         wait_for(lambda: self.why("one") == "from memory", "another one is made", DEADLINE)
 
     def test_it_comes_back_on_another_device(self):
@@ -141,7 +141,7 @@ class GpuSnapshots(GpuCase):
         answer = self.cluster.call_json("lost")
         self.assertEqual((answer["origin"], json.loads(answer["output"])), ("cold", {**cold, "device": 1}))
         why = wait_for(lambda: "quarantined" in self.why("lost") and self.why("lost"), "it is in quarantine")
-        self.assertIn("its GPU memory cannot be brought back: cuCheckpointProcessRestore: error (304)", why)
+        self.assertIn("its GPU memory cannot be restored: cuCheckpointProcessRestore: error (304)", why)
 
     def test_a_driver_that_cannot_do_it_is_named(self):
         self.node(driver="535.54.03", cuda=12020)
@@ -165,7 +165,7 @@ class GpuSnapshots(GpuCase):
         self.deploy("slow", SLOW)
         self.assertEqual(self.cluster.call("slow"), b'"answered"')
         self.wait_gone("slow")
-        wait_for(lambda: "GPUs given" in self.cluster.log("n1").rpartition("instance ended")[2], "its snapshot has the device", DEADLINE)
+        wait_for(lambda: "GPUs assigned" in self.cluster.log("n1").rpartition("instance ended")[2], "its snapshot has the device", DEADLINE)
         self.assertEqual(self.cluster.call("slow"), b'"answered"')
         wait_for(lambda: "its GPU was needed for an instance" in self.why("slow"), "the reason is told")
 

@@ -123,7 +123,7 @@ class Gpu(TwoNodes):
         self.says(SAYS + "0.xid=79\n0.xid_number=1\n")
         row = self.showing("n2", lambda r: r["gpus"][0]["health"] == "failed", "the Xid is seen")
         self.assertRegex(row["gpus"][0]["why"], r"^Xid 79 at ")
-        wait_for(lambda: "GPU unwell" in cluster.log("n2"), "the log says it")
+        wait_for(lambda: "GPU unhealthy" in cluster.log("n2"), "the log says it")
 
         self.says(SAYS + "hang.nvmlDeviceGetMemoryInfo_v2=1\n")
         row = self.showing("n2", lambda r: r["gpu_state"] == "silent", "the driver hangs")
@@ -193,15 +193,15 @@ class Gpu(TwoNodes):
         self.assertEqual(answer["env"]["FROM_CDI"], "yes")
         self.assertEqual(answer["nodes"], ["nvidia0" if uuid == "GPU-5a3f" else "nvidia1", "nvidiactl"])
         log = cluster.log("n2")
-        self.assertRegex(log, r"GPUs given.*hooks_not_run=1")
-        self.assertIn("CDI file passed over", log)
+        self.assertRegex(log, r"GPUs assigned.*hooks_not_run=1")
+        self.assertIn("CDI file skipped", log)
 
         self.says(TWO.replace("0.used=1048576", "0.used=9663676416"))
         first = self.gpus("n2")["GPU-5a3f"]
         self.assertEqual(first["dirty"], "")  # An instance holds it, which may use it.
         os.kill(cluster.cell_pid("n2", first["used_by"]), signal.SIGKILL)
         wait_for(lambda: self.gpus("n2")["GPU-5a3f"]["used_by"] == "", "its instance is gone")
-        wait_for(lambda: self.gpus("n2")["GPU-5a3f"]["dirty"] == "9216 MiB in use, 1 when it was free", "it is dirty")
+        wait_for(lambda: self.gpus("n2")["GPU-5a3f"]["dirty"] == "9216 MiB in use, 1 when it was idle", "it is dirty")
         wait_for(
             lambda: [w for w in cluster.rows("why", "infer") if "1 with GPUs that are dirty" in w["decision"]], "and nobody gets it"
         )
@@ -209,7 +209,7 @@ class Gpu(TwoNodes):
         self.ready("infer", 1)
 
         self.says(TWO.replace("0.procs=0", "0.procs=1"))
-        wait_for(lambda: self.gpus("n2")["GPU-5a3f"]["dirty"] == "1 process that is no instance's", "somebody holds it")
+        wait_for(lambda: self.gpus("n2")["GPU-5a3f"]["dirty"] == "1 process that is not part of any instance", "somebody holds it")
         self.says(TWO)
         self.ready("infer", 2)
         self.assertEqual(self.gpus("n2")["GPU-5a3f"]["dirty"], "")

@@ -271,7 +271,7 @@ class Gvisor(ClusterCase):
         self.addCleanup(self.restart_agent)
         self.restart_agent(other)
         why = wait_for(lambda: "stale" in (text := cluster.skep("snapshot", "why", "lasting").stdout.decode()) and text, "it is stale", DEADLINE)
-        self.assertRegex(why, "sandbox: it was made in gVisor .* and the function now runs in gVisor .*, runsc other")
+        self.assertRegex(why, "sandbox: it was created in gVisor .* and the function now runs in gVisor .*, runsc other")
         self.assertEqual(cluster.call_json("lasting")["origin"], "cold")
 
     def test_why_names_nodes_without_it(self):

@@ -199,7 +199,7 @@ class Images(ImageCase):
         with open(blob, "r+b") as f:
             f.seek(20)
             f.write(b"\xff\x00")
-        says = self.fails(FAILED, "image", "import", "bad", layout, says="another digest")
+        says = self.fails(FAILED, "image", "import", "bad", layout, says="wrong digest")
         self.assertIn(os.path.basename(blob), says)
 
     def test_an_unknown_image_cannot_be_deployed(self):

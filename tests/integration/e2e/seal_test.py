@@ -375,7 +375,7 @@ class Token(SealCase):
         self.assertEqual(self.holding(mark), [])
         cluster.kill("s1")
         self.configure("s1", self.seal("wrong-pin-5c19"))
-        self.start_fails("s1", "cannot start.*cluster key: the token has no such key pair, or wants its PIN")
+        self.start_fails("s1", "cannot start.*cluster key: the PKCS#11 token has no such key pair, or needs its PIN")
         self.assertNotIn("wrong-pin-5c19", cluster.log("s1"))
         # From the token to a file.
         self.configure("s1", self.seal("4821"))

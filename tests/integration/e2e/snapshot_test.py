@@ -247,7 +247,7 @@ class Snapshots(ClusterCase):
         wait_for(lambda: self.cluster.call_json("tardy")["origin"] == "cold" or self.wait_gone("tardy"),
                  "a restored instance was late", DEADLINE)
         self.wait_state("tardy", "quarantined")
-        self.assertIn("did not take up within 3.0 s", self.cluster.skep("snapshot", "why", "tardy").stdout.decode())
+        self.assertIn("did not resume within 3.0 s", self.cluster.skep("snapshot", "why", "tardy").stdout.decode())
 
     def test_an_agent_killed_while_an_instance_is_restored_loses_no_invocation(self):
         self.made("halfway", TARDY, startup_timeout="30s")

@@ -118,7 +118,7 @@ class Walls(ClusterCase):
         try:
             program = self.lacking("n1", "landlock")
             line = "cells: {walls_not_needed: [landlock]}"
-            self.refused(program, "n1", f"walls of cells are missing: landlock; to run without, configure {line}")
+            self.refused(program, "n1", f"isolation layers are missing: landlock; to run without them, configure {line}")
             with open(self.config("n1"), "a", encoding="utf-8") as f:
                 f.write(line + "\n")
             self.cluster.restart("n1")
@@ -148,7 +148,7 @@ class Walls(ClusterCase):
         back = self.configured("n1", "cells: {walls_not_needed: [landlock]}\n")
         try:
             program = self.lacking("n1", "userns")
-            self.refused(program, "n1", "walls that are always needed are missing: user_namespace")
+            self.refused(program, "n1", "required isolation layers are missing: user_namespace")
             walls = run([program, "walls"])
             self.assertEqual(walls.returncode, FAILED)
             self.assertRegex(walls.stdout.decode(), r"(?m)^user_namespace +missing +Operation not permitted$")
@@ -200,7 +200,7 @@ class Walls(ClusterCase):
             self.assertEqual(len({uid for uid, _ in after.values()}), 3)
             cluster.deploy_python("three", ECHO)
             self.fails(FAILED, "call", "three", "--data", "x", "--timeout", "2s")
-            wait_for(lambda: "all 3 users of cells.uids are in use" in cluster.log("n1"), "the agent's reason")
+            wait_for(lambda: "all 3 user IDs of cells.uids are in use" in cluster.log("n1"), "the agent's reason")
         finally:
             for name in ("one", "two", "three"):
                 cluster.skep("function", "delete", name, "--yes", check=False)
@@ -259,8 +259,8 @@ class Walls(ClusterCase):
     def test_skep_dev_names_walls_for_its_agents(self):
         cluster = self.cluster
         folder = os.path.join(cluster.folder, "other")
-        self.fails(2, "dev", "--walls-not-needed", "seccomp", "--data", folder, says="the wall seccomp is always needed")
-        self.fails(2, "dev", "--walls-not-needed", "landlock, moat", "--data", folder, says='no wall is named "moat"')
+        self.fails(2, "dev", "--walls-not-needed", "seccomp", "--data", folder, says="the isolation layer seccomp is required")
+        self.fails(2, "dev", "--walls-not-needed", "landlock, moat", "--data", folder, says='no isolation layer is named "moat"')
         env = {**cluster.environ, "SKEP_CONTEXTS": os.path.join(cluster.folder, "other.yaml")}
         names = "landlock,cgroup_io"
         cluster.skep("dev", "--walls-not-needed", names, "--data", folder, "--detach", env=env)

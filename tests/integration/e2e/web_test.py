@@ -561,7 +561,7 @@ class ServiceTest(unittest.TestCase):
         cluster.kill("w2", signal.SIGTERM)
         with open(config, encoding="utf-8") as f:
             text = f.read().partition("http:")[0]
-        for http, says in (("certificate: /a", "http: give both"), ("listen: x", "http.listen"), ("certificate: /a, key: /b", "http.certificate.*/a"),
+        for http, says in (("certificate: /a", "http: set both"), ("listen: x", "http.listen"), ("certificate: /a, key: /b", "http.certificate.*/a"),
                            (f"listen: '{file['url'][8:]}'", "in use"),
                            (f"listen: '127.0.0.1:{port}', certificate: {folder}/own.crt, key: {folder}/own.key", "")):
             with open(config, "w", encoding="utf-8") as f:

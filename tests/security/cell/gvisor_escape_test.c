@@ -139,7 +139,7 @@ static void no_attempt_reaches_the_machine(void **state)
     size_t bad = 0;
     guest_run(bait, &h, "gvisor", NULL);
     if (!harness_log_has(&h, "all tried\n")) {
-        fail_msg("the sandbox ended: %s", h.end_event.message);
+        fail_msg("the sandbox exited: %s", h.end_event.message);
     }
     const char *end = NULL;
     for (const char *at = (const char *)h.log.data; (end = strchr(at, '\n')) != NULL;

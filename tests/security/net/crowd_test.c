@@ -272,14 +272,14 @@ static void agents_leave_room_for_people(void **state)
     RUN_UNTIL(f, f->client.dial_failures >= 3 && f->server.opens == CONNECTIONS &&
                      f->client.opens >= CONNECTIONS);
     assert_string_equal(f->client.last_reason,
-                        "closed by the peer: all 10 connections are taken (limits.connections)");
+                        "closed by the peer: all 10 connections are in use (limits.connections)");
     assert_int_equal(f->client.opens, CONNECTIONS);
     test_certificate_for(&certificate, &f->ca, "skep://test/user/alice");
     end_open(f, &user, &f->ca, &certificate, &fast);
     dial_many(&user, RESERVE + 1);
     RUN_UNTIL(f, user.opens == RESERVE && user.dial_failures >= 1);
     assert_string_equal(user.last_reason,
-                        "closed by the peer: all 10 connections are taken, and the 2 kept for "
+                        "closed by the peer: all 10 connections are in use, and the 2 reserved for "
                         "users and schedulers (limits.connections)");
     assert_int_equal(f->server.opens, CONNECTIONS + RESERVE);
     /* One leaves, and the next one gets in. */

@@ -57,7 +57,7 @@ static void beyond_the_concurrency_is_refused(void **state)
     receive_invoke(r, 1, 5, 2, 1, 0);
     receive_invoke(r, 1, 5, 3, 1, 0);
     recording_expect(r, "invoke v1.1 i1 700\ninvoke v2.1 i1 700\n"
-                        "send 1 result v3.1 LIMIT the instance is at its concurrency\n");
+                        "send 1 result v3.1 LIMIT the instance is at its concurrency limit\n");
     result_of(r, 1, STATUS_OK, "");
     recording_clear(r);
     receive_invoke(r, 1, 5, 4, 1, 0);
@@ -136,7 +136,7 @@ static void success_after_the_timeout_is_a_timeout(void **state)
     tick_at(r, r->now_us + 500000);
     recording_clear(r);
     receive_invoke(r, 1, 5, 2, 1, 500);
-    recording_expect(r, "send 1 result v2.1 LIMIT the instance is at its concurrency\n");
+    recording_expect(r, "send 1 result v2.1 LIMIT the instance is at its concurrency limit\n");
     result_of(r, 1, STATUS_OK, "out");
     recording_expect(r, "send 1 result v1.1 TIMEOUT timeout of 500 ms exceeded\n");
     receive_invoke(r, 1, 5, 3, 1, 500);
@@ -163,14 +163,13 @@ static void an_instance_that_does_not_give_up_is_killed(void **state)
     tick_at(r, due_us - 1);
     recording_expect(r, "");
     tick_at(r, due_us);
-    recording_expect(r, "send 1 event i1 STOPPING OK killed: it did not give up an invocation that "
-                        "was over\nkill i1\n");
+    recording_expect(r, "send 1 event i1 STOPPING OK killed: its handler did not stop after a "
+                        "timeout or cancellation\nkill i1\n");
     receive_lead(r, 1, 5, 1000); /* The lease had run out; nobody waits for the instance's end. */
     recording_expect(r, "lead 1 term=5\nsend 1 result v1.1 TIMEOUT timeout of 500 ms exceeded\n");
     agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_CRASHED, "signal 9");
-    recording_expect(
-        r,
-        "send 1 event i1 ENDED TIMEOUT killed: it did not give up an invocation that was over\n");
+    recording_expect(r, "send 1 event i1 ENDED TIMEOUT killed: its handler did not stop after a "
+                        "timeout or cancellation\n");
     assert_int_equal(agent_core_stats(r->core).kills, 1);
 }
 
@@ -183,11 +182,11 @@ static void an_instance_whose_runner_takes_no_more_gets_no_more(void **state)
     recording_clear(r);
     r->invoke_code = STATUS_UNAVAILABLE;
     receive_invoke(r, 1, 5, 2, 1, 60000);
-    recording_expect(r, "send 1 event i1 STOPPING OK its runner takes no more\n"
+    recording_expect(r, "send 1 event i1 STOPPING OK its runner accepts no more invocations\n"
                         "send 1 result v2.1 UNAVAILABLE cannot invoke\n");
     r->invoke_code = STATUS_OK;
     receive_invoke(r, 1, 5, 3, 1, 60000);
-    recording_expect(r, "send 1 event i1 STOPPING OK its runner takes no more\n"
+    recording_expect(r, "send 1 event i1 STOPPING OK its runner accepts no more invocations\n"
                         "send 1 result v3.1 UNAVAILABLE the instance is stopping\n");
     result_of(r, 1, STATUS_OK, "out");
     recording_expect(r, "send 1 result v1.1 OK out\nstop i1\n");
@@ -206,7 +205,7 @@ static void have_overrun(struct recording *r, uint32_t neighbour_ms)
     recording_clear(r);
     tick_at(r, r->now_us + (uint64_t)ATTEMPT_GRACE_MS * 1000);
     recording_expect(r, "send 1 event i1 STOPPING OK "
-                        "it did not give up an invocation that was over\n"
+                        "its handler did not stop after a timeout or cancellation\n"
                         "send 1 result v1.1 TIMEOUT timeout of 500 ms exceeded\n");
 }
 
@@ -215,9 +214,9 @@ static void neighbours_of_what_does_not_give_up_end_first(void **state)
     struct recording *r = *state;
     have_overrun(r, 60000);
     receive_invoke(r, 1, 5, 3, 1, 500);
-    recording_expect(r,
-                     "send 1 event i1 STOPPING OK it did not give up an invocation that was over\n"
-                     "send 1 result v3.1 UNAVAILABLE the instance is stopping\n");
+    recording_expect(
+        r, "send 1 event i1 STOPPING OK its handler did not stop after a timeout or cancellation\n"
+           "send 1 result v3.1 UNAVAILABLE the instance is stopping\n");
     tick_at(r, r->now_us + 30 * SECOND_US);
     recording_expect(r, "");
     result_of(r, 2, STATUS_OK, "out");
@@ -234,9 +233,8 @@ static void neighbours_have_no_more_than_their_own_time(void **state)
     tick_at(r, r->now_us + (uint64_t)ATTEMPT_GRACE_MS * 1000);
     recording_expect(r, "kill i1\nsend 1 result v2.1 TIMEOUT timeout of 5000 ms exceeded\n");
     agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_CRASHED, "signal 9");
-    recording_expect(
-        r,
-        "send 1 event i1 ENDED TIMEOUT killed: it did not give up an invocation that was over\n");
+    recording_expect(r, "send 1 event i1 ENDED TIMEOUT killed: its handler did not stop after a "
+                        "timeout or cancellation\n");
 }
 
 /* Its next attempt must not begin while this one may still do something. */
@@ -251,14 +249,14 @@ static void a_durable_attempt_that_does_not_give_up_is_answered_at_the_end(void 
     recording_clear(r);
     tick_at(r, r->now_us + (uint64_t)ATTEMPT_GRACE_MS * 1000);
     recording_expect(
-        r, "send 1 event i1 STOPPING OK it did not give up an invocation that was over\n");
+        r,
+        "send 1 event i1 STOPPING OK its handler did not stop after a timeout or cancellation\n");
     result_of(r, 2, STATUS_OK, "out");
     recording_expect(r, "send 1 result v2.1 OK out\nkill i1\n");
     agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_CRASHED, "signal 9");
-    recording_expect(
-        r,
-        "send 1 result v1.1 term=5 TIMEOUT timeout of 700 ms exceeded\n"
-        "send 1 event i1 ENDED TIMEOUT killed: it did not give up an invocation that was over\n");
+    recording_expect(r, "send 1 result v1.1 term=5 TIMEOUT timeout of 700 ms exceeded\n"
+                        "send 1 event i1 ENDED TIMEOUT killed: its handler did not stop after a "
+                        "timeout or cancellation\n");
 }
 
 static void a_cancel_is_passed_on_and_answered_when_the_place_is_free(void **state)
@@ -280,7 +278,7 @@ static void a_cancel_of_what_does_not_run_is_answered(void **state)
     struct recording *r = *state;
     have_ready(r, 1, 1);
     receive_cancel(r, 1, 5, 7);
-    recording_expect(r, "send 1 result v7.1 CANCELED it does not run here\n");
+    recording_expect(r, "send 1 result v7.1 CANCELED the attempt is not running on this node\n");
 }
 
 static void a_cancel_that_is_not_followed_costs_the_instance(void **state)
@@ -291,9 +289,10 @@ static void a_cancel_that_is_not_followed_costs_the_instance(void **state)
     receive_cancel(r, 1, 5, 1);
     recording_clear(r);
     tick_at(r, r->now_us + (uint64_t)ATTEMPT_GRACE_MS * 1000);
-    recording_expect(r, "send 1 event i1 STOPPING OK "
-                        "killed: it did not give up an invocation that was over\nkill i1\n"
-                        "send 1 result v1.1 CANCELED gave up\n");
+    recording_expect(r,
+                     "send 1 event i1 STOPPING OK "
+                     "killed: its handler did not stop after a timeout or cancellation\nkill i1\n"
+                     "send 1 result v1.1 CANCELED gave up\n");
 }
 
 static void a_cancel_does_not_cost_the_neighbours(void **state)

@@ -132,7 +132,7 @@ static void without_a_lease_results_are_kept_and_no_work_is_taken(void **state)
     result_of(r, 1, STATUS_OK, "out");
     recording_expect(r, "");
     receive_job(r, 1, 5, 2, 1, 1);
-    recording_expect(r, "send 1 result v2.1 term=5 UNAVAILABLE the agent's lease has run out\n");
+    recording_expect(r, "send 1 result v2.1 term=5 UNAVAILABLE the agent's lease has expired\n");
     agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
     recording_clear(r);
     heartbeat_answer(r, 1, 1, STATUS_OK);
@@ -181,9 +181,9 @@ static void an_attempt_goes_on_beside_one_that_does_not_give_up(void **state)
     receive_job(r, 1, 5, 2, 1, 1);
     recording_clear(r);
     tick_at(r, over_us);
-    recording_expect(r,
-                     "send 1 event i1 STOPPING OK it did not give up an invocation that was over\n"
-                     "send 1 result v1.1 TIMEOUT timeout of 500 ms exceeded\n"); /* and no kill */
+    recording_expect(
+        r, "send 1 event i1 STOPPING OK its handler did not stop after a timeout or cancellation\n"
+           "send 1 result v1.1 TIMEOUT timeout of 500 ms exceeded\n"); /* and no kill */
 }
 
 static void the_same_attempt_is_taken_once(void **state)
@@ -209,9 +209,13 @@ static void another_attempt_of_it_is_refused_while_one_runs(void **state)
     receive_lead(r, 1, 6, 1000);
     recording_clear(r);
     receive_job(r, 1, 6, 1, 1, 1);
-    recording_expect(r, "send 1 result v1.1 term=6 CONFLICT attempt 1 of term 5 of it runs here\n");
+    recording_expect(
+        r,
+        "send 1 result v1.1 term=6 CONFLICT attempt 1 (term 5) is already running on this node\n");
     receive_job(r, 1, 6, 1, 2, 1);
-    recording_expect(r, "send 1 result v1.2 term=6 CONFLICT attempt 1 of term 5 of it runs here\n");
+    recording_expect(
+        r,
+        "send 1 result v1.2 term=6 CONFLICT attempt 1 (term 5) is already running on this node\n");
     assert_int_equal(agent_core_stats(r->core).invokes_conflict, 2);
     result_of(r, 1, STATUS_FAILED, "no");
     recording_expect(r, "send 1 result v1.1 term=5 FAILED no\n");
@@ -227,7 +231,7 @@ static void an_older_leaders_invoke_is_refused_in_its_term(void **state)
     receive_lead(r, 2, 6, 1000);
     recording_clear(r);
     receive_job(r, 1, 5, 1, 1, 1);
-    recording_expect(r, "send 1 result v1.1 term=5 CONFLICT the sender does not lead\n");
+    recording_expect(r, "send 1 result v1.1 term=5 CONFLICT the sender is not the leader\n");
 }
 
 struct seen {

@@ -60,7 +60,7 @@ static void an_instance_holds_its_devices_until_it_has_ended(void **state)
     assert_int_equal(agent_core_gpus_held(r->core, held), 2);
     assert_string_equal(held[1], "GPU-2");
     start(r, 2, 1, "GPU-2", NULL);
-    recording_expect(r, "send 1 event i2 ENDED LIMIT GPU GPU-2 is another instance's\n");
+    recording_expect(r, "send 1 event i2 ENDED LIMIT GPU GPU-2 is in use by another instance\n");
     agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_CRASHED, "gone");
     recording_clear(r);
     assert_int_equal(agent_core_gpus_held(r->core, held), 0);
@@ -80,13 +80,13 @@ static void what_cannot_be_had_is_refused_with_its_reason(void **state)
     start(r, 1, 1, "GPU-1", NULL);
     recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-1 is failed: Xid 79\n");
     start(r, 1, 1, "GPU-2", NULL);
-    recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-2: not a device of this node now\n");
+    recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-2: no longer a device of this node\n");
     start(r, 1, 1, "GPU-9", NULL);
-    recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-9: not a device of this node now\n");
+    recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-9: no longer a device of this node\n");
     inventory.state = GPU_STATE_SILENT;
     gpus[0].dirty = "";
     start(r, 1, 1, "GPU-0", NULL);
-    recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-0: not a device of this node now\n");
+    recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-0: no longer a device of this node\n");
     assert_int_equal(agent_core_stats(r->core).starts_refused, 5);
 }
 
@@ -94,11 +94,11 @@ static void the_number_of_devices_must_be_the_wanted_one(void **state)
 {
     struct recording *r = *state;
     start(r, 1, 1, NULL, NULL); /* as a leader of before would start it */
-    recording_expect(r, "send 1 event i1 ENDED CONFLICT 0 GPUs are named, 1 are wanted\n");
+    recording_expect(r, "send 1 event i1 ENDED CONFLICT 0 GPUs are assigned, 1 are requested\n");
     start(r, 1, 2, "GPU-0", "GPU-0");
-    recording_expect(r, "send 1 event i1 ENDED CONFLICT GPU GPU-0 is named twice\n");
+    recording_expect(r, "send 1 event i1 ENDED CONFLICT GPU GPU-0 is assigned twice\n");
     start(r, 1, 0, "GPU-0", NULL);
-    recording_expect(r, "send 1 event i1 ENDED CONFLICT 1 GPUs are named, 0 are wanted\n");
+    recording_expect(r, "send 1 event i1 ENDED CONFLICT 1 GPUs are assigned, 0 are requested\n");
 }
 
 static void changes_are_counted_for_whoever_checks_the_devices(void **state)
@@ -140,7 +140,7 @@ static void an_adopted_instance_goes_on_holding_its_devices(void **state)
     agent_core_instances(r->core, report_check, &count);
     assert_int_equal(count, 1);
     start(r, 2, 1, "GPU-1", NULL);
-    recording_expect(r, "send 1 event i2 ENDED LIMIT GPU GPU-1 is another instance's\n");
+    recording_expect(r, "send 1 event i2 ENDED LIMIT GPU GPU-1 is in use by another instance\n");
 }
 
 static void start_share(struct recording *r, unsigned n, const char *function, uint32_t millis)
@@ -176,34 +176,34 @@ static void shares_of_one_function_add_up_to_the_whole(void **state)
     recording_expect(r, "start i1\n");
     start_share(r, 2, "f", 401);
     recording_expect(
-        r, "send 1 event i2 ENDED LIMIT GPU GPU-0: 600m are held, 401m more do not fit\n");
+        r, "send 1 event i2 ENDED LIMIT GPU GPU-0: 600m are reserved, 401m more do not fit\n");
     start_share(r, 2, "f", 400);
     recording_expect(r, "start i2\n");
     assert_int_equal(agent_core_gpus_held(r->core, held), 1);
     end(r, 1);
     assert_int_equal(agent_core_gpus_held(r->core, held), 1);
     start_share(r, 3, "g", 1);
-    recording_expect(r, "send 1 event i3 ENDED LIMIT GPU GPU-0 is another function's\n");
+    recording_expect(r, "send 1 event i3 ENDED LIMIT GPU GPU-0 is in use by another function\n");
     start_share(r, 3, "f", 0);
-    recording_expect(r, "send 1 event i3 ENDED LIMIT GPU GPU-0 is another instance's\n");
+    recording_expect(r, "send 1 event i3 ENDED LIMIT GPU GPU-0 is in use by another instance\n");
     end(r, 2);
     assert_int_equal(agent_core_gpus_held(r->core, held), 0);
     start_share(r, 3, "g", 0);
     recording_expect(r, "start i3\n");
     start_share(r, 4, "g", 1);
-    recording_expect(r, "send 1 event i4 ENDED LIMIT GPU GPU-0 is another instance's\n");
+    recording_expect(r, "send 1 event i4 ENDED LIMIT GPU GPU-0 is in use by another instance\n");
 }
 
 static void a_share_needs_the_operator_s_word_and_is_less_than_the_whole(void **state)
 {
     struct recording *r = *state;
     start_share(r, 1, "f", 250);
-    recording_expect(
-        r, "send 1 event i1 ENDED LIMIT GPU GPU-0 is given whole only: gpu.shared is no\n");
+    recording_expect(r,
+                     "send 1 event i1 ENDED LIMIT GPU GPU-0 cannot be shared: gpu.shared is no\n");
     inventory.shared = true;
     start_share(r, 1, "f", 1000);
     recording_expect(
-        r, "send 1 event i1 ENDED CONFLICT a share is a part of one GPU, not 1000m of 1\n");
+        r, "send 1 event i1 ENDED CONFLICT a share needs exactly one GPU, got 1000m of 1\n");
 }
 
 static void many_holders_of_one_device_hide_no_other(void **state)
@@ -243,7 +243,7 @@ static void an_adopted_instance_goes_on_holding_its_share(void **state)
     assert_int_equal(agent_core_adopt(r->core, r->now_us, &report, 1000).code, STATUS_OK);
     start_share(r, 2, "f", 500);
     recording_expect(
-        r, "send 1 event i2 ENDED LIMIT GPU GPU-0: 750m are held, 500m more do not fit\n");
+        r, "send 1 event i2 ENDED LIMIT GPU GPU-0: 750m are reserved, 500m more do not fit\n");
     start_share(r, 2, "f", 250);
     recording_expect(r, "start i2\n");
     agent_core_instances(r->core, share_check, &millis);

@@ -67,7 +67,7 @@ static void a_start_over_the_cpu_is_refused(void **state)
     receive_start(r, 1, 5, 2, 101, 100);
     receive_start(r, 1, 5, 3, 100, 100);
     recording_expect(r, "start i1\n"
-                        "send 1 event i2 ENDED LIMIT cpu: 101m asked, 100m of 1000m free\n"
+                        "send 1 event i2 ENDED LIMIT cpu: 101m requested, 100m of 1000m free\n"
                         "start i3\n");
     assert_int_equal(agent_core_stats(r->core).starts_refused, 1);
 }
@@ -78,7 +78,7 @@ static void a_start_over_the_memory_is_refused(void **state)
     receive_start(r, 1, 5, 1, 100, RECORDING_MEMORY);
     receive_start(r, 1, 5, 2, 100, 1);
     recording_expect(r, "start i1\n"
-                        "send 1 event i2 ENDED LIMIT memory: 1 bytes asked, 0 of 1000 free\n");
+                        "send 1 event i2 ENDED LIMIT memory: 1 bytes requested, 0 of 1000 free\n");
 }
 
 static void what_ends_gives_its_room_back(void **state)
@@ -98,7 +98,7 @@ static void a_stopping_instance_still_takes_its_room(void **state)
     receive_stop(r, 1, 5, 1, true);
     recording_clear(r);
     receive_start(r, 1, 5, 2, 1, 1);
-    recording_expect(r, "send 1 event i2 ENDED LIMIT cpu: 1m asked, 0m of 1000m free\n");
+    recording_expect(r, "send 1 event i2 ENDED LIMIT cpu: 1m requested, 0m of 1000m free\n");
 }
 
 static void huge_amounts_do_not_wrap(void **state)
@@ -144,7 +144,7 @@ static void start_survives_oom(void **state)
         if (mem_fault_clear() == 0) {
             break;
         }
-        recording_expect(r, "send 1 event i1 ENDED NOMEM no memory\n");
+        recording_expect(r, "send 1 event i1 ENDED NOMEM out of memory\n");
         assert_int_equal(agent_core_stats(r->core).cpu_millis_used, 0);
     }
     recording_expect(r, "start i1\n");
@@ -158,7 +158,7 @@ static void the_table_of_instances_has_a_limit(void **state)
     }
     recording_clear(r);
     receive_start(r, 1, 5, AGENT_INSTANCES_MAX + 1, 0, 0);
-    recording_expect(r, "send 1 event i4097 ENDED LIMIT 4096 instances are here\n");
+    recording_expect(r, "send 1 event i4097 ENDED LIMIT the node already has 4096 instances\n");
 }
 
 static void a_stop_of_an_unknown_instance_says_so(void **state)
@@ -268,9 +268,12 @@ static void a_start_whose_turn_does_not_come_is_given_back(void **state)
     agent_core_instance_turn(r->core, r->now_us, instance_n(1), false);
     recording_clear(r);
     tick_at(r, r->now_us + 2 * SECOND_US);
-    recording_expect(r, "send 1 event i1 STOPPING OK too many others start on the node\nkill i1\n");
+    recording_expect(
+        r,
+        "send 1 event i1 STOPPING OK too many other instances are starting on the node\nkill i1\n");
     agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_OK, "stopped");
-    recording_expect(r, "send 1 event i1 ENDED UNAVAILABLE too many others start on the node\n");
+    recording_expect(
+        r, "send 1 event i1 ENDED UNAVAILABLE too many other instances are starting on the node\n");
 }
 
 static void a_ready_instance_has_no_startup_timeout(void **state)
@@ -314,7 +317,8 @@ static void the_runner_may_do_less_than_the_function_wants(void **state)
     receive_invoke(r, 1, 5, 1, 1, 0);
     receive_invoke(r, 1, 5, 2, 1, 0);
     recording_expect(
-        r, "invoke v1.1 i1 700\nsend 1 result v2.1 LIMIT the instance is at its concurrency\n");
+        r,
+        "invoke v1.1 i1 700\nsend 1 result v2.1 LIMIT the instance is at its concurrency limit\n");
 }
 
 static void an_adopted_instance_serves(void **state)

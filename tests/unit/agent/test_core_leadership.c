@@ -142,7 +142,7 @@ static void refuses_commands_of_an_older_term(void **state)
     recording_expect(r, "send 1 reply 41 CONFLICT term=5\n"
                         "send 1 reply 42 CONFLICT term=5\n"
                         "send 1 reply 43 CONFLICT term=5\n"
-                        "send 1 result v1.1 CONFLICT the sender does not lead\n");
+                        "send 1 result v1.1 CONFLICT the sender is not the leader\n");
     assert_int_equal(agent_core_stats(r->core).fenced, 4);
 }
 
@@ -252,8 +252,8 @@ static void without_lease_no_new_work(void **state)
     r->now_us += SECOND_US + 1;
     receive_invoke(r, 1, 5, 1, 1, 0);
     receive_start(r, 1, 5, 2, 100, 100);
-    recording_expect(r, "send 1 result v1.1 UNAVAILABLE the agent's lease has run out\n"
-                        "send 1 event i2 ENDED UNAVAILABLE the agent's lease has run out\n");
+    recording_expect(r, "send 1 result v1.1 UNAVAILABLE the agent's lease has expired\n"
+                        "send 1 event i2 ENDED UNAVAILABLE the agent's lease has expired\n");
     assert_int_equal(agent_core_stats(r->core).invokes_refused_lease, 1);
 }
 

@@ -116,7 +116,7 @@ static void a_later_agent_reads_once_it_has_the_secret(void **state)
     assert_int_equal(log_read("kept"), STATUS_OK);
     reopen();
     assert_int_equal(log_read("kept"), STATUS_UNAVAILABLE);
-    assert_non_null(strstr(msg.text, "the log is sealed"));
+    assert_non_null(strstr(msg.text, "the log is encrypted"));
     take(&first);
     assert_int_equal(log_read("kept"), STATUS_OK);
 }
@@ -134,7 +134,7 @@ static void logs_open_after_a_rotation(void **state)
     assert_int_equal(log_read("newer"), STATUS_NOT_FOUND);
     take(&forgotten);
     assert_int_equal(log_read("older"), STATUS_NOT_FOUND);
-    assert_non_null(strstr(msg.text, "the cluster has no more"));
+    assert_non_null(strstr(msg.text, "the cluster no longer has"));
 }
 
 static void without_a_cluster_key_the_node_has_its_own(void **state)

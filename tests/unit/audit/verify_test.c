@@ -125,11 +125,12 @@ static void records_that_are_missing_doubled_or_moved_are_named(void **state)
           "line 3: record 4 follows record 2: record 3 is missing, or records are out of order");
     finds("13245", own, NULL,
           "line 2: record 3 follows record 1: record 2 is missing, or records are out of order");
-    finds("123345", own, NULL, "line 4: record 3 is there twice");
+    finds("123345", own, NULL, "line 4: record 3 appears twice");
     finds("2345", own, NULL,
           "line 1: the first record is 2: record 1 is missing, or records are out of order");
     finds("1234", own, NULL,
-          "the end is cut: the last record is 4, and record 5 was signed at 1970-01-01T00:00:00Z");
+          "the export is truncated: the last record is 4, and record 5 was signed at "
+          "1970-01-01T00:00:00Z");
     finds("12345", &heads[4], NULL, "line 5: record 5 comes after the signed end");
 }
 
@@ -165,10 +166,11 @@ static void a_head_from_elsewhere_finds_another_history_and_an_old_export(void *
     finds("12345", &heads[5], &other, "");
     other.head.v[0] ^= 1;
     finds("12345", &heads[5], &other,
-          "line 2: record 2 or one before it was changed: it is not the one that was signed at "
+          "line 2: record 2 or an earlier record was changed: it does not match the head signed at "
           "1970-01-01T00:00:00Z");
     finds("123", &heads[3], &heads[4],
-          "the end is cut: the last record is 3, and record 4 was signed at 1970-01-01T00:00:00Z");
+          "the export is truncated: the last record is 3, and record 4 was signed at "
+          "1970-01-01T00:00:00Z");
 }
 
 static enum status_code signed_by(const char *uri, const struct test_ca *signs,

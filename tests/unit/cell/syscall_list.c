@@ -35,36 +35,36 @@ static void print_class(enum syscall_class class, const char *what)
 
 int main(void)
 {
-    printf("# System calls of a cell\n\nGenerated from `agent/cell/filter/syscall_table.c` by "
-           "`syscall_list`; a "
-           "test compares them. [The sandbox](../concepts/sandbox.md) explains the classes.\n");
-    print_class(
-        SYSCALL_NATIVE,
-        "Done by the kernel as they are: on descriptors that the cell holds, "
-        "memory, time, signals and processes inside the cell.\nIn a cell that was restored "
-        "from a snapshot the sentry looks first at `mremap`, and at `madvise` when it "
-        "promises zeros,\nof memory that the snapshot had (`agent/cell/sentry/zeros.c`). It also "
-        "answers how much\nCPU time was used (`clock_gettime` of such clocks, "
-        "`getrusage`, `times`; `agent/cell/sentry/cpu_time.c`).");
-    print_class(
-        SYSCALL_CHECKED,
-        "Done by the kernel when the arguments in registers are on a list "
-        "(`agent/cell/filter/filter_table.c`), refused with the error in parentheses otherwise.\n"
-        "A cell with GPUs may make the requests of `agent/cell/filter/gpu_ioctls.h` too, a "
-        "restored one may describe its own memory (`prctl`, PR_SET_MM_MAP).");
-    print_class(
-        SYSCALL_MEDIATED,
-        "Done by the sentry on the cell's behalf, on copies of the arguments, as the cell's "
-        "user, below the cell's root.\nNative are `newfstatat` and `statx` of a descriptor "
-        "(AT_EMPTY_PATH alone), `utimensat` of a descriptor (no path) and `sendto` without an\n"
-        "address; and `open` and `openat` with O_PATH, which only name a place. After a look at "
-        "them the "
-        "kernel goes on with `rt_sigreturn`, and with\n`connect`, `bind` and `sendto` to a Unix "
-        "socket's address.");
+    printf("# System calls of a cell\n\n"
+           "This page lists how a cell handles each system call. "
+           "[The sandbox](../concepts/sandbox.md) explains the classes.\n"
+           "`syscall_list` generates it from `agent/cell/filter/syscall_table.c`.\n");
+    print_class(SYSCALL_NATIVE,
+                "The kernel runs these calls directly. They act on the cell's own descriptors, "
+                "memory, time, signals and processes.\n"
+                "In a cell restored from a memory snapshot, the sentry first inspects `mremap` and "
+                "zeroing `madvise` calls on snapshot memory\n"
+                "(`agent/cell/sentry/zeros.c`). It also reports CPU time: `clock_gettime` on CPU "
+                "clocks, `getrusage` and `times` (`agent/cell/sentry/cpu_time.c`).");
+    print_class(SYSCALL_CHECKED,
+                "The kernel runs these calls if their register arguments are on an allowlist "
+                "(`agent/cell/filter/filter_table.c`).\n"
+                "Otherwise they fail with the error in parentheses. A cell with GPUs may also use "
+                "the ioctls in `agent/cell/filter/gpu_ioctls.h`.\n"
+                "A restored cell may also call `prctl` with PR_SET_MM_MAP.");
+    print_class(SYSCALL_MEDIATED,
+                "The sentry performs these calls for the cell, on copies of the arguments, as the "
+                "cell's user and inside the cell's root.\n"
+                "These forms are native: `newfstatat` and `statx` on a descriptor (only "
+                "AT_EMPTY_PATH), `utimensat` on a descriptor (no path),\n"
+                "`sendto` without an address, and `open` and `openat` with O_PATH.\n"
+                "The sentry inspects these and then lets the kernel run them: `rt_sigreturn`, and "
+                "`connect`, `bind` and `sendto` with a Unix socket address.");
     print_class(SYSCALL_REFUSED,
-                "Refused by the sentry with the error in parentheses. The first time "
-                "in a cell is told in its log. What is in no list is refused with "
-                "ENOSYS in the same way.");
-    print_class(SYSCALL_QUIET, "Answered by the filter without being done, and without a word.");
+                "The sentry refuses these calls with the error in parentheses, and logs the first "
+                "refusal in the cell's log.\n"
+                "Unlisted calls are refused the same way, with ENOSYS.");
+    print_class(SYSCALL_QUIET, "The seccomp filter returns the result in parentheses without "
+                               "running or logging the call.");
     return 0;
 }

@@ -110,7 +110,7 @@ static void what_is_not_searched_is_said(void **state)
         folder_put(&f, deep);
     }
     const struct finding found = search(&f);
-    assert_non_null(strstr(found.error, "it lies too deep"));
+    assert_non_null(strstr(found.error, "it is nested too deeply"));
     folder_close(&f);
 }
 

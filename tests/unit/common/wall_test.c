@@ -28,7 +28,7 @@ static void only_some_may_be_named_as_not_needed(void **state)
     enum wall wall = WALL_UTS_NAMESPACE;
     struct errmsg msg = {""};
     assert_int_equal(wall_find_excusable("user_namespace", &wall, &msg).code, STATUS_DENIED);
-    assert_non_null(strstr(msg.text, "always needed; these may be named: cgroup_namespace, landl"));
+    assert_non_null(strstr(msg.text, "is required; optional layers: cgroup_namespace, landl"));
     assert_int_equal(wall_find_excusable("", &wall, &msg).code, STATUS_NOT_FOUND);
     assert_int_equal(wall_find_excusable("Landlock", &wall, &msg).code, STATUS_NOT_FOUND);
     assert_int_equal(wall, WALL_UTS_NAMESPACE);

@@ -190,7 +190,7 @@ static void other_bytes_are_not_put(void **state)
                      STATUS_CORRUPT);
     assert_string_equal(msg.text,
                         "chunk 2c/f24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824: "
-                        "the bytes have another digest");
+                        "the content has the wrong digest");
     assert_false(chunk_store_has(s->store, &d));
     assert_int_equal(chunk_store_bytes(s->store), 0);
 }
@@ -314,7 +314,7 @@ static void a_store_needs_its_folder(void **state)
     (void)state;
     assert_int_equal(chunk_store_open(&s, "/nonexistent/chunks", 1, &msg).code, STATUS_NOT_FOUND);
     assert_string_equal(msg.text,
-                        "/nonexistent/chunks: make the folder: No such file or directory");
+                        "/nonexistent/chunks: create the directory: No such file or directory");
 }
 
 static void out_of_memory_is_reported(void **state)

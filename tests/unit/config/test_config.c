@@ -111,7 +111,7 @@ static void a_seal_has_a_cluster_key_of_a_known_form(void **state)
     } cases[] = {
         {"{cluster_key_old: \"file:/k\"}", "s.yaml:9: seal: needs cluster_key"},
         {"{cluster_key: /k}",
-         "s.yaml:9: seal.cluster_key: is none of file:PATH, credential:NAME and pkcs11:URI"},
+         "s.yaml:9: seal.cluster_key: is not file:PATH, credential:NAME or pkcs11:URI"},
         {"{cluster_key: \"file:k\"}", "s.yaml:9: seal.cluster_key: file: takes an absolute path"},
         {"{cluster_key: \"file:/k\", cluster_key_old: credential:a/b}",
          "s.yaml:9: seal.cluster_key_old: credential: takes the name of a credential, not a path"},
@@ -258,15 +258,15 @@ static void values_that_cannot_be_are_refused(void **state)
 {
     static const char *const rows[][2] = {
         {"cells: {walls_not_needed: [landlock, moat]}\n",
-         "a:8: cells.walls_not_needed[1]: no wall is named \"moat\"; these may be named: "
+         "a:8: cells.walls_not_needed[1]: no isolation layer is named \"moat\"; optional layers: "
          "cgroup_namespace, landlock, cgroup_memory"},
         {"cells: {walls_not_needed: [seccomp]}\n",
-         "a:8: cells.walls_not_needed[0]: the wall seccomp is always needed"},
+         "a:8: cells.walls_not_needed[0]: the isolation layer seccomp is required"},
         {"cells: {etc: [gitconfig, shadow]}\n",
          "a:8: cells.etc[1]: functions never see /etc/shadow"},
         {"cells: {etc: [passwd-]}\n", "a:8: cells.etc[0]: functions never see /etc/passwd-"},
-        {"cells: {etc: [ssl/private]}\n",
-         "a:8: cells.etc[0]: \"ssl/private\" is no name of a file or folder right below /etc"},
+        {"cells: {etc: [ssl/private]}\n", "a:8: cells.etc[0]: \"ssl/private\" is not the name of a "
+                                          "file or directory directly under /etc"},
         {"cells: {etc: [..]}\n", "a:8: cells.etc[0]: "},
         {"cells: {uids: {first: 4294967000, count: 1000}}\n", "a:8: cells.uids: ends above"},
         {"cells: {uids: {first: 0}}\n", "a:8: cells.uids.first: "},
@@ -290,11 +290,12 @@ static void values_that_cannot_be_are_refused(void **state)
          "a:8: network.pool6: is an alias of network.range6,"},
         {"logs: {keep: 999ms}\n", "a:8: logs.keep: "},
         {"logs: {keep: 8785h}\n", "a:8: logs.keep: "},
-        {"cells: {io_bps: 1Mi, cgroup: off}\n", "a:8: cells.io_bps: needs the wall cgroup_io"},
+        {"cells: {io_bps: 1Mi, cgroup: off}\n",
+         "a:8: cells.io_bps: needs the isolation layer cgroup_io"},
         {"listen: 0.0.0.0:7401\n",
          "a:1: advertise: is needed when listen names no address of the machine"},
         {"listen: \"[::]:0\"\n", "a:1: advertise: is needed when "},
-        {"advertise: 10.0.0.7:7401\n", "a:8: advertise: needs listen"},
+        {"advertise: 10.0.0.7:7401\n", "a:8: advertise: needs the key listen"},
         {"listen: 10.0.0.7\n", "a:8: listen: "},
     };
     (void)state;
@@ -471,12 +472,12 @@ static void an_unknown_context_is_named_with_those_there_are(void **state)
     (void)state;
     struct context_config *c = context_config_new();
     assert_int_equal(context_find(c, NULL, &found, &msg).code, STATUS_NOT_FOUND);
-    assert_string_equal(msg.text, "no context is chosen; there are: none");
+    assert_string_equal(msg.text, "no context is selected; available: none");
     assert_true(status_is_ok(context_put(c, &first, false, &msg)));
     assert_true(status_is_ok(context_find(c, NULL, &found, &msg)));
     assert_true(status_is_ok(context_put(c, &second, false, &msg)));
     assert_int_equal(context_find(c, "x", &found, &msg).code, STATUS_NOT_FOUND);
-    assert_string_equal(msg.text, "there is no context \"x\"; there are: a, b");
+    assert_string_equal(msg.text, "there is no context \"x\"; available: a, b");
     context_config_close(c);
 }
 

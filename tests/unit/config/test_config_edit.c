@@ -145,7 +145,7 @@ static void keys_that_share_a_line_are_refused(void **state)
     assert_int_equal(fclose(f), 0);
     struct config_edit *none = NULL;
     assert_int_equal(config_edit_open(&none, path, &msg).code, STATUS_INVALID);
-    assert_non_null(strstr(msg.text, "c.yaml:1: a: not at the beginning of a line of its own"));
+    assert_non_null(strstr(msg.text, "c.yaml:1: a: does not start its own line"));
     assert_null(none);
 }
 

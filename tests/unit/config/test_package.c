@@ -270,9 +270,9 @@ static void outward_links_are_not_packed(void **state)
         struct folder f;
         folder_open(&f);
         link_put(&f, "link", targets[i]);
-        pack_refused(&f, STATUS_INVALID,
-                     "link: a symbolic link that leads out of the folder; .skepignore may leave it "
-                     "out");
+        pack_refused(
+            &f, STATUS_INVALID,
+            "link: a symbolic link that points outside the directory; .skepignore can exclude it");
         folder_close(&f);
     }
 }
@@ -368,8 +368,8 @@ static void fifty_thousand_files_and_no_more(void **state)
         assert_int_equal(symlink("0", folder_path(&f, name, path)), 0);
     }
     assert_int_equal(package_open(&p, f.path, &msg).code, STATUS_LIMIT);
-    assert_non_null(
-        strstr(msg.text, ": there are more than 50000 files and folders; .skepignore may leave"));
+    assert_non_null(strstr(
+        msg.text, ": there are more than 50000 files and directories; .skepignore can exclude"));
     assert_int_equal(unlink(path), 0);
     assert_true(status_is_ok(package_open(&p, f.path, &msg)));
     assert_int_equal(p.entries_count, PACKAGE_FILES_MAX);
@@ -386,7 +386,7 @@ static void more_than_256_mib_are_refused_before_reading(void **state)
     text_put(&f, "big", "");
     assert_int_equal(truncate(folder_path(&f, "big", path), (off_t)PACKAGE_BYTES_MAX + 1), 0);
     pack_refused(&f, STATUS_LIMIT,
-                 "big: the folder holds more than 256 MiB; .skepignore may leave some out");
+                 "big: the directory holds more than 256 MiB; .skepignore can exclude some");
     folder_close(&f);
 }
 
@@ -425,7 +425,7 @@ static void paths_that_leave_the_folder_are_refused(void **state)
         tar_file(&archive, paths[i], "evil");
         tar_end(&archive);
         (void)snprintf(message, sizeof message,
-                       "archive entry \"%s\": is not a path inside the folder", paths[i]);
+                       "archive entry \"%s\": is not a path inside the directory", paths[i]);
         unpack_refused(&archive, STATUS_INVALID, message);
     }
 }
@@ -439,7 +439,7 @@ static void links_that_leave_the_folder_are_refused(void **state)
         tar_header(&archive, TAR_SYMLINK, "link", targets[i], 0);
         tar_end(&archive);
         unpack_refused(&archive, STATUS_INVALID,
-                       "archive entry \"link\": a symbolic link that leads out of the folder");
+                       "archive entry \"link\": a symbolic link that points outside the directory");
     }
 }
 
@@ -452,7 +452,7 @@ static void nothing_is_written_through_a_link(void **state)
     tar_file(&archive, "link/file", "evil");
     tar_end(&archive);
     unpack_refused(&archive, STATUS_INVALID,
-                   "archive entry \"link/file\": does not lie in a folder of the archive");
+                   "archive entry \"link/file\": is not in a directory of the archive");
 }
 
 static void a_file_over_a_link_is_refused(void **state)
@@ -463,7 +463,7 @@ static void a_file_over_a_link_is_refused(void **state)
     tar_header(&archive, TAR_SYMLINK, "link", "target", 0);
     tar_file(&archive, "link", "evil");
     tar_end(&archive);
-    unpack_refused(&archive, STATUS_EXISTS, "archive entry \"link\": is there twice");
+    unpack_refused(&archive, STATUS_EXISTS, "archive entry \"link\": appears twice");
 }
 
 static void hard_links_and_devices_are_refused(void **state)
@@ -474,13 +474,13 @@ static void hard_links_and_devices_are_refused(void **state)
     tar_file(&archive, "a", "x");
     tar_header(&archive, TAR_HARDLINK, "b", "a", 0);
     tar_end(&archive);
-    unpack_refused(&archive, STATUS_INVALID, "archive entry \"b\": a hard link may not travel");
+    unpack_refused(&archive, STATUS_INVALID, "archive entry \"b\": hard links are not supported");
     for (size_t i = 0; i < sizeof types; i++) {
         struct buffer devices = {0};
         tar_header(&devices, types[i], "dev", NULL, 0);
         tar_end(&devices);
         unpack_refused(&devices, STATUS_INVALID,
-                       "archive entry \"dev\": is neither a file, a folder nor a symbolic link");
+                       "archive entry \"dev\": is neither a file, a directory nor a symbolic link");
     }
 }
 
@@ -502,7 +502,7 @@ static void files_without_their_folder_are_refused(void **state)
     tar_file(&archive, "lib/a", "x");
     tar_end(&archive);
     unpack_refused(&archive, STATUS_INVALID,
-                   "archive entry \"lib/a\": does not lie in a folder of the archive");
+                   "archive entry \"lib/a\": is not in a directory of the archive");
 }
 
 static void a_file_is_no_folder(void **state)
@@ -513,7 +513,7 @@ static void a_file_is_no_folder(void **state)
     tar_file(&archive, "lib/a", "x");
     tar_end(&archive);
     unpack_refused(&archive, STATUS_INVALID,
-                   "archive entry \"lib/a\": does not lie in a folder of the archive");
+                   "archive entry \"lib/a\": is not in a directory of the archive");
 }
 
 static void an_entry_may_come_once(void **state)
@@ -523,7 +523,7 @@ static void an_entry_may_come_once(void **state)
     tar_file(&archive, "a", "x");
     tar_file(&archive, "a", "y");
     tar_end(&archive);
-    unpack_refused(&archive, STATUS_EXISTS, "archive entry \"a\": is there twice");
+    unpack_refused(&archive, STATUS_EXISTS, "archive entry \"a\": appears twice");
 }
 
 static void unprintable_names_are_quoted_in_the_refusal(void **state)
@@ -533,7 +533,7 @@ static void unprintable_names_are_quoted_in_the_refusal(void **state)
     tar_file(&archive, "a\n\x1b[2J", "x");
     tar_end(&archive);
     unpack_refused(&archive, STATUS_INVALID,
-                   "archive entry \"a\\x0a\\x1b[2J\": is not a path inside the folder");
+                   "archive entry \"a\\x0a\\x1b[2J\": is not a path inside the directory");
 }
 
 static void cut_archives_are_corrupt(void **state)
@@ -585,7 +585,8 @@ static void too_many_entries_are_refused(void **state)
         tar_header(&archive, TAR_SYMLINK, name, "x", 0);
     }
     tar_end(&archive);
-    unpack_refused(&archive, STATUS_LIMIT, "archive entry \"50000\": is one file too many");
+    unpack_refused(&archive, STATUS_LIMIT,
+                   "archive entry \"50000\": exceeds the limit on the number of files");
 }
 
 static void a_full_folder_is_not_replaced(void **state)

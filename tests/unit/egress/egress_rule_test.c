@@ -49,7 +49,7 @@ static void rules_have_one_canonical_text(void **state)
 static void what_is_no_rule_is_refused_with_its_reason(void **state)
 {
     (void)state;
-    is_refused("", "no IPv4 address");
+    is_refused("", "not an IPv4 address");
     is_refused("10.0.0.0/8", "lacks its port");
     is_refused("10.0.0.0/33:1", "0 to 32");
     is_refused("10.0.0.0/08:1", "0 to 32");
@@ -59,8 +59,8 @@ static void what_is_no_rule_is_refused_with_its_reason(void **state)
     is_refused("2001:db8::/32:53", "in brackets");
     is_refused("[2001:db8::/32:53", "lacks its \"]\"");
     is_refused("[2001:db8::]/129:53", "0 to 128");
-    is_refused("[10.0.0.1]:53", "no IPv6 address");
-    is_refused("example.org:443", "not looked up");
+    is_refused("[10.0.0.1]:53", "not an IPv6 address");
+    is_refused("example.org:443", "host names are not supported");
     is_refused("10.0.0.0/8:", "1 to 65535");
     is_refused("10.0.0.0/8:0", "1 to 65535");
     is_refused("10.0.0.0/8:65536", "1 to 65535");

@@ -50,7 +50,7 @@ static void foreign_processes_make_a_free_device_dirty(void **state)
     reports[1].processes = 2;
     assert_true(clean_read(&clean, &inventory, 0));
     assert_string_equal(reports[0].dirty, "");
-    assert_string_equal(reports[1].dirty, "2 processes that are no instance's");
+    assert_string_equal(reports[1].dirty, "2 processes that are not part of any instance");
     assert_true(clean_waits(&clean));
     reports[1].processes = 0;
     assert_true(clean_read(&clean, &inventory, 0));
@@ -74,9 +74,10 @@ static void a_device_waits_for_a_reading_of_after_its_instance(void **state)
     (void)clean_read(&clean, &inventory, 0);
     hold("GPU-0", 1);
     hold(NULL, 5);
-    assert_string_equal(reports[0].dirty, "is checked after its last instance"); /* At once. */
+    /* At once. */
+    assert_string_equal(reports[0].dirty, "is being checked after its last instance");
     (void)clean_read(&clean, &inventory, 4);
-    assert_string_equal(reports[0].dirty, "is checked after its last instance");
+    assert_string_equal(reports[0].dirty, "is being checked after its last instance");
     assert_true(clean_waits(&clean));
     assert_true(clean_read(&clean, &inventory, 5));
     assert_string_equal(reports[0].dirty, "");
@@ -91,7 +92,7 @@ static void memory_must_be_back_to_what_it_was(void **state)
     hold(NULL, 2);
     reports[0].memory_used_bytes = 500 * MIB + CLEAN_TOLERANCE_BYTES + 1;
     assert_true(clean_read(&clean, &inventory, 2));
-    assert_string_equal(reports[0].dirty, "564 MiB in use, 500 when it was free");
+    assert_string_equal(reports[0].dirty, "564 MiB in use, 500 when it was idle");
     reports[0].memory_used_bytes--;
     assert_true(clean_read(&clean, &inventory, 3));
     assert_string_equal(reports[0].dirty, "");
@@ -105,12 +106,12 @@ static void the_baseline_falls_and_never_rises(void **state)
         reports[0].memory_used_bytes += 30 * MIB;
         (void)clean_read(&clean, &inventory, 0);
     }
-    assert_string_equal(reports[0].dirty, "800 MiB in use, 500 when it was free");
+    assert_string_equal(reports[0].dirty, "800 MiB in use, 500 when it was idle");
     reports[0].memory_used_bytes = 100 * MIB;
     (void)clean_read(&clean, &inventory, 0);
     reports[0].memory_used_bytes = 500 * MIB;
     (void)clean_read(&clean, &inventory, 0);
-    assert_string_equal(reports[0].dirty, "500 MiB in use, 100 when it was free");
+    assert_string_equal(reports[0].dirty, "500 MiB in use, 100 when it was idle");
 }
 
 static void a_device_of_an_adopted_instance_gets_its_baseline_when_nobody_holds_it(void **state)
@@ -122,7 +123,7 @@ static void a_device_of_an_adopted_instance_gets_its_baseline_when_nobody_holds_
     (void)clean_read(&clean, &inventory, 1);
     hold(NULL, 2);
     (void)clean_read(&clean, &inventory, 2);
-    assert_string_equal(reports[0].dirty, "1 process that is no instance's");
+    assert_string_equal(reports[0].dirty, "1 process that is not part of any instance");
     reports[0].processes = 0;
     reports[0].memory_used_bytes = 400 * MIB;
     (void)clean_read(&clean, &inventory, 3);
@@ -134,7 +135,8 @@ static void a_driver_that_tells_nothing_leaves_a_device_dirty(void **state)
     (void)state;
     reports[0].known = 0;
     (void)clean_read(&clean, &inventory, 0);
-    assert_string_equal(reports[0].dirty, "the driver tells neither its memory nor its processes");
+    assert_string_equal(reports[0].dirty,
+                        "the driver reports neither its memory nor its processes");
     reports[0].known = GPU_KNOWS_PROCESSES;
     (void)clean_read(&clean, &inventory, 0);
     assert_string_equal(reports[0].dirty, "");
@@ -159,7 +161,7 @@ static void devices_that_came_and_went_do_not_fill_the_table(void **state)
         (void)snprintf(uuid, sizeof uuid, "MIG-%u", k);
         reports[0].processes = 1;
         (void)clean_read(&clean, &inventory, 0);
-        assert_string_equal(reports[0].dirty, "1 process that is no instance's");
+        assert_string_equal(reports[0].dirty, "1 process that is not part of any instance");
     }
 }
 

@@ -175,7 +175,7 @@ static void another_library_is_refused(void **state)
     fake_open(&f);
     fake_start(&f, NO_NVML);
     fake_wait(&f, is_failing);
-    contains(fake_now(&f)->why, "is too old, or is no NVML");
+    contains(fake_now(&f)->why, "is too old, or is not NVML");
     fake_close(&f);
 }
 
@@ -226,7 +226,7 @@ static void a_driver_without_devices_is_none(void **state)
     (void)state;
     struct fake f;
     fake_wait(begin(&f, "count=0\ndriver=1\n"), is_none);
-    assert_string_equal(fake_now(&f)->why, "the driver has no GPU");
+    assert_string_equal(fake_now(&f)->why, "the driver reports no GPU");
     fake_close(&f);
 }
 

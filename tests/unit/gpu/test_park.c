@@ -216,7 +216,7 @@ static void the_drivers_errors_are_told(void **state)
     open_world(&w, true);
     ask(&w, 't', content);
     assert_int_equal(park(&w).code, STATUS_TIMEOUT);
-    assert_string_equal(w.msg.text, "its work on the GPU did not end within 50 ms");
+    assert_string_equal(w.msg.text, "its work on the GPU did not finish within 50 ms");
     ask(&w, 'n', content);
     assert_int_equal(park(&w).code, STATUS_UNSUPPORTED);
     ask(&w, 'm', content);

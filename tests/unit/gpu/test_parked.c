@@ -95,7 +95,7 @@ static void another_device_needs_a_driver_that_moves_memory(void **state)
     assert_int_equal(fit(&new, "GPU-a", "GPU-b", &why), PARKED_MOVES);
     assert_int_equal(fit(&old, "GPU-a", "GPU-a", &why), PARKED_FITS);
     assert_int_equal(fit(&old, "GPU-a", "GPU-b", &why), PARKED_ELSEWHERE);
-    assert_non_null(strstr(why.text, "made on GPU-a"));
+    assert_non_null(strstr(why.text, "created on GPU-a"));
     assert_int_equal(fit(&new, "MIG-m", "MIG-m", &why), PARKED_FITS);
     assert_int_equal(fit(&new, "MIG-m", "MIG-n", &why), PARKED_ELSEWHERE);
 }
@@ -110,7 +110,7 @@ static void another_kind_or_driver_does_not_fit(void **state)
     assert_int_equal(fit(&same, "GPU-a", "MIG-m", &why), PARKED_ELSEWHERE);
     assert_int_equal(fit(&same, "MIG-m", "GPU-a", &why), PARKED_ELSEWHERE);
     assert_int_equal(fit(&upgraded, "GPU-a", "GPU-a", &why), PARKED_STALE);
-    assert_string_equal(why.text, "GPU driver: it was made with 580.1 and this node has 580.12");
+    assert_string_equal(why.text, "GPU driver: it was created with 580.1 and this node has 580.12");
 }
 
 int main(void)

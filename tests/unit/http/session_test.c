@@ -73,7 +73,7 @@ static void a_body_may_take_any_time_at_the_rate_and_not_a_byte_less(void **stat
     pass_ms(1);
     assert_true(session.over && holds(&session.out, "HTTP/1.1 408 "));
     assert_true(holds(&session.out, "content-type: text/plain\r\n"));
-    assert_true(holds(&session.out, "\r\n\r\nthe body comes too slowly"));
+    assert_true(holds(&session.out, "\r\n\r\nthe body arrives too slowly"));
 }
 
 static void an_old_upload_gives_its_memory_to_a_new_one(void **state)

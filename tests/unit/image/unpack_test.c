@@ -226,12 +226,12 @@ static void links_that_lead_nowhere_are_refused(void **state)
     entry(f, AE_IFLNK, 0777, "a", "b/c", NULL);
     entry(f, AE_IFLNK, 0777, "b", "a/d", NULL);
     file(f, "a/x", "1");
-    refused(f, STATUS_INVALID, "does not lie in a folder of the image");
+    refused(f, STATUS_INVALID, "is not in a directory of the image");
     layer(f);
     file(f, "f", "1");
     entry(f, AE_IFLNK, 0777, "l", "f", NULL);
     file(f, "l/x", "1");
-    refused(f, STATUS_INVALID, "does not lie in a folder of the image");
+    refused(f, STATUS_INVALID, "is not in a directory of the image");
 }
 
 static void a_file_replaces_a_link_and_does_not_follow_it(void **state)
@@ -279,7 +279,7 @@ static void hard_links_stay_inside(void **state)
     }
     layer(f);
     entry(f, AE_IFREG, 0644, "h", "/etc/passwd", NULL);
-    refused(f, STATUS_INVALID, "is a hard link to what is not there");
+    refused(f, STATUS_INVALID, "is a hard link to a missing file");
 }
 
 static void a_hard_link_to_a_link_is_the_link(void **state)
@@ -452,7 +452,7 @@ static void whiteouts_do_not_reach_out(void **state)
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         layer(f);
         file(f, paths[i], "");
-        refused(f, STATUS_INVALID, "is a whiteout of nothing");
+        refused(f, STATUS_INVALID, "is a whiteout without a name");
     }
     lower(f);
     layer(f);
@@ -487,7 +487,7 @@ static void too_many_entries_are_refused(void **state)
     unpacks(f);
     layer(f);
     file(f, "b", "1");
-    refused(f, STATUS_LIMIT, "is one entry too many");
+    refused(f, STATUS_LIMIT, "exceeds the limit on the number of entries");
 }
 
 static void too_deep_and_too_long_names_are_refused(void **state)
@@ -546,7 +546,7 @@ static void another_digest_is_refused(void **state)
     assert_int_equal(image_unpack_layer(&f->unpack, fd, &wanted, &f->msg).code, STATUS_OK);
     wanted.v[0] ^= 1;
     assert_int_equal(image_unpack_layer(&f->unpack, fd, &wanted, &f->msg).code, STATUS_CORRUPT);
-    assert_non_null(strstr(f->msg.text, "another digest than the configuration says"));
+    assert_non_null(strstr(f->msg.text, "wrong digest according to the image configuration"));
     (void)close(fd);
 }
 

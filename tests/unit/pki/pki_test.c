@@ -149,7 +149,7 @@ static void leaf_cannot_sign(void **state)
     assert_ok(pki_request_create(&request, &key, &msg), &msg);
     const struct identity id = identity_of(ROLE_SCHEDULER, "evil");
     assert_fails(pki_sign(leaf.cert, leaf.key, request, &id, NOW_S, DAY_S, &cert, &msg),
-                 STATUS_INVALID, &msg, "is not a CA's");
+                 STATUS_INVALID, &msg, "does not belong to a CA");
     assert_null(cert);
     mem_free(request);
     pki_key_free(key);
@@ -489,7 +489,7 @@ static void check_refuses_another_cas_certificate(void **state)
     struct pair p = pair_sign(&other, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct errmsg msg = {""};
     assert_fails(check(&p, NOW_S, &msg), STATUS_DENIED, &msg,
-                 "certificate of agent n1 is not one of this cluster's CA");
+                 "certificate of agent n1 was not issued by this cluster's CA");
     assert_int_equal(ERR_peek_error(), 0);
     pair_free(&p);
     pair_free(&other);
@@ -554,7 +554,7 @@ static void key_behind_a_passphrase_is_refused(void **state)
     char *pem = NULL;
     assert_ok(x509_text(bio, &pem, &msg), &msg);
     assert_fails(pki_check(ca.cert, p.cert, pem, NOW_S, &msg), STATUS_INVALID, &msg,
-                 "behind a passphrase");
+                 "protected by a passphrase");
     mem_free(pem);
     BIO_free(bio);
     EVP_PKEY_free(key);

@@ -82,7 +82,8 @@ static void expired_token_says_so(void **state)
     struct errmsg msg = {""};
     assert_ok(parse(token, &t, &msg), &msg);
     assert_fails(pki_check(t.ca_pem, t.cert_pem, t.key_pem, NOW_S + 3 * HOUR_S, &msg),
-                 STATUS_DENIED, &msg, "expired 2 hours ago; make a new one with 'skep ca token'");
+                 STATUS_DENIED, &msg,
+                 "expired 2 hours ago; create a new token with 'skep ca token'");
     pki_token_close(&t);
 }
 
@@ -148,7 +149,7 @@ static void every_truncation_says_so(void **state)
         if (size < 10) {
             assert_fails(s, STATUS_INVALID, &msg, "not a join token");
         } else {
-            assert_fails(s, STATUS_CORRUPT, &msg, "cut short");
+            assert_fails(s, STATUS_CORRUPT, &msg, "truncated");
         }
         assert_int_equal(t.addresses_count, 77);
     }

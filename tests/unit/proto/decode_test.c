@@ -194,7 +194,7 @@ static void an_unknown_field_of_a_command_is_unsupported_wherever_it_is(void **s
 
     assert_int_equal(buffer_append(&top, plain.data, plain.size).code, STATUS_OK);
     wire_number(&top, 901, 1);
-    expect_command(whole(&top), STATUS_UNSUPPORTED, "command: field 901 is of a later version");
+    expect_command(whole(&top), STATUS_UNSUPPORTED, "command: field 901 is from a later version");
 
     wire_number(&spec, 902, 1);
     wire_bytes(&deploy, DEPLOY_SPEC, spec.data, spec.size);
@@ -225,7 +225,7 @@ static void an_unknown_field_of_a_state_is_unsupported_wherever_it_is(void **sta
     wire_number(&function, 900, 1);
     wire_bytes(&nested, STATE_FUNCTIONS, function.data, function.size);
     assert_int_equal(state_decode(whole(&nested), &a, &out, &msg).code, STATUS_UNSUPPORTED);
-    assert_non_null(strstr(msg.text, "state_function: field 900 is of a later version"));
+    assert_non_null(strstr(msg.text, "state_function: field 900 is from a later version"));
     wire_number(&in, 901, 1);
     assert_int_equal(state_decode(whole(&in), &a, &out, &msg).code, STATUS_UNSUPPORTED);
     assert_int_equal(state_job_decode(whole(&in), &a, &job, &msg).code, STATUS_UNSUPPORTED);

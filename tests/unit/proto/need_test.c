@@ -89,7 +89,7 @@ static void a_name_given_anew_needs_version_3(void **state)
     struct command c = {.type = COMMAND_TOKEN_USE,
                         .command_token_use = {.role = "agent", .name = "n1", .family = "4a"}};
     assert_int_equal(command_need(&c).version, 3);
-    assert_string_equal(command_need(&c).what, "a name given anew");
+    assert_string_equal(command_need(&c).what, "reusing a name");
     struct pair given = {.key = "agent/n1", .value = "4a"};
     const struct state s = {.given = &given, .given_count = 1};
     assert_int_equal(state_need(&s).version, 3);

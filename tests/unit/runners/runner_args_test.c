@@ -95,12 +95,12 @@ static void refuses_paths_outside_the_code(void **state)
     static const char *const c[] = {"/bin/sh", "../x", "a/../../x", "a/..", "a/"};
     for (size_t i = 0; i < sizeof c / sizeof c[0]; i++) {
         expect_refused(&(struct runner_recipe){.runtime = "c", .handler = c[i]}, STATUS_INVALID,
-                       "handler: the program is not inside the code");
+                       "handler: the program is not inside the function's directory");
     }
     static const char *const python[] = {"/thumb.py:f", "../thumb.py:f"};
     for (size_t i = 0; i < sizeof python / sizeof python[0]; i++) {
         expect_refused(&(struct runner_recipe){.runtime = "python", .handler = python[i]},
-                       STATUS_INVALID, "handler: the file is not inside the code");
+                       STATUS_INVALID, "handler: the file is not inside the function's directory");
     }
 }
 
@@ -110,9 +110,9 @@ static void refuses_what_does_not_go_together(void **state)
     static const char *const command[] = {"x"};
     static const char *const empty[] = {""};
     expect_refused(&(struct runner_recipe){"python", "a.py:f", command, 1}, STATUS_INVALID,
-                   "command: not with runtime python");
+                   "command: not allowed with runtime python");
     expect_refused(&(struct runner_recipe){"command", "a.py:f", command, 1}, STATUS_INVALID,
-                   "handler: a command has none");
+                   "handler: not allowed with a command");
     expect_refused(&(struct runner_recipe){"command", "", empty, 1}, STATUS_INVALID,
                    "command: missing");
     expect_refused(&(struct runner_recipe){"command", NULL, NULL, 0}, STATUS_INVALID,

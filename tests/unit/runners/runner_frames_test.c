@@ -248,7 +248,7 @@ static void a_tail_without_a_head_is_refused(void **state)
     struct errmsg msg = {0};
     struct bytes p = make(RUNNER_INVOKE, 0, 3, "x", 1);
     assert_int_equal(runner_frames_take(&f, p, &out, &complete, &msg).code, STATUS_INVALID);
-    assert_string_equal(msg.text, "packet goes on with frame 3, which was not begun");
+    assert_string_equal(msg.text, "packet continues frame 3, which was never started");
     assert_int_equal(out.id, 42);
     p = make(RUNNER_RESULT, RUNNER_FLAG_MORE, 3, "x", 1);
     assert_int_equal(runner_frames_take(&f, p, &out, &complete, &msg).code, STATUS_INVALID);

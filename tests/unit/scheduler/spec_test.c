@@ -382,7 +382,7 @@ static void schedules_have_bounds(void **state)
     expect(&s, STATUS_INVALID, "schedules[1].name");
     rows[1].name = "b";
     rows[1].cron = "0 0 31 2 *";
-    expect(&s, STATUS_INVALID, "schedules[1].cron: \"0 0 31 2 *\" never comes");
+    expect(&s, STATUS_INVALID, "schedules[1].cron: \"0 0 31 2 *\" never matches a date");
     rows[1].cron = "@daily";
     rows[1].payload.size++;
     expect(&s, STATUS_INVALID, "schedules[1].payload");

@@ -207,7 +207,7 @@ static void an_index_that_cannot_be_used_is_told(void **state)
     (void)snprintf(k->secret.id, sizeof k->secret.id, "test-2");
     assert_int_equal(kit_open(k, KIT_MIB, false, &msg).code, STATUS_DENIED);
     assert_memory_equal(msg.text, f.path, strlen(f.path));
-    assert_non_null(strstr(msg.text, "/index: sealed with another secret than test-2"));
+    assert_non_null(strstr(msg.text, "/index: encrypted with a different secret than test-2"));
     (void)snprintf(k->secret.id, sizeof k->secret.id, "test-1");
     k->secret.bytes[31] ^= 1; /* The same name, another secret: not told from damage. */
     assert_int_equal(kit_open(k, KIT_MIB, false, &msg).code, STATUS_CORRUPT);

@@ -81,16 +81,16 @@ static void a_difference_is_told_in_words(void **state)
     assert_string_equal(msg.text, "");
     (void)snprintf(now.gpu_driver, sizeof now.gpu_driver, "535.1");
     assert_true(snapshot_key_differs(&some, &now, &msg));
-    assert_string_equal(msg.text, "GPU driver: it was made with none and this node has 535.1");
+    assert_string_equal(msg.text, "GPU driver: it was created with none and this node has 535.1");
     (void)snprintf(now.kernel, sizeof now.kernel, "6.1.0-20");
     assert_true(snapshot_key_differs(&some, &now, &msg));
-    assert_string_equal(msg.text,
-                        "kernel: it was made on 6.1.0-18 #1 \"Debian\" and this node has 6.1.0-20");
+    assert_string_equal(
+        msg.text, "kernel: it was created on 6.1.0-18 #1 \"Debian\" and this node has 6.1.0-20");
     now.code[0] = 'c';
     assert_true(snapshot_key_differs(&some, &now, &msg));
     assert_string_equal(
         msg.text,
-        "code: it was made of revision ba7816bf8f01 and the function is now ca7816bf8f01");
+        "code: it was created from revision ba7816bf8f01 and the function is now ca7816bf8f01");
     assert_true(snapshot_key_differs(&some, &now, NULL));
 }
 
@@ -103,7 +103,7 @@ static void other_texts_are_refused(void **state)
         {"", "snapshot key: not a JSON object: "},
         {"[]", "snapshot key: not a JSON object"},
         {"{}", "snapshot key: format: missing"},
-        {"{\"format\":1}", "snapshot key: format: not a text"},
+        {"{\"format\":1}", "snapshot key: format: not a string"},
         {"{\"format\":\"1\",\"format\":\"1\"}", "snapshot key: not a JSON object: duplicate"},
     };
     struct snapshot_key out = some;
@@ -120,7 +120,7 @@ static void other_texts_are_refused(void **state)
     assert_true(status_is_ok(buffer_printf(&json, ",\"more\":\"\"}")));
     assert_int_equal(snapshot_key_decode(bytes_of(json.data, json.size), &out, &msg).code,
                      STATUS_INVALID);
-    assert_string_equal(msg.text, "snapshot key: a part that is not known");
+    assert_string_equal(msg.text, "snapshot key: unknown part");
     assert_memory_equal(&out, &some, sizeof some);
     buffer_close(&json);
 }

@@ -63,7 +63,7 @@ static void only_other_programs_make_another_key(void **state)
     assert_false(snapshot_key_differs(&one, &same, &msg));
     assert_true(snapshot_key_differs(&one, &shorter, &msg));
     assert_true(snapshot_key_differs(&one, &newer, &msg));
-    assert_non_null(strstr(msg.text, "image: it was made in the node's own programs, "));
+    assert_non_null(strstr(msg.text, "image: it was created in the node's own programs, "));
     one = key_at(&f, "one", &image);
     newer = key_at(&f, "newer", &image);
     assert_false(snapshot_key_differs(&one, &newer, &msg));

@@ -238,7 +238,7 @@ static void more_files_than_allowed_are_refused(void **state)
     program_put(&f, "one", "usr/bin/b", "b");
     (void)folder_path(&f, "one", path);
     assert_int_equal(programs_sum(path, 1, &out, &msg).code, STATUS_LIMIT);
-    assert_string_equal(msg.text, "look at the machine's programs: over 1 files");
+    assert_string_equal(msg.text, "scan the machine's programs: over 1 files");
     assert_int_equal(digest_compare(&out, &none), 0);
     assert_true(status_is_ok(programs_sum(path, 2, &out, &msg)));
     folder_close(&f);

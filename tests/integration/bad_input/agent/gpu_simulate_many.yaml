@@ -1,4 +1,4 @@
-# FILE:9: gpu.simulate: makes 65 devices, at most 64 are allowed
+# FILE:9: gpu.simulate: defines 65 devices, at most 64 are allowed
 cluster: c
 name: n1
 schedulers: ["h:1"]

@@ -1,4 +1,4 @@
-# FILE:9: network.resolver: a cell's loopback is its own: no resolver can be at 127.0.0.53
+# FILE:9: network.resolver: each cell has its own loopback: no resolver can be at 127.0.0.53
 cluster: c
 name: n1
 schedulers: ["h:1"]

@@ -1,4 +1,4 @@
-# FILE:9: network.resolver: cells reach no link-local address: no resolver can be at [fe80::1]
+# FILE:9: network.resolver: cells cannot reach link-local addresses: no resolver can be at [fe80::1]
 cluster: c
 name: n1
 schedulers: ["h:1"]

@@ -1,4 +1,4 @@
-# FILE:6: resources.cpu: "lots" is not an amount of processors; write for example 500m or 1.5
+# FILE:6: resources.cpu: "lots" is not a number of CPUs; write for example 500m or 1.5
 name: f
 runtime: python
 handler: f.py:run

@@ -1,4 +1,4 @@
-# FILE:6: schedules[0].timezone: "Europe/Bärlin" is no time zone; write for example Europe/Berlin
+# FILE:6: schedules[0].timezone: "Europe/Bärlin" is not a time zone; write for example Europe/Berlin
 name: f
 runtime: c
 handler: f

@@ -1,4 +1,4 @@
-# FILE:6: schedules[0].cron: "0 0 31 2 *" never comes
+# FILE:6: schedules[0].cron: "0 0 31 2 *" never matches a date
 name: f
 runtime: c
 handler: f

@@ -1,4 +1,4 @@
-# FILE:10: access: needs root, the users who give others their roles, as [alice]
+# FILE:10: access: needs root, the users who grant the first roles, such as [alice]
 cluster: c
 id: s1
 listen: 127.0.0.1:7400

@@ -1,4 +1,4 @@
-# FILE:10: access.root[0]: token.ci names a token, not a person
+# FILE:10: access.root[0]: token.ci names a token, not a user
 cluster: c
 id: s1
 listen: 127.0.0.1:7400
