@@ -130,6 +130,8 @@ def main() -> int:
             sys.exit("tests/run.sh: --plan needs the build tools: run deploy/install-deps.sh --dev")
         print_plan(session, chosen)
         return 0
+    if os.getcwd().startswith("/tmp/") and chosen != [all_tiers["quick"]]:
+        print("warning: the snapshot tests mount their own /tmp, and fail in a checkout below /tmp")
     if session.install(sorted({option for tier in chosen for option in tier.install})):
         for tier in chosen:
             if session.run_tier(tier) and tier.paths and options.full is not None and options.only is None:
