@@ -160,8 +160,9 @@ static void change_print(const struct plan *p, const struct manifest_change *c)
         (void)fputs(": unknown (skep.yaml changed, and the uploaded files are compared as a whole)",
                     stdout);
     } else if (is_code(c->path)) {
-        (void)printf(": changed%s",
-                     p->manifest_packed ? " (the uploaded files include skep.yaml)" : "");
+        (void)printf(
+            ": changed%s",
+            p->manifest_packed ? " (a source file, or a comment or the layout of skep.yaml)" : "");
     } else if (c->hidden) {
         (void)printf(": %s (value not shown)", change_word(p, c));
     } else {

@@ -257,7 +257,7 @@ static struct status apply_function_delete(struct catalog *c, const struct comma
     if (jobs != NULL && jobs->queued > 0) {
         return status_fail(msg, STATUS_CONFLICT,
                            "%" PRIu64 " durable invocations of %s have not finished; wait for them "
-                                      "or cancel them: skep cancel --function %s",
+                           "or cancel them: skep cancel --function %s",
                            jobs->queued, f->name, f->name);
     }
     jobs_schedules_keep(&c->jobs, f->name, NULL);
