@@ -314,7 +314,7 @@ class Gvisor(ClusterCase):
     def test_trusted_is_refused_with_a_reason(self):
         refused = self.cluster.deploy_files("trust", {}, check=False, command='["/bin/true"]', isolation="trusted")
         self.assertEqual(refused.returncode, USAGE)
-        self.assertIn("no function runs with less than a cell", refused.stderr.decode())
+        self.assertIn("every function runs in a sandbox", refused.stderr.decode())
 
 
 if __name__ == "__main__":
