@@ -169,7 +169,7 @@ class StartsNot(unittest.TestCase):
                    before=[WITHOUT, "userns", "--"])
 
     def test_when_the_agent_refuses(self):
-        self.fails("agent n1 ended: skep-agent: /nowhere: not found",
+        self.fails("agent n1 exited: skep-agent: /nowhere: not found",
                    programs=self.cluster.programs_with('exec $agent --runners /nowhere "$@"'))
 
     def test_when_the_port_is_taken(self):
