@@ -348,6 +348,7 @@ struct status instance_table_open(struct instance_table **out,
         .count = geteuid() == 0 ? config->prewarm : 0, /* Mounts can be handed over by root only. */
         .age_ms = PREWARM_AGE_MS,
         .cgroups = t->cgroups,
+        .owner = config->data,
         .data = t,
         .describe = instance_blank_describe,
     };

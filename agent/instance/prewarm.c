@@ -20,7 +20,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* The prefix of a pre-warmed cell's cgroup, which keeps its name when an instance takes it. */
+/* A pre-warmed cell's cgroup is named cell-OWNER.RUN-SERIAL, and keeps that name when an instance
+ * takes the cell. Older agents leave out the owner and the dot. */
 #define GROUP_PREFIX "cell-"
 
 enum { MOUNTS_MAX = 4 };
@@ -31,7 +32,8 @@ struct prewarm {
     size_t count;
     char root[CELL_STRING_BYTES_MAX]; /* of the kind asked for last */
     bool resolves;
-    char run[32]; /* of this agent's life, in the names of groups */
+    char prefix[32]; /* cell-OWNER. with the inode number of the data directory */
+    char run[32];    /* differs for each agent process */
     uint64_t serial;
     struct prewarm_counts counts;
     uv_timer_t refill, renew;
@@ -93,8 +95,8 @@ static struct status cell_make(struct prewarm *p, struct prewarmed_cell *c, stru
         spec->mounts_count = MOUNTS_MAX;
         (void)snprintf(spec->instance, sizeof spec->instance, "blank");
         if (p->config.cgroups[0] != '\0') {
-            (void)snprintf(c->cgroup, sizeof c->cgroup, "%s/" GROUP_PREFIX "%s-%llu",
-                           p->config.cgroups, p->run, (unsigned long long)p->serial++);
+            (void)snprintf(c->cgroup, sizeof c->cgroup, "%s/%s%s-%llu", p->config.cgroups,
+                           p->prefix, p->run, (unsigned long long)p->serial++);
         }
         memcpy(spec->cgroup, c->cgroup, sizeof c->cgroup);
         memcpy(c->root, p->root, sizeof c->root);
@@ -259,17 +261,22 @@ void prewarm_count(const struct prewarm *p, struct prewarm_counts *out)
 
 /* ---- Opening and closing ---- */
 
-/* Of a pre-warmed cell, or of a trial of the walls (walls_probe.c) whose process has ended. */
-static bool is_left_behind(const char *name)
+/* Of a cell that this agent's predecessor pre-warmed, or of a startup check (walls_probe.c) whose
+ * process has exited. An agent of another cluster on this machine may have the same node name, and
+ * its new cgroups are empty for a moment. */
+static bool is_left_behind(const struct prewarm *p, const char *name)
 {
     int pid = 0;
-    return strncmp(name, GROUP_PREFIX, sizeof GROUP_PREFIX - 1) == 0 ||
-           (sscanf(name, "probe-%9d", &pid) == 1 && pid > 0 && kill(pid, 0) != 0 && errno == ESRCH);
+    if (strncmp(name, GROUP_PREFIX, sizeof GROUP_PREFIX - 1) == 0) {
+        return strchr(name, '.') == NULL || strncmp(name, p->prefix, strlen(p->prefix)) == 0;
+    }
+    return sscanf(name, "probe-%9d", &pid) == 1 && pid > 0 && kill(pid, 0) != 0 && errno == ESRCH;
 }
 
 /* A skep-cell that was killed leaves its group. Groups with processes in them stay. */
-static void groups_sweep(const char *parent)
+static void groups_sweep(const struct prewarm *p)
 {
+    const char *parent = p->config.cgroups;
     struct cgroup_mounts mounts;
     if (parent[0] == '\0' || !status_is_ok(cgroup_mounts_find(&mounts, NULL))) {
         return;
@@ -280,7 +287,7 @@ static void groups_sweep(const char *parent)
         DIR *dir = mounts.of[i].path[0] != '\0' ? opendir(path) : NULL;
         const struct dirent *e = NULL;
         while (dir != NULL && (e = readdir(dir)) != NULL) {
-            if (is_left_behind(e->d_name)) {
+            if (is_left_behind(p, e->d_name)) {
                 (void)unlinkat(dirfd(dir), e->d_name, AT_REMOVEDIR);
             }
         }
@@ -303,13 +310,17 @@ struct status prewarm_open(struct prewarm **out, const struct prewarm_config *co
     }
     p->config = *config;
     p->cells = cells;
+    struct stat owner = {0};
+    (void)stat(config->owner, &owner);
+    (void)snprintf(p->prefix, sizeof p->prefix, GROUP_PREFIX "%llx.",
+                   (unsigned long long)owner.st_ino);
     (void)snprintf(p->run, sizeof p->run, "%llx", (unsigned long long)uv_hrtime());
     CHECK(uv_timer_init(config->loop, &p->refill) == 0);
     CHECK(uv_timer_init(config->loop, &p->renew) == 0);
     p->refill.data = p;
     p->renew.data = p;
     (void)snprintf(p->root, sizeof p->root, "%s", config->root);
-    groups_sweep(config->cgroups);
+    groups_sweep(p);
     refill_soon(p, PREWARM_REFILL_MS);
     if (config->count > 0 && config->age_ms > 0) {
         uint64_t ms = (config->age_ms + config->count - 1) / config->count;

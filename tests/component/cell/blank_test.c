@@ -1,5 +1,6 @@
-/* Cells made ahead: what ends them, what they refuse to become, and the agent's pool of them. That
- * they are cells like any other is shown by the other tests, which run with them too (CELL_BLANK).
+/* Pre-warmed cells: what ends them, what they refuse to become, and how the agent keeps them ready.
+ * That they are cells like any other is shown by the other tests, which run with them too
+ * (CELL_BLANK).
  * */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -205,7 +206,7 @@ static void a_blank_cell_takes_no_other_network_namespace(void **state)
     }
 }
 
-/* ---- The pool ---- */
+/* ---- Pre-warming ---- */
 
 static const struct prewarm_kind plain = {.root = ""};
 static const struct prewarm_kind other = {.root = "/usr"};
@@ -213,7 +214,7 @@ static const struct prewarm_kind other = {.root = "/usr"};
 struct world {
     struct harness h;
     uv_loop_t loop;
-    struct prewarm *pool;
+    struct prewarm *prewarm;
     uint32_t uid;
     bool closed;
 };
@@ -233,7 +234,7 @@ static struct status describe(void *data, const struct prewarm_kind *kind, struc
     return status_ok();
 }
 
-static void pool_open_aging(struct world *w, size_t count, uint64_t age_ms)
+static void world_open_aging(struct world *w, size_t count, uint64_t age_ms)
 {
     struct errmsg msg = {""};
     memset(w, 0, sizeof *w);
@@ -247,25 +248,26 @@ static void pool_open_aging(struct world *w, size_t count, uint64_t age_ms)
         .count = count,
         .age_ms = age_ms,
         .cgroups = w->h.cgroup_parent,
+        .owner = "/usr",
         .data = w,
         .describe = describe,
     };
-    assert_true(status_is_ok(prewarm_open(&w->pool, &config, &msg)));
+    assert_true(status_is_ok(prewarm_open(&w->prewarm, &config, &msg)));
 }
 
-static void pool_open(struct world *w, size_t count)
+static void world_open(struct world *w, size_t count)
 {
-    pool_open_aging(w, count, 0);
+    world_open_aging(w, count, 0);
 }
 
-static void pool_await(struct world *w, size_t count)
+static void world_await(struct world *w, size_t count)
 {
     struct prewarm_counts counts = {0};
     for (int ms = 0; counts.blank != count; ms++) {
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w->loop, UV_RUN_NOWAIT);
         (void)poll(NULL, 0, 1);
-        prewarm_count(w->pool, &counts);
+        prewarm_count(w->prewarm, &counts);
     }
 }
 
@@ -275,39 +277,39 @@ static void on_closed(void *data)
     w->closed = true;
 }
 
-static void pool_close(struct world *w)
+static void world_close(struct world *w)
 {
-    prewarm_close(w->pool, on_closed, w);
+    prewarm_close(w->prewarm, on_closed, w);
     (void)uv_run(&w->loop, UV_RUN_DEFAULT);
     assert_true(w->closed);
     assert_int_equal(uv_loop_close(&w->loop), 0);
     harness_close(&w->h);
 }
 
-static void a_pool_has_what_it_is_to_have_and_fills_up_again(void **state)
+static void cells_are_prewarmed_up_to_the_count_and_replaced(void **state)
 {
     (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
     static struct prewarmed_cell cells[3];
     struct prewarm_counts counts;
-    pool_open(&w, 2);
-    assert_false(prewarm_take(w.pool, &plain, &cells[0]));
-    pool_await(&w, 2);
-    assert_true(prewarm_has_uid(w.pool, 200001));
-    assert_true(prewarm_take(w.pool, &plain, &cells[0]));
-    assert_true(prewarm_take(w.pool, &plain, &cells[1]));
-    assert_false(prewarm_take(w.pool, &plain, &cells[2]));
+    world_open(&w, 2);
+    assert_false(prewarm_take(w.prewarm, &plain, &cells[0]));
+    world_await(&w, 2);
+    assert_true(prewarm_has_uid(w.prewarm, 200001));
+    assert_true(prewarm_take(w.prewarm, &plain, &cells[0]));
+    assert_true(prewarm_take(w.prewarm, &plain, &cells[1]));
+    assert_false(prewarm_take(w.prewarm, &plain, &cells[2]));
     assert_true(cells[0].uid != cells[1].uid);
     assert_string_not_equal(cells[0].cgroup, cells[1].cgroup);
-    assert_false(prewarm_has_uid(w.pool, cells[0].uid));
-    pool_await(&w, 2);
-    prewarm_count(w.pool, &counts);
+    assert_false(prewarm_has_uid(w.prewarm, cells[0].uid));
+    world_await(&w, 2);
+    prewarm_count(w.prewarm, &counts);
     assert_int_equal(counts.taken, 2);
     assert_int_equal(counts.missed, 2);
     prewarmed_cell_end(&cells[0]);
     prewarmed_cell_end(&cells[1]);
-    pool_close(&w);
+    world_close(&w);
 }
 
 /* They have files of the node as these were, and nobody may ask for them for days. */
@@ -316,51 +318,52 @@ static void blank_cells_give_way_to_others(void **state)
     (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
-    pool_open_aging(&w, 2, 10);
-    pool_await(&w, 2);
-    for (int ms = 0; prewarm_has_uid(w.pool, 200001) || prewarm_has_uid(w.pool, 200002); ms++) {
+    world_open_aging(&w, 2, 10);
+    world_await(&w, 2);
+    for (int ms = 0; prewarm_has_uid(w.prewarm, 200001) || prewarm_has_uid(w.prewarm, 200002);
+         ms++) {
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w.loop, UV_RUN_NOWAIT);
         (void)poll(NULL, 0, 1);
     }
-    pool_await(&w, 2);
-    pool_close(&w);
+    world_await(&w, 2);
+    world_close(&w);
 }
 
-static void a_pool_of_none_has_none(void **state)
+static void a_count_of_zero_prewarms_none(void **state)
 {
     (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
     static struct prewarmed_cell cell;
-    pool_open(&w, 0);
-    assert_false(prewarm_take(w.pool, &plain, &cell));
+    world_open(&w, 0);
+    assert_false(prewarm_take(w.prewarm, &plain, &cell));
     assert_int_equal(uv_run(&w.loop, UV_RUN_NOWAIT), 0);
-    assert_false(prewarm_take(w.pool, &plain, &cell));
-    pool_close(&w);
+    assert_false(prewarm_take(w.prewarm, &plain, &cell));
+    world_close(&w);
 }
 
-static void a_pool_makes_those_of_the_root_that_is_asked_for(void **state)
+static void cells_are_prewarmed_for_the_requested_root(void **state)
 {
     (void)state;
     HARNESS_NEEDS_ROOT();
     static struct world w;
     static struct prewarmed_cell cell;
-    pool_open(&w, 1);
-    pool_await(&w, 1);
-    assert_false(prewarm_take(w.pool, &other, &cell));
-    for (int ms = 0; !prewarm_take(w.pool, &other, &cell); ms++) {
+    world_open(&w, 1);
+    world_await(&w, 1);
+    assert_false(prewarm_take(w.prewarm, &other, &cell));
+    for (int ms = 0; !prewarm_take(w.prewarm, &other, &cell); ms++) {
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w.loop, UV_RUN_NOWAIT);
         (void)poll(NULL, 0, 1);
     }
     assert_string_equal(cell.root, "/usr");
     prewarmed_cell_end(&cell);
-    pool_close(&w);
+    world_close(&w);
 }
 
 /* What stays of an image when the machine goes down, until the image is mounted again. */
-static void a_pool_makes_none_of_an_empty_root(void **state)
+static void no_cell_is_prewarmed_for_an_empty_root(void **state)
 {
     (void)state;
     HARNESS_NEEDS_ROOT();
@@ -369,18 +372,55 @@ static void a_pool_makes_none_of_an_empty_root(void **state)
     char folder[] = "/tmp/skep-blank.XXXXXX";
     assert_non_null(mkdtemp(folder));
     const struct prewarm_kind empty = {.root = folder};
-    pool_open(&w, 1);
-    pool_await(&w, 1);
+    world_open(&w, 1);
+    world_await(&w, 1);
     uint32_t first = w.uid;
-    assert_false(prewarm_take(w.pool, &empty, &cell));
+    assert_false(prewarm_take(w.prewarm, &empty, &cell));
     for (int ms = 0; w.uid == first; ms++) { /* until there is another */
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w.loop, UV_RUN_NOWAIT);
         (void)poll(NULL, 0, 1);
     }
-    assert_false(prewarm_take(w.pool, &empty, &cell));
-    pool_close(&w);
+    assert_false(prewarm_take(w.prewarm, &empty, &cell));
+    world_close(&w);
     assert_int_equal(rmdir(folder), 0);
+}
+
+static bool group_exists(const struct cgroup *g)
+{
+    return access(g->places[0].dir, F_OK) == 0;
+}
+
+static void a_new_agent_removes_its_own_empty_cgroups_and_no_others(void **state)
+{
+    (void)state;
+    HARNESS_NEEDS_ROOT();
+    static struct world w;
+    static struct prewarmed_cell cell;
+    static struct cgroup own, older, foreign;
+    char path[PREWARM_CGROUP_BYTES];
+    struct errmsg msg = {""};
+    world_open(&w, 1);
+    world_await(&w, 1);
+    assert_true(prewarm_take(w.prewarm, &plain, &cell));
+    memcpy(path, cell.cgroup, sizeof path);
+    prewarmed_cell_end(&cell);
+    world_close(&w);
+
+    assert_true(status_is_ok(cgroup_open(&own, &w.h.mounts, path, &msg)));
+    (void)snprintf(path, sizeof path, "%s/cell-1-0", w.h.cgroup_parent);
+    assert_true(status_is_ok(cgroup_open(&older, &w.h.mounts, path, &msg)));
+    (void)snprintf(path, sizeof path, "%s/cell-00000000.1-0", w.h.cgroup_parent);
+    assert_true(status_is_ok(cgroup_open(&foreign, &w.h.mounts, path, &msg)));
+    world_open(&w, 0);
+    const bool exist[] = {group_exists(&own), group_exists(&older), group_exists(&foreign)};
+    (void)cgroup_close(&foreign);
+    (void)cgroup_close(&older);
+    (void)cgroup_close(&own);
+    world_close(&w);
+    assert_false(exist[0]);
+    assert_false(exist[1]);
+    assert_true(exist[2]);
 }
 
 int main(void)
@@ -393,11 +433,12 @@ int main(void)
         cmocka_unit_test(a_folder_without_specification_is_reported),
         cmocka_unit_test(a_blank_cell_becomes_none_of_another_kind),
         cmocka_unit_test(a_blank_cell_takes_no_other_network_namespace),
-        cmocka_unit_test(a_pool_has_what_it_is_to_have_and_fills_up_again),
+        cmocka_unit_test(cells_are_prewarmed_up_to_the_count_and_replaced),
         cmocka_unit_test(blank_cells_give_way_to_others),
-        cmocka_unit_test(a_pool_of_none_has_none),
-        cmocka_unit_test(a_pool_makes_those_of_the_root_that_is_asked_for),
-        cmocka_unit_test(a_pool_makes_none_of_an_empty_root),
+        cmocka_unit_test(a_count_of_zero_prewarms_none),
+        cmocka_unit_test(cells_are_prewarmed_for_the_requested_root),
+        cmocka_unit_test(no_cell_is_prewarmed_for_an_empty_root),
+        cmocka_unit_test(a_new_agent_removes_its_own_empty_cgroups_and_no_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
