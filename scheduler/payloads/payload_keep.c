@@ -463,7 +463,7 @@ static void on_reconciled(struct payload_op *op)
     if (status_is_ok(op->status) && !p->closing) {
         p->reconciled_us = p->env.now_us(p->env.data);
         if (!status_is_ok(r->renamed)) { /* They are found by both names: the comparison counts. */
-            LOG_ERROR("payloads keep names that tell their digests",
+            LOG_ERROR("payload file names still reveal their digests",
                       LOG_STR("why", r->why_not_renamed.text));
         }
         if (r->cancelled) {

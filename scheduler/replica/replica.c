@@ -419,8 +419,7 @@ static void follow_pressure(struct replica *r)
     }
     if (low != r->pressure.disk_low) {
         const char *why = pressure_refuses(&r->pressure);
-        /* lint: allow words: the name of a log event */
-        LOG_WARN(low ? "disk has room again" : "disk nearly full",
+        LOG_WARN(low ? "disk has free space again" : "disk nearly full",
                  LOG_UINT("free_mib", r->pressure.free_bytes >> 20),
                  LOG_STR("why", low || why == NULL ? "" : why));
     }

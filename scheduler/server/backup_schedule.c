@@ -626,7 +626,7 @@ struct status schedule_open(struct backups *b, struct errmsg *msg)
     }
     if (status_is_ok(s) && config->endpoint != NULL &&
         strncmp(config->endpoint, "http://", strlen("http://")) == 0) {
-        LOG_WARN("backups travel in the clear", LOG_STR("endpoint", config->endpoint));
+        LOG_WARN("backups are sent without TLS", LOG_STR("endpoint", config->endpoint));
     }
     return status_is_ok(s) ? s : status_prefix(msg, s, "backup");
 }

@@ -117,8 +117,7 @@ void chunks_collect(struct server *s)
         }
     }
     if (g->parts.folder == CHUNK_FOLDERS) {
-        LOG_INFO("chunks that nothing names were removed",
-                 LOG_UINT("bytes", g->parts.removed_bytes));
+        LOG_INFO("unreferenced chunks removed", LOG_UINT("bytes", g->parts.removed_bytes));
         g->done_index = g->index;
         digests_close(&g->named);
     }

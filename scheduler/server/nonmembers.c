@@ -51,7 +51,7 @@ void nonmembers_tell(struct server *s, struct session *p)
     struct status status = p->told_keys ? seals_keys(s, &keys) : status_ok();
     if (!status_is_ok(status)) {
         p->told_keys = false; /* The next look tries again. */
-        LOG_WARN("a scheduler is not told the data keys",
+        LOG_WARN("cannot send the data keys to a scheduler",
                  LOG_STR("scheduler", link_peer(p->link)->name.text),
                  LOG_STR("code", status_name(status.code)));
     }

@@ -253,7 +253,7 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
         LOG_WARN("data keys are not locked in memory: raise the limit of locked memory",
                  LOG_STR("limit", "RLIMIT_MEMLOCK"));
     }
-    LOG_INFO("sealing", LOG_STR("cluster_key", cluster_key_fingerprint(k->cluster)));
+    LOG_INFO("encryption at rest", LOG_STR("cluster_key", cluster_key_fingerprint(k->cluster)));
     return status_ok();
 }
 
@@ -261,8 +261,7 @@ struct status seals_open(struct server *s, struct errmsg *msg)
 {
     if (s->config->seal.cluster_key == NULL) {
         TRY(file_read(s, msg));
-        /* lint: allow words: the name of a log event */
-        LOG_WARN("nothing on disk is sealed: the configuration names no seal.cluster_key");
+        LOG_WARN("data on disk is not encrypted: the configuration has no seal.cluster_key");
         return status_ok();
     }
     s->seals = mem_zalloc(1, sizeof *s->seals);

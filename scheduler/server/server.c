@@ -160,8 +160,7 @@ static struct status open_replica(struct server *s, struct errmsg *msg)
         }
         TRY(replica_bootstrap(&config, members, s->config->peers_count, msg));
         core_founded(s->core);
-        /* lint: allow words: the name of a log event */
-        LOG_INFO("founded a new cluster", LOG_UINT("members", s->config->peers_count));
+        LOG_INFO("bootstrapped a new cluster", LOG_UINT("members", s->config->peers_count));
     }
     struct replica_events events = *core_env_events();
     events.data = s;

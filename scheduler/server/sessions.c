@@ -119,8 +119,7 @@ static void close_older(struct server *s, const struct session *newest)
     const struct identity *who = link_peer(newest->link);
     const struct session *p = session_find(s, core_node_peer(s->core, who->name.text));
     if (p != NULL) {
-        /* lint: allow words: the name of a log event */
-        LOG_WARN("agent connected anew", LOG_STR("name", who->name.text),
+        LOG_WARN("agent reconnected", LOG_STR("name", who->name.text),
                  LOG_STR("old", link_address(p->link)), LOG_STR("new", link_address(newest->link)));
         link_close(p->link, true, "replaced by a newer connection of this node");
     }

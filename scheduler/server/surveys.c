@@ -64,7 +64,7 @@ static bool thread_start(struct surveys *v, struct offload *o, void (*work)(void
     struct errmsg msg = {.text = ""};
     *o = (struct offload){.work = work, .done = done, .data = v};
     if (!status_is_ok(offload_start(o, v->server->loop, &msg))) {
-        LOG_WARN("retention is not looked after", LOG_STR("why", msg.text));
+        LOG_WARN("retention is not checked", LOG_STR("why", msg.text));
         return false;
     }
     v->threads++;
@@ -293,8 +293,7 @@ static void on_marker_spawned(void *data, struct status status, const char *mess
                               .retention_check = {.needle = "", .marker = v->marker}};
     (void)index;
     if (!status_is_ok(status) || s->stopping) {
-        /* lint: allow words: the name of a log event */
-        LOG_DEBUG("no marker", LOG_STR("why", message));
+        LOG_DEBUG("no tracer record", LOG_STR("why", message));
         v->marker[0] = '\0';
         return;
     }

@@ -303,7 +303,7 @@ class Unsealed(SealCase):
         self.configure("s1", [])
         cluster.restart("s1")
         wait_for(cluster.leader, "a leader")
-        self.assertEqual(len(re.findall("nothing on disk is sealed", cluster.log("s1"))), 1)
+        self.assertEqual(len(re.findall("data on disk is not encrypted", cluster.log("s1"))), 1)
         cluster.deploy_python("echo", ECHO)
         first = self.spawn(f'"{mark}"')
         self.assertIn(mark, self.result(first))

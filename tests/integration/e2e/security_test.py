@@ -291,7 +291,7 @@ class Security(ClusterCase):
             cluster.kill("n3", signal.SIGTERM)
         cluster.restart("n3")
         wait_for(lambda: "revoked (removed from the cluster" in cluster.log("n3")[at:], "the old n3 is refused")
-        lines = [line for s in ("s1", "s2", "s3") for line in cluster.log(s).splitlines() if "connected anew" in line]
+        lines = [line for s in ("s1", "s2", "s3") for line in cluster.log(s).splitlines() if "agent reconnected" in line]
         self.assertEqual([line for line in lines if "name=n3" in line], [])
         wait_for(lambda: cluster.metric_of("skep_link_refused_total", 'reason="revoked"') > 0, "a refusal is counted")
         self.assertEqual(cluster.nodes()["n3"]["state"], "ready")
