@@ -106,5 +106,7 @@ unsigned mem_fault_clear(void)
 
 void mem_wipe(void *p, size_t bytes)
 {
-    explicit_bzero(p, bytes);
+    if (bytes > 0) { /* An empty buffer may have no memory. */
+        explicit_bzero(p, bytes);
+    }
 }
