@@ -329,7 +329,9 @@ static void a_dialer_gives_up_on_a_host_that_does_not_answer(void **state)
     end_dial(&f->client);
     RUN_UNTIL(f, f->client.dial_failures >= 2);
     assert_int_equal(f->client.last_why, STATUS_TIMEOUT);
-    assert_non_null(strstr(f->client.last_reason, "in time"));
+    /* Now and then the dial counts as connected, and the handshake's timer ends it. */
+    assert_true(strcmp(f->client.last_reason, "no answer in time") == 0 ||
+                strcmp(f->client.last_reason, "the handshake timed out") == 0);
     for (size_t i = 0; i < 4; i++) {
         (void)close(fill[i]);
     }
