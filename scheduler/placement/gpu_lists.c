@@ -6,39 +6,39 @@ enum { SAMPLES = GPU_MIX_SAMPLES_MAX };
 
 struct gpu_listing {
     struct fleet_node *node;
-    struct gpu_pool *pool;
+    struct gpu_group *group;
     uint8_t grades[SAMPLES];
     struct link {
         struct gpu_listing *prev, *next;
     } links[SAMPLES];
 };
 
-struct gpu_pool {
+struct gpu_group {
     uint64_t kinds;
     bool shared;
     size_t listings_count;
-    struct gpu_pool *prev, *next;
+    struct gpu_group *prev, *next;
     uint64_t filled[SAMPLES]; /* the grades that have nodes, as bits */
     struct gpu_listing *heads[SAMPLES][GPU_LISTS_GRADES];
 };
 
-static struct gpu_pool *pool_for(struct gpu_lists *l, const struct devices *d)
+static struct gpu_group *group_for(struct gpu_lists *l, const struct devices *d)
 {
     uint64_t kinds = 0;
     for (uint32_t i = 0; i < d->count; i++) {
         kinds |= d->all[i].kind->bit;
     }
-    struct gpu_pool *pool;
-    DL_FOREACH(l->pools, pool) {
-        if (pool->kinds == kinds && pool->shared == d->shared) {
-            return pool;
+    struct gpu_group *group;
+    DL_FOREACH(l->groups, group) {
+        if (group->kinds == kinds && group->shared == d->shared) {
+            return group;
         }
     }
-    pool = mem_must(mem_zalloc(1, sizeof *pool));
-    pool->kinds = kinds;
-    pool->shared = d->shared;
-    DL_APPEND(l->pools, pool);
-    return pool;
+    group = mem_must(mem_zalloc(1, sizeof *group));
+    group->kinds = kinds;
+    group->shared = d->shared;
+    DL_APPEND(l->groups, group);
+    return group;
 }
 
 struct gpu_listing *gpu_lists_add(struct gpu_lists *l, struct fleet_node *node,
@@ -46,28 +46,28 @@ struct gpu_listing *gpu_lists_add(struct gpu_lists *l, struct fleet_node *node,
 {
     struct gpu_listing *listing = mem_must(mem_zalloc(1, sizeof *listing));
     listing->node = node;
-    listing->pool = pool_for(l, d);
-    listing->pool->listings_count++;
+    listing->group = group_for(l, d);
+    listing->group->listings_count++;
     memset(listing->grades, GPU_LISTS_NO_GRADE, sizeof listing->grades);
     return listing;
 }
 
 void gpu_lists_remove(struct gpu_lists *l, struct gpu_listing *listing)
 {
-    struct gpu_pool *pool = listing->pool;
+    struct gpu_group *group = listing->group;
     for (size_t sample = 0; sample < SAMPLES; sample++) {
         gpu_lists_grade(listing, sample, GPU_LISTS_NO_GRADE);
     }
     mem_free(listing);
-    if (--pool->listings_count == 0) {
-        DL_DELETE(l->pools, pool);
-        mem_free(pool);
+    if (--group->listings_count == 0) {
+        DL_DELETE(l->groups, group);
+        mem_free(group);
     }
 }
 
 static void leave(struct gpu_listing *listing, size_t sample)
 {
-    struct gpu_pool *pool = listing->pool;
+    struct gpu_group *group = listing->group;
     const struct link link = listing->links[sample];
     const uint8_t grade = listing->grades[sample];
     if (link.next != NULL) {
@@ -75,20 +75,20 @@ static void leave(struct gpu_listing *listing, size_t sample)
     }
     if (link.prev != NULL) {
         link.prev->links[sample].next = link.next;
-    } else if ((pool->heads[sample][grade] = link.next) == NULL) {
-        pool->filled[sample] &= ~(UINT64_C(1) << grade);
+    } else if ((group->heads[sample][grade] = link.next) == NULL) {
+        group->filled[sample] &= ~(UINT64_C(1) << grade);
     }
 }
 
 static void join(struct gpu_listing *listing, size_t sample, uint8_t grade)
 {
-    struct gpu_listing **head = &listing->pool->heads[sample][grade];
+    struct gpu_listing **head = &listing->group->heads[sample][grade];
     listing->links[sample] = (struct link){.next = *head};
     if (*head != NULL) {
         (*head)->links[sample].prev = listing;
     }
     *head = listing;
-    listing->pool->filled[sample] |= UINT64_C(1) << grade;
+    listing->group->filled[sample] |= UINT64_C(1) << grade;
 }
 
 void gpu_lists_grade(struct gpu_listing *listing, size_t sample, uint8_t grade)
@@ -105,19 +105,19 @@ void gpu_lists_grade(struct gpu_listing *listing, size_t sample, uint8_t grade)
     listing->grades[sample] = grade;
 }
 
-static bool is_wanted(const struct gpu_pool *pool, const struct gpu_lists_walk *walk)
+static bool is_wanted(const struct gpu_group *group, const struct gpu_lists_walk *walk)
 {
-    return (walk->kinds == 0 || (pool->kinds & walk->kinds) != 0) &&
-           (pool->shared || !walk->shared);
+    return (walk->kinds == 0 || (group->kinds & walk->kinds) != 0) &&
+           (group->shared || !walk->shared);
 }
 
 static bool walk_grade(const struct gpu_lists *l, const struct gpu_lists_walk *walk, int grade)
 {
-    for (const struct gpu_pool *pool = l->pools; pool != NULL; pool = pool->next) {
-        if ((pool->filled[walk->sample] >> grade & 1) == 0 || !is_wanted(pool, walk)) {
+    for (const struct gpu_group *group = l->groups; group != NULL; group = group->next) {
+        if ((group->filled[walk->sample] >> grade & 1) == 0 || !is_wanted(group, walk)) {
             continue;
         }
-        for (const struct gpu_listing *at = pool->heads[walk->sample][grade]; at != NULL;
+        for (const struct gpu_listing *at = group->heads[walk->sample][grade]; at != NULL;
              at = at->links[walk->sample].next) {
             if (!walk->visit(walk->context, at->node)) {
                 return false;
@@ -130,31 +130,32 @@ static bool walk_grade(const struct gpu_lists *l, const struct gpu_lists_walk *w
 void gpu_lists_walk(const struct gpu_lists *l, const struct gpu_lists_walk *walk)
 {
     uint64_t grades = 0;
-    for (const struct gpu_pool *pool = l->pools; pool != NULL; pool = pool->next) {
-        grades |= is_wanted(pool, walk) ? pool->filled[walk->sample] : 0;
+    for (const struct gpu_group *group = l->groups; group != NULL; group = group->next) {
+        grades |= is_wanted(group, walk) ? group->filled[walk->sample] : 0;
     }
     while (grades != 0 && walk_grade(l, walk, __builtin_ctzll(grades))) {
         grades &= grades - 1;
     }
 }
 
-static void check_list(const struct gpu_pool *pool, size_t sample, size_t grade)
+static void check_list(const struct gpu_group *group, size_t sample, size_t grade)
 {
-    const struct gpu_listing *before = NULL, *at = pool->heads[sample][grade];
-    CHECK((pool->filled[sample] >> grade & 1) == (at != NULL));
+    const struct gpu_listing *before = NULL, *at = group->heads[sample][grade];
+    CHECK((group->filled[sample] >> grade & 1) == (at != NULL));
     for (; at != NULL; before = at, at = at->links[sample].next) {
-        CHECK(at->pool == pool && at->grades[sample] == grade && at->links[sample].prev == before);
+        CHECK(at->group == group && at->grades[sample] == grade &&
+              at->links[sample].prev == before);
     }
 }
 
 size_t gpu_lists_check(const struct gpu_lists *l)
 {
     size_t count = 0;
-    for (const struct gpu_pool *pool = l->pools; pool != NULL; pool = pool->next) {
+    for (const struct gpu_group *group = l->groups; group != NULL; group = group->next) {
         for (size_t i = 0; i < (size_t)SAMPLES * GPU_LISTS_GRADES; i++) {
-            check_list(pool, i / GPU_LISTS_GRADES, i % GPU_LISTS_GRADES);
+            check_list(group, i / GPU_LISTS_GRADES, i % GPU_LISTS_GRADES);
         }
-        count += pool->listings_count;
+        count += group->listings_count;
     }
     return count;
 }

@@ -1,6 +1,6 @@
 /* The nodes with GPUs, sorted for each sample of the mix by what it would cost there. A cost is cut
  * down to one of a few grades, and each grade is a list, so that a change of a node moves it in
- * constant time. Nodes with the same kinds of devices form a pool with lists of its own.
+ * constant time. Nodes with the same kinds of devices form a group with lists of its own.
  *
  * Thread: the fleet's. */
 #ifndef SCHEDULER_PLACEMENT_GPU_LISTS_H
@@ -11,11 +11,11 @@
 enum { GPU_LISTS_GRADES = 64, GPU_LISTS_NO_GRADE = UINT8_MAX /* the sample does not fit */ };
 
 struct fleet_node;
-struct gpu_pool;
+struct gpu_group;
 struct gpu_listing; /* a node in the lists */
 
 struct gpu_lists {
-    struct gpu_pool *pools;
+    struct gpu_group *groups;
 };
 
 /* The node is in no list yet. Its devices stay the same kinds while it is listed. */
@@ -26,7 +26,7 @@ void gpu_lists_grade(struct gpu_listing *listing, size_t sample, uint8_t grade);
 
 struct gpu_lists_walk {
     size_t sample;
-    uint64_t kinds; /* pools without one of these are left out; 0: none is */
+    uint64_t kinds; /* groups without one of these are left out; 0: none is */
     bool shared;    /* so are those that give whole devices only */
     /* False ends the walk. */
     bool (*visit)(void *context, struct fleet_node *node);
