@@ -223,7 +223,10 @@ void harness_wait_ended(struct harness *h)
     struct cell_event report;
     struct errmsg msg = {""};
     if (!status_is_ok(cell_exit_read(h->folder, &report, &msg))) {
-        assert_true(h->exit_code != 0 && h->exit_code != 1); /* Killed, or wrongly used. */
+        /* A pre-warmed cell that fails before it reads its order has no directory for a report. */
+        bool failed_early = h->may_fail && !h->started && h->exit_code == 1;
+        /* Otherwise it was killed, or wrongly used. */
+        assert_true(failed_early || (h->exit_code != 0 && h->exit_code != 1));
     } else if (h->exited) {
         assert_int_equal(report.end, h->end_event.end);
         assert_int_equal(report.detail, h->end_event.detail);
