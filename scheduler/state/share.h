@@ -1,0 +1,33 @@
+/* The rule that keeps one holder (a namespace, or a function) from exhausting a shared resource.
+ *
+ * A holder may grow only while a part of the resource, in proportion to what it holds, stays free.
+ * So no amounts are reserved in advance, and whoever holds little still finds capacity after any
+ * number of others have reached their bounds. docs/reference/limits.md lists the resources.
+ *
+ * Thread: any; no state. */
+#ifndef SCHEDULER_STATE_SHARE_H
+#define SCHEDULER_STATE_SHARE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* What is held once the request is granted, in the resource's unit. own is part of total. */
+struct share_use {
+    uint64_t own, total;
+};
+
+/* For a built-in limit. A lone holder reaches the limit, the next half of it, and so on; all
+ * together stay below twice the limit. */
+static inline bool share_fits(struct share_use use, uint64_t limit)
+{
+    return use.own + use.total <= 2 * limit;
+}
+
+/* For a limit that the total must never exceed, such as a configured disk size. A holder reaches
+ * three quarters of what the others leave. */
+static inline bool share_fits_within(struct share_use use, uint64_t limit)
+{
+    return use.total <= limit && (use.own + 2) / 3 <= limit - use.total;
+}
+
+#endif
