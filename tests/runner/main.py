@@ -128,6 +128,7 @@ def main() -> int:
     if options.plan:
         if not shutil.which("cmake"):
             sys.exit("tests/run.sh: --plan needs the build tools: run deploy/install-deps.sh --dev")
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # for `--plan | head`
         print_plan(session, chosen)
         return 0
     if os.getcwd().startswith("/tmp/") and chosen != [all_tiers["quick"]]:

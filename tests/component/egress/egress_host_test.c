@@ -5,6 +5,7 @@
 
 #include <arpa/inet.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -147,23 +148,32 @@ static void bandwidth_beyond_the_limit_is_dropped(void **state)
     struct dial d = dial_from(ID_A, SOCK_DGRAM, WORLD, PORT);
     assert_int_equal(d.error, 0);
     char packet[1024] = {0};
-    /* At once four times of what the limit lets pass in a burst. */
-    for (size_t i = 0; i < 4 * EGRESS_BURST_BYTES_MIN / sizeof packet; i++) {
+    /* Until the first packet has arrived, ARP's short queues would drop the burst before the limit
+     * sees it. The sink must be able to hold the whole burst, too. */
+    await(sink);
+    assert_int_equal(recv(sink, packet, sizeof packet, MSG_DONTWAIT), 1);
+    int bytes = 16 * EGRESS_BURST_BYTES_MIN;
+    assert_int_equal(setsockopt(sink, SOL_SOCKET, SO_RCVBUFFORCE, &bytes, sizeof bytes), 0);
+    const size_t sent = 4 * (size_t)EGRESS_BURST_BYTES_MIN / sizeof packet;
+    for (size_t i = 0; i < sent; i++) {
         assert_int_equal(send(d.fd, packet, sizeof packet, 0), sizeof packet);
     }
     (void)close(d.fd);
-    await(sink);
+    char table[EGRESS_TABLE_BYTES];
+    egress_table_name("n1", folder, table);
     size_t come = 0;
-    while (recv(sink, packet, sizeof packet, MSG_DONTWAIT) >= 0) {
-        come++;
+    uint64_t limited = 0;
+    /* The kernel may still be forwarding. */
+    for (size_t round = 0; come + limited < sent && round < DEADLINE_MS; round++) {
+        (void)poll(&(struct pollfd){.fd = sink, .events = POLLIN}, 1, 1);
+        while (recv(sink, packet, sizeof packet, MSG_DONTWAIT) >= 0) {
+            come++;
+        }
+        OK(nft_counter(table, "limited", &limited, msg));
     }
+    assert_int_equal(come + limited, sent);
     assert_true(come > 1);
     assert_true(come * sizeof packet <= 2 * EGRESS_BURST_BYTES_MIN);
-    char table[EGRESS_TABLE_BYTES];
-    uint64_t limited = 0;
-    egress_table_name("n1", folder, table);
-    OK(nft_counter(table, "limited", &limited, msg));
-    assert_true(limited > 0);
 }
 
 static void names_are_asked_of_the_resolver_alone(void **state)
