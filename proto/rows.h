@@ -530,9 +530,10 @@
 #define FIELDS_command_node_admit(F, L, M) F(STR, name)
 #define FIELDS_command_node_set(F, L, M) F(STR, name) F(U32, mode) F(STR, reason)
 #define FIELDS_command_node_remove(F, L, M) F(STR, name)
-/* grant: ROLE@SCOPE, which the person who joins is given; empty: nothing. */
+/* grant: ROLE@SCOPE, which the person who joins is given; empty: nothing. family: of the creator's
+ * certificate. */
 #define FIELDS_command_token_create(F, L, M)                                                       \
-    F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, grant)
+    F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, grant) F(STR, family)
 /* family: of the joiner's certificate, whose others are revoked; empty: none of them is. */
 #define FIELDS_command_token_use(F, L, M) F(STR, id) F(STR, role) F(STR, name) F(STR, family)
 #define FIELDS_command_revoke(F, L, M) F(STR, what) F(STR, reason)
@@ -629,7 +630,8 @@
 #define FIELDS_command_access_emergency(F, L, M) F(STR, reason)
 #define FIELDS_command_api_token_put(F, L, M)                                                      \
     F(STR, name) F(DIGEST, hash) F(STR, role) F(STR, scope) F(U64, for_ms)
-#define FIELDS_command_api_token_end(F, L, M) F(STR, name)
+/* scope: in the token's namespace; empty: the name alone must identify the token. */
+#define FIELDS_command_api_token_end(F, L, M) F(STR, name) F(STR, scope)
 #define FIELDS_command_access_used(F, L, M) L(state_use, uses)
 
 /* ---- The state machine's snapshot ---- */
@@ -642,11 +644,15 @@
     F(STR, user)                                                                                   \
     F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(STR, reason) F(U64, time_ms)
 #define FIELDS_state_user(F, L, M)                                                                 \
-    F(STR, name) F(BOOL, emergency) F(BOOL, suspended) F(U64, seen_ms)
+    F(STR, name)                                                                                   \
+    F(BOOL, emergency) F(BOOL, suspended) F(U64, seen_ms) F(U64, holder_ms) F(U64, since_ms)       \
+        F(STR, family) F(STR, invited_by) F(U64, emergency_ms) F(STR, emergency_reason)
 #define FIELDS_state_api_token(F, L, M)                                                            \
     F(STR, name)                                                                                   \
     F(DIGEST, hash)                                                                                \
-    F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(U64, time_ms) F(U64, used_ms)
+    F(STR, role)                                                                                   \
+    F(STR, scope) F(U64, until_ms) F(STR, by) F(U64, time_ms) F(U64, used_ms) F(STR, short_name)   \
+        F(BOOL, delegated)
 /* A user has made use of a permission. Without one: he was there. */
 #define FIELDS_state_use(F, L, M) F(STR, user) F(STR, scope) F(STR, permission) F(U64, time_ms)
 #define FIELDS_state_image(F, L, M) M(image_spec, spec) F(U64, index) F(U64, time_ms)
@@ -656,7 +662,9 @@
     F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions)
 #define FIELDS_state_node(F, L, M) F(STR, name) F(U32, mode) F(U64, index) F(STR, reason)
 #define FIELDS_state_token(F, L, M)                                                                \
-    F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by) F(STR, grant)
+    F(STR, id)                                                                                     \
+    F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by) F(STR, grant)          \
+        F(STR, family) F(STR, ended)
 #define FIELDS_state_revoked(F, L, M) F(STR, what) F(STR, reason) F(U64, time_ms)
 /* A durable invocation. In a snapshot these follow the state, one frame each. A repeated key is
  * compared by input_tag; by key_check when the invocation is older than the tag. gone_ms: when all
@@ -729,11 +737,10 @@
     L(pair, given)                                                                                 \
     F(U32, access_mode)                                                                            \
     F(BOOL, access_inherit)                                                                        \
-    L(state_namespace, namespaces)                                                                 \
-    L(state_role, roles)                                                                           \
-    L(state_binding, bindings)                                                                     \
-    L(state_user, users)                                                                           \
-    L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets) L(state_audit, audit)
+    F(U64, access_lowered_ms) L(pair, token_users) L(state_namespace, namespaces)                  \
+        L(state_role, roles) L(state_binding, bindings) L(state_user, users)                       \
+            L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets)             \
+                L(state_audit, audit)
 
 /* Nested types first, in an order in which each is complete before it is used. Names in snake and
  * camel case. */

@@ -100,6 +100,20 @@
     F(STR, state_token, by, 5, "access control")                                                   \
     F(STR, state_token, grant, 5, "access control")                                                \
     F(STR, command_token_create, grant, 5, "access control")                                       \
+    F(STR, command_token_create, family, 6, "revoking join tokens")                                \
+    F(STR, state_token, family, 6, "revoking join tokens")                                         \
+    F(STR, state_token, ended, 6, "revoking join tokens")                                          \
+    F(U64, state_user, holder_ms, 6, "the list of certificate holders")                            \
+    F(U64, state_user, since_ms, 6, "the list of certificate holders")                             \
+    F(STR, state_user, family, 6, "the list of certificate holders")                               \
+    F(STR, state_user, invited_by, 6, "the list of certificate holders")                           \
+    F(U64, state_user, emergency_ms, 6, "a lasting emergency alert")                               \
+    F(STR, state_user, emergency_reason, 6, "a lasting emergency alert")                           \
+    F(U64, state, access_lowered_ms, 6, "the alert access_lowered")                                \
+    F(STR, command_api_token_end, scope, 6, "a token name per namespace")                          \
+    F(STR, state_api_token, short_name, 6, "a token name per namespace")                           \
+    L(state, token_users, 6, "a token name per namespace")                                         \
+    F(BOOL, state_api_token, delegated, 6, "a token that ends with its creator")                   \
     F(BYTES, state, input_secret, 3, "a keyed comparison of inputs")                               \
     F(BYTES, command_spawn, input_secret, 3, "a keyed comparison of inputs")                       \
     F(BYTES, state_job, input_tag, 3, "a keyed comparison of inputs")                              \

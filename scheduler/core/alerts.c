@@ -27,6 +27,7 @@ static const struct {
     [ALERT_ISOLATION_BREACH] = {"isolation_breach", 0},
     [ALERT_KEPT_TOO_LONG] = {"kept_too_long", 0},
     [ALERT_EMERGENCY] = {"emergency", 0},
+    [ALERT_ACCESS_LOWERED] = {"access_lowered", 0},
     [ALERT_SCHEDULER_AWAY] = {"scheduler_away", 30},
     [ALERT_LEADER_FULL] = {"leader_full", 0},
     [ALERT_AUDIT_UNWRITTEN] = {"audit_unwritten", 0},

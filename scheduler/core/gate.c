@@ -25,6 +25,7 @@ bool gate_enforces(const struct core *c)
 
 /* A peer as the state knows him at one moment. */
 struct asker {
+    const struct access *access;
     const struct access_user *user;
     const struct access_token *token;
     bool founder; /* a root of the configuration, before the state has them */
@@ -34,7 +35,8 @@ struct asker {
 
 static struct asker asker_of(const struct core *c, const struct peer *p)
 {
-    struct asker k = {.now_ms = core_wall_ms(c, c->gate.now), .held = true};
+    struct asker k = {
+        .access = &c->catalog.access, .now_ms = core_wall_ms(c, c->gate.now), .held = true};
     if (p->by_token) {
         k.token = access_token_shown(&c->catalog.access, &p->token, k.now_ms);
         return k;
@@ -50,7 +52,7 @@ static struct asker asker_of(const struct core *c, const struct peer *p)
 static uint32_t rights_in(const struct asker *k, const struct access_scope *scope)
 {
     return k->founder         ? RIGHTS_ALL
-           : k->token != NULL ? access_token_rights(k->token, scope, k->now_ms)
+           : k->token != NULL ? access_token_rights(k->access, k->token, scope, k->now_ms)
                               : access_rights(k->user, scope, k->now_ms);
 }
 
@@ -59,7 +61,7 @@ static bool has_somewhere(const struct asker *k, uint32_t rights)
     bool emergency =
         rights == RIGHTS_ALL && k->user != NULL && k->user->emergency && !k->user->suspended;
     return k->founder || emergency ||
-           (access_token_rights(k->token, NULL, k->now_ms) & rights) != 0 ||
+           (access_token_rights(k->access, k->token, NULL, k->now_ms) & rights) != 0 ||
            access_somewhere(k->user, rights, k->now_ms);
 }
 

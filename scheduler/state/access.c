@@ -297,12 +297,19 @@ uint32_t access_joiner_rights(const char *role)
                                  : MAY(MEMBER_JOIN);
 }
 
-uint32_t access_token_rights(const struct access_token *k, const struct access_scope *scope,
-                             uint64_t at_ms)
+uint32_t access_token_rights(const struct access *a, const struct access_token *k,
+                             const struct access_scope *scope, uint64_t at_ms)
 {
     bool holds =
         k != NULL && at_ms < k->until_ms && (scope == NULL || access_scope_holds(&k->scope, scope));
-    return holds ? access_role_rights(k->role, &k->scope) & RIGHTS_OF_TOKENS : 0;
+    uint32_t rights = holds ? access_role_rights(k->role, &k->scope) & RIGHTS_OF_TOKENS : 0;
+    if (rights == 0 || !k->delegated) {
+        return rights;
+    }
+    const struct access_user *creator = access_user_find(a, k->by);
+    bool held = a->mode == ACCESS_ENFORCE || (creator != NULL && creator->suspended);
+    return held ? rights & access_rights(creator, scope == NULL ? &k->scope : scope, at_ms)
+                : rights;
 }
 
 /* "alice or bob": some who can grant those rights in the whole cluster. */

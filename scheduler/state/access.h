@@ -11,6 +11,7 @@
 
 #include "common/arena.h"
 #include "common/hash.h"
+#include "common/pki/identity.h"
 #include "common/status.h"
 #include "proto/message.h"
 
@@ -66,11 +67,15 @@ enum permission {
 
 enum {
     ACCESS_VERSION = 5, /* of the cluster */
+    /* The cluster version from which on certificate holders are recorded, tokens end with their
+     * creators, and token names are per namespace. */
+    ACCESS_VERSION_HOLDERS = 6,
     ACCESS_NAMESPACES_MAX = 10000,
     ACCESS_ROLES_MAX = 256,
     ACCESS_BINDINGS_MAX = 50000,
     ACCESS_USERS_MAX = 50000,
     ACCESS_TOKENS_MAX = 10000,
+    ACCESS_TOKEN_USERS_MAX = 10000,
     ACCESS_USES_MAX = 20000,
     ACCESS_REASON_BYTES = 128,
     ACCESS_SCOPE_BYTES = NAME_BYTES_MAX + sizeof "default/",
@@ -82,7 +87,13 @@ enum {
 #define ACCESS_FOR_MS_MAX (UINT64_C(3650) * 24 * 3600 * 1000)
 
 /* In command_user_put.change. */
-enum user_change { USER_EMERGENCY = 1, USER_ORDINARY = 2, USER_SUSPEND = 3, USER_RESUME = 4 };
+enum user_change {
+    USER_EMERGENCY = 1,
+    USER_ORDINARY = 2,
+    USER_SUSPEND = 3,
+    USER_RESUME = 4,
+    USER_REMOVE = 5
+};
 
 /* "cluster", "NAMESPACE" or "NAMESPACE/FUNCTION", also in the namespace default. */
 struct access_scope {
@@ -122,23 +133,42 @@ struct access_holding {
     UT_hash_handle hh;
 };
 
-/* Kept while he has a binding or one of the two marks. */
+/* Kept while the user has a binding or a mark, or is known to have held a certificate. */
 struct access_user {
     char name[NAME_BYTES_MAX + 1];
     bool emergency, suspended;
-    uint64_t seen_ms; /* of an emergency user: his last request, to the minute */
+    uint64_t seen_ms;   /* the last request: of a break-glass user to the minute, else the hour */
+    uint64_t holder_ms; /* when the cluster learned of a certificate; 0: it knows of none */
+    /* When the name last changed hands; 0: never. Older certificates and invocations belong to a
+     * former holder. */
+    uint64_t since_ms;
+    char family[SERIAL_FAMILY_DIGITS + 1]; /* of the certificate that was issued at since_ms */
+    char invited_by[NAME_BYTES_MAX + 1];   /* the creator of the last join token used */
+    uint64_t emergency_ms;                 /* when the user last declared an emergency; 0: never */
+    char emergency_reason[ACCESS_REASON_BYTES];
     struct access_holding *holdings;
     UT_hash_handle hh;
 };
 
 struct access_token {
-    char user[NAME_BYTES_MAX + 1]; /* with ACCESS_TOKEN_PREFIX */
+    char user[NAME_BYTES_MAX + 1]; /* with ACCESS_TOKEN_PREFIX; unique in the cluster */
+    char name[NAME_BYTES_MAX + 1]; /* unique in its namespace */
+    /* In mode enforce, it has no permission that its creator lacks. */
+    bool delegated;
     struct digest hash;
     const struct access_role *role;
     struct access_scope scope;
     uint64_t until_ms, time_ms, used_ms;
     char by[NAME_BYTES_MAX + 1];
     UT_hash_handle hh, by_hash;
+};
+
+/* The user name of a token that has ended. It stays reserved for the token's namespace, so that
+ * settings and audit records never mix two namespaces. */
+struct access_token_user {
+    char user[NAME_BYTES_MAX + 1];
+    struct access_scope space;
+    UT_hash_handle hh;
 };
 
 /* All bytes of it are the key: unused ones are zero. */
@@ -156,14 +186,17 @@ struct access_use {
 
 /* All zeros is empty: mode off, and the namespace default alone. */
 struct access {
-    uint32_t mode; /* enum access_mode */
-    bool inherit;  /* who joins without a grant gets the roles of the join token's maker */
+    uint32_t mode;         /* enum access_mode */
+    bool inherit;          /* who joins without a grant gets the roles of the join token's maker */
+    uint64_t lowered_ms;   /* when the mode was lowered from enforce; 0: it is not lowered */
+    uint64_t emergency_ms; /* the latest of all users; derived from them */
     struct access_namespace *namespaces;
     struct access_role *roles; /* beside those built in */
     struct access_user *users;
     struct access_binding *bindings;
     struct access_binding *of_cluster; /* those whose scope is the cluster */
     struct access_token *tokens, *tokens_by_hash;
+    struct access_token_user *token_users; /* the oldest first */
     struct access_use *uses;
 };
 
@@ -216,9 +249,9 @@ uint32_t access_rights(const struct access_user *u, const struct access_scope *s
 bool access_somewhere(const struct access_user *u, uint32_t rights, uint64_t at_ms);
 /* What it takes, in the cluster, to let somebody join in that role of certificates. */
 uint32_t access_joiner_rights(const char *role);
-/* k may be NULL. scope NULL: in its own. */
-uint32_t access_token_rights(const struct access_token *k, const struct access_scope *scope,
-                             uint64_t at_ms);
+/* k may be NULL. scope NULL: in its own. A token has no rights while its creator is suspended. */
+uint32_t access_token_rights(const struct access *a, const struct access_token *k,
+                             const struct access_scope *scope, uint64_t at_ms);
 /* Whether the user's bindings allow what he has used. */
 bool access_use_allowed(const struct access *a, const struct access_use *use, uint64_t at_ms);
 /* DENIED: says that the user lacks the first of those rights there (NULL: anywhere), and who can

@@ -73,9 +73,11 @@ struct catalog_token {
     char role[CATALOG_TEXT_BYTES_MAX];
     char name[NAME_BYTES_MAX + 1];
     uint64_t expires_ms;
-    char used_by[CATALOG_TEXT_BYTES_MAX]; /* empty: not used */
-    char by[NAME_BYTES_MAX + 1];          /* its maker; empty before ACCESS_VERSION */
-    char grant[CATALOG_TEXT_BYTES_MAX];   /* ROLE@SCOPE for who joins; may be empty */
+    char used_by[CATALOG_TEXT_BYTES_MAX];  /* empty: not used */
+    char by[NAME_BYTES_MAX + 1];           /* its maker; empty before ACCESS_VERSION */
+    char grant[CATALOG_TEXT_BYTES_MAX];    /* ROLE@SCOPE for who joins; may be empty */
+    char family[SERIAL_FAMILY_DIGITS + 1]; /* of its creator's certificate; may be empty */
+    char ended[CATALOG_TEXT_BYTES_MAX];    /* why it can no longer be used; empty: it can */
     UT_hash_handle hh;
 };
 

@@ -292,7 +292,7 @@ struct status ask_access_who(const struct core *c, const struct query *q, struct
         }
     }
     for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
-        if ((access_token_rights(k, &i.scope, now_ms) & i.right) != 0) {
+        if ((access_token_rights(a, k, &i.scope, now_ms) & i.right) != 0) {
             holder_row(t, k->user, k->role, &k->scope, k->until_ms, 0);
         }
     }
@@ -329,7 +329,7 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
     bool hidden = strncmp(i.user, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0 &&
                   strcmp(i.user, asker_name(c)) != 0 &&
                   (k == NULL || !gate_may(c, MAY(ACCESS_READ), &k->scope));
-    k = (access_token_rights(k, &i.scope, now_ms) & i.right) != 0 ? k : NULL;
+    k = (access_token_rights(a, k, &i.scope, now_ms) & i.right) != 0 ? k : NULL;
     const char *role = b != NULL ? b->role->name : k != NULL ? k->role->name : "";
     const char *scope = b != NULL ? b->scope.text : k != NULL ? k->scope.text : "";
     struct errmsg why = {.text = ""};

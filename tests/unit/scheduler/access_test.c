@@ -254,7 +254,8 @@ static void a_token_has_one_role_an_end_and_no_say_in_access(void **state)
     IS(OK, token("alice", "ci", "root", "cluster"));
     IS(EXISTS, token("alice", "ci", "viewer", "a"));
     const struct access_token *k = access_token_shown(&catalog.access, &hash, now_ms);
-    assert_int_equal(access_token_rights(k, &access_cluster, now_ms), RIGHTS_OF_TOKENS);
+    assert_int_equal(access_token_rights(&catalog.access, k, &access_cluster, now_ms),
+                     RIGHTS_OF_TOKENS);
     IS(DENIED, grant("token.ci", "bob", "viewer", "a", 1));
     IS(INVALID, grant("alice", "token.ci", "viewer", "a", 1));
     assert_null(access_token_shown(&catalog.access, &hash, now_ms + HOUR_MS));
