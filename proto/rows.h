@@ -246,6 +246,7 @@
     F(STR, selector) F(ID, instance) F(BOOL, follow) F(U64, tail_bytes) F(BOOL, stop)
 /* The log's bytes from this offset on were written at that time, up to the next mark. */
 #define FIELDS_log_mark(F, L, M) F(U64, offset) F(U64, time_ms)
+/* function: whose log it is; empty when the agent does not know. */
 #define FIELDS_log_data(F, L, M)                                                                   \
     F(U32, code)                                                                                   \
     F(STR, message)                                                                                \
@@ -256,7 +257,8 @@
     F(U64, missed)                                                                                 \
     F(BYTES, data)                                                                                 \
     F(BOOL, end)                                                                                   \
-    L(log_mark, marks)
+    L(log_mark, marks)                                                                             \
+    F(STR, function)
 #define FIELDS_metrics_query(F, L, M) F(STR, target)
 #define FIELDS_metrics_text(F, L, M) F(U32, code) F(STR, message) F(STR, leader) F(BYTES, text)
 /* From skep-web: an encoded message of a person, with the token that he has shown. The answers are

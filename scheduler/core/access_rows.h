@@ -14,8 +14,10 @@
  *                  when it is applied
  *     NAMED        at the function or secret that the request names; without a name as SOMEWHERE
  *     SPEC         at the function of a deploy
+ *     ROLLBACK     at the function, with what a deploy of the chosen revision needs
  *     INVOCATION   at the function of the stored invocation
  *     OWN          the same; for who spawned it, invocation.spawn is enough
+ *     REDRIVE      as INVOCATION; giving another user's input to new code takes payload.read, too
  *     LOGS         at the function, or at that of the instance
  *     JOINER       in the cluster; the role that is to join chooses the permission
  *     SETTING      in the cluster; how long data and records are kept takes access.change, too
@@ -108,12 +110,12 @@
 
 #define ACTIONS(A)                                                                                 \
     A("function.delete", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_function_delete))           \
-    A("function.rollback", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_function_rollback))       \
+    A("function.rollback", FUNCTION_DEPLOY, ROLLBACK, APPLIED, COMMAND(make_function_rollback))    \
     A("snapshot.delete", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_delete))              \
     A("snapshot.verify", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_verify))              \
     A("snapshot.renew", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_renew))                \
     A("invocation.cancel", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_cancel))                    \
-    A("dead.redrive", INVOCATION_CHANGE, INVOCATION, APPLIED, CORE(admin_redrive))                 \
+    A("dead.redrive", INVOCATION_CHANGE, REDRIVE, APPLIED, CORE(admin_redrive))                    \
     A("dead.purge", INVOCATION_CHANGE, INVOCATION, APPLIED, CORE(admin_purge))                     \
     A("secret.delete", SECRET_WRITE, NAMED, APPLIED, COMMAND(make_secret_delete))                  \
     A("image.delete", IMAGE_CHANGE, CLUSTER, APPLIED, COMMAND(make_image_delete))                  \
@@ -186,8 +188,10 @@ enum access_object {
     OBJECT_SOMEWHERE,
     OBJECT_NAMED,
     OBJECT_SPEC,
+    OBJECT_ROLLBACK,
     OBJECT_INVOCATION,
     OBJECT_OWN,
+    OBJECT_REDRIVE,
     OBJECT_LOGS,
     OBJECT_JOINER,
     OBJECT_SETTING

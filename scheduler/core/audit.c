@@ -5,6 +5,7 @@
 #include "proto/codec.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/gate.h"
+#include "scheduler/state/audit_rows.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -138,14 +139,18 @@ static bool refusal_counted(struct core *c, const struct command *cmd, enum stat
     return join || emergency;
 }
 
-void audit_applied(struct core *c, const struct command *cmd, enum status_code outcome)
+void audit_applied(struct core *c, const struct command *cmd, const struct audit_record *record,
+                   enum status_code outcome)
 {
     const struct command_spawn *spawn = &cmd->command_spawn;
     if (refusal_counted(c, cmd, outcome)) {
         return;
     }
     if (cmd->type != COMMAND_SPAWN) {
-        audit_chain_applied(&c->catalog, cmd, outcome);
+        if (record->action != NULL) {
+            const struct audit_entry e = audit_record_entry(record, outcome);
+            audit_chain_add(&c->catalog, &e);
+        }
     } else if (c->leader && strcmp(spawn->function, JOB_MARKER_NAME) == 0) {
         audit_note(c, c->applying, "", "retention.marker", "", outcome); /* of no user */
     } else if (c->leader && (spawn->schedule == NULL || spawn->schedule[0] == '\0')) {

@@ -13,12 +13,15 @@
 #include "common/arena.h"
 #include "scheduler/core/core.h"
 
+struct audit_record;
+
 enum {
-    AUDIT_BATCH_MAX = 512, /* entries of one command or message */
-    AUDIT_QUEUED_MAX = 8192,
+    AUDIT_BATCH_MAX = 512,   /* entries of one command or message */
+    AUDIT_QUEUED_MAX = 8192, /* divided by share.h, like the counts */
     AUDIT_HELD_MESSAGE_BYTES_MAX = 4096,
     AUDIT_COUNTS_MAX = 16384, /* beyond it, objects and then users are counted together as "*" */
     AUDIT_REFUSED_OBJECTS_MAX = 8, /* of one user, action and code a minute; others count as "*" */
+    AUDIT_REPEATS_MAX = 8, /* records of the same read or note a minute; the rest is counted */
     AUDIT_COUNT_MS = 60 * 1000,
     /* Of records that no majority has in files: from here on the log counts as not written. */
     AUDIT_UNSTORED_BYTES_MAX = 8 << 20,
@@ -33,6 +36,9 @@ struct audit {
     struct audit_sum *sums;
     uint64_t sums_due_us; /* 0: the minute has not begun */
     uint64_t sums_since_ms;
+    struct audit_sum *repeats; /* how often each read or note was recorded in this minute */
+    uint64_t repeats_due_us;
+    struct audit_holder *holders; /* how many sums and items each user or namespace has */
     struct audit_item *queued, *sent;
     uint32_t items, held; /* of both lists */
     bool sending;
@@ -59,8 +65,9 @@ void audit_forget(struct core *c, uint64_t peer, uint64_t request);
 
 /* Answers nobody. */
 void audit_close(struct audit *a);
-/* Records an applied command. Spawns are counted instead, by the leader. */
-void audit_applied(struct core *c, const struct command *cmd, enum status_code outcome);
+/* Records an applied command. The leader counts spawns instead, and what changed nothing. */
+void audit_applied(struct core *c, const struct command *cmd, const struct audit_record *record,
+                   enum status_code outcome);
 /* On every scheduler. */
 void audit_tick(struct core *c, struct core_time now);
 
@@ -72,7 +79,8 @@ void audit_files_fail(struct core *c, const char *why);
 const char *audit_trouble(const struct core *c);
 /* Proposes all counts at once: the leader is about to stop. True: a command is on its way. */
 bool audit_flush(struct core *c, struct core_time now);
-/* Takes up to AUDIT_BATCH_MAX counts out of a follower, into the arena; returns how many. */
+/* Takes up to AUDIT_BATCH_MAX counts out of a follower, into the arena; returns how many. Each has
+ * its start in the detail. */
 size_t audit_counts_take(struct core *c, struct arena *a, struct audit_entry **out);
 /* Adds what another scheduler has counted. */
 void audit_counts_add(struct core *c, const struct audit_entry *counts, size_t count);

@@ -20,6 +20,7 @@
 #include "scheduler/core/spawns.h"
 #include "scheduler/core/tenants.h"
 #include "scheduler/core/trials.h"
+#include "scheduler/state/audit_rows.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -294,6 +295,8 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     c->applying = now;
     c->gate.now = now;
     uint64_t before_ms = c->catalog.time_ms, retention_ms = c->catalog.jobs.retention_ms;
+    struct audit_record record;
+    audit_record_of(&c->catalog, cmd, &record);
     struct status s = catalog_apply(&c->catalog, index, cmd, &local);
     if (c->catalog.time_ms > before_ms) {
         clock_seen(c, now);
@@ -304,7 +307,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     } else {
         restore_check(c);
     }
-    audit_applied(c, cmd, s.code);
+    audit_applied(c, cmd, &record, s.code);
     struct applied *o = &c->outcomes[index % OUTCOMES_MAX];
     *o = (struct applied){.index = index, .code = s.code};
     (void)snprintf(o->message, sizeof o->message, "%.*s", REASON_BYTES_MAX - 1, local.text);

@@ -258,6 +258,7 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
         demand(r, rights, NULL);
         break;
     case OBJECT_NAMED:
+    case OBJECT_ROLLBACK:
         if (m->type == MESSAGE_QUERY && m->query.name[0] == '\0') {
             demand(r, rights, NULL);
         } else {
@@ -269,6 +270,7 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
         break;
     case OBJECT_INVOCATION:
     case OBJECT_OWN:
+    case OBJECT_REDRIVE:
         demand_invocation(c, p, m, r);
         break;
     case OBJECT_LOGS:

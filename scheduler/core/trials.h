@@ -9,12 +9,13 @@ enum { TRIAL_SERVED_MAX = 4, TRIAL_FAILURES_MAX = 3 };
 /* Whether the current revision has proved itself. */
 struct trial {
     struct digest served[TRIAL_SERVED_MAX]; /* were ready under this leader, the last one first */
-    struct digest inherited; /* the current revision when this scheduler began to lead */
-    bool seen;               /* this leader has seen how the current revision became that */
-    bool own;                /* the last failure was the revision's own fault */
-    uint32_t failures;       /* its starts that failed by its own fault, since it became current */
-    bool undoing;            /* the way back is on its way into the log */
-    bool stays;              /* the way back was refused for good */
+    struct digest inherited;        /* the current revision when this scheduler began to lead */
+    struct digest latest, replaced; /* the current revision, and the one before; zero: unknown */
+    bool seen;                      /* this leader has seen how the current revision became that */
+    bool own;                       /* the last failure was the revision's own fault */
+    uint32_t failures; /* its starts that failed by its own fault, since it became current */
+    bool undoing;      /* the way back is on its way into the log */
+    bool stays;        /* the way back was refused for good */
     /* the last revision whose start failed, how often in a row, and the last one's words */
     struct digest failed;
     uint32_t failed_count;

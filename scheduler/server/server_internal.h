@@ -92,10 +92,12 @@ struct relay {
     uint64_t client, request;
     uint64_t target;
     bool logs;
-    bool search;          /* for an ended instance: many agents are asked */
-    bool found;           /* an agent had it */
-    bool last;            /* of a function of which no instance runs: its last one */
-    struct name function; /* whose log it is; empty: not known */
+    bool search;               /* for an ended instance: many agents are asked */
+    bool found;                /* an agent had it */
+    bool last;                 /* of a function of which no instance runs: its last one */
+    struct name function;      /* whose log it is; empty: not known */
+    struct log_lookup *lookup; /* only asks whose log it is; shared by the request's relays */
+    bool unconfirmed;          /* only the request says whose log it is: the agent must agree */
     UT_hash_handle hh;
 };
 

@@ -42,8 +42,6 @@ void audit_chain_close(struct audit_chain *a);
 void audit_chain_add(struct catalog *c, const struct audit_entry *e);
 /* Applies a command_audit. INVALID for a `first` beyond the newest record. */
 struct status audit_chain_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
-/* audit_rows.c: records an applied command, as its row says. */
-void audit_chain_applied(struct catalog *c, const struct command *cmd, enum status_code outcome);
 
 /* As catalog_export, catalog_import and catalog_digest. */
 NODISCARD struct status audit_chain_export(const struct audit_chain *a, struct arena *arena,

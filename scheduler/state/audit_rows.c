@@ -3,7 +3,7 @@
  * Records have names, ids and numbers: no payload, secret or token, and no digest of one. What a
  * row writes goes into the head, which replicas compare, so a released row changes only with the
  * cluster's version. */
-#include "scheduler/state/audit_chain.h"
+#include "scheduler/state/audit_rows.h"
 
 #include "common/hex.h"
 #include "scheduler/state/access.h"
@@ -14,22 +14,14 @@
 #include <stdio.h>
 #include <string.h>
 
-struct told {
-    const char *action; /* NULL: no record */
-    const char *object;
-    const char *who; /* the command's `by`, unless the row knows better */
-    char detail[AUDIT_TEXT_BYTES_MAX + 1];
-    char id[AUDIT_TEXT_BYTES_MAX + 1]; /* room for a text that the command does not have */
-};
-
-static void tell(struct told *t, const char *action, const char *object)
+static void tell(struct audit_record *t, const char *action, const char *object)
 {
     t->action = action;
     t->object = object;
 }
 
 /* Adds KEY=VALUE, unless the value is empty. What does not fit is cut. */
-static void with(struct told *t, const char *key, const char *value)
+static void with(struct audit_record *t, const char *key, const char *value)
 {
     size_t used = strlen(t->detail);
     if (value != NULL && value[0] != '\0') {
@@ -38,32 +30,33 @@ static void with(struct told *t, const char *key, const char *value)
     }
 }
 
-static const char *number(struct told *t, uint64_t value)
+static const char *number(struct audit_record *t, uint64_t value)
 {
     (void)snprintf(t->id, sizeof t->id, "%" PRIu64, value);
     return t->id;
 }
 
-static void with_number(struct told *t, const char *key, uint64_t value)
+static void with_number(struct audit_record *t, const char *key, uint64_t value)
 {
     char text[24];
     (void)snprintf(text, sizeof text, "%" PRIu64, value);
     with(t, key, value == 0 ? "" : text);
 }
 
-static const char *digest(struct told *t, const struct digest *d)
+static const char *digest(struct audit_record *t, const struct digest *d)
 {
     hex_format(bytes_of(d->v, DIGEST_BYTES), t->id);
     return t->id;
 }
 
-static const char *id(struct told *t, struct id128 value)
+static const char *id(struct audit_record *t, struct id128 value)
 {
     id_format(value, INVOCATION_PREFIX, t->id);
     return t->id;
 }
 
-static void with_all(struct told *t, const char *key, const struct text *values, size_t count)
+static void with_all(struct audit_record *t, const char *key, const struct text *values,
+                     size_t count)
 {
     char all[sizeof t->detail] = "";
     for (size_t i = 0, used = 0; i < count && used < sizeof all; i++) {
@@ -73,12 +66,12 @@ static void with_all(struct told *t, const char *key, const struct text *values,
     with(t, key, all);
 }
 
-static bool by_user(const struct told *t)
+static bool by_user(const struct audit_record *t)
 {
     return strncmp(t->who, "user/", strlen("user/")) == 0;
 }
 
-static void by_joiner(struct told *t, const struct command_token_use *m)
+static void by_joiner(struct audit_record *t, const struct command_token_use *m)
 {
     (void)snprintf(t->id, sizeof t->id, "%s/%s", m->role, m->name);
     t->who = t->id;
@@ -104,11 +97,12 @@ static const char *mode_name(uint32_t mode)
     return mode == ACCESS_ENFORCE ? "enforce" : mode == ACCESS_REPORT ? "report" : "off";
 }
 
-/* A row: m is the command's body. */
+/* A row: m is the command's body, and c the state before it; NULL below AUDIT_VERSION_SCOPES. */
 #define ROW(type, ...)                                                                             \
-    static void row_##type(struct told *t, const struct type *m)                                   \
+    static void row_##type(struct audit_record *t, const struct catalog *c, const struct type *m)  \
     {                                                                                              \
         (void)t;                                                                                   \
+        (void)c;                                                                                   \
         (void)m;                                                                                   \
         __VA_ARGS__;                                                                               \
     }
@@ -170,16 +164,14 @@ ROW(command_secret_put, tell(t, "secret.set", m->name))
 ROW(command_secret_delete, tell(t, "secret.delete", m->name))
 /* clang-format on */
 
-void audit_chain_applied(struct catalog *c, const struct command *cmd, enum status_code outcome)
+void audit_record_of(const struct catalog *c, const struct command *cmd, struct audit_record *out)
 {
-    if (catalog_cluster_version(c) < AUDIT_VERSION) {
-        return;
-    }
-    struct told t = {.who = cmd->by == NULL ? "" : cmd->by};
+    *out = (struct audit_record){.who = cmd->by == NULL ? "" : cmd->by};
+    c = catalog_cluster_version(c) >= AUDIT_VERSION_SCOPES ? c : NULL;
     switch (cmd->type) {
 #define ROW_CASE(type, camel, upper)                                                               \
     case upper:                                                                                    \
-        row_##type(&t, &cmd->type);                                                                \
+        row_##type(out, c, &cmd->type);                                                            \
         break;
         COMMANDS(ROW_CASE)
 #undef ROW_CASE
@@ -187,12 +179,14 @@ void audit_chain_applied(struct catalog *c, const struct command *cmd, enum stat
     case COMMAND_TYPE_COUNT_:
         break;
     }
-    if (t.action != NULL) {
-        audit_chain_add(c, &(struct audit_entry){.who = t.who,
-                                                 .action = t.action,
-                                                 .object = t.object,
-                                                 .detail = t.detail,
-                                                 .code = outcome,
-                                                 .count = 1});
-    }
+}
+
+struct audit_entry audit_record_entry(const struct audit_record *r, enum status_code outcome)
+{
+    return (struct audit_entry){.who = r->who,
+                                .action = r->action,
+                                .object = r->object,
+                                .detail = r->detail,
+                                .code = outcome,
+                                .count = 1};
 }

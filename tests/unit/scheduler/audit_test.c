@@ -8,6 +8,7 @@
 
 #include "common/hex.h"
 #include "scheduler/core/audit.h"
+#include "scheduler/state/audit_rows.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/proto/values.h"
 #include "tests/unit/scheduler/durable_kit.h"
@@ -163,7 +164,12 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
     (void)state;
     for (int type = COMMAND_NONE + 1; type < COMMAND_TYPE_COUNT_; type++) {
         const struct command cmd = value_command(&a, (enum command_type)type);
-        audit_chain_applied(&c, &cmd, STATUS_OK);
+        struct audit_record record;
+        audit_record_of(&c, &cmd, &record);
+        if (record.action != NULL) {
+            const struct audit_entry e = audit_record_entry(&record, STATUS_OK);
+            audit_chain_add(&c, &e);
+        }
     }
     struct buffer *lines = &c.audit.segments->lines;
     assert_int_equal(buffer_put_u8(lines, 0).code, STATUS_OK);

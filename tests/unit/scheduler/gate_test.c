@@ -280,7 +280,8 @@ static void what_is_of_another_namespace_is_as_what_is_not_there(void **state)
             answer_of(w, &r.m, pair[2 + k], answers[k], sizeof answers[k]);
         }
         /* The gate answers for an invocation that is there, and the log for one that is not. */
-        size_t from = row->object == OBJECT_OWN || row->object == OBJECT_INVOCATION ? 1 : 0;
+        size_t from = row->object == OBJECT_OWN || row->object == OBJECT_INVOCATION ||
+                      row->object == OBJECT_REDRIVE;
         if (strcmp(answers[0] + from, answers[1] + from) != 0 ||
             strstr(answers[0], "hidden") != NULL) {
             fail_msg("%s of %s:\n%s\n%s", row->name, pair[0], answers[0], answers[1]);

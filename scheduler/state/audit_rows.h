@@ -1,0 +1,28 @@
+/* The audit record of each command.
+ *
+ * Thread: the core's. */
+#ifndef SCHEDULER_STATE_AUDIT_ROWS_H
+#define SCHEDULER_STATE_AUDIT_ROWS_H
+
+#include "scheduler/state/audit_chain.h"
+
+/* From this cluster version on, records name their scope, and a command that changes nothing is
+ * counted instead of recorded. */
+enum { AUDIT_VERSION_SCOPES = 6 };
+
+/* Borrows from the command and from itself, so it must not be copied. */
+struct audit_record {
+    const char *action; /* NULL: no record */
+    const char *object;
+    const char *who; /* the command's `by`, unless the row knows better */
+    char detail[AUDIT_TEXT_BYTES_MAX + 1];
+    char id[AUDIT_TEXT_BYTES_MAX + 1]; /* storage for a text that the command does not have */
+    bool redundant;                    /* the state is already as the command asks */
+};
+
+/* Describes a command. Call it before the command is applied, which may delete what it is about. */
+void audit_record_of(const struct catalog *c, const struct command *cmd, struct audit_record *out);
+/* The entry of a record that has an action. It borrows from the record. */
+struct audit_entry audit_record_entry(const struct audit_record *r, enum status_code outcome);
+
+#endif
