@@ -218,7 +218,8 @@
     L(start_phase, phases)
 #define FIELDS_chunk_query(F, L, M) F(BYTES, digests)
 #define FIELDS_chunk_missing(F, L, M) F(BYTES, digests)
-#define FIELDS_chunk_put(F, L, M) F(DIGEST, digest) F(BYTES, data)
+/* function: whose code it is; empty for an image, a backup restore, or from an older client. */
+#define FIELDS_chunk_put(F, L, M) F(DIGEST, digest) F(BYTES, data) F(STR, function)
 #define FIELDS_chunk_get(F, L, M) F(DIGEST, digest)
 #define FIELDS_chunk_data(F, L, M) F(U32, code) F(DIGEST, digest) F(BYTES, data)
 /* check_index 0: deploy whatever is there; CHECK_INDEX_NEW (message.h): only where there is no such
@@ -609,8 +610,9 @@
 /* name: NAME, all versions of it, or NAME@sha256:DIGEST. */
 #define FIELDS_command_image_delete(F, L, M) F(STR, name)
 /* Forgets versions that no revision uses and that are not their name's newest; chunks that nothing
- * names then go when they have not been asked for during grace_ms. */
-#define FIELDS_command_image_gc(F, L, M) F(U64, grace_ms)
+ * names then go when they have not been asked for during grace_ms. chunks_only: all versions
+ * stay. */
+#define FIELDS_command_image_gc(F, L, M) F(U64, grace_ms) F(BOOL, chunks_only)
 /* From here on the log and the files may hold what that version brought (since.h). */
 #define FIELDS_command_cluster_version(F, L, M) F(U32, version)
 
@@ -647,13 +649,15 @@
     F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(STR, reason) F(U64, time_ms)
 #define FIELDS_state_user(F, L, M)                                                                 \
     F(STR, name)                                                                                   \
-    F(BOOL, emergency) F(BOOL, suspended) F(U64, seen_ms) F(U64, holder_ms) F(U64, since_ms)       \
-        F(STR, family) F(STR, invited_by) F(U64, emergency_ms) F(STR, emergency_reason)
+    F(BOOL, emergency)                                                                             \
+    F(BOOL, suspended) F(U64, seen_ms) F(U64, holder_ms) F(U64, since_ms) F(STR, family)           \
+        F(STR, invited_by) F(U64, emergency_ms) F(STR, emergency_reason)
 #define FIELDS_state_api_token(F, L, M)                                                            \
     F(STR, name)                                                                                   \
     F(DIGEST, hash)                                                                                \
     F(STR, role)                                                                                   \
-    F(STR, scope) F(U64, until_ms) F(STR, by) F(U64, time_ms) F(U64, used_ms) F(STR, short_name)   \
+    F(STR, scope)                                                                                  \
+    F(U64, until_ms) F(STR, by) F(U64, time_ms) F(U64, used_ms) F(STR, short_name)                 \
         F(BOOL, delegated)
 /* A user has made use of a permission. Without one: he was there. */
 #define FIELDS_state_use(F, L, M) F(STR, user) F(STR, scope) F(STR, permission) F(U64, time_ms)
@@ -665,8 +669,9 @@
 #define FIELDS_state_node(F, L, M) F(STR, name) F(U32, mode) F(U64, index) F(STR, reason)
 #define FIELDS_state_token(F, L, M)                                                                \
     F(STR, id)                                                                                     \
-    F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by) F(STR, grant)          \
-        F(STR, family) F(STR, ended)
+    F(STR, role)                                                                                   \
+    F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by) F(STR, grant) F(STR, family)        \
+        F(STR, ended)
 #define FIELDS_state_revoked(F, L, M) F(STR, what) F(STR, reason) F(U64, time_ms)
 /* A durable invocation. In a snapshot these follow the state, one frame each. A repeated key is
  * compared by input_tag; by key_check when the invocation is older than the tag. gone_ms: when all
@@ -739,10 +744,10 @@
     L(pair, given)                                                                                 \
     F(U32, access_mode)                                                                            \
     F(BOOL, access_inherit)                                                                        \
-    F(U64, access_lowered_ms) L(pair, token_users) L(state_namespace, namespaces)                  \
-        L(state_role, roles) L(state_binding, bindings) L(state_user, users)                       \
-            L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets)             \
-                L(state_audit, audit)
+    F(U64, access_lowered_ms)                                                                      \
+    L(pair, token_users) L(state_namespace, namespaces) L(state_role, roles)                       \
+        L(state_binding, bindings) L(state_user, users) L(state_api_token, api_tokens)             \
+            L(state_use, uses) L(state_secret, secrets) L(state_audit, audit)
 
 /* Nested types first, in an order in which each is complete before it is used. Names in snake and
  * camel case. */

@@ -134,12 +134,16 @@
     F(U32, function_spec, priority, 4, "placement.priority")                                       \
     L(function_spec, secrets, 5, "secrets")                                                        \
     L(state, secrets, 5, "secrets")                                                                \
+    F(BOOL, command_image_gc, chunks_only, 6, "automatic removal of unused code")                  \
     F(BYTES, command_expire, cut, 5, "retention.payloads")                                         \
     F(STR, schedule_spec, timezone, 3, "a schedule's timezone")                                    \
     F(STR, schedule_spec, zone_rule, 3, "a schedule's timezone")                                   \
     F(STR, schedule_spec, overlap, 3, "a schedule's overlap")
 
 /* Those alone that do harm when a leader overlooks them. */
-#define SINCE_SETTINGS(S) S("work.hold", 3) S("placement.policy", 4) S("retention.payloads", 5)
+#define SINCE_SETTINGS(S)                                                                          \
+    S("work.hold", 3)                                                                              \
+    S("placement.policy", 4) S("retention.payloads", 5) S("namespaces.queued", 6)                  \
+        S("namespaces.running", 6)
 
 #endif

@@ -58,6 +58,8 @@ struct core {
     struct audit audit;
     struct core_stats stats;
     struct usages usages;
+    struct namespace_deletion *deletions; /* that wait for instances and snapshots to end */
+    struct uploads *uploads;              /* NULL until the chunk store's size is known */
     bool leader;
     uint64_t term;
     uint64_t settle_until_us, settle_last_us; /* the second bounds the first */

@@ -33,7 +33,8 @@ struct node {
     struct fleet_node *placed;
     struct instance *instances;
     uint32_t instances_count;
-    uint32_t stopping; /* of them */
+    uint32_t stopping;    /* of them */
+    struct stray *strays; /* instances that were told to stop without being adopted */
     struct preemption_node room;
     uint32_t cpu_millis;
     uint64_t memory_bytes;

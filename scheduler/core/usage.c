@@ -2,6 +2,7 @@
 
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/state/share.h"
 
 #include <string.h>
 
@@ -66,7 +67,11 @@ static void usage_free(struct usages *all, struct usage *u)
 {
     struct usage **list = u->steps != NULL ? &all->active : &all->quiet;
     DL_DELETE(*list, u);
-    all->named -= u->named;
+    all->named -= u->named != NULL;
+    if (u->named != NULL && --u->named->named == 0) {
+        HASH_DEL(all->shares, u->named);
+        mem_free(u->named);
+    }
     u->function->usage = NULL;
     mem_free(u->steps);
     mem_free(u);
@@ -79,16 +84,48 @@ void usage_forget(struct core *c, struct function_state *f)
     }
 }
 
+static struct usage_share *share_find(const struct usages *all, const struct name *space)
+{
+    struct usage_share *share;
+    HASH_FIND_STR(all->shares, space->text, share);
+    return share;
+}
+
+/* Whether the namespace can name another function. A quiet function gives up its totals for that,
+ * if it is of the same namespace or of a namespace that has more. */
+static bool place_make(struct usages *all, const struct name *space)
+{
+    const struct usage_share *share = share_find(all, space);
+    const uint32_t own = share == NULL ? 0 : share->named;
+    if (share_fits((struct share_use){own + 1, all->named + 1}, USAGE_NAMED_MAX)) {
+        return true;
+    }
+    for (struct usage *u = all->quiet; u != NULL; u = u->next) {
+        const struct share_use without = {own + 1, all->named};
+        if (u->named == share || (u->named->named > own && share_fits(without, USAGE_NAMED_MAX))) {
+            usage_free(all, u);
+            return true;
+        }
+    }
+    return false;
+}
+
 static void usage_name(struct usages *all, struct usage *u)
 {
-    if (!u->named && all->named == USAGE_NAMED_MAX && all->quiet != NULL) {
-        usage_free(all, all->quiet);
+    struct name space;
+    qname_namespace(u->function->name, &space);
+    if (u->named == NULL && place_make(all, &space)) {
+        u->named = share_find(all, &space);
+        if (u->named == NULL && (u->named = mem_zalloc(1, sizeof *u->named)) != NULL) {
+            u->named->space = space;
+            HASH_ADD_STR(all->shares, space.text, u->named);
+        }
+        if (u->named != NULL) {
+            u->named->named++;
+            all->named++;
+        }
     }
-    if (!u->named && all->named < USAGE_NAMED_MAX) {
-        u->named = true;
-        all->named++;
-    }
-    all->others_used = all->others_used || !u->named;
+    all->others_used = all->others_used || u->named == NULL;
 }
 
 static bool usage_activate(struct usages *all, struct function_state *f, uint64_t number)
@@ -139,7 +176,7 @@ void usage_tick(struct core *c, struct core_time now)
         }
         if (u->steps->queued > 0 || u->steps->instances > 0) {
             (void)step_now(all, now, u->function);
-        } else if (u->named) {
+        } else if (u->named != NULL) {
             DL_DELETE(all->active, u);
             DL_APPEND(all->quiet, u);
             mem_free(u->steps);
@@ -154,7 +191,7 @@ void usage_tick(struct core *c, struct core_time now)
 
 static struct usage_totals *totals_of(struct core *c, struct usage *u)
 {
-    return u->named ? &u->totals : &c->usages.others;
+    return u->named != NULL ? &u->totals : &c->usages.others;
 }
 
 static enum usage_outcome outcome_of(const struct usage_end *end)
@@ -224,7 +261,7 @@ void usage_look(struct core *c, struct core_time now, struct function_state *f)
 
 /* ---- For metrics ---- */
 
-unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_NAMED_MAX + 1])
+unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_ROWS_MAX])
 {
     const struct usage *const lists[] = {c->usages.active, c->usages.quiet};
     struct usage_row others = {.function = USAGE_OTHERS, .totals = c->usages.others};
@@ -232,8 +269,8 @@ unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_NAMED_MAX +
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         for (const struct usage *u = lists[i]; u != NULL; u = u->next) {
             const struct function_state *f = u->function;
-            struct usage_row *row = u->named ? &out[count++] : &others;
-            if (u->named) {
+            struct usage_row *row = u->named != NULL ? &out[count++] : &others;
+            if (u->named != NULL) {
                 *row = (struct usage_row){.function = f->name, .totals = u->totals};
             }
             row->calls_queued += f->queued;

@@ -40,10 +40,17 @@ struct usage_steps {
     enum status_code failed_code;
 };
 
+/* How many functions of a namespace have totals of their own. */
+struct usage_share {
+    struct name space;
+    uint32_t named;
+    UT_hash_handle hh;
+};
+
 struct usage {
     struct function_state *function;
     struct usage_steps *steps; /* NULL: quiet */
-    bool named;                /* its totals count; otherwise those of the others do */
+    struct usage_share *named; /* its namespace; NULL: it is counted with the others */
     struct usage_totals totals;
     struct usage *prev, *next; /* of usages.active or usages.quiet */
 };
@@ -52,6 +59,7 @@ struct usage {
 struct usages {
     struct usage *active, *quiet; /* the longest untouched first */
     uint32_t named;
+    struct usage_share *shares;
     struct usage_totals others;
     bool others_used;
 };

@@ -20,7 +20,8 @@ enum usage_outcome {
 };
 
 enum {
-    USAGE_NAMED_MAX = 500, /* functions with totals of their own */
+    USAGE_NAMED_MAX = 500, /* functions with totals of their own, divided as state/share.h says */
+    USAGE_ROWS_MAX = 2 * USAGE_NAMED_MAX,
     USAGE_BOUNDS = 16,
 };
 
@@ -46,6 +47,6 @@ struct usage_row {
 
 /* Writes a row for each function that has totals of its own, and one for the others if any was
  * used; returns how many. The names are good until the core's next event. */
-unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_NAMED_MAX + 1]);
+unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_ROWS_MAX]);
 
 #endif

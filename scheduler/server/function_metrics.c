@@ -95,7 +95,7 @@ static struct status print_rows(const struct usage_row *rows, unsigned count, st
 
 struct status function_metrics_print(const struct core *c, struct buffer *out)
 {
-    struct usage_row *rows = mem_zalloc(USAGE_NAMED_MAX + 1, sizeof *rows);
+    struct usage_row *rows = mem_zalloc(USAGE_ROWS_MAX, sizeof *rows);
     if (rows == NULL) {
         return status_of(STATUS_NOMEM);
     }

@@ -17,7 +17,7 @@
 
 enum { STEP_MS = USAGE_STEP_US / 1000, WINDOW_MS = USAGE_STEPS * STEP_MS };
 
-static struct usage_row rows[USAGE_NAMED_MAX + 1];
+static struct usage_row rows[USAGE_ROWS_MAX];
 
 static const struct usage_row *row_of(const struct world *w, const char *name)
 {
