@@ -8,6 +8,9 @@
 #ifndef PROTO_ROWS_H
 #define PROTO_ROWS_H
 
+/* clang-format takes these tables for expressions, and never settles on a layout. */
+/* clang-format off */
+
 /* ---- Nested parts ---- */
 /* value_kind says how JSON output shows the value: 0 text, 1 number, 2 true or false. */
 #define FIELDS_pair(F, L, M) F(STR, key) F(STR, value) F(U32, value_kind)

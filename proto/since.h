@@ -17,6 +17,9 @@
 #ifndef PROTO_SINCE_H
 #define PROTO_SINCE_H
 
+/* clang-format takes these tables for expressions, and never settles on a layout. */
+/* clang-format off */
+
 /* Nested types first. */
 #define SINCE_TYPES(A, N)                                                                          \
     A(pair, 3)                                                                                     \
