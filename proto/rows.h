@@ -186,14 +186,21 @@
 /* What an instance gets for a secret_use. */
 #define FIELDS_secret_value(F, L, M) F(STR, name) F(STR, env) F(BYTES, value)
 
+/* Which bootstrap a scheduler's log comes from: proto/cluster_id.h. kind: enum cluster_id_kind.
+ * recovered_ms: when `skep cluster recover` was last run on that log; 0: never. */
+#define FIELDS_cluster_id(F, L, M) F(ID, id) F(U32, kind) F(U64, recovered_ms)
+
 /* ---- Any peer ---- */
 /* From a scheduler to a scheduler, and said again when it changes:
  * outside_index: where the log has the members, when the receiver is none of them; 0: it is one.
  * keys: for one that has no vote: the wrapped data keys of a sealed cluster, as DATA/keys has them.
- * The log may have them as a cluster key wrapped them that is gone. */
+ * The log may have them as a cluster key wrapped them that is gone.
+ * From a scheduler to any peer: cluster, at most one.
+ * From an agent: boot, as in node_register; term: of the last leader that this process obeyed. */
 #define FIELDS_hello(F, L, M)                                                                      \
     F(U32, version_min)                                                                            \
-    F(U32, version_max) F(STR, build) F(STR, address) F(U64, outside_index) F(BYTES, keys)
+    F(U32, version_max) F(STR, build) F(STR, address) F(U64, outside_index) F(BYTES, keys)         \
+    L(cluster_id, cluster) F(U64, boot) F(U64, term)
 /* The answer to whatever has no answer of its own. leader: where to ask instead, when code is
  * NOT_LEADER. */
 #define FIELDS_reply(F, L, M)                                                                      \
@@ -288,9 +295,11 @@
 #define FIELDS_renew(F, L, M) F(STR, csr)
 
 /* ---- Leader to agent; the envelope's term fences them ---- */
-/* retention_ms: the setting retention.payloads; 0: it is not set. */
+/* retention_ms: the setting retention.payloads; 0: it is not set. cluster: at most one.
+ * empty: the cluster has no function. */
 #define FIELDS_lead(F, L, M)                                                                       \
-    F(STR, leader) F(U32, lease_ms) L(pair, schedulers) L(text, revoked) F(U64, retention_ms)
+    F(STR, leader) F(U32, lease_ms) L(pair, schedulers) L(text, revoked) F(U64, retention_ms)      \
+    L(cluster_id, cluster) F(BOOL, empty)
 /* image_lists, image_bytes: of the image that spec names; empty without. gpus: the uuids of the
  * devices that the instance gets, spec's gpu_count of them. sources: other nodes that have a memory
  * snapshot of the revision, and their addresses; none when the node has one itself. image_sources:
@@ -367,6 +376,8 @@
     F(STR, no_images)                                                                              \
     F(STR, address)                                                                                \
     F(U64, unix_ms)
+/* leased: a leader has answered the agent within the lease. refusal: why the agent does not obey
+ * the receiver, which leads another cluster; else empty. */
 #define FIELDS_heartbeat(F, L, M)                                                                  \
     F(U64, sequence)                                                                               \
     F(U32, cpu_used_millis)                                                                        \
@@ -383,7 +394,9 @@
     F(STR, gvisor_why)                                                                             \
     L(snapshot_inventory, snapshots)                                                               \
     F(U32, results_kept)                                                                           \
-    F(U64, unix_ms)
+    F(U64, unix_ms)                                                                                \
+    F(BOOL, leased)                                                                                \
+    F(STR, refusal)
 #define FIELDS_instance_event(F, L, M) M(instance_report, report) F(U32, code)
 #define FIELDS_result(F, L, M)                                                                     \
     F(ID, invocation)                                                                              \
@@ -758,6 +771,7 @@
     P(pair, Pair)                                                                                  \
     P(record, Record)                                                                              \
     P(text, Text)                                                                                  \
+    P(cluster_id, ClusterId)                                                                       \
     P(schedule_spec, ScheduleSpec)                                                                 \
     P(secret_use, SecretUse)                                                                       \
     P(secret_value, SecretValue)                                                                   \

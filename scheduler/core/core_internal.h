@@ -53,6 +53,8 @@ struct core {
     struct retention_watch retention;
     struct upgrade upgrade;
     struct alerts alerts;
+    struct cluster_id cluster_id; /* conflicts.h, like the next */
+    struct conflict *conflicts;
     struct gate gate;
     struct access_notes access_notes;
     struct audit audit;

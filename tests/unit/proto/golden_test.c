@@ -74,6 +74,20 @@ static void a_hello_without_a_word_on_members_is_read(void **state)
     buffer_close(&before);
 }
 
+static void a_hello_without_a_cluster_id_is_read(void **state)
+{
+    (void)state;
+    struct arena a = {0};
+    struct message m;
+    struct buffer before = bytes_from(golden_hello_without_id);
+    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
+                     STATUS_OK);
+    assert_int_equal(m.hello.keys.size, 4);
+    assert_int_equal(m.hello.cluster_count, 0);
+    arena_close(&a);
+    buffer_close(&before);
+}
+
 static void call_keeps_its_bytes(void **state)
 {
     (void)state;
@@ -247,6 +261,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(hello_keeps_its_bytes),
         cmocka_unit_test(a_hello_without_a_word_on_members_is_read),
+        cmocka_unit_test(a_hello_without_a_cluster_id_is_read),
         cmocka_unit_test(call_keeps_its_bytes),
         cmocka_unit_test(call_reply_keeps_its_bytes),
         cmocka_unit_test(invoke_keeps_its_bytes),
