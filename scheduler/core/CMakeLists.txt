@@ -47,6 +47,7 @@ skep_library(scheduler_core
     query/query_secrets.c
     query/query_snapshots.c
     query/query_why.c
+    quotes.c
     raft_snapshot.c
     reports.c
     retention_watch.c

@@ -7,6 +7,7 @@
 #include "scheduler/core/answer_table.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/state/share.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -57,6 +58,14 @@ struct alert {
     char command[ALERT_COMMAND_BYTES];
     char taken_by[NAME_BYTES_MAX + 1]; /* "": nobody */
     uint64_t taken_ms;
+    struct alert_share *share;
+    UT_hash_handle hh;
+};
+
+/* The alerts of one kind and namespace. Nodes and the cluster count as the namespace default. */
+struct alert_share {
+    struct name space;
+    uint32_t count;
     UT_hash_handle hh;
 };
 
@@ -74,14 +83,46 @@ static struct alert *alert_find(const struct alerts *s, enum alert_kind kind, co
     return a;
 }
 
-/* NULL: the kind has all that it may have. */
+/* Counts another alert. NULL: the namespace has its share. Its first alert always fits. */
+static struct alert_share *share_take(struct alerts *s, const struct alert_found *found)
+{
+    struct name space;
+    struct alert_share *share;
+    qname_namespace(found->object, &space);
+    HASH_FIND_STR(s->shares[found->kind], space.text, share);
+    if (share == NULL) {
+        share = mem_must(mem_zalloc(1, sizeof *share));
+        share->space = space;
+        HASH_ADD_STR(s->shares[found->kind], space.text, share);
+    }
+    const struct share_use use = {share->count + 1, HASH_COUNT(s->of_kind[found->kind]) + 1};
+    if (share->count > 0 && !share_fits(use, ALERTS_OF_KIND_MAX)) {
+        return NULL;
+    }
+    share->count++;
+    return share;
+}
+
+static void alert_remove(struct alerts *s, size_t kind, struct alert *a)
+{
+    if (--a->share->count == 0) {
+        HASH_DEL(s->shares[kind], a->share);
+        mem_free(a->share);
+    }
+    HASH_DEL(s->of_kind[kind], a);
+    mem_free(a);
+}
+
+/* NULL: its namespace has all alerts of the kind that it may have. */
 static struct alert *alert_add(struct alerts *s, struct core_time now,
                                const struct alert_found *found)
 {
-    if (HASH_COUNT(s->of_kind[found->kind]) == ALERTS_OF_KIND_MAX) {
+    struct alert_share *share = share_take(s, found);
+    if (share == NULL) {
         return NULL;
     }
     struct alert *a = mem_must(mem_zalloc(1, sizeof *a));
+    a->share = share;
     (void)snprintf(a->object, sizeof a->object, "%s", found->object);
     a->since_us = found->since_us != 0 ? found->since_us : now.mono_us;
     a->since_ms = now.unix_ms - (now.mono_us - a->since_us) / 1000;
@@ -123,8 +164,7 @@ static void sweep(struct alerts *s)
         struct alert *a, *next;
         HASH_ITER(hh, s->of_kind[kind], a, next) {
             if (a->pass != s->pass) {
-                HASH_DEL(s->of_kind[kind], a);
-                mem_free(a);
+                alert_remove(s, kind, a);
             }
         }
     }

@@ -39,7 +39,8 @@ enum alert_kind {
 };
 
 enum {
-    ALERTS_OF_KIND_MAX = 256, /* further ones are only counted, so that no kind hides another */
+    /* Shared among namespaces (share.h). Further alerts are only counted. */
+    ALERTS_OF_KIND_MAX = 256,
     ALERT_TEXT_BYTES = 512,
     ALERT_COMMAND_BYTES = 128,
 };
@@ -53,12 +54,14 @@ enum alerts_stage {
 };
 
 struct alert;
+struct alert_share;
 struct table;
 
 /* All zeros: none, and no pass is under way. */
 struct alerts {
-    struct alert *of_kind[ALERT_KINDS]; /* by object, the oldest first */
-    uint64_t more[ALERT_KINDS];         /* what this pass found beyond the limit */
+    struct alert *of_kind[ALERT_KINDS];      /* by object, the oldest first */
+    struct alert_share *shares[ALERT_KINDS]; /* how many each namespace has */
+    uint64_t more[ALERT_KINDS];              /* what this pass found beyond the limit */
     uint64_t pass;
     enum alerts_stage stage;
     char next[NAME_BYTES_MAX + 1]; /* where the stage goes on; "": at its beginning */

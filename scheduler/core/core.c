@@ -14,6 +14,7 @@
 #include "scheduler/core/isolation.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/outcomes.h"
+#include "scheduler/core/quotes.h"
 #include "scheduler/core/rounds.h"
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/snapshot_orders.h"
@@ -76,6 +77,7 @@ void core_free(struct core *c)
         mem_free(p);
     }
     alerts_clear(c);
+    decisions_close(&c->decisions);
     access_notes_close(&c->access_notes);
     restore_close(&c->restore);
     catalog_close(&c->catalog);
@@ -317,6 +319,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     /* Revisions may have been freed: the function states must not keep pointers to them for a
      * moment. */
     if (command_function(cmd) != NULL) {
+        decisions_follow(c, command_function(cmd));
         function_state_sync(c, now, command_function(cmd));
     }
     if (node_of(cmd) != NULL) {
@@ -414,6 +417,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
 void core_tick(struct core *c, struct core_time now)
 {
     audit_tick(c, now);
+    quotes_tick(c, now);
     if (!c->leader) {
         return;
     }

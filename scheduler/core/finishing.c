@@ -111,7 +111,8 @@ static void journal_failure(struct core *c, struct core_time now, const struct a
 {
     char id[ID_STRING_BYTES];
     id_format(a->id, INVOCATION_PREFIX, id);
-    decisions_of(c, now, ABOUT(.function = a->function->name, .subject = id, .quotes = true),
+    decisions_of(c, now,
+                 ABOUT(.function = a->function->name, .subject = id, .quotes = true, .job = a->job),
                  "attempt %u of %s on %s ended with %s: %.100s", a->attempt, a->function->name,
                  node, status_name((enum status_code)r->code), r->message);
 }

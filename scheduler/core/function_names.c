@@ -9,23 +9,11 @@
 
 enum { NAMES_COMPARED_MAX = 1000 }; /* so that slips cost the loop little, however many there are */
 
-/* A function that was deleted is remembered as long as the journal tells of it. */
-static bool decisions_knows(const struct core *c, const char *name)
-{
-    for (size_t i = 0; i < CORE_DECISIONS_MAX; i++) {
-        if (c->decisions.entries[i].times > 0 &&
-            strcmp(c->decisions.entries[i].subject, name) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 bool function_is_known(const struct core *c, const char *name)
 {
     return catalog_function_find(&c->catalog, name) != NULL ||
            jobs_function_find(&c->catalog.jobs, name) != NULL ||
-           function_state_find(c, name) != NULL || decisions_knows(c, name);
+           function_state_find(c, name) != NULL || decisions_exist(c, name);
 }
 
 struct status function_unknown(const struct core *c, const char *name, const char *otherwise,

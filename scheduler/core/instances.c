@@ -299,7 +299,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
         if (start_is_refused(code)) {
             start_refused(c, now, f, node, message);
         } else {
-            trial_failed(f, unheard ? STATUS_UNAVAILABLE : code, message);
+            trial_failed(f, unheard ? STATUS_UNAVAILABLE : code, message, durable_wall_ms(c, now));
             start_failed(c, now, f, code, message);
         }
     }

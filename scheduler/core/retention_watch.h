@@ -16,14 +16,16 @@ enum { RETENTION_FOUND_BYTES = 320 };
 
 /* All zeros: a pass is due. */
 struct retention_watch {
-    uint64_t kept_ms;                   /* that the pass is for; 0: none has begun */
-    bool passing;                       /* it is under way */
-    bool cutting;                       /* a command is */
-    struct id128 next;                  /* where it goes on; zero: at the beginning */
-    uint64_t due_us;                    /* of the next slice */
-    uint64_t restore_bytes, restore_us; /* how far a restore has come, and since when */
-    uint64_t found;                     /* places where the last survey found too much */
-    char first[RETENTION_FOUND_BYTES];  /* one of them */
+    uint64_t kept_ms;                     /* that the pass is for; 0: none has begun */
+    bool passing;                         /* it is under way */
+    bool cutting;                         /* a command is */
+    struct id128 next;                    /* where it goes on; zero: at the beginning */
+    uint64_t due_us;                      /* of the next slice */
+    uint64_t restore_bytes, restore_us;   /* how far a restore has come, and since when */
+    uint64_t found;                       /* places where the last survey found too much */
+    char first[RETENTION_FOUND_BYTES];    /* one of them */
+    uint64_t quotes_due_us;               /* of the next slice of quotes.c */
+    char quotes_next[NAME_BYTES_MAX + 1]; /* the function with which that slice begins */
 };
 
 void retention_watch_tick(struct core *c, struct core_time now);

@@ -62,6 +62,9 @@ void trial_begin(const struct core *c, struct core_time now, struct function_sta
 void trial_changed(struct function_state *f)
 {
     struct trial *t = &f->trial;
+    if (f->current == NULL) {
+        *t = (struct trial){0}; /* Another function may get the name. */
+    }
     t->seen = true;
     t->failures = 0;
     t->undoing = false;
@@ -146,13 +149,15 @@ static bool can_go_back(const struct core *c, const struct function_state *f)
            before(c, f) != NULL;
 }
 
-void trial_failed(struct function_state *f, enum status_code code, const char *message)
+void trial_failed(struct function_state *f, enum status_code code, const char *message,
+                  uint64_t time_ms)
 {
     struct trial *t = &f->trial;
     bool same = digest_compare(&t->failed, &f->current->id) == 0;
     t->failed = f->current->id;
     t->failed_count = same ? t->failed_count + 1 : 1;
     (void)snprintf(t->words, sizeof t->words, "%s", message);
+    t->words_ms = time_ms;
     t->own = own_fault(code);
     t->failures += t->own;
 }
@@ -180,7 +185,8 @@ static void on_back(void *data, struct status s, const char *message, uint64_t i
     digest_format(&w->from, from);
     digest_format(&w->to, to);
     if (f != NULL && status_is_ok(s)) {
-        decisions_of(c, c->applying, ABOUT(.function = w->function, .quotes = true),
+        decisions_of(c, c->applying,
+                     ABOUT(.function = w->function, .quotes = true, .quoted_ms = f->trial.words_ms),
                      "back to revision %.*s, which served before: %.*s did not start: %s", SHOWN,
                      to, SHOWN, from, f->trial.words);
     } else if (f != NULL) {

@@ -20,6 +20,7 @@ struct trial {
     struct digest failed;
     uint32_t failed_count;
     char words[REASON_BYTES_MAX];
+    uint64_t words_ms; /* the cluster's time of that failure */
 };
 
 /* Called for each function when this scheduler begins to lead, or has restored a backup. */
@@ -29,7 +30,8 @@ void trial_changed(struct function_state *f);
 /* An instance of that revision is ready. */
 void trial_ready(struct function_state *f, const struct digest *revision);
 /* A start of the current revision failed; UNAVAILABLE: for a reason that is not known. */
-void trial_failed(struct function_state *f, enum status_code code, const char *message);
+void trial_failed(struct function_state *f, enum status_code code, const char *message,
+                  uint64_t time_ms);
 /* Whether those who waited for that start may go on waiting, for another try or for the revision
  * before. */
 bool trial_goes_on(const struct core *c, const struct function_state *f);

@@ -3,6 +3,7 @@
 #include "common/seal/snapshot_seal.h"
 #include "common/store/payload_store.h"
 #include "scheduler/backup/target.h"
+#include "scheduler/core/quotes.h"
 #include "scheduler/replica/snapshot_bytes.h"
 #include "scheduler/replica/stored.h"
 #include "scheduler/server/backups.h"
@@ -40,10 +41,16 @@ static void state_look(struct survey_own *o, const struct job_table *t)
     }
 }
 
+static void quote_count(void *data, const char *function, uint64_t quoted_ms)
+{
+    struct survey_own *o = data;
+    finding_count(&o->findings[SURVEY_MESSAGES], function, quoted_ms, o->cluster_ms);
+}
+
 void survey_own_begin(struct survey_own *o, struct server *s, const struct retention_check *check)
 {
-    static const char *const kinds[SURVEY_KINDS] = {"invocations", "log",   "snapshots",
-                                                    "payloads",    "files", "backups"};
+    static const char *const kinds[SURVEY_KINDS] = {
+        "invocations", "messages", "log", "snapshots", "payloads", "files", "backups"};
     const char *to = s->config->backup.to;
     bool folder =
         to != NULL && strncmp(to, CONFIG_BACKUP_FOLDER, strlen(CONFIG_BACKUP_FOLDER)) == 0;
@@ -62,6 +69,7 @@ void survey_own_begin(struct survey_own *o, struct server *s, const struct reten
     }
     finding_error(&o->findings[SURVEY_FILES], s->config->data, "cannot start a thread");
     state_look(o, &core_catalog(s->core)->jobs);
+    core_quotes(s->core, quote_count, o);
 }
 
 /* ---- Files, and what is sealed in them ---- */

@@ -9,6 +9,7 @@
 
 enum survey_kind {
     SURVEY_INVOCATIONS,
+    SURVEY_MESSAGES,
     SURVEY_LOG,
     SURVEY_SNAPSHOTS,
     SURVEY_PAYLOADS,

@@ -167,17 +167,81 @@ static bool subject_shows(const struct core *c, const char *name)
 }
 
 /* What the asker may read of an entry. False: nothing. */
-static bool entry_text(const struct core *c, const struct decision *e, char out[REASON_BYTES_MAX])
+static bool entry_text(const struct core *c, struct core_time now, const struct decision *e,
+                       char out[REASON_BYTES_MAX])
 {
     if (e->function[0] == '\0' ? !gate_may(c, MAY(CLUSTER_READ), &access_cluster)
                                : !gate_sees(c, e->function)) {
         return false;
     }
-    memcpy(out, e->text, sizeof e->text);
+    decision_text(c, now, e, out);
     if (e->quotes) {
         gate_cut_words(c, e->function, out);
     }
     return true;
+}
+
+/* A search of the decisions for a name. */
+struct search {
+    const struct core *core;
+    struct core_time now;
+    const char *name; /* empty: every entry matches */
+    const struct decision **found;
+    size_t count;
+    size_t mentions; /* entries found that are of another subject and function */
+};
+
+static bool is_about(const struct decision *e, const char *name)
+{
+    return name[0] != '\0' && (strcmp(e->subject, name) == 0 || strcmp(e->function, name) == 0);
+}
+
+static void search_entry(void *data, const struct decision *e)
+{
+    struct search *s = data;
+    char text[REASON_BYTES_MAX];
+    bool own = is_about(e, s->name);
+    /* The first search is the cheap test. The second must not match what the asker cannot read. */
+    if ((own || strstr(e->text, s->name) != NULL) && entry_text(s->core, s->now, e, text) &&
+        (own || strstr(text, s->name) != NULL)) {
+        s->found[s->count++] = e;
+        s->mentions += !own;
+    }
+}
+
+/* Keeps the newest CORE_DECISIONS_MAX mentions, which thus displace no entry of the subject. */
+static void search_trim(struct search *s)
+{
+    size_t kept = 0;
+    for (size_t k = 0; k < s->count; k++) {
+        if (s->mentions > CORE_DECISIONS_MAX && !is_about(s->found[k], s->name)) {
+            s->mentions--;
+        } else {
+            s->found[kept++] = s->found[k];
+        }
+    }
+    s->count = kept;
+}
+
+static void why_decided(const struct core *c, const struct query *q, struct table *t)
+{
+    struct search s = {.core = c, .now = t->now, .name = q->name};
+    s.found = mem_must(mem_alloc((DECISIONS_TOTAL_MAX + CORE_DECISIONS_MAX) * sizeof s.found[0]));
+    decisions_each(c, search_entry, &s);
+    qsort(s.found, s.count, sizeof s.found[0], by_order);
+    search_trim(&s);
+    for (size_t k = q->limit != 0 && q->limit < s.count ? s.count - q->limit : 0; k < s.count;
+         k++) {
+        const struct decision *e = s.found[k];
+        char text[REASON_BYTES_MAX];
+        row_begin(t);
+        put_number(t, "time_ms", e->unix_ms);
+        put(t, "subject", VALUE_TEXT, e->subject);
+        put(t, "decision", VALUE_TEXT, entry_text(c, t->now, e, text) ? text : "");
+        put_number(t, "times", e->times);
+        put_number(t, "first_ms", e->first_ms);
+    }
+    mem_free(s.found);
 }
 
 /* The journal, the last event at the end, and behind it what keeps an instance from a place; name
@@ -194,26 +258,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
     if (all) {
         why_draining(c, q->name, t);
     }
-    char text[REASON_BYTES_MAX];
-    const struct decision *found[CORE_DECISIONS_MAX];
-    size_t count = 0;
-    for (size_t k = 0; k < CORE_DECISIONS_MAX; k++) {
-        const struct decision *e = &c->decisions.entries[k];
-        if (e->times > 0 && entry_text(c, e, text) &&
-            (q->name[0] == '\0' || strcmp(e->subject, q->name) == 0 ||
-             strstr(text, q->name) != NULL)) {
-            found[count++] = e;
-        }
-    }
-    qsort(found, count, sizeof found[0], by_order);
-    for (size_t k = q->limit != 0 && q->limit < count ? count - q->limit : 0; k < count; k++) {
-        row_begin(t);
-        put_number(t, "time_ms", found[k]->unix_ms);
-        put(t, "subject", VALUE_TEXT, found[k]->subject);
-        put(t, "decision", VALUE_TEXT, entry_text(c, found[k], text) ? text : "");
-        put_number(t, "times", found[k]->times);
-        put_number(t, "first_ms", found[k]->first_ms);
-    }
+    why_decided(c, q, t);
     why_no_place(c, shows ? function_waiting(c, q->name) : NULL, q->name, t);
     return t->count > 0 || q->name[0] == '\0' || subject_is_known(c, q->name)
                ? status_ok()

@@ -119,7 +119,8 @@ class Retention(ClusterCase):
         wait_for(lambda: not self.findings(), "the survey agrees", PATIENCE)
         rows = wait_for(self.good_survey, "the last survey is good", PATIENCE)
         self.assertEqual({r["where"] for r in rows}, {"agent/n1", *(f"scheduler/{name}" for name in SCHEDULERS)})
-        self.assertEqual({r["kind"] for r in rows}, {"invocations", "log", "snapshots", "payloads", "files", "backups", "results", "logs"})
+        self.assertEqual({r["kind"] for r in rows},
+                         {"invocations", "messages", "log", "snapshots", "payloads", "files", "backups", "results", "logs"})
         for path in (glob.glob(f"{self.backups}/*.no-payloads.*")[0], max(glob.glob(f"{self.backups}/*[0-9].skepbackup"))):
             said = cluster.rows("backup", "verify", path, "--cluster-key", f"{cluster.data}/cluster.key")[0]
             self.assertEqual([said[key] for key in ("functions", "done", "payloads")], [1, 0, 0])
