@@ -28,6 +28,7 @@ skep_library(scheduler_core
     invariants.c
     isolation.c
     memory_room.c
+    namespace_states.c
     node_gpus.c
     node_images.c
     node_snapshots.c
@@ -68,4 +69,6 @@ skep_library(scheduler_core
     upgrade.c
     usage.c
     wheel.c
+    work_bounds.c
+    work_in_flight.c
   LINK scheduler_state scheduler_placement skep_function skep_identity skep_proto skep_message skep_common)

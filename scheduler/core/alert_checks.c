@@ -6,6 +6,7 @@
 #include "scheduler/core/memory_room.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/schedules.h"
+#include "scheduler/core/work_bounds.h"
 #include "scheduler/state/settings.h"
 
 #define CLUSTER "cluster"
@@ -207,6 +208,7 @@ static void check_starts(struct core *c, struct core_time now, const struct func
 
 void alert_check_function(struct core *c, struct core_time now, const struct function_state *f)
 {
+    work_bounds_alert(c, now, f);
     if (f->current == NULL) {
         return;
     }

@@ -37,6 +37,7 @@ static const struct {
     [ALERT_AUDIT_UNWRITTEN] = {"audit_unwritten", 0},
     [ALERT_CLOCK_APART] = {"clock_apart", 0},
     [ALERT_NODE_LOST] = {"node_lost", 0},
+    [ALERT_NAMESPACE_FULL] = {"namespace_full", 0},
     [ALERT_START_FAILS] = {"start_fails", 0},
     [ALERT_NEVER_FITS] = {"never_fits", 0},
     [ALERT_NO_ROOM] = {"no_room", 30},

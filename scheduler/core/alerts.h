@@ -25,6 +25,7 @@ enum alert_kind {
     ALERT_AUDIT_UNWRITTEN,
     ALERT_CLOCK_APART,
     ALERT_NODE_LOST,
+    ALERT_NAMESPACE_FULL,
     ALERT_START_FAILS,
     ALERT_NEVER_FITS,
     ALERT_NO_ROOM,
@@ -71,7 +72,7 @@ struct alerts {
 /* What a check has found. */
 struct alert_found {
     enum alert_kind kind;
-    const char *object; /* a node, a function, a scheduler, or "cluster" */
+    const char *object; /* a node, a function, a namespace, a scheduler, or "cluster" */
     uint64_t since_us;  /* 0: since a pass first found it */
     uint64_t count;     /* of devices, starts or invocations; 0 is taken as 1 */
     /* The command that ends it, or that shows what would: command, the object, then options, or

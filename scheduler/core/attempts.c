@@ -31,7 +31,6 @@ void attempt_free(struct core *c, struct attempt *a)
         DL_DELETE2(p->called, a, peer_prev, peer_next);
     }
     HASH_DEL(c->attempts, a);
-    c->payload_bytes -= a->payload_size;
     mem_free(a->payload);
     mem_free(a);
 }

@@ -11,6 +11,7 @@
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/scale.h"
 #include "scheduler/core/trials.h"
+#include "scheduler/core/work_bounds.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -61,6 +62,21 @@ static void enter_queue(struct core *c, struct attempt *a, bool first)
     a->function->queued++;
 }
 
+static void count_open(struct core *c, const struct attempt *a, bool in)
+{
+    struct call_load *const loads[] = {&a->function->calls, &a->function->space->calls, &c->calls};
+    for (size_t k = 0; k < sizeof loads / sizeof loads[0]; k++) {
+        loads[k]->count += in ? 1 : UINT64_MAX;
+        loads[k]->bytes += in ? a->payload_size : -(uint64_t)a->payload_size;
+    }
+}
+
+static void call_free(struct core *c, struct attempt *a)
+{
+    count_open(c, a, false);
+    attempt_free(c, a);
+}
+
 static void count_end(struct core *c, enum status_code code)
 {
     uint64_t *counter = code == STATUS_OK        ? &c->stats.calls_ok
@@ -85,7 +101,7 @@ static void call_end(struct core *c, struct core_time now, struct attempt *a,
     uint64_t until = a->sent_us != 0 ? a->sent_us : now.mono_us;
     answer.call_reply.queue_us = until > a->arrived_us ? until - a->arrived_us : 0;
     c->env.send(c->env.data, a->peer, &answer);
-    attempt_free(c, a);
+    call_free(c, a);
 }
 
 void calls_fail(struct core *c, struct core_time now, struct attempt *a, enum status_code code,
@@ -141,7 +157,7 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     a->attempt_ms = spec->timeout_ms;
     wheel_add(&c->wheel, &a->deadline, a->due_us);
     HASH_ADD(hh, c->attempts, id, sizeof a->id, a);
-    c->payload_bytes += a->payload_size;
+    count_open(c, a, true);
     struct peer *p = peer_find(c, peer);
     p->calls++;
     DL_APPEND2(p->called, a, peer_prev, peer_next);
@@ -170,10 +186,9 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
         refuse_for_limit(c, now, peer, m, f, "the payload is larger than 4 MiB");
         return;
     }
-    if (HASH_COUNT(c->attempts) >= c->config.calls_max ||
-        c->payload_bytes + m->call.payload.size > c->payload_bytes_max) {
-        refuse_for_limit(c, now, peer, m, f,
-                         "the scheduler has reached its limit of open calls; try again");
+    struct errmsg full;
+    if (!status_is_ok(work_bounds_call(c, now, f, m->call.payload.size, &full))) {
+        refuse_for_limit(c, now, peer, m, f, full.text);
         return;
     }
     struct instance *at_once =
@@ -287,7 +302,7 @@ void calls_forget_peer(struct core *c, uint64_t peer, uint64_t request)
         } else {
             attempt_abandon(c, a, "the caller disconnected");
         }
-        attempt_free(c, a);
+        call_free(c, a);
         if (request != 0) {
             return;
         }

@@ -79,7 +79,8 @@ struct core_config {
     /* how long a new leader waits for agents' reports before it starts instances, and longer
      * while reports go on coming; 0: 1000 */
     uint32_t settle_ms;
-    uint32_t calls_max; /* held at once; 0: CORE_CALLS_MAX */
+    uint32_t calls_max;               /* held at once for one function; 0: CORE_CALLS_MAX */
+    uint64_t payload_files_bytes_max; /* limits.payloads; 0: no limit */
     struct core_access access;
 };
 
@@ -92,7 +93,7 @@ enum {
     CORE_WORK_PENDING_MAX = 8192,
     CORE_WORK_PENDING_BYTES_MAX = 32 << 20, /* of inputs */
     CORE_OUTCOME_WAITS_MAX = 100000,
-    CORE_PAYLOAD_BYTES_MAX = 512 << 20, /* of all calls held */
+    CORE_PAYLOAD_BYTES_MAX = 512 << 20, /* of the calls held for one function */
     /* Of durable work and its outcomes, however much memory there is: a snapshot has at most 2000
      * MiB, and the rest of the state, and the outputs of what was let in, need room in it, too. */
     CORE_WORK_BYTES_MAX = 1536 << 20,
@@ -181,6 +182,24 @@ uint32_t core_access_mode(const struct core *c);
 
 /* Handles a decoded message that the peer's role may send, and core_admit has let in. */
 void core_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
+
+/* The payloads that are being replicated, and that the core has not received yet. */
+struct core_storing {
+    uint64_t bytes;
+    uint64_t own_bytes, own_spawns; /* of the namespace that is asked about */
+};
+/* Checks a spawn before its input is stored in a payload file. spawn has payload_bytes in place of
+ * the input. Returns the error with which core_receive would refuse the spawn now. */
+NODISCARD struct status core_spawn_check(struct core *c, struct core_time now, uint64_t peer,
+                                         const struct spawn *spawn,
+                                         const struct core_storing *storing, struct errmsg *msg);
+/* Checks an output of that size before it is stored in a payload file. LIMIT: its namespace has
+ * reached its bound. CONFLICT: the invocation has ended, so nobody needs the output. */
+NODISCARD struct status core_output_check(struct core *c, struct core_time now,
+                                          struct id128 invocation, uint64_t bytes,
+                                          const struct core_storing *storing, struct errmsg *msg);
+/* Returns the function of a durable invocation, valid until the next event; "": it is unknown. */
+const char *core_invocation_function(const struct core *c, struct id128 invocation);
 
 /* Ends the durable invocation of this attempt, which was not sent: no scheduler has its input. r is
  * as a result of the attempt that refuses it; its message becomes the dead letter's. */

@@ -11,6 +11,7 @@
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/effort.h"
 #include "scheduler/core/gate.h"
+#include "scheduler/core/namespace_states.h"
 #include "scheduler/core/parts.h"
 #include "scheduler/core/pending_shares.h"
 #include "scheduler/core/preemption.h"
@@ -80,6 +81,7 @@ struct core {
     struct wheel watches;
     struct instance_past pasts[INSTANCE_PASTS_MAX]; /* a ring of those that ended last */
     uint64_t pasts_count;
+    struct namespace_state *namespaces;
     struct function_state *functions;
     struct function_state *awake;
     uint32_t awake_count;
@@ -87,14 +89,17 @@ struct core {
     struct preemption room;
     struct effort effort;
     struct attempt *attempts;
-    uint64_t payload_bytes, payload_bytes_max; /* of calls */
-    uint64_t work_bytes_max;                   /* as memory_room.c counts */
+    struct call_load calls;
+    uint64_t payload_bytes_max; /* of calls */
+    uint64_t work_bytes_max;    /* as memory_room.c counts */
     struct wheel wheel;
     uint64_t ticket_last;
     struct proposal *proposals;
     uint32_t changes_pending;
     uint32_t functions_pending; /* deploys, rollbacks and deletions among them */
     struct pending_shares work_pending;
+    struct pending_shares tenants_queuing; /* work_in_flight.c */
+    struct work_load pending;              /* the sum over the namespaces */
     struct applied outcomes[OUTCOMES_MAX];
     struct decisions decisions;
     uint64_t round_us;              /* when the last round began */
@@ -115,8 +120,8 @@ struct core {
     struct core_clock clock;
     uint64_t jobs_tick_us;
     uint32_t schedules_pending;
-    /* the last function whose schedules were served, when others were left for the next time */
-    char schedules_last[NAME_BYTES_MAX + 1];
+    /* the namespace whose schedules are served first; "": the first namespace */
+    char schedules_next[NAME_BYTES_MAX + 1];
     bool expiring;
     struct snapshot_order_sent *snapshot_orders;
     uint32_t snapshot_orders_open;

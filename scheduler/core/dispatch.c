@@ -230,5 +230,5 @@ void dispatch_fail_all(struct core *c, struct core_time now)
             calls_lost(c, now, a);
         }
     }
-    CHECK(c->payload_bytes == 0);
+    CHECK(c->calls.count == 0);
 }

@@ -97,6 +97,7 @@ static struct function_state *function_state_new(struct core *c, const char *nam
     f->priority = MANIFEST_PRIORITY_DEFAULT;
     c->priorities[f->priority]++;
     HASH_ADD_STR(c->functions, name, f);
+    namespace_state_enter(c, f);
     return f;
 }
 
@@ -112,6 +113,7 @@ static void function_state_free(struct core *c, struct function_state *f)
     }
     fleet_group_free(c->fleet, f->group);
     c->priorities[f->priority]--;
+    namespace_state_leave(c, f);
     HASH_DEL(c->functions, f);
     mem_free(f->side);
     mem_free(f);

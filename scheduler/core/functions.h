@@ -5,6 +5,7 @@
 #ifndef SCHEDULER_CORE_FUNCTIONS_H
 #define SCHEDULER_CORE_FUNCTIONS_H
 
+#include "scheduler/core/namespace_states.h"
 #include "scheduler/core/obstacles.h"
 #include "scheduler/core/parts.h"
 #include "scheduler/core/preemption.h"
@@ -44,6 +45,8 @@ struct function_state {
     uint64_t index;    /* of the command that made it current */
     uint64_t used_ms;  /* the catalog's time when current became that, or when it was loaded */
     uint32_t priority; /* placement.priority, 1 to MANIFEST_PRIORITY_MAX */
+    struct namespace_state *space;
+    struct function_state *space_prev, *space_next;
     struct fleet_group *group;
     struct instance *instances;
     uint32_t instances_count;
@@ -52,7 +55,8 @@ struct function_state {
     struct holdings holds;
     struct id128 ended; /* the instance that ended last under this leader; zero: none */
     struct instance *free;
-    struct instance *kept; /* idle instances that scaling.min keeps */
+    struct instance *kept;  /* idle instances that scaling.min keeps */
+    struct call_load calls; /* queued and running */
     struct attempt *queue;
     uint32_t queued;
     uint32_t slots;            /* in use, of all its instances */

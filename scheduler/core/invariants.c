@@ -129,11 +129,17 @@ void core_check(const struct core *c)
         check_function(f);
     }
     check_nodes(c);
-    size_t bytes = 0;
+    uint64_t calls = 0, bytes = 0;
     for (const struct attempt *k = c->attempts; k != NULL; k = k->hh.next) {
+        calls += k->job == NULL;
         bytes += k->payload_size;
     }
-    CHECK(bytes == c->payload_bytes);
+    CHECK(calls == c->calls.count && bytes == c->calls.bytes);
+    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        calls -= n->calls.count;
+        bytes -= n->calls.bytes;
+    }
+    CHECK(calls == 0 && bytes == 0);
     jobs_check(&c->catalog.jobs);
     for (const struct attempt *w = c->attempts; w != NULL; w = w->hh.next) {
         CHECK_IMPLIES(w->job != NULL, w->job->running == w && w->state == ATTEMPT_RUNNING);

@@ -21,6 +21,12 @@ void core_memory(struct core *c, uint64_t bytes)
     c->payload_bytes_max = calls < CORE_PAYLOAD_BYTES_MAX ? calls : CORE_PAYLOAD_BYTES_MAX;
 }
 
+struct share_use memory_use(struct share_use count, struct share_use bytes)
+{
+    return (struct share_use){bytes.own + count.own * JOB_SIDE_BYTES,
+                              bytes.total + count.total * JOB_SIDE_BYTES};
+}
+
 bool memory_has_room(const struct core *c, size_t input_bytes)
 {
     uint64_t bytes = c->catalog.jobs.bytes + c->work_pending.bytes + input_bytes;
@@ -31,7 +37,7 @@ bool memory_has_room(const struct core *c, size_t input_bytes)
 struct status memory_take_work(const struct core *c, const struct command_spawn *s,
                                struct errmsg *msg)
 {
-    if (memory_has_room(c, s->payload.size) || jobs_spawned_before(&c->catalog.jobs, s) != NULL) {
+    if (memory_has_room(c, s->payload.size)) {
         return status_ok();
     }
     return status_fail(

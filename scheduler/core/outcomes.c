@@ -5,6 +5,8 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/schedules.h"
+#include "scheduler/core/work_bounds.h"
+#include "scheduler/state/share.h"
 
 #include <stddef.h>
 
@@ -73,6 +75,7 @@ static void waiter_free(struct core *c, struct waiter *w)
     DL_DELETE(w->job->waiters, w);
     HASH_DEL(c->waiters, w);
     c->waiters_count--;
+    w->job->function->space->waiters--;
     struct peer *p = peer_find(c, w->key.peer);
     if (p != NULL) {
         p->calls--;
@@ -96,6 +99,8 @@ static void barrier_done(void *data, struct status s, const char *message, uint6
         struct reading *r = c->readings_sent;
         c->readings_sent = r->next;
         c->readings_count--;
+        r->space->readings--;
+        namespace_state_release(c, r->space);
         const struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
         if (!committed) {
             outcome_fail(c, r->peer, r->request, limited ? STATUS_LIMIT : STATUS_NOT_LEADER,
@@ -130,12 +135,17 @@ static void barrier_send(struct core *c, struct core_time now)
 static void read_later(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
                        struct id128 invocation)
 {
-    struct reading *r = c->readings_count < READINGS_MAX ? mem_zalloc(1, sizeof *r) : NULL;
+    const struct job *j = jobs_find(&c->catalog.jobs, invocation);
+    struct namespace_state *n = namespace_state_hold(c, j != NULL ? j->function->name : "/");
+    const struct share_use use = {n->readings + 1, c->readings_count + 1};
+    struct reading *r = share_fits(use, READINGS_MAX) ? mem_zalloc(1, sizeof *r) : NULL;
     if (r == NULL) {
+        namespace_state_release(c, n);
         outcome_fail(c, peer, request, STATUS_LIMIT, "too many queries are in progress; try again");
         return;
     }
-    *r = (struct reading){.invocation = invocation, .peer = peer, .request = request};
+    *r = (struct reading){.invocation = invocation, .peer = peer, .request = request, .space = n};
+    n->readings++;
     r->next = c->readings;
     c->readings = r;
     c->readings_count++;
@@ -166,10 +176,11 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
         read_later(c, now, peer, m->request, m->outcome_query.invocation);
         return;
     }
-    struct waiter *w = c->waiters_count < CORE_OUTCOME_WAITS_MAX ? mem_zalloc(1, sizeof *w) : NULL;
+    struct errmsg msg = {.text = "the scheduler is out of memory; try again"};
+    struct waiter *w =
+        status_is_ok(work_bounds_waiter(c, now, j, &msg)) ? mem_zalloc(1, sizeof *w) : NULL;
     if (w == NULL) {
-        outcome_fail(c, peer, m->request, STATUS_LIMIT,
-                     "too many requests are waiting for results");
+        outcome_fail(c, peer, m->request, STATUS_LIMIT, msg.text);
         return;
     }
     w->job = j;
@@ -181,6 +192,7 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
     DL_APPEND(j->waiters, w);
     HASH_ADD(hh, c->waiters, key, sizeof w->key, w);
     c->waiters_count++;
+    j->function->space->waiters++;
     p->calls++;
 }
 

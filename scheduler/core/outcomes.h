@@ -19,6 +19,7 @@ struct waiter {
 struct reading {
     struct id128 invocation;
     uint64_t peer, request;
+    struct namespace_state *space; /* of the invocation; unknown invocations share one state */
     struct reading *next;
 };
 

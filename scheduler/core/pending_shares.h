@@ -13,7 +13,7 @@
 
 /* One user's. */
 struct pending_share {
-    char user[NAME_BYTES_MAX + 1];
+    char user[2 * NAME_BYTES_MAX]; /* or a tenant */
     uint32_t count;
     uint64_t bytes;
     UT_hash_handle hh;
@@ -31,7 +31,12 @@ struct pending_shares {
 /* Takes room for one proposal of that many bytes, for pending_shares_give. NULL: the user has his
  * share. Ends the process when out of memory. */
 struct pending_share *pending_shares_take(struct pending_shares *s, const char *user, size_t bytes);
-/* Gives back what pending_shares_take took. */
+/* Whether pending_shares_take would succeed. */
+bool pending_shares_fit(const struct pending_shares *s, const char *user, size_t bytes);
+/* As pending_shares_take, without a limit. */
+struct pending_share *pending_shares_add(struct pending_shares *s, const char *user, size_t bytes);
+uint32_t pending_shares_count(const struct pending_shares *s, const char *user);
+/* Gives back what pending_shares_take or pending_shares_add took. */
 void pending_shares_give(struct pending_shares *s, struct pending_share *of, size_t bytes);
 
 #endif

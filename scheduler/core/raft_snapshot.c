@@ -168,6 +168,12 @@ bool core_payload_named(const struct core *c, const struct digest *payload)
     return p != NULL;
 }
 
+const char *core_invocation_function(const struct core *c, struct id128 invocation)
+{
+    const struct job *j = jobs_find(&c->catalog.jobs, invocation);
+    return j == NULL ? "" : j->function->name;
+}
+
 bool core_invocation_sensitive(const struct core *c, struct id128 invocation)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, invocation);

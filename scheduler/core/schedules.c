@@ -3,7 +3,7 @@
  *
  * After an outage the latest missed time is made up for, and up to catch_up earlier ones; the
  * others are left out, so that nobody gets a wave. A hold (the setting work.hold) is an outage in
- * this. */
+ * this, and so is a full queue. */
 #include "scheduler/core/schedules.h"
 
 #include "common/function/zone.h"
@@ -12,8 +12,10 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/memory_room.h"
+#include "scheduler/core/work_bounds.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/settings.h"
+#include "scheduler/state/share.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -44,16 +46,16 @@ static void key_write(const struct schedule_spec *k, uint64_t at_ms, char out[KE
     }
 }
 
-static void fire(struct core *c, struct core_time now, const struct catalog_function *f,
+/* False: a bound refuses the spawn, and the time stays due. */
+static bool fire(struct core *c, struct core_time now, const struct catalog_function *f,
                  const struct schedule_spec *k, uint64_t at_ms)
 {
     char key[KEY_BYTES];
     key_write(k, at_ms, key);
-    const struct command cmd = {
+    struct command cmd = {
         .type = COMMAND_SPAWN,
         .by = "",
-        .command_spawn = {.invocation = core_new_id(c, now),
-                          .function = f->name,
+        .command_spawn = {.function = f->name,
                           .tenant = JOB_SCHEDULES_TENANT,
                           .key = key,
                           .payload = k->payload,
@@ -63,8 +65,15 @@ static void fire(struct core *c, struct core_time now, const struct catalog_func
                           .ttl_ms = SPAWN_TTL_MS_DEFAULT,
                           .schedule = k->name,
                           .schedule_at_ms = at_ms}};
+    struct errmsg msg;
+    if (!status_is_ok(
+            work_bounds_spawn(c, now, &cmd.command_spawn, &(struct core_storing){0}, &msg))) {
+        return false;
+    }
+    cmd.command_spawn.invocation = core_new_id(c, now);
     c->schedules_pending++;
     core_submit(c, now, &cmd, fired, c);
+    return true;
 }
 
 struct times {
@@ -207,12 +216,12 @@ static void fire_alone(struct core *c, struct core_time now, const struct catalo
         c->schedules_pending++;
         core_submit(c, now, &cancel, on_canceled, c);
     } else if (!still_runs(c, f, last)) {
-        fire(c, now, f, k, at_ms);
+        (void)fire(c, now, f, k, at_ms);
     }
 }
 
 static void look(struct core *c, struct core_time now, const struct catalog_function *f,
-                 const struct schedule_spec *k)
+                 const struct schedule_spec *k, uint32_t pending_max)
 {
     struct times times;
     if (!times_read(k, &times)) {
@@ -234,8 +243,10 @@ static void look(struct core *c, struct core_time now, const struct catalog_func
         fire_alone(c, now, f, k, due[count - 1]);
         return;
     }
-    for (size_t i = 0; i < count && c->schedules_pending < PENDING_MAX; i++) {
-        fire(c, now, f, k, due[i]);
+    for (size_t i = 0; i < count && c->schedules_pending < pending_max; i++) {
+        if (!fire(c, now, f, k, due[i])) {
+            return;
+        }
     }
 }
 
@@ -254,6 +265,37 @@ void durable_hold_text(const struct core *c, char out[REASON_BYTES_MAX])
     }
 }
 
+/* Returns how far schedules_pending may rise for the next namespace. */
+static uint32_t pending_max_next(const struct core *c)
+{
+    uint32_t max = PENDING_MAX, before = c->schedules_pending;
+    while (namespaces_are_shared(c) && max > before + 1 &&
+           !share_fits_within((struct share_use){max - before, max}, PENDING_MAX)) {
+        max--;
+    }
+    return max;
+}
+
+/* Begins behind the function that was served last, so that no function waits for ever. */
+static void namespace_serve(struct core *c, struct core_time now, struct namespace_state *n)
+{
+    uint32_t pending_max = pending_max_next(c);
+    struct function_state *first = n->schedules_next != NULL ? n->schedules_next : n->functions;
+    n->schedules_next = NULL;
+    for (struct function_state *f = first; f != NULL;) {
+        for (size_t i = 0; f->current != NULL && i < f->current->spec.schedules_count; i++) {
+            look(c, now, catalog_function_find(&c->catalog, f->name),
+                 &f->current->spec.schedules[i], pending_max);
+        }
+        f = f->space_next != NULL ? f->space_next : n->functions;
+        if (c->schedules_pending >= pending_max) {
+            n->schedules_next = f;
+            return;
+        }
+        f = f == first ? NULL : f;
+    }
+}
+
 void durable_schedules(struct core *c, struct core_time now)
 {
     if (durable_hold(c) != NULL) {
@@ -262,17 +304,15 @@ void durable_schedules(struct core *c, struct core_time now)
     if (c->schedules_pending > 0 || !memory_has_room(c, SPAWN_INLINE_BYTES_MAX)) {
         return; /* What is on its way is not in the table yet. */
     }
-    /* Behind the last function that was served: no number of schedules keeps the others waiting. */
-    const struct catalog_function *f = catalog_function_find(&c->catalog, c->schedules_last);
-    c->schedules_last[0] = '\0';
-    for (unsigned n = HASH_COUNT(c->catalog.functions); n > 0; n--) {
-        f = f == NULL || f->hh.next == NULL ? c->catalog.functions : f->hh.next;
-        const struct catalog_revision *r = catalog_current(f);
-        for (size_t i = 0; i < r->spec.schedules_count; i++) {
-            look(c, now, f, &r->spec.schedules[i]);
-        }
+    struct namespace_state *n;
+    HASH_FIND_STR(c->namespaces, c->schedules_next, n);
+    c->schedules_next[0] = '\0';
+    n = n != NULL ? n : c->namespaces;
+    for (unsigned left = HASH_COUNT(c->namespaces); left > 0; left--) {
+        namespace_serve(c, now, n);
+        n = n->hh.next != NULL ? n->hh.next : c->namespaces;
         if (c->schedules_pending >= PENDING_MAX) {
-            memcpy(c->schedules_last, f->name, sizeof c->schedules_last);
+            memcpy(c->schedules_next, n->name.text, sizeof c->schedules_next);
             return;
         }
     }

@@ -8,8 +8,7 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
-#include "scheduler/core/memory_room.h"
-#include "scheduler/core/tenants.h"
+#include "scheduler/core/work_bounds.h"
 
 #include <string.h>
 
@@ -122,7 +121,6 @@ static struct status spawn_command(struct core *c, struct core_time now, const s
                            "with the nodes' clocks; try again in a few seconds");
     }
     *out = (struct command_spawn){
-        .invocation = core_new_id(c, now),
         .function = m->function,
         .tenant = tenant,
         .key = m->key,
@@ -136,6 +134,49 @@ static struct status spawn_command(struct core *c, struct core_time now, const s
         .timeout_ms = m->timeout_ms,
         .schedule = ""};
     return status_ok();
+}
+
+static struct status spawn_check(struct core *c, struct core_time now,
+                                 const struct command_spawn *s, const struct core_storing *storing,
+                                 struct errmsg *msg)
+{
+    const struct function_state *f = function_state_find(c, s->function);
+    return f == NULL || f->current == NULL
+               ? function_unknown(c, s->function, SEE_FUNCTION_LIST, msg)
+               : work_bounds_spawn(c, now, s, storing, msg);
+}
+
+/* Also has the checks that core_submit_work and the replicas make later. */
+static struct status spawn_foresee(struct core *c, struct core_time now, const struct command *cmd,
+                                   const struct core_storing *storing, struct errmsg *msg)
+{
+    const struct command_spawn *s = &cmd->command_spawn;
+    TRY(spawn_check(c, now, s, storing, msg));
+    if (jobs_spawned_before(&c->catalog.jobs, s) == NULL) {
+        const struct function_spec *spec = &function_state_find(c, s->function)->current->spec;
+        TRY(jobs_queue_check(&c->catalog.jobs, s->function, spec, msg));
+    }
+    return work_bounds_request(c, now, cmd, s->tenant, msg);
+}
+
+struct status core_spawn_check(struct core *c, struct core_time now, uint64_t peer,
+                               const struct spawn *spawn, const struct core_storing *storing,
+                               struct errmsg *msg)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (!c->leader || p == NULL) {
+        return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
+    }
+    struct command cmd = {.type = COMMAND_SPAWN, .by = ""};
+    const struct peer *asker = c->gate.asker;
+    c->gate.asker = p; /* An error suggests only names that this user may see. */
+    struct status s = spawn_command(c, now, spawn, p->who.name.text, &cmd.command_spawn, msg);
+    cmd.command_spawn.payload_bytes = spawn->payload_bytes;
+    s = status_is_ok(s) ? spawn_foresee(c, now, &cmd, storing, msg) : s;
+    c->gate.asker = asker;
+    c->stats.spawns += !status_is_ok(s);
+    c->stats.spawns_limit += s.code == STATUS_LIMIT;
+    return s;
 }
 
 void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
@@ -155,15 +196,8 @@ void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const s
     struct command cmd = {.type = COMMAND_SPAWN, .by = ""};
     const char *tenant = p->who.name.text;
     struct status s = spawn_command(c, now, &m->spawn, tenant, &cmd.command_spawn, &msg);
-    const struct function_state *f = function_state_find(c, m->spawn.function);
-    if (status_is_ok(s) && (f == NULL || f->current == NULL)) {
-        s = function_unknown(c, m->spawn.function, SEE_FUNCTION_LIST, &msg);
-    }
     if (status_is_ok(s)) {
-        s = tenant_has_room(c, &cmd.command_spawn, &msg);
-    }
-    if (status_is_ok(s)) {
-        s = memory_take_work(c, &cmd.command_spawn, &msg);
+        s = spawn_check(c, now, &cmd.command_spawn, &(struct core_storing){0}, &msg);
     }
     if (!status_is_ok(s)) {
         spawn_answer(c, peer, m->request, s.code, msg.text, none, false);
@@ -176,5 +210,6 @@ void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const s
         return;
     }
     *w = (struct spawning){c, peer, m->request};
+    cmd.command_spawn.invocation = core_new_id(c, now);
     core_submit_work(c, now, &cmd, tenant, spawn_done, w);
 }

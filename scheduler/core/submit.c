@@ -4,8 +4,8 @@
  *     core_submit -> core_env.propose -> core_apply -> core_proposed -> done */
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/durable.h"
-
-#include <stdio.h>
+#include "scheduler/core/work_bounds.h"
+#include "scheduler/core/work_in_flight.h"
 
 /* Since which version of the cluster its state has a secret. */
 enum { SECRET_VERSION = 3 };
@@ -18,6 +18,7 @@ struct proposal {
     bool functions;              /* changes a function */
     struct pending_share *share; /* whose room it takes, and how much; NULL: nobody's */
     size_t bytes;
+    struct work_in_flight work;
     UT_hash_handle hh;
 };
 
@@ -44,6 +45,7 @@ static void proposal_remove(struct core *c, struct proposal *p)
     if (p->share != NULL) {
         pending_shares_give(&c->work_pending, p->share, p->bytes);
     }
+    work_in_flight_remove(c, &p->work);
     mem_free(p);
 }
 
@@ -101,6 +103,7 @@ static void submit(struct core *c, struct core_time now, const struct command *c
     *p = *like;
     p->ticket = ++c->ticket_last;
     p->functions = command_function(cmd) != NULL;
+    p->work = work_in_flight_add(c, cmd, p->share != NULL);
     HASH_ADD(hh, c->proposals, ticket, sizeof p->ticket, p);
     c->changes_pending += p->change;
     c->functions_pending += p->functions;
@@ -132,15 +135,14 @@ void core_submit_work(struct core *c, struct core_time now, const struct command
     if (!may_submit(c, now, cmd, done, data)) {
         return;
     }
-    size_t bytes = cmd->type == COMMAND_SPAWN ? cmd->command_spawn.payload.size : 0;
-    struct pending_share *share = pending_shares_take(&c->work_pending, user, bytes);
-    if (share == NULL) {
-        char text[REASON_BYTES_MAX];
-        (void)snprintf(text, sizeof text,
-                       "%s has reached the per-user limit of uncommitted work; try again", user);
-        done(data, status_of(STATUS_LIMIT), text, 0);
+    struct errmsg msg;
+    struct status fits = work_bounds_request(c, now, cmd, user, &msg);
+    if (!status_is_ok(fits)) {
+        done(data, fits, msg.text, 0);
         return;
     }
+    size_t bytes = cmd->type == COMMAND_SPAWN ? cmd->command_spawn.payload.size : 0;
+    struct pending_share *share = pending_shares_add(&c->work_pending, user, bytes);
     submit(c, now, cmd,
            &(struct proposal){.done = done, .data = data, .share = share, .bytes = bytes});
 }

@@ -5,17 +5,31 @@
 #include "scheduler/state/settings.h"
 
 #include <stdio.h>
+#include <string.h>
 
-static double tenant_setting(const struct core *c, const char *tenant, const char *key)
+/* tenant.schedules.* holds for the schedules of each namespace. */
+static const char *name_in_settings(const char *tenant)
 {
-    char name[CATALOG_TEXT_BYTES_MAX];
-    (void)snprintf(name, sizeof name, "tenant.%s.%s", tenant, key);
-    const char *value = catalog_setting_find(&c->catalog, name, NULL);
-    if (value == NULL) {
-        (void)snprintf(name, sizeof name, "tenant.default.%s", key);
-        value = catalog_setting_find(&c->catalog, name, "0");
+    const char *slash = strchr(tenant, '/');
+    return slash == NULL ? tenant : slash + 1;
+}
+
+const char *tenant_setting_find(const struct core *c, const char *tenant, const char *what,
+                                char key[CATALOG_TEXT_BYTES_MAX])
+{
+    (void)snprintf(key, CATALOG_TEXT_BYTES_MAX, "tenant.%s.%s", name_in_settings(tenant), what);
+    const char *value = catalog_setting_find(&c->catalog, key, NULL);
+    if (value != NULL) {
+        return value;
     }
-    double number = setting_number(value);
+    (void)snprintf(key, CATALOG_TEXT_BYTES_MAX, "tenant.default.%s", what);
+    return catalog_setting_find(&c->catalog, key, "0");
+}
+
+static double tenant_setting(const struct core *c, const char *tenant, const char *what)
+{
+    char key[CATALOG_TEXT_BYTES_MAX];
+    double number = setting_number(tenant_setting_find(c, tenant, what, key));
     return number > 0 && number < UINT32_MAX ? number : 0;
 }
 
@@ -53,32 +67,26 @@ void tenants_limits(struct core *c)
     }
 }
 
-static struct status namespace_has_room(const struct core *c, const struct command_spawn *s,
-                                        struct errmsg *msg)
+uint64_t tenants_namespace_queued_max(const struct core *c, const struct job_namespace *n)
 {
-    const struct job_namespace *n = jobs_namespace_find(&c->catalog.jobs, s->function);
-    if (n == NULL || n->queued_max == 0 || n->queued < n->queued_max ||
-        jobs_spawned_before(&c->catalog.jobs, s) != NULL) {
-        return status_ok();
-    }
-    return status_fail(msg, STATUS_LIMIT,
-                       "%llu invocations are queued in %s, as many as namespace.%s.queued allows; "
-                       "try again",
-                       (unsigned long long)n->queued, n->name.text, n->name.text);
+    /* A namespace gets its limits with its first invocation. */
+    return n->jobs > 0 ? n->queued_max : namespace_setting(c, n, "queued");
 }
 
-struct status tenant_has_room(const struct core *c, const struct command_spawn *s,
-                              struct errmsg *msg)
+struct status tenant_has_room(const struct core *c, const char *tenant, struct errmsg *msg)
 {
-    TRY(namespace_has_room(c, s, msg));
-    const char *tenant = s->tenant;
     const struct job_tenant *n = jobs_tenant_find(&c->catalog.jobs, tenant);
-    if (n == NULL || n->queued_max == 0 || n->queued < n->queued_max ||
-        jobs_spawned_before(&c->catalog.jobs, s) != NULL) {
+    uint64_t max = n != NULL ? n->queued_max : (uint64_t)tenant_setting(c, tenant, "queued");
+    if (max == 0) {
         return status_ok();
     }
-    return status_fail(msg, STATUS_LIMIT,
-                       "%llu invocations of %s are queued, as many as tenant.%s.queued allows; "
-                       "try again",
-                       (unsigned long long)n->queued, tenant, tenant);
+    uint64_t queued =
+        (n != NULL ? n->queued : 0) + pending_shares_count(&c->tenants_queuing, tenant);
+    if (queued < max) {
+        return status_ok();
+    }
+    return status_fail(
+        msg, STATUS_LIMIT,
+        "%llu invocations of %s are queued, as many as tenant.%s.queued allows; try again",
+        (unsigned long long)queued, tenant, name_in_settings(tenant));
 }

@@ -35,7 +35,8 @@ static bool each_durable(const struct catalog *c, enum role role, name_visit vis
             }
         }
         for (const struct job_tenant *n = c->jobs.tenants; n != NULL; n = n->hh.next) {
-            if (strcmp(n->name, JOB_MARKER_NAME) != 0 && visit(arg, n->name)) {
+            bool user = strcmp(n->name, JOB_MARKER_NAME) != 0 && strchr(n->name, '/') == NULL;
+            if (user && visit(arg, n->name)) {
                 return true;
             }
         }

@@ -21,6 +21,7 @@ skep_library(scheduler_state
     jobs_retention.c
     jobs_snapshot.c
     jobs_tag.c
+    jobs_usage.c
     keys.c
     secrets.c
     settings.c

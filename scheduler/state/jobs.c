@@ -110,8 +110,17 @@ struct job_tenant *jobs_tenant_find(const struct job_table *t, const char *name)
     return n;
 }
 
-static struct job_tenant *tenant_get(struct job_table *t, const char *name)
+void jobs_tenant_name(const char *function, const char *tenant, char out[JOB_TENANT_NAME_BYTES])
 {
+    const char *slash = strcmp(tenant, JOB_SCHEDULES_TENANT) == 0 ? strchr(function, '/') : NULL;
+    (void)snprintf(out, JOB_TENANT_NAME_BYTES, "%.*s%s",
+                   slash == NULL ? 0 : (int)(slash + 1 - function), function, tenant);
+}
+
+static struct job_tenant *tenant_get(struct job_table *t, const struct state_job *s)
+{
+    char name[JOB_TENANT_NAME_BYTES];
+    jobs_tenant_name(s->function, s->tenant, name);
     struct job_tenant *n = jobs_tenant_find(t, name);
     if (n == NULL) {
         n = mem_must(mem_zalloc(1, sizeof *n));
@@ -153,11 +162,13 @@ static void key_add(struct job_table *t, struct job *j, const struct state_job *
 
 /* ---- Payloads outside the log ---- */
 
-void jobs_payload_ref(struct job_table *t, const struct digest *d)
+void jobs_payload_ref(struct job_table *t, const struct job *j, const struct digest *d,
+                      uint64_t bytes, bool input)
 {
     if (digest_is_zero(d)) {
         return;
     }
+    job_usage_file_add(t, j, d, bytes, input);
     struct job_payload *p;
     HASH_FIND(hh, t->payloads, d, sizeof *d, p);
     if (p == NULL) {
@@ -168,10 +179,11 @@ void jobs_payload_ref(struct job_table *t, const struct digest *d)
     p->refs++;
 }
 
-void jobs_payload_unref(struct job_table *t, const struct digest *d)
+void jobs_payload_unref(struct job_table *t, const struct job *j, const struct digest *d)
 {
     struct job_payload *p = NULL;
     if (!digest_is_zero(d)) {
+        job_usage_file_remove(t, j, d);
         HASH_FIND(hh, t->payloads, d, sizeof *d, p);
     }
     if (p == NULL || --p->refs > 0) {
@@ -363,6 +375,7 @@ void jobs_order(struct job_table *t)
 static void count(struct job *j, bool in)
 {
     uint64_t one = in ? 1 : UINT64_MAX;
+    job_usage_count(j, in);
     if (j->state == INVOCATION_QUEUED) {
         j->function->queued += one;
         j->function->space->queued += one;
@@ -397,15 +410,16 @@ struct job *job_new(struct job_table *t, const struct state_job *s, uint64_t now
     j->failures = s->failures;
     j->priority = (uint8_t)s->priority;
     j->function = jobs_function_get(t, s->function);
-    j->tenant = tenant_get(t, s->tenant);
+    j->tenant = tenant_get(t, s);
     j->function->jobs++;
     j->tenant->jobs++;
+    job_usage_tenant_add(j);
     j->slot = slot_take(t);
     if (s->key[0] != '\0') {
         key_add(t, j, s);
     }
-    jobs_payload_ref(t, &s->payload_ref);
-    jobs_payload_ref(t, &s->output_ref);
+    jobs_payload_ref(t, j, &s->payload_ref, s->payload_bytes, true);
+    jobs_payload_ref(t, j, &s->output_ref, s->output_bytes, false);
     if (job_is_marker(t, s->function)) {
         job_marker_add(t, j, &s->payload_ref);
     }
@@ -425,8 +439,8 @@ void job_free(struct job_table *t, struct job *j)
     struct arena a = {0};
     struct state_job s;
     jobs_content(t, j, &a, &s);
-    jobs_payload_unref(t, &s.payload_ref);
-    jobs_payload_unref(t, &s.output_ref);
+    jobs_payload_unref(t, j, &s.payload_ref);
+    jobs_payload_unref(t, j, &s.output_ref);
     arena_close(&a);
     t->sum -= job_sum(j);
     job_unfile(t, j);
@@ -441,6 +455,7 @@ void job_free(struct job_table *t, struct job *j)
     }
     HASH_DEL(t->jobs, j);
     slot_release(t, j->slot);
+    job_usage_tenant_remove(j);
     struct job_function *f = j->function;
     struct job_tenant *n = j->tenant;
     mem_free(j);
@@ -679,4 +694,5 @@ void jobs_check(const struct job_table *t)
     CHECK(bytes == t->bytes);
     CHECK(queued == 0);
     CHECK(waiting == in_lanes);
+    jobs_usage_check(t);
 }

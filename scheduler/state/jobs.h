@@ -34,11 +34,13 @@ enum {
     JOB_POISON_DEFAULT = 3,
     JOB_EXPIRE_MAX = 1000, /* of one command_expire */
     JOB_MARKERS_MAX = 16,
+    JOB_FILE_EXTRA_BYTES = 128, /* at least what encryption adds to a payload file */
+    JOB_TENANT_NAME_BYTES = NAME_BYTES_MAX + 16,
 };
 /* Function and tenant of markers (common/retention.h), and a name that nobody can have. A marker is
  * a job that is DONE from its spawn on. No list shows it, and no backup holds it. */
 #define JOB_MARKER_NAME ".marker"
-/* Whose the invocations are that schedules make. */
+/* The tenant in the content of invocations that schedules spawn; see jobs_tenant_name. */
 #define JOB_SCHEDULES_TENANT "schedules"
 #define JOBS_BYTES_MAX (UINT64_C(8) << 30) /* of all frames */
 
@@ -54,7 +56,7 @@ struct job_bucket {
 };
 
 struct job_tenant {
-    char name[NAME_BYTES_MAX + 1];
+    char name[JOB_TENANT_NAME_BYTES];
     uint64_t jobs, queued;
     /* Of the leader. */
     uint32_t running, running_max, weight;
@@ -66,9 +68,14 @@ struct job_tenant {
 /* The sums of the functions of one namespace. */
 struct job_namespace {
     struct name name;
-    uint64_t functions, queued;
+    uint64_t functions, jobs, queued;
+    uint64_t bytes, queued_bytes;          /* of frames: all; those of QUEUED jobs */
+    uint64_t file_bytes, input_file_bytes; /* of payload files: all; inputs */
+    struct job_file_use *files;
+    struct job_tenant_use *tenants;
+    uint32_t tenants_count;
     /* Of the leader. */
-    uint32_t running, running_max;
+    uint32_t running, running_max, waiters;
     uint64_t queued_max;
     UT_hash_handle hh;
 };
@@ -126,7 +133,7 @@ struct job {
     uint64_t index; /* of its command_spawn: the order */
     uint64_t created_ms, not_before_ms;
     uint64_t end_ms; /* QUEUED: the deadline; otherwise when it is forgotten */
-    uint32_t slot, attempts, crashes, failures;
+    uint32_t slot, frame_bytes, attempts, crashes, failures;
     uint8_t state; /* enum invocation_state */
     uint8_t priority;
     bool delayed; /* in the tree of those that wait for their time */
@@ -175,6 +182,7 @@ struct job_table {
     uint32_t *slots_free;
     uint32_t slots_free_count, slots_free_capacity;
     uint64_t bytes, late, sum;
+    uint64_t file_bytes;                  /* the sum over the namespaces */
     uint32_t cluster_version;             /* the catalog's; frames hold nothing later */
     uint64_t retention_ms;                /* the catalog's setting; 0: it has none */
     struct job *markers[JOB_MARKERS_MAX]; /* in no order */
@@ -234,7 +242,19 @@ struct job_function *jobs_function_get(struct job_table *t, const char *name);
 void jobs_function_release(struct job_table *t, struct job_function *f);
 /* That of a function's name; NULL while the table has no function there. */
 struct job_namespace *jobs_namespace_find(const struct job_table *t, const char *function);
+/* Writes the name under which a job's tenant is counted. The schedules of each namespace are a
+ * tenant of their own, qualified as a function's name is: shop/schedules. */
+void jobs_tenant_name(const char *function, const char *tenant, char out[JOB_TENANT_NAME_BYTES]);
+/* Finds a tenant by such a name. */
 struct job_tenant *jobs_tenant_find(const struct job_table *t, const char *name);
+bool jobs_namespace_has_tenant(const struct job_namespace *n, const struct job_tenant *tenant);
+/* Returns what a payload of that size counts in file_bytes. */
+uint64_t jobs_file_bytes(uint64_t payload_bytes);
+/* Returns by how much file_bytes falls when the job drops its input. */
+uint64_t jobs_input_file_bytes(const struct job_table *t, const struct job *j);
+/* LIMIT when the function's limits.queue is reached. jobs_spawn checks it too. */
+NODISCARD struct status jobs_queue_check(const struct job_table *t, const char *function,
+                                         const struct function_spec *spec, struct errmsg *msg);
 
 /* ---- How long they stay ---- */
 /* The times that follow from the setting retention.payloads. */

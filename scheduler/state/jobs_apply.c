@@ -59,7 +59,20 @@ static struct status marker_spawn(struct job_table *t, uint64_t index, uint64_t 
                                   .ended_ms = time_ms,
                                   .expires_ms = jobs_gone_ms(t, time_ms),
                                   .gone_ms = jobs_gone_ms(t, time_ms)};
-    slot_put(t, job_new(t, &job, time_ms)->slot, &job);
+    slot_put(t, job_new(t, &job, time_ms), &job);
+    return status_ok();
+}
+
+struct status jobs_queue_check(const struct job_table *t, const char *function,
+                               const struct function_spec *spec, struct errmsg *msg)
+{
+    const struct job_function *f = jobs_function_find(t, function);
+    if (f != NULL && spec->durable_queue_max > 0 && f->queued >= spec->durable_queue_max) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "%" PRIu64 " invocations of %s are queued, as many as limits.queue "
+                           "allows; try again",
+                           f->queued, f->name);
+    }
     return status_ok();
 }
 
@@ -79,13 +92,7 @@ static struct status spawn_check(const struct job_table *t, const struct command
         s->priority < 1 || s->priority > SPAWN_PRIORITY_MAX) {
         return status_fail(msg, STATUS_INVALID, "a spawn command is out of range");
     }
-    const struct job_function *f = jobs_function_find(t, s->function);
-    if (f != NULL && spec->durable_queue_max > 0 && f->queued >= spec->durable_queue_max) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "%" PRIu64 " invocations of %s are queued, as many as limits.queue "
-                           "allows; try again",
-                           f->queued, f->name);
-    }
+    TRY(jobs_queue_check(t, s->function, spec, msg));
     if (HASH_COUNT(t->jobs) >= JOBS_MAX || t->bytes >= JOBS_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT,
                            "the cluster has reached its limit of durable invocations (%u); results "
@@ -157,7 +164,7 @@ struct status jobs_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
         job_tag_put(&tag, &job);
     }
     struct job *j = job_new(t, &job, time_ms);
-    slot_put(t, j->slot, &job);
+    slot_put(t, j, &job);
     if (s->schedule[0] != '\0') {
         jobs_fired(t, s->function, s->schedule, s->schedule_at_ms);
     }
@@ -193,14 +200,14 @@ static void change_end(struct change *c, enum invocation_state state, uint64_t e
     j->not_before_ms = c->content.not_before_ms;
     c->content.state = state;
     job_set(c->table, j, state, end_ms);
-    slot_put(c->table, j->slot, &c->content);
+    slot_put(c->table, j, &c->content);
     c->table->sum += job_sum(j);
     arena_close(&c->arena);
 }
 
 static void drop_input(struct change *c)
 {
-    jobs_payload_unref(c->table, &c->content.payload_ref);
+    jobs_payload_unref(c->table, c->job, &c->content.payload_ref);
     c->content.payload = bytes_of(NULL, 0);
     c->content.payload_ref = (struct digest){{0}};
 }
@@ -340,8 +347,8 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
         failed(&c, time_ms, f, spec);
         return status_ok();
     }
-    jobs_payload_ref(t, &f->output_ref);
-    jobs_payload_unref(t, &s->output_ref); /* A restored one may have had another. */
+    jobs_payload_ref(t, j, &f->output_ref, f->output_bytes, false);
+    jobs_payload_unref(t, j, &s->output_ref); /* A restored one may have had another. */
     s->output = f->output;
     s->output_ref = f->output_ref;
     s->output_bytes = digest_is_zero(&f->output_ref) ? f->output.size : f->output_bytes;

@@ -30,8 +30,20 @@ void job_changed(struct job_table *t, struct job *j, enum job_change change);
 uint64_t job_sum(const struct job *j);
 
 struct job *jobs_first_end(struct job_table *t);
-void jobs_payload_ref(struct job_table *t, const struct digest *d);
-void jobs_payload_unref(struct job_table *t, const struct digest *d);
+/* Counts a reference of j to its input or output; a zero digest is none. */
+void jobs_payload_ref(struct job_table *t, const struct job *j, const struct digest *d,
+                      uint64_t bytes, bool input);
+void jobs_payload_unref(struct job_table *t, const struct job *j, const struct digest *d);
+
+/* jobs_usage.c: the sums of the job's namespace. */
+/* Adds or subtracts the job and its frame, by its present state. */
+void job_usage_count(const struct job *j, bool in);
+void job_usage_file_add(struct job_table *t, const struct job *j, const struct digest *d,
+                        uint64_t payload_bytes, bool input);
+void job_usage_file_remove(struct job_table *t, const struct job *j, const struct digest *d);
+void job_usage_tenant_add(const struct job *j);
+void job_usage_tenant_remove(const struct job *j);
+void jobs_usage_check(const struct job_table *t);
 
 /* jobs_retention.c */
 bool job_is_marker(const struct job_table *t, const char *function);
@@ -45,9 +57,8 @@ enum { REASON_TEXT = 320 };
 uint32_t slot_take(struct job_table *t);
 void slot_release(struct job_table *t, uint32_t slot);
 const struct job_frame *slot_frame(const struct job_table *t, uint32_t slot);
-/* Encodes the content as the slot's frame, in place of the old frame. */
-void slot_put(struct job_table *t, uint32_t slot, const struct state_job *s);
-void slot_put_bytes(struct job_table *t, uint32_t slot, struct bytes frame);
+/* Encodes the content as the job's frame, in place of the old frame. */
+void slot_put(struct job_table *t, struct job *j, const struct state_job *s);
 void pages_close(struct job_table *t);
 
 #endif

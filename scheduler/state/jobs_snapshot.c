@@ -90,13 +90,16 @@ const struct job_frame *slot_frame(const struct job_table *t, uint32_t slot)
     return t->pages[slot / JOB_PAGE_SLOTS]->frames[slot % JOB_PAGE_SLOTS];
 }
 
-void slot_put_bytes(struct job_table *t, uint32_t slot, struct bytes frame)
+static void slot_put_bytes(struct job_table *t, struct job *j, struct bytes frame)
 {
     struct job_frame *f = mem_must(mem_alloc(sizeof *f + frame.size));
     f->next = NULL;
     f->size = (uint32_t)frame.size;
     memcpy(f->bytes, frame.data, frame.size);
-    frame_set(t, slot, f);
+    frame_set(t, j->slot, f);
+    job_usage_count(j, false);
+    j->frame_bytes = f->size;
+    job_usage_count(j, true);
 }
 
 static uint32_t version_of(const struct job_table *t)
@@ -104,13 +107,13 @@ static uint32_t version_of(const struct job_table *t)
     return t->cluster_version == 0 ? 1 : t->cluster_version;
 }
 
-void slot_put(struct job_table *t, uint32_t slot, const struct state_job *s)
+void slot_put(struct job_table *t, struct job *j, const struct state_job *s)
 {
     struct buffer bytes = {0};
     /* Members that read no more are possible. */
     CHECK(state_job_need(s).version <= version_of(t));
     CHECK(status_is_ok(state_job_encode(s, &bytes))); /* Out of memory ends the process. */
-    slot_put_bytes(t, slot, bytes_of(bytes.data, bytes.size));
+    slot_put_bytes(t, j, bytes_of(bytes.data, bytes.size));
     buffer_close(&bytes);
 }
 
@@ -258,7 +261,7 @@ struct status jobs_load(struct job_table *t, struct bytes frame, uint64_t now_ms
     }
     if (status_is_ok(status)) {
         struct job *j = job_new(t, &s, now_ms);
-        slot_put_bytes(t, j->slot, frame);
+        slot_put_bytes(t, j, frame);
     }
     arena_close(&a);
     return status;

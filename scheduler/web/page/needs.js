@@ -18,6 +18,7 @@ const KINDS = new Map(Object.entries({
   leader_full: ["bad", "cluster", "The leader's memory is full"],
   clock_apart: ["bad", "cluster", "The clocks disagree"],
   node_lost: ["bad", "node", "is lost"],
+  namespace_full: ["warn", "other", "the namespace has reached a limit"],
   start_fails: ["bad", "function", "does not start"],
   never_fits: ["bad", "function", "fits on no node"],
   no_room: ["warn", "function", "waits for capacity"],

@@ -154,8 +154,8 @@ static void calls_over_what_the_core_holds_are_a_limit(void **state)
     user_call(w, 1, 2, "f", "", 0);
     forget_lines(w);
     user_call(w, 1, 3, "f", "", 0);
-    expect(w,
-           "u1 call_reply 3 LIMIT the scheduler has reached its limit of open calls; try again\n");
+    expect(w, "u1 call_reply 3 LIMIT function f has reached its limit of open calls (2, with 0 "
+              "MiB); try again\n");
 }
 
 static void calls_take_no_more_than_their_part_of_the_memory(void **state)
@@ -166,8 +166,8 @@ static void calls_take_no_more_than_their_part_of_the_memory(void **state)
     user_call(w, 1, 1, "f", "five!", 0);
     expect(w, "a1 start i1 f\n");
     user_call(w, 1, 2, "f", "x", 0);
-    expect(w,
-           "u1 call_reply 2 LIMIT the scheduler has reached its limit of open calls; try again\n");
+    expect(w, "u1 call_reply 2 LIMIT function f has reached its limit of open calls (1, with 0 "
+              "MiB); try again\n");
 }
 
 static void a_payload_over_its_limit_is_refused(void **state)

@@ -1,0 +1,55 @@
+#include "scheduler/core/namespace_states.h"
+
+#include "scheduler/core/core_internal.h"
+#include "scheduler/core/functions.h"
+
+struct namespace_state *namespace_state_find(const struct core *c, const char *function)
+{
+    struct name name;
+    struct namespace_state *n;
+    qname_namespace(function, &name);
+    HASH_FIND_STR(c->namespaces, name.text, n);
+    return n;
+}
+
+struct namespace_state *namespace_state_hold(struct core *c, const char *function)
+{
+    struct namespace_state *n = namespace_state_find(c, function);
+    if (n == NULL) {
+        n = mem_must(mem_zalloc(1, sizeof *n));
+        qname_namespace(function, &n->name);
+        HASH_ADD_STR(c->namespaces, name.text, n);
+    }
+    n->holders++;
+    return n;
+}
+
+void namespace_state_release(struct core *c, struct namespace_state *n)
+{
+    if (--n->holders == 0) {
+        HASH_DEL(c->namespaces, n);
+        mem_free(n);
+    }
+}
+
+void namespace_state_enter(struct core *c, struct function_state *f)
+{
+    f->space = namespace_state_hold(c, f->name);
+    DL_APPEND2(f->space->functions, f, space_prev, space_next);
+}
+
+void namespace_state_leave(struct core *c, struct function_state *f)
+{
+    struct namespace_state *n = f->space;
+    CHECK(f->calls.count == 0);
+    if (n->schedules_next == f) {
+        n->schedules_next = f->space_next;
+    }
+    DL_DELETE2(n->functions, f, space_prev, space_next);
+    namespace_state_release(c, n);
+}
+
+bool namespaces_are_shared(const struct core *c)
+{
+    return c->catalog.access.namespaces != NULL;
+}

@@ -1,0 +1,149 @@
+/* What each namespace holds of the job table. These sums follow from the jobs, so they are neither
+ * in snapshots nor in the digest. The leader compares them with the namespace's bounds. */
+#include "scheduler/state/jobs_internal.h"
+
+/* A payload file that jobs of a namespace refer to. Equal payloads are stored once. */
+struct job_file_use {
+    struct digest digest;
+    uint64_t refs, bytes;
+    bool input; /* the first reference was an input */
+    UT_hash_handle hh;
+};
+
+/* A tenant that has jobs in a namespace. */
+struct job_tenant_use {
+    const struct job_tenant *tenant;
+    uint64_t jobs;
+    UT_hash_handle hh;
+};
+
+void job_usage_count(const struct job *j, bool in)
+{
+    struct job_namespace *n = j->function->space;
+    uint64_t bytes = in ? j->frame_bytes : -(uint64_t)j->frame_bytes;
+    n->jobs += in ? 1 : UINT64_MAX;
+    n->bytes += bytes;
+    n->queued_bytes += j->state == INVOCATION_QUEUED ? bytes : 0;
+}
+
+/* ---- Payload files ---- */
+
+uint64_t jobs_file_bytes(uint64_t payload_bytes)
+{
+    /* The size in a backup is not checked against the file. */
+    return (payload_bytes < PAYLOAD_BYTES_MAX ? payload_bytes : PAYLOAD_BYTES_MAX) +
+           JOB_FILE_EXTRA_BYTES;
+}
+
+static struct job_file_use *file_find(const struct job_namespace *n, const struct digest *d)
+{
+    struct job_file_use *u;
+    HASH_FIND(hh, n->files, d, sizeof *d, u);
+    return u;
+}
+
+static void file_count(struct job_table *t, struct job_namespace *n, const struct job_file_use *u,
+                       bool in)
+{
+    uint64_t bytes = in ? u->bytes : -u->bytes;
+    t->file_bytes += bytes;
+    n->file_bytes += bytes;
+    n->input_file_bytes += u->input ? bytes : 0;
+}
+
+void job_usage_file_add(struct job_table *t, const struct job *j, const struct digest *d,
+                        uint64_t payload_bytes, bool input)
+{
+    struct job_namespace *n = j->function->space;
+    struct job_file_use *u = file_find(n, d);
+    if (u == NULL) {
+        u = mem_must(mem_zalloc(1, sizeof *u));
+        u->digest = *d;
+        u->bytes = jobs_file_bytes(payload_bytes);
+        u->input = input;
+        HASH_ADD(hh, n->files, digest, sizeof u->digest, u);
+        file_count(t, n, u, true);
+    }
+    u->refs++;
+}
+
+void job_usage_file_remove(struct job_table *t, const struct job *j, const struct digest *d)
+{
+    struct job_namespace *n = j->function->space;
+    struct job_file_use *u = file_find(n, d);
+    if (u != NULL && --u->refs == 0) {
+        file_count(t, n, u, false);
+        HASH_DEL(n->files, u);
+        mem_free(u);
+    }
+}
+
+uint64_t jobs_input_file_bytes(const struct job_table *t, const struct job *j)
+{
+    struct arena a = {0};
+    struct state_job s;
+    jobs_content(t, j, &a, &s);
+    const struct job_file_use *u = file_find(j->function->space, &s.payload_ref);
+    arena_close(&a);
+    return u != NULL && u->refs == 1 ? u->bytes : 0;
+}
+
+/* ---- Tenants ---- */
+
+static struct job_tenant_use *tenant_find(const struct job_namespace *n,
+                                          const struct job_tenant *tenant)
+{
+    struct job_tenant_use *u;
+    HASH_FIND_PTR(n->tenants, &tenant, u);
+    return u;
+}
+
+bool jobs_namespace_has_tenant(const struct job_namespace *n, const struct job_tenant *tenant)
+{
+    return tenant_find(n, tenant) != NULL;
+}
+
+void job_usage_tenant_add(const struct job *j)
+{
+    struct job_namespace *n = j->function->space;
+    struct job_tenant_use *u = tenant_find(n, j->tenant);
+    if (u == NULL) {
+        u = mem_must(mem_zalloc(1, sizeof *u));
+        u->tenant = j->tenant;
+        HASH_ADD_PTR(n->tenants, tenant, u);
+        n->tenants_count++;
+    }
+    u->jobs++;
+}
+
+void job_usage_tenant_remove(const struct job *j)
+{
+    struct job_namespace *n = j->function->space;
+    struct job_tenant_use *u = tenant_find(n, j->tenant);
+    CHECK(u != NULL);
+    if (--u->jobs == 0) {
+        HASH_DEL(n->tenants, u);
+        n->tenants_count--;
+        mem_free(u);
+    }
+}
+
+/* ---- Invariants ---- */
+
+void jobs_usage_check(const struct job_table *t)
+{
+    uint64_t jobs = 0, bytes = 0, file_bytes = 0;
+    for (const struct job_namespace *n = t->namespaces; n != NULL; n = n->hh.next) {
+        CHECK(n->queued_bytes <= n->bytes);
+        CHECK(n->input_file_bytes <= n->file_bytes);
+        CHECK_IMPLIES(n->queued == 0, n->queued_bytes == 0);
+        CHECK_IMPLIES(n->jobs == 0, n->files == NULL && n->tenants == NULL);
+        jobs += n->jobs;
+        bytes += n->bytes;
+        file_bytes += n->file_bytes;
+    }
+    CHECK(jobs == HASH_COUNT(t->jobs));
+    CHECK(bytes == t->bytes);
+    CHECK(file_bytes == t->file_bytes);
+    CHECK((file_bytes == 0) == (t->payloads == NULL));
+}
