@@ -91,6 +91,10 @@ enum invocation_state {
     INVOCATION_CANCELED = 4,
 };
 
+/* In state_job.release: what has become of the output of an invocation that is DONE. An evictable
+ * output can be read until the leader needs its space. */
+enum output_release { OUTPUT_KEPT = 0, OUTPUT_EVICTABLE = 1, OUTPUT_DELETED = 2 };
+
 /* In state.access_mode. UNSET: nobody has chosen one, which counts as OFF. */
 enum access_mode { ACCESS_UNSET = 0, ACCESS_OFF = 1, ACCESS_REPORT = 2, ACCESS_ENFORCE = 3 };
 

@@ -489,7 +489,8 @@
     F(U64, expires_ms)                                                                             \
     F(U64, run_us)                                                                                 \
     F(STR, node)                                                                                   \
-    F(STR, held)
+    F(STR, held)                                                                                   \
+    F(STR, blocked)
 
 /* To an agent: the result of a durable attempt is committed (or was late) and need not be kept. */
 #define FIELDS_result_ack(F, L, M) F(ID, invocation) F(U32, attempt) F(U64, attempt_term)
@@ -599,6 +600,9 @@
 #define FIELDS_command_redrive(F, L, M) F(ID, invocation)
 
 #define FIELDS_command_purge(F, L, M) F(ID, invocation)
+
+/* Deletes the output of an invocation that is done. lazy: only marks the output as evictable. */
+#define FIELDS_command_release(F, L, M) F(ID, invocation) F(BOOL, lazy)
 
 /* Ends what is due at the command's time, at most `max` invocations. cut: ids, one behind the
  * other, of invocations whose times are first cut to what retention.payloads allows. */
@@ -723,7 +727,8 @@
     F(U32, failures)                                                                               \
     F(U64, patience_ms)                                                                            \
     F(BYTES, input_tag)                                                                            \
-    F(U64, gone_ms)
+    F(U64, gone_ms)                                                                                \
+    F(U32, release)
 #define FIELDS_state_secret_version(F, L, M)                                                       \
     F(U32, version) F(BYTES, value) F(U64, index) F(U64, time_ms) F(STR, by)
 /* versions: the oldest first. */
@@ -919,6 +924,7 @@
     X(command_access_used, CommandAccessUsed, COMMAND_ACCESS_USED)                                 \
     X(command_secret_put, CommandSecretPut, COMMAND_SECRET_PUT)                                    \
     X(command_secret_delete, CommandSecretDelete, COMMAND_SECRET_DELETE)                           \
-    X(command_audit, CommandAudit, COMMAND_AUDIT)
+    X(command_audit, CommandAudit, COMMAND_AUDIT)                                                  \
+    X(command_release, CommandRelease, COMMAND_RELEASE)
 
 #endif

@@ -66,6 +66,7 @@
     A(command_invocation_cancel, 2)                                                                \
     A(command_redrive, 1)                                                                          \
     A(command_purge, 1)                                                                            \
+    N(command_release, 2, 6, "releasing an output")                                                \
     A(command_expire, 1)                                                                           \
     A(command_key_put, 4)                                                                          \
     A(command_restore, 4)                                                                          \
@@ -121,6 +122,7 @@
     F(BYTES, command_spawn, input_secret, 3, "a keyed comparison of inputs")                       \
     F(BYTES, state_job, input_tag, 3, "a keyed comparison of inputs")                              \
     F(U64, state_job, gone_ms, 3, "a retention limit")                                             \
+    F(U32, state_job, release, 6, "releasing an output")                                           \
     F(STR, command_restore, hold, 3, "a restore that holds the work")                              \
     L(state, given, 3, "reusing a name")                                                           \
     L(state, audit, 5, "the audit log")                                                            \

@@ -25,14 +25,14 @@ groups:
           command: skep node list
       # Without `daemon`, so that a leader change neither resolves nor repeats an alert.
       - alert: SkepNeedsYouNow
-        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|scheduler_away|leader_full|audit_unwritten|clock_apart|start_fails"}) > 0
+        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|scheduler_away|leader_full|outputs_blocked|audit_unwritten|clock_apart|start_fails"}) > 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} active alerts of kind {{ $labels.kind }}"
           command: skep alerts
       - alert: SkepNeedsYou
-        expr: max without (daemon, role) (skep_alert{kind!~"isolation_breach|scheduler_away|leader_full|audit_unwritten|clock_apart|start_fails"}) > 0
+        expr: max without (daemon, role) (skep_alert{kind!~"isolation_breach|scheduler_away|leader_full|outputs_blocked|audit_unwritten|clock_apart|start_fails"}) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:

@@ -11,6 +11,7 @@ skep_library(scheduler_core
     attempts.c
     audit.c
     backup_restore.c
+    bulk.c
     calls.c
     clock.c
     core.c
@@ -19,6 +20,7 @@ skep_library(scheduler_core
     drain.c
     durable.c
     effort.c
+    evictions.c
     finishing.c
     function_names.c
     functions.c

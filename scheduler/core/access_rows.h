@@ -116,6 +116,7 @@
     A("snapshot.renew", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_renew))                \
     A("invocation.cancel", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_cancel))                    \
     A("dead.redrive", INVOCATION_CHANGE, REDRIVE, APPLIED, CORE(admin_redrive))                    \
+    A("invocation.release", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_release))                  \
     A("dead.purge", INVOCATION_CHANGE, INVOCATION, APPLIED, CORE(admin_purge))                     \
     A("secret.delete", SECRET_WRITE, NAMED, APPLIED, COMMAND(make_secret_delete))                  \
     A("image.delete", IMAGE_CHANGE, CLUSTER, APPLIED, COMMAND(make_image_delete))                  \

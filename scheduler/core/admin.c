@@ -1,6 +1,7 @@
 /* Handlers of the actions that become log commands, except those of access control, which are in
  * admin_access.c. */
 #include "scheduler/core/access_rows.h"
+#include "scheduler/core/bulk.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/function_names.h"
@@ -247,68 +248,13 @@ static struct command work_command(enum command_type type, const struct peer *fr
             (struct command_invocation_cancel){.invocation = id, .reason = arg_find(a, "reason")};
     } else if (type == COMMAND_REDRIVE) {
         cmd.command_redrive.invocation = id;
+    } else if (type == COMMAND_RELEASE) {
+        cmd.command_release =
+            (struct command_release){.invocation = id, .lazy = arg_find(a, "lazy")[0] != '\0'};
     } else {
         cmd.command_purge.invocation = id;
     }
     return cmd;
-}
-
-enum { MANY_MAX = 1000 };
-
-/* Proposals for many invocations, answered as one. */
-struct many {
-    struct core *core;
-    uint64_t peer, request;
-    uint32_t open, done, failed;
-    bool more;
-};
-
-static void many_answer(struct many *k)
-{
-    char text[REASON_BYTES_MAX];
-    (void)snprintf(text, sizeof text, "%u done, %u failed%s", k->done, k->failed,
-                   k->more ? "; more remain: repeat the command" : "");
-    send_reply(k->core, k->peer, k->request, k->failed > 0 ? STATUS_FAILED : STATUS_OK, text);
-    mem_free(k);
-}
-
-static void many_done(void *data, struct status s, const char *message, uint64_t index)
-{
-    (void)message;
-    (void)index;
-    struct many *k = data;
-    k->done += status_is_ok(s);
-    k->failed += !status_is_ok(s);
-    if (--k->open == 0) {
-        many_answer(k);
-    }
-}
-
-static void many_start(struct core *c, struct core_time now, const struct peer *from,
-                       const struct message *m, enum command_type type)
-{
-    struct many *k = mem_must(mem_zalloc(1, sizeof *k));
-    *k = (struct many){.core = c, .peer = from->handle, .request = m->request, .open = 1};
-    enum invocation_state wanted =
-        type == COMMAND_INVOCATION_CANCEL ? INVOCATION_QUEUED : INVOCATION_DEAD;
-    const char *function = arg_find(&m->admin, "function");
-    uint32_t started = 0;
-    for (struct job *j = c->catalog.jobs.jobs; j != NULL; j = j->hh.next) {
-        if (j->state != wanted || strcmp(j->function->name, function) != 0) {
-            continue;
-        }
-        if (started == MANY_MAX || k->failed > 0) {
-            k->more = true;
-            break;
-        }
-        const struct command cmd = work_command(type, from, &m->admin, j->id);
-        k->open++;
-        started++;
-        core_submit_work(c, now, &cmd, from->who.name.text, many_done, k);
-    }
-    if (--k->open == 0) {
-        many_answer(k);
-    }
 }
 
 static void work_change(struct core *c, struct core_time now, uint64_t peer,
@@ -324,12 +270,13 @@ static void work_change(struct core *c, struct core_time now, uint64_t peer,
     struct id128 id = {0};
     struct status s = many ? function_name_check(c, function, &msg)
                            : id_parse(m->admin.name, INVOCATION_PREFIX, &id, &msg);
+    const struct command cmd = work_command(type, p, &m->admin, id);
+    s = status_is_ok(s) ? upgrade_allows(c, &cmd, &msg) : s;
     if (!status_is_ok(s)) {
         send_reply(c, peer, m->request, s.code, msg.text);
     } else if (many) {
-        many_start(c, now, p, m, type);
+        bulk_start(c, now, peer, m, &cmd);
     } else {
-        const struct command cmd = work_command(type, p, &m->admin, id);
         core_submit_work(c, now, &cmd, p->who.name.text, on_done, pending_new(c, peer, m->request));
     }
 }
@@ -342,6 +289,11 @@ void admin_cancel(struct core *c, struct core_time now, uint64_t peer, const str
 void admin_redrive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     work_change(c, now, peer, m, COMMAND_REDRIVE);
+}
+
+void admin_release(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    work_change(c, now, peer, m, COMMAND_RELEASE);
 }
 
 void admin_purge(struct core *c, struct core_time now, uint64_t peer, const struct message *m)

@@ -6,6 +6,7 @@
 #include "scheduler/core/memory_room.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/schedules.h"
+#include "scheduler/core/unstored.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/state/settings.h"
 
@@ -89,6 +90,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
             c, now, &full,
             "durable invocations fill their share of the leader's memory: spawns are refused");
     }
+    unstored_alert(c, now);
     check_emergencies(c, now);
     const struct alert_found unwritten = {
         .kind = ALERT_AUDIT_UNWRITTEN, .object = CLUSTER, .command = "skep metrics"};

@@ -34,6 +34,7 @@ static const struct {
     [ALERT_NODE_CLONED] = {"node_cloned", 0},
     [ALERT_SCHEDULER_AWAY] = {"scheduler_away", 30},
     [ALERT_LEADER_FULL] = {"leader_full", 0},
+    [ALERT_OUTPUTS_BLOCKED] = {"outputs_blocked", 10},
     [ALERT_AUDIT_UNWRITTEN] = {"audit_unwritten", 0},
     [ALERT_CLOCK_APART] = {"clock_apart", 0},
     [ALERT_NODE_LOST] = {"node_lost", 0},

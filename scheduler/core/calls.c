@@ -5,6 +5,7 @@
 
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/dispatch.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
@@ -281,7 +282,8 @@ void calls_expire(struct core *c, struct core_time now, struct attempt *a)
 void calls_fail_queue(struct core *c, struct core_time now, struct function_state *f,
                       enum status_code code, const char *message)
 {
-    while (f->queue != NULL) {
+    /* The next rounds fail the rest. */
+    for (uint32_t n = 0; f->queue != NULL && n < DISPATCH_ENDS_MAX; n++) {
         struct attempt *a = f->queue;
         leave_queue(a);
         calls_fail(c, now, a, code, message);

@@ -213,6 +213,12 @@ void core_input_sent(struct core *c, struct core_time now, const struct message 
  * result again. why is for people. */
 void core_output_waits(struct core *c, struct core_time now, uint64_t peer, const struct result *r,
                        const char *why);
+/* The same, for an output that the payload stores have refused. No attempt of its namespace starts
+ * until the output is stored. */
+void core_output_refused(struct core *c, struct core_time now, uint64_t peer,
+                         const struct result *r, const char *why);
+/* Reports that the payload stores have no space for an input of that function. */
+void core_input_refused(struct core *c, const char *function);
 
 /* Applies a committed command, on every replica in the same order. Returns the result for its
  * proposer. */

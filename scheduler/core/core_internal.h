@@ -25,6 +25,7 @@ struct peer {
     char by[2 * NAME_BYTES_MAX]; /* role/name */
     uint32_t calls;              /* held for this peer */
     struct attempt *called;      /* his calls, the oldest first */
+    struct waiter *waiters;      /* the peer's waits for outcomes */
     bool by_token;               /* he has shown the one of this hash, and no certificate */
     struct digest token;
     bool notices;  /* he reads them */
@@ -113,7 +114,11 @@ struct core {
     struct reading *readings_sent; /* for the barrier on its way into the log */
     uint32_t readings_count;
     struct finishing *finishing;
+    struct pending_shares too_old_pending; /* by function */
     struct unstored *unstored;
+    struct blockage *blockages; /* by namespace */
+    struct eviction *evictions; /* by namespace */
+    uint32_t evictions_pending;
     struct core_time applying; /* the time of the command or proposal being handled */
     uint64_t time_seen_ms;     /* the cluster's time at time_seen_us: clock.c */
     uint64_t time_seen_us;

@@ -30,22 +30,23 @@ enum {
 
 void dispatch(struct core *c, struct core_time now, struct function_state *f)
 {
-    bool durable = core_settled(c, now);
-    while (f->free != NULL) {
-        bool mine = f->queue != NULL && (!durable || f->turn++ % (CALLS_PER_JOB + 1) != 0);
-        if (!mine && durable && durable_run(c, now, f)) {
+    bool durable = core_settled(c, now), calls = true;
+    for (uint32_t starts = 0; f->free != NULL && f->current != NULL; starts++) {
+        if (starts == DISPATCH_STARTS_MAX) {
+            c->round_soon = true;
+            return;
+        }
+        calls = calls && f->queue != NULL;
+        bool calls_turn = calls && (!durable || f->turn++ % (CALLS_PER_JOB + 1) != 0);
+        if (!calls_turn && durable && durable_run(c, now, f)) {
             continue;
         }
         /* No durable invocation may start now: the calls have the rest. */
-        durable = durable && mine;
-        if (f->queue == NULL) {
-            break;
-        }
-        if (!calls_run(c, now, f)) {
-            while (durable && f->free != NULL && durable_run(c, now, f)) {
-                /* Durable work waits for room of its own. */
-            }
-            break;
+        durable = durable && calls_turn;
+        /* When no call can be sent, durable work still has its own part of the send queue. */
+        calls = calls && calls_run(c, now, f);
+        if (!calls && !durable) {
+            return;
         }
     }
 }
@@ -168,7 +169,7 @@ static void job_failed(struct core *c, struct core_time now, struct attempt *a,
 
 void dispatch_expire(struct core *c, struct core_time now)
 {
-    for (;;) {
+    for (uint32_t n = 0; n < DISPATCH_ENDS_MAX; n++) {
         struct wheel_entry *e = wheel_expired(&c->wheel, now.mono_us);
         if (e == NULL) {
             return;

@@ -4,6 +4,12 @@
 
 #include "scheduler/core/parts.h"
 
+/* Bounds of the work in one turn of the event loop. The next tick continues with the rest. */
+enum {
+    DISPATCH_STARTS_MAX = 2000, /* attempts that one dispatch starts; a round stops after as many */
+    DISPATCH_ENDS_MAX = 2000,   /* calls, attempts or waits that time out or fail together */
+};
+
 /* Gives free slots of f to the calls and durable invocations that wait for them. */
 void dispatch(struct core *c, struct core_time now, struct function_state *f);
 /* The invocation waits in its lane: it gets a free slot, or a first instance is started. */

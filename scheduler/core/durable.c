@@ -9,6 +9,7 @@
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/evictions.h"
 #include "scheduler/core/finishing.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
@@ -164,6 +165,7 @@ static void on_waits(void *data, const struct job_function *f)
 void durable_init(struct core *c)
 {
     wheel_init(&c->waits, 0);
+    c->too_old_pending.count_max = TOO_OLD_PENDING_MAX;
     c->catalog.jobs.changed = on_changed;
     c->catalog.jobs.waits = on_waits;
     c->catalog.jobs.payload_dropped = on_payload_dropped;
@@ -222,7 +224,8 @@ bool durable_is_held(const struct core *c, const struct job *j)
 
 static bool may_start(const struct core *c, const struct function_state *f)
 {
-    return f->jobs != NULL && f->current != NULL && f->jobs->waiting > 0 && durable_hold(c) == NULL;
+    return f->jobs != NULL && f->current != NULL && f->jobs->waiting > 0 &&
+           durable_hold(c) == NULL && !unstored_blocks(c, f->jobs);
 }
 
 /* What is left of a limit; max 0: there is none. */
@@ -251,20 +254,18 @@ uint32_t durable_demand(const struct core *c, const struct function_state *f)
 
 /* Work that has waited longer than limits.queue_age fails as too old, instead of being done in a
  * wave after an outage. */
-static bool too_old(struct core *c, struct core_time now, const struct function_state *f,
-                    struct job *j, const struct state_job *s)
+static bool is_too_old(const struct core *c, struct core_time now, const struct function_state *f,
+                       const struct job *j, char text[REASON_BYTES_MAX])
 {
     uint64_t age_max = f->current->spec.queue_age_ms;
-    uint64_t since = s->not_before_ms > s->created_ms ? s->not_before_ms : s->created_ms;
+    uint64_t since = j->not_before_ms > j->created_ms ? j->not_before_ms : j->created_ms;
     uint64_t wall_ms = durable_wall_ms(c, now);
     if (age_max == 0 || j->attempts > 0 || wall_ms < since + age_max) {
         return false;
     }
-    char text[REASON_BYTES_MAX];
-    (void)snprintf(text, sizeof text, "too old: it waited %llu ms, limits.queue_age is %llu ms",
+    (void)snprintf(text, REASON_BYTES_MAX,
+                   "too old: it waited %llu ms, limits.queue_age is %llu ms",
                    (unsigned long long)(wall_ms - since), (unsigned long long)age_max);
-    const struct result r = {.invocation = j->id, .code = STATUS_TIMEOUT, .message = text};
-    finishing_submit(c, now, &r, 0, "", false);
     return true;
 }
 
@@ -288,16 +289,22 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
         bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
         return false;
     }
+    char too_old[REASON_BYTES_MAX];
+    if (is_too_old(c, now, f, j, too_old)) {
+        bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
+        bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
+        bool proposed = finishing_too_old(c, now, j, too_old);
+        if (!proposed) {
+            jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);
+        }
+        return proposed;
+    }
     struct arena a = {0};
     struct state_job content;
     jobs_content(&c->catalog.jobs, j, &a, &content);
-    if (!too_old(c, now, f, j, &content)) {
-        c->stats.attempts_durable++;
-        running_more(j);
-        run_job(c, now, j, &content, i, 0, c->term);
-    } else {
-        bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
-    }
+    c->stats.attempts_durable++;
+    running_more(j);
+    run_job(c, now, j, &content, i, 0, c->term);
     arena_close(&a);
     return true;
 }
@@ -358,6 +365,7 @@ void durable_role_lost(struct core *c, struct core_time now)
 {
     finishing_role_lost(c, now);
     unstored_role_lost(c, now);
+    evictions_role_lost(c);
     outcomes_role_lost(c);
 }
 
@@ -374,6 +382,7 @@ void durable_tick(struct core *c, struct core_time now)
 {
     outcomes_expire(c, now);
     unstored_tick(c, now);
+    evictions_tick(c, now);
     jobs_collect(&c->catalog.jobs, COLLECT_MAX);
     uint64_t wall_ms = durable_wall_ms(c, now);
     (void)jobs_wake(&c->catalog.jobs, wall_ms, WAKE_MAX);

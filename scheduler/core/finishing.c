@@ -22,70 +22,120 @@
 /* longer than agents wait before they send a result again */
 enum { RESULT_PAUSE_US = 6000000 };
 
-static void send_ack(struct core *c, const struct finishing *f)
+/* The end of an attempt on its way into the log. */
+struct attempt_end {
+    struct core *core;
+    struct result_ack ack;
+    uint64_t peer;                 /* the agent to acknowledge to, 0: none */
+    struct pending_share *too_old; /* NULL: it is the end of an attempt that was started */
+    struct attempt_end *prev, *next;
+};
+
+/* An invocation with ends in flight: several when older attempts report late. */
+struct finishing {
+    struct id128 invocation;
+    struct attempt_end *ends;
+    UT_hash_handle hh;
+};
+
+static struct result_ack ack_of(const struct result *r)
 {
-    if (f->peer == 0) {
-        return;
-    }
-    const struct message m = {.type = MESSAGE_RESULT_ACK,
-                              .term = c->term,
-                              .result_ack = {.invocation = f->invocation,
-                                             .attempt = f->attempt,
-                                             .attempt_term = f->attempt_term}};
-    c->env.send(c->env.data, f->peer, &m);
+    return (struct result_ack){
+        .invocation = r->invocation, .attempt = r->attempt, .attempt_term = r->attempt_term};
 }
 
-static bool finishing_other(const struct core *c, const struct finishing *f)
+static void send_ack(struct core *c, uint64_t peer, struct result_ack ack)
 {
-    const struct finishing *other;
-    DL_FOREACH(c->finishing, other) {
-        if (other != f && id_compare(other->invocation, f->invocation) == 0) {
-            return true;
-        }
+    if (peer != 0) {
+        const struct message m = {.type = MESSAGE_RESULT_ACK, .term = c->term, .result_ack = ack};
+        c->env.send(c->env.data, peer, &m);
     }
-    return false;
+}
+
+static struct finishing *finishing_find(const struct core *c, struct id128 invocation)
+{
+    struct finishing *f;
+    HASH_FIND(hh, c->finishing, &invocation, sizeof invocation, f);
+    return f;
+}
+
+static struct attempt_end *end_add(struct core *c, const struct result *r, uint64_t peer)
+{
+    struct finishing *f = finishing_find(c, r->invocation);
+    if (f == NULL) {
+        f = mem_must(mem_zalloc(1, sizeof *f));
+        f->invocation = r->invocation;
+        HASH_ADD(hh, c->finishing, invocation, sizeof f->invocation, f);
+    }
+    struct attempt_end *e = mem_must(mem_zalloc(1, sizeof *e));
+    *e = (struct attempt_end){.core = c, .ack = ack_of(r), .peer = peer};
+    DL_APPEND(f->ends, e);
+    return e;
+}
+
+/* Returns whether it was the last end of its invocation. */
+static bool end_remove(struct core *c, struct attempt_end *e)
+{
+    struct finishing *f = finishing_find(c, e->ack.invocation);
+    DL_DELETE(f->ends, e);
+    if (e->too_old != NULL) {
+        pending_shares_give(&c->too_old_pending, e->too_old, 0);
+    }
+    mem_free(e);
+    if (f->ends != NULL) {
+        return false;
+    }
+    HASH_DEL(c->finishing, f);
+    mem_free(f);
+    return true;
+}
+
+static struct attempt_end *end_find(const struct core *c, const struct result *r)
+{
+    const struct finishing *f = finishing_find(c, r->invocation);
+    struct attempt_end *e = f == NULL ? NULL : f->ends;
+    while (e != NULL && (e->ack.attempt != r->attempt || e->ack.attempt_term != r->attempt_term)) {
+        e = e->next;
+    }
+    return e;
 }
 
 static void finish_done(void *data, struct status s, const char *message, uint64_t index)
 {
     (void)message;
-    struct finishing *f = data;
-    struct core *c = f->core;
+    const struct attempt_end e = *(struct attempt_end *)data;
+    struct core *c = e.core;
+    bool last = end_remove(c, data);
     bool committed = index != 0 && s.code != STATUS_UNKNOWN;
-    struct job *j = jobs_find(&c->catalog.jobs, f->invocation);
+    struct job *j = jobs_find(&c->catalog.jobs, e.ack.invocation);
+    struct function_state *r = j == NULL ? NULL : j->function->state;
     bool idle = j != NULL && j->state == INVOCATION_QUEUED && j->busy && j->running == NULL;
     if (committed) {
-        send_ack(c, f);
+        send_ack(c, e.peer, e.ack);
     }
     /* Not committed: its agent, which was not told to forget it, sends the result again. Committed
      * and refused: the end of an attempt that was taken over after it had been given up. */
-    if (idle && (!committed || s.code == STATUS_CONFLICT) && !finishing_other(c, f)) {
-        struct function_state *r = j->function->state;
+    if (idle && (!committed || s.code == STATUS_CONFLICT) && last) {
         if (r != NULL && !committed) {
             /* With an agent that holds the result: until it has come again. Work that is done must
              * not be done over while the log is refused. */
-            uint64_t pause_us = f->peer != 0 ? RESULT_PAUSE_US : REFUSED_PAUSE_US;
+            uint64_t pause_us = e.peer != 0 ? RESULT_PAUSE_US : REFUSED_PAUSE_US;
             r->jobs_pause_us = c->applying.mono_us + pause_us;
         }
         jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, c->applying), true);
     }
-    DL_DELETE(c->finishing, f);
-    mem_free(f);
+    if (committed && e.too_old != NULL && r != NULL) {
+        dispatch(c, c->applying, r);
+    }
 }
 
 /* Since which version of the cluster a failure can be final. Before, it is tried again. */
 enum { FINAL_VERSION = 3 };
 
-void finishing_submit(struct core *c, struct core_time now, const struct result *r, uint64_t peer,
-                      const char *node, bool crashed)
+static void end_submit(struct attempt_end *e, struct core_time now, const struct result *r,
+                       const char *node)
 {
-    struct finishing *f = mem_must(mem_zalloc(1, sizeof *f));
-    *f = (struct finishing){.core = c,
-                            .invocation = r->invocation,
-                            .attempt = r->attempt,
-                            .attempt_term = r->attempt_term,
-                            .peer = peer};
-    DL_APPEND(c->finishing, f);
+    struct core *c = e->core;
     char text[JOB_MESSAGE_BYTES_MAX];
     (void)snprintf(text, sizeof text, "%s", r->message == NULL ? "" : r->message);
     const struct command cmd = {
@@ -101,9 +151,23 @@ void finishing_submit(struct core *c, struct core_time now, const struct result 
                            .output_bytes = r->output_bytes,
                            .run_us = r->run_us,
                            .node = node,
-                           .crashed = crashed,
+                           .crashed = status_from_wire(r->code) == STATUS_CRASHED,
                            .final = r->final && core_cluster_version(c) >= FINAL_VERSION}};
-    core_submit_end(c, now, &cmd, finish_done, f);
+    core_submit_end(c, now, &cmd, finish_done, e);
+}
+
+bool finishing_too_old(struct core *c, struct core_time now, const struct job *j,
+                       const char *message)
+{
+    struct pending_share *share = pending_shares_take(&c->too_old_pending, j->function->name, 0);
+    if (share == NULL) {
+        return false;
+    }
+    const struct result r = {.invocation = j->id, .code = STATUS_TIMEOUT, .message = message};
+    struct attempt_end *e = end_add(c, &r, 0);
+    e->too_old = share;
+    end_submit(e, now, &r, "");
+    return true;
 }
 
 static void journal_failure(struct core *c, struct core_time now, const struct attempt *a,
@@ -131,7 +195,7 @@ void durable_ended(struct core *c, struct core_time now, struct attempt *a, cons
     durable_leave(c, a);
     if (j->state == INVOCATION_QUEUED) {
         CHECK(j->busy);
-        finishing_submit(c, now, r, peer, node, code == STATUS_CRASHED);
+        end_submit(end_add(c, r, peer), now, r, node);
     }
 }
 
@@ -152,18 +216,6 @@ void core_input_lost(struct core *c, struct core_time now, uint64_t peer, const 
     dispatch(c, now, i->function);
 }
 
-static struct finishing *finishing_find(const struct core *c, const struct result *r)
-{
-    struct finishing *f;
-    DL_FOREACH(c->finishing, f) {
-        if (f->attempt == r->attempt && f->attempt_term == r->attempt_term &&
-            id_compare(f->invocation, r->invocation) == 0) {
-            return f;
-        }
-    }
-    return NULL;
-}
-
 /* An older attempt's result, or one of before this leader's time. A success is a success: the first
  * one that is committed counts. A failure counts unless another attempt has taken its place. */
 void durable_late(struct core *c, struct core_time now, uint64_t peer, const struct result *r)
@@ -171,7 +223,7 @@ void durable_late(struct core *c, struct core_time now, uint64_t peer, const str
     if (!c->leader) {
         return;
     }
-    struct finishing *known = finishing_find(c, r);
+    struct attempt_end *known = end_find(c, r);
     if (known != NULL) {
         known->peer = peer; /* Sent again while its end is on its way: acknowledged with that. */
         return;
@@ -187,25 +239,19 @@ void durable_late(struct core *c, struct core_time now, uint64_t peer, const str
         open = !j->busy && r->attempt > j->attempts && code != STATUS_CANCELED;
     }
     if (!open || attempt_refused(code)) {
-        const struct finishing f = {.core = c,
-                                    .invocation = r->invocation,
-                                    .attempt = r->attempt,
-                                    .attempt_term = r->attempt_term,
-                                    .peer = peer};
-        send_ack(c, &f);
+        send_ack(c, peer, ack_of(r));
         return;
     }
     if (!j->busy) {
         jobs_take(&c->catalog.jobs, j);
     }
     j->attempt = r->attempt > j->attempt ? r->attempt : j->attempt;
-    finishing_submit(c, now, r, peer, node, code == STATUS_CRASHED);
+    end_submit(end_add(c, r, peer), now, r, node);
 }
 
 void finishing_role_lost(struct core *c, struct core_time now)
 {
-    struct finishing *f;
-    DL_FOREACH(c->finishing, f) {
+    for (const struct finishing *f = c->finishing; f != NULL; f = f->hh.next) {
         struct job *j = jobs_find(&c->catalog.jobs, f->invocation);
         if (j != NULL && j->busy && j->running == NULL) {
             jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);

@@ -3,8 +3,10 @@
 #include "scheduler/core/outcomes.h"
 
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/dispatch.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/schedules.h"
+#include "scheduler/core/unstored.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/state/share.h"
 
@@ -34,9 +36,15 @@ static void outcome_send(struct core *c, uint64_t peer, uint64_t request, const 
         outcome_fail(c, peer, request, STATUS_NOT_FOUND, unknown_text);
         return;
     }
+    if (j->release == OUTPUT_DELETED) {
+        outcome_fail(c, peer, request, STATUS_NOT_FOUND,
+                     "the invocation is done, and its output was released");
+        return;
+    }
     struct arena a = {0};
     struct state_job s;
-    char held[REASON_BYTES_MAX] = "";
+    char held[REASON_BYTES_MAX] = "", blocked[UNSTORED_TEXT_BYTES];
+    unstored_explain(c, j->function, j, blocked);
     jobs_content(&c->catalog.jobs, j, &a, &s);
     if (durable_is_held(c, j)) {
         durable_hold_text(c, held);
@@ -64,7 +72,8 @@ static void outcome_send(struct core *c, uint64_t peer, uint64_t request, const 
                                           .expires_ms = s.expires_ms,
                                           .run_us = s.run_us,
                                           .node = s.node,
-                                          .held = held}};
+                                          .held = held,
+                                          .blocked = blocked}};
     c->env.send(c->env.data, peer, &m);
     arena_close(&a);
 }
@@ -79,6 +88,7 @@ static void waiter_free(struct core *c, struct waiter *w)
     struct peer *p = peer_find(c, w->key.peer);
     if (p != NULL) {
         p->calls--;
+        DL_DELETE2(p->waiters, w, peer_prev, peer_next);
     }
     mem_free(w);
 }
@@ -194,11 +204,12 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
     c->waiters_count++;
     j->function->space->waiters++;
     p->calls++;
+    DL_APPEND2(p->waiters, w, peer_prev, peer_next);
 }
 
 void outcomes_expire(struct core *c, struct core_time now)
 {
-    for (;;) {
+    for (uint32_t n = 0; n < DISPATCH_ENDS_MAX; n++) {
         struct wheel_entry *e = wheel_expired(&c->waits, now.mono_us);
         if (e == NULL) {
             return;
@@ -211,7 +222,7 @@ void outcomes_expire(struct core *c, struct core_time now)
 
 bool outcomes_forget_peer(struct core *c, uint64_t peer, uint64_t request)
 {
-    struct waiter *w, *next;
+    struct waiter *w;
     uint32_t before = c->waiters_count;
     if (request != 0) {
         const struct waiter_key key = {peer, request};
@@ -221,10 +232,9 @@ bool outcomes_forget_peer(struct core *c, uint64_t peer, uint64_t request)
         }
         return w != NULL;
     }
-    HASH_ITER(hh, c->waiters, w, next) {
-        if (w->key.peer == peer) {
-            waiter_free(c, w);
-        }
+    const struct peer *p = peer_find(c, peer);
+    while (p != NULL && p->waiters != NULL) {
+        waiter_free(c, p->waiters);
     }
     return c->waiters_count != before;
 }

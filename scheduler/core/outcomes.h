@@ -12,7 +12,8 @@ struct waiter {
     } key;
     struct wheel_entry deadline;
     struct waiter *prev, *next; /* of the job */
-    UT_hash_handle hh;          /* of the core: skep-web cancels waits by the hundred */
+    struct waiter *peer_prev, *peer_next;
+    UT_hash_handle hh; /* of the core: skep-web cancels waits by the hundred */
 };
 
 /* A question that waits until a command which came after it is committed. */

@@ -33,8 +33,14 @@ bool rounds_may_rest(const struct function_state *f)
     return f->side->ready + f->side->starting >= f->current->spec.scale_min;
 }
 
-static void serve(struct core *c, struct core_time now, struct function_state *f)
+/* attempts: the count of durable attempts when the pass began. The end of a hold can fill every
+ * slot. */
+static void serve(struct core *c, struct core_time now, struct function_state *f, uint64_t attempts)
 {
+    if (f->free != NULL && c->stats.attempts_durable >= attempts + DISPATCH_STARTS_MAX) {
+        c->round_soon = true;
+        return;
+    }
     dispatch(c, now, f); /* Before scaling: what finds a slot needs none made. */
     scale_up(c, now, f);
 }
@@ -64,9 +70,10 @@ void rounds_node_gained(struct core *c, struct core_time now)
     }
     awake_sort(c);
     struct function_state *f, *next;
+    uint64_t attempts = c->stats.attempts_durable;
     DL_FOREACH_SAFE2(c->awake, f, next, awake_next)
     {
-        serve(c, now, f);
+        serve(c, now, f, attempts);
     }
 }
 
@@ -74,10 +81,13 @@ static void functions_serve(struct core *c, struct core_time now)
 {
     awake_sort(c);
     struct function_state *f, *next;
+    uint64_t attempts = c->stats.attempts_durable;
     DL_FOREACH_SAFE2(c->awake, f, next, awake_next)
     {
-        serve(c, now, f);
-        if (f->current != NULL && f->current->spec.concurrency == 0) {
+        serve(c, now, f, attempts);
+        if (f->current == NULL) {
+            calls_fail_queue(c, now, f, STATUS_NOT_FOUND, "the function was deleted");
+        } else if (f->current->spec.concurrency == 0) {
             calls_fail_queue(c, now, f, STATUS_INVALID,
                              "its revision has scaling.concurrency 0; deploy it again");
         }

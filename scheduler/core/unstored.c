@@ -4,7 +4,10 @@
  *
  *     running -> core_output_waits: the slot is free, the invocation is not done over
  *        -> the result comes with its output stored -> unstored_end, and on as any late result
- *        -> it is not sent again in time -> the invocation waits for another attempt */
+ *        -> it is not sent again in time -> the invocation waits for another attempt
+ *
+ * While an output that the stores have refused waits, its namespace is blocked: more attempts would
+ * only make more outputs that cannot be stored. */
 #include "scheduler/core/unstored.h"
 
 #include "scheduler/core/attempts.h"
@@ -13,17 +16,42 @@
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/durable.h"
+#include "scheduler/core/evictions.h"
+#include "scheduler/core/finishing.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
 
+#include <stdio.h>
+
 enum { WAIT_US = 12000000 }; /* longer than agents take to send a result twice */
+
+/* A namespace with refused outputs. */
+struct blockage {
+    struct name space;
+    uint32_t outputs;
+    uint64_t since_us;
+    char function[NAME_BYTES_MAX + 1], why[REASON_BYTES_MAX]; /* of the last refusal */
+    UT_hash_handle hh;
+};
+
+/* An invocation that was done and whose output is not stored yet. */
+struct unstored {
+    struct id128 invocation;
+    uint64_t until_us;         /* the result must have come again */
+    struct blockage *blockage; /* NULL: the output was not refused */
+    UT_hash_handle hh;
+};
 
 static void end(struct core *c, struct core_time now, struct unstored *u)
 {
     struct job *j = jobs_find(&c->catalog.jobs, u->invocation);
     if (j != NULL && j->state == INVOCATION_QUEUED && j->busy && j->running == NULL) {
         jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);
+    }
+    if (u->blockage != NULL && --u->blockage->outputs == 0) {
+        HASH_DEL(c->blockages, u->blockage);
+        mem_free(u->blockage);
     }
     HASH_DEL(c->unstored, u);
     mem_free(u);
@@ -66,8 +94,88 @@ static void wait_for_output(struct core *c, struct core_time now, const struct r
     }
 }
 
-void core_output_waits(struct core *c, struct core_time now, uint64_t peer, const struct result *r,
-                       const char *why)
+/* ---- Blocked namespaces ---- */
+
+static struct blockage *blockage_find(const struct core *c, const struct job_function *f)
+{
+    struct blockage *b;
+    HASH_FIND_STR(c->blockages, f->space->name.text, b);
+    return b;
+}
+
+static void block(struct core *c, struct core_time now, struct unstored *u,
+                  const struct job_function *f, const char *why)
+{
+    struct blockage *b = u->blockage != NULL ? u->blockage : blockage_find(c, f);
+    if (b == NULL) {
+        b = mem_must(mem_zalloc(1, sizeof *b));
+        b->space = f->space->name;
+        b->since_us = now.mono_us;
+        HASH_ADD_STR(c->blockages, space.text, b);
+    }
+    b->outputs += u->blockage == NULL;
+    u->blockage = b;
+    (void)snprintf(b->function, sizeof b->function, "%s", f->name);
+    (void)snprintf(b->why, sizeof b->why, "%s", why);
+    evictions_ask(c, &b->space);
+}
+
+static void take_refusal(struct core *c, struct core_time now, uint64_t peer,
+                         const struct result *r, const char *why)
+{
+    const struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
+    struct unstored *u = find(c, r->invocation);
+    if (j == NULL || j->state != INVOCATION_QUEUED) {
+        /* Canceled or expired meanwhile: the agent is told to forget the output. */
+        durable_late(c, now, peer, r);
+    } else if (u != NULL) {
+        block(c, now, u, j->function, why);
+    }
+}
+
+bool unstored_blocks(const struct core *c, const struct job_function *f)
+{
+    return blockage_find(c, f) != NULL;
+}
+
+static void blockage_text(const struct blockage *b, char out[UNSTORED_TEXT_BYTES])
+{
+    (void)snprintf(out, UNSTORED_TEXT_BYTES,
+                   "outputs of namespace %s cannot be stored, so no attempt starts: %s; free space "
+                   "with skep release, or raise limits.payloads",
+                   b->space.text, b->why);
+}
+
+void unstored_explain(const struct core *c, const struct job_function *f, const struct job *j,
+                      char out[UNSTORED_TEXT_BYTES])
+{
+    const struct blockage *b = blockage_find(c, f);
+    out[0] = '\0';
+    if (b != NULL &&
+        (j == NULL || (j->state == INVOCATION_QUEUED && j->running == NULL && !j->delayed))) {
+        blockage_text(b, out);
+    }
+}
+
+void unstored_alert(struct core *c, struct core_time now)
+{
+    for (const struct blockage *b = c->blockages; b != NULL; b = b->hh.next) {
+        char text[UNSTORED_TEXT_BYTES], command[ALERT_COMMAND_BYTES];
+        blockage_text(b, text);
+        (void)snprintf(command, sizeof command, "skep why %s", b->function);
+        const struct alert_found found = {.kind = ALERT_OUTPUTS_BLOCKED,
+                                          .object = b->space.text,
+                                          .since_us = b->since_us,
+                                          .count = b->outputs,
+                                          .command = command};
+        alert_raise(c, now, &found, "%s", text);
+    }
+}
+
+/* ---- Events ---- */
+
+static void output_waits(struct core *c, struct core_time now, uint64_t peer,
+                         const struct result *r, const char *why, bool refused)
 {
     struct instance *i = instance_find(c, r->instance);
     if (!c->leader || (i != NULL && i->node->peer != peer)) {
@@ -87,11 +195,26 @@ void core_output_waits(struct core *c, struct core_time now, uint64_t peer, cons
         durable_leave(c, a);
     }
     wait_for_output(c, now, r, runs);
+    if (refused) {
+        take_refusal(c, now, peer, r, why);
+    }
     if (i != NULL && (runs || instance_foreign_take(i, r->invocation, r->attempt))) {
         i->used_us = now.mono_us;
         instance_refile(c, i);
         dispatch(c, now, i->function);
     }
+}
+
+void core_output_waits(struct core *c, struct core_time now, uint64_t peer, const struct result *r,
+                       const char *why)
+{
+    output_waits(c, now, peer, r, why, false);
+}
+
+void core_output_refused(struct core *c, struct core_time now, uint64_t peer,
+                         const struct result *r, const char *why)
+{
+    output_waits(c, now, peer, r, why, true);
 }
 
 void unstored_end(struct core *c, struct core_time now, struct id128 invocation)

@@ -4,13 +4,16 @@
 
 #include "scheduler/core/parts.h"
 
-/* An invocation that was done and whose output is not stored yet. */
-struct unstored {
-    struct id128 invocation;
-    uint64_t until_us; /* the result must have come again */
-    UT_hash_handle hh;
-};
+enum { UNSTORED_TEXT_BYTES = 2 * REASON_BYTES_MAX };
 
+/* Whether the payload stores have refused an output of the function's namespace that still waits.
+ * No attempt of the namespace starts meanwhile. */
+bool unstored_blocks(const struct core *c, const struct job_function *f);
+/* Writes why that keeps the function's invocation j (NULL: any) from finishing, or "". */
+void unstored_explain(const struct core *c, const struct job_function *f, const struct job *j,
+                      char out[UNSTORED_TEXT_BYTES]);
+/* Raises an alert for each blocked namespace. */
+void unstored_alert(struct core *c, struct core_time now);
 /* The invocation no longer waits for an output to be stored: its result is here. */
 void unstored_end(struct core *c, struct core_time now, struct id128 invocation);
 void unstored_tick(struct core *c, struct core_time now);

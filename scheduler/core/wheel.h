@@ -18,7 +18,8 @@ struct wheel_entry {
 
 struct wheel {
     struct wheel_entry slots[WHEEL_SLOTS]; /* ring heads */
-    uint64_t slot; /* the next one to check, in units of WHEEL_SLOT_US since time 0 */
+    struct wheel_entry expired; /* ring head: found by wheel_expired, and not yet taken */
+    uint64_t slot;              /* the next one to check, in units of WHEEL_SLOT_US since time 0 */
 };
 
 void wheel_init(struct wheel *w, uint64_t now_us);

@@ -132,6 +132,8 @@ ROW(command_invocation_cancel, /* A schedule may cancel each time that it fires.
     tell(t, by_user(t) ? "invocation.cancel" : NULL, id(t, m->invocation)))
 ROW(command_redrive, tell(t, "dead.redrive", id(t, m->invocation)))
 ROW(command_purge, tell(t, "dead.purge", id(t, m->invocation)))
+ROW(command_release, /* A map releases each large output lazily. */
+    tell(t, by_user(t) && !m->lazy ? "invocation.release" : NULL, id(t, m->invocation)))
 ROW(command_key_put, tell(t, m->rewrap ? "key.rewrap" : "key.rotate", number(t, m->key)))
 ROW(command_restore, /* by its last piece */
     tell(t, m->total > 0 && m->offset + m->data.size == m->total ? "backup.restore" : NULL,

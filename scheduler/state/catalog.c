@@ -475,6 +475,11 @@ static struct status apply_purge(struct catalog *c, const struct command *cmd, s
     return jobs_purge(&c->jobs, &cmd->command_purge, msg);
 }
 
+static struct status apply_release(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    return jobs_release_output(&c->jobs, &cmd->command_release, msg);
+}
+
 static struct status apply_expire(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     (void)msg;
@@ -530,6 +535,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_INVOCATION_CANCEL] = apply_cancel,
         [COMMAND_REDRIVE] = apply_redrive,
         [COMMAND_PURGE] = apply_purge,
+        [COMMAND_RELEASE] = apply_release,
         [COMMAND_EXPIRE] = apply_expire,
         [COMMAND_KEY_PUT] = apply_key_put,
         [COMMAND_AUDIT] = audit_chain_apply,

@@ -209,9 +209,11 @@ static uint64_t mix(uint64_t h)
 
 uint64_t job_sum(const struct job *j)
 {
+    /* In one word, so that a job that is not released has the same sum in every version. */
+    const uint64_t state = (uint64_t)j->release << 8 | j->state;
     const uint64_t words[] = {j->id.high,       j->id.low,   j->index,    j->created_ms,
                               j->not_before_ms, j->end_ms,   j->attempts, j->crashes,
-                              j->failures,      j->priority, j->state};
+                              j->failures,      j->priority, state};
     uint64_t h = 0;
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         h = ((h << 23 | h >> 41) ^ words[i]) * UINT64_C(0x9e3779b97f4a7c15);
@@ -226,37 +228,62 @@ void job_changed(struct job_table *t, struct job *j, enum job_change change)
     }
 }
 
+/* ---- Lists ---- */
+
+/* NULL: the job is in no list. */
+static struct job **list_of(const struct job *j)
+{
+    struct job **lists = j->function->lists;
+    if (j->state == INVOCATION_DONE && j->release != OUTPUT_DELETED) {
+        return &lists[j->release == OUTPUT_KEPT ? JOB_LIST_KEPT : JOB_LIST_EVICTABLE];
+    }
+    return j->state == INVOCATION_QUEUED ? &lists[JOB_LIST_QUEUED]
+           : j->state == INVOCATION_DEAD ? &lists[JOB_LIST_DEAD]
+                                         : NULL;
+}
+
+static void list_put(struct job *j, bool in)
+{
+    struct job **list = list_of(j);
+    if (list != NULL && in) {
+        DL_APPEND2(*list, j, list_prev, list_next);
+    } else if (list != NULL) {
+        DL_DELETE2(*list, j, list_prev, list_next);
+    }
+}
+
 /* ---- Lanes ---- */
 
-static struct job_lane *lane_get(struct job *j)
+static struct job_lane *lane_get(struct job_table *t, struct job *j)
 {
-    struct job_lane **ring = &j->function->lanes[j->priority], *l;
-    DL_FOREACH(*ring, l) {
-        if (l->tenant == j->tenant) {
-            return l;
-        }
+    const struct job_lane_key key = {&j->function->lanes[j->priority], j->tenant};
+    struct job_lane *l;
+    HASH_FIND(hh, t->lanes, &key, sizeof key, l);
+    if (l == NULL) {
+        l = mem_must(mem_zalloc(1, sizeof *l));
+        l->key = key;
+        HASH_ADD(hh, t->lanes, key, sizeof l->key, l);
+        DL_APPEND(*key.ring, l);
     }
-    l = mem_must(mem_zalloc(1, sizeof *l));
-    l->tenant = j->tenant;
-    DL_APPEND(*ring, l);
     return l;
 }
 
-static void lane_leave(struct job *j)
+static void lane_leave(struct job_table *t, struct job *j)
 {
     struct job_lane *l = j->lane;
     DL_DELETE(l->jobs, j);
     j->lane = NULL;
     j->function->waiting--;
     if (l->jobs == NULL) {
-        DL_DELETE(j->function->lanes[j->priority], l);
+        DL_DELETE(*l->key.ring, l);
+        HASH_DEL(t->lanes, l);
         mem_free(l);
     }
 }
 
-static void lane_enter(struct job *j, bool first)
+static void lane_enter(struct job_table *t, struct job *j, bool first)
 {
-    struct job_lane *l = lane_get(j);
+    struct job_lane *l = lane_get(t, j);
     if (first) {
         DL_PREPEND(l->jobs, j);
     } else {
@@ -269,7 +296,7 @@ static void lane_enter(struct job *j, bool first)
 void job_unfile(struct job_table *t, struct job *j)
 {
     if (j->lane != NULL) {
-        lane_leave(j);
+        lane_leave(t, j);
     }
     if (j->delayed) {
         RB_REMOVE(job_wakes, &t->wakes, j);
@@ -287,7 +314,7 @@ void job_file(struct job_table *t, struct job *j, uint64_t now_ms, bool first)
         RB_INSERT(job_wakes, &t->wakes, j);
         j->delayed = true;
     } else {
-        lane_enter(j, first);
+        lane_enter(t, j, first);
         if (j->function->waiting == 1 && t->waits != NULL) {
             t->waits(t->data, j->function);
         }
@@ -349,6 +376,8 @@ static void table_order(struct job_table *t)
     }
     qsort(places, count, sizeof *places, compare_spawns);
     for (i = 0; i < count; i++) {
+        list_put(places[i].job, false);
+        list_put(places[i].job, true);
         places[i].job->hh.prev = i > 0 ? places[i - 1].job : NULL;
         places[i].job->hh.next = i + 1 < count ? places[i + 1].job : NULL;
     }
@@ -376,6 +405,7 @@ static void count(struct job *j, bool in)
 {
     uint64_t one = in ? 1 : UINT64_MAX;
     job_usage_count(j, in);
+    list_put(j, in);
     if (j->state == INVOCATION_QUEUED) {
         j->function->queued += one;
         j->function->space->queued += one;
@@ -386,11 +416,12 @@ static void count(struct job *j, bool in)
     }
 }
 
-void job_set(struct job_table *t, struct job *j, enum invocation_state state, uint64_t end_ms)
+void job_set(struct job_table *t, struct job *j, const struct state_job *s, uint64_t end_ms)
 {
     RB_REMOVE(job_ends, &t->ends, j);
     count(j, false);
-    j->state = (uint8_t)state;
+    j->state = (uint8_t)s->state;
+    j->release = (uint8_t)s->release;
     j->end_ms = end_ms;
     count(j, true);
     RB_INSERT(job_ends, &t->ends, j);
@@ -404,6 +435,7 @@ struct job *job_new(struct job_table *t, const struct state_job *s, uint64_t now
     j->created_ms = s->created_ms;
     j->not_before_ms = s->not_before_ms;
     j->state = (uint8_t)s->state;
+    j->release = (uint8_t)s->release;
     j->end_ms = s->state == INVOCATION_QUEUED ? s->deadline_at_ms : s->expires_ms;
     j->attempts = s->attempts;
     j->crashes = s->crashes;
@@ -566,13 +598,11 @@ static bool tenant_may_start(struct job_tenant *n, uint64_t now_us)
 /* The next lane of the ring whose tenant may start one; its turn is counted. */
 static struct job_lane *lane_choose(struct job_lane **ring, uint64_t now_us)
 {
-    struct job_lane *l;
-    int lanes;
-    DL_COUNT(*ring, l, lanes);
-    for (int i = 0; i < lanes; i++) {
-        l = *ring;
-        bool may = tenant_may_start(l->tenant, now_us);
-        if (may && ++l->served < l->tenant->weight) {
+    const struct job_lane *first = *ring;
+    do {
+        struct job_lane *l = *ring;
+        bool may = tenant_may_start(l->key.tenant, now_us);
+        if (may && ++l->served < l->key.tenant->weight) {
             return l;
         }
         l->served = 0; /* Its turn is over, or it cannot use it. */
@@ -583,7 +613,7 @@ static struct job_lane *lane_choose(struct job_lane **ring, uint64_t now_us)
         if (may) {
             return l;
         }
-    }
+    } while (*ring != first);
     return NULL;
 }
 
@@ -675,12 +705,13 @@ void jobs_schedules_keep(struct job_table *t, const char *function,
 
 void jobs_check(const struct job_table *t)
 {
-    uint64_t sum = 0, waiting = 0, queued = 0, in_lanes = 0, bytes = 0;
+    uint64_t sum = 0, waiting = 0, queued = 0, in_lanes = 0, bytes = 0, listed = 0;
     for (const struct job *j = t->jobs; j != NULL; j = j->hh.next) {
         sum += job_sum(j);
         bytes += slot_frame(t, j->slot)->size;
         queued += j->state == INVOCATION_QUEUED;
         in_lanes += j->lane != NULL;
+        listed += list_of(j) != NULL;
         CHECK_IMPLIES(j->state != INVOCATION_QUEUED, j->lane == NULL && !j->delayed);
         CHECK_IMPLIES(j->busy, j->lane == NULL && !j->delayed);
         CHECK_IMPLIES(j->state == INVOCATION_QUEUED && !j->busy, j->delayed || j->lane != NULL);
@@ -689,10 +720,17 @@ void jobs_check(const struct job_table *t)
     for (const struct job_function *f = t->functions; f != NULL; f = f->hh.next) {
         waiting += f->waiting;
         queued -= f->queued;
+        for (int list = 0; list < JOB_LISTS; list++) {
+            for (const struct job *j = f->lists[list]; j != NULL; j = j->list_next) {
+                CHECK(list_of(j) == &f->lists[list]);
+                listed--;
+            }
+        }
     }
     CHECK(sum == t->sum);
     CHECK(bytes == t->bytes);
     CHECK(queued == 0);
+    CHECK(listed == 0);
     CHECK(waiting == in_lanes);
     jobs_usage_check(t);
 }

@@ -85,10 +85,24 @@ struct function_state;
 
 /* The waiting jobs of one function, priority and tenant, oldest first. */
 struct job_lane {
-    struct job_tenant *tenant;
+    struct job_lane_key {
+        struct job_lane **ring; /* of the function and priority */
+        struct job_tenant *tenant;
+    } key;
     struct job *jobs;
     uint32_t served; /* in its turn */
     struct job_lane *prev, *next;
+    UT_hash_handle hh;
+};
+
+/* A function's jobs by state, so that a change of all of them does not search the table. Each list
+ * is in the order of arrival in that state, which is not replicated. */
+enum job_list {
+    JOB_LIST_QUEUED,
+    JOB_LIST_DEAD,
+    JOB_LIST_KEPT,      /* DONE and OUTPUT_KEPT */
+    JOB_LIST_EVICTABLE, /* DONE and OUTPUT_EVICTABLE */
+    JOB_LISTS
 };
 
 struct job_function {
@@ -96,6 +110,7 @@ struct job_function {
     uint64_t jobs, queued, waiting, dead; /* all; QUEUED; in lanes; DEAD */
     struct job_namespace *space;
     struct job_lane *lanes[SPAWN_PRIORITY_MAX + 1];
+    struct job *lists[JOB_LISTS];
     /* Of the leader. */
     uint32_t running;
     struct function_state *state; /* which points here; NULL: there is none */
@@ -134,7 +149,8 @@ struct job {
     uint64_t created_ms, not_before_ms;
     uint64_t end_ms; /* QUEUED: the deadline; otherwise when it is forgotten */
     uint32_t slot, frame_bytes, attempts, crashes, failures;
-    uint8_t state; /* enum invocation_state */
+    uint8_t state;   /* enum invocation_state */
+    uint8_t release; /* enum output_release */
     uint8_t priority;
     bool delayed; /* in the tree of those that wait for their time */
     bool busy;    /* an attempt runs, or its end is being committed */
@@ -144,6 +160,7 @@ struct job {
     struct job_key *key;
     struct job_lane *lane; /* while it waits there */
     struct job *prev, *next;
+    struct job *list_prev, *list_next; /* in function->lists */
     RB_ENTRY(job) by_end, by_wake;
     /* Of the leader. */
     uint32_t attempt; /* the last one sent */
@@ -175,6 +192,7 @@ struct job_table {
     struct job_tenant *tenants;
     struct job_namespace *namespaces;
     struct job_key *keys;
+    struct job_lane *lanes;
     struct job_payload *payloads;
     struct job_schedule *schedules;
     struct job_page **pages;
@@ -215,6 +233,10 @@ struct status jobs_cancel(struct job_table *t, uint64_t time_ms,
 struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct command_redrive *r,
                            const struct function_spec *spec, struct errmsg *msg);
 struct status jobs_purge(struct job_table *t, const struct command_purge *p, struct errmsg *msg);
+/* The invocation and its key stay until their time is over, so a repeated spawn does not run it
+ * again. A repeated release is OK. CONFLICT: the invocation is not DONE. */
+struct status jobs_release_output(struct job_table *t, const struct command_release *r,
+                                  struct errmsg *msg);
 /* Ends invocations whose deadline has passed and forgets those whose time is over, oldest first, at
  * most e->max. */
 struct status jobs_expire(struct job_table *t, uint64_t time_ms, const struct command_expire *e);

@@ -199,7 +199,7 @@ static void change_end(struct change *c, enum invocation_state state, uint64_t e
     j->failures = c->content.failures;
     j->not_before_ms = c->content.not_before_ms;
     c->content.state = state;
-    job_set(c->table, j, state, end_ms);
+    job_set(c->table, j, &c->content, end_ms);
     slot_put(c->table, j, &c->content);
     c->table->sum += job_sum(j);
     arena_close(&c->arena);
@@ -433,6 +433,36 @@ struct status jobs_purge(struct job_table *t, const struct command_purge *p, str
                            "the invocation has not finished; cancel it first");
     }
     job_free(t, j);
+    return status_ok();
+}
+
+struct status jobs_release_output(struct job_table *t, const struct command_release *r,
+                                  struct errmsg *msg)
+{
+    struct job *j;
+    TRY(find(t, r->invocation, &j, msg));
+    if (j->marker) {
+        return jobs_unknown(j->id, msg);
+    }
+    if (j->state != INVOCATION_DONE) {
+        return status_fail(msg, STATUS_CONFLICT, "the invocation has no output: it %s",
+                           j->state == INVOCATION_QUEUED ? "has not finished"
+                           : j->state == INVOCATION_DEAD ? "is a dead letter"
+                                                         : "was canceled");
+    }
+    enum output_release wanted = r->lazy ? OUTPUT_EVICTABLE : OUTPUT_DELETED;
+    if (j->release >= wanted) {
+        return status_ok();
+    }
+    struct change c = change_begin(t, j);
+    c.content.release = wanted;
+    if (wanted == OUTPUT_DELETED) {
+        jobs_payload_unref(t, j, &c.content.output_ref);
+        c.content.output = bytes_of(NULL, 0);
+        c.content.output_ref = (struct digest){{0}};
+        c.content.output_bytes = 0;
+    }
+    change_end(&c, INVOCATION_DONE, j->end_ms);
     return status_ok();
 }
 

@@ -21,8 +21,8 @@ void job_free(struct job_table *t, struct job *j);
 /* Puts the job where it waits: by its state, its time, and whether it is busy. */
 void job_file(struct job_table *t, struct job *j, uint64_t now_ms, bool first);
 void job_unfile(struct job_table *t, struct job *j);
-/* Changes the job's state and the time of its end, and updates the counts. */
-void job_set(struct job_table *t, struct job *j, enum invocation_state state, uint64_t end_ms);
+/* Takes the job's state and release from s, changes the time of its end, and updates the counts. */
+void job_set(struct job_table *t, struct job *j, const struct state_job *s, uint64_t end_ms);
 struct job_key *job_key_find(const struct job_table *t, const char *function, const char *tenant,
                              const char *key);
 void job_changed(struct job_table *t, struct job *j, enum job_change change);

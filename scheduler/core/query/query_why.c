@@ -11,6 +11,7 @@
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/start_phases.h"
 #include "scheduler/core/trials.h"
+#include "scheduler/core/unstored.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -32,6 +33,27 @@ static void why_held(const struct core *c, const char *name, struct table *t)
         row_begin(t);
         put_number(t, "time_ms", c->catalog.time_ms);
         put(t, "subject", VALUE_TEXT, name[0] == '\0' ? "cluster" : name);
+        put(t, "decision", VALUE_TEXT, text);
+    }
+}
+
+/* Of a function or an invocation whose namespace cannot store outputs. */
+static void why_blocked(const struct core *c, const char *name, struct table *t)
+{
+    struct id128 id;
+    const struct job *j = status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, NULL))
+                              ? jobs_find(&c->catalog.jobs, id)
+                              : NULL;
+    const struct job_function *f =
+        j != NULL ? j->function : jobs_function_find(&c->catalog.jobs, name);
+    char text[UNSTORED_TEXT_BYTES] = "";
+    if (f != NULL) {
+        unstored_explain(c, f, j, text);
+    }
+    if (text[0] != '\0') {
+        row_begin(t);
+        put_number(t, "time_ms", c->catalog.time_ms);
+        put(t, "subject", VALUE_TEXT, name);
         put(t, "decision", VALUE_TEXT, text);
     }
 }
@@ -252,6 +274,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
     bool shows = subject_shows(c, q->name), all = gate_may(c, MAY(CLUSTER_READ), &access_cluster);
     if (shows) {
         why_held(c, q->name, t);
+        why_blocked(c, q->name, t);
         why_invocation(c, q->name, t);
         why_instance(c, q->name, t);
     }

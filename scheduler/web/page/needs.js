@@ -15,6 +15,7 @@ const NO_ROOM_MS = 30000; // as the alert no_room
 const KINDS = new Map(Object.entries({
   isolation_breach: ["bad", "node", "fails an isolation check"],
   scheduler_away: ["bad", "scheduler", "is unreachable"],
+  outputs_blocked: ["bad", "other", "cannot store outputs"],
   leader_full: ["bad", "cluster", "The leader's memory is full"],
   clock_apart: ["bad", "cluster", "The clocks disagree"],
   node_lost: ["bad", "node", "is lost"],
