@@ -64,7 +64,7 @@ static const struct row rows[] = {
     {PLAIN("skep_agent_results_again_total", "Unacknowledged results sent again."),
      COUNTER(core.results_again)},
     {PLAIN("skep_agent_results_kept_dropped_total",
-           "Durable results dropped by age or count limits."),
+           "Durable results dropped by age or for lack of memory."),
      COUNTER(core.results_kept_dropped)},
     {PLAIN("skep_agent_timeouts_total", "Attempts that timed out."), COUNTER(core.timeouts)},
     {PLAIN("skep_agent_cancels_total", "Attempts canceled."), COUNTER(core.cancels)},

@@ -375,7 +375,8 @@
     L(snapshot_inventory, snapshots)                                                               \
     F(STR, no_images)                                                                              \
     F(STR, address)                                                                                \
-    F(U64, unix_ms)
+    F(U64, unix_ms) \
+    L(attempt_report, finished)
 /* leased: a leader has answered the agent within the lease. refusal: why the agent does not obey
  * the receiver, which leads another cluster; else empty. */
 #define FIELDS_heartbeat(F, L, M)                                                                  \

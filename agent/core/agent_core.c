@@ -96,7 +96,9 @@ static struct status node_register(struct agent_core *c, uint64_t peer)
     struct instance_report *instances = mem_zalloc(instances_count, sizeof *instances);
     struct attempt_report *attempts =
         mem_zalloc(HASH_COUNT(c->attempts) + c->stats.results_held, sizeof *attempts);
-    if (instances == NULL || attempts == NULL) {
+    struct attempt_report *finished = mem_zalloc(c->stats.results_kept, sizeof *finished);
+    if (instances == NULL || attempts == NULL || finished == NULL) {
+        mem_free(finished);
         mem_free(instances);
         mem_free(attempts);
         return status_of(STATUS_NOMEM);
@@ -119,6 +121,8 @@ static struct status node_register(struct agent_core *c, uint64_t peer)
                           .instances_count = instances_count,
                           .attempts = attempts,
                           .attempts_count = register_attempts(c, attempts),
+                          .finished = finished,
+                          .finished_count = core_kept_unsent(c, finished),
                           .gpu = c->gpu,
                           .gpu_count = c->gpu != NULL ? 1 : 0,
                           .walls_said = true,
@@ -135,6 +139,7 @@ static struct status node_register(struct agent_core *c, uint64_t peer)
     bool sent = c->env.send(c->env.data, peer, &m);
     mem_free(instances);
     mem_free(attempts);
+    mem_free(finished);
     return sent ? status_ok() : status_of(STATUS_UNAVAILABLE);
 }
 

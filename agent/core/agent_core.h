@@ -33,7 +33,8 @@ enum {
     AGENT_CONCURRENCY_MAX = 1024,
     RESULTS_HELD_MAX = 1024,
     RESULTS_HELD_BYTES_MAX = 64 << 20,
-    RESULTS_KEPT_MAX = 10000, /* of durable attempts, until they are acknowledged */
+    /* Unacknowledged results of durable attempts, at which no further attempt is accepted. */
+    RESULTS_KEPT_MAX = 10000,
     RESULTS_KEPT_BYTES_MAX = 64 << 20,
     RESULT_AGAIN_MS = 5000,
     AGENT_LEASE_MS_DEFAULT = 10 * 1000,

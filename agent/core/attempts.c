@@ -145,12 +145,13 @@ void core_held_flush(struct agent_core *c, uint64_t now_us)
 }
 
 /* Delivers to the leader, behind what is held, or holds. */
-static void result_deliver(struct agent_core *c, uint64_t now_us, const struct result *r)
+static void result_deliver(struct agent_core *c, uint64_t now_us, const struct result *r,
+                           const char *function)
 {
     c->stats.results++;
     c->stats.results_failed += r->code != STATUS_OK;
     if (r->durable) {
-        core_kept_put(c, now_us, r);
+        core_kept_put(c, now_us, r, function);
         return;
     }
     bool lease = agent_core_has_lease(c, now_us);
@@ -220,6 +221,12 @@ static bool invoke_admit(struct agent_core *c, uint64_t now_us, const struct inv
         c->stats.invokes_refused_busy++;
         core_invoke_refuse(c, c->leader, c->term, i, STATUS_LIMIT,
                            "the instance is at its concurrency limit");
+        return false;
+    }
+    if (i->durable && !core_kept_admits(c, to->function.text)) {
+        c->stats.invokes_refused_busy++;
+        core_invoke_refuse(c, c->leader, c->term, i, STATUS_LIMIT,
+                           "the agent holds too many results that are not committed");
         return false;
     }
     return true;
@@ -341,7 +348,7 @@ void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
                                  .instance = x->instance,
                                  .code = STATUS_CANCELED,
                                  .message = "the attempt is not running on this node"};
-        result_deliver(c, now_us, &r);
+        result_deliver(c, now_us, &r, "");
         return;
     }
     if (a->verdict != STATUS_OK) {
@@ -370,8 +377,9 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
         r->message = verdict;
         r->output = (struct bytes){0};
     }
+    const char *function = a->instance->function.text;
     attempt_free(c, a);
-    result_deliver(c, now_us, r);
+    result_deliver(c, now_us, r, function);
 }
 
 void agent_core_result(struct agent_core *c, uint64_t now_us, const struct result *r)

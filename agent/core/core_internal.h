@@ -102,7 +102,8 @@ struct agent_core {
     struct core_held *held;       /* oldest first */
     struct core_kept *kept;       /* all, in their order */
     struct core_kept *kept_unsent, *kept_sent;
-    uint64_t term;           /* the highest announced */
+    struct core_kept_share *kept_shares; /* by namespace */
+    uint64_t term;                       /* the highest announced */
     uint64_t older_since_us; /* when a leader older than config.term_heard came first; 0: never */
     uint64_t leader;         /* the peer that announced it; 0 once its connection is gone */
     uint64_t retention_ms;   /* as the last leader said */
@@ -187,7 +188,12 @@ void core_attempts_free(struct agent_core *c);
 
 /* core_results.c */
 /* Keeps the result of a durable attempt, and sends it while a leader takes it. */
-void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r);
+void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r,
+                   const char *function);
+/* Whether the function's namespace may start another durable attempt, given the kept results. */
+bool core_kept_admits(const struct agent_core *c, const char *function);
+/* Lists the successful results that are not sent yet; out has room for all kept results. */
+size_t core_kept_unsent(const struct agent_core *c, struct attempt_report *out);
 /* Sends the results that are due. all: sends those again that were sent before, too, since a new
  * leader may not have them. */
 void core_kept_flush(struct agent_core *c, uint64_t now_us, bool all);

@@ -5,8 +5,8 @@
  *               +--------+
  *
  * A scheduler takes a result any number of times and commits the first; so sending again does no
- * harm. What a bound pushes out is lost here, not in the cluster: its attempt ends by its time-out
- * at the leader, which counts as a failure, and the invocation is tried again. */
+ * harm. No result is dropped to make space, since its invocation would run again. Instead the agent
+ * refuses new attempts at its bounds, which the results of running attempts can exceed. */
 #include "agent/core/core_internal.h"
 
 #include "common/check.h"
@@ -16,6 +16,15 @@
 
 /* How soon a result that the leader's connection could not take is tried again. */
 enum { KEPT_RETRY_MS = 50 };
+/* A namespace that keeps less than this part of a bound is never refused. */
+enum { KEPT_FLOOR_PART = 16 };
+
+/* The kept results of one namespace. */
+struct core_kept_share {
+    struct name space;
+    uint64_t count, bytes;
+    UT_hash_handle hh;
+};
 
 struct core_kept_key {
     struct id128 invocation;
@@ -27,6 +36,7 @@ struct core_kept_key {
 struct core_kept {
     struct core_kept_key key;
     struct result r;
+    struct core_kept_share *share;
     size_t bytes;
     uint64_t put_us;
     bool sent;
@@ -34,6 +44,74 @@ struct core_kept {
     struct core_kept *prev, *next;
     UT_hash_handle hh;
 };
+
+static struct core_kept_share *share_find(const struct agent_core *c, const char *function)
+{
+    struct name space;
+    struct core_kept_share *s;
+    qname_namespace(function, &space);
+    HASH_FIND_STR(c->kept_shares, space.text, s);
+    return s;
+}
+
+/* Counts a result for the function's namespace. NULL: out of memory. */
+static struct core_kept_share *share_take(struct agent_core *c, const char *function, size_t bytes)
+{
+    struct core_kept_share *s = share_find(c, function);
+    if (s == NULL) {
+        s = mem_zalloc(1, sizeof *s);
+        if (s == NULL) {
+            return NULL;
+        }
+        qname_namespace(function, &s->space);
+        HASH_ADD_STR(c->kept_shares, space.text, s);
+        if (!HASH_IN(s)) {
+            mem_free(s);
+            return NULL;
+        }
+    }
+    s->count++;
+    s->bytes += bytes;
+    return s;
+}
+
+static void share_give(struct agent_core *c, struct core_kept_share *s, size_t bytes)
+{
+    s->bytes -= bytes;
+    if (--s->count == 0) {
+        HASH_DEL(c->kept_shares, s);
+        mem_free(s);
+    }
+}
+
+/* A lone namespace reaches the bound, the next one half of it, and so on. */
+static bool is_below(uint64_t own, uint64_t total, uint64_t max)
+{
+    return own < max / KEPT_FLOOR_PART || own + total < 2 * max;
+}
+
+bool core_kept_admits(const struct agent_core *c, const char *function)
+{
+    const struct core_kept_share *s = share_find(c, function);
+    return s == NULL || (is_below(s->count, c->stats.results_kept, RESULTS_KEPT_MAX) &&
+                         is_below(s->bytes, c->stats.results_kept_bytes, RESULTS_KEPT_BYTES_MAX));
+}
+
+size_t core_kept_unsent(const struct agent_core *c, struct attempt_report *out)
+{
+    size_t count = 0;
+    for (const struct core_kept *k = c->kept_unsent; k != NULL && count < 2 * RESULTS_KEPT_MAX;
+         k = k->next) {
+        if (k->r.code == STATUS_OK) {
+            out[count++] = (struct attempt_report){.invocation = k->r.invocation,
+                                                   .attempt = k->r.attempt,
+                                                   .attempt_term = k->r.attempt_term,
+                                                   .instance = k->r.instance,
+                                                   .durable = true};
+        }
+    }
+    return count;
+}
 
 static void kept_drop(struct agent_core *c, struct core_kept *k)
 {
@@ -43,6 +121,7 @@ static void kept_drop(struct agent_core *c, struct core_kept *k)
         DL_DELETE(c->kept_unsent, k);
     }
     HASH_DEL(c->kept, k);
+    share_give(c, k->share, k->bytes);
     c->stats.results_kept--;
     c->stats.results_kept_bytes -= k->bytes;
     mem_free(k);
@@ -108,7 +187,8 @@ void core_kept_flush(struct agent_core *c, uint64_t now_us, bool all)
     kept_send(c, now_us);
 }
 
-void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r)
+void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r,
+                   const char *function)
 {
     struct core_kept *k = kept_find(c, r->invocation, r->attempt, r->attempt_term);
     if (k != NULL) {
@@ -116,19 +196,17 @@ void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r
     }
     size_t text = strlen(r->message) + 1;
     size_t bytes = sizeof *k + text + r->output.size;
-    while (c->kept != NULL && (c->stats.results_kept >= RESULTS_KEPT_MAX ||
-                               c->stats.results_kept_bytes + bytes > RESULTS_KEPT_BYTES_MAX)) {
-        kept_drop(c, c->kept); /* The oldest: uthash keeps the order of insertion. */
-        c->stats.results_kept_dropped++;
-    }
-    k = bytes > RESULTS_KEPT_BYTES_MAX ? NULL : mem_alloc(bytes);
-    if (k == NULL) {
+    k = mem_alloc(bytes);
+    struct core_kept_share *share = k == NULL ? NULL : share_take(c, function, bytes);
+    if (share == NULL) {
+        mem_free(k);
         c->stats.results_kept_dropped++;
         return;
     }
     uint8_t *tail = (uint8_t *)(k + 1);
     *k = (struct core_kept){.key = {r->invocation, r->attempt, r->attempt_term},
                             .r = *r,
+                            .share = share,
                             .bytes = bytes,
                             .put_us = now_us};
     memcpy(tail, r->message, text);
@@ -139,6 +217,7 @@ void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r
     k->r.output = bytes_of(tail + text, r->output.size);
     HASH_ADD(hh, c->kept, key, sizeof k->key, k);
     if (!HASH_IN(k)) {
+        share_give(c, share, bytes);
         mem_free(k);
         c->stats.results_kept_dropped++;
         return;

@@ -271,7 +271,11 @@ static void work_change(struct core *c, struct core_time now, uint64_t peer,
     struct status s = many ? function_name_check(c, function, &msg)
                            : id_parse(m->admin.name, INVOCATION_PREFIX, &id, &msg);
     const struct command cmd = work_command(type, p, &m->admin, id);
-    s = status_is_ok(s) ? upgrade_allows(c, &cmd, &msg) : s;
+    if (status_is_ok(s) && !status_is_ok(upgrade_allows(c, &cmd, &msg))) {
+        /* The gate answers the same for an invocation that the user may not see. */
+        bool unknown = !many && jobs_find(&c->catalog.jobs, id) == NULL;
+        s = unknown ? jobs_unknown(id, &msg) : status_of(STATUS_UNSUPPORTED);
+    }
     if (!status_is_ok(s)) {
         send_reply(c, peer, m->request, s.code, msg.text);
     } else if (many) {

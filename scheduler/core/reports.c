@@ -14,6 +14,7 @@
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/core/trials.h"
+#include "scheduler/core/unstored.h"
 
 /* Why the leader does not take the instance over, although its function wants it; NULL: it does.
  * What works for somebody may end on a node that was given less than runs there; what is idle
@@ -151,6 +152,7 @@ void reports_take(struct core *c, struct core_time now, struct node *n,
                   const struct node_register *r)
 {
     struct instance *i, *next;
+    unstored_reported(c, now, n->peer, r);
     mark_instances(c, n, r);
     DL_FOREACH_SAFE2(n->instances, i, next, node_next)
     {

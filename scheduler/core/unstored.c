@@ -174,13 +174,12 @@ void unstored_alert(struct core *c, struct core_time now)
 
 /* ---- Events ---- */
 
-static void output_waits(struct core *c, struct core_time now, uint64_t peer,
-                         const struct result *r, const char *why, bool refused)
+/* The attempt is over, and its invocation waits for the result. Returns the instance whose slot
+ * that has freed, or NULL. */
+static struct instance *attempt_over(struct core *c, struct core_time now, const struct result *r,
+                                     const char *why)
 {
     struct instance *i = instance_find(c, r->instance);
-    if (!c->leader || (i != NULL && i->node->peer != peer)) {
-        return;
-    }
     struct attempt *a = attempt_find(c, r->invocation);
     bool runs = a != NULL && a->job != NULL && a->instance == i && a->attempt == r->attempt &&
                 a->attempt_term == r->attempt_term;
@@ -195,13 +194,47 @@ static void output_waits(struct core *c, struct core_time now, uint64_t peer,
         durable_leave(c, a);
     }
     wait_for_output(c, now, r, runs);
+    if (i == NULL || !(runs || instance_foreign_take(i, r->invocation, r->attempt))) {
+        return NULL;
+    }
+    i->used_us = now.mono_us;
+    instance_refile(c, i);
+    return i;
+}
+
+static bool may_report(const struct core *c, uint64_t peer, struct id128 instance)
+{
+    const struct instance *i = instance_find(c, instance);
+    return c->leader && (i == NULL || i->node->peer == peer);
+}
+
+static void output_waits(struct core *c, struct core_time now, uint64_t peer,
+                         const struct result *r, const char *why, bool refused)
+{
+    if (!may_report(c, peer, r->instance)) {
+        return;
+    }
+    struct instance *freed = attempt_over(c, now, r, why);
     if (refused) {
         take_refusal(c, now, peer, r, why);
     }
-    if (i != NULL && (runs || instance_foreign_take(i, r->invocation, r->attempt))) {
-        i->used_us = now.mono_us;
-        instance_refile(c, i);
-        dispatch(c, now, i->function);
+    if (freed != NULL) {
+        dispatch(c, now, freed->function);
+    }
+}
+
+void unstored_reported(struct core *c, struct core_time now, uint64_t peer,
+                       const struct node_register *r)
+{
+    for (size_t k = 0; k < r->finished_count; k++) {
+        const struct attempt_report *f = &r->finished[k];
+        const struct result follows = {.invocation = f->invocation,
+                                       .attempt = f->attempt,
+                                       .attempt_term = f->attempt_term,
+                                       .instance = f->instance};
+        if (may_report(c, peer, f->instance)) {
+            (void)attempt_over(c, now, &follows, "");
+        }
     }
 }
 

@@ -14,6 +14,10 @@ void unstored_explain(const struct core *c, const struct job_function *f, const 
                       char out[UNSTORED_TEXT_BYTES]);
 /* Raises an alert for each blocked namespace. */
 void unstored_alert(struct core *c, struct core_time now);
+/* Takes the attempts that a registration names as finished: their results follow, so they do not
+ * run again. */
+void unstored_reported(struct core *c, struct core_time now, uint64_t peer,
+                       const struct node_register *r);
 /* The invocation no longer waits for an output to be stored: its result is here. */
 void unstored_end(struct core *c, struct core_time now, struct id128 invocation);
 void unstored_tick(struct core *c, struct core_time now);

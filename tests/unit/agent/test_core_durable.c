@@ -303,42 +303,97 @@ static void make_results(struct recording *r, unsigned from, unsigned count, con
     }
 }
 
-static void the_oldest_gives_way_when_too_many_are_kept(void **state)
+static bool job_is_refused(struct recording *r, unsigned invocation, unsigned instance)
 {
-    struct recording *r = *state;
-    have_ready(r, 1, 2);
-    make_results(r, 1, RESULTS_KEPT_MAX, "x");
-    assert_int_equal(agent_core_stats(r->core).results_kept, RESULTS_KEPT_MAX);
-    assert_int_equal(agent_core_stats(r->core).results_kept_dropped, 0);
-    make_results(r, RESULTS_KEPT_MAX + 1, 1, "x");
-    struct agent_core_stats s = agent_core_stats(r->core);
-    assert_int_equal(s.results_kept, RESULTS_KEPT_MAX);
-    assert_int_equal(s.results_kept_dropped, 1);
-    receive_ack(r, 1, 1, 1, 5); /* was dropped */
-    assert_int_equal(agent_core_stats(r->core).results_kept, RESULTS_KEPT_MAX);
-    receive_ack(r, 1, 2, 1, 5);
-    assert_int_equal(agent_core_stats(r->core).results_kept, RESULTS_KEPT_MAX - 1);
+    uint64_t before = agent_core_stats(r->core).invokes_refused_busy;
+    receive_job(r, 1, 5, invocation, 1, instance);
+    recording_clear(r);
+    return agent_core_stats(r->core).invokes_refused_busy > before;
 }
 
-static void the_bytes_that_are_kept_are_bounded(void **state)
+static void at_the_bound_attempts_are_refused_and_no_result_is_dropped(void **state)
 {
+    enum { LAST = RESULTS_KEPT_MAX + 1 };
     struct recording *r = *state;
     have_ready(r, 1, 2);
-    enum { OUTPUT = 4 << 20, FIT = RESULTS_KEPT_BYTES_MAX / OUTPUT - 1 };
+    assert_false(job_is_refused(r, LAST, 1));
+    make_results(r, 1, RESULTS_KEPT_MAX, "x");
+    assert_true(job_is_refused(r, LAST + 1, 1));
+    result_of(r, LAST, STATUS_OK, "x");
+    assert_int_equal(agent_core_stats(r->core).results_kept, LAST);
+    assert_int_equal(agent_core_stats(r->core).results_kept_dropped, 0);
+    receive_ack(r, 1, 1, 1, 5);
+    assert_true(job_is_refused(r, LAST + 1, 1));
+    receive_ack(r, 1, 2, 1, 5);
+    assert_false(job_is_refused(r, LAST + 1, 1));
+}
+
+static void kept_bytes_of_a_namespace_refuse_only_its_own_attempts(void **state)
+{
+    enum { OUTPUT = 4 << 20, FIT = RESULTS_KEPT_BYTES_MAX / OUTPUT };
+    struct recording *r = *state;
+    have_ready(r, 1, 2);
+    const struct instance_report other = {.instance = instance_n(2),
+                                          .function = "team/f",
+                                          .state = INSTANCE_READY,
+                                          .concurrency = 2,
+                                          .message = ""};
+    assert_true(status_is_ok(agent_core_adopt(r->core, r->now_us, &other, 100)));
     char *output = mem_must(mem_zalloc(1, OUTPUT + 1));
     memset(output, 'x', OUTPUT);
-    for (unsigned i = 1; i <= FIT + 2; i++) {
-        receive_job(r, 1, 5, i, 1, 1);
-        r->send_fails = true; /* The recording has no room for such lines. */
-        result_of(r, i, STATUS_OK, output);
-        r->send_fails = false;
-        recording_clear(r);
-        assert_true(agent_core_stats(r->core).results_kept_bytes <= RESULTS_KEPT_BYTES_MAX);
-    }
-    r->send_fails = true;
-    assert_int_equal(agent_core_stats(r->core).results_kept, FIT);
-    assert_int_equal(agent_core_stats(r->core).results_kept_dropped, 2);
+    r->send_fails = true; /* The recording has no space for such lines. */
+    make_results(r, 1, FIT, output);
     mem_free(output);
+    assert_int_equal(agent_core_stats(r->core).results_kept, FIT);
+    assert_true(job_is_refused(r, FIT + 1, 1));
+    assert_false(job_is_refused(r, FIT + 2, 2));
+    assert_int_equal(agent_core_stats(r->core).results_kept_dropped, 0);
+}
+
+static bool see_finished(void *data, uint64_t peer, const struct message *m)
+{
+    (void)peer;
+    struct seen *seen = data;
+    if (m->type == MESSAGE_NODE_REGISTER && m->node_register.finished_count > 0) {
+        seen->count = m->node_register.finished_count;
+        seen->reports[0] = m->node_register.finished[0];
+    }
+    return true;
+}
+
+static void a_success_that_is_not_sent_yet_is_registered_as_finished(void **state)
+{
+    (void)state;
+    struct seen seen = {0};
+    struct agent_core *core;
+    const struct agent_core_config config = {.cpu_millis = 1000, .memory_bytes = 1000};
+    const struct agent_env env = {.data = &seen, .send = see_finished, .lead = see_lead};
+    const struct instance_report instance = {.instance = instance_n(1),
+                                             .function = "f",
+                                             .state = INSTANCE_READY,
+                                             .concurrency = 3,
+                                             .message = ""};
+    assert_true(status_is_ok(agent_core_new(&core, &config, &env)));
+    assert_true(status_is_ok(agent_core_adopt(core, 1, &instance, 100)));
+    for (unsigned n = 1; n <= 2; n++) {
+        const struct attempt_report attempt = {.invocation = invocation_n(n),
+                                               .attempt = 2,
+                                               .instance = instance_n(1),
+                                               .attempt_term = 7,
+                                               .durable = true};
+        assert_true(status_is_ok(agent_core_adopt_attempt(core, 1, &attempt, 500)));
+        agent_core_result(core, 1,
+                          &(struct result){.invocation = invocation_n(n),
+                                           .attempt = 2,
+                                           .instance = instance_n(1),
+                                           .code = n == 1 ? STATUS_FAILED : STATUS_OK,
+                                           .message = ""});
+    }
+    assert_true(status_is_ok(agent_core_peer_open(core, 1, 1)));
+    assert_int_equal(seen.count, 1);
+    assert_int_equal(id_compare(seen.reports[0].invocation, invocation_n(2)), 0);
+    assert_int_equal(seen.reports[0].attempt_term, 7);
+    agent_core_free(core);
 }
 
 static void out_of_memory_drops_and_counts(void **state)
@@ -379,10 +434,11 @@ int main(void)
         T(the_same_attempt_is_taken_once),
         T(another_attempt_of_it_is_refused_while_one_runs),
         T(an_older_leaders_invoke_is_refused_in_its_term),
-        T(the_oldest_gives_way_when_too_many_are_kept),
-        T(the_bytes_that_are_kept_are_bounded),
+        T(at_the_bound_attempts_are_refused_and_no_result_is_dropped),
+        T(kept_bytes_of_a_namespace_refuse_only_its_own_attempts),
         T(out_of_memory_drops_and_counts),
         cmocka_unit_test(adopted_attempts_are_registered_with_their_term),
+        cmocka_unit_test(a_success_that_is_not_sent_yet_is_registered_as_finished),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
