@@ -206,6 +206,12 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
         return jobs_find(&c->catalog.jobs, cmd->command_finish.invocation);
     case COMMAND_REDRIVE:
         return jobs_find(&c->catalog.jobs, cmd->command_redrive.invocation);
+    case COMMAND_RELEASE:
+        j = jobs_find(&c->catalog.jobs, cmd->command_release.invocation);
+        if (j != NULL && j->release == OUTPUT_EVICTABLE && unstored_blocks(c, j->function)) {
+            evictions_ask(c, &j->function->space->name);
+        }
+        return NULL;
     case COMMAND_SETTING:
     case COMMAND_RESTORE:
         tenants_limits(c);

@@ -87,7 +87,11 @@ void evictions_tick(struct core *c, struct core_time now)
             if (e->bytes == 0 && c->evictions_pending == 0) {
                 batch_start(c, now, e, false);
             }
-            e->until_us = c->evictions_pending == 0 ? now.mono_us + EVICTION_PAUSE_US : 0;
+            if (c->evictions_pending == 0 && e->bytes == 0) {
+                eviction_free(c, e);
+            } else if (c->evictions_pending == 0) {
+                e->until_us = now.mono_us + EVICTION_PAUSE_US;
+            }
             return; /* A batch looks at every function. */
         }
         if (e->until_us != 0 && e->until_us <= now.mono_us) {

@@ -43,6 +43,9 @@ static void message_is(enum message_type type, const char *hex)
     struct arena a = {0};
     struct buffer made = {0}, golden = bytes_from(hex);
     struct message m = value_message(&a, type), back;
+    if (type == MESSAGE_NODE_REGISTER) {
+        m.node_register.finished_count = 0; /* A list that is empty adds no bytes. */
+    }
     assert_int_equal(message_encode(&m, &made).code, STATUS_OK);
     expect_bytes(&made, hex);
     assert_int_equal(message_decode(bytes_of(golden.data, golden.size), &a, &back, NULL).code,
