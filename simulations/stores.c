@@ -132,6 +132,17 @@ static void env_output_waits(void *data, uint64_t peer, const struct message *m,
     }
 }
 
+static void env_no_space(void *data, uint64_t peer, const struct message *m, const char *why)
+{
+    struct store *st = data;
+    struct scheduler *s = st->scheduler;
+    if (m->type == MESSAGE_SPAWN) {
+        core_input_refused(s->core, m->spawn.function);
+    } else if (env_peer_open(st, peer)) {
+        core_output_refused(s->core, scheduler_time(s), peer, &m->result, why);
+    }
+}
+
 static const char *env_leader_address(void *data)
 {
     const struct store *st = data;
@@ -207,6 +218,7 @@ void store_start(struct store *st)
                                      .input_sent = env_input_sent,
                                      .input_lost = env_input_lost,
                                      .output_waits = env_output_waits,
+                                     .no_space = env_no_space,
                                      .leader_address = env_leader_address,
                                      .function_class = env_function_class,
                                      .invocation_sensitive = env_invocation_sensitive,

@@ -21,6 +21,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/work_bounds.h"
 
 #include <stdio.h>
 
@@ -133,9 +134,15 @@ static void take_refusal(struct core *c, struct core_time now, uint64_t peer,
     }
 }
 
+/* Small outputs are stored in the replicated state. */
+static bool memory_is_full(const struct core *c, const struct job_function *f, struct errmsg *msg)
+{
+    return f->state != NULL && !status_is_ok(work_bounds_outputs(c, f->state, msg));
+}
+
 bool unstored_blocks(const struct core *c, const struct job_function *f)
 {
-    return blockage_find(c, f) != NULL;
+    return blockage_find(c, f) != NULL || memory_is_full(c, f, NULL);
 }
 
 static void blockage_text(const struct blockage *b, char out[UNSTORED_TEXT_BYTES])
@@ -151,9 +158,14 @@ void unstored_explain(const struct core *c, const struct job_function *f, const 
 {
     const struct blockage *b = blockage_find(c, f);
     out[0] = '\0';
-    if (b != NULL &&
-        (j == NULL || (j->state == INVOCATION_QUEUED && j->running == NULL && !j->delayed))) {
+    if (j != NULL && (j->state != INVOCATION_QUEUED || j->running != NULL || j->delayed)) {
+        return;
+    }
+    struct errmsg msg;
+    if (b != NULL) {
         blockage_text(b, out);
+    } else if (j != NULL && memory_is_full(c, f, &msg)) {
+        (void)snprintf(out, UNSTORED_TEXT_BYTES, "%s", msg.text);
     }
 }
 

@@ -6,10 +6,12 @@
 
 enum { UNSTORED_TEXT_BYTES = 2 * REASON_BYTES_MAX };
 
-/* Whether the payload stores have refused an output of the function's namespace that still waits.
- * No attempt of the namespace starts meanwhile. */
+/* Whether the payload stores have refused an output of the function's namespace that still waits,
+ * or the namespace has filled its share of the memory. No attempt of the namespace starts
+ * meanwhile. */
 bool unstored_blocks(const struct core *c, const struct job_function *f);
-/* Writes why that keeps the function's invocation j (NULL: any) from finishing, or "". */
+/* Writes why that keeps the function's invocation j from finishing, or "". j NULL: any invocation,
+ * and only for refused outputs. */
 void unstored_explain(const struct core *c, const struct job_function *f, const struct job *j,
                       char out[UNSTORED_TEXT_BYTES]);
 /* Raises an alert for each blocked namespace. */

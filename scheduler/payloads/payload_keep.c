@@ -22,8 +22,8 @@
 enum {
     PLEDGE_MS = 180 * 1000,    /* longer than any job and its commit */
     ORPHAN_SETTLE_FACTOR = 12, /* orphans wait so many times settle_ms */
-    DELETES_MAX = 512,         /* a round of maintenance */
-    LOOKS_MAX = 512,           /* likewise */
+    DELETES_MAX = 512,         /* in flight */
+    LOOKS_MAX = 512,           /* a round of maintenance */
     MISSING_RETRY_MS = 10 * 1000,
     SYNC_RETRY_MS = 5 * 1000,
 };
@@ -325,10 +325,12 @@ static void doomed_step(struct payloads *p, uint64_t now_us)
     size_t left = DELETES_MAX;
     struct payload_doomed *d, *next;
     HASH_ITER(hh, p->doomed, d, next) {
-        if (left == 0 || settled_us < settle_us) {
+        /* The table is in the order of the due times, and deletions under way count too. */
+        if (left == 0 || settled_us < settle_us || now_us < d->due_us) {
             return;
         }
-        if (d->deleting || now_us < d->due_us || pledge_find(p, &d->digest) != NULL ||
+        left -= d->deleting;
+        if (d->deleting || pledge_find(p, &d->digest) != NULL ||
             (d->orphan && settled_us < settle_us * ORPHAN_SETTLE_FACTOR) ||
             p->env.in_use(p->env.data, &d->digest)) {
             continue;

@@ -97,6 +97,20 @@ static void result_postpone(struct payloads *p, uint64_t peer, const struct mess
     p->env.output_waits(p->env.data, peer, m, text);
 }
 
+/* Refuses a SPAWN or postpones a RESULT whose payload the stores cannot take. */
+static void refuse_for_space(struct payloads *p, uint64_t peer, const struct message *m,
+                             enum status_code code, const char *text)
+{
+    if (p->env.no_space != NULL) {
+        p->env.no_space(p->env.data, peer, m, text);
+    }
+    if (m->type == MESSAGE_SPAWN) {
+        spawn_refuse(p, peer, m->request, code, PAYLOAD_RETRY_MS, text);
+    } else {
+        result_postpone(p, peer, m, text);
+    }
+}
+
 /* ---- Jobs ---- */
 
 static void job_drop(struct payload_job *job)
@@ -145,6 +159,8 @@ static void job_end(struct payload_job *job, enum status_code code, const char *
         m.result.output_ref = digest;
         m.result.output_bytes = bytes;
         p->env.core(p->env.data, peer, &m);
+    } else if (code == STATUS_LIMIT || code == STATUS_IO) {
+        refuse_for_space(p, peer, &m, code, why);
     } else if (m.type == MESSAGE_SPAWN) {
         spawn_refuse(p, peer, m.request, code, PAYLOAD_RETRY_MS, why);
     } else {

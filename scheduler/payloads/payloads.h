@@ -74,6 +74,9 @@ struct payloads_env {
     /* As core, with a RESULT whose output is not stored yet; its agent sends it again. why: empty
      * while it is being stored. */
     void (*output_waits)(void *data, uint64_t peer, const struct message *m, const char *why);
+    /* The stores are full or cannot be written. Called before the SPAWN is refused, or before
+     * output_waits for the RESULT. May be NULL. */
+    void (*no_space)(void *data, uint64_t peer, const struct message *m, const char *why);
     const char *(*leader_address)(void *data);
     enum payloads_class (*function_class)(void *data, const char *function);
     bool (*invocation_sensitive)(void *data, struct id128 invocation);

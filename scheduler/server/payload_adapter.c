@@ -118,6 +118,16 @@ static void output_waits(void *data, uint64_t peer, const struct message *m, con
     }
 }
 
+static void no_space(void *data, uint64_t peer, const struct message *m, const char *why)
+{
+    struct server *s = data;
+    if (m->type == MESSAGE_SPAWN) {
+        core_input_refused(s->core, m->spawn.function);
+    } else if (session_find(s, peer) != NULL) {
+        core_output_refused(s->core, server_now(s), peer, &m->result, why);
+    }
+}
+
 static const char *leader_address(void *data)
 {
     return members_leader_address(data);
@@ -208,6 +218,7 @@ struct status payload_adapter_open(struct server *s, struct errmsg *msg)
                                             .input_sent = input_sent,
                                             .input_lost = input_lost,
                                             .output_waits = output_waits,
+                                            .no_space = no_space,
                                             .leader_address = leader_address,
                                             .function_class = function_class,
                                             .invocation_sensitive = invocation_sensitive,
