@@ -505,8 +505,26 @@
 
 #define FIELDS_payload_data(F, L, M) F(U32, code) F(DIGEST, digest) F(BYTES, data)
 
-/* A user reads a backup piece by piece; the first question (offset 0) makes it. */
-#define FIELDS_backup_get(F, L, M) F(BOOL, stale) F(U64, offset)
+/* A user reads a backup piece by piece; the first question (offset 0) makes it, or with a name
+ * fetches that scheduled backup from the target. name: since version 6. */
+#define FIELDS_backup_get(F, L, M) F(BOOL, stale) F(U64, offset) F(STR, name)
+
+/* A backup schedule (scheduler/state/backup_spec.h). endpoint_ca and credentials are the contents
+ * of files; a scheduler's backup section gives their paths instead. origin: enum backup_origin.
+ * since_ms: since when the cluster has had a schedule. */
+#define FIELDS_backup_spec(F, L, M)                                                                \
+    F(STR, to)                                                                                     \
+    F(U64, every_ms)                                                                               \
+    F(U32, keep)                                                                                   \
+    F(BOOL, without_payloads)                                                                      \
+    F(STR, endpoint)                                                                               \
+    F(STR, region)                                                                                 \
+    F(STR, endpoint_ca)                                                                            \
+    F(STR, credentials)                                                                            \
+    F(STR, endpoint_ca_file) F(STR, credentials_file) F(U32, origin) F(STR, by) F(U64, since_ms)
+
+/* A follower's backup section, for a leader whose state has no schedule. Since version 6. */
+#define FIELDS_backup_section(F, L, M) M(backup_spec, spec)
 
 #define FIELDS_backup_data(F, L, M)                                                                \
     F(U32, code)                                                                                   \
@@ -618,6 +636,8 @@
  * setting work.hold; empty: the backup's. */
 #define FIELDS_command_restore(F, L, M)                                                            \
     F(ID, restore) F(U64, offset) F(U64, total) F(BYTES, data) F(STR, hold)
+/* Without a spec it ends the schedule. */
+#define FIELDS_command_backup_schedule(F, L, M) L(backup_spec, spec)
 
 #define FIELDS_command_secret_put(F, L, M) F(STR, name) F(BYTES, value)
 #define FIELDS_command_secret_delete(F, L, M) F(STR, name)
@@ -769,7 +789,8 @@
     F(U64, access_lowered_ms)                                                                      \
     L(pair, token_users) L(state_namespace, namespaces) L(state_role, roles)                       \
         L(state_binding, bindings) L(state_user, users) L(state_api_token, api_tokens)             \
-            L(state_use, uses) L(state_secret, secrets) L(state_audit, audit)
+            L(state_use, uses) L(state_secret, secrets) L(state_audit, audit)                     \
+    L(backup_spec, backup) F(U32, schedulers_most)
 
 /* Nested types first, in an order in which each is complete before it is used. Names in snake and
  * camel case. */
@@ -783,6 +804,7 @@
     P(secret_value, SecretValue)                                                                   \
     P(function_spec, FunctionSpec)                                                                 \
     P(image_spec, ImageSpec)                                                                       \
+    P(backup_spec, BackupSpec)                                                                     \
     P(start_phase, StartPhase)                                                                     \
     P(instance_report, InstanceReport)                                                             \
     P(attempt_report, AttemptReport)                                                               \
@@ -882,7 +904,8 @@
     X(audit_fetch, AuditFetch, AUDIT_FETCH)                                                        \
     X(audit_have, AuditHave, AUDIT_HAVE)                                                           \
     X(retention_check, RetentionCheck, RETENTION_CHECK)                                            \
-    X(retention_report, RetentionReport, RETENTION_REPORT)
+    X(retention_report, RetentionReport, RETENTION_REPORT)                                         \
+    X(backup_section, BackupSection, BACKUP_SECTION)
 
 /* Replicated commands: names in snake, camel and upper case. */
 #define COMMANDS(X)                                                                                \
@@ -926,6 +949,7 @@
     X(command_secret_put, CommandSecretPut, COMMAND_SECRET_PUT)                                    \
     X(command_secret_delete, CommandSecretDelete, COMMAND_SECRET_DELETE)                           \
     X(command_audit, CommandAudit, COMMAND_AUDIT)                                                  \
-    X(command_release, CommandRelease, COMMAND_RELEASE)
+    X(command_release, CommandRelease, COMMAND_RELEASE)                                            \
+    X(command_backup_schedule, CommandBackupSchedule, COMMAND_BACKUP_SCHEDULE)
 
 #endif

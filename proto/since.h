@@ -28,6 +28,7 @@
     N(secret_use, 3, 5, "secrets")                                                                 \
     A(function_spec, 38)                                                                           \
     A(image_spec, 7)                                                                               \
+    N(backup_spec, 13, 6, "a backup schedule")                                                     \
     N(audit_entry, 8, 5, "the audit log")                                                          \
     N(state_audit_segment, 2, 5, "the audit log")                                                  \
     N(state_audit, 4, 5, "the audit log")                                                          \
@@ -70,6 +71,7 @@
     A(command_expire, 1)                                                                           \
     A(command_key_put, 4)                                                                          \
     A(command_restore, 4)                                                                          \
+    N(command_backup_schedule, 1, 6, "a backup schedule")                                          \
     N(command_secret_put, 2, 5, "a secret")                                                        \
     N(command_secret_delete, 1, 5, "a secret")                                                     \
     A(command_image_put, 1)                                                                        \
@@ -126,6 +128,8 @@
     F(STR, command_restore, hold, 3, "a restore that holds the work")                              \
     L(state, given, 3, "reusing a name")                                                           \
     L(state, audit, 5, "the audit log")                                                            \
+    L(state, backup, 6, "a backup schedule")                                                       \
+    F(U32, state, schedulers_most, 6, "the alert no_redundancy")                                   \
     F(STR, command_token_use, family, 3, "reusing a name")                                         \
     F(U64, command_function_delete, check_index, 5, "If-Match")                                    \
     F(U64, command_function_rollback, check_index, 5, "If-Match")                                  \

@@ -34,6 +34,8 @@ struct options {
     int no_browser, no_web;
     char *in, *lasting, *grant, *url;
     int save, apply, days;
+    char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;
+    int no_payloads;
 };
 
 /* How the records of a query are printed. */
@@ -202,7 +204,9 @@ int verb_audit_export(struct cli *cli);
 int verb_audit_list(struct cli *cli);
 int verb_audit_verify(struct cli *cli);
 int verb_backup_create(struct cli *cli);
+int verb_backup_download(struct cli *cli);
 int verb_backup_restore(struct cli *cli);
+int verb_backup_schedule(struct cli *cli);
 int verb_backup_verify(struct cli *cli);
 int verb_bench_call(struct cli *cli);
 int verb_ca_init(struct cli *cli);

@@ -126,7 +126,9 @@ struct config_backup {
     char *endpoint;        /* NULL: AWS's of the region */
     char *endpoint_ca;     /* whom to trust there; NULL: the system's list */
     char *region;
-    char *credentials; /* a file; NULL for folders only */
+    char *credentials; /* a file */
+    /* The contents of these two files, instead of their paths, from skep backup schedule. */
+    char *endpoint_ca_text, *credentials_text;
 };
 
 /* Who may do what in a cluster that is founded with this configuration. All zeros: no section. */
@@ -303,6 +305,11 @@ NODISCARD struct status context_config_save(const struct context_config *c, cons
 NODISCARD struct status backup_to_check(const char *text, struct errmsg *msg);
 NODISCARD struct status backup_endpoint_check(const char *text, struct errmsg *msg);
 NODISCARD struct status backup_region_check(const char *text, struct errmsg *msg);
+/* Checks a whole schedule, and names the field that is wrong. INVALID. */
+NODISCARD struct status config_backup_check(const struct config_backup *b, struct errmsg *msg);
+bool config_backup_is_folder(const struct config_backup *b);
+/* Wipes the credentials. Safe on zeros. */
+void config_backup_close(struct config_backup *b);
 
 /* The values of a network section (config_network.c). INVALID; the message does not name the
  * key. */

@@ -15,6 +15,7 @@
 #include "scheduler/core/parts.h"
 #include "scheduler/core/pending_shares.h"
 #include "scheduler/core/preemption.h"
+#include "scheduler/core/recovery_watch.h"
 #include "scheduler/core/retention_watch.h"
 #include "scheduler/core/upgrade.h"
 #include "scheduler/core/usage.h"
@@ -53,6 +54,7 @@ struct core {
     struct catalog catalog;
     struct restore restore;
     struct retention_watch retention;
+    struct recovery_watch recovery;
     struct upgrade upgrade;
     struct alerts alerts;
     struct cluster_id cluster_id; /* conflicts.h, like the next */

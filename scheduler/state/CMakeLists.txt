@@ -9,6 +9,7 @@ skep_library(scheduler_state
     access_words.c
     audit_chain.c
     audit_rows.c
+    backup_spec.c
     catalog.c
     catalog_access.c
     catalog_digest.c

@@ -139,6 +139,12 @@ ROW(command_restore, /* by its last piece */
     tell(t, m->total > 0 && m->offset + m->data.size == m->total ? "backup.restore" : NULL,
          id(t, m->restore)),
     with_number(t, "bytes", m->total))
+ROW(command_backup_schedule,
+    tell(t, m->spec_count > 0 ? "backup.schedule" : "backup.unschedule",
+         m->spec_count > 0 ? m->spec->to : ""),
+    with(t, "endpoint", m->spec_count > 0 ? m->spec->endpoint : ""),
+    with_number(t, "every_ms", m->spec_count > 0 ? m->spec->every_ms : 0),
+    with_number(t, "keep", m->spec_count > 0 ? m->spec->keep : 0))
 ROW(command_image_put, tell(t, "image.put", m->spec->name),
     with(t, "digest", digest(t, &m->spec->digest)))
 ROW(command_image_delete, tell(t, "image.delete", m->name))

@@ -1,6 +1,7 @@
 #include "scheduler/state/catalog_internal.h"
 
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/backup_spec.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/settings.h"
 
@@ -111,6 +112,7 @@ void catalog_close(struct catalog *c)
     audit_chain_close(&c->audit);
     images_close(&c->images);
     secrets_close(&c->secrets);
+    backup_spec_close(c);
     *c = (struct catalog){.jobs = c->jobs}; /* Which keeps who is told of changes. */
 }
 
@@ -411,6 +413,10 @@ static struct status apply_scheduler_remove(struct catalog *c, const struct comm
     if (!texts_remove(&c->schedulers, name)) {
         return status_fail(msg, STATUS_NOT_FOUND, "no scheduler is named %.80s", name);
     }
+    if (catalog_cluster_version(c) >= BACKUP_SPEC_VERSION &&
+        HASH_COUNT(c->schedulers) >= c->schedulers_most) {
+        c->schedulers_most = HASH_COUNT(c->schedulers) + 1;
+    }
     catalog_scheduler_left(c, name);
     return status_ok();
 }
@@ -542,6 +548,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_IMAGE_PUT] = apply_image_put,
         [COMMAND_IMAGE_DELETE] = apply_image_delete,
         [COMMAND_IMAGE_GC] = apply_image_gc,
+        [COMMAND_BACKUP_SCHEDULE] = backup_spec_apply,
         [COMMAND_SECRET_PUT] = secrets_put,
         [COMMAND_SECRET_DELETE] = secrets_delete,
         [COMMAND_CLUSTER_VERSION] = apply_cluster_version,

@@ -112,6 +112,8 @@ struct catalog {
     struct catalog_revoked *revoked;
     struct catalog_setting *settings;
     struct catalog_setting *schedulers;
+    uint32_t schedulers_most;   /* the most schedulers that the cluster had before a removal */
+    struct backup_spec *backup; /* the backup schedule; may be NULL */
     struct job_table jobs;
     struct key_table keys;
     struct audit_chain audit;

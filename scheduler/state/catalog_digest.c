@@ -2,6 +2,7 @@
 #include "scheduler/state/catalog_internal.h"
 
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/backup_spec.h"
 #include "scheduler/state/state_hash.h"
 
 #include <string.h>
@@ -106,6 +107,7 @@ uint64_t catalog_digest(const struct catalog *c)
     h = audit_chain_digest(&c->audit, h);
     h = access_digest(h, &c->access);
     h = secrets_digest(&c->secrets, h);
+    h = hash_count(backup_spec_digest(c, h), c->schedulers_most);
     h = state_hash(h, &c->keys.count, sizeof c->keys.count);
     for (size_t i = 0; i < c->keys.count; i++) {
         const struct data_key *k = &c->keys.items[i];

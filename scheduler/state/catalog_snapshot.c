@@ -2,6 +2,7 @@
 #include "scheduler/state/catalog_internal.h"
 
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/backup_spec.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -102,6 +103,8 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     TRY(access_export(&c->access, a, out));
     TRY(images_export(&c->images, a, out));
     TRY(secrets_export(&c->secrets, a, out));
+    backup_spec_export(c, out);
+    out->schedulers_most = c->schedulers_most;
     TRY(export_texts(c->settings, a, &out->settings, &out->settings_count));
     return export_texts(c->schedulers, a, &out->schedulers, &out->schedulers_count);
 }
@@ -213,6 +216,8 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     TRY(images_import(&c->images, s, msg));
     TRY(access_import(&c->access, s, msg));
     TRY(secrets_import(&c->secrets, s, msg));
+    TRY(backup_spec_import(c, s, msg));
+    c->schedulers_most = s->schedulers_most;
     for (size_t i = 0; i < s->schedulers_count; i++) {
         const struct pair *p = &s->schedulers[i];
         TRY(catalog_texts_put(&c->schedulers, CATALOG_SCHEDULERS_MAX, "scheduler", p->key, p->value,
@@ -244,6 +249,7 @@ void catalog_adopt(struct catalog *c, const struct state *s)
     struct status images = images_import(&c->images, s, NULL);
     CHECK(status_is_ok(images) || images.code == STATUS_LIMIT);
     secrets_adopt(&c->secrets, s, c->index);
+    backup_spec_adopt(c, s);
     for (size_t i = 0; i < s->functions_count; i++) {
         CHECK(status_is_ok(import_function(c, &s->functions[i], NULL)));
     }
