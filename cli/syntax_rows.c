@@ -68,6 +68,7 @@ static const struct verb_option common[] = {
 #define PAYLOAD OPT("data", "TEXT", "The payload"),                                                \
     OPT("file", "FILE", "Read the payload from a file; - is stdin")
 #define DEV_DATA OPT("data", "DIR", "Data directory (default ~/.local/state/skep/dev)")
+#define UNSEEN SENT("unseen", NULL, "Accept an unknown name that resembles a known name", .flag_value = "true")
 #define BACKUP_CA OPT("ca", "FILE", "CA certificate for the signature (default: the context's)")
 #define BACKUP_KEY OPT("cluster-key", "KEY",                                                       \
     "Decryption key: a file, file:PATH, credential:NAME or pkcs11:URI")
@@ -398,10 +399,14 @@ static const struct verb_row verbs[] = {
  "--reason 'incident 17'", .run = verb_access_emergency,
  OPTIONS(OPT("reason", "TEXT", "Reason to record (required)"))},
 {"user", "list", "", LISTS, "List users with their state and roles", "--sort -seen",
- .details = "Lists users who have a binding, are suspended, or are break-glass users.",
- LIST("users", "no users", "user", "kind", "state", "roles", "?seen=seen_ms")},
+ .details = "Includes certificate holders without a binding, and revoked users.",
+ LIST("users", "no users", "user", "kind", "state", "roles", "?seen=seen_ms",
+      "?certificate=certificate_ms", "?invited_by")},
 {"user", "suspend", "NAME", ASKS, "Deny all of a user's requests immediately", "bob",
- ACTION("user.suspend", "suspended")},
+ ACTION("user.suspend", "suspended"), OPTIONS(UNSEEN)},
+{"user", "remove", "NAME", PROMPTS, "Revoke a user's certificates, bindings and tokens", "bob",
+ .confirm = "Remove user %s, with all bindings and tokens? This cannot be undone.",
+ ACTION("user.remove", "removed"), OPTIONS(UNSEEN)},
 {"user", "resume", "NAME", ASKS, "Lift a user's suspension", "bob",
  ACTION("user.resume", "resumed")},
 {"user", "emergency", "NAME [yes|no]", ASKS, "Set whether a user is a break-glass user", "alice",
@@ -416,9 +421,10 @@ static const struct verb_row verbs[] = {
          OPT("ca", "FILE", "With --save: CA certificate of skep-web"))},
 {"token", "list", "", LISTS, "List API tokens and their last use", "--sort until",
  LIST("api_tokens", "no tokens", "token", "role", "scope", "state", "by", "until=until_ms",
-      "used=used_ms")},
+      "used=used_ms", "user")},
 {"token", "revoke", "NAME", ASKS, "Revoke an API token immediately", "ci",
- ACTION("api_token.end", "revoked")},
+ ACTION("api_token.end", "revoked"),
+ OPTIONS(SENT("in", "SCOPE", "The token's namespace, if several have a token of that name"))},
 {"token", "end", .alias_of = "token revoke"},
 {"ca", "init", "", JSON, "Create a cluster's CA", "--cluster prod --dir ./ca", .run = verb_ca_init,
  OPTIONS(OPT("cluster", "NAME", "Cluster name (required)"),
@@ -442,9 +448,7 @@ static const struct verb_row verbs[] = {
  "user/bob --reason 'laptop lost'", .confirm = "Revoke %s? A revocation cannot be undone.",
  .details = "SERIAL revokes one certificate; ROLE/NAME revokes all certificates of that name.",
  ACTION("ca.revoke", "revoked"),
- OPTIONS(SENT("reason", "TEXT", "Reason to record"),
-         SENT("unseen", NULL, "Accept an unknown name that resembles a known name",
-              .flag_value = "true"))},
+ OPTIONS(SENT("reason", "TEXT", "Reason to record"), UNSEEN)},
 {"ca", "list", "", SHOWS, "List join tokens and revocations", "--context prod",
  .run = verb_ca_list},
 {"ca", "renew", "", ASKS, "Renew your own certificate", "--context prod", .run = verb_ca_renew},

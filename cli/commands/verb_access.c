@@ -126,9 +126,44 @@ static int mode_print(struct cli *cli, struct cli_answer *answer)
     return output_done(cli, &field, 1, "%s", field.value);
 }
 
+/* Lists on standard error what was granted without the right to grant it. An older scheduler does
+ * not know the query, and the command that follows reports any other failure. */
+static void unchecked_print(struct cli *cli, struct client *c)
+{
+    static const char *const columns[] = {
+        "kind", "user", "role", "scope", "?by", "?until=until_ms", "?binding", NULL};
+    const struct message m = {.type = MESSAGE_QUERY,
+                              .query = {.what = "access_unchecked", .name = ""}};
+    struct arena a = {0};
+    struct message answer;
+    int code = CLI_DONE;
+    if (status_is_ok(client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, NULL)) &&
+        answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0 && (answer.records.pages == 0 || cli_records(cli, c, m.query.what, "", &a, &answer.records, &code))) {
+        (void)fputs(
+            "skep: nothing checked the right to grant these, and they count in mode enforce; "
+            "revoke any that you do not expect:\n",
+            stderr);
+        (void)output_records(stderr, false, &answer.records, columns);
+    }
+    arena_close(&a);
+}
+
 int verb_access_mode(struct cli *cli)
 {
-    return cli->argc == 0 ? cli_query_then(cli, "whoami", "", mode_print, NULL) : cli_forward(cli);
+    if (cli->argc == 0) {
+        return cli_query_then(cli, "whoami", "", mode_print, NULL);
+    }
+    if (strcmp(cli->args[0], "enforce") == 0) {
+        int code = CLI_DONE;
+        struct client *c = cli_connect(cli, &code);
+        if (c == NULL || !cli_leader_find(c, CLIENT_REQUEST_MS, &code)) {
+            client_close(c);
+            return code;
+        }
+        unchecked_print(cli, c);
+        client_close(c);
+    }
+    return cli_forward(cli);
 }
 
 /* Prints the proposals, and grants them if asked to. One that is refused holds up no other. */
@@ -156,6 +191,9 @@ static int adopt_proposals(struct cli *cli, struct cli_answer *answer)
         (void)fprintf(stderr, "granted %zu of %zu\n", granted, r->rows_count);
     } else {
         (void)fputs("nothing is granted yet: --apply grants these\n", stderr);
+    }
+    if (code != CLI_UNREACHABLE) {
+        unchecked_print(cli, answer->client);
     }
     return code;
 }

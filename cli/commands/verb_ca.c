@@ -192,8 +192,9 @@ int verb_ca_token(struct cli *cli)
 
 int verb_ca_list(struct cli *cli)
 {
-    static const char *const tokens[] = {"token",   "role", "name", "expires=expires_ms",
-                                         "used_by", NULL};
+    static const char *const tokens[] = {"token",   "role", "name",   "expires=expires_ms",
+                                         "used_by", "?by",  "?grant", "?state",
+                                         "?why",    NULL};
     static const char *const revoked[] = {"revoked", "reason", "time=time_ms", "?except_family",
                                           NULL};
     int code = cli_query(cli, "tokens", "",
@@ -204,12 +205,19 @@ int verb_ca_list(struct cli *cli)
 
 int verb_ca_renew(struct cli *cli)
 {
+    enum { RENEW_LEADER_MS = 1000 };
     struct errmsg msg = {.text = ""};
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
     if (c == NULL) {
         return code;
     }
+    /* A follower can renew, but only the leader records a holder. No leader is no failure. */
+    const struct message whoami = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
+    struct arena a = {0};
+    struct message answer;
+    (void)status_is_ok(client_ask(c, &whoami, RENEW_LEADER_MS, &a, &answer, NULL));
+    arena_close(&a);
     client_close(c); /* It has told what is wrong with the context, if anything is. */
     const struct context *k = NULL;
     struct status s = context_find(cli->contexts, cli->options.context, &k, &msg);

@@ -55,6 +55,11 @@ static bool ask(struct restore_run *r, const struct message *m)
         r->code = cli_fail(s, "the scheduler refused a payload");
         good = false;
     }
+    if (good && answer.type == MESSAGE_REPLY && answer.reply.message[0] != '\0') {
+        (void)fputs("skep: warning: ", stderr);
+        output_text(stderr, answer.reply.message);
+        (void)fputc('\n', stderr);
+    }
     arena_close(&a);
     return good;
 }

@@ -2,6 +2,7 @@
 
 #include "proto/version.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/state/access_holders.h"
 
 bool access_founding(const struct core *c)
 {
@@ -37,15 +38,23 @@ void access_note(struct core *c, const char *user, const struct access_scope *sc
 }
 
 void access_note_seen(struct core *c, const struct access_token *k, const struct access_user *u,
-                      uint64_t now_ms)
+                      const char *name, uint64_t now_ms)
 {
-    uint64_t seen_ms = k != NULL ? k->used_ms : u->seen_ms;
-    if (c->leader && (seen_ms == 0 || seen_ms + ACCESS_SEEN_MS < now_ms)) {
-        const struct access_use_key key =
-            access_use_key(k != NULL ? k->user : u->name, &access_cluster, PERMISSION_COUNT_);
-        note_put(c, &key, now_ms);
-        c->access_notes.next_us =
-            seen_ms == 0 ? 0 : c->access_notes.next_us; /* Somebody may wait for a first one. */
+    bool exact = k != NULL || (u != NULL && u->emergency);
+    uint64_t seen_ms = k != NULL ? k->used_ms : u != NULL ? u->seen_ms : 0;
+    if (!c->leader || (!exact && core_cluster_version(c) < ACCESS_VERSION_HOLDERS) ||
+        (seen_ms != 0 && seen_ms + (exact ? ACCESS_SEEN_MS : ACCESS_HOLDER_SEEN_MS) >= now_ms)) {
+        return;
+    }
+    /* A holder whom the state would not record must not cause a command with every request. */
+    if (k == NULL && u == NULL && !access_holder_recordable(&c->catalog, name)) {
+        return;
+    }
+    const struct access_use_key key =
+        access_use_key(k != NULL ? k->user : name, &access_cluster, PERMISSION_COUNT_);
+    note_put(c, &key, now_ms);
+    if (seen_ms == 0) {
+        c->access_notes.next_us = 0; /* Somebody may wait for a first one. */
     }
 }
 

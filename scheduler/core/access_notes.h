@@ -1,5 +1,5 @@
-/* What the leader writes of access by itself: the roots of a new cluster, when tokens and emergency
- * users were last seen, and the uses that mode enforce would refuse. Notes are gathered and
+/* What the leader writes of access by itself: the roots of a new cluster, when tokens and users
+ * were last seen, and the uses that mode enforce would refuse. Notes are gathered and
  * proposed once a second. A note that is lost is made again by the next request. */
 #ifndef SCHEDULER_CORE_ACCESS_NOTES_H
 #define SCHEDULER_CORE_ACCESS_NOTES_H
@@ -9,8 +9,9 @@
 enum {
     ACCESS_NOTES_MAX = 1024,
     ACCESS_NOTES_US = 1000 * 1000,
-    ACCESS_SEEN_MS = 60 * 1000,        /* how exact a last use is */
-    ACCESS_USED_MS = 24 * 3600 * 1000, /* the same of a permission's */
+    ACCESS_SEEN_MS = 60 * 1000,          /* how exact a last use is */
+    ACCESS_HOLDER_SEEN_MS = 3600 * 1000, /* the same of an ordinary user */
+    ACCESS_USED_MS = 24 * 3600 * 1000,   /* the same of a permission's */
 };
 
 /* All zeros is empty. */
@@ -25,9 +26,10 @@ bool access_founding(const struct core *c);
 /* scope: empty for "somewhere". */
 void access_note(struct core *c, const char *user, const struct access_scope *scope,
                  unsigned permission, uint64_t now_ms);
-/* Of the token, or without one of the user. */
+/* Notes a request of the token, or without a token of the named user, whose record u may be
+ * NULL. */
 void access_note_seen(struct core *c, const struct access_token *k, const struct access_user *u,
-                      uint64_t now_ms);
+                      const char *name, uint64_t now_ms);
 /* On the leader. */
 void access_notes_tick(struct core *c, struct core_time now);
 void access_notes_close(struct access_notes *n);

@@ -105,6 +105,7 @@
     A("access_who", SOME, SOMEWHERE, NONE, QUERY(ask_access_who))                                  \
     A("access_can", SOME, SOMEWHERE, NONE, QUERY(ask_access_can))                                  \
     A("access_adopt", ACCESS_READ, CLUSTER, NONE, QUERY(ask_access_adopt))                         \
+    A("access_unchecked", ACCESS_READ, CLUSTER, NONE, QUERY(ask_access_unchecked))                 \
     A("users", ACCESS_READ, CLUSTER, NONE, QUERY(ask_users))                                       \
     A("api_tokens", ACCESS_READ, SOMEWHERE, NONE, QUERY(ask_api_tokens))
 
@@ -146,7 +147,9 @@
     A("access.mode", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_access_mode))                   \
     A("access.emergency", SOME, SOMEWHERE, APPLIED, COMMAND(make_access_emergency))                \
     A("user.emergency", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_user_emergency))             \
-    A("user.suspend", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_user_suspend))                 \
+    A("user.suspend", ACCESS_CHANGE, CLUSTER, APPLIED,                                             \
+      CHECKED(names_check_user, make_user_suspend))                                                \
+    A("user.remove", ACCESS_CHANGE, CLUSTER, APPLIED, CHECKED(names_check_user, make_user_remove)) \
     A("user.resume", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_user_resume))                   \
     A("api_token.create", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_create))        \
     A("api_token.end", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_end))

@@ -136,6 +136,16 @@ struct status make_user_resume(const struct action *a, struct command *out)
     return user_change(a, USER_RESUME, out);
 }
 
+struct status make_user_remove(const struct action *a, struct command *out)
+{
+    if (core_cluster_version(a->core) < ACCESS_VERSION_HOLDERS) {
+        return status_fail(a->msg, STATUS_UNSUPPORTED,
+                           "removing a user needs cluster version %d: see skep cluster status",
+                           ACCESS_VERSION_HOLDERS);
+    }
+    return user_change(a, USER_REMOVE, out);
+}
+
 struct status make_api_token_create(const struct action *a, struct command *out)
 {
     TRY(begin(a, COMMAND_API_TOKEN_PUT, out));
@@ -151,6 +161,7 @@ struct status make_api_token_create(const struct action *a, struct command *out)
 
 struct status make_api_token_end(const struct action *a, struct command *out)
 {
-    out->command_api_token_end.name = a->admin->name;
+    out->command_api_token_end =
+        (struct command_api_token_end){.name = a->admin->name, .scope = arg_find(a->admin, "in")};
     return begin(a, COMMAND_API_TOKEN_END, out);
 }

@@ -8,6 +8,7 @@
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/unstored.h"
 #include "scheduler/core/work_bounds.h"
+#include "scheduler/state/access_holders.h"
 #include "scheduler/state/settings.h"
 
 #define CLUSTER "cluster"
@@ -59,18 +60,37 @@ static void check_clock(struct core *c, struct core_time now)
     }
 }
 
-static void check_emergencies(struct core *c, struct core_time now)
+static void emergency_raise(struct core *c, struct core_time now, const char *user,
+                            const char *reason)
 {
-    for (const struct access_binding *b = c->catalog.access.of_cluster; b != NULL;
-         b = b->cluster_next) {
-        const struct alert_found found = {.kind = ALERT_EMERGENCY,
-                                          .object = b->user->name,
-                                          .command = "skep access list",
-                                          .options = ""};
-        if (b->until_ms > core_wall_ms(c, now) && strcmp(b->by, ACCESS_BY_EMERGENCY) == 0) {
-            alert_raise(c, now, &found, "used break-glass access and is root for an hour: %s",
-                        b->reason);
+    const struct alert_found found = {
+        .kind = ALERT_EMERGENCY, .object = user, .command = "skep access list", .options = ""};
+    alert_raise(c, now, &found, "used break-glass access and is root for an hour: %s", reason);
+}
+
+static void check_access(struct core *c, struct core_time now)
+{
+    const struct access *a = &c->catalog.access;
+    const uint64_t now_ms = core_wall_ms(c, now);
+    /* Before ACCESS_VERSION_HOLDERS, the binding is the only record of an emergency. */
+    for (const struct access_binding *b = a->of_cluster; b != NULL; b = b->cluster_next) {
+        if (b->until_ms > now_ms && strcmp(b->by, ACCESS_BY_EMERGENCY) == 0) {
+            emergency_raise(c, now, b->user->name, b->reason);
         }
+    }
+    const bool recent = now_ms < a->emergency_ms + ACCESS_EMERGENCY_MS;
+    for (const struct access_user *u = a->users; u != NULL && recent; u = u->hh.next) {
+        if (access_in_emergency(u, now_ms)) {
+            emergency_raise(c, now, u->name, u->emergency_reason);
+        }
+    }
+    const struct alert_found lowered = {
+        .kind = ALERT_ACCESS_LOWERED, .object = CLUSTER, .command = "skep access mode enforce"};
+    if (a->lowered_ms != 0) {
+        alert_raise(
+            c, now, &lowered,
+            "access control was lowered from enforce to %s: every certificate has all permissions",
+            access_mode_name(a->mode));
     }
 }
 
@@ -91,7 +111,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
             "durable invocations fill their share of the leader's memory: spawns are refused");
     }
     unstored_alert(c, now);
-    check_emergencies(c, now);
+    check_access(c, now);
     const struct alert_found unwritten = {
         .kind = ALERT_AUDIT_UNWRITTEN, .object = CLUSTER, .command = "skep metrics"};
     if (audit_trouble(c) != NULL) {

@@ -8,6 +8,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/tenants.h"
 #include "scheduler/core/trials.h"
+#include "scheduler/state/access_holders.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/settings.h"
 
@@ -224,6 +225,7 @@ static struct status adopt(struct core *c, struct core_time now, struct bytes co
     if (status_is_ok(s)) {
         s = hold_put(&c->catalog, &from, hold, msg);
         if (status_is_ok(s)) {
+            access_restore_warning(&c->catalog, &from, msg);
             catalog_adopt(&c->catalog, &from);
         } else {
             jobs_clear(&c->catalog.jobs);

@@ -6,6 +6,7 @@
 #include "scheduler/core/audit.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/state/access_holders.h"
 #include "scheduler/state/settings.h"
 
 #include <stdio.h>
@@ -81,9 +82,16 @@ bool gate_sees(const struct core *c, const char *name)
     return gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &scope);
 }
 
-static bool is_own(const struct peer *p, const struct job *j)
+/* The invocations of a revoked former holder of the name are not the user's own. Those of a
+ * restored backup are, although the user has joined this cluster after they were spawned. */
+static bool is_own(const struct core *c, const struct peer *p, const struct job *j)
 {
-    return strcmp(j->tenant->name, p->who.name.text) == 0;
+    if (strcmp(j->tenant->name, p->who.name.text) != 0) {
+        return false;
+    }
+    const struct access_user *u = access_user_find(&c->catalog.access, p->who.name.text);
+    return u == NULL || j->created_ms >= u->since_ms ||
+           catalog_revoked_find(&c->catalog, role_name(ROLE_USER), u->name) == NULL;
 }
 
 bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j)
@@ -95,7 +103,7 @@ bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j
     const struct asker k = asker_of(c, p);
     const struct access_scope scope = access_scope_of(j->function->name);
     return !k.held || (rights_in(&k, &scope) &
-                       (MAY(PAYLOAD_READ) | (is_own(p, j) ? MAY(INVOCATION_SPAWN) : 0))) != 0;
+                       (MAY(PAYLOAD_READ) | (is_own(c, p, j) ? MAY(INVOCATION_SPAWN) : 0))) != 0;
 }
 
 bool gate_reads_words(const struct core *c, const char *function)
@@ -114,7 +122,7 @@ void gate_cut_words(const struct core *c, const char *function, char *text)
 
 bool gate_reads_error(const struct core *c, const struct job *j)
 {
-    return gate_reads_words(c, j->function->name) || is_own(c->gate.asker, j);
+    return gate_reads_words(c, j->function->name) || is_own(c, c->gate.asker, j);
 }
 
 /* ---- What a request needs ---- */
@@ -207,7 +215,7 @@ static void demand_invocation(const struct core *c, const struct peer *p, const 
     demand(r, rights | own, NULL);
     r->job = jobs_find(&c->catalog.jobs, id);
     if (r->job != NULL) {
-        r->own = own != 0 && is_own(p, r->job);
+        r->own = own != 0 && is_own(c, p, r->job);
         demand_named(r, rights | (r->own ? own : 0), r->job->function->name);
     }
 }
@@ -495,8 +503,14 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
                     "the cluster is bootstrapping: all initial schedulers must connect once");
         return false;
     }
-    if (k.token != NULL || (k.user != NULL && k.user->emergency)) {
-        access_note_seen(c, k.token, k.user, k.now_ms);
+    struct errmsg former;
+    if (!status_is_ok(access_certificate_check(k.user, &p->who, &former))) {
+        audit_count(c, p->by, r.row->name, r.object, STATUS_DENIED);
+        gate_refuse(c, peer, m, STATUS_DENIED, former.text);
+        return false;
+    }
+    if (k.token != NULL || !p->by_token) {
+        access_note_seen(c, k.token, k.user, p->who.name.text, k.now_ms);
     }
     if (lacks && k.held) {
         return refuse(c, p, &k, m, &r);

@@ -6,6 +6,7 @@
 #include "scheduler/core/access_rows.h"
 #include "scheduler/server/seals.h"
 #include "scheduler/server/server_internal.h"
+#include "scheduler/state/access_holders.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -234,6 +235,15 @@ void renew_receive(struct server *s, struct session *from, const struct message 
         join_fail(s, from->handle, m->request, signs.code, msg.text);
         return;
     }
+    const struct access *access = &core_catalog(s->core)->access;
+    const struct access_user *u =
+        from->who.role == ROLE_USER ? access_user_find(access, from->who.name.text) : NULL;
+    if (u != NULL && u->suspended) {
+        signs = access_refusal(access, u->name, RIGHTS_ALL, NULL,
+                               core_wall_ms(s->core, server_now(s)), &msg);
+        join_fail(s, from->handle, m->request, signs.code, msg.text);
+        return;
+    }
     int64_t now_s = (int64_t)time(NULL);
     signs = renewable(from, now_s, &msg);
     if (!status_is_ok(signs)) {
@@ -263,12 +273,42 @@ struct token_job {
     struct server *server;
     uint64_t client, request;
     char *text;
+    struct name user; /* the only user who can join; may be empty */
 };
+
+/* Tells the creator of a join token what it means that the name already has a holder. */
+static void holder_notice(const struct token_job *job)
+{
+    struct server *s = job->server;
+    struct session *to = session_find(s, job->client);
+    const struct catalog *c = core_catalog(s->core);
+    const struct access_user *u = access_user_find(&c->access, job->user.text);
+    if (to == NULL || to->speaks.max < ACCESS_VERSION || u == NULL || u->holder_ms == 0 ||
+        strcmp(u->name, to->who.name.text) == 0) {
+        return;
+    }
+    char text[ERRMSG_BYTES_MAX];
+    if (access_name_vacant(c, u->name, core_wall_ms(s->core, server_now(s)))) {
+        (void)snprintf(text, sizeof text,
+                       "user %s is known but has no binding: joining with this token revokes that "
+                       "name's older certificates and API tokens",
+                       u->name);
+    } else {
+        (void)snprintf(text, sizeof text,
+                       "user %s exists: whoever joins with this token is that user; for another "
+                       "person, choose another name or first skep user remove %s",
+                       u->name, u->name);
+    }
+    session_send(s, to, &(struct message){.type = MESSAGE_NOTICE, .notice = {.text = text}});
+}
 
 static void on_token_created(void *data, struct status status, const char *message, uint64_t index)
 {
     struct token_job *job = data;
     struct bytes detail = bytes_of(job->text, status_is_ok(status) ? strlen(job->text) : 0);
+    if (status_is_ok(status)) {
+        holder_notice(job);
+    }
     session_reply_detail(job->server, job->client, job->request, status, message, index, detail);
     pki_key_free(job->text);
     mem_free(job);
@@ -333,6 +373,14 @@ void token_create(struct server *s, struct session *from, const struct message *
     }
     *job = (struct token_job){
         .server = s, .client = from->handle, .request = m->request, .text = text};
+    if (strcmp(arg_find(&m->admin, "role"), role_name(ROLE_USER)) == 0) {
+        (void)snprintf(job->user.text, sizeof job->user.text, "%s", m->admin.name);
+    }
+    char family[SERIAL_FAMILY_DIGITS + 1] = "";
+    if (core_cluster_version(s->core) >= ACCESS_VERSION_HOLDERS &&
+        serial_has_family(from->who.serial)) {
+        memcpy(family, from->who.serial, SERIAL_FAMILY_DIGITS);
+    }
     char by[2 * NAME_BYTES_MAX];
     session_who(from, by);
     struct core_time now = server_now(s);
@@ -343,6 +391,7 @@ void token_create(struct server *s, struct session *from, const struct message *
                                                          .role = arg_find(&m->admin, "role"),
                                                          .name = m->admin.name,
                                                          .expires_ms = expires_ms,
-                                                         .grant = arg_find(&m->admin, "grant")}};
+                                                         .grant = arg_find(&m->admin, "grant"),
+                                                         .family = family}};
     core_submit(s->core, now, &cmd, on_token_created, job);
 }

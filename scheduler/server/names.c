@@ -1,6 +1,6 @@
-/* Whom the cluster knows by name: nodes and schedulers of the state; and users who are connected,
- * have durable work, or joined while their token is remembered. Nobody else keeps a list of users:
- * whoever has the authority's key can issue certificates without the cluster.
+/* Whom the cluster knows by name: nodes, schedulers and users of the state; and users who are
+ * connected, have durable work, or joined while their token is remembered. The list of users can be
+ * incomplete: whoever has the authority's key can issue certificates without the cluster.
  *
  * Thread: the loop's. */
 #include "common/mem.h"
@@ -94,9 +94,10 @@ static struct status check_serial(const char *what, struct errmsg *msg)
 
 /* OK with *known false: nobody has that name, nor one like it. *known is set beforehand when that
  * is not to be asked. */
-static struct status check_name(const struct server *s, const char *what, const char *slash,
+static struct status check_name(const struct server *s, const char *what, const char *verb,
                                 bool *known, struct errmsg *msg)
 {
+    const char *slash = strchr(what, '/');
     char role_text[16];
     enum role role;
     struct name name;
@@ -114,9 +115,9 @@ static struct status check_name(const struct server *s, const char *what, const 
         return status_ok();
     }
     return status_fail(msg, STATUS_NOT_FOUND,
-                       "no %s %s is known, but %s/%s is; to revoke a name that the cluster has not "
+                       "no %s %s is known, but %s/%s is; to %s a name that the cluster has not "
                        "seen, give --unseen",
-                       role_name(role), name.text, role_name(role), n.name);
+                       role_name(role), name.text, role_name(role), n.name, verb);
 }
 
 struct revoking {
@@ -133,6 +134,22 @@ static void on_revoked(void *data, struct status status, const char *message, ui
     mem_free(r);
 }
 
+/* Commits a command about a name that nobody has, and says so in the answer. */
+static void submit_unknown(struct server *s, struct session *from, const struct message *m,
+                           struct command cmd)
+{
+    struct revoking *r = mem_zalloc(1, sizeof *r);
+    if (r == NULL) {
+        session_reply(s, from, m->request, STATUS_NOMEM, "");
+        return;
+    }
+    *r = (struct revoking){.server = s, .client = from->handle, .request = m->request};
+    char by[2 * NAME_BYTES_MAX];
+    session_who(from, by);
+    cmd.by = by;
+    core_submit(s->core, server_now(s), &cmd, on_revoked, r);
+}
+
 /* Answers a ca.revoke whose name may be a typo, and passes the others to the core. */
 void names_check_revoke(struct server *s, struct session *from, const struct message *m)
 {
@@ -144,23 +161,46 @@ void names_check_revoke(struct server *s, struct session *from, const struct mes
     struct errmsg msg = {.text = ""};
     bool known = arg_find(&m->admin, "unseen")[0] != '\0';
     struct status status =
-        slash == NULL ? check_serial(what, &msg) : check_name(s, what, slash, &known, &msg);
+        slash == NULL ? check_serial(what, &msg) : check_name(s, what, "revoke", &known, &msg);
     if (status_is_ok(status) && (known || slash == NULL)) {
         core_receive(s->core, server_now(s), from->handle, m);
         return;
     }
-    struct revoking *r = status_is_ok(status) ? mem_zalloc(1, sizeof *r) : NULL;
-    if (r == NULL) {
-        session_reply(s, from, m->request, status_is_ok(status) ? STATUS_NOMEM : status.code,
-                      msg.text);
+    if (!status_is_ok(status)) {
+        session_reply(s, from, m->request, status.code, msg.text);
         return;
     }
-    *r = (struct revoking){.server = s, .client = from->handle, .request = m->request};
-    char by[2 * NAME_BYTES_MAX];
-    session_who(from, by);
     const struct command cmd = {
         .type = COMMAND_REVOKE,
-        .by = by,
         .command_revoke = {.what = what, .reason = arg_find(&m->admin, "reason")}};
-    core_submit(s->core, server_now(s), &cmd, on_revoked, r);
+    submit_unknown(s, from, m, cmd);
+}
+
+/* The same for user.suspend and user.remove. */
+void names_check_user(struct server *s, struct session *from, const struct message *m)
+{
+    const bool removes = strcmp(m->admin.action, "user.remove") == 0;
+    struct errmsg msg = {.text = ""};
+    struct name name;
+    bool known = arg_find(&m->admin, "unseen")[0] != '\0';
+    if (!core_is_leader(s->core) ||
+        (removes && core_cluster_version(s->core) < ACCESS_VERSION_HOLDERS) ||
+        !status_is_ok(name_parse("name", m->admin.name, strlen(m->admin.name), &name, NULL))) {
+        core_receive(s->core, server_now(s), from->handle, m);
+        return;
+    }
+    char what[2 * NAME_BYTES_MAX];
+    (void)snprintf(what, sizeof what, "%s/%s", role_name(ROLE_USER), name.text);
+    struct status status = check_name(s, what, removes ? "remove" : "suspend", &known, &msg);
+    if (!status_is_ok(status)) {
+        session_reply(s, from, m->request, status.code, msg.text);
+    } else if (known) {
+        core_receive(s->core, server_now(s), from->handle, m);
+    } else {
+        const struct command cmd = {
+            .type = COMMAND_USER_PUT,
+            .command_user_put = {.name = name.text,
+                                 .change = removes ? USER_REMOVE : USER_SUSPEND}};
+        submit_unknown(s, from, m, cmd);
+    }
 }

@@ -4,8 +4,11 @@ skep_library(scheduler_state
     access.c
     access_apply.c
     access_gifts.c
+    access_holders.c
     access_joins.c
+    access_review.c
     access_snapshot.c
+    access_tokens.c
     access_words.c
     audit_chain.c
     audit_rows.c

@@ -88,9 +88,15 @@ struct access_user *access_user_put(struct access *a, const char *name)
     return u;
 }
 
+bool access_user_configured(const struct access_user *u)
+{
+    return u != NULL && (u->holdings != NULL || u->emergency || u->suspended);
+}
+
 void access_user_tidy(struct access *a, struct access_user *u)
 {
-    if (u->holdings == NULL && !u->emergency && !u->suspended) {
+    if (!access_user_configured(u) && u->holder_ms == 0 && u->since_ms == 0 &&
+        u->emergency_ms == 0) {
         HASH_DEL(a->users, u);
         mem_free(u);
     }
@@ -197,6 +203,7 @@ void access_close(struct access *a)
     }
     HASH_CLEAR(by_hash, a->tokens_by_hash);
     TABLE_FREE(struct access_token, a->tokens);
+    TABLE_FREE(struct access_token_user, a->token_users);
     TABLE_FREE(struct access_binding, a->bindings);
     TABLE_FREE(struct access_user, a->users);
     TABLE_FREE(struct access_role, a->roles);
@@ -303,11 +310,12 @@ uint32_t access_token_rights(const struct access *a, const struct access_token *
     bool holds =
         k != NULL && at_ms < k->until_ms && (scope == NULL || access_scope_holds(&k->scope, scope));
     uint32_t rights = holds ? access_role_rights(k->role, &k->scope) & RIGHTS_OF_TOKENS : 0;
-    if (rights == 0 || !k->delegated) {
-        return rights;
+    if (rights == 0) {
+        return 0;
     }
     const struct access_user *creator = access_user_find(a, k->by);
-    bool held = a->mode == ACCESS_ENFORCE || (creator != NULL && creator->suspended);
+    bool held =
+        (k->delegated && a->mode == ACCESS_ENFORCE) || (creator != NULL && creator->suspended);
     return held ? rights & access_rights(creator, scope == NULL ? &k->scope : scope, at_ms)
                 : rights;
 }
@@ -363,12 +371,20 @@ struct status access_refusal(const struct access *a, const char *user, uint32_t 
                            "tokens cannot have %s; it requires a user, such as %s",
                            permission_name(p), who);
     }
+    if (k != NULL && now_ms < k->until_ms &&
+        (access_role_rights(k->role, &k->scope) & lacking) != 0 &&
+        (scope == NULL || access_scope_holds(&k->scope, scope))) {
+        return status_fail(msg, STATUS_DENIED,
+                           "token %s lacks %s because its creator %s lacks it or is suspended; %s "
+                           "can create another token: skep token create",
+                           k->name, permission_name(p), k->by, who);
+    }
     if (k != NULL) {
         return status_fail(
             msg, STATUS_DENIED,
             "token %s, %s in %s, lacks %s%s%s; %s can create another token: skep token create",
-            user + strlen(ACCESS_TOKEN_PREFIX), k->role->name, k->scope.text, permission_name(p),
-            scope == NULL ? "" : " in ", scope == NULL ? "" : space.text, who);
+            k->name, k->role->name, k->scope.text, permission_name(p), scope == NULL ? "" : " in ",
+            scope == NULL ? "" : space.text, who);
     }
     return status_fail(
         msg, STATUS_DENIED, "%s lacks %s%s%s; %s%s can grant it: skep access grant %s %s --in %s",

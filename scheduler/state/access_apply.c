@@ -49,12 +49,21 @@ static struct status apply_binding_put(struct catalog *c, const struct command *
     return status_ok();
 }
 
-/* What the actor may neither read nor end is not there for him. */
-static bool is_hidden(const struct catalog *c, const char *actor, const struct access_scope *scope)
+/* A temporary administrator must not depose those who would outlast the temporary binding. */
+static struct status outlasts_check(const struct catalog *c, const char *actor,
+                                    const struct access_binding *b, struct errmsg *msg)
 {
-    uint32_t rights = access_rights(access_user_find(&c->access, actor), scope, c->time_ms);
-    return c->access.mode == ACCESS_ENFORCE &&
-           (rights & (MAY(ACCESS_READ) | MAY(ACCESS_GRANT))) == 0;
+    const struct access_user *u = access_user_find(&c->access, actor);
+    if (!access_tracks_holders(c) || c->access.mode != ACCESS_ENFORCE ||
+        !access_binding_live(b, c->time_ms) || (b->role->rights & MAY(ACCESS_GRANT)) == 0 ||
+        access_in_emergency(u, c->time_ms) ||
+        (access_rights(u, &b->scope, b->until_ms - 1) & MAY(ACCESS_GRANT)) != 0) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_DENIED,
+                       "%s's own access.grant in %s expires sooner than binding %" PRIu64
+                       " of %s; ask a user whose binding lasts as long",
+                       actor, b->scope.text, b->id, b->user->name);
 }
 
 static struct status apply_binding_end(struct catalog *c, const struct command *cmd,
@@ -63,12 +72,14 @@ static struct status apply_binding_end(struct catalog *c, const struct command *
     const uint64_t id = cmd->command_binding_end.id;
     struct access_binding *b;
     HASH_FIND(hh, c->access.bindings, &id, sizeof id, b);
-    if (b == NULL || is_hidden(c, access_actor(cmd), &b->scope)) {
+    if (b == NULL || access_is_hidden(c, access_actor(cmd), &b->scope)) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "no binding has the id %" PRIu64 "; see skep access list", id);
     }
     TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &b->scope, msg));
+    TRY(outlasts_check(c, access_actor(cmd), b, msg));
     TRY(access_keepers_check(c, &(struct access_loss){.binding = b}, msg));
+    access_tokens_delegate(c);
     access_binding_end(&c->access, b);
     return status_ok();
 }
@@ -77,13 +88,14 @@ static struct status apply_emergency(struct catalog *c, const struct command *cm
                                      struct errmsg *msg)
 {
     const char *actor = access_actor(cmd), *reason = cmd->command_access_emergency.reason;
-    const struct access_user *u = access_user_find(&c->access, actor);
+    struct access_user *u = access_user_find(&c->access, actor);
     if (u == NULL || !u->emergency || u->suspended) {
         return status_fail(
             msg, STATUS_DENIED,
             "%s is not a break-glass user; a root user can change that: skep user emergency NAME",
             actor);
     }
+    TRY(access_has_all(c, actor, 0, &access_cluster, msg));
     if (reason[0] == '\0') {
         return status_fail(msg, STATUS_INVALID, "break-glass access needs a --reason");
     }
@@ -93,6 +105,10 @@ static struct status apply_emergency(struct catalog *c, const struct command *cm
                                   .scope = access_cluster,
                                   .until_ms = c->time_ms + ACCESS_EMERGENCY_MS};
     access_binding_make(c, actor, &g, ACCESS_BY_EMERGENCY, reason);
+    if (access_tracks_holders(c)) {
+        u->emergency_ms = c->access.emergency_ms = c->time_ms;
+        (void)snprintf(u->emergency_reason, sizeof u->emergency_reason, "%s", reason);
+    }
     return status_ok();
 }
 
@@ -155,6 +171,18 @@ static struct status namespace_is_empty(const struct catalog *c, const struct ac
     return status_ok();
 }
 
+/* skep access adopt would propose the former team for a new namespace of the same name. */
+static void uses_end(struct access *a, const struct access_scope *space)
+{
+    struct access_use *u, *next;
+    HASH_ITER(hh, a->uses, u, next) {
+        if (strcmp(u->key.scope.text, space->text) == 0) {
+            HASH_DEL(a->uses, u);
+            mem_free(u);
+        }
+    }
+}
+
 static struct status apply_namespace_end(struct catalog *c, const struct command *cmd,
                                          struct errmsg *msg)
 {
@@ -181,8 +209,12 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
     struct access_token *k, *next_token;
     HASH_ITER(hh, a->tokens, k, next_token) {
         if (access_scope_holds(&space, &k->scope)) {
-            access_token_free(a, k);
+            access_token_end(c, k);
         }
+    }
+    if (access_tracks_holders(c)) {
+        access_token_settings_end(c, &space);
+        uses_end(a, &space);
     }
     HASH_DEL(a->namespaces, n);
     mem_free(n);
@@ -222,6 +254,8 @@ static struct status apply_role_put(struct catalog *c, const struct command *cmd
         return status_fail(msg, STATUS_LIMIT, "there are %d roles, which is the limit",
                            ACCESS_ROLES_MAX);
     }
+    access_joins_sweep(c);
+    access_tokens_delegate(c);
     access_role_put(&c->access, name.text, rights);
     return status_ok();
 }
@@ -239,8 +273,7 @@ static struct status role_is_unused(const struct catalog *c, const struct access
     for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
         if (k->role == r) {
             return status_fail(msg, STATUS_CONFLICT,
-                               "a token has role %s: first skep token revoke %s", r->name,
-                               k->user + strlen(ACCESS_TOKEN_PREFIX));
+                               "a token has role %s: first skep token revoke %s", r->name, k->name);
         }
     }
     return status_ok();
@@ -294,18 +327,40 @@ static struct status user_change_check(const struct catalog *c, const struct com
     }
 }
 
+static struct status apply_user_remove(struct catalog *c, const char *actor, const char *name,
+                                       struct errmsg *msg)
+{
+    const struct access_user *u = access_user_find(&c->access, name);
+    TRY(access_has_all(c, actor, MAY(ACCESS_GRANT), &access_cluster, msg));
+    if (strcmp(actor, name) == 0) {
+        return status_fail(msg, STATUS_INVALID, "you cannot remove yourself");
+    }
+    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        TRY(b->user == u ? outlasts_check(c, actor, b, msg) : status_ok());
+    }
+    TRY(access_keepers_check(c, &(struct access_loss){.user = u}, msg));
+    TRY(u == NULL ? access_bindings_make_room(c, 0, msg) : status_ok());
+    TRY(catalog_user_revoke(c, name, "user removed", msg));
+    access_user_remove(c, access_user_put(&c->access, name), msg);
+    return status_ok();
+}
+
 static struct status apply_user_put(struct catalog *c, const struct command *cmd,
                                     struct errmsg *msg)
 {
     const struct command_user_put *put = &cmd->command_user_put;
     TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
     TRY(access_person_check(put->name, msg));
+    if (put->change == USER_REMOVE && access_tracks_holders(c)) {
+        return apply_user_remove(c, access_actor(cmd), put->name, msg);
+    }
     struct access_user *u = access_user_find(&c->access, put->name);
     TRY(user_change_check(c, cmd, u, msg));
     if (u == NULL) {
         TRY(access_bindings_make_room(c, 0, msg));
         u = access_user_put(&c->access, put->name);
     }
+    access_joins_sweep(c);
     if (put->change == USER_EMERGENCY || put->change == USER_ORDINARY) {
         u->emergency = put->change == USER_EMERGENCY;
     } else {
@@ -369,6 +424,20 @@ static struct status uses_check(const struct catalog *c, struct errmsg *msg)
     return status_ok();
 }
 
+static struct status tokens_check(const struct catalog *c, struct errmsg *msg)
+{
+    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+        if (k->delegated && access_token_rights(&c->access, k, NULL, c->time_ms) != 0 &&
+            !access_token_backed(&c->access, k, c->time_ms)) {
+            return status_fail(msg, STATUS_CONFLICT,
+                               "enforce would restrict token %s, because its creator lacks its "
+                               "permissions: skep access grant %s %s --in %s, or give --force",
+                               k->name, k->by, k->role->name, k->scope.text);
+        }
+    }
+    return status_ok();
+}
+
 static struct status apply_mode(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     const struct command_access_mode *set = &cmd->command_access_mode;
@@ -382,10 +451,21 @@ static struct status apply_mode(struct catalog *c, const struct command *cmd, st
         return status_fail(msg, STATUS_DENIED,
                            "only a break-glass user can leave mode enforce; see skep user list");
     }
+    bool lowers = enforced && set->mode != ACCESS_ENFORCE && access_tracks_holders(c);
+    if (lowers && !access_in_emergency(u, c->time_ms)) {
+        return status_fail(msg, STATUS_DENIED,
+                           "leaving mode enforce needs an emergency: first skep access emergency "
+                           "--reason TEXT");
+    }
     if (!enforced && set->mode == ACCESS_ENFORCE) {
         TRY(emergency_users_check(c, msg));
         TRY(owners_check(c, msg));
         TRY(set->force ? status_ok() : uses_check(c, msg));
+        TRY(set->force ? status_ok() : tokens_check(c, msg));
+    }
+    access_joins_sweep(c);
+    if (lowers || set->mode == ACCESS_ENFORCE) {
+        c->access.lowered_ms = lowers ? c->time_ms : 0;
     }
     c->access.mode = set->mode;
     return status_ok();
@@ -417,15 +497,14 @@ static struct status apply_found(struct catalog *c, const struct command *cmd, s
 
 /* ---- Tokens ---- */
 
-static struct status token_user(const char *name, char out[NAME_BYTES_MAX + 1], struct errmsg *msg)
+static struct status token_name_check(const char *name, struct errmsg *msg)
 {
     struct name parsed;
+    const size_t max = NAME_BYTES_MAX - strlen(ACCESS_TOKEN_PREFIX);
     TRY(name_parse("token name", name, strlen(name), &parsed, msg));
-    int size = snprintf(out, NAME_BYTES_MAX + 1, ACCESS_TOKEN_PREFIX "%s", name);
-    return size <= NAME_BYTES_MAX
-               ? status_ok()
-               : status_fail(msg, STATUS_LIMIT, "token name %s is longer than %zu bytes", name,
-                             NAME_BYTES_MAX - strlen(ACCESS_TOKEN_PREFIX));
+    return strlen(name) <= max ? status_ok()
+                               : status_fail(msg, STATUS_LIMIT,
+                                             "token name %s is longer than %zu bytes", name, max);
 }
 
 static struct status tokens_make_room(struct catalog *c, struct errmsg *msg)
@@ -436,7 +515,7 @@ static struct status tokens_make_room(struct catalog *c, struct errmsg *msg)
     }
     HASH_ITER(hh, c->access.tokens, k, next) {
         if (k->until_ms <= c->time_ms) {
-            access_token_free(&c->access, k);
+            access_token_end(c, k);
         }
     }
     return HASH_COUNT(c->access.tokens) < ACCESS_TOKENS_MAX
@@ -450,14 +529,15 @@ static struct status apply_token_put(struct catalog *c, const struct command *cm
                                      struct errmsg *msg)
 {
     const struct command_api_token_put *put = &cmd->command_api_token_put;
-    struct access_token like = {.hash = put->hash, .time_ms = c->time_ms};
+    struct access_token like = {
+        .hash = put->hash, .time_ms = c->time_ms, .delegated = access_tracks_holders(c)};
     struct access_gift g = {.for_ms = put->for_ms};
-    TRY(token_user(put->name, like.user, msg));
+    TRY(token_name_check(put->name, msg));
     if (put->for_ms == 0 || digest_is_zero(&put->hash)) {
         return status_fail(msg, STATUS_INVALID, "a token needs a hash and an expiry: --for 720h");
     }
     TRY(access_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
-    struct access_token *known = access_token_find(&c->access, like.user);
+    struct access_token *known = access_token_in(c, put->name, &g.scope);
     if (known != NULL && known->until_ms > c->time_ms) {
         return status_fail(
             msg, STATUS_EXISTS,
@@ -468,13 +548,15 @@ static struct status apply_token_put(struct catalog *c, const struct command *cm
         return status_fail(msg, STATUS_EXISTS, "another token has that hash");
     }
     if (known != NULL) {
-        access_token_free(&c->access, known);
+        access_token_end(c, known);
     }
     TRY(tokens_make_room(c, msg));
     like.role = g.role;
     like.scope = g.scope;
     like.until_ms = g.until_ms;
     (void)snprintf(like.by, sizeof like.by, "%s", access_actor(cmd));
+    (void)snprintf(like.name, sizeof like.name, "%s", put->name);
+    access_token_user_take(c, &like);
     access_token_put(&c->access, &like);
     return status_ok();
 }
@@ -482,16 +564,25 @@ static struct status apply_token_put(struct catalog *c, const struct command *cm
 static struct status apply_token_end(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg)
 {
-    char user[NAME_BYTES_MAX + 1];
-    TRY(token_user(cmd->command_api_token_end.name, user, msg));
-    struct access_token *k = access_token_find(&c->access, user);
-    if (k == NULL || is_hidden(c, access_actor(cmd), &k->scope)) {
-        return status_fail(msg, STATUS_NOT_FOUND, "no token is named %s; see skep token list",
-                           cmd->command_api_token_end.name);
-    }
+    struct access_token *k = NULL;
+    TRY(token_name_check(cmd->command_api_token_end.name, msg));
+    TRY(access_token_named(c, cmd, &k, msg));
     TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &k->scope, msg));
-    access_token_free(&c->access, k);
+    access_token_end(c, k);
     return status_ok();
+}
+
+/* The namespace may have been deleted, and even created again, since the leader noted the use. */
+static bool use_is_stale(const struct catalog *c, const struct access_use_key *key,
+                         uint64_t time_ms)
+{
+    const struct access_namespace *n;
+    HASH_FIND_STR(c->access.namespaces, key->scope.text, n);
+    if (!access_tracks_holders(c) || key->scope.text[0] == '\0' ||
+        access_scope_is_cluster(&key->scope)) {
+        return false;
+    }
+    return n != NULL ? time_ms < n->time_ms : !access_has_namespace(&c->access, key->scope.text);
 }
 
 static struct status apply_used(struct catalog *c, const struct command *cmd, struct errmsg *msg)
@@ -499,7 +590,8 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
     for (size_t i = 0; i < cmd->command_access_used.uses_count; i++) {
         const struct state_use *use = &cmd->command_access_used.uses[i];
         struct access_use_key key;
-        if (!status_is_ok(access_use_parse(use, &key, NULL))) {
+        if (!status_is_ok(access_use_parse(use, &key, NULL)) ||
+            use_is_stale(c, &key, use->time_ms)) {
             continue;
         }
         struct access_token *k = access_token_find(&c->access, key.user);
@@ -508,6 +600,8 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
             access_use_put(&c->access, &key, use->time_ms);
         } else if (k != NULL && use->time_ms >= k->time_ms) {
             k->used_ms = use->time_ms;
+        } else if (access_tracks_holders(c)) {
+            access_holder_seen(c, key.user, use->time_ms);
         } else if (u != NULL) {
             u->seen_ms = use->time_ms;
         }
@@ -535,5 +629,7 @@ struct status access_apply(struct catalog *c, const struct command *cmd, struct 
         [COMMAND_ACCESS_USED] = apply_used,
     };
     CHECK(appliers[cmd->type] != NULL);
-    return appliers[cmd->type](c, cmd, msg);
+    TRY(appliers[cmd->type](c, cmd, msg));
+    access_joins_sweep(c);
+    return status_ok();
 }

@@ -18,6 +18,10 @@ const char *access_actor(const struct command *cmd)
 struct status access_has_all(const struct catalog *c, const char *actor, uint32_t rights,
                              const struct access_scope *scope, struct errmsg *msg)
 {
+    /* The command may have been proposed just before the revocation. */
+    if (access_tracks_holders(c) && access_user_revoked(c, actor)) {
+        return status_fail(msg, STATUS_DENIED, "%s was revoked", actor);
+    }
     const struct access_user *u = access_user_find(&c->access, actor);
     bool held = c->access.mode == ACCESS_ENFORCE || (u != NULL && u->suspended);
     uint32_t lacking = held ? rights & ~access_rights(u, scope, c->time_ms) : 0;
@@ -44,6 +48,13 @@ struct status access_may_give(const struct catalog *c, const char *actor, uint32
                      msg, STATUS_DENIED,
                      "%s's own %s in %s expires sooner; grant it for a shorter time with --for",
                      actor, permission_name((enum permission)__builtin_ctz(ending)), scope->text);
+}
+
+bool access_is_hidden(const struct catalog *c, const char *actor, const struct access_scope *scope)
+{
+    uint32_t rights = access_rights(access_user_find(&c->access, actor), scope, c->time_ms);
+    return c->access.mode == ACCESS_ENFORCE &&
+           (rights & (MAY(ACCESS_READ) | MAY(ACCESS_GRANT))) == 0;
 }
 
 struct status access_person_check(const char *name, struct errmsg *msg)
@@ -113,6 +124,9 @@ struct status access_bindings_make_room(struct catalog *c, size_t count, struct 
             }
         }
     }
+    if (HASH_COUNT(a->users) >= ACCESS_USERS_MAX && access_tracks_holders(c)) {
+        access_holder_evict(c);
+    }
     if (HASH_COUNT(a->bindings) + count > ACCESS_BINDINGS_MAX ||
         HASH_COUNT(a->users) >= ACCESS_USERS_MAX) {
         return status_fail(
@@ -138,6 +152,7 @@ static uint64_t binding_id(const struct catalog *c)
 void access_binding_make(struct catalog *c, const char *user, const struct access_gift *g,
                          const char *actor, const char *reason)
 {
+    access_joins_sweep(c);
     struct access_binding like = {.id = binding_id(c),
                                   .user = access_user_put(&c->access, user),
                                   .role = g->role,

@@ -3,10 +3,13 @@
 #ifndef SCHEDULER_STATE_ACCESS_INTERNAL_H
 #define SCHEDULER_STATE_ACCESS_INTERNAL_H
 
+#include "scheduler/state/access_holders.h"
 #include "scheduler/state/catalog.h"
 
 /* access.c: the tables. Texts have been checked, and there is room. */
 struct access_user *access_user_put(struct access *a, const char *name);
+/* Returns whether the user has a binding, is suspended, or is a break-glass user. */
+bool access_user_configured(const struct access_user *u);
 /* Forgets a user of whom nothing is left to know. */
 void access_user_tidy(struct access *a, struct access_user *u);
 /* like has all but the links. */
@@ -55,6 +58,8 @@ struct status access_has_all(const struct catalog *c, const char *actor, uint32_
 struct status access_may_give(const struct catalog *c, const char *actor, uint32_t rights,
                               const struct access_scope *scope, uint64_t until_ms,
                               struct errmsg *msg);
+/* What the actor may neither read nor revoke does not exist for the actor. */
+bool access_is_hidden(const struct catalog *c, const char *actor, const struct access_scope *scope);
 /* Whether a person can be bound by that name. */
 struct status access_person_check(const char *name, struct errmsg *msg);
 /* Fills g, whose for_ms is set, if the actor may give it. */
@@ -68,6 +73,40 @@ struct status access_bindings_make_room(struct catalog *c, size_t count, struct 
 void access_binding_make(struct catalog *c, const char *user, const struct access_gift *g,
                          const char *actor, const char *reason);
 
+/* access_holders.c. Only the first may be called before ACCESS_VERSION_HOLDERS. */
+bool access_tracks_holders(const struct catalog *c);
+/* Forgets the holder without bindings who was seen longest ago, if there is such a holder. */
+void access_holder_evict(struct catalog *c);
+void access_holder_seen(struct catalog *c, const char *name, uint64_t time_ms);
+/* Records a join, after access_welcome_check. */
+void access_holder_join(struct catalog *c, const struct catalog_token *t,
+                        const struct command_token_use *use, bool newcomer);
+/* Revokes the API tokens that the user created, and returns how many had not expired. */
+unsigned access_user_tokens_end(struct catalog *c, const char *name);
+/* Ends the user's bindings, marks, API tokens and settings, and writes a summary into msg. */
+void access_user_remove(struct catalog *c, struct access_user *u, struct errmsg *msg);
+/* Removes the settings tenant.TENANT.*. */
+void access_tenant_settings_end(struct catalog *c, const char *tenant);
+
+/* access_tokens.c */
+/* Finds the token that has the name in the scope's namespace; before ACCESS_VERSION_HOLDERS, in any
+ * namespace. */
+struct access_token *access_token_in(const struct catalog *c, const char *name,
+                                     const struct access_scope *scope);
+/* Sets the user name of a new token, from its name and scope. */
+void access_token_user_take(struct catalog *c, struct access_token *like);
+void access_token_user_put(struct access *a, const char *user, const struct access_scope *space);
+/* Frees the token, and reserves its user name for its namespace. */
+void access_token_end(struct catalog *c, struct access_token *k);
+/* Removes the tenant settings of a namespace's ended tokens. */
+void access_token_settings_end(struct catalog *c, const struct access_scope *space);
+/* Reserves the user names of a backup's tokens, whose settings are restored. */
+void access_token_users_adopt(struct catalog *c, const struct state *s);
+/* Call before a user loses a permission. Ties the tokens from before ACCESS_VERSION_HOLDERS to
+ * their creators, except those whose creators already lack their permissions: an upgrade must not
+ * stop a token that works. */
+void access_tokens_delegate(struct catalog *c);
+
 /* access_apply.c */
 /* Applies any command of access. */
 struct status access_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
@@ -80,6 +119,11 @@ struct status access_invite_check(const struct catalog *c, const struct command 
 struct status access_welcome_check(struct catalog *c, const struct catalog_token *t,
                                    const char *name, struct errmsg *msg);
 void access_welcome(struct catalog *c, const struct catalog_token *t, const char *name);
+/* Makes the end of each join token that access_join_ended reports permanent. Call after a right
+ * was taken away and, because bindings also expire, before a right is given. */
+void access_joins_sweep(struct catalog *c);
+/* Ends the join tokens made by or for what was revoked: a serial, or ROLE/NAME. */
+void access_joins_revoke(struct catalog *c, const char *what);
 struct status access_revoke_check(const struct catalog *c, const struct command *cmd,
                                   struct errmsg *msg);
 

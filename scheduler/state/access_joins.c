@@ -1,6 +1,7 @@
 /* Access where certificates are made and revoked: who makes a certificate can be that person. */
 #include "scheduler/state/access_internal.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static struct status grant_judge(const struct catalog *c, const char *actor, const char *grant,
@@ -36,6 +37,21 @@ static struct status may_be(const struct catalog *c, const char *actor, const ch
     return status_ok();
 }
 
+static bool is_suspended(const struct catalog *c, const char *name)
+{
+    const struct access_user *u = access_user_find(&c->access, name);
+    return u != NULL && u->suspended;
+}
+
+static struct status suspension_check(const struct catalog *c, const char *name, struct errmsg *msg)
+{
+    return access_tracks_holders(c) && is_suspended(c, name)
+               ? status_fail(msg, STATUS_DENIED,
+                             "%s is suspended and cannot join; first skep user resume %s", name,
+                             name)
+               : status_ok();
+}
+
 struct status access_invite_check(const struct catalog *c, const struct command *cmd,
                                   struct errmsg *msg)
 {
@@ -50,6 +66,7 @@ struct status access_invite_check(const struct catalog *c, const struct command 
     TRY(access_has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, msg));
     TRY(status_prefix(msg, may_be(c, actor, create->name, msg), "a certificate for %.63s",
                       create->name));
+    TRY(suspension_check(c, create->name, msg));
     return grants ? grant_judge(c, actor, create->grant, &g, msg) : status_ok();
 }
 
@@ -70,6 +87,17 @@ struct status access_welcome_check(struct catalog *c, const struct catalog_token
         uint32_t rights = t->by[0] == '\0' ? 0 : access_joiner_rights(t->role);
         return status_prefix(msg, access_has_all(c, t->by, rights, &access_cluster, msg),
                              "the join token's creator");
+    }
+    if (access_tracks_holders(c)) {
+        /* The leader has checked this, but two joins may have chosen the same name. */
+        if (t->name[0] == '\0' && (access_user_find(&c->access, name) != NULL ||
+                                   catalog_revoked_find(c, t->role, name) != NULL)) {
+            return status_fail(msg, STATUS_DENIED,
+                               "there is a user %s already: choose another name", name);
+        }
+        TRY(suspension_check(c, name, msg));
+        TRY(access_user_find(&c->access, name) == NULL ? access_bindings_make_room(c, 0, msg)
+                                                       : status_ok());
     }
     if (c->access.mode == ACCESS_UNSET && t->grant[0] == '\0') {
         return status_ok();
@@ -100,7 +128,7 @@ void access_welcome(struct catalog *c, const struct catalog_token *t, const char
         access_binding_make(c, name, &g, t->by, reason);
         return;
     }
-    if (!c->access.inherit || access_user_find(&c->access, name) != NULL) {
+    if (!c->access.inherit || access_user_configured(access_user_find(&c->access, name))) {
         return;
     }
     /* The new ones come behind, and are not the maker's. */
@@ -112,6 +140,67 @@ void access_welcome(struct catalog *c, const struct catalog_token *t, const char
     }
 }
 
+/* ---- The end of join tokens ---- */
+
+const char *access_join_ended(const struct catalog *c, const struct catalog_token *t)
+{
+    struct access_gift g = {0};
+    if (t->ended[0] != '\0') {
+        return t->ended;
+    }
+    if (strcmp(t->role, role_name(ROLE_USER)) == 0 && access_tracks_holders(c) &&
+        is_suspended(c, t->name)) {
+        return "its user was suspended";
+    }
+    if (t->by[0] == '\0') {
+        return NULL;
+    }
+    if (!status_is_ok(
+            access_has_all(c, t->by, access_joiner_rights(t->role), &access_cluster, NULL))) {
+        return access_user_revoked(c, t->by) ? "its creator was revoked"
+               : is_suspended(c, t->by)      ? "its creator was suspended"
+                                             : "its creator lost the permission to create it";
+    }
+    struct status grant =
+        t->grant[0] == '\0' ? status_ok() : grant_judge(c, t->by, t->grant, &g, NULL);
+    return status_is_ok(grant)           ? NULL
+           : grant.code == STATUS_DENIED ? "its creator lost the permissions that it grants"
+                                         : "its namespace or role was deleted or changed";
+}
+
+static bool is_open(const struct catalog *c, const struct catalog_token *t)
+{
+    return t->used_by[0] == '\0' && t->ended[0] == '\0' && t->expires_ms >= c->time_ms;
+}
+
+void access_joins_sweep(struct catalog *c)
+{
+    for (struct catalog_token *t = c->tokens; t != NULL && access_tracks_holders(c);
+         t = t->hh.next) {
+        const char *why = is_open(c, t) ? access_join_ended(c, t) : NULL;
+        if (why != NULL) {
+            (void)snprintf(t->ended, sizeof t->ended, "%s", why);
+        }
+    }
+}
+
+void access_joins_revoke(struct catalog *c, const char *what)
+{
+    for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
+        char joiner[sizeof t->role + sizeof t->name];
+        (void)snprintf(joiner, sizeof joiner, "%s/%s", t->role, t->name);
+        const char *why = strcmp(what, t->id) == 0                          ? "it was revoked"
+                          : t->name[0] != '\0' && strcmp(what, joiner) == 0 ? "its name was revoked"
+                          : t->family[0] != '\0' && serial_is_of(what, t->family)
+                              ? "its creator's certificate was revoked"
+                              : NULL;
+        if (why != NULL && is_open(c, t)) {
+            (void)snprintf(t->ended, sizeof t->ended, "%s", why);
+        }
+    }
+    access_joins_sweep(c);
+}
+
 struct status access_revoke_check(const struct catalog *c, const struct command *cmd,
                                   struct errmsg *msg)
 {
@@ -121,7 +210,7 @@ struct status access_revoke_check(const struct catalog *c, const struct command 
     if (k != NULL) {
         return status_fail(msg, STATUS_INVALID,
                            "%s is a token, which has no certificate: skep token revoke %s", k->user,
-                           k->user + strlen(ACCESS_TOKEN_PREFIX));
+                           k->name);
     }
     return access_keepers_check(
         c, &(struct access_loss){.user = access_user_find(&c->access, access_actor(&named))}, msg);

@@ -28,6 +28,7 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
 {
     out->access_mode = a->mode;
     out->access_inherit = a->inherit;
+    out->access_lowered_ms = a->lowered_ms;
     EXPORT_BEGIN(namespaces, namespaces)
     for (const struct access_namespace *n = a->namespaces; n != NULL; n = n->hh.next) {
         out->namespaces[out->namespaces_count++] =
@@ -39,10 +40,17 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
     }
     EXPORT_BEGIN(users, users)
     for (const struct access_user *u = a->users; u != NULL; u = u->hh.next) {
-        out->users[out->users_count++] = (struct state_user){.name = u->name,
-                                                             .emergency = u->emergency,
-                                                             .suspended = u->suspended,
-                                                             .seen_ms = u->seen_ms};
+        out->users[out->users_count++] =
+            (struct state_user){.name = u->name,
+                                .emergency = u->emergency,
+                                .suspended = u->suspended,
+                                .seen_ms = u->seen_ms,
+                                .holder_ms = u->holder_ms,
+                                .since_ms = u->since_ms,
+                                .family = u->family,
+                                .invited_by = u->invited_by,
+                                .emergency_ms = u->emergency_ms,
+                                .emergency_reason = u->emergency_reason};
     }
     EXPORT_BEGIN(bindings, bindings)
     for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
@@ -57,14 +65,23 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
     }
     EXPORT_BEGIN(api_tokens, tokens)
     for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
-        out->api_tokens[out->api_tokens_count++] = (struct state_api_token){.name = k->user,
-                                                                            .hash = k->hash,
-                                                                            .role = k->role->name,
-                                                                            .scope = k->scope.text,
-                                                                            .until_ms = k->until_ms,
-                                                                            .by = k->by,
-                                                                            .time_ms = k->time_ms,
-                                                                            .used_ms = k->used_ms};
+        bool plain = strcmp(k->name, k->user + strlen(ACCESS_TOKEN_PREFIX)) == 0;
+        out->api_tokens[out->api_tokens_count++] =
+            (struct state_api_token){.name = k->user,
+                                     .hash = k->hash,
+                                     .role = k->role->name,
+                                     .scope = k->scope.text,
+                                     .until_ms = k->until_ms,
+                                     .by = k->by,
+                                     .time_ms = k->time_ms,
+                                     .used_ms = k->used_ms,
+                                     .short_name = plain ? "" : k->name,
+                                     .delegated = k->delegated};
+    }
+    EXPORT_BEGIN(token_users, token_users)
+    for (const struct access_token_user *r = a->token_users; r != NULL; r = r->hh.next) {
+        out->token_users[out->token_users_count++] =
+            (struct pair){.key = r->user, .value = r->space.text};
     }
     EXPORT_BEGIN(uses, uses)
     for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
@@ -116,17 +133,53 @@ static struct status import_token(struct access *a, const struct state_api_token
                              .role = access_role_find(a, from->role),
                              .until_ms = from->until_ms,
                              .time_ms = from->time_ms,
-                             .used_ms = from->used_ms};
+                             .used_ms = from->used_ms,
+                             .delegated = from->delegated};
     TRY(name_is_new("token", from->name, access_token_find(a, from->name) != NULL, msg));
     if (k.role == NULL ||
         strncmp(from->name, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) != 0) {
         return status_fail(msg, STATUS_CORRUPT, "%s is not a token, or lacks its role", from->name);
     }
     TRY(catalog_take_text("token", from->name, k.user, sizeof k.user, msg));
+    const char *name =
+        from->short_name[0] != '\0' ? from->short_name : k.user + strlen(ACCESS_TOKEN_PREFIX);
+    TRY(catalog_take_text("token's name", name, k.name, sizeof k.name, msg));
     TRY(access_scope_parse(from->scope, &k.scope, msg));
     TRY(catalog_take_text("token's creator", from->by, k.by, sizeof k.by, msg));
     access_token_put(a, &k);
     return status_ok();
+}
+
+static struct status import_token_user(struct access *a, const struct pair *from,
+                                       struct errmsg *msg)
+{
+    struct access_scope space;
+    const struct access_token_user *twin;
+    HASH_FIND_STR(a->token_users, from->key, twin);
+    TRY(name_is_new("token", from->key, twin != NULL || access_token_find(a, from->key) != NULL,
+                    msg));
+    TRY(access_scope_parse(from->value, &space, msg));
+    access_token_user_put(a, from->key, &space);
+    return status_ok();
+}
+
+static struct status import_user(struct access *a, const struct state_user *from,
+                                 struct errmsg *msg)
+{
+    TRY(name_is_new("user", from->name, access_user_find(a, from->name) != NULL, msg));
+    struct access_user *u = access_user_put(a, from->name);
+    u->emergency = from->emergency;
+    u->suspended = from->suspended;
+    u->seen_ms = from->seen_ms;
+    u->holder_ms = from->holder_ms;
+    u->since_ms = from->since_ms;
+    u->emergency_ms = from->emergency_ms;
+    a->emergency_ms = u->emergency_ms > a->emergency_ms ? u->emergency_ms : a->emergency_ms;
+    TRY(catalog_take_text("user's family", from->family, u->family, sizeof u->family, msg));
+    TRY(catalog_take_text("user's inviter", from->invited_by, u->invited_by, sizeof u->invited_by,
+                          msg));
+    return catalog_take_text("emergency's reason", from->emergency_reason, u->emergency_reason,
+                             sizeof u->emergency_reason, msg);
 }
 
 struct status access_import(struct access *a, const struct state *s, struct errmsg *msg)
@@ -136,6 +189,7 @@ struct status access_import(struct access *a, const struct state *s, struct errm
     }
     a->mode = s->access_mode;
     a->inherit = s->access_inherit;
+    a->lowered_ms = s->access_lowered_ms;
     for (size_t i = 0; i < s->namespaces_count; i++) {
         const struct state_namespace *n = &s->namespaces[i];
         TRY(name_is_new(
@@ -151,18 +205,16 @@ struct status access_import(struct access *a, const struct state *s, struct errm
         access_role_put(a, r->name, rights);
     }
     for (size_t i = 0; i < s->users_count; i++) {
-        const struct state_user *from = &s->users[i];
-        TRY(name_is_new("user", from->name, access_user_find(a, from->name) != NULL, msg));
-        struct access_user *u = access_user_put(a, from->name);
-        u->emergency = from->emergency;
-        u->suspended = from->suspended;
-        u->seen_ms = from->seen_ms;
+        TRY(import_user(a, &s->users[i], msg));
     }
     for (size_t i = 0; i < s->bindings_count; i++) {
         TRY(import_binding(a, &s->bindings[i], msg));
     }
     for (size_t i = 0; i < s->api_tokens_count; i++) {
         TRY(import_token(a, &s->api_tokens[i], msg));
+    }
+    for (size_t i = 0; i < s->token_users_count; i++) {
+        TRY(import_token_user(a, &s->token_users[i], msg));
     }
     for (size_t i = 0; i < s->uses_count; i++) {
         struct access_use_key key;
@@ -210,14 +262,21 @@ uint64_t access_digest(uint64_t h, const struct access *a)
     }
     for (const struct access_user *u = a->users; u != NULL; u = u->hh.next) {
         h = numbers(texts(h, u->name, "", ""), u->emergency, u->suspended, u->seen_ms);
+        h = texts(h, u->family, u->invited_by, u->emergency_reason);
+        h = numbers(h, u->holder_ms, u->since_ms, u->emergency_ms);
     }
     for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
         h = texts(texts(h, b->user->name, b->role->name, b->scope.text), b->by, b->reason, "");
         h = numbers(h, b->id, b->until_ms, b->time_ms);
     }
     for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
-        h = texts(texts(h, k->user, k->role->name, k->scope.text), k->by, "", "");
+        h = texts(texts(h, k->user, k->role->name, k->scope.text), k->by, k->name,
+                  k->delegated ? "delegated" : "");
         h = numbers(state_hash(h, &k->hash, sizeof k->hash), k->until_ms, k->time_ms, k->used_ms);
+    }
+    h = numbers(h, a->lowered_ms, HASH_COUNT(a->token_users), 0);
+    for (const struct access_token_user *r = a->token_users; r != NULL; r = r->hh.next) {
+        h = texts(h, r->user, r->space.text, "");
     }
     for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
         h = numbers(state_hash(h, &u->key, sizeof u->key), u->time_ms, 0, 0);

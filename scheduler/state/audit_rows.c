@@ -87,6 +87,7 @@ static const char *node_action(uint32_t mode)
 static const char *user_action(uint32_t change)
 {
     return change == USER_SUSPEND    ? "user.suspend"
+           : change == USER_REMOVE   ? "user.remove"
            : change == USER_RESUME   ? "user.resume"
            : change == USER_ORDINARY ? "user.ordinary"
                                      : "user.emergency";

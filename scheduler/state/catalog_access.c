@@ -117,7 +117,28 @@ static struct status revoked_put(struct catalog *c, const char *what, const char
 struct status catalog_apply_revoke(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     TRY(access_revoke_check(c, cmd, msg));
-    return revoked_put(c, cmd->command_revoke.what, cmd->command_revoke.reason, "", msg);
+    const char *what = cmd->command_revoke.what;
+    TRY(revoked_put(c, what, cmd->command_revoke.reason, "", msg));
+    if (!access_tracks_holders(c)) {
+        return status_ok();
+    }
+    access_joins_revoke(c, what);
+    unsigned tokens = access_user_tokens_end(c, access_actor(&(struct command){.by = what}));
+    if (tokens > 0) {
+        (void)status_fail(msg, STATUS_OK, "also %u API token%s that the user created", tokens,
+                          tokens == 1 ? "" : "s");
+    }
+    return status_ok();
+}
+
+struct status catalog_user_revoke(struct catalog *c, const char *name, const char *reason,
+                                  struct errmsg *msg)
+{
+    char who[CATALOG_TEXT_BYTES_MAX];
+    who_format(role_name(ROLE_USER), name, who);
+    TRY(revoked_put(c, who, reason, "", msg));
+    access_joins_revoke(c, who);
+    return status_ok();
 }
 
 struct status catalog_apply_node_remove(struct catalog *c, const struct command *cmd,
@@ -185,6 +206,11 @@ struct status catalog_apply_token_create(struct catalog *c, const struct command
         TRY(catalog_take_text("grant", create->grant == NULL ? "" : create->grant, t.grant,
                               sizeof t.grant, msg));
     }
+    if (access_tracks_holders(c)) {
+        TRY(access_has_all(c, t.by, 0, &access_cluster, msg));
+        TRY(catalog_take_text("family", create->family == NULL ? "" : create->family, t.family,
+                              sizeof t.family, msg));
+    }
     struct catalog_token *kept = mem_must(mem_dup(&t, sizeof t));
     HASH_ADD_STR(c->tokens, id, kept);
     return status_ok();
@@ -204,9 +230,11 @@ static bool takes_name(const struct catalog *c, const char *role, const char *na
 
 /* Refuses the certificates that the name had before. */
 static struct status name_give(struct catalog *c, const struct command_token_use *use,
-                               struct errmsg *msg)
+                               bool newcomer, struct errmsg *msg)
 {
-    if (use->family == NULL || use->family[0] == '\0' || !takes_name(c, use->role, use->name)) {
+    const struct access_user *former = newcomer ? access_user_find(&c->access, use->name) : NULL;
+    bool takes = takes_name(c, use->role, use->name) || (former != NULL && former->holder_ms != 0);
+    if (use->family == NULL || use->family[0] == '\0' || !takes) {
         return status_ok();
     }
     char who[CATALOG_TEXT_BYTES_MAX];
@@ -227,6 +255,9 @@ struct status catalog_apply_token_use(struct catalog *c, const struct command *c
         return status_fail(msg, STATUS_DENIED, "join token %.40s was used by %s", use->id,
                            t->used_by);
     }
+    if (t->ended[0] != '\0') {
+        return status_fail(msg, STATUS_DENIED, "join token %.40s has ended: %s", use->id, t->ended);
+    }
     if (strcmp(t->role, use->role) != 0) {
         return status_fail(msg, STATUS_DENIED, "join token %.40s is for role %s", use->id, t->role);
     }
@@ -236,7 +267,12 @@ struct status catalog_apply_token_use(struct catalog *c, const struct command *c
     char used_by[sizeof t->used_by];
     TRY(catalog_take_text("joiner's name", use->name, used_by, sizeof used_by, msg));
     TRY(access_welcome_check(c, t, use->name, msg));
-    TRY(name_give(c, use, msg));
+    bool holder = access_tracks_holders(c) && strcmp(t->role, role_name(ROLE_USER)) == 0;
+    bool newcomer = holder && (t->name[0] == '\0' || access_name_vacant(c, use->name, c->time_ms));
+    TRY(name_give(c, use, newcomer, msg));
+    if (holder) {
+        access_holder_join(c, t, use, newcomer);
+    }
     access_welcome(c, t, use->name);
     memcpy(t->used_by, used_by, sizeof used_by);
     return status_ok();

@@ -85,6 +85,7 @@ uint64_t catalog_digest(const struct catalog *c)
     for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
         h = hash_text(hash_text(hash_text(h, t->id), t->role), t->name);
         h = hash_text(hash_text(hash_text(h, t->used_by), t->by), t->grant);
+        h = hash_text(hash_text(h, t->family), t->ended);
         h = state_hash(h, &t->expires_ms, sizeof t->expires_ms);
     }
     h = hash_count(h, HASH_COUNT(c->revoked));

@@ -24,6 +24,9 @@ struct status catalog_apply_token_use(struct catalog *c, const struct command *c
                                       struct errmsg *msg);
 struct status catalog_apply_revoke(struct catalog *c, const struct command *cmd,
                                    struct errmsg *msg);
+/* Revokes all certificates of a user, and the join tokens made by or for the user. LIMIT. */
+struct status catalog_user_revoke(struct catalog *c, const char *name, const char *reason,
+                                  struct errmsg *msg);
 /* Takes the certificates again that a scheduler's name had before it was given anew. */
 void catalog_scheduler_left(struct catalog *c, const char *name);
 

@@ -75,7 +75,9 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
                                                 .expires_ms = t->expires_ms,
                                                 .used_by = t->used_by,
                                                 .by = t->by,
-                                                .grant = t->grant};
+                                                .grant = t->grant,
+                                                .family = t->family,
+                                                .ended = t->ended};
     }
     i = 0;
     EXPORT_BEGIN(given, revoked)
@@ -156,6 +158,8 @@ static struct status import_token(struct catalog *c, const struct state_token *f
     TRY(catalog_take_text("token used by", from->used_by, t.used_by, sizeof t.used_by, msg));
     TRY(catalog_take_text("token's creator", from->by, t.by, sizeof t.by, msg));
     TRY(catalog_take_text("token's grant", from->grant, t.grant, sizeof t.grant, msg));
+    TRY(catalog_take_text("token's family", from->family, t.family, sizeof t.family, msg));
+    TRY(catalog_take_text("token's end", from->ended, t.ended, sizeof t.ended, msg));
     struct catalog_token *kept = mem_must(mem_dup(&t, sizeof t));
     HASH_ADD_STR(c->tokens, id, kept);
     return status_ok();
@@ -246,6 +250,7 @@ void catalog_adopt(struct catalog *c, const struct state *s)
 {
     CHECK(HASH_COUNT(c->functions) == 0);
     access_adopt(&c->access, s);
+    access_token_users_adopt(c, s);
     struct status images = images_import(&c->images, s, NULL);
     CHECK(status_is_ok(images) || images.code == STATUS_LIMIT);
     secrets_adopt(&c->secrets, s, c->index);

@@ -423,6 +423,7 @@ class Cluster:
     def leave_enforce(self):
         """Sets the access mode off, which only an emergency user may."""
         self.skep("user", "emergency", self.rows("whoami")[0]["user"])
+        self.skep("access", "emergency", "--reason", "a test")
         self.skep("access", "mode", "off")
 
     # -- Looking --

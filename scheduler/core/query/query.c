@@ -6,6 +6,7 @@
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/state/access_holders.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -112,6 +113,18 @@ struct status ask_tokens(const struct core *c, const struct query *q, struct tab
         put(t, "name", VALUE_TEXT, k->name);
         put_number(t, "expires_ms", k->expires_ms);
         put(t, "used_by", VALUE_TEXT, k->used_by);
+        const bool used = k->used_by[0] != '\0', expired = k->expires_ms < core_wall_ms(c, t->now);
+        const char *ended = used                             ? NULL
+                            : expired && k->ended[0] == '\0' ? NULL
+                                                             : access_join_ended(&c->catalog, k);
+        put(t, "by", VALUE_TEXT, k->by);
+        put(t, "grant", VALUE_TEXT, k->grant);
+        put(t, "state", VALUE_TEXT,
+            used            ? "used"
+            : ended != NULL ? "revoked"
+            : expired       ? "expired"
+                            : "open");
+        put(t, "why", VALUE_TEXT, ended == NULL ? "" : ended);
     }
     return status_ok();
 }

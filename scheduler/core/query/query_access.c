@@ -3,6 +3,7 @@
 #include "common/units.h"
 #include "scheduler/core/gate.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/state/access_holders.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -92,7 +93,10 @@ static void user_row(const struct core *c, struct table *t, const char *name,
         k != NULL                   ? "token"
         : u != NULL && u->emergency ? "emergency"
                                     : "person");
-    put(t, "state", VALUE_TEXT, u != NULL && u->suspended ? "suspended" : "active");
+    put(t, "state", VALUE_TEXT,
+        access_user_revoked(&c->catalog, name) ? "revoked"
+        : u != NULL && u->suspended            ? "suspended"
+                                               : "active");
     put_roles(t, u, k, core_wall_ms(c, t->now));
     put_number(t, "seen_ms", k != NULL ? k->used_ms : u != NULL ? u->seen_ms : 0);
 }
@@ -109,15 +113,42 @@ struct status ask_whoami(const struct core *c, const struct query *q, struct tab
     return status_ok();
 }
 
+/* u may be NULL. */
+static void holder_user_row(const struct core *c, struct table *t, const char *name,
+                            const struct access_user *u)
+{
+    user_row(c, t, name, NULL);
+    put_number(t, "certificate_ms", u == NULL ? 0 : u->holder_ms);
+    put(t, "invited_by", VALUE_TEXT, u == NULL ? "" : u->invited_by);
+}
+
 struct status ask_users(const struct core *c, const struct query *q, struct table *t,
                         struct errmsg *msg)
 {
     (void)q;
     (void)msg;
     for (const struct access_user *u = c->catalog.access.users; u != NULL; u = u->hh.next) {
-        user_row(c, t, u->name, NULL);
+        holder_user_row(c, t, u->name, u);
+    }
+    static const char prefix[] = "user/";
+    for (const struct catalog_revoked *r = c->catalog.revoked; r != NULL; r = r->hh.next) {
+        const char *name = r->what + strlen(prefix);
+        if (strncmp(r->what, prefix, strlen(prefix)) == 0 &&
+            access_user_find(&c->catalog.access, name) == NULL) {
+            holder_user_row(c, t, name, NULL);
+        }
     }
     return status_ok();
+}
+
+/* A token is restricted while its creator lacks some of its permissions or is suspended. */
+static const char *token_state(const struct access *a, const struct access_token *k,
+                               uint64_t now_ms)
+{
+    uint32_t all = access_role_rights(k->role, &k->scope) & RIGHTS_OF_TOKENS;
+    return now_ms >= k->until_ms                            ? "expired"
+           : access_token_rights(a, k, NULL, now_ms) != all ? "restricted"
+                                                            : "active";
 }
 
 struct status ask_api_tokens(const struct core *c, const struct query *q, struct table *t,
@@ -128,15 +159,16 @@ struct status ask_api_tokens(const struct core *c, const struct query *q, struct
     for (const struct access_token *k = c->catalog.access.tokens; k != NULL; k = k->hh.next) {
         if (gate_may(c, MAY(ACCESS_READ), &k->scope)) {
             row_begin(t);
-            put(t, "token", VALUE_TEXT, k->user + strlen(ACCESS_TOKEN_PREFIX));
+            put(t, "token", VALUE_TEXT, k->name);
             put(t, "role", VALUE_TEXT, k->role->name);
             put(t, "scope", VALUE_TEXT, k->scope.text);
             put(t, "state", VALUE_TEXT,
-                core_wall_ms(c, t->now) < k->until_ms ? "active" : "expired");
+                token_state(&c->catalog.access, k, core_wall_ms(c, t->now)));
             put_number(t, "until_ms", k->until_ms);
             put_number(t, "used_ms", k->used_ms);
             put(t, "by", VALUE_TEXT, k->by);
             put_number(t, "created_ms", k->time_ms);
+            put(t, "user", VALUE_TEXT, k->user);
         }
     }
     return status_ok();
@@ -427,5 +459,35 @@ struct status ask_access_adopt(const struct core *c, const struct query *q, stru
         wanted_rows(t, w);
     }
     HASH_CLEAR(hh, all);
+    return status_ok();
+}
+
+static void unchecked_row(void *data, const struct access_unchecked *found)
+{
+    struct table *t = data;
+    const struct access_binding *b = found->binding;
+    const struct access_token *k = found->token;
+    row_begin(t);
+    put(t, "kind", VALUE_TEXT, b != NULL ? "binding" : k != NULL ? "token" : "break-glass");
+    put(t, "user", VALUE_TEXT,
+        b != NULL   ? b->user->name
+        : k != NULL ? k->user
+                    : found->emergency->name);
+    put(t, "role", VALUE_TEXT, b != NULL ? b->role->name : k != NULL ? k->role->name : "root");
+    put(t, "scope", VALUE_TEXT,
+        b != NULL   ? b->scope.text
+        : k != NULL ? k->scope.text
+                    : access_cluster.text);
+    put(t, "by", VALUE_TEXT, b != NULL ? b->by : k != NULL ? k->by : "");
+    put_number(t, "until_ms", b != NULL ? b->until_ms : k != NULL ? k->until_ms : 0);
+    put_number(t, "binding", b != NULL ? b->id : 0);
+}
+
+struct status ask_access_unchecked(const struct core *c, const struct query *q, struct table *t,
+                                   struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    access_unchecked_each(&c->catalog.access, core_wall_ms(c, t->now), unchecked_row, t);
     return status_ok();
 }

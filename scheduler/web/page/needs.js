@@ -14,6 +14,8 @@ const NO_ROOM_MS = 30000; // as the alert no_room
 // By an alert's kind: its tone, what its object is, and what is said of that.
 const KINDS = new Map(Object.entries({
   isolation_breach: ["bad", "node", "fails an isolation check"],
+  emergency: ["bad", "other", "has declared an emergency"],
+  access_lowered: ["bad", "cluster", "Access control is not enforced"],
   scheduler_away: ["bad", "scheduler", "is unreachable"],
   outputs_blocked: ["bad", "other", "cannot store outputs"],
   leader_full: ["bad", "cluster", "The leader's memory is full"],

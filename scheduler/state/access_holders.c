@@ -1,0 +1,168 @@
+/* The holders of user certificates, and what ends when a user is revoked or removed, or when the
+ * user's name goes to a newcomer. */
+#include "scheduler/state/access_holders.h"
+
+#include "common/pki/pki.h"
+#include "scheduler/state/access_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+bool access_tracks_holders(const struct catalog *c)
+{
+    return catalog_cluster_version(c) >= ACCESS_VERSION_HOLDERS;
+}
+
+bool access_user_revoked(const struct catalog *c, const char *name)
+{
+    const struct catalog_revoked *r = catalog_revoked_find(c, role_name(ROLE_USER), name);
+    return r != NULL && r->kept[0] == '\0';
+}
+
+bool access_name_vacant(const struct catalog *c, const char *name, uint64_t at_ms)
+{
+    const struct access_user *u = access_user_find(&c->access, name);
+    return access_tracks_holders(c) && c->access.mode == ACCESS_ENFORCE &&
+           (u == NULL || (!u->emergency && !access_somewhere(u, RIGHTS_ALL, at_ms)));
+}
+
+/* A join revokes the certificates of a known former holder. This check is for a holder whom the
+ * cluster has never seen. The newcomer's own family is exempt, because the clocks that sign
+ * certificates may be behind the cluster's time. */
+struct status access_certificate_check(const struct access_user *u, const struct identity *who,
+                                       struct errmsg *msg)
+{
+    if (u == NULL || who->not_before_s == 0 ||
+        who->not_before_s + PKI_BACKDATE_S >= (int64_t)(u->since_ms / 1000) ||
+        (u->family[0] != '\0' && serial_is_of(who->serial, u->family))) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_DENIED,
+                       "this certificate is older than the current user %s; join again with a "
+                       "token from 'skep ca token'",
+                       u->name);
+}
+
+bool access_in_emergency(const struct access_user *u, uint64_t at_ms)
+{
+    return u != NULL && u->emergency_ms != 0 && at_ms < u->emergency_ms + ACCESS_EMERGENCY_MS;
+}
+
+/* ---- Recording holders ---- */
+
+static uint64_t last_known_ms(const struct access_user *u)
+{
+    return u->seen_ms > u->holder_ms ? u->seen_ms : u->holder_ms;
+}
+
+void access_holder_evict(struct catalog *c)
+{
+    struct access_user *oldest = NULL;
+    for (struct access_user *u = c->access.users; u != NULL; u = u->hh.next) {
+        if (!access_user_configured(u) && !access_in_emergency(u, c->time_ms) &&
+            (oldest == NULL || last_known_ms(u) < last_known_ms(oldest))) {
+            oldest = u;
+        }
+    }
+    if (oldest != NULL) {
+        HASH_DEL(c->access.users, oldest);
+        mem_free(oldest);
+    }
+}
+
+bool access_holder_recordable(const struct catalog *c, const char *name)
+{
+    return HASH_COUNT(c->access.users) < ACCESS_USERS_MAX &&
+           status_is_ok(access_person_check(name, NULL));
+}
+
+void access_holder_seen(struct catalog *c, const char *name, uint64_t time_ms)
+{
+    if (access_user_find(&c->access, name) == NULL && !access_holder_recordable(c, name)) {
+        return;
+    }
+    struct access_user *u = access_user_put(&c->access, name);
+    u->holder_ms = u->holder_ms == 0 ? c->time_ms : u->holder_ms;
+    u->seen_ms = time_ms;
+}
+
+/* ---- The end of a user ---- */
+
+unsigned access_user_tokens_end(struct catalog *c, const char *name)
+{
+    unsigned live = 0;
+    struct access_token *k, *next;
+    HASH_ITER(hh, c->access.tokens, k, next) {
+        if (name[0] != '\0' && strcmp(k->by, name) == 0) {
+            live += k->until_ms > c->time_ms;
+            access_token_end(c, k);
+        }
+    }
+    return live;
+}
+
+/* Whoever has the name from now on gets nothing from its former holder. */
+static unsigned name_reset(struct catalog *c, struct access_user *u)
+{
+    struct access_use *use, *next;
+    HASH_ITER(hh, c->access.uses, use, next) {
+        if (strcmp(use->key.user, u->name) == 0) {
+            HASH_DEL(c->access.uses, use);
+            mem_free(use);
+        }
+    }
+    u->since_ms = c->time_ms;
+    u->family[0] = '\0';
+    return access_user_tokens_end(c, u->name);
+}
+
+void access_holder_join(struct catalog *c, const struct catalog_token *t,
+                        const struct command_token_use *use, bool newcomer)
+{
+    if (!status_is_ok(access_person_check(use->name, NULL))) {
+        return;
+    }
+    struct access_user *u = access_user_put(&c->access, use->name);
+    if (newcomer) {
+        (void)name_reset(c, u);
+        (void)snprintf(u->family, sizeof u->family, "%s", use->family == NULL ? "" : use->family);
+        u->seen_ms = 0;
+    }
+    u->holder_ms = newcomer || u->holder_ms == 0 ? c->time_ms : u->holder_ms;
+    memcpy(u->invited_by, t->by, sizeof u->invited_by);
+}
+
+void access_user_remove(struct catalog *c, struct access_user *u, struct errmsg *msg)
+{
+    unsigned bindings = 0;
+    struct access_binding *b, *next;
+    HASH_ITER(hh, c->access.bindings, b, next) {
+        if (b->user == u) {
+            bindings += access_binding_live(b, c->time_ms);
+            access_binding_free(&c->access, b);
+        }
+    }
+    u->emergency = false;
+    u->suspended = false;
+    unsigned tokens = name_reset(c, u);
+    access_tenant_settings_end(c, u->name);
+    (void)status_fail(msg, STATUS_OK, "revoked all certificates, %u binding%s and %u API token%s",
+                      bindings, bindings == 1 ? "" : "s", tokens, tokens == 1 ? "" : "s");
+}
+
+void access_tenant_settings_end(struct catalog *c, const char *tenant)
+{
+    /* The settings tenant.default.* apply to all tenants. */
+    if (strcmp(tenant, "default") == 0) {
+        return;
+    }
+    char prefix[CATALOG_TEXT_BYTES_MAX], key[CATALOG_TEXT_BYTES_MAX];
+    const size_t size = (size_t)snprintf(prefix, sizeof prefix, "tenant.%s.", tenant);
+    struct catalog_setting *s, *next;
+    HASH_ITER(hh, c->settings, s, next) {
+        if (strncmp(s->key, prefix, size) == 0 && strchr(s->key + size, '.') == NULL) {
+            memcpy(key, s->key, sizeof key);
+            CHECK(status_is_ok(catalog_setting_put(c, key, "", NULL)));
+        }
+    }
+}

@@ -1,0 +1,177 @@
+/* The names of API tokens, and their ties to their creators.
+ *
+ * A token's name is unique in its namespace. The token acts as a user, whose name appears in the
+ * audit log and in the settings tenant.USER.*: token.NAME, or token.NAMESPACE.NAME if another
+ * namespace has used token.NAME. A user name stays with its namespace after the token has ended. */
+#include "scheduler/state/access_holders.h"
+#include "scheduler/state/access_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static bool is_in(const struct access_token *k, const struct access_scope *scope)
+{
+    const struct access_scope own = access_scope_namespace(&k->scope);
+    const struct access_scope asked = access_scope_namespace(scope);
+    return strcmp(own.text, asked.text) == 0;
+}
+
+/* ---- Finding ---- */
+
+struct access_token *access_token_in(const struct catalog *c, const char *name,
+                                     const struct access_scope *scope)
+{
+    struct access_token *k = c->access.tokens;
+    while (k != NULL &&
+           (strcmp(k->name, name) != 0 || (access_tracks_holders(c) && !is_in(k, scope)))) {
+        k = k->hh.next;
+    }
+    return k;
+}
+
+struct status access_token_named(const struct catalog *c, const struct command *cmd,
+                                 struct access_token **out, struct errmsg *msg)
+{
+    const struct command_api_token_end *end = &cmd->command_api_token_end;
+    const bool scoped = end->scope != NULL && end->scope[0] != '\0';
+    struct access_scope scope = access_cluster;
+    TRY(scoped ? access_scope_parse(end->scope, &scope, msg) : status_ok());
+    struct access_token *live = NULL, *expired = NULL;
+    for (struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+        if (strcmp(k->name, end->name) != 0 || (scoped && !is_in(k, &scope)) ||
+            access_is_hidden(c, access_actor(cmd), &k->scope)) {
+            continue;
+        }
+        if (k->until_ms <= c->time_ms) {
+            expired = k;
+        } else if (live == NULL) {
+            live = k;
+        } else {
+            return status_fail(msg, STATUS_INVALID,
+                               "%s and %s both have a token named %s: choose with --in",
+                               live->scope.text, k->scope.text, k->name);
+        }
+    }
+    if (live == NULL && expired == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "no token is named %.80s%s%s; see skep token list", end->name,
+                           scoped ? " in " : "", scoped ? scope.text : "");
+    }
+    *out = live != NULL ? live : expired;
+    return status_ok();
+}
+
+/* ---- User names ---- */
+
+static struct access_token_user *reservation_find(const struct access *a, const char *user)
+{
+    struct access_token_user *r;
+    HASH_FIND_STR(a->token_users, user, r);
+    return r;
+}
+
+void access_token_user_put(struct access *a, const char *user, const struct access_scope *space)
+{
+    struct access_token_user *r = mem_must(mem_zalloc(1, sizeof *r));
+    (void)snprintf(r->user, sizeof r->user, "%s", user);
+    r->space = *space;
+    HASH_ADD_STR(a->token_users, user, r);
+}
+
+static void reservation_free(struct access *a, struct access_token_user *r)
+{
+    HASH_DEL(a->token_users, r);
+    mem_free(r);
+}
+
+/* At the limit, the oldest reservation ends, and its settings with it. */
+static void reserve(struct catalog *c, const char *user, const struct access_scope *scope)
+{
+    struct access *a = &c->access;
+    const struct access_scope space = access_scope_namespace(scope);
+    if (HASH_COUNT(a->token_users) >= ACCESS_TOKEN_USERS_MAX) {
+        access_tenant_settings_end(c, a->token_users->user);
+        reservation_free(a, a->token_users);
+    }
+    access_token_user_put(a, user, &space);
+}
+
+static bool is_available(const struct access *a, const char *user, const struct access_scope *space)
+{
+    const struct access_token_user *r = reservation_find(a, user);
+    return access_token_find(a, user) == NULL &&
+           (r == NULL || strcmp(r->space.text, space->text) == 0);
+}
+
+void access_token_user_take(struct catalog *c, struct access_token *like)
+{
+    enum { NUMBERED_NAME_BYTES = 48 };
+    struct access *a = &c->access;
+    const struct access_scope space = access_scope_namespace(&like->scope);
+    int size = snprintf(like->user, sizeof like->user, ACCESS_TOKEN_PREFIX "%s", like->name);
+    for (unsigned n = 1; size > NAME_BYTES_MAX || !is_available(a, like->user, &space); n++) {
+        size = n == 1 ? snprintf(like->user, sizeof like->user, ACCESS_TOKEN_PREFIX "%s.%s",
+                                 space.text, like->name)
+                      : snprintf(like->user, sizeof like->user, ACCESS_TOKEN_PREFIX "%.*s.%u",
+                                 NUMBERED_NAME_BYTES, like->name, n);
+    }
+    struct access_token_user *r = reservation_find(a, like->user);
+    if (r != NULL) {
+        reservation_free(a, r);
+    }
+}
+
+void access_token_end(struct catalog *c, struct access_token *k)
+{
+    if (access_tracks_holders(c)) {
+        reserve(c, k->user, &k->scope);
+    }
+    access_token_free(&c->access, k);
+}
+
+void access_token_settings_end(struct catalog *c, const struct access_scope *space)
+{
+    for (const struct access_token_user *r = c->access.token_users; r != NULL; r = r->hh.next) {
+        if (strcmp(r->space.text, space->text) == 0) {
+            access_tenant_settings_end(c, r->user);
+        }
+    }
+}
+
+static void adopt_user(struct catalog *c, const char *user, const char *scope_text)
+{
+    struct access_scope scope;
+    if (access_token_find(&c->access, user) == NULL && reservation_find(&c->access, user) == NULL &&
+        status_is_ok(access_scope_parse(scope_text, &scope, NULL))) {
+        reserve(c, user, &scope);
+    }
+}
+
+void access_token_users_adopt(struct catalog *c, const struct state *s)
+{
+    if (!access_tracks_holders(c)) {
+        return;
+    }
+    for (size_t i = 0; i < s->token_users_count; i++) {
+        adopt_user(c, s->token_users[i].key, s->token_users[i].value);
+    }
+    for (size_t i = 0; i < s->api_tokens_count; i++) {
+        adopt_user(c, s->api_tokens[i].name, s->api_tokens[i].scope);
+    }
+}
+
+/* ---- Creators ---- */
+
+bool access_token_backed(const struct access *a, const struct access_token *k, uint64_t at_ms)
+{
+    uint32_t rights = access_role_rights(k->role, &k->scope) & RIGHTS_OF_TOKENS;
+    return (rights & ~access_rights(access_user_find(a, k->by), &k->scope, at_ms)) == 0;
+}
+
+void access_tokens_delegate(struct catalog *c)
+{
+    for (struct access_token *k = c->access.tokens; k != NULL && access_tracks_holders(c);
+         k = k->hh.next) {
+        k->delegated = k->delegated || access_token_backed(&c->access, k, c->time_ms);
+    }
+}
