@@ -68,7 +68,8 @@ static const struct verb_option common[] = {
 #define PAYLOAD OPT("data", "TEXT", "The payload"),                                                \
     OPT("file", "FILE", "Read the payload from a file; - is stdin")
 #define DEV_DATA OPT("data", "DIR", "Data directory (default ~/.local/state/skep/dev)")
-#define UNSEEN SENT("unseen", NULL, "Accept an unknown name that resembles a known name", .flag_value = "true")
+#define UNSEEN \
+    SENT("unseen", NULL, "Accept an unknown name that resembles a known name", .flag_value = "true")
 #define BACKUP_CA OPT("ca", "FILE", "CA certificate for the signature (default: the context's)")
 #define BACKUP_KEY OPT("cluster-key", "KEY",                                                       \
     "Decryption key: a file, file:PATH, credential:NAME or pkcs11:URI")

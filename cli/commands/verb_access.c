@@ -137,8 +137,12 @@ static void unchecked_print(struct cli *cli, struct client *c)
     struct arena a = {0};
     struct message answer;
     int code = CLI_DONE;
-    if (status_is_ok(client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, NULL)) &&
-        answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0 && (answer.records.pages == 0 || cli_records(cli, c, m.query.what, "", &a, &answer.records, &code))) {
+    bool found = status_is_ok(client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, NULL)) &&
+                 answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0;
+    if (found && answer.records.pages != 0) {
+        found = cli_records(cli, c, m.query.what, "", &a, &answer.records, &code);
+    }
+    if (found) {
         (void)fputs(
             "skep: nothing checked the right to grant these, and they count in mode enforce; "
             "revoke any that you do not expect:\n",

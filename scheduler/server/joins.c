@@ -16,6 +16,8 @@
 enum { TOKEN_VALID_S_DEFAULT = 900, TOKEN_VALID_S_MAX = 24 * 3600 };
 _Static_assert((CERTIFICATE_VALID_S + PKI_BACKDATE_S) * 1000LL < CATALOG_REVOKED_MS_MIN,
                "a revocation stays as long as what it revokes");
+_Static_assert((int)ACCESS_BACKDATE_S == (int)PKI_BACKDATE_S,
+               "the state can tell when a certificate was signed");
 
 struct join_job {
     struct server *server;

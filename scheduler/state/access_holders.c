@@ -2,7 +2,6 @@
  * user's name goes to a newcomer. */
 #include "scheduler/state/access_holders.h"
 
-#include "common/pki/pki.h"
 #include "scheduler/state/access_internal.h"
 
 #include <stdio.h>
@@ -33,7 +32,7 @@ struct status access_certificate_check(const struct access_user *u, const struct
                                        struct errmsg *msg)
 {
     if (u == NULL || who->not_before_s == 0 ||
-        who->not_before_s + PKI_BACKDATE_S >= (int64_t)(u->since_ms / 1000) ||
+        who->not_before_s + ACCESS_BACKDATE_S >= (int64_t)(u->since_ms / 1000) ||
         (u->family[0] != '\0' && serial_is_of(who->serial, u->family))) {
         return status_ok();
     }

@@ -8,6 +8,9 @@
 
 #include "scheduler/state/catalog.h"
 
+/* How long before its signing a certificate becomes valid. */
+enum { ACCESS_BACKDATE_S = 300 };
+
 /* ---- Users (access_holders.c) ---- */
 
 /* Returns whether all certificates of the user are revoked. */

@@ -209,6 +209,24 @@ class Team(ClusterCase):
         self.by("sam", "call", "shop/tells")
         self.denied("sam", "call", "shop/wordcount")
 
+    def test_a_user_who_leaves_keeps_nothing(self) -> None:
+        remove, *review = commands("user remove")
+        self.join("kim", "security@cluster")
+        self.by("dev", "access", "grant", "kim", "invoker", "--in", "shop")
+        spare = self.by("kim", "ca", "token", "--role", "user", "--name", "kim").encode()
+        self.by("kim", "token", "create", "job", "--in", "shop")
+        self.by("dev", "token", "create", "job", "--in", "lab")
+        self.assertEqual({r["user"] for r in self.rows("dev", "token", "list") if r["token"] == "job"}, {"token.job", "token.lab.job"})
+        self.by("dev", "token", "revoke", "job", "--in", "lab")
+        self.fails(FAILED, "user", "suspend", "kmi", says="but user/kim is")
+        self.by("dev", "user", "suspend", "kim")
+        wait_for(lambda: b"kim is suspended" in self.cluster.skep("ca", "renew", "--context", "kim", check=False).stderr, "a renewal is refused")
+        self.assertIn("1 API token", self.by("dev", *remove, "--yes"))
+        self.fails(DENIED, "join", "--token-file", "-", "--name", "kim", "--context", "again", input=spare, says="has ended")
+        shown = "".join(self.by("dev", *args) for args in review)
+        self.assertRegex(shown, r"\nkim +person +revoked ")
+        self.assertRegex(shown, r" kim .* kim .* revoked +its user was suspended")
+
     def test_a_token_is_shown_once(self) -> None:
         create, listing, end = commands("token create")
         token = self.by("dev", *create).strip()
@@ -321,7 +339,7 @@ class Adopting(unittest.TestCase):
             self.assertIn("emergency", self.skep(user, "whoami"))
         wait_for(lambda: "carol" in self.skep("alice", *look), "carol's look at the nodes is noted", 60)
         wait_for(lambda: "carol has used cluster.read" in self.skep("alice", *enforce, code=FAILED), "only carol is in the way", 60)
-        self.skep("alice", *enforce, "--force")
+        self.assertRegex(self.skep("alice", *enforce, "--force"), r"\nbinding +alice +root +cluster +alice ")
 
         self.assertEqual(self.skep("bob", "access", "mode"), "enforce\n")
         self.skep("bob", *deploy)

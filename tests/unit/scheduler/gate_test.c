@@ -466,6 +466,62 @@ static void report_tells_once_and_adopt_proposes_what_was_used(void **state)
     assert_false(ask(w, NOBODY, "nodes", ""));
 }
 
+static void the_leader_records_a_holder_at_the_first_request(void **state)
+{
+    struct world *w = *state;
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_HOLDERS);
+    assert_false(ask(w, NOBODY, "nodes", ""));
+    world_run(w, 10);
+    ALICE_DOES(w, REVOKE, revoke, .what = "user/olga", .reason = "");
+    ALICE_DOES(w, REVOKE, revoke, .what = "user/unseen", .reason = "");
+    assert_true(ask(w, ALICE, "users", ""));
+    expect_records(w, "user=nobody kind=person state=active");
+    expect_records(w, "user=olga kind=person state=revoked");
+    expect_records(w, "user=unseen kind=person state=revoked");
+}
+
+static void a_newcomer_gets_neither_the_former_holders_results_nor_company(void **state)
+{
+    struct world *w = *state;
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_HOLDERS);
+    grant(w, "nobody", "invoker", "a");
+    user_spawn(w, NOBODY, 3, &(struct spawn){.function = "a/f"});
+    assert_true(read_outcome(w, NOBODY, 3, 0));
+    world_run(w, 10);
+    ALICE_DOES(w, USER_PUT, user_put, .name = "nobody", .change = USER_REMOVE);
+    ALICE_DOES(w, TOKEN_CREATE, token_create, .id = "1", .role = "user", .name = "nobody",
+               .grant = "invoker@a", .expires_ms = w->now.unix_ms + 1000);
+    ALICE_DOES(w, TOKEN_USE, token_use, .id = "1", .role = "user", .name = "nobody",
+               .family = "4111111111111111");
+    assert_true(ask(w, NOBODY, "functions", ""));
+    assert_false(read_outcome(w, NOBODY, 3, 0));
+    const struct identity former = {.role = ROLE_USER, .name = {"nobody"}, .not_before_s = 1};
+    core_peer_open(w->core, w->now, TOKEN, &former);
+    assert_false(ask(w, TOKEN, "functions", ""));
+}
+
+static bool alerts_have(struct world *w, const char *id)
+{
+    assert_true(ask(w, ALICE, "alerts", ""));
+    return strstr(w->records, id) != NULL;
+}
+
+static void an_emergency_and_a_lowered_mode_stay_alerts(void **state)
+{
+    struct world *w = *state;
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_HOLDERS);
+    ALICE_DOES(w, USER_PUT, user_put, .name = "alice", .change = USER_EMERGENCY);
+    ALICE_DOES(w, ACCESS_EMERGENCY, access_emergency, .reason = "fire");
+    grant(w, "alice", "root", "cluster");
+    assert_true(alerts_have(w, "emergency/alice"));
+    assert_false(alerts_have(w, "access_lowered"));
+    ALICE_DOES(w, ACCESS_MODE, access_mode, .mode = ACCESS_OFF);
+    w->now.unix_ms += ACCESS_EMERGENCY_MS;
+    w->now.mono_us += ACCESS_EMERGENCY_MS * UINT64_C(1000);
+    assert_false(alerts_have(w, "emergency/alice"));
+    assert_true(alerts_have(w, "access_lowered"));
+}
+
 static void a_caller_cancels_his_own_call_alone(void **state)
 {
     struct world *w = *state;
@@ -616,6 +672,9 @@ int main(void)
         WITH(setup, settings_need_both_permissions_and_hold_no_digest),
         WITH(setup_report, a_token_is_held_to_its_role_in_every_mode_and_its_use_is_noted),
         WITH(setup_report, report_tells_once_and_adopt_proposes_what_was_used),
+        WITH(setup, the_leader_records_a_holder_at_the_first_request),
+        WITH(setup, a_newcomer_gets_neither_the_former_holders_results_nor_company),
+        WITH(setup, an_emergency_and_a_lowered_mode_stay_alerts),
         WITH(setup, a_caller_cancels_his_own_call_alone),
         WITH(setup_founding, a_new_cluster_is_open_to_nobody_else_before_it_has_its_roots),
         WITH(setup, an_emergency_is_an_alert),
