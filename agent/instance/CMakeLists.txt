@@ -2,6 +2,7 @@
 skep_library(agent_instance
   SOURCES
     attempt_file.c
+    ended_log.c
     gvisor_probe.c
     instance.c
     instance_adopt.c

@@ -260,9 +260,10 @@ void instance_folder(const struct instance_table *t, struct id128 id,
                      char out[INSTANCE_PATH_BYTES_MAX]);
 /* Makes the folder. fresh: EXISTS when the folder is there already. */
 NODISCARD struct status instance_folder_make(const char *path, bool fresh, struct errmsg *msg);
-/* Removes the instance's folder, soon; keep_log: its log stays, among those of ended instances. */
+/* Removes the instance's folder, soon. Its log stays among those of ended instances, as a log
+ * of that function; empty: not known; NULL: the log goes too. */
 void instance_folder_remove(struct instance_table *t, struct id128 id, const char *folder,
-                            bool keep_log);
+                            const char *function);
 /* Removes logs of ended instances that are too old or too many, when it is time to look. */
 void instance_logs_look(struct instance_table *t);
 

@@ -192,7 +192,10 @@ static void dead_remove(struct instance_table *t, struct id128 id)
         dead_await(t, id, &meta);
         return;
     }
-    instance_folder_remove(t, id, folder, !known || !meta_is_own(&meta));
+    instance_folder_remove(t, id, folder,
+                           !known               ? ""
+                           : meta_is_own(&meta) ? NULL
+                                                : meta.function.text);
 }
 
 struct status instance_table_adopt(struct instance_table *t,

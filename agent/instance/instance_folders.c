@@ -3,6 +3,7 @@
  * successor (instance_adopt.c). */
 #include "agent/instance/instance.h"
 
+#include "agent/instance/ended_log.h"
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/function/package.h"
@@ -59,15 +60,16 @@ static bool log_is_due(const struct instance_table *t, const char *path, uint64_
     return sealed;
 }
 
-static bool is_times(const char *name)
+static bool ends_with(const char *name, const char *suffix)
 {
-    size_t size = strlen(name), end = strlen(LOGRING_TIMES_SUFFIX);
-    return size > end && strcmp(name + size - end, LOGRING_TIMES_SUFFIX) == 0;
+    size_t size = strlen(name), end = strlen(suffix);
+    return size > end && strcmp(name + size - end, suffix) == 0;
 }
 
 static int is_log(const struct dirent *d)
 {
-    return d->d_name[0] != '.' && !is_times(d->d_name);
+    return d->d_name[0] != '.' && !ends_with(d->d_name, LOGRING_TIMES_SUFFIX) &&
+           !ends_with(d->d_name, ENDED_LOG_FUNCTION_SUFFIX);
 }
 
 /* Those that are too old, and the oldest of too many. Ids sort by time: the smallest names are the
@@ -82,12 +84,10 @@ static void ended_logs_trim(const struct instance_table *t)
     }
     int excess = count - INSTANCE_TABLE_ENDED_LOGS_MAX;
     for (int k = 0; k < count; k++) {
-        char path[INSTANCE_PATH_BYTES_MAX + NAME_MAX + 2], times[sizeof path + 8];
+        char path[INSTANCE_PATH_BYTES_MAX + NAME_MAX + 2];
         (void)snprintf(path, sizeof path, "%s/%s", t->ended_folder, names[k]->d_name);
         if (excess > 0 || log_is_due(t, path, now_ms)) {
-            (void)unlink(path);
-            (void)snprintf(times, sizeof times, "%s" LOGRING_TIMES_SUFFIX, path);
-            (void)unlink(times);
+            (void)ended_log_remove(path);
             excess--;
         }
         free(names[k]);
@@ -148,7 +148,7 @@ static bool work_start(struct instance_table *t, const char *folder)
 }
 
 void instance_folder_remove(struct instance_table *t, struct id128 id, const char *folder,
-                            bool keep_log)
+                            const char *function)
 {
     char from[INSTANCE_PATH_BYTES_MAX + 8];
     char to[INSTANCE_PATH_BYTES_MAX];
@@ -156,7 +156,8 @@ void instance_folder_remove(struct instance_table *t, struct id128 id, const cha
     id_format(id, INSTANCE_PREFIX, text);
     (void)snprintf(from, sizeof from, "%s/log", folder);
     ended_log_of(t, text, to, sizeof to);
-    if (keep_log && rename(from, to) == 0) {
+    if (function != NULL && rename(from, to) == 0) {
+        ended_log_label(to, function);
         char times_from[sizeof from + 8], times_to[sizeof to + 8];
         (void)snprintf(times_from, sizeof times_from, "%s" LOGRING_TIMES_SUFFIX, from);
         (void)snprintf(times_to, sizeof times_to, "%s" LOGRING_TIMES_SUFFIX, to);
@@ -195,4 +196,37 @@ struct status instance_table_log(const struct instance_table *t, struct id128 in
     ended_log_of(t, text, path, size);
     *alive = false;
     return status_of(access(path, F_OK) == 0 ? STATUS_OK : STATUS_NOT_FOUND);
+}
+
+struct name instance_table_log_function(const struct instance_table *t, struct id128 instance)
+{
+    const struct instance *i = instance_find(t, instance);
+    if (i != NULL) {
+        return i->meta.function;
+    }
+    char text[ID_STRING_BYTES], path[INSTANCE_PATH_BYTES_MAX];
+    id_format(instance, INSTANCE_PREFIX, text);
+    ended_log_of(t, text, path, sizeof path);
+    return ended_log_function(path);
+}
+
+struct id128 instance_table_log_last(const struct instance_table *t, const char *function)
+{
+    struct id128 last = {0};
+    struct dirent **names;
+    int count = scandir(t->ended_folder, &names, is_log, alphasort);
+    for (int k = count - 1; k >= 0; k--) {
+        char text[ID_STRING_BYTES];
+        struct id128 id;
+        (void)snprintf(text, sizeof text, "%.*s", ID_STRING_BYTES - 1, names[k]->d_name);
+        if (id_is_zero(last) && status_is_ok(id_parse(text, INSTANCE_PREFIX, &id, NULL)) &&
+            strcmp(instance_table_log_function(t, id).text, function) == 0) {
+            last = id;
+        }
+        free(names[k]);
+    }
+    if (count >= 0) {
+        free(names);
+    }
+    return last;
 }

@@ -123,7 +123,7 @@ void instance_free(struct instance *i)
         DL_DELETE2(t->ends, i, end_prev, end_next);
     }
     if (!i->left_alone) {
-        instance_folder_remove(t, i->id, i->folder, !i->own);
+        instance_folder_remove(t, i->id, i->folder, i->own ? NULL : i->meta.function.text);
         if (i->code_held) {
             code_store_put(t->config.code, &i->meta.revision);
         }

@@ -1,6 +1,7 @@
 #include "agent/instance/log_ages.h"
 
 #include "agent/cell/common/logring.h"
+#include "agent/instance/ended_log.h"
 #include "common/ids.h"
 #include "common/log.h"
 
@@ -80,17 +81,6 @@ static void logs_walk(const struct log_ages *a, struct finding *f, void (*fn)(st
     folder_walk(&l, "ended", fn);
 }
 
-static bool log_remove(const struct log_file *l)
-{
-    char times[sizeof l->path + sizeof LOGRING_TIMES_SUFFIX];
-    (void)snprintf(times, sizeof times, "%s" LOGRING_TIMES_SUFFIX, l->path);
-    if (unlink(l->path) != 0) {
-        return false;
-    }
-    (void)unlink(times); /* A log may have none. */
-    return true;
-}
-
 /* An ended log keeps its time of change: that is when the instance ended. */
 static void trim(struct log_file *l)
 {
@@ -101,7 +91,7 @@ static void trim(struct log_file *l)
         return;
     }
     if (l->ended && (uint64_t)(st.st_mtim.tv_sec + 1) * 1000 + stay_ms < l->ages->now_ms &&
-        log_remove(l)) {
+        ended_log_remove(l->path)) {
         return;
     }
     struct status s = logring_forget(&l->ring, l->path, l->ages->now_ms - stay_ms, &msg);

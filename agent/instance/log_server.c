@@ -12,6 +12,7 @@ struct follower {
     uint64_t peer;
     uint64_t request;
     struct id128 instance;
+    struct name function;
     bool follow;
     uint64_t tail_bytes;
     bool open; /* the ring is; a cell that starts makes it a little later */
@@ -118,6 +119,7 @@ static bool drain(struct log_server *l, struct follower *f, bool *broken)
         const struct log_data d = {
             .message = "",
             .instance = f->instance,
+            .function = f->function.text,
             .offset = from,
             .missed = missed,
             .data = bytes_of(l->scratch.data, l->scratch.size),
@@ -138,6 +140,7 @@ static void follower_end(struct log_server *l, struct follower *f, enum status_c
     const struct log_data d = {.code = (uint32_t)code,
                                .message = text,
                                .instance = f->instance,
+                               .function = f->function.text,
                                .offset = f->offset,
                                .end = true};
     (void)log_send(l, f->peer, f->request, &d);
@@ -196,8 +199,11 @@ void log_server_receive(struct log_server *l, uint64_t peer, const struct messag
     }
     char path[INSTANCE_MESSAGE_BYTES_MAX + 4096];
     bool alive;
-    if (!status_is_ok(
-            instance_table_log(l->instances, m->logs.instance, path, sizeof path, &alive))) {
+    bool by_function =
+        id_is_zero(m->logs.instance) && m->logs.selector != NULL && m->logs.selector[0] != '\0';
+    const struct id128 instance =
+        by_function ? instance_table_log_last(l->instances, m->logs.selector) : m->logs.instance;
+    if (!status_is_ok(instance_table_log(l->instances, instance, path, sizeof path, &alive))) {
         log_fail(l, peer, m, STATUS_NOT_FOUND, "the instance is not on this node");
         return;
     }
@@ -212,7 +218,8 @@ void log_server_receive(struct log_server *l, uint64_t peer, const struct messag
     }
     *f = (struct follower){.peer = peer,
                            .request = m->request,
-                           .instance = m->logs.instance,
+                           .instance = instance,
+                           .function = instance_table_log_function(l->instances, instance),
                            .follow = m->logs.follow,
                            .tail_bytes = m->logs.tail_bytes};
     if (l->followers == NULL) {

@@ -1,4 +1,5 @@
 /* How long logs of ended instances are kept. */
+#include "agent/instance/ended_log.h"
 #include "agent/instance/instance_table.h"
 #include "tests/unit/config/folder.h"
 
@@ -112,11 +113,31 @@ static void of_too_many_logs_the_oldest_go(void **state)
     assert_true(is_there(x, "003"));
 }
 
+static void a_log_names_its_function_until_it_goes(void **state)
+{
+    static const char *const functions[] = {"shop/f", "shop/f", "bank/f", "", "shop/old"};
+    struct fixture *x = *state;
+    char id[ID_STRING_BYTES], name[64], path[PATH_BYTES];
+    for (unsigned i = 0; i < sizeof functions / sizeof functions[0]; i++) {
+        id_format(id_make(i + 1, 0, 0), INSTANCE_PREFIX, id);
+        (void)snprintf(name, sizeof name, "%s.log", id);
+        log_put(x, name, i == 4 ? KEEP_DAYS + 1 : 1, false);
+        ended_log_label(path_of(x, name, path), functions[i]);
+        assert_string_equal(instance_table_log_function(x->table, id_make(i + 1, 0, 0)).text,
+                            functions[i]);
+    }
+    look(x);
+    assert_string_equal(ended_log_function(path).text, "");
+    assert_int_equal(id_compare(instance_table_log_last(x->table, "shop/f"), id_make(2, 0, 0)), 0);
+    assert_true(id_is_zero(instance_table_log_last(x->table, "shop/old")));
+}
+
 int main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(old_logs_go_and_sealed_ones_earlier),
+        T(a_log_names_its_function_until_it_goes),
         T(of_too_many_logs_the_oldest_go),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
