@@ -14,7 +14,7 @@
 
 /* The options that a command's function reads. */
 static const struct option_field fields[] = {
-    TEXT("at", 0, at), TEXT("ca", 0, ca), TEXT("cluster", 0, cluster),
+    TEXT("action", 0, action), TEXT("at", 0, at), TEXT("ca", 0, ca), TEXT("cluster", 0, cluster),
     TEXT("cluster-key", 0, cluster_key), TEXT("config", 0, config), TEXT("context", 0, context),
     TEXT("data", 'd', data), TEXT("deadline", 0, deadline), TEXT("delay", 0, delay),
     TEXT("dir", 0, dir), TEXT("duration", 0, duration), TEXT("file", 'f', file),
@@ -330,6 +330,7 @@ static const struct verb_row verbs[] = {
  OPTIONS(OPT("user", "NAME", "Only this user's operations"),
          OPT("object", "NAME", "Only this function, node or other object; NAMESPACE/ matches all "
                                "in a namespace"),
+         OPT("action", "NAME", "Only this action (dead.purge), or all of a group (dead)"),
          OPT("since", "WHEN", "Only since a date or a time ago (default 24h)"))},
 {"audit", "export", "", ASKS, "Export and verify the signed audit log", "--to ./audit",
  .run = verb_audit_export, OPTIONS(OPT("to", "DIR", "Output directory (required)"), BACKUP_CA)},

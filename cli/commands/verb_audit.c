@@ -2,6 +2,7 @@
  * verify (such a folder, without a cluster). */
 #include "cli/common/cli.h"
 
+#include "common/audit/audit_filter.h"
 #include "common/audit/audit_verify.h"
 #include "common/cleanup.h"
 #include "common/dates.h"
@@ -109,26 +110,16 @@ static const char *text_of(const json_t *record, const char *key)
     return text == NULL ? "" : text;
 }
 
-/* An object may be a function and an invocation; what ends with a slash is a namespace. */
-static bool is_object(const char *object, const char *wanted)
-{
-    size_t size = strlen(wanted);
-    const char *second = strchr(object, ' ');
-    return (second != NULL && strcmp(second + 1, wanted) == 0) ||
-           (strncmp(object, wanted, size) == 0 &&
-            (object[size] == '\0' || object[size] == ' ' || (size > 0 && wanted[size - 1] == '/')));
-}
-
-/* "alice" is "user/alice". */
 static bool is_wanted(const struct listing *l, const json_t *record)
 {
-    const char *who = text_of(record, "who"), *user = l->options->user;
-    const char *object = text_of(record, "object"), *wanted = l->options->object;
-    bool person = strncmp(who, "user/", strlen("user/")) == 0;
+    const struct options *o = l->options;
+    const struct audit_filter filter = {.user = o->user, .object = o->object, .action = o->action};
+    const struct audit_line line = {.who = text_of(record, "who"),
+                                    .action = text_of(record, "action"),
+                                    .object = text_of(record, "object"),
+                                    .detail = text_of(record, "detail")};
     return (uint64_t)json_integer_value(json_object_get(record, "time_ms")) >= l->since_ms &&
-           (user == NULL || strcmp(who, user) == 0 ||
-            (person && strcmp(who + strlen("user/"), user) == 0)) &&
-           (wanted == NULL || is_object(object, wanted));
+           audit_filter_selects(&filter, &line);
 }
 
 static void row_add(struct listing *l, const json_t *record)
@@ -165,10 +156,11 @@ static struct status list_piece(void *data, const struct audit_data *piece, stru
         }
         json_decref(record);
         if (l->count > LIST_MAX) {
-            return status_fail(msg, STATUS_LIMIT,
-                               "more than %d records: choose with --user, --object or --since, or "
-                               "use skep audit export",
-                               LIST_MAX);
+            return status_fail(
+                msg, STATUS_LIMIT,
+                "more than %d records: choose with --user, --object, --action or --since, or "
+                "use skep audit export",
+                LIST_MAX);
         }
         at += size + 1;
     }

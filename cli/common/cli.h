@@ -30,7 +30,7 @@ struct options {
     char *config, *idle;
     long long check_index; /* -1: not given */
     int watch, times, all;
-    char *sort, *since, *until, *user, *object, *to;
+    char *sort, *since, *until, *user, *object, *action, *to;
     int no_browser, no_web;
     char *in, *lasting, *grant, *url;
     int save, apply, days;

@@ -3,6 +3,7 @@ skep_library(skep_audit_line SOURCES audit_line.c LINK skep_digest skep_common)
 # Signed heads, and the check of an export.
 skep_library(skep_audit
   SOURCES
+    audit_filter.c
     audit_head.c
     audit_verify.c
   LINK skep_audit_line skep_backup skep_digest skep_common PkgConfig::jansson)

@@ -1,0 +1,19 @@
+/* Which audit records `skep audit list` selects. It understands the records of every cluster
+ * version.
+ *
+ * Thread: any; no shared state. */
+#ifndef COMMON_AUDIT_AUDIT_FILTER_H
+#define COMMON_AUDIT_AUDIT_FILTER_H
+
+#include "common/audit/audit_line.h"
+
+/* NULL selects all. user: "alice" means "user/alice" too. object: a name or ID, or "NAMESPACE/".
+ * action: "dead.purge", or "dead" for all that begin with "dead.". */
+struct audit_filter {
+    const char *user, *object, *action;
+};
+
+/* Reads who, action, object and detail of the record, which must not be NULL. */
+bool audit_filter_selects(const struct audit_filter *f, const struct audit_line *record);
+
+#endif
