@@ -10,6 +10,7 @@ skep_library(scheduler_core
     answer_table.c
     attempts.c
     audit.c
+    audit_counts.c
     backup_restore.c
     bulk.c
     calls.c
@@ -29,6 +30,7 @@ skep_library(scheduler_core
     instances.c
     invariants.c
     isolation.c
+    log_owners.c
     memory_room.c
     namespace_states.c
     node_gpus.c
@@ -54,6 +56,7 @@ skep_library(scheduler_core
     raft_snapshot.c
     reports.c
     retention_watch.c
+    revision_rights.c
     rollout.c
     rounds.c
     scale.c

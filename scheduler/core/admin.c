@@ -6,7 +6,7 @@
 #include "scheduler/core/drain.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/isolation.h"
-#include "scheduler/state/function_spec.h"
+#include "scheduler/core/revision_rights.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/settings.h"
 
@@ -40,20 +40,6 @@ struct status make_function_delete(const struct action *a, struct command *out)
     return if_index_take(a->admin, &out->command_function_delete.check_index, a->msg);
 }
 
-/* An earlier revision is no way back to a priority that was taken away. */
-static struct status priority_check(const struct core *c, const struct catalog_function *f,
-                                    const struct function_spec *to, struct errmsg *msg)
-{
-    const struct access_scope scope = access_scope_of(f->name);
-    if (spec_priority(to) <= MANIFEST_PRIORITY_DEFAULT ||
-        spec_priority(to) <= spec_priority(&catalog_current(f)->spec) ||
-        gate_may(c, MAY(PLACEMENT_PRIORITY), &scope)) {
-        return status_ok();
-    }
-    return access_refusal(&c->catalog.access, c->gate.asker->who.name.text, MAY(PLACEMENT_PRIORITY),
-                          &scope, core_wall_ms(c, c->gate.now), msg);
-}
-
 /* revision: a digest or a unique prefix of one; empty: the one before the current one. */
 struct status make_function_rollback(const struct action *a, struct command *out)
 {
@@ -61,35 +47,10 @@ struct status make_function_rollback(const struct action *a, struct command *out
     if (f == NULL) {
         return function_unknown(a->core, a->admin->name, "", a->msg);
     }
-    const char *wanted = arg_find(a->admin, "revision");
-    const struct catalog_revision *found = NULL;
-    struct catalog_revision *r;
-    DL_FOREACH(f->revisions, r) {
-        if (wanted[0] == '\0') {
-            if (digest_compare(&r->id, &f->current) == 0) {
-                break; /* found is the one before it */
-            }
-            found = r;
-            continue;
-        }
-        char text[DIGEST_STRING_BYTES];
-        digest_format(&r->id, text);
-        if (strncmp(text, wanted, strlen(wanted)) == 0) {
-            if (found != NULL) {
-                return status_fail(a->msg, STATUS_INVALID,
-                                   "revision %.20s is ambiguous; give more digits", wanted);
-            }
-            found = r;
-        }
-    }
-    if (found == NULL) {
-        return status_fail(a->msg, STATUS_NOT_FOUND,
-                           "function %s has no %s; see skep function history %s", f->name,
-                           wanted[0] == '\0' ? "earlier revision" : "such revision", f->name);
-    }
+    const struct catalog_revision *found;
+    TRY(revision_choose(f, arg_find(a->admin, "revision"), &found, a->msg));
     const char *slash = strchr(out->by, '/'); /* ROLE/NAME */
     TRY(isolation_allow(&a->core->catalog, &found->spec, slash != NULL ? slash + 1 : "", a->msg));
-    TRY(priority_check(a->core, f, &found->spec, a->msg));
     out->type = COMMAND_FUNCTION_ROLLBACK;
     out->command_function_rollback =
         (struct command_function_rollback){.name = a->admin->name, .revision = found->id};
@@ -218,6 +179,7 @@ void admin_run(struct core *c, struct core_time now, uint64_t peer, const struct
     if (status_is_ok(s)) {
         admin_submit(c, now, peer, m->request, &cmd);
     } else {
+        audit_count(c, p->by, m->admin.action, m->admin.name, s.code);
         send_reply(c, peer, m->request, s.code, msg.text);
     }
     arena_close(&arena);

@@ -1,29 +1,31 @@
 #include "scheduler/core/audit.h"
 
-#include "common/dates.h"
 #include "common/mem.h"
 #include "proto/codec.h"
+#include "scheduler/core/audit_counts.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/gate.h"
 #include "scheduler/state/audit_rows.h"
+#include "scheduler/state/share.h"
 
 #include <stdio.h>
 #include <string.h>
 
-enum { TEXT_BYTES = AUDIT_TEXT_BYTES_MAX + 1, KEY_BYTES = 1 + 3 * TEXT_BYTES };
+enum { TEXT_BYTES = AUDIT_TEXT_BYTES_MAX + 1 };
 
-/* key: the code in one byte, then who, action and object, each with its NUL. */
-struct audit_sum {
-    uint64_t count;
-    uint32_t objects; /* of a sum with the object "*": how many have sums of their own */
-    UT_hash_handle hh;
-    char key[];
+enum item_kind {
+    ITEM_RECORD, /* a count, or an event of the cluster itself */
+    ITEM_READ,
+    ITEM_NOTE,
+    ITEM_REPEAT, /* a read or note that is counted once the records before it are committed */
 };
 
 struct audit_item {
     struct audit_entry entry; /* its texts lie in `texts` */
-    uint64_t peer, request;   /* peer 0: nobody waits */
-    struct buffer message;    /* encoded */
+    enum item_kind kind;
+    struct audit_holder *holder;
+    uint64_t peer, request; /* peer 0: nobody waits */
+    struct buffer message;  /* encoded */
     struct audit_item *prev, *next;
     char texts[];
 };
@@ -33,83 +35,7 @@ static bool recorded(const struct core *c)
     return c->catalog.cluster_version >= AUDIT_VERSION;
 }
 
-/* Returns where the next text goes. */
-static char *text_put(char *at, const char *text)
-{
-    size_t size = text == NULL ? 0 : strnlen(text, AUDIT_TEXT_BYTES_MAX);
-    memcpy(at, size == 0 ? "" : text, size);
-    at[size] = '\0';
-    return at + size + 1;
-}
-
 /* ---- Counts ---- */
-
-/* NULL: there is none, and `sums_max` or the memory allows no new one. */
-static struct audit_sum *sum_of(struct audit *a, const struct audit_entry *e, size_t sums_max)
-{
-    char key[KEY_BYTES];
-    key[0] = (char)status_from_wire(e->code);
-    size_t size =
-        (size_t)(text_put(text_put(text_put(key + 1, e->who), e->action), e->object) - key);
-    struct audit_sum *s;
-    HASH_FIND(hh, a->sums, key, size, s);
-    if (s == NULL && HASH_COUNT(a->sums) < sums_max) {
-        s = mem_zalloc(1, sizeof *s + size);
-        if (s != NULL) {
-            memcpy(s->key, key, size);
-            HASH_ADD_KEYPTR(hh, a->sums, s->key, size, s);
-        }
-    }
-    return s;
-}
-
-/* Who is refused, or names what is no function, can name anything: he gets a few sums only. */
-static struct audit_sum *sum_make(struct core *c, const struct audit_entry *e)
-{
-    struct audit *a = &c->audit;
-    bool few = e->code != STATUS_OK ||
-               catalog_function_find(&c->catalog, e->object == NULL ? "" : e->object) == NULL;
-    struct audit_sum *s = !few ? sum_of(a, e, AUDIT_COUNTS_MAX) : NULL;
-    if (s != NULL) {
-        return s;
-    }
-    struct audit_entry wider = *e;
-    wider.object = "*";
-    struct audit_sum *any = sum_of(a, &wider, (size_t)2 * AUDIT_COUNTS_MAX);
-    if (any == NULL) {
-        wider.who = "*";
-        return sum_of(a, &wider, (size_t)3 * AUDIT_COUNTS_MAX);
-    }
-    if (few && any->objects < AUDIT_REFUSED_OBJECTS_MAX) {
-        any->objects++;
-        s = sum_of(a, e, AUDIT_COUNTS_MAX);
-    }
-    return s == NULL ? any : s;
-}
-
-static void sum_add(struct core *c, const struct audit_entry *e)
-{
-    struct audit_sum *s = sum_of(&c->audit, e, 0);
-    s = s == NULL ? sum_make(c, e) : s;
-    if (s != NULL) {
-        s->count += e->count;
-    }
-}
-
-static struct audit_entry entry_of(const char *key, uint64_t count)
-{
-    struct audit_entry e = {.code = (uint8_t)key[0], .who = key + 1, .count = count};
-    e.action = e.who + strlen(e.who) + 1;
-    e.object = e.action + strlen(e.action) + 1;
-    return e;
-}
-
-static void sum_remove(struct audit *a, struct audit_sum *s)
-{
-    HASH_DEL(a->sums, s);
-    mem_free(s);
-    a->sums_due_us = a->sums == NULL ? 0 : a->sums_due_us;
-}
 
 void audit_count(struct core *c, const char *who, const char *action, const char *object,
                  enum status_code code)
@@ -117,7 +43,7 @@ void audit_count(struct core *c, const char *who, const char *action, const char
     if (recorded(c)) {
         const struct audit_entry e = {
             .who = who, .action = action, .object = object, .code = code, .count = 1};
-        sum_add(c, &e);
+        audit_sum_add(c, &e);
     }
 }
 
@@ -139,6 +65,24 @@ static bool refusal_counted(struct core *c, const struct command *cmd, enum stat
     return join || emergency;
 }
 
+/* Anybody who may send a command can repeat it at will, so a command that changes nothing is
+ * counted. So are changes of invocations while the files fall behind: a function can have millions,
+ * whose records would stop all reads and then displace others. Only the leader counts. */
+static void command_record(struct core *c, const struct audit_record *record,
+                           enum status_code outcome)
+{
+    struct audit_entry e = audit_record_entry(record, outcome);
+    bool changed = outcome == STATUS_OK && !record->redundant;
+    bool crowds =
+        record->function.text[0] != '\0' && c->catalog.audit.bytes > AUDIT_UNSTORED_BYTES_MAX / 2;
+    if ((changed && !crowds) || catalog_cluster_version(&c->catalog) < AUDIT_VERSION_SCOPES) {
+        audit_chain_add(&c->catalog, &e);
+    } else if (c->leader) {
+        e.object = crowds ? record->function.text : e.object;
+        audit_sum_add(c, &e);
+    }
+}
+
 void audit_applied(struct core *c, const struct command *cmd, const struct audit_record *record,
                    enum status_code outcome)
 {
@@ -148,14 +92,13 @@ void audit_applied(struct core *c, const struct command *cmd, const struct audit
     }
     if (cmd->type != COMMAND_SPAWN) {
         if (record->action != NULL) {
-            const struct audit_entry e = audit_record_entry(record, outcome);
-            audit_chain_add(&c->catalog, &e);
+            command_record(c, record, outcome);
         }
     } else if (c->leader && strcmp(spawn->function, JOB_MARKER_NAME) == 0) {
         audit_note(c, c->applying, "", "retention.marker", "", outcome); /* of no user */
     } else if (c->leader && (spawn->schedule == NULL || spawn->schedule[0] == '\0')) {
         char who[sizeof "user/" + TEXT_BYTES] = "user/";
-        (void)text_put(who + strlen("user/"), spawn->tenant);
+        (void)audit_text_put(who + strlen("user/"), spawn->tenant);
         audit_count(c, who, "spawn", spawn->function, outcome);
     }
 }
@@ -167,23 +110,26 @@ size_t audit_counts_take(struct core *c, struct arena *arena, struct audit_entry
     *out = a->sums == NULL ? NULL : arena_zalloc(arena, AUDIT_BATCH_MAX, sizeof **out);
     while (*out != NULL && a->sums != NULL && count < AUDIT_BATCH_MAX) {
         struct audit_sum *s = a->sums;
-        char *key = arena_alloc(arena, s->hh.keylen);
-        if (key == NULL) {
+        char *detail = arena_alloc(arena, TEXT_BYTES);
+        struct audit_sum *copy = arena_alloc(arena, sizeof *s + s->hh.keylen);
+        if (detail == NULL || copy == NULL) {
             break;
         }
-        memcpy(key, s->key, s->hh.keylen);
-        (*out)[count] = entry_of(key, s->count);
+        memcpy(copy, s, sizeof *s + s->hh.keylen);
+        (*out)[count] = audit_sum_entry(a, copy, c->gate.now.unix_ms, detail);
         count += s->count > 0;
-        sum_remove(a, s);
+        audit_sum_remove(a, s);
     }
     return count;
 }
 
 /* ---- The queue ---- */
 
-/* NULL: the queue is full, or the memory. */
-static struct audit_item *item_add(struct audit *a, const struct audit_entry *e, uint32_t items_max)
+/* NULL: the holder's share of a queue of items_max is used up, or the memory. */
+static struct audit_item *item_add(struct core *c, const struct audit_entry *e, enum item_kind kind,
+                                   uint32_t items_max)
 {
+    struct audit *a = &c->audit;
     struct audit_entry copy = *e;
     const char **texts[] = {&copy.who,    &copy.serial, &copy.address,
                             &copy.action, &copy.object, &copy.detail};
@@ -192,17 +138,23 @@ static struct audit_item *item_add(struct audit *a, const struct audit_entry *e,
     for (size_t i = 0; i < TEXTS; i++) {
         size += *texts[i] == NULL ? 0 : strnlen(*texts[i], AUDIT_TEXT_BYTES_MAX);
     }
-    struct audit_item *item = a->items < items_max ? mem_zalloc(1, sizeof *item + size) : NULL;
+    struct audit_holder *h = audit_holder_get(c, kind == ITEM_RECORD ? "" : e->who);
+    bool fits = h != NULL && share_fits((struct share_use){h->items + 1, a->items + 1}, items_max);
+    struct audit_item *item = fits ? mem_zalloc(1, sizeof *item + size) : NULL;
     if (item == NULL) {
+        audit_holder_tidy(a, h);
         return NULL;
     }
     char *at = item->texts;
     for (size_t i = 0; i < TEXTS; i++) {
         const char *text = *texts[i];
         *texts[i] = at;
-        at = text_put(at, text);
+        at = audit_text_put(at, text);
     }
     item->entry = copy;
+    item->kind = kind;
+    item->holder = h;
+    h->items++;
     DL_APPEND(a->queued, item);
     a->items++;
     return item;
@@ -212,24 +164,29 @@ static void item_free(struct audit *a, struct audit_item **list, struct audit_it
 {
     DL_DELETE(*list, item);
     a->items--;
+    item->holder->items--;
+    audit_holder_tidy(a, item->holder);
     a->held -= item->peer != 0;
     buffer_close(&item->message);
     mem_free(item);
 }
 
-/* Counts take half of the queue at most: reads need the rest. */
-static void sums_queue(struct audit *a, struct core_time now)
+/* All counts together are one holder of the queue. but: an action whose counts can wait; NULL: none
+ * can. */
+static void sums_queue(struct core *c, struct core_time now, const char *but)
 {
-    char since[DATE_STRING_BYTES], detail[sizeof "since=" + DATE_STRING_BYTES];
-    date_format(a->sums_due_us == 0 ? now.unix_ms : a->sums_since_ms, since);
-    (void)snprintf(detail, sizeof detail, "since=%s", since);
-    while (a->sums != NULL) {
-        struct audit_entry e = entry_of(a->sums->key, a->sums->count);
-        e.detail = detail;
-        if (e.count > 0 && item_add(a, &e, AUDIT_QUEUED_MAX / 2) == NULL) {
+    struct audit *a = &c->audit;
+    struct audit_sum *s, *next;
+    HASH_ITER(hh, a->sums, s, next) {
+        char detail[TEXT_BYTES];
+        const struct audit_entry e = audit_sum_entry(a, s, now.unix_ms, detail);
+        if (but != NULL && e.code == STATUS_OK && strcmp(e.action, but) == 0) {
+            continue;
+        }
+        if (e.count > 0 && item_add(c, &e, ITEM_RECORD, AUDIT_QUEUED_MAX) == NULL) {
             return;
         }
-        sum_remove(a, a->sums);
+        audit_sum_remove(a, s);
     }
 }
 
@@ -262,9 +219,9 @@ static void item_end(struct core *c, struct audit_item *item, const char *why)
     const struct bytes encoded = bytes_of(item->message.data, item->message.size);
     bool waits = item->peer != 0 && status_is_ok(message_decode(encoded, &arena, &m, NULL));
     bool refused = waits && why != NULL && needs_record(c, &m);
-    if (why != NULL) {
+    if (why != NULL || item->kind == ITEM_REPEAT) {
         item->entry.code = refused ? STATUS_UNAVAILABLE : item->entry.code;
-        sum_add(c, &item->entry);
+        audit_sum_add(c, &item->entry);
     }
     if (refused) {
         refuse(c, item->peer, &m, why);
@@ -283,6 +240,9 @@ static void on_sent(void *data, struct status s, const char *message, uint64_t i
     struct audit *a = &c->audit;
     char why[REASON_BYTES_MAX]; /* What a resumed request does may overwrite the message. */
     (void)snprintf(why, sizeof why, "%s", message);
+    if (!status_is_ok(s)) {
+        audit_repeats_clear(a); /* The first of each may not have been recorded. */
+    }
     while (a->sent != NULL) {
         item_end(c, a->sent, status_is_ok(s) ? NULL : why);
         item_free(a, &a->sent, a->sent);
@@ -294,6 +254,18 @@ static void on_sent(void *data, struct status s, const char *message, uint64_t i
         a->sums_since_ms = a->sums_due_us == 0 ? c->applying.unix_ms : a->sums_since_ms;
         a->sums_due_us = c->applying.mono_us + (uint64_t)AUDIT_COUNT_MS * 1000;
     }
+}
+
+/* Reads are equal if they read the same with the same certificate. A note is written whatever the
+ * outcome, so its object can be anything and makes no difference. */
+static bool item_repeats(struct audit *a, const struct audit_item *item)
+{
+    const struct audit_entry *e = &item->entry;
+    const struct audit_entry key = {.who = e->who,
+                                    .action = e->action,
+                                    .object = item->kind == ITEM_READ ? e->object : "",
+                                    .detail = e->serial};
+    return item->kind != ITEM_RECORD && audit_repeats(a, &key);
 }
 
 /* A follower's fail at once. */
@@ -308,15 +280,20 @@ static void send_queued(struct core *c, struct core_time now)
     if (entries == NULL) {
         return;
     }
+    size_t records = 0;
     for (size_t i = 0; i < count && a->queued != NULL; i++) {
         struct audit_item *item = a->queued;
         DL_DELETE(a->queued, item);
         DL_APPEND(a->sent, item);
-        entries[i] = item->entry;
+        if (item_repeats(a, item)) {
+            item->kind = ITEM_REPEAT;
+        } else {
+            entries[records++] = item->entry;
+        }
     }
     const struct command cmd = {.type = COMMAND_AUDIT,
                                 .by = "scheduler",
-                                .command_audit = {.entries = entries, .entries_count = count}};
+                                .command_audit = {.entries = entries, .entries_count = records}};
     a->sending = true;
     core_submit_end(c, now, &cmd, on_sent, c);
     mem_free(entries);
@@ -325,13 +302,13 @@ static void send_queued(struct core *c, struct core_time now)
 /* ---- Reads and notes ---- */
 
 /* False: nobody waits, and nothing is queued. */
-static bool hold(struct audit *a, uint64_t peer, const struct message *m,
+static bool hold(struct core *c, uint64_t peer, const struct message *m,
                  const struct audit_entry *e)
 {
     struct buffer encoded = {0};
     bool fits =
         status_is_ok(message_encode(m, &encoded)) && encoded.size <= AUDIT_HELD_MESSAGE_BYTES_MAX;
-    struct audit_item *item = fits ? item_add(a, e, AUDIT_QUEUED_MAX) : NULL;
+    struct audit_item *item = fits ? item_add(c, e, ITEM_READ, AUDIT_QUEUED_MAX) : NULL;
     if (item == NULL) {
         buffer_close(&encoded);
         return false;
@@ -339,27 +316,27 @@ static bool hold(struct audit *a, uint64_t peer, const struct message *m,
     item->peer = peer;
     item->request = m->request;
     item->message = encoded;
-    a->held++;
+    c->audit.held++;
     return true;
 }
 
 /* What finds no room, or would only add to what is not stored, is counted. */
-static void queue(struct core *c, const struct audit_entry *e)
+static void queue(struct core *c, const struct audit_entry *e, enum item_kind kind)
 {
     if (!c->leader || c->catalog.audit.bytes > AUDIT_UNSTORED_BYTES_MAX ||
-        item_add(&c->audit, e, AUDIT_QUEUED_MAX) == NULL) {
-        sum_add(c, e);
+        item_add(c, e, kind, AUDIT_QUEUED_MAX) == NULL) {
+        audit_sum_add(c, e);
     }
 }
 
-/* What has a detail is no count, but a record that waited for a leader. */
+/* What has a detail is complete: a count with its start, or a record that waited for a leader. */
 void audit_counts_add(struct core *c, const struct audit_entry *counts, size_t count)
 {
     for (size_t i = 0; recorded(c) && i < count; i++) {
         if (counts[i].detail != NULL && counts[i].detail[0] != '\0') {
-            queue(c, &counts[i]);
+            queue(c, &counts[i], ITEM_RECORD);
         } else {
-            sum_add(c, &counts[i]);
+            audit_sum_add(c, &counts[i]);
         }
     }
 }
@@ -379,11 +356,11 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
                             .object = object,
                             .count = 1};
     if (m->type == MESSAGE_AUDIT_GET && m->audit_get.from != 0) {
-        sum_add(c, &e);
+        audit_sum_add(c, &e);
         return true;
     }
     if (m->type != MESSAGE_AUDIT_GET && !gate_enforces(c)) {
-        queue(c, &e);
+        queue(c, &e, ITEM_READ);
         return true;
     }
     if (m->type == MESSAGE_BACKUP_GET && !c->leader && c->leader_address[0] == '\0') {
@@ -391,16 +368,16 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
     }
     const char *trouble = audit_trouble(c);
     if (c->leader && m->type == MESSAGE_AUDIT_GET && trouble == NULL) {
-        sums_queue(&c->audit, now); /* The reader sees all that has happened. */
+        sums_queue(c, now, action); /* The reader sees all else that has happened. */
     }
-    if (c->leader && trouble == NULL && hold(&c->audit, peer, m, &e)) {
+    if (c->leader && trouble == NULL && hold(c, peer, m, &e)) {
         send_queued(c, now);
         return false;
     }
     bool refused = needs_record(c, m);
     e.code = refused ? STATUS_UNAVAILABLE : STATUS_OK;
     if (c->leader) { /* A follower gives nothing. */
-        sum_add(c, &e);
+        audit_sum_add(c, &e);
     }
     if (refused) {
         refuse(c, peer, m,
@@ -416,7 +393,7 @@ void audit_note(struct core *c, struct core_time now, const char *who, const cha
     if (recorded(c)) {
         const struct audit_entry e = {
             .who = who, .action = action, .object = object, .code = code, .count = 1};
-        queue(c, &e);
+        queue(c, &e, who[0] == '\0' ? ITEM_RECORD : ITEM_NOTE);
     }
 }
 
@@ -439,13 +416,17 @@ void audit_forget(struct core *c, uint64_t peer, uint64_t request)
 void audit_tick(struct core *c, struct core_time now)
 {
     struct audit *a = &c->audit;
+    if (now.mono_us >= a->repeats_due_us) {
+        a->repeats_due_us = now.mono_us + (uint64_t)AUDIT_COUNT_MS * 1000;
+        audit_repeats_clear(a);
+    }
     if (a->sums != NULL && a->sums_due_us == 0) {
         a->sums_due_us = now.mono_us + (uint64_t)AUDIT_COUNT_MS * 1000;
         a->sums_since_ms = now.unix_ms;
     }
     if (c->leader && a->sums != NULL && now.mono_us >= a->sums_due_us &&
         c->catalog.audit.bytes <= AUDIT_UNSTORED_BYTES_MAX) {
-        sums_queue(a, now);
+        sums_queue(c, now, NULL);
     }
     send_queued(c, now);
 }
@@ -453,7 +434,7 @@ void audit_tick(struct core *c, struct core_time now)
 bool audit_flush(struct core *c, struct core_time now)
 {
     if (c->leader) {
-        sums_queue(&c->audit, now);
+        sums_queue(c, now, NULL);
         send_queued(c, now);
     }
     return c->leader && c->audit.sending;
@@ -482,8 +463,9 @@ struct audit_stats audit_stats(const struct core *c)
 void audit_close(struct audit *a)
 {
     while (a->sums != NULL) {
-        sum_remove(a, a->sums);
+        audit_sum_remove(a, a->sums);
     }
+    audit_repeats_clear(a);
     while (a->queued != NULL) {
         item_free(a, &a->queued, a->queued);
     }

@@ -86,6 +86,10 @@ static void batch_start(struct bulk *b, struct core_time now)
     const struct job *j = f == NULL ? NULL : job_next(f, &cmd, NULL);
     b->open = 1; /* A refused command reports before the batch is complete. */
     for (uint32_t n = 0; j != NULL && n < BULK_BATCH_MAX && b->left > 0 && !b->refused; n++) {
+        if (cmd.type == COMMAND_REDRIVE && !gate_may_redrive(c, from, j)) {
+            b->refused = true; /* The gate gives the reason when the command is repeated. */
+            break;
+        }
         *invocation_of(&cmd) = j->id;
         b->open++;
         b->left--;

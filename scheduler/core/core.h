@@ -172,8 +172,6 @@ bool core_peer_waits(const struct core *c, uint64_t peer);
 /* Judges a message of a user, before anybody acts on it (gate.h). True: go on. False: it was
  * answered, or comes back through core_env.admitted. */
 bool core_admit(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
-/* The function whose log a selector means; empty when it is not known. */
-struct name core_logs_function(const struct core *c, const char *selector);
 /* Whether the peer may go on reading that function's log. DENIED, with the reason. */
 NODISCARD struct status core_may_follow(struct core *c, struct core_time now, uint64_t peer,
                                         const char *function, struct errmsg *msg);

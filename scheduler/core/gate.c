@@ -4,8 +4,10 @@
 #include "scheduler/core/access_notes.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/audit.h"
+#include "scheduler/core/bulk.h"
 #include "scheduler/core/core_internal.h"
-#include "scheduler/core/instances.h"
+#include "scheduler/core/log_owners.h"
+#include "scheduler/core/revision_rights.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/settings.h"
 
@@ -144,6 +146,8 @@ struct request {
     struct name named;     /* room for it */
     const struct job *job; /* that it is about; NULL: none, or none that is there */
     bool own;
+    bool lookup; /* it reads nothing yet, and is authorized again before it does */
+    bool absent; /* what it would read does not exist */
 };
 
 static void demand(struct request *r, uint32_t rights, const struct access_scope *scope)
@@ -185,16 +189,28 @@ static const char *name_in(const struct message *m)
     }
 }
 
-/* A function can take room from other namespaces, and can read the secrets that it names. */
-static void demand_spec(struct request *r, const struct function_spec *spec)
+/* After the demand at the function. */
+static void demand_revision(struct request *r, const struct function_spec *to,
+                            const struct function_spec *current)
 {
-    demand_named(r, r->row->rights, spec->name);
     const struct access_scope space = access_scope_namespace(&r->demands[0].scope);
-    if (spec->priority > MANIFEST_PRIORITY_DEFAULT) {
+    uint32_t rights = revision_rights(to, current);
+    if ((rights & MAY(PLACEMENT_PRIORITY)) != 0) {
         demand(r, MAY(PLACEMENT_PRIORITY), &r->demands[0].scope);
     }
-    if (spec->secrets_count > 0) {
+    if ((rights & MAY(SECRET_WRITE)) != 0) {
         demand(r, MAY(SECRET_WRITE), &space);
+    }
+}
+
+/* The handler answers for a function or a revision that does not exist. */
+static void demand_rollback(const struct core *c, const struct admin *a, struct request *r)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, a->name);
+    const struct catalog_revision *to;
+    demand_named(r, r->row->rights, a->name);
+    if (f != NULL && status_is_ok(revision_choose(f, arg_find(a, "revision"), &to, NULL))) {
+        demand_revision(r, &to->spec, &catalog_current(f)->spec);
     }
 }
 
@@ -220,30 +236,57 @@ static void demand_invocation(const struct core *c, const struct peer *p, const 
     }
 }
 
-struct name core_logs_function(const struct core *c, const char *selector)
+/* Whether a redrive would give another user's input to code that the asker may have written to
+ * print it. A schedule's input comes from the manifest, which the function's deployers write. */
+static bool redrive_exposes(const struct core *c, const struct peer *p, const struct asker *k,
+                            const struct job *j)
 {
-    struct name function = {.text = ""};
-    struct id128 id;
-    if (status_is_ok(id_parse(selector, INSTANCE_PREFIX, &id, NULL))) {
-        selector = instance_function_name(c, id);
-    }
-    if (strlen(selector) <= NAME_BYTES_MAX) {
-        memcpy(function.text, selector, strlen(selector));
-    }
-    return function;
+    const struct access_scope scope = access_scope_of(j->function->name);
+    const uint32_t deployer = MAY(INVOCATION_CHANGE) | MAY(FUNCTION_DEPLOY);
+    const char *slash = strchr(j->tenant->name, '/');
+    return j->state == INVOCATION_DEAD && !is_own(c, p, j) &&
+           strcmp(slash == NULL ? j->tenant->name : slash + 1, JOB_SCHEDULES_TENANT) != 0 &&
+           (rights_in(k, &scope) & (deployer | MAY(PAYLOAD_READ))) == deployer &&
+           revision_changed_since(&c->catalog, j);
 }
 
-/* An instance that the leader does not know may be anybody's, and one of another namespace must
- * look the same. */
-static void demand_logs(const struct core *c, const struct asker *k, const char *selector,
+bool gate_may_redrive(const struct core *c, const struct peer *p, const struct job *j)
+{
+    const struct asker k = asker_of(c, p);
+    return !k.held || !redrive_exposes(c, p, &k, j);
+}
+
+/* After demand_invocation. Of a function's dead letters, later batches ask gate_may_redrive. */
+static void demand_redrive(const struct core *c, const struct peer *p, const struct asker *k,
+                           struct request *r)
+{
+    const struct job_function *f = jobs_function_find(&c->catalog.jobs, r->object);
+    bool all = r->job == NULL && f != NULL && !r->demands[0].somewhere;
+    const struct job *j = all ? f->lists[JOB_LIST_DEAD] : r->job;
+    for (uint32_t n = 0; j != NULL && n < BULK_BATCH_MAX; n++, j = all ? j->list_next : NULL) {
+        if (redrive_exposes(c, p, k, j)) {
+            demand_named(r, MAY(PAYLOAD_READ), j->function->name);
+            return;
+        }
+    }
+}
+
+/* A log whose function nobody knows needs the permission in the cluster, as does a log of a deleted
+ * namespace. The log of an instance in another namespace must look the same. */
+static void demand_logs(const struct core *c, const struct asker *k, const struct logs *m,
                         struct request *r)
 {
-    r->named = core_logs_function(c, selector);
-    const struct access_scope scope = access_scope_of(r->named.text);
-    bool by_id = strcmp(selector, r->named.text) != 0;
-    bool hidden = r->named.text[0] == '\0' || (by_id && k->held && rights_in(k, &scope) == 0);
+    const struct log_subject s = log_subject_of(c, m);
+    const struct access_scope scope = access_scope_of(s.function.text);
+    bool by_id = !id_is_zero(s.instance);
+    bool hidden = s.function.text[0] == '\0' ||
+                  (by_id && ((k->held && rights_in(k, &scope) == 0) ||
+                             log_predates_namespace(c, s.function.text, s.instance)));
+    r->named = s.function;
+    r->object = s.function.text[0] == '\0' ? m->selector : r->named.text;
+    r->lookup = s.unknown && (!k->held || has_somewhere(k, r->row->rights));
+    r->absent = !by_id && catalog_function_find(&c->catalog, m->selector) == NULL;
     demand(r, r->row->rights, hidden ? &access_cluster : &scope);
-    r->object = r->named.text[0] == '\0' ? selector : r->named.text;
 }
 
 /* These can end every namespace's work, or the proof of what was done. */
@@ -266,7 +309,6 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
         demand(r, rights, NULL);
         break;
     case OBJECT_NAMED:
-    case OBJECT_ROLLBACK:
         if (m->type == MESSAGE_QUERY && m->query.name[0] == '\0') {
             demand(r, rights, NULL);
         } else {
@@ -274,15 +316,22 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
         }
         break;
     case OBJECT_SPEC:
-        demand_spec(r, m->deploy.spec);
+        demand_named(r, rights, m->deploy.spec->name);
+        demand_revision(r, m->deploy.spec, NULL);
+        break;
+    case OBJECT_ROLLBACK:
+        demand_rollback(c, &m->admin, r);
+        break;
+    case OBJECT_REDRIVE:
+        demand_invocation(c, p, m, r);
+        demand_redrive(c, p, k, r);
         break;
     case OBJECT_INVOCATION:
     case OBJECT_OWN:
-    case OBJECT_REDRIVE:
         demand_invocation(c, p, m, r);
         break;
     case OBJECT_LOGS:
-        demand_logs(c, k, m->logs.selector, r);
+        demand_logs(c, k, &m->logs, r);
         break;
     case OBJECT_SETTING:
         demand(r, rights, &access_cluster);
@@ -447,7 +496,9 @@ static bool audited(struct core *c, const struct peer *p, const struct message *
     bool unknown = m->type == MESSAGE_OUTCOME_QUERY && r->job == NULL;
     bool again = m->type == MESSAGE_BACKUP_GET &&
                  m->backup_get.offset != 0; /* It goes on with what offset 0 has begun. */
-    if (r->row->audit == AUDITED_COUNTED || (r->row->audit == AUDITED_READ && r->own)) {
+    if (r->absent) {
+        audit_count(c, p->by, r->row->name, r->object, STATUS_NOT_FOUND);
+    } else if (r->row->audit == AUDITED_COUNTED || (r->row->audit == AUDITED_READ && r->own)) {
         audit_count(c, p->by, r->row->name, r->object, STATUS_OK);
     } else if (r->row->audit == AUDITED_NOTED) {
         audit_note(c, c->gate.now, p->by, r->row->name, r->object, STATUS_OK);
@@ -511,6 +562,9 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
     }
     if (k.token != NULL || !p->by_token) {
         access_note_seen(c, k.token, k.user, p->who.name.text, k.now_ms);
+    }
+    if (r.lookup) {
+        return true;
     }
     if (lacks && k.held) {
         return refuse(c, p, &k, m, &r);

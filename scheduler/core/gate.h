@@ -37,6 +37,8 @@ bool gate_reads_error(const struct core *c, const struct job *j);
 bool gate_reads_words(const struct core *c, const char *function);
 /* For who may not read those, ends the text at its first ": ", behind which they may stand. */
 void gate_cut_words(const struct core *c, const char *function, char *text);
+/* Whether the peer may give that dead letter's input to the function's current revision. */
+bool gate_may_redrive(const struct core *c, const struct peer *p, const struct job *j);
 
 /* Goes on with a request that was held: judges it again, then hands it to core_env.admitted. */
 void gate_resume(struct core *c, struct core_time now, uint64_t peer, const struct message *m);

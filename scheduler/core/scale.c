@@ -9,6 +9,7 @@
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/log_owners.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/node_snapshots.h"
 #include "scheduler/core/nodes.h"
@@ -67,7 +68,8 @@ static void start(struct core *c, struct core_time now, struct function_state *f
                                       .gpus = gpus,
                                       .gpus_count = spec->gpu_count,
                                       .gpu_share_millis = spec->gpu_share_millis};
-    struct instance *i = instance_new(c, now, f, n, core_new_id(c, now), &claim);
+    const struct core_time began = {.unix_ms = log_start_ms(c, now, f->name)};
+    struct instance *i = instance_new(c, now, f, n, core_new_id(c, began), &claim);
     i->concurrency = spec->concurrency;
     instance_changed(c, i);
     c->stats.cold_starts++;

@@ -17,6 +17,7 @@
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/revision_rights.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/state/isolation_policy.h"
 
@@ -53,7 +54,7 @@ static void served_add(struct trial *t, const struct digest *revision)
 void trial_begin(const struct core *c, struct core_time now, struct function_state *f)
 {
     struct trial *t = &f->trial;
-    *t = (struct trial){.inherited = f->side->id};
+    *t = (struct trial){.inherited = f->side->id, .latest = f->side->id};
     if (f->current != NULL && f->current->time_ms + PROVEN_MS <= durable_wall_ms(c, now)) {
         served_add(t, &f->current->id);
     }
@@ -64,6 +65,10 @@ void trial_changed(struct function_state *f)
     struct trial *t = &f->trial;
     if (f->current == NULL) {
         *t = (struct trial){0}; /* Another function may get the name. */
+    }
+    if (digest_compare(&t->latest, &f->side->id) != 0) {
+        t->replaced = t->latest;
+        t->latest = f->side->id;
     }
     t->seen = true;
     t->failures = 0;
@@ -121,6 +126,23 @@ static const struct catalog_revision *predecessor(const struct catalog_function 
     return stayed != NULL || !any ? stayed : last;
 }
 
+/* No user authorizes the automatic rollback. So it may undo the last change, but it goes further
+ * back only to a revision that gains nothing: a failing deploy must not bring back a priority or a
+ * secret that was taken away. Returns r, or NULL. */
+static const struct catalog_revision *
+permitted(const struct core *c, const struct function_state *f, const struct catalog_revision *r)
+{
+    if (r == NULL || r == f->current) {
+        return NULL;
+    }
+    struct errmsg ignored = {.text = ""};
+    bool undoes = digest_compare(&r->id, &f->trial.replaced) == 0;
+    return (undoes || !revision_gains(&r->spec, &f->current->spec)) &&
+                   status_is_ok(isolation_allow(&c->catalog, &r->spec, "", &ignored))
+               ? r
+               : NULL;
+}
+
 /* The revision that served before; NULL: none did, or it may not run any more. */
 static const struct catalog_revision *before(const struct core *c, const struct function_state *f)
 {
@@ -136,11 +158,8 @@ static const struct catalog_revision *before(const struct core *c, const struct 
     }
     if (k != NULL && r == NULL) {
         r = catalog_revision_find(k, &t->inherited);
-        r = r == f->current ? NULL : r;
     }
-    struct errmsg ignored = {.text = ""};
-    return r != NULL && status_is_ok(isolation_allow(&c->catalog, &r->spec, "", &ignored)) ? r
-                                                                                           : NULL;
+    return permitted(c, f, r);
 }
 
 static bool can_go_back(const struct core *c, const struct function_state *f)

@@ -5,6 +5,7 @@
  * away pull the chunks later (chunk_service.c). */
 #include "common/mem.h"
 #include "manifest/revision.h"
+#include "scheduler/core/audit.h"
 #include "scheduler/server/chunk_service.h"
 #include "scheduler/server/image_chunks.h"
 #include "scheduler/server/server_internal.h"
@@ -267,6 +268,10 @@ static void job_receive(struct server *s, struct session *from, const struct mes
     if (status_is_ok(status)) {
         job_start(s, from, m->request, job);
         return;
+    }
+    if (status.code == STATUS_DENIED && m->type == MESSAGE_DEPLOY) {
+        session_who(from, job->by);
+        audit_count(s->core, job->by, "deploy", m->deploy.spec->name, STATUS_DENIED);
     }
     session_reply(s, from, m->request, status.code,
                   status.code == STATUS_NOMEM ? "out of memory" : msg.text);

@@ -7,6 +7,7 @@
  * link carries other people. */
 #include "common/mem.h"
 #include "common/store/digest.h"
+#include "scheduler/core/audit.h"
 #include "scheduler/server/roles.h"
 #include "scheduler/server/server_internal.h"
 
@@ -40,6 +41,21 @@ static struct session *carried_open(struct server *s, struct session *carrier,
     return p;
 }
 
+/* An expired token is still in the state. A revoked token is not, and has a name only while its
+ * session lasts. */
+static void refusal_count(struct server *s, struct session *carrier, const struct digest *hash)
+{
+    const struct access_token *k = access_token_shown(&core_catalog(s->core)->access, hash, 0);
+    const struct session *p;
+    HASH_FIND(by_token, carrier->carried, hash, sizeof *hash, p);
+    char who[sizeof "user/" + NAME_BYTES_MAX] = "unknown";
+    if (k != NULL || p != NULL) {
+        (void)snprintf(who, sizeof who, "user/%s", k != NULL ? k->user : p->who.name.text);
+    }
+    s->refused_credential++;
+    audit_count(s->core, who, "api_token.use", k != NULL ? k->scope.text : "", STATUS_DENIED);
+}
+
 void forwards_receive(struct server *s, struct session *from, const struct message *m)
 {
     static const char detail[] = "credential";
@@ -57,7 +73,7 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
                                        : access_token_shown(&core_catalog(s->core)->access, &hash,
                                                             core_wall_ms(s->core, server_now(s)));
     if (status_is_ok(status) && k == NULL) {
-        s->refused_credential++;
+        refusal_count(s, from, &hash);
         session_reply_detail(s, from->handle, m->request, status_of(STATUS_DENIED),
                              "the token is unknown, expired or revoked; see skep token list", 0,
                              bytes_of(detail, sizeof detail - 1));

@@ -26,6 +26,7 @@ struct relay *relay_new(struct server *s, struct session *client, uint64_t reque
 void relay_free(struct server *s, struct relay *r)
 {
     HASH_DEL(s->relays, r);
+    log_lookup_release(r->lookup);
     mem_free(r);
 }
 

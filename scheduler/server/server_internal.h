@@ -317,6 +317,8 @@ void relay_logs_answer(struct server *s, struct relay *r, struct session *from,
                        const struct message *m);
 /* Tells the agent to stop sending the log. Does nothing for a relay of metrics. */
 void relay_logs_stop(struct server *s, const struct relay *r);
+/* Frees the lookup with its last relay. l may be NULL. */
+void log_lookup_release(struct log_lookup *l);
 /* Stops following logs for that request of the client. */
 void relays_cancel(struct server *s, uint64_t client, uint64_t request);
 /* Ends the logs whose readers have lost the right to them. */

@@ -6,7 +6,7 @@
 #include "scheduler/state/audit_rows.h"
 
 #include "common/hex.h"
-#include "scheduler/state/access.h"
+#include "scheduler/state/access_holders.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/settings.h"
 
@@ -98,6 +98,71 @@ static const char *mode_name(uint32_t mode)
     return mode == ACCESS_ENFORCE ? "enforce" : mode == ACCESS_REPORT ? "report" : "off";
 }
 
+/* ---- What the state knows about a command's object. Each does nothing without a catalog. ---- */
+
+static void with_function(struct audit_record *t, const struct catalog *c, struct id128 invocation)
+{
+    const struct job *j = c == NULL ? NULL : jobs_find(&c->jobs, invocation);
+    if (j != NULL) {
+        memcpy(t->function.text, j->function->name, sizeof t->function.text);
+        with(t, "in", access_scope_of(j->function->name).text);
+    }
+}
+
+static void with_binding(struct audit_record *t, const struct catalog *c, uint64_t binding)
+{
+    const struct access_binding *b = NULL;
+    if (c != NULL) {
+        HASH_FIND(hh, c->access.bindings, &binding, sizeof binding, b);
+    }
+    if (b != NULL) {
+        with(t, "user", b->user->name);
+        with(t, "role", b->role->name);
+        with(t, "in", b->scope.text);
+    }
+}
+
+static void with_api_token(struct audit_record *t, const struct catalog *c,
+                           const struct command_api_token_end *m)
+{
+    const struct command cmd = {.by = t->who, .command_api_token_end = *m};
+    struct access_token *k;
+    if (c != NULL && status_is_ok(access_token_named(c, &cmd, &k, NULL))) {
+        with(t, "role", k->role->name);
+        with(t, "in", k->scope.text);
+    }
+}
+
+static void with_join_token(struct audit_record *t, const struct catalog *c, const char *token)
+{
+    const struct catalog_token *k = c == NULL ? NULL : catalog_token_find(c, token);
+    if (k != NULL) {
+        with(t, "token", k->id);
+        with(t, "role", k->role);
+        with(t, "grant", k->grant);
+        with(t, "by", k->by);
+    }
+}
+
+static bool is_current(const struct catalog *c, const char *function, const struct digest *revision)
+{
+    const struct catalog_function *f = c == NULL ? NULL : catalog_function_find(c, function);
+    return f != NULL && digest_compare(&f->current, revision) == 0;
+}
+
+static bool is_released(const struct catalog *c, struct id128 invocation)
+{
+    const struct job *j = c == NULL ? NULL : jobs_find(&c->jobs, invocation);
+    return j != NULL && j->release == OUTPUT_DELETED;
+}
+
+static bool node_is(const struct catalog *c, const struct command_node_set *m)
+{
+    const struct catalog_node *n = c == NULL ? NULL : catalog_node_find(c, m->name);
+    return n != NULL && n->mode == m->mode &&
+           strcmp(n->reason, m->reason == NULL ? "" : m->reason) == 0;
+}
+
 /* A row: m is the command's body, and c the state before it; NULL below AUDIT_VERSION_SCOPES. */
 #define ROW(type, ...)                                                                             \
     static void row_##type(struct audit_record *t, const struct catalog *c, const struct type *m)  \
@@ -111,30 +176,39 @@ static const char *mode_name(uint32_t mode)
 
 /* clang-format off */
 ROW(command_deploy, tell(t, "function.deploy", m->spec->name),
-    with(t, "revision", digest(t, &m->revision)))
+    with(t, "revision", digest(t, &m->revision)),
+    t->redundant = is_current(c, m->spec->name, &m->revision))
 ROW(command_function_delete, tell(t, "function.delete", m->name))
 ROW(command_function_rollback, tell(t, "function.rollback", m->name),
-    with(t, "revision", digest(t, &m->revision)))
+    with(t, "revision", digest(t, &m->revision)),
+    t->redundant = is_current(c, m->name, &m->revision))
 ROW(command_node_admit, tell(t, "node.admit", m->name))
-ROW(command_node_set, tell(t, node_action(m->mode), m->name))
+ROW(command_node_set, tell(t, node_action(m->mode), m->name), t->redundant = node_is(c, m))
 ROW(command_node_remove, tell(t, "node.remove", m->name))
 ROW(command_token_create, tell(t, "token.create", m->name), with(t, "role", m->role),
-    with(t, "grant", m->grant), with_number(t, "expires_ms", m->expires_ms))
-ROW(command_token_use, tell(t, "token.use", m->name), by_joiner(t, m))
+    with(t, "grant", m->grant), with_number(t, "expires_ms", m->expires_ms),
+    with(t, "token", c == NULL ? "" : m->id))
+ROW(command_token_use, tell(t, "token.use", m->name), by_joiner(t, m),
+    with_join_token(t, c, m->id))
 ROW(command_revoke, tell(t, "ca.revoke", m->what))
 ROW(command_setting, tell(t, m->value[0] == '\0' ? "setting.remove" : "setting.set", m->key),
-    with(t, "value", strcmp(m->key, HOLD_SETTING) == 0 ? "" : m->value))
+    with(t, "value", strcmp(m->key, HOLD_SETTING) == 0 ? "" : m->value),
+    t->redundant = c != NULL && strcmp(catalog_setting_find(c, m->key, ""), m->value) == 0)
 ROW(command_scheduler_put, tell(t, "scheduler.put", m->name), with(t, "address", m->address))
 ROW(command_scheduler_remove, tell(t, "scheduler.remove", m->name))
 ROW(command_spawn, NO_RECORD) /* counted by the leader */
 ROW(command_finish, NO_RECORD)
 ROW(command_expire, NO_RECORD)
 ROW(command_invocation_cancel, /* A schedule may cancel each time that it fires. */
-    tell(t, by_user(t) ? "invocation.cancel" : NULL, id(t, m->invocation)))
-ROW(command_redrive, tell(t, "dead.redrive", id(t, m->invocation)))
-ROW(command_purge, tell(t, "dead.purge", id(t, m->invocation)))
+    tell(t, by_user(t) ? "invocation.cancel" : NULL, id(t, m->invocation)),
+    with_function(t, c, m->invocation))
+ROW(command_redrive, tell(t, "dead.redrive", id(t, m->invocation)),
+    with_function(t, c, m->invocation))
+ROW(command_purge, tell(t, "dead.purge", id(t, m->invocation)),
+    with_function(t, c, m->invocation))
 ROW(command_release, /* A map releases each large output lazily. */
-    tell(t, by_user(t) && !m->lazy ? "invocation.release" : NULL, id(t, m->invocation)))
+    tell(t, by_user(t) && !m->lazy ? "invocation.release" : NULL, id(t, m->invocation)),
+    with_function(t, c, m->invocation), t->redundant = is_released(c, m->invocation))
 ROW(command_key_put, tell(t, m->rewrap ? "key.rewrap" : "key.rotate", number(t, m->key)))
 ROW(command_restore, /* by its last piece */
     tell(t, m->total > 0 && m->offset + m->data.size == m->total ? "backup.restore" : NULL,
@@ -158,16 +232,16 @@ ROW(command_role_put, tell(t, "role.put", m->name), with_all(t, "may", m->may, m
 ROW(command_role_end, tell(t, "role.delete", m->name))
 ROW(command_binding_put, tell(t, "access.grant", m->user), with(t, "role", m->role),
     with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms), with(t, "reason", m->reason))
-ROW(command_binding_end, tell(t, "access.end", number(t, m->id)))
+ROW(command_binding_end, tell(t, "access.end", number(t, m->id)), with_binding(t, c, m->id))
 ROW(command_user_put, tell(t, user_action(m->change), m->name))
 ROW(command_access_mode, tell(t, "access.mode", mode_name(m->mode)),
-    with(t, "force", m->force ? "yes" : ""))
+    with(t, "force", m->force ? "yes" : ""), t->redundant = c != NULL && c->access.mode == m->mode)
 ROW(command_access_found, tell(t, "access.found", mode_name(m->mode)),
     with_all(t, "root", m->roots, m->roots_count))
 ROW(command_access_emergency, tell(t, "access.emergency", ""), with(t, "reason", m->reason))
 ROW(command_api_token_put, tell(t, "api_token.create", m->name), with(t, "role", m->role),
     with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms))
-ROW(command_api_token_end, tell(t, "api_token.end", m->name))
+ROW(command_api_token_end, tell(t, "api_token.end", m->name), with_api_token(t, c, m))
 ROW(command_access_used, NO_RECORD) /* The uses have records or counts of their own. */
 ROW(command_secret_put, tell(t, "secret.set", m->name))
 ROW(command_secret_delete, tell(t, "secret.delete", m->name))

@@ -17,6 +17,7 @@ struct audit_record {
     const char *who; /* the command's `by`, unless the row knows better */
     char detail[AUDIT_TEXT_BYTES_MAX + 1];
     char id[AUDIT_TEXT_BYTES_MAX + 1]; /* storage for a text that the command does not have */
+    struct name function;              /* of the invocation that it is about; empty: none */
     bool redundant;                    /* the state is already as the command asks */
 };
 

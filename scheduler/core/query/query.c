@@ -182,7 +182,11 @@ void query_run(struct core *c, struct core_time now, uint64_t peer, const struct
 {
     struct table t = {.now = now, .page = m->query.page, .pages = m->query.pages};
     struct errmsg msg = {.text = ""};
-    answer(c, peer, m, &t, ask(c, &m->query, &t, &msg), &msg);
+    struct status s = ask(c, &m->query, &t, &msg);
+    if (s.code == STATUS_DENIED && c->gate.asker != NULL) {
+        audit_count(c, c->gate.asker->by, m->query.what, m->query.name, s.code);
+    }
+    answer(c, peer, m, &t, s, &msg);
 }
 
 /* Listing the alerts updates them, which a QUERY handler cannot do. */

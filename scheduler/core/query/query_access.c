@@ -307,6 +307,18 @@ static void holder_row(struct table *t, const char *user, const struct access_ro
     put_number(t, "binding", binding);
 }
 
+/* Narrows the inquiry to a holder's scope that lies inside it. Everybody may ask about the cluster,
+ * but learns only of the namespaces that are visible to them. */
+static struct inquiry inquiry_at(const struct core *c, const struct inquiry *i,
+                                 const struct access_scope *held)
+{
+    struct inquiry at = *i;
+    if (access_scope_holds(&i->scope, held) && gate_may(c, RIGHTS_ALL, held)) {
+        at.scope = *held;
+    }
+    return at;
+}
+
 /* For everybody who has any right in the scope: people may know who reads their data. */
 struct status ask_access_who(const struct core *c, const struct query *q, struct table *t,
                              struct errmsg *msg)
@@ -319,12 +331,14 @@ struct status ask_access_who(const struct core *c, const struct query *q, struct
         return access_refusal(a, asker_name(c), MAY(FUNCTION_READ), &i.scope, now_ms, msg);
     }
     for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
-        if (binding_gives(b, &i, now_ms)) {
+        const struct inquiry at = inquiry_at(c, &i, &b->scope);
+        if (binding_gives(b, &at, now_ms)) {
             holder_row(t, b->user->name, b->role, &b->scope, b->until_ms, b->id);
         }
     }
     for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
-        if ((access_token_rights(a, k, &i.scope, now_ms) & i.right) != 0) {
+        const struct inquiry at = inquiry_at(c, &i, &k->scope);
+        if ((access_token_rights(a, k, &at.scope, now_ms) & i.right) != 0) {
             holder_row(t, k->user, k->role, &k->scope, k->until_ms, 0);
         }
     }

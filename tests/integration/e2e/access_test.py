@@ -144,6 +144,31 @@ class Team(ClusterCase):
         self.assertNotRegex(self.denied("dana", "logs", instance), "lab|hidden")
         self.fails(FAILED, "namespace", "delete", "lab", "--yes", says="has invocations of lab/hidden")
 
+    def test_a_log_stays_with_its_namespace_under_a_new_leader(self) -> None:
+        self.by("dev", "namespace", "create", "yard")
+        self.join("yuri", "developer@yard")
+        self.cluster.deploy_python("yard/gone", "import os\ndef handle(data):\n    print('last words', flush=True)\n    os._exit(3)\n")
+        self.cluster.skep("call", "yard/gone", check=False)
+        instance = wait_for(lambda: re.findall(r"instance (i-\w+) on \S+ ended", self.by("yuri", "why", "yard/gone")), "the instance has ended")[0]
+        self.by("dev", "cluster", "transfer")
+        for selector in (instance, "yard/gone"):
+            wait_for(lambda: b"last words" in self.cluster.skep("logs", selector, "--context", "yuri", check=False).stdout, f"the log of {selector}")
+        self.assertNotIn("yard", self.denied("dana", "logs", instance))
+        self.assertIn("user/yuri", {r["who"] for r in self.rows("dev", "audit", "list", "--object", "yard/", "--action", "logs")})
+        self.by("dev", "function", "delete", "yard/gone", "--yes")
+        wait_for(lambda: self.cluster.skep("namespace", "delete", "yard", "--yes", check=False).returncode == 0, "the namespace is deleted")
+        self.by("dev", "namespace", "create", "yard", "--owner", "yuri")
+        self.cluster.deploy_python("yard/gone", TELLS)
+        self.denied("yuri", "logs", instance)
+        self.assertNotIn(b"last words", self.cluster.skep("logs", "yard/gone", "--context", "yuri", check=False).stdout)
+        self.assertIn("last words", self.by("dev", "logs", instance))
+
+    def test_a_plan_confirms_no_guess_of_a_viewer(self) -> None:
+        right, wrong = (self.folder("shop/pin", f"env: {{PIN: '{pin}'}}\n") for pin in (1234, 4321))
+        self.by("dana", "deploy", right)
+        self.assertIn("no changes", self.by("dana", "deploy", right, "--plan"))
+        self.assertEqual(*(self.denied("otto", "deploy", guess, "--plan", says="lacks function.deploy") for guess in (right, wrong)))
+
     def test_a_name_finds_its_namespace(self) -> None:
         self.fails(FAILED, "deploy", self.folder("nowhere/f"), says="no namespace is named nowhere")
         self.fails(USAGE, "deploy", self.folder("lab/f"), "--in", "shop", says="skep.yaml names the function lab/f")

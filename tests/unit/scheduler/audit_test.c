@@ -158,7 +158,7 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
 {
     static const char *const named[] = {"name",  "what",   "key",   "value", "address",
                                         "role",  "grant",  "owner", "text",  "user",
-                                        "scope", "reason", "by"};
+                                        "scope", "reason", "by",    "to",    "endpoint"};
     struct arena a = {0};
     struct catalog c = {.cluster_version = AUDIT_VERSION};
     (void)state;
@@ -378,7 +378,7 @@ static void nothing_is_lost_beyond_the_table_of_counts(void **state)
         arena_close(&a);
     }
     assert_int_equal(total, USERS);
-    assert_int_equal(sums, 2 * AUDIT_COUNTS_MAX + 1);
+    assert_int_equal(sums, 2 * AUDIT_COUNTS_MAX); /* All that share_fits allows, and "*". */
 }
 
 static void a_note_that_is_not_committed_goes_to_the_next_leader(void **state)
@@ -395,6 +395,194 @@ static void a_note_that_is_not_committed_goes_to_the_next_leader(void **state)
     audit_flush(w->core, w->now);
     world_commit(w);
     assert_int_equal(times(w, "\"action\":\"cluster.transfer\",\"object\":\"s2\""), 1);
+    arena_close(&a);
+}
+
+/* ---- Scopes and floods ---- */
+
+static struct world *of_version_6(void **state)
+{
+    struct world *w = in_mode(state, ACCESS_ENFORCE);
+    apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
+                              .command_cluster_version = {.version = AUDIT_VERSION_SCOPES}});
+    audit_flush(w->core, w->now);
+    world_commit(w);
+    return w;
+}
+
+/* Commits the counts; returns how many records there are beyond `before`. */
+static uint64_t records_since(struct world *w, uint64_t before)
+{
+    audit_flush(w->core, w->now);
+    world_commit(w);
+    return chain(w)->number - before;
+}
+
+static void token_put(struct world *w, const char *name, uint8_t hash, const char *scope)
+{
+    apply(w, (struct command){.type = COMMAND_API_TOKEN_PUT,
+                              .command_api_token_put = {.name = name,
+                                                        .hash = {{hash}},
+                                                        .role = "owner",
+                                                        .scope = scope,
+                                                        .for_ms = 900000}});
+}
+
+static void a_record_names_the_scope_of_what_it_ends(void **state)
+{
+    struct world *w = of_version_6(state);
+    assert_int_equal(times(w, "in=default/f"), 0); /* The cancel in version 5. */
+    user_on_invocation(w, 9, "dead.purge", 1);
+    assert_int_equal(times(w, "\"detail\":\"in=default/f\",\"code\":\"OK"), 1);
+    apply(w, (struct command){
+                 .type = COMMAND_BINDING_PUT,
+                 .command_binding_put = {
+                     .user = "otto", .role = "viewer", .scope = "default", .reason = ""}});
+    apply(w, (struct command){.type = COMMAND_BINDING_END, .command_binding_end.id = w->index});
+    assert_int_equal(times(w, "user=otto role=viewer in=default"), 1);
+    token_put(w, "ci", 1, "default/f");
+    apply(w, (struct command){.type = COMMAND_API_TOKEN_END,
+                              .command_api_token_end = {.name = "ci", .scope = ""}});
+    assert_int_equal(times(w, "\"role=owner in=default/f\""), 1);
+    apply(w, (struct command){.type = COMMAND_TOKEN_CREATE,
+                              .command_token_create = {.id = "5d1e",
+                                                       .role = "user",
+                                                       .name = "kim",
+                                                       .expires_ms = UINT64_MAX / 2,
+                                                       .grant = "viewer@default",
+                                                       .family = ""}});
+    apply(w, (struct command){
+                 .type = COMMAND_TOKEN_USE,
+                 .command_token_use = {.id = "5d1e", .role = "user", .name = "kim", .family = ""}});
+    assert_int_equal(times(w, "token=5d1e role=user grant=viewer@default by=user1"), 1);
+}
+
+static void commands_that_change_nothing_are_counted(void **state)
+{
+    static const char *const actions[] = {"invocation.cancel", "dead.redrive",
+                                          "dead.purge",        "function.delete",
+                                          "secret.delete",     "function.rollback"};
+    enum { ACTIONS = sizeof actions / sizeof actions[0], TRIES = 108 };
+    struct world *w = of_version_6(state);
+    uint64_t before = chain(w)->number;
+    for (unsigned i = 0; i < ACTIONS * TRIES; i++) {
+        char id[ID_STRING_BYTES];
+        id_format(id_make(1, 2, i), INVOCATION_PREFIX, id);
+        user_admin(w, 9, actions[i % ACTIONS], id, NULL, NULL);
+    }
+    assert_int_equal(records_since(w, before), ACTIONS * (AUDIT_REFUSED_OBJECTS_MAX + 1));
+    assert_int_equal(times(w, "\"code\":\"NOT_FOUND\",\"count\":100}"), ACTIONS);
+    before = chain(w)->number;
+    for (unsigned i = 0; i < 51; i++) {
+        user_admin(w, 9, "node.cordon", "n1", NULL, NULL);
+        user_admin(w, 9, "setting.set", HOLD_SETTING, "value", "why");
+        world_deploy(w, "f", 2);
+    }
+    assert_int_equal(chain(w)->number - before, 3);
+    assert_int_equal(records_since(w, before), 6);
+    assert_int_equal(times(w, "\"code\":\"OK\",\"count\":50}"), 3);
+}
+
+static void repeated_reads_and_notes_are_counted(void **state)
+{
+    struct world *w = of_version_6(state);
+    uint64_t before = chain(w)->number;
+    for (unsigned i = 1; i <= AUDIT_REPEATS_MAX + 100; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "g%u", i);
+        audit_note(w->core, w->now, "user/user1", "snapshot.delete", name, STATUS_OK);
+        assert_false(admits(w, 2, i));
+    }
+    world_commit(w);
+    assert_int_equal(w->admitted, AUDIT_REPEATS_MAX + 100);
+    assert_int_equal(times(w, READ), AUDIT_REPEATS_MAX);
+    assert_int_equal(records_since(w, before),
+                     2 * (AUDIT_REPEATS_MAX + 1) + AUDIT_REFUSED_OBJECTS_MAX);
+    assert_int_equal(times(w, "\"count\":100}"), 1);
+    world_run(w, AUDIT_COUNT_MS + 100);
+    assert_false(admits(w, 2, 9));
+    world_commit(w);
+    assert_int_equal(times(w, READ), AUDIT_REPEATS_MAX + 2);
+}
+
+static void a_read_is_no_repeat_of_reads_that_were_not_recorded(void **state)
+{
+    struct world *w = of_version_6(state);
+    w->propose_code = STATUS_LIMIT;
+    for (unsigned i = 1; i <= AUDIT_REPEATS_MAX; i++) {
+        assert_false(admits(w, 2, i));
+    }
+    w->propose_code = STATUS_OK;
+    assert_false(admits(w, 2, 9));
+    world_commit(w);
+    assert_int_equal(times(w, READ), 1);
+}
+
+static void a_full_share_of_the_queue_stops_no_other_reader(void **state)
+{
+    struct world *w = of_version_6(state);
+    const struct message get = {.type = MESSAGE_BACKUP_GET, .request = 5};
+    for (uint64_t i = 0; i <= AUDIT_QUEUED_MAX; i++) {
+        assert_false(admits(w, 2, 9));
+    }
+    expect(w, "u2 outcome 9 " STOPPED "too many audit records are pending; try again\n");
+    assert_false(core_admit(w->core, w->now, 1, &get));
+    expect(w, "");
+}
+
+static void the_tokens_of_a_namespace_share_its_counts(void **state)
+{
+    struct world *w = of_version_6(state);
+    for (unsigned i = 0; i < 3 * AUDIT_COUNTS_MAX; i++) {
+        char text[32], action[16];
+        (void)snprintf(text, sizeof text, "user/token.t%u", i % 4);
+        (void)snprintf(action, sizeof action, "a%u", i);
+        if (i < 4) {
+            token_put(w, text + strlen("user/token."), (uint8_t)(i + 1), "default");
+        }
+        audit_count(w->core, text, i < AUDIT_COUNTS_MAX + 9 ? action : "call", "f", STATUS_OK);
+    }
+    audit_count(w->core, "user/user2", "call", "f", STATUS_OK);
+    size_t tokens = 0, others = 0;
+    for (size_t count = 1; count > 0;) {
+        struct arena a = {0};
+        struct audit_entry *e;
+        count = audit_counts_take(w->core, &a, &e);
+        for (size_t i = 0; i < count; i++) {
+            tokens += strstr(e[i].who, "token.") != NULL;
+            others += strcmp(e[i].who, "user/user2") == 0 && strcmp(e[i].object, "f") == 0;
+        }
+        arena_close(&a);
+    }
+    assert_int_equal(tokens, AUDIT_COUNTS_MAX);
+    assert_int_equal(others, 1);
+}
+
+static void changes_of_invocations_are_counted_while_the_files_fall_behind(void **state)
+{
+    struct world *w = of_version_6(state);
+    fill(w, AUDIT_UNSTORED_BYTES_MAX / 2);
+    uint64_t before = chain(w)->number;
+    user_on_invocation(w, 9, "dead.purge", 1);
+    assert_int_equal(chain(w)->number, before);
+    assert_int_equal(records_since(w, before), 1);
+    assert_int_equal(times(w, "\"action\":\"dead.purge\",\"object\":\"f\""), 1);
+}
+
+static void a_count_keeps_its_start_across_a_leader_change(void **state)
+{
+    struct world *w = of_version_5(state);
+    struct arena a = {0};
+    struct audit_entry *entries;
+    audit_count(w->core, "user/user1", "call", "f", STATUS_OK);
+    world_tick(w, 10);
+    world_follow(w, "s2:1");
+    world_tick(w, 20000);
+    assert_int_equal(audit_counts_take(w->core, &a, &entries), 1);
+    world_lead(w, WORLD_TERM + 1);
+    audit_counts_add(w->core, entries, 1);
+    (void)records_since(w, 0);
+    assert_int_equal(times(w, "\"object\":\"f\",\"detail\":\"since=2023-11-14T22:13:20Z\""), 1);
     arena_close(&a);
 }
 
@@ -466,6 +654,14 @@ int main(void)
         TEST(made_up_names_fill_no_disk),
         TEST(nothing_is_lost_beyond_the_table_of_counts),
         TEST(a_note_that_is_not_committed_goes_to_the_next_leader),
+        TEST(a_record_names_the_scope_of_what_it_ends),
+        TEST(commands_that_change_nothing_are_counted),
+        TEST(repeated_reads_and_notes_are_counted),
+        TEST(a_read_is_no_repeat_of_reads_that_were_not_recorded),
+        TEST(a_full_share_of_the_queue_stops_no_other_reader),
+        TEST(the_tokens_of_a_namespace_share_its_counts),
+        TEST(changes_of_invocations_are_counted_while_the_files_fall_behind),
+        TEST(a_count_keeps_its_start_across_a_leader_change),
         TEST(only_closed_segments_that_are_stored_leave_the_state),
         TEST(the_state_holds_no_more_than_its_limit),
         TEST(a_snapshot_brings_the_chain_and_refuses_a_changed_record),

@@ -86,6 +86,14 @@ static bool read_outcome(struct world *w, uint64_t peer, unsigned invocation, ui
                                   .outcome_query = {invocation_n(w, invocation), wait_ms}});
 }
 
+static bool read_log(struct world *w, uint64_t peer, const char *selector, struct id128 instance)
+{
+    return pass(w, peer,
+                &(struct message){.type = MESSAGE_LOGS,
+                                  .request = 7,
+                                  .logs = {.selector = selector, .instance = instance}});
+}
+
 static void begin(void **state, uint32_t mode)
 {
     const struct core_config config = {
@@ -277,6 +285,9 @@ static void what_is_of_another_namespace_is_as_what_is_not_there(void **state)
         for (size_t k = 0; k < 2; k++) {
             struct any r;
             row = any_fill(&r, n % REQUESTS, all_of ? "" : pair[k], all_of ? pair[k] : "a/f");
+            if (r.m.type == MESSAGE_LOGS) { /* As it returns once no agent has named a function. */
+                (void)id_parse(pair[k], INSTANCE_PREFIX, &r.m.logs.instance, NULL).code;
+            }
             answer_of(w, &r.m, pair[2 + k], answers[k], sizeof answers[k]);
         }
         /* The gate answers for an invocation that is there, and the log for one that is not. */
@@ -611,10 +622,11 @@ static void the_next_owner_of_a_name_learns_nothing_of_its_past(void **state)
     assert_true(pass(w, OLGA, &logs));
     assert_true(ask(w, OLGA, "why", ""));
     expect_records(w, "last-words");
+    world_tick(w, 10);
     ALICE_DOES(w, FUNCTION_DELETE, function_delete, .name = "a/f");
     ALICE_DOES(w, NAMESPACE_END, namespace_end, .name = "a");
     ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "nobody");
-    assert_false(pass(w, NOBODY, &logs));
+    assert_false(read_log(w, NOBODY, "a/f", instance_n(w, 2)));
     assert_true(ask(w, NOBODY, "why", ""));
     assert_null(strstr(w->records, "last-words"));
 }
@@ -636,6 +648,98 @@ static void a_rollback_brings_no_higher_priority_back(void **state)
     assert_non_null(strstr(w->text, "DENIED olga lacks placement.priority"));
     (void)pass(w, ALICE, &back);
     assert_non_null(strstr(w->text, "reply 7 OK"));
+}
+
+static bool act(struct world *w, uint64_t peer, const char *action, const char *name,
+                struct pair arg)
+{
+    return pass(
+        w, peer,
+        &(struct message){.type = MESSAGE_ADMIN, .request = 7, .admin = {action, name, &arg, 1}});
+}
+
+static void a_rollback_to_secrets_needs_what_their_deploy_needs(void **state)
+{
+    struct world *w = *state;
+    struct secret_use secret = {.name = "db", .env = ""};
+    const struct pair previous = {"revision", "", 0};
+    grant(w, "nobody", "developer", "a/f");
+    ALICE_DOES(w, SECRET_PUT, secret_put, .name = "a/db", .value = bytes_of("x", 1));
+    w->spec.secrets = &secret;
+    w->spec.secrets_count = 1;
+    world_deploy(w, "a/f", 3);
+    world_deploy(w, "a/f", 4);
+    assert_false(act(w, NOBODY, "function.rollback", "a/f", previous));
+    w->spec.secrets_count = 0;
+    world_deploy(w, "a/f", 5);
+    assert_false(act(w, NOBODY, "function.rollback", "a/f", previous));
+    assert_non_null(strstr(w->text, "DENIED nobody lacks secret.write in a"));
+    assert_true(act(w, OLGA, "function.rollback", "a/f", previous));
+    assert_non_null(strstr(w->text, "reply 7 OK"));
+}
+
+static void a_deployer_gives_no_input_of_others_to_new_code(void **state)
+{
+    struct world *w = *state;
+    const struct pair all = {"function", "hidden/f", 0}, none = {"function", "", 0};
+    char id[ID_STRING_BYTES];
+    id_format(invocation_n(w, 1), INVOCATION_PREFIX, id);
+    const struct message one = {.type = MESSAGE_ADMIN, .request = 7, .admin = {"dead.redrive", id}};
+    grant(w, "nobody", "developer", "hidden");
+    assert_true(core_admit(w->core, w->now, NOBODY, &one));
+    world_deploy(w, "hidden/f", 3);
+    assert_false(act(w, NOBODY, "dead.redrive", id, none));
+    assert_non_null(strstr(w->text, "DENIED nobody lacks payload.read"));
+    assert_false(act(w, NOBODY, "dead.redrive", "", all));
+    grant(w, "olga", "owner", "hidden");
+    assert_true(act(w, OLGA, "dead.redrive", "", all));
+}
+
+static void a_log_is_judged_by_the_function_that_its_agent_names(void **state)
+{
+    struct world *w = *state;
+    const struct id128 unknown = id_make(w->now.unix_ms, 2, 3), none = {0};
+    char id[ID_STRING_BYTES];
+    id_format(unknown, INSTANCE_PREFIX, id);
+    assert_false(read_log(w, NOBODY, id, none));
+    assert_true(read_log(w, OLGA, id, none)); /* The agents are asked, and nothing is read. */
+    assert_true(read_log(w, OLGA, "a/f", unknown));
+    assert_false(read_log(w, OLGA, "hidden/f", unknown));
+    assert_non_null(strstr(w->text, "log_data"));
+    assert_false(read_log(w, OLGA, id, unknown));
+    assert_true(read_log(w, ALICE, id, unknown));
+    assert_false(read_log(w, OLGA, "a/f", instance_n(w, 1))); /* It is of hidden/f. */
+}
+
+static void a_log_of_a_deleted_namespace_is_not_its_successors(void **state)
+{
+    struct world *w = *state;
+    const struct id128 old = id_make(w->now.unix_ms, 2, 3);
+    assert_true(read_log(w, OLGA, "a/f", old));
+    world_tick(w, 10);
+    ALICE_DOES(w, FUNCTION_DELETE, function_delete, .name = "a/f");
+    ALICE_DOES(w, NAMESPACE_END, namespace_end, .name = "a");
+    ALICE_DOES(w, NAMESPACE_PUT, namespace_put, .name = "a", .owner = "nobody");
+    assert_false(read_log(w, NOBODY, "a/f", old));
+    assert_true(read_log(w, ALICE, "a/f", old));
+    assert_true(read_log(w, NOBODY, "a/f", id_make(w->now.unix_ms, 2, 3)));
+}
+
+static void who_has_a_permission_includes_narrower_scopes(void **state)
+{
+    struct world *w = *state;
+    grant(w, "otto", "owner", "a/f");
+    ALICE_DOES(w, API_TOKEN_PUT, api_token_put, .name = "ci", .hash = {{7}}, .role = "owner",
+               .scope = "a/f", .for_ms = 100000);
+    assert_true(ask(w, OLGA, "access_who", "payload.read a"));
+    expect_records(w, "user=otto role=owner scope=a/f");
+    expect_records(w, "user=token.ci role=owner scope=a/f");
+    assert_true(ask(w, OLGA, "access_who", "payload.read a/g"));
+    assert_null(strstr(w->records, "otto"));
+    assert_true(ask(w, ALICE, "access_who", "payload.read"));
+    expect_records(w, "user=hidden-owner");
+    assert_true(ask(w, ALICE, "access_who", "cluster.read"));
+    assert_null(strstr(w->records, "otto"));
 }
 
 static void a_token_lets_nobody_join(void **state)
@@ -682,6 +786,11 @@ int main(void)
         WITH(setup, a_token_of_another_namespace_is_not_described),
         WITH(setup, the_next_owner_of_a_name_learns_nothing_of_its_past),
         WITH(setup, a_rollback_brings_no_higher_priority_back),
+        WITH(setup, a_rollback_to_secrets_needs_what_their_deploy_needs),
+        WITH(setup, a_deployer_gives_no_input_of_others_to_new_code),
+        WITH(setup, a_log_is_judged_by_the_function_that_its_agent_names),
+        WITH(setup, a_log_of_a_deleted_namespace_is_not_its_successors),
+        WITH(setup, who_has_a_permission_includes_narrower_scopes),
         WITH(setup, a_token_lets_nobody_join),
     };
     return cmocka_run_group_tests_name("gate", tests, NULL, NULL);

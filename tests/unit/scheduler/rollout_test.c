@@ -353,6 +353,57 @@ static void a_revision_that_never_starts_makes_way_for_the_one_before(void **sta
                       "start: no database");
 }
 
+/* "f" served in revision 1, with w->spec. After that many plain revisions, the last fails. */
+static void fail_after_plain_revisions(struct world *w, unsigned count)
+{
+    have_served(w);
+    w->spec.scale_max = 1;
+    w->spec.priority = 0;
+    w->spec.secrets_count = 0;
+    for (unsigned n = 0; n < count; n++) {
+        world_deploy(w, "f", 4 + n);
+    }
+    for (unsigned n = 2; n <= 4; n++) {
+        user_call(w, 1, n, "f", "a", 60000);
+        fail_next(w, n, STATUS_FAILED);
+    }
+    world_run(w, 100);
+    forget_lines(w);
+}
+
+static void the_automatic_rollback_undoes_the_last_deploy_whatever_it_dropped(void **state)
+{
+    struct world *w = *state;
+    w->spec.priority = 9;
+    world_deploy(w, "f", 3);
+    fail_after_plain_revisions(w, 1);
+    expect_function(w, " revision=03ab");
+}
+
+static void the_automatic_rollback_brings_back_no_priority(void **state)
+{
+    struct world *w = *state;
+    w->spec.priority = 9;
+    world_deploy(w, "f", 3);
+    fail_after_plain_revisions(w, 2);
+    expect_function(w, " revision=05ab");
+}
+
+static void the_automatic_rollback_brings_back_no_secret(void **state)
+{
+    struct world *w = *state;
+    static struct secret_use secret = {.name = "db", .env = ""};
+    const struct command put = {.type = COMMAND_SECRET_PUT,
+                                .by = "user/user1",
+                                .command_secret_put = {"db", bytes_of("x", 1)}};
+    assert_int_equal(world_apply(w, &put).code, STATUS_OK);
+    w->spec.secrets = &secret;
+    w->spec.secrets_count = 1;
+    world_deploy(w, "f", 3);
+    fail_after_plain_revisions(w, 2);
+    expect_function(w, " revision=05ab");
+}
+
 static void that_happens_once(void **state)
 {
     struct world *w = *state;
@@ -515,6 +566,9 @@ int main(void)
         LED(a_new_leader_adopts_the_old_revision_while_it_is_needed),
         LED(a_new_leader_stops_the_old_revision_where_the_new_one_serves),
         LED(a_revision_that_never_starts_makes_way_for_the_one_before),
+        LED(the_automatic_rollback_undoes_the_last_deploy_whatever_it_dropped),
+        LED(the_automatic_rollback_brings_back_no_priority),
+        LED(the_automatic_rollback_brings_back_no_secret),
         LED(that_happens_once),
         LED(a_first_deploy_is_not_undone),
         LED(a_node_s_fault_undoes_no_deploy),

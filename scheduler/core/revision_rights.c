@@ -1,0 +1,80 @@
+#include "scheduler/core/revision_rights.h"
+
+#include "scheduler/state/function_spec.h"
+#include "scheduler/state/isolation_policy.h"
+
+#include <string.h>
+
+/* Secrets always count: an earlier revision may print a secret that the current one only uses. */
+uint32_t revision_rights(const struct function_spec *to, const struct function_spec *current)
+{
+    bool raises = spec_priority(to) > MANIFEST_PRIORITY_DEFAULT &&
+                  (current == NULL || spec_priority(to) > spec_priority(current));
+    return (raises ? MAY(PLACEMENT_PRIORITY) : 0) | (to->secrets_count > 0 ? MAY(SECRET_WRITE) : 0);
+}
+
+static bool uses_secret(const struct function_spec *spec, const char *name)
+{
+    for (size_t i = 0; i < spec->secrets_count; i++) {
+        if (strcmp(spec->secrets[i].name, name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool revision_gains(const struct function_spec *to, const struct function_spec *current)
+{
+    for (size_t i = 0; i < to->secrets_count; i++) {
+        if (!uses_secret(current, to->secrets[i].name)) {
+            return true;
+        }
+    }
+    return (revision_rights(to, current) & MAY(PLACEMENT_PRIORITY)) != 0 ||
+           (isolation_is_gvisor(current) && !isolation_is_gvisor(to));
+}
+
+struct status revision_choose(const struct catalog_function *f, const char *wanted,
+                              const struct catalog_revision **out, struct errmsg *msg)
+{
+    const struct catalog_revision *found = NULL;
+    struct catalog_revision *r;
+    DL_FOREACH(f->revisions, r) {
+        if (wanted[0] == '\0') {
+            if (digest_compare(&r->id, &f->current) == 0) {
+                break; /* found is the one before it */
+            }
+            found = r;
+            continue;
+        }
+        char text[DIGEST_STRING_BYTES];
+        digest_format(&r->id, text);
+        if (strncmp(text, wanted, strlen(wanted)) == 0) {
+            if (found != NULL) {
+                return status_fail(msg, STATUS_INVALID,
+                                   "revision %.20s is ambiguous; give more digits", wanted);
+            }
+            found = r;
+        }
+    }
+    if (found == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "function %s has no %s; see skep function history %s", f->name,
+                           wanted[0] == '\0' ? "earlier revision" : "such revision", f->name);
+    }
+    *out = found;
+    return status_ok();
+}
+
+/* The index of the last change also counts a deploy that changed nothing, which is certain only
+ * for a function with a single revision. */
+bool revision_changed_since(const struct catalog *c, const struct job *j)
+{
+    const struct catalog_function *f = catalog_function_find(c, j->function->name);
+    if (f == NULL) {
+        return false;
+    }
+    const struct catalog_revision *r = catalog_current(f);
+    bool single = f->revisions->next == NULL;
+    return r->time_ms > j->created_ms || (single ? r->index : f->index) > j->index;
+}

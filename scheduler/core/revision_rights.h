@@ -1,0 +1,24 @@
+/* What it takes to make a revision current. A deploy, a rollback and the automatic rollback all
+ * ask here, so that no path gives a function what its deployer could not. */
+#ifndef SCHEDULER_CORE_REVISION_RIGHTS_H
+#define SCHEDULER_CORE_REVISION_RIGHTS_H
+
+#include "scheduler/state/catalog.h"
+
+/* The permissions that the revision `to` needs besides function.deploy: placement.priority at the
+ * function, and secret.write in its namespace. current: the revision that a rollback replaces,
+ * whose priority may be kept; NULL for a deploy. */
+uint32_t revision_rights(const struct function_spec *to, const struct function_spec *current);
+
+/* Whether `to` has a higher priority, another secret or weaker isolation than `current`. */
+bool revision_gains(const struct function_spec *to, const struct function_spec *current);
+
+/* The revision that a rollback means. wanted: a digest or a unique prefix; empty: the revision
+ * before the current one. INVALID, NOT_FOUND. */
+NODISCARD struct status revision_choose(const struct catalog_function *f, const char *wanted,
+                                        const struct catalog_revision **out, struct errmsg *msg);
+
+/* Whether the invocation's function may have got other code since the invocation was spawned. */
+bool revision_changed_since(const struct catalog *c, const struct job *j);
+
+#endif
