@@ -66,9 +66,10 @@ static bool put_chunk(struct deployment *d, const uint8_t *digest, int *code)
     if (!status_is_ok(s)) {
         *code = cli_fail(s, msg.text);
     } else {
-        const struct message put = {
-            .type = MESSAGE_CHUNK_PUT,
-            .chunk_put = {.digest = d->chunks.digests[at], .data = bytes_of(data.data, data.size)}};
+        const struct message put = {.type = MESSAGE_CHUNK_PUT,
+                                    .chunk_put = {.digest = d->chunks.digests[at],
+                                                  .data = bytes_of(data.data, data.size),
+                                                  .function = d->spec.name}};
         sent = cli_ask(d->cli, d->client, &put, CLIENT_REQUEST_MS, &a, &answer, code);
     }
     buffer_close(&data);

@@ -33,6 +33,8 @@ skep_library(scheduler_core
     log_owners.c
     memory_room.c
     namespace_states.c
+    namespace_deletions.c
+    namespace_usage.c
     node_gpus.c
     node_images.c
     node_snapshots.c
@@ -72,6 +74,7 @@ skep_library(scheduler_core
     trials.c
     unstored.c
     upgrade.c
+    uploads.c
     usage.c
     wheel.c
     work_bounds.c

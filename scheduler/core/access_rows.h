@@ -100,6 +100,7 @@
     A("whoami", ANYBODY, CLUSTER, NONE, QUERY(ask_whoami))                                         \
     A("namespaces", SOME, SOMEWHERE, NONE, QUERY(ask_namespaces))                                  \
     A("namespace", SOME, SOMEWHERE, NONE, QUERY(ask_namespaces))                                   \
+    A("namespace_usage", SOME, SOMEWHERE, NONE, QUERY(ask_namespace_usage))                        \
     A("roles", SOME, SOMEWHERE, NONE, QUERY(ask_roles))                                            \
     A("bindings", SOME, SOMEWHERE, NONE, QUERY(ask_bindings))                                      \
     A("access_who", SOME, SOMEWHERE, NONE, QUERY(ask_access_who))                                  \
@@ -139,7 +140,7 @@
     A("token.create", MEMBER_JOIN, JOINER, APPLIED, SERVER(token_create))                          \
     A("ca.revoke", ACCESS_CHANGE, CLUSTER, APPLIED, CHECKED(names_check_revoke, make_ca_revoke))   \
     A("namespace.create", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_namespace_create))         \
-    A("namespace.delete", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_namespace_delete))         \
+    A("namespace.delete", ACCESS_CHANGE, CLUSTER, APPLIED, CORE(namespace_deletions_begin))        \
     A("role.put", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_role_put))                         \
     A("role.delete", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_role_delete))                   \
     A("access.grant", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_access_grant))                \

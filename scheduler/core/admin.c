@@ -7,14 +7,12 @@
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/isolation.h"
 #include "scheduler/core/revision_rights.h"
+#include "scheduler/core/uploads.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/settings.h"
 
 #include <stdio.h>
 #include <string.h>
-
-/* Longer than an upload takes, whose chunks are named by nothing yet, and than clocks differ. */
-enum { IMAGE_GRACE_MS = 3600 * 1000 };
 
 struct pending {
     struct core *core;
@@ -69,7 +67,7 @@ struct status make_image_gc(const struct action *a, struct command *out)
 {
     (void)a;
     out->type = COMMAND_IMAGE_GC;
-    out->command_image_gc.grace_ms = IMAGE_GRACE_MS;
+    out->command_image_gc.grace_ms = UPLOADS_GRACE_MS;
     return status_ok();
 }
 

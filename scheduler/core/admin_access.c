@@ -42,12 +42,6 @@ struct status make_namespace_create(const struct action *a, struct command *out)
     return begin(a, COMMAND_NAMESPACE_PUT, out);
 }
 
-struct status make_namespace_delete(const struct action *a, struct command *out)
-{
-    out->command_namespace_end.name = a->admin->name;
-    return begin(a, COMMAND_NAMESPACE_END, out);
-}
-
 struct status make_role_put(const struct action *a, struct command *out)
 {
     TRY(begin(a, COMMAND_ROLE_PUT, out));

@@ -4,6 +4,7 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/memory_room.h"
+#include "scheduler/core/namespace_usage.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/unstored.h"
@@ -117,6 +118,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     if (audit_trouble(c) != NULL) {
         alert_raise(c, now, &unwritten, "the audit log cannot be written: %s", audit_trouble(c));
     }
+    namespace_usage_alert(c, now);
     check_members(c, now);
     check_clock(c, now);
     retention_watch_alert(c, now);

@@ -12,6 +12,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/isolation.h"
+#include "scheduler/core/namespace_deletions.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/outcomes.h"
 #include "scheduler/core/quotes.h"
@@ -21,6 +22,7 @@
 #include "scheduler/core/spawns.h"
 #include "scheduler/core/tenants.h"
 #include "scheduler/core/trials.h"
+#include "scheduler/core/uploads.h"
 #include "scheduler/state/audit_rows.h"
 
 #include <stdio.h>
@@ -79,6 +81,8 @@ void core_free(struct core *c)
     alerts_clear(c);
     decisions_close(&c->decisions);
     access_notes_close(&c->access_notes);
+    namespace_deletions_close(c);
+    uploads_close(c);
     restore_close(&c->restore);
     catalog_close(&c->catalog);
     mem_free(c);
@@ -331,6 +335,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     if (cmd->type == COMMAND_NAMESPACE_END && status_is_ok(s)) {
         decisions_forget(c, cmd->command_namespace_end.name);
         instances_forget(c, cmd->command_namespace_end.name);
+        namespace_deleted(c, cmd->command_namespace_end.name);
     }
     if (cmd->type == COMMAND_SECRET_PUT && status_is_ok(s)) {
         secret_updates_begin(c, cmd->command_secret_put.name);
@@ -417,6 +422,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
 void core_tick(struct core *c, struct core_time now)
 {
     audit_tick(c, now);
+    namespace_deletions_tick(c, now);
     quotes_tick(c, now);
     if (!c->leader) {
         return;

@@ -10,6 +10,7 @@
 #include "scheduler/core/drain.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instance_watch.h"
+#include "scheduler/core/namespace_deletions.h"
 #include "scheduler/core/node_gpus.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/nodes.h"
@@ -321,6 +322,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
     struct instance *i = instance_find(c, r->instance);
     if (i == NULL || i->node != n) {
         c->stats.reports_stale++;
+        strays_note(n, r);
         if (r->state != INSTANCE_ENDED) {
             instance_send_stop(c, n->peer, r->instance, true, "not known to the leader");
         }

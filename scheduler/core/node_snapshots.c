@@ -3,6 +3,7 @@
 
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/namespace_deletions.h"
 #include "scheduler/core/nodes.h"
 
 #include <string.h>
@@ -57,6 +58,24 @@ void node_snapshots_keep(struct core *c, struct node *n, const struct snapshot_i
             fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_SNAPSHOT, &s->revision, kept);
         }
     }
+    node_snapshots_sweep(c, n);
+}
+
+void node_snapshots_sweep(struct core *c, struct node *n)
+{
+    size_t count = 0;
+    for (size_t k = 0; k < n->snapshots.snapshots_count; k++) {
+        const struct snapshot_report *s = &n->snapshots.snapshots[k];
+        if (!snapshot_is_orphan(c, s)) {
+            n->snapshots.snapshots[count++] = *s;
+            continue;
+        }
+        fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_SNAPSHOT, &s->revision, false);
+        if (c->leader && n->peer != 0) {
+            (void)snapshot_discard(c, n, s);
+        }
+    }
+    n->snapshots.snapshots_count = count;
 }
 
 const struct snapshot_report *node_snapshot_find(const struct node *n,

@@ -6,6 +6,8 @@
 
 void node_snapshots_keep(struct core *c, struct node *n,
                          const struct snapshot_inventory *snapshots);
+/* Deletes the snapshots of deleted namespaces, and drops them from the inventory. */
+void node_snapshots_sweep(struct core *c, struct node *n);
 void node_snapshots_forget(struct core *c, struct node *n);
 /* Returns the node's report of that revision's snapshot, borrowed until its next report; NULL:
  * there is none. */

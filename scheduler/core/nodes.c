@@ -10,6 +10,7 @@
 #include "scheduler/core/drain.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/isolation.h"
+#include "scheduler/core/namespace_deletions.h"
 #include "scheduler/core/node_gpus.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/node_snapshots.h"
@@ -454,6 +455,7 @@ static void node_free(struct core *c, struct node *n)
     wheel_remove(&n->lease);
     wheel_remove(&n->look);
     preemption_node_gone(c, n);
+    strays_clear(n);
     node_images_forget(c, n);
     node_snapshots_forget(c, n);
     fleet_node_remove(c->fleet, n->placed);

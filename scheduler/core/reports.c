@@ -10,6 +10,7 @@
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/namespace_deletions.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/rollout.h"
@@ -53,7 +54,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
                   const struct instance_report *r)
 {
     struct function_state *f = function_state_find(c, r->function);
-    bool known = f != NULL && f->current != NULL;
+    bool known = f != NULL && f->current != NULL && !instance_is_orphan(c, n, r);
     bool current = known && digest_compare(&f->current->id, &r->revision) == 0;
     /* It takes nothing new, but what runs there goes on. */
     bool ending = r->state == INSTANCE_STOPPING && r->inflight > 0;
@@ -73,6 +74,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
             instance_retire(c, now, instance_new(c, now, f, n, r->instance, &held), refused);
         } else if (r->state != INSTANCE_ENDED) {
             instance_send_stop(c, n->peer, r->instance, false, refused);
+            strays_note(n, r);
         }
         return;
     }
@@ -153,6 +155,7 @@ void reports_take(struct core *c, struct core_time now, struct node *n,
 {
     struct instance *i, *next;
     unstored_reported(c, now, n->peer, r);
+    strays_clear(n);
     mark_instances(c, n, r);
     DL_FOREACH_SAFE2(n->instances, i, next, node_next)
     {

@@ -6,6 +6,10 @@
 #include "scheduler/core/durable.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/core/work_in_flight.h"
+#include "scheduler/state/share.h"
+
+#include <stdio.h>
+#include <string.h>
 
 /* Since which version of the cluster its state has a secret. */
 enum { SECRET_VERSION = 3 };
@@ -15,6 +19,7 @@ struct proposal {
     core_done done;
     void *data;
     bool change;                 /* counts towards CORE_PENDING_MAX */
+    struct access_scope holder;  /* whose share of that it takes; empty: nobody's */
     bool functions;              /* changes a function */
     struct pending_share *share; /* whose room it takes, and how much; NULL: nobody's */
     size_t bytes;
@@ -116,17 +121,54 @@ static void submit(struct core *c, struct core_time now, const struct command *c
     }
 }
 
+/* The namespace that the change is for, if its members can ask for it. Revocations name no
+ * namespace, and share one holder. */
+static struct access_scope holder_of(const struct command *cmd)
+{
+    struct access_scope s = {.text = ""};
+    if (command_function(cmd) != NULL) {
+        s = access_scope_of(command_function(cmd));
+    } else if (cmd->type == COMMAND_SECRET_PUT) {
+        s = access_scope_of(cmd->command_secret_put.name);
+    } else if (cmd->type == COMMAND_SECRET_DELETE) {
+        s = access_scope_of(cmd->command_secret_delete.name);
+    } else if (cmd->type == COMMAND_BINDING_PUT) {
+        (void)snprintf(s.text, sizeof s.text, "%s", cmd->command_binding_put.scope);
+    } else if (cmd->type == COMMAND_API_TOKEN_PUT) {
+        (void)snprintf(s.text, sizeof s.text, "%s", cmd->command_api_token_put.scope);
+    } else if (cmd->type == COMMAND_BINDING_END || cmd->type == COMMAND_API_TOKEN_END) {
+        s = access_cluster;
+    }
+    return access_scope_namespace(&s);
+}
+
+static bool change_fits(const struct core *c, const struct access_scope *holder)
+{
+    const uint64_t total = c->changes_pending + 1;
+    if (holder->text[0] == '\0' || !namespaces_are_shared(c) ||
+        share_fits_within((struct share_use){total, total}, CORE_PENDING_MAX)) {
+        return total <= CORE_PENDING_MAX;
+    }
+    struct share_use use = {1, total};
+    for (const struct proposal *p = c->proposals; p != NULL; p = p->hh.next) {
+        use.own += strcmp(p->holder.text, holder->text) == 0;
+    }
+    return share_fits_within(use, CORE_PENDING_MAX);
+}
+
 void core_submit(struct core *c, struct core_time now, const struct command *cmd, core_done done,
                  void *data)
 {
     if (!may_submit(c, now, cmd, done, data)) {
         return;
     }
-    if (c->changes_pending >= CORE_PENDING_MAX) {
+    const struct access_scope holder = holder_of(cmd);
+    if (!change_fits(c, &holder)) {
         done(data, status_of(STATUS_LIMIT), "too many changes are in flight; try again", 0);
         return;
     }
-    submit(c, now, cmd, &(struct proposal){.done = done, .data = data, .change = true});
+    submit(c, now, cmd,
+           &(struct proposal){.done = done, .data = data, .change = true, .holder = holder});
 }
 
 void core_submit_work(struct core *c, struct core_time now, const struct command *cmd,

@@ -47,7 +47,10 @@ static uint32_t namespace_setting(const struct core *c, const struct job_namespa
 {
     char name[CATALOG_TEXT_BYTES_MAX];
     (void)snprintf(name, sizeof name, "namespace.%s.%s", n->name.text, key);
-    double number = setting_number(catalog_setting_find(&c->catalog, name, "0"));
+    const char *value = catalog_setting_find(&c->catalog, name, NULL);
+    (void)snprintf(name, sizeof name, NAMESPACES_SETTINGS "%s", key);
+    double number =
+        setting_number(value != NULL ? value : catalog_setting_find(&c->catalog, name, "0"));
     return number > 0 && number < UINT32_MAX ? (uint32_t)number : 0;
 }
 

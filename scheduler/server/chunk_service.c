@@ -2,6 +2,7 @@
 
 #include "common/check.h"
 #include "common/log.h"
+#include "scheduler/core/uploads.h"
 #include "scheduler/server/image_chunks.h"
 #include "scheduler/server/server_internal.h"
 #include "scheduler/state/function_spec.h"
@@ -39,10 +40,29 @@ static void answer_query(struct server *s, struct session *from, const struct me
     buffer_close(&missing);
 }
 
+void chunks_report(struct server *s)
+{
+    uploads_store(s->core, chunk_store_bytes(s->chunks), s->config->chunk_bytes_max);
+}
+
+static struct status put_admit(struct server *s, const struct session *from,
+                               const struct chunk_put *put, struct errmsg *msg)
+{
+    if (from->who.role != ROLE_USER || chunk_store_has(s->chunks, &put->digest)) {
+        return status_ok();
+    }
+    chunks_report(s);
+    return uploads_admit(s->core, server_now(s), from->handle, put, msg);
+}
+
 static void answer_put(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
-    struct status put = chunk_store_put(s->chunks, &m->chunk_put.digest, m->chunk_put.data, &msg);
+    struct status put = put_admit(s, from, &m->chunk_put, &msg);
+    if (status_is_ok(put)) {
+        put = chunk_store_put(s->chunks, &m->chunk_put.digest, m->chunk_put.data, &msg);
+        chunks_report(s);
+    }
     session_reply(s, from, m->request, put.code, msg.text);
 }
 

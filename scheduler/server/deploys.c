@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "manifest/revision.h"
 #include "scheduler/core/audit.h"
+#include "scheduler/core/uploads.h"
 #include "scheduler/server/chunk_service.h"
 #include "scheduler/server/image_chunks.h"
 #include "scheduler/server/server_internal.h"
@@ -143,8 +144,21 @@ static void on_deployed(void *data, struct status status, const char *message, u
     job_free(s, job);
 }
 
+/* 0 for default, and for a namespace that does not exist. */
+static uint64_t namespace_created_ms(const struct server *s, const struct name *space)
+{
+    const struct access_namespace *n;
+    HASH_FIND_STR(core_catalog(s->core)->access.namespaces, space->text, n);
+    return n == NULL ? 0 : n->time_ms;
+}
+
 static void job_submit(struct server *s, struct deploy_job *job)
 {
+    /* The deploy was authorized when it arrived. A new namespace of that name is another team's. */
+    if (job->space_ms != namespace_created_ms(s, &job->space)) {
+        job_fail(s, job, STATUS_CONFLICT, "the namespace was deleted or created during the deploy");
+        return;
+    }
     job->submitted = true;
     struct command cmd = {.by = job->by};
     if (job->is_image) {
@@ -205,6 +219,20 @@ static struct status check_index_take(const struct server *s, const struct deplo
                              deploy->spec->name);
 }
 
+/* A namespace's use of the store is counted by package_bytes, so it must not be too small. */
+static struct status package_bytes_check(struct server *s, const struct deploy_job *job,
+                                         struct errmsg *msg)
+{
+    struct buffer last = {0};
+    const struct status got =
+        chunk_store_get(s->chunks, &job->digests.items[job->digests.count - 1], &last, msg);
+    const bool understated = status_is_ok(got) && last.size > uploads_tail_bytes(&job->spec);
+    buffer_close(&last);
+    return understated
+               ? status_fail(msg, STATUS_INVALID, "package_bytes: less than the chunks hold")
+               : status_ok();
+}
+
 enum { RATE_REST_VERSION = 3 }; /* of the cluster: proto/since.h */
 
 static struct status deploy_fill(struct server *s, const struct session *from,
@@ -229,7 +257,8 @@ static struct status deploy_fill(struct server *s, const struct session *from,
         TRY(digests_add(&job->digests, digest_at(job->spec.chunks, i)));
     }
     TRY(check_index_take(s, deploy, &job->check_index, msg));
-    return job_complete(s, job, msg);
+    TRY(job_complete(s, job, msg));
+    return package_bytes_check(s, job, msg);
 }
 
 static struct status image_fill(struct server *s, struct deploy_job *job,
@@ -246,6 +275,25 @@ static struct status image_fill(struct server *s, struct deploy_job *job,
     return job_complete(s, job, msg);
 }
 
+static struct status job_admit(const struct server *s, const struct message *m,
+                               struct deploy_job *job, struct errmsg *msg)
+{
+    if (m->type == MESSAGE_DEPLOY) {
+        qname_namespace(m->deploy.spec->name, &job->space);
+        job->space_ms = namespace_created_ms(s, &job->space);
+    }
+    struct share_use use = {.own = 1, .total = HASH_COUNT(s->deploys) + 1};
+    for (const struct deploy_job *other = s->deploys; other != NULL; other = other->hh.next) {
+        use.own += strcmp(other->space.text, job->space.text) == 0;
+    }
+    return share_fits(use, DEPLOYS_MAX)
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "%u deploys are in progress%s%s, which is the limit; try again",
+                             (unsigned)use.own - 1,
+                             job->space.text[0] == '\0' ? "" : " in namespace ", job->space.text);
+}
+
 static void job_receive(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
@@ -253,14 +301,8 @@ static void job_receive(struct server *s, struct session *from, const struct mes
         session_reply(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
         return;
     }
-    if (HASH_COUNT(s->deploys) >= DEPLOYS_MAX) {
-        (void)snprintf(msg.text, sizeof msg.text, "%d deploys are in progress; try again",
-                       DEPLOYS_MAX);
-        session_reply(s, from, m->request, STATUS_LIMIT, msg.text);
-        return;
-    }
     struct deploy_job *job = mem_zalloc(1, sizeof *job);
-    struct status status = status_of(job == NULL ? STATUS_NOMEM : STATUS_OK);
+    struct status status = job == NULL ? status_of(STATUS_NOMEM) : job_admit(s, m, job, &msg);
     if (status_is_ok(status)) {
         status = m->type == MESSAGE_DEPLOY ? deploy_fill(s, from, job, &m->deploy, &msg)
                                            : image_fill(s, job, &m->image_put, &msg);

@@ -64,6 +64,7 @@ static void on_maintenance(uv_timer_t *timer)
     forwards_prune(s);
     chunks_pull(s);
     chunks_collect(s);
+    chunks_report(s);
     if (now.mono_us - s->renewed_check_us > (uint64_t)RENEW_CHECK_MS * 1000) {
         s->renewed_check_us = now.mono_us;
         core_memory(s->core, memory_limit()); /* systemctl set-property changes it. */

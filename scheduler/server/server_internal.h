@@ -24,8 +24,8 @@
 enum {
     OUTBOUND_MAX = REPLICA_MEMBERS_MAX,
     RELAYS_MAX = 4096 + 2 * CATALOG_NODES_MANY_MAX, /* a search for a log asks every node */
-    RELAY_INSTANCES_MAX = 16, /* of a function, whose logs one request follows */
-    DEPLOYS_MAX = 64,
+    RELAY_INSTANCES_MAX = 16,  /* of a function, whose logs one request follows */
+    DEPLOYS_MAX = 64,          /* divided between namespaces as state/share.h says */
     DEPLOY_TIMEOUT_MS = 30000, /* without any progress */
     DEPLOY_ASK_MS = 2000,      /* until a question to another scheduler is put again */
     DEPLOY_BATCH = 32,         /* chunks that another scheduler is asked about at once */
@@ -109,6 +109,8 @@ struct deploy_job {
     struct function_spec spec; /* of a deploy */
     struct image_spec image;   /* of an image */
     bool is_image;
+    struct name space; /* of a deploy; empty for an image */
+    uint64_t space_ms; /* when that namespace was created */
     struct digest revision;
     uint64_t check_index;
     uint64_t deadline_us;
@@ -276,6 +278,8 @@ void deploys_tick(struct server *s, uint64_t now_us);
 void chunks_receive(struct server *s, struct session *from, const struct message *m);
 /* Asks other schedulers for chunks that the catalog names and the store lacks. */
 void chunks_pull(struct server *s);
+/* Tells the core how full the chunk store is. */
+void chunks_report(struct server *s);
 
 /* joins.c */
 void joins_receive(struct server *s, struct session *from, const struct message *m);

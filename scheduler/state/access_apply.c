@@ -2,6 +2,7 @@
  * right that ended while the command was on its way gives nothing. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/namespace_limits.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -44,6 +45,7 @@ static struct status apply_binding_put(struct catalog *c, const struct command *
     TRY(reason_check(put->reason, msg));
     TRY(access_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
     TRY(repeat_check(c, put->user, &g, msg));
+    TRY(namespace_fits(c, STORED_BINDINGS, access_scope_namespace(&g.scope).text, 1, msg));
     TRY(access_bindings_make_room(c, 1, msg));
     access_binding_make(c, put->user, &g, access_actor(cmd), put->reason);
     return status_ok();
@@ -518,7 +520,7 @@ static struct status tokens_make_room(struct catalog *c, struct errmsg *msg)
             access_token_end(c, k);
         }
     }
-    return HASH_COUNT(c->access.tokens) < ACCESS_TOKENS_MAX
+    return HASH_COUNT(c->access.tokens) < namespaces_total_max(c, STORED_API_TOKENS)
                ? status_ok()
                : status_fail(msg, STATUS_LIMIT,
                              "there are %d tokens, which is the limit; see skep token revoke",
@@ -547,6 +549,7 @@ static struct status apply_token_put(struct catalog *c, const struct command *cm
     if (access_token_shown(&c->access, &put->hash, 0) != NULL) {
         return status_fail(msg, STATUS_EXISTS, "another token has that hash");
     }
+    TRY(namespace_fits(c, STORED_API_TOKENS, access_scope_namespace(&g.scope).text, 1, msg));
     if (known != NULL) {
         access_token_end(c, known);
     }

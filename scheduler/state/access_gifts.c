@@ -1,6 +1,7 @@
 /* What somebody may give, and the bindings that come of it. In mode enforce, nobody gives what he
  * does not have, or for longer than he has it. */
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/namespace_limits.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -124,11 +125,11 @@ struct status access_bindings_make_room(struct catalog *c, size_t count, struct 
             }
         }
     }
-    if (HASH_COUNT(a->users) >= ACCESS_USERS_MAX && access_tracks_holders(c)) {
+    if (HASH_COUNT(a->users) >= namespaces_users_max(c) && access_tracks_holders(c)) {
         access_holder_evict(c);
     }
-    if (HASH_COUNT(a->bindings) + count > ACCESS_BINDINGS_MAX ||
-        HASH_COUNT(a->users) >= ACCESS_USERS_MAX) {
+    if (HASH_COUNT(a->bindings) + count > namespaces_total_max(c, STORED_BINDINGS) ||
+        HASH_COUNT(a->users) >= namespaces_users_max(c)) {
         return status_fail(
             msg, STATUS_LIMIT,
             "there are %u bindings of %u users, which is the limit; see skep access revoke",

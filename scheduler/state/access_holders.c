@@ -3,6 +3,7 @@
 #include "scheduler/state/access_holders.h"
 
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/namespace_limits.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -71,7 +72,7 @@ void access_holder_evict(struct catalog *c)
 
 bool access_holder_recordable(const struct catalog *c, const char *name)
 {
-    return HASH_COUNT(c->access.users) < ACCESS_USERS_MAX &&
+    return HASH_COUNT(c->access.users) < namespaces_users_max(c) &&
            status_is_ok(access_person_check(name, NULL));
 }
 

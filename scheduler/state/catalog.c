@@ -1,8 +1,10 @@
 #include "scheduler/state/catalog_internal.h"
 
+#include "proto/codec.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/function_spec.h"
+#include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/settings.h"
 
 #include <inttypes.h>
@@ -73,7 +75,9 @@ const char *catalog_setting_find(const struct catalog *c, const char *key, const
 static void revision_free(struct catalog *c, struct catalog_function *f, struct catalog_revision *r)
 {
     DL_DELETE(f->revisions, r);
-    c->spec_bytes -= function_spec_bytes(&r->spec);
+    const uint64_t bytes = function_spec_bytes(&r->spec);
+    c->spec_bytes -= bytes;
+    f->spec_bytes -= bytes;
     arena_close(&r->arena);
     mem_free(r);
 }
@@ -133,7 +137,9 @@ void catalog_revision_put(struct catalog *c, struct catalog_function *f, const s
     r->time_ms = time_ms;
     struct status copied = function_spec_copy(&r->arena, spec, &r->spec);
     (void)mem_must(status_is_ok(copied) ? r : NULL);
-    c->spec_bytes += function_spec_bytes(&r->spec);
+    const uint64_t bytes = function_spec_bytes(&r->spec);
+    c->spec_bytes += bytes;
+    f->spec_bytes += bytes;
     DL_APPEND(f->revisions, r);
     int count;
     struct catalog_revision *each;
@@ -169,18 +175,42 @@ static struct status image_is_here(const struct catalog *c, const char *ref, str
     return status_fail(msg, STATUS_NOT_FOUND, "there is no image %.150s", ref);
 }
 
-static struct status specs_have_room(const struct catalog *c, const struct function_spec *spec,
-                                     struct errmsg *msg)
+/* Whether a new revision fits the cluster, before NAMESPACE_LIMITS_VERSION. f NULL: a new
+ * function. */
+static struct status revision_fits_cluster(const struct catalog *c,
+                                           const struct catalog_function *f,
+                                           const struct function_spec *spec, struct errmsg *msg)
 {
     uint64_t bytes = c->spec_bytes + function_spec_bytes(spec);
-    if (bytes <= CATALOG_SPEC_BYTES_MAX ||
-        catalog_cluster_version(c) < CATALOG_VERSION_SPEC_BYTES) {
-        return status_ok();
+    if (bytes > CATALOG_SPEC_BYTES_MAX &&
+        catalog_cluster_version(c) >= CATALOG_VERSION_SPEC_BYTES) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "the metadata of all functions and their revisions would take %" PRIu64
+                           " MiB, at most %d are allowed; delete functions that are not needed",
+                           bytes >> 20, CATALOG_SPEC_BYTES_MAX >> 20);
     }
-    return status_fail(msg, STATUS_LIMIT,
-                       "the metadata of all functions and their revisions would take %" PRIu64
-                       " MiB, at most %d are allowed; delete functions that are not needed",
-                       bytes >> 20, CATALOG_SPEC_BYTES_MAX >> 20);
+    if (f == NULL && HASH_COUNT(c->functions) >= CATALOG_FUNCTIONS_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "the cluster has %d functions, which is the limit",
+                           CATALOG_FUNCTIONS_MAX);
+    }
+    return status_ok();
+}
+
+/* The revision that the new one displaces from the history does not count. */
+static struct status revision_fits(const struct catalog *c, const struct catalog_function *f,
+                                   const struct function_spec *spec, const char *space,
+                                   struct errmsg *msg)
+{
+    if (catalog_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
+        return revision_fits_cluster(c, f, spec, msg);
+    }
+    const struct catalog_revision *oldest = f == NULL ? NULL : f->revisions, *each;
+    int count;
+    DL_COUNT(oldest, each, count);
+    const uint64_t bytes = function_spec_bytes(spec);
+    const uint64_t freed = count < CATALOG_REVISIONS_MAX ? 0 : function_spec_bytes(&oldest->spec);
+    TRY(namespace_fits(c, STORED_FUNCTIONS, space, f == NULL, msg));
+    return namespace_fits(c, STORED_SPEC_BYTES, space, bytes > freed ? bytes - freed : 0, msg);
 }
 
 static struct status apply_deploy(struct catalog *c, const struct command *cmd, struct errmsg *msg)
@@ -210,14 +240,9 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
     TRY(image_is_here(c, d->spec->image, msg));
     TRY(secrets_are_there(&c->secrets, d->spec, msg));
     if (f == NULL || catalog_revision_find(f, &d->revision) == NULL) {
-        TRY(specs_have_room(c, d->spec, msg));
+        TRY(revision_fits(c, f, d->spec, space.text, msg));
     }
     if (f == NULL) {
-        if (HASH_COUNT(c->functions) >= CATALOG_FUNCTIONS_MAX) {
-            return status_fail(msg, STATUS_LIMIT,
-                               "the cluster has %d functions, which is the limit",
-                               CATALOG_FUNCTIONS_MAX);
-        }
         struct name name;
         TRY(qname_parse("function name", d->spec->name, strlen(d->spec->name), &name, msg));
         f = mem_must(mem_zalloc(1, sizeof *f));
@@ -379,13 +404,13 @@ static bool texts_remove(struct catalog_setting **table, const char *key)
 }
 
 /* An empty value removes the setting; snapshots and backups of before may hold some. */
-struct status catalog_setting_put(struct catalog *c, const char *key, const char *value,
-                                  struct errmsg *msg)
+static struct status setting_store(struct catalog *c, unsigned max, const char *key,
+                                   const char *value, struct errmsg *msg)
 {
     if (value[0] == '\0') {
         (void)texts_remove(&c->settings, key);
     } else {
-        TRY(catalog_texts_put(&c->settings, CATALOG_SETTINGS_MAX, "setting", key, value, msg));
+        TRY(catalog_texts_put(&c->settings, max, "setting", key, value, msg));
     }
     if (strcmp(key, RETENTION_SETTING) == 0) {
         c->jobs.retention_ms = setting_duration_ms(value);
@@ -393,9 +418,71 @@ struct status catalog_setting_put(struct catalog *c, const char *key, const char
     return status_ok();
 }
 
+struct status catalog_setting_load(struct catalog *c, const char *key, const char *value,
+                                   struct errmsg *msg)
+{
+    return setting_store(c, CODEC_LIST_MAX, key, value, msg);
+}
+
+/* The other keys are few: the fixed ones, and some for each namespace. */
+static bool setting_counts(const struct catalog *c, const char *key)
+{
+    struct name name;
+    if (setting_subject(key, NAMESPACE_SETTINGS, &name)) {
+        return !access_has_namespace(&c->access, name.text);
+    }
+    return setting_subject(key, TENANT_SETTINGS, &name) && strcmp(name.text, "default") != 0;
+}
+
+static struct status setting_fits(const struct catalog *c, const char *key, struct errmsg *msg)
+{
+    if (HASH_COUNT(c->settings) < CATALOG_NAMED_SETTINGS_MAX || !setting_counts(c, key) ||
+        catalog_setting_find(c, key, NULL) != NULL) {
+        return status_ok();
+    }
+    unsigned count = 0;
+    for (const struct catalog_setting *s = c->settings; s != NULL; s = s->hh.next) {
+        count += setting_counts(c, s->key);
+    }
+    return count < CATALOG_NAMED_SETTINGS_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "%u settings name a tenant or an unknown namespace, which is the "
+                             "limit; see skep setting list",
+                             count);
+}
+
+struct status catalog_setting_put(struct catalog *c, const char *key, const char *value,
+                                  struct errmsg *msg)
+{
+    if (catalog_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
+        return setting_store(c, CATALOG_SETTINGS_MAX, key, value, msg);
+    }
+    TRY(value[0] == '\0' ? status_ok() : setting_fits(c, key, msg));
+    return catalog_setting_load(c, key, value, msg);
+}
+
 static struct status apply_setting(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     return catalog_setting_put(c, cmd->command_setting.key, cmd->command_setting.value, msg);
+}
+
+/* A later namespace of the same name must not inherit the settings. */
+static struct status apply_namespace_end(struct catalog *c, const struct command *cmd,
+                                         struct errmsg *msg)
+{
+    TRY(access_apply(c, cmd, msg));
+    struct catalog_setting *s, *next;
+    HASH_ITER(hh, c->settings, s, next) {
+        struct name space;
+        if (catalog_cluster_version(c) >= NAMESPACE_LIMITS_VERSION &&
+            setting_subject(s->key, NAMESPACE_SETTINGS, &space) &&
+            strcmp(space.text, cmd->command_namespace_end.name) == 0) {
+            HASH_DEL(c->settings, s);
+            mem_free(s);
+        }
+    }
+    return status_ok();
 }
 
 static struct status apply_scheduler_put(struct catalog *c, const struct command *cmd,
@@ -516,7 +603,7 @@ static struct status apply_image_gc(struct catalog *c, const struct command *cmd
                                     struct errmsg *msg)
 {
     (void)msg;
-    return images_collect(c, cmd->command_image_gc.grace_ms);
+    return images_collect(c, &cmd->command_image_gc);
 }
 
 struct status catalog_apply(struct catalog *c, uint64_t index, const struct command *cmd,
@@ -553,7 +640,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_SECRET_DELETE] = secrets_delete,
         [COMMAND_CLUSTER_VERSION] = apply_cluster_version,
         [COMMAND_NAMESPACE_PUT] = access_apply,
-        [COMMAND_NAMESPACE_END] = access_apply,
+        [COMMAND_NAMESPACE_END] = apply_namespace_end,
         [COMMAND_ROLE_PUT] = access_apply,
         [COMMAND_ROLE_END] = access_apply,
         [COMMAND_BINDING_PUT] = access_apply,

@@ -25,7 +25,9 @@ enum {
     CATALOG_NODES_MAX = 5000,
     CATALOG_TOKENS_MAX = 1000,
     CATALOG_REVOKED_MAX = 10000,
-    CATALOG_SETTINGS_MAX = 256,
+    CATALOG_SETTINGS_MAX = 256, /* before NAMESPACE_LIMITS_VERSION */
+    /* From then on, of the keys that name a tenant, or a namespace that does not exist. */
+    CATALOG_NAMED_SETTINGS_MAX = 10000,
     CATALOG_SCHEDULERS_MAX = 16,
     CATALOG_TEXT_BYTES_MAX = 256,
     /* Longer than certificates live that schedulers sign. */
@@ -57,6 +59,7 @@ struct catalog_function {
     struct digest current;
     uint64_t index;                     /* of the last change */
     struct catalog_revision *revisions; /* oldest first */
+    uint64_t spec_bytes;                /* of those; follows from them */
     UT_hash_handle hh;
 };
 
@@ -164,7 +167,7 @@ struct status catalog_setting_put(struct catalog *c, const char *key, const char
                                   struct errmsg *msg);
 /* Adds functions, settings (in place of those of the same key) and schedules' times to a catalog
  * without functions. The state must be one that catalog_import accepts. Settings beyond
- * CATALOG_SETTINGS_MAX are left out. */
+ * their limit are left out. */
 void catalog_adopt(struct catalog *c, const struct state *s);
 
 /* FNV-1a over everything, to compare replicas after every command

@@ -1,6 +1,7 @@
 /* Whose certificates the cluster takes: join tokens, revocations, and names that change hands. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/namespace_limits.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -189,7 +190,8 @@ struct status catalog_apply_token_create(struct catalog *c, const struct command
 {
     const struct command_token_create *create = &cmd->command_token_create;
     tokens_expire(c);
-    if (HASH_COUNT(c->tokens) >= CATALOG_TOKENS_MAX) {
+    TRY(namespace_fits(c, STORED_JOIN_TOKENS, namespace_of_grant(create->grant).text, 1, msg));
+    if (HASH_COUNT(c->tokens) >= namespaces_total_max(c, STORED_JOIN_TOKENS)) {
         return status_fail(msg, STATUS_LIMIT, "%d join tokens are outstanding, which is the limit",
                            CATALOG_TOKENS_MAX);
     }

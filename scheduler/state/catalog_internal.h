@@ -10,6 +10,9 @@ struct status catalog_take_text(const char *what, const char *text, char *out, s
 /* Inserts or replaces, in a table of at most max. LIMIT; nothing is changed then. */
 struct status catalog_texts_put(struct catalog_setting **table, unsigned max, const char *what,
                                 const char *key, const char *value, struct errmsg *msg);
+/* As catalog_setting_put, without the limits: a stored state must always load. */
+struct status catalog_setting_load(struct catalog *c, const char *key, const char *value,
+                                   struct errmsg *msg);
 /* Makes it the function's newest revision; the oldest of too many goes. */
 void catalog_revision_put(struct catalog *c, struct catalog_function *f, const struct digest *id,
                           const struct function_spec *spec, uint64_t index, uint64_t time_ms);

@@ -204,7 +204,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
         TRY(import_given(c, &s->given[i], msg));
     }
     for (size_t i = 0; i < s->settings_count; i++) {
-        TRY(catalog_setting_put(c, s->settings[i].key, s->settings[i].value, msg));
+        TRY(catalog_setting_load(c, s->settings[i].key, s->settings[i].value, msg));
     }
     struct name name;
     for (size_t i = 0; i < s->schedules_count; i++) {

@@ -171,16 +171,16 @@ struct status images_delete(struct catalog *c, const char *name, struct errmsg *
     return status_ok();
 }
 
-struct status images_collect(struct catalog *c, uint64_t grace_ms)
+struct status images_collect(struct catalog *c, const struct command_image_gc *gc)
 {
     struct catalog_image *i, *next;
     HASH_ITER(hh, c->images.images, i, next) {
-        if (!is_newest(i) && images_user(c, i, true) == NULL) {
+        if (!gc->chunks_only && !is_newest(i) && images_user(c, i, true) == NULL) {
             image_remove(&c->images, i);
         }
     }
     c->images.collect_index = c->index;
-    c->images.collect_before_ms = c->time_ms > grace_ms ? c->time_ms - grace_ms : 0;
+    c->images.collect_before_ms = c->time_ms > gc->grace_ms ? c->time_ms - gc->grace_ms : 0;
     return status_ok();
 }
 

@@ -48,7 +48,7 @@ const char *images_user(const struct catalog *c, const struct catalog_image *ima
 /* Apply the commands. */
 struct status images_put(struct catalog *c, const struct image_spec *spec, struct errmsg *msg);
 struct status images_delete(struct catalog *c, const char *name, struct errmsg *msg);
-struct status images_collect(struct catalog *c, uint64_t grace_ms);
+struct status images_collect(struct catalog *c, const struct command_image_gc *gc);
 
 /* As catalog_export, catalog_import. An import leaves what is there already. */
 NODISCARD struct status images_export(const struct image_table *t, struct arena *a,

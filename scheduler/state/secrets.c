@@ -2,6 +2,7 @@
 
 #include "common/function/manifest_limits.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/state_hash.h"
 
 #include <inttypes.h>
@@ -226,10 +227,63 @@ struct status secret_check(const char *name, struct bytes value, struct errmsg *
     return status_ok();
 }
 
-/* Whether the secret can have that next version. *goes: the one that makes room for it, or the
- * count when there is room. */
+/* The versions that a new one displaces. */
+struct drops {
+    bool versions[CATALOG_SECRET_VERSIONS_MAX];
+    uint64_t bytes;
+};
+
+/* Adds the oldest version that nothing pins. False: there is none. */
+static bool drops_add(struct drops *d, const struct secret *s, const struct uses *u)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        if (!u->pinned[i] && !d->versions[i]) {
+            d->versions[i] = true;
+            d->bytes += s->versions[i].size;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether all values fit the cluster, before NAMESPACE_LIMITS_VERSION. */
+static struct status cluster_fits(const struct catalog *c, uint64_t freed, size_t size,
+                                  struct errmsg *msg)
+{
+    if (c->secrets.bytes - freed + size <= CATALOG_SECRET_BYTES_MAX) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_LIMIT,
+                       "all secrets with their versions would have more than %d MiB; delete "
+                       "those that are not needed",
+                       CATALOG_SECRET_BYTES_MAX >> 20);
+}
+
+/* A rotation must work at the namespace's bound, too: it drops the secret's older versions, and a
+ * value that is longer than those may use the reserve. */
+static struct status rotation_fits(const struct catalog *c, const struct secret *s,
+                                   const struct uses *u, size_t size, struct drops *d,
+                                   struct errmsg *msg)
+{
+    struct name space;
+    qname_namespace(s->name, &space);
+    if (size <= d->bytes ||
+        status_is_ok(namespace_fits(c, STORED_SECRET_BYTES, space.text, size - d->bytes, NULL))) {
+        return status_ok();
+    }
+    const struct stored_use use = namespace_use(c, STORED_SECRET_BYTES, space.text);
+    const uint64_t left = use.bound > use.used ? use.bound - use.used : 0;
+    while (size > d->bytes + left && drops_add(d, s, u)) {
+    }
+    if (size <= d->bytes || use.used + size - d->bytes <= use.bound + SECRET_ROTATION_BYTES) {
+        return status_ok();
+    }
+    return namespace_fits(c, STORED_SECRET_BYTES, space.text, size - d->bytes, msg);
+}
+
+/* Whether the secret can have that next version. */
 static struct status next_check(const struct catalog *c, const struct secret *s, struct bytes value,
-                                size_t *goes, struct errmsg *msg)
+                                struct drops *d, struct errmsg *msg)
 {
     const struct uses u = uses_of(c, s);
     if (u.variable != NULL && !fits_variable(value)) {
@@ -242,33 +296,36 @@ static struct status next_check(const struct catalog *c, const struct secret *s,
         return status_fail(msg, STATUS_LIMIT, "secret %s has reached the highest version number",
                            s->name);
     }
-    *goes = s->count < CATALOG_SECRET_VERSIONS_MAX ? s->count : 0;
-    while (*goes < s->count && u.pinned[*goes]) {
-        ++*goes;
-    }
-    if (*goes == CATALOG_SECRET_VERSIONS_MAX) {
+    if (s->count == CATALOG_SECRET_VERSIONS_MAX && !drops_add(d, s, &u)) {
         return status_fail(msg, STATUS_LIMIT,
                            "functions use all %d versions of secret %s, which is the limit",
                            CATALOG_SECRET_VERSIONS_MAX, s->name);
     }
-    return status_ok();
+    return catalog_cluster_version(c) < NAMESPACE_LIMITS_VERSION
+               ? cluster_fits(c, d->bytes, value.size, msg)
+               : rotation_fits(c, s, &u, value.size, d, msg);
 }
 
-static struct status first_check(const struct catalog *c, const char *name, struct errmsg *msg)
+static struct status first_check(const struct catalog *c, const struct command_secret_put *put,
+                                 struct errmsg *msg)
 {
     struct name space;
-    qname_namespace(name, &space);
+    qname_namespace(put->name, &space);
     if (!access_has_namespace(&c->access, space.text)) {
         return status_fail(
             msg, STATUS_NOT_FOUND,
             "no namespace is named %s; a root user can create it: skep namespace create %s",
             space.text, space.text);
     }
+    if (catalog_cluster_version(c) >= NAMESPACE_LIMITS_VERSION) {
+        TRY(namespace_fits(c, STORED_SECRETS, space.text, 1, msg));
+        return namespace_fits(c, STORED_SECRET_BYTES, space.text, put->value.size, msg);
+    }
     if (HASH_COUNT(c->secrets.secrets) >= CATALOG_SECRETS_MAX) {
         return status_fail(msg, STATUS_LIMIT, "the cluster has %d secrets, which is the limit",
                            CATALOG_SECRETS_MAX);
     }
-    return status_ok();
+    return cluster_fits(c, 0, put->value.size, msg);
 }
 
 struct status secrets_put(struct catalog *c, const struct command *cmd, struct errmsg *msg)
@@ -277,24 +334,18 @@ struct status secrets_put(struct catalog *c, const struct command *cmd, struct e
     struct secret_table *t = &c->secrets;
     TRY(secret_check(put->name, put->value, msg));
     struct secret *s = find(t, put->name);
-    size_t goes = 0;
-    TRY(s == NULL ? first_check(c, put->name, msg) : next_check(c, s, put->value, &goes, msg));
-    bool drops = s != NULL && goes < s->count;
-    if (t->bytes - (drops ? s->versions[goes].size : 0) + put->value.size >
-        CATALOG_SECRET_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "all secrets with their versions would have more than %d MiB; delete "
-                           "those that are not needed",
-                           CATALOG_SECRET_BYTES_MAX >> 20);
-    }
+    struct drops drops = {.bytes = 0};
+    TRY(s == NULL ? first_check(c, put, msg) : next_check(c, s, put->value, &drops, msg));
     const struct state_secret_version made = {
         .version = s == NULL ? 1 : s->versions[s->count - 1].number + 1,
         .value = put->value,
         .index = c->index,
         .time_ms = c->time_ms,
         .by = cmd->by};
-    if (drops) {
-        version_drop(t, s, goes);
+    for (size_t i = s == NULL ? 0 : s->count; i-- > 0;) {
+        if (drops.versions[i]) {
+            version_drop(t, s, i);
+        }
     }
     version_add(t, s != NULL ? s : secret_new(t, put->name), &made);
     if (msg != NULL) {

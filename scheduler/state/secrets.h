@@ -18,6 +18,7 @@ enum {
     CATALOG_SECRETS_MAX = 10000,
     CATALOG_SECRET_VERSIONS_MAX = 10,    /* of one secret; the oldest that nothing pins goes */
     CATALOG_SECRET_BYTES_MAX = 64 << 20, /* of all values together */
+    SECRET_ROTATION_BYTES = 8 << 20,     /* beyond a namespace's bound, for rotations only */
     SECRET_BY_BYTES = 2 * (NAME_BYTES_MAX + 1),
 };
 

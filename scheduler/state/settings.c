@@ -126,6 +126,8 @@ static const struct {
     {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT},
     {NAMESPACE_ANY "queued", count_check, UNIT_COUNT},
     {NAMESPACE_ANY "running", count_check, UNIT_COUNT},
+    {NAMESPACES_SETTINGS "queued", count_check, UNIT_COUNT},
+    {NAMESPACES_SETTINGS "running", count_check, UNIT_COUNT},
     {POLICY_SETTING, policy_check, UNIT_COUNT},
     {RETENTION_SETTING, retention_check, UNIT_DURATION},
     {"schedulers.dead_after", duration_check, UNIT_DURATION},
@@ -152,6 +154,14 @@ static bool matches(const char *row, const char *key)
            strcmp(last + 1, any + strlen(ANY)) == 0 &&
            status_is_ok(
                name_parse("the name", key + head, (size_t)(last - key) - head, &name, NULL));
+}
+
+bool setting_subject(const char *key, const char *prefix, struct name *out)
+{
+    const size_t head = strlen(prefix);
+    const char *last = strrchr(key, '.');
+    return strncmp(key, prefix, head) == 0 && last >= key + head &&
+           status_is_ok(name_parse("the name", key + head, (size_t)(last - key) - head, out, NULL));
 }
 
 static struct status unknown(const char *key, struct errmsg *msg)

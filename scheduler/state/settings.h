@@ -4,6 +4,7 @@
 #ifndef SCHEDULER_STATE_SETTINGS_H
 #define SCHEDULER_STATE_SETTINGS_H
 
+#include "common/ids.h"
 #include "common/status.h"
 #include "common/units.h"
 
@@ -25,6 +26,15 @@ enum {
     AUDIT_SIGN_MS_MIN = 1000,
     AUDIT_SIGN_MS_MAX = 24 * 3600 * 1000
 };
+
+/* The beginnings of the keys that name a namespace or a tenant: namespace.shop.queued. */
+#define NAMESPACE_SETTINGS "namespace."
+#define TENANT_SETTINGS "tenant."
+/* The same of the defaults for all namespaces. namespace.default is the namespace default. */
+#define NAMESPACES_SETTINGS "namespaces."
+
+/* Whether the key is PREFIX NAME.WORD, and the name. Names may have dots. */
+bool setting_subject(const char *key, const char *prefix, struct name *out);
 
 /* Checks a setting before it is set. INVALID, with the list of keys, or with the key and its
  * values. An empty value removes a setting, whatever its key. */

@@ -23,11 +23,25 @@ static inline bool share_fits(struct share_use use, uint64_t limit)
     return use.own + use.total <= 2 * limit;
 }
 
+/* The most that the holder may have under share_fits, while the others keep what they have. */
+static inline uint64_t share_bound(struct share_use use, uint64_t limit)
+{
+    uint64_t others = use.total - use.own;
+    return others < 2 * limit ? (2 * limit - others) / 2 : 0;
+}
+
 /* For a limit that the total must never exceed, such as a configured disk size. A holder reaches
  * three quarters of what the others leave. */
 static inline bool share_fits_within(struct share_use use, uint64_t limit)
 {
     return use.total <= limit && (use.own + 2) / 3 <= limit - use.total;
+}
+
+/* The same as share_bound, under share_fits_within. */
+static inline uint64_t share_bound_within(struct share_use use, uint64_t limit)
+{
+    uint64_t others = use.total - use.own, left = others < limit ? limit - others : 0;
+    return left - (left + 3) / 4;
 }
 
 #endif

@@ -41,6 +41,14 @@ static bool path_fits(const char *pattern, const char *path, struct place *p)
     return *path == '\0' && (p->variable == NULL || p->value.size > 0);
 }
 
+/* The route's path behind a namespace; NULL: the route has none. */
+static const char *pattern_in_namespace(const struct route *k)
+{
+    return begins(k->path, ROUTE_NAMESPACES)  ? strchr(k->path, '}') + 1
+           : begins(k->path, ROUTE_FUNCTIONS) ? k->path + strlen(ROUTE_ROOT)
+                                              : NULL;
+}
+
 static void place_find(const struct http_request *r, struct place *p)
 {
     const char *path = r->path, *method = strcmp(r->method, "HEAD") == 0 ? "GET" : r->method;
@@ -51,8 +59,8 @@ static void place_find(const struct http_request *r, struct place *p)
         path += p->space.size;
     }
     for (const struct route *k = routes; k < routes + routes_count && p->route == NULL; k++) {
-        if ((spaced && !begins(k->path, ROUTE_FUNCTIONS)) ||
-            !path_fits(k->path + (spaced ? strlen(ROUTE_ROOT) : 0), path, p)) {
+        const char *pattern = spaced ? pattern_in_namespace(k) : k->path;
+        if (pattern == NULL || !path_fits(pattern, path, p)) {
             continue;
         }
         size_t used = strlen(p->allow);
@@ -80,6 +88,9 @@ static struct status names_take(struct exchange *x, const struct place *p, struc
 {
     if (p->space.data != NULL) {
         TRY(name_parse("namespace", (const char *)p->space.data, p->space.size, &x->space, msg));
+    }
+    if (begins(p->route->path, ROUTE_NAMESPACES)) {
+        x->name = x->space;
     }
     if (p->variable == NULL) {
         return status_ok();

@@ -91,6 +91,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "calls failures cold_starts p50_us p99_us lately_ms lately_calls lately_failures "
                   "failed_ms scale_max durable_waiting no_room_ms",
         BOOLS = "start_fails never_fits"},
+    [SHAPE_USAGE] = {.name = "Usage", TEXTS = "resource", NUMBERS = "used limit"},
     [SHAPE_WHOAMI] = {.name = "Whoami", TEXTS = "user kind state roles mode", NUMBERS = "seen_ms"},
 
     [SHAPE_LINE] = {.name = "Line",

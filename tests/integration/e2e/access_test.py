@@ -179,7 +179,14 @@ class Team(ClusterCase):
         self.by("dev", "function", "delete", "default/shop", "--yes")
         self.by("dev", "namespace", "create", "brief", "--owner", "audrey")
         self.assertRegex(self.by("dev", "namespace", "list"), r"\nbrief +audrey +0 ")
+        self.by("dev", "setting", "set", "namespace.brief.queued", "5")
+        self.by("audrey", "deploy", self.folder("f"), "--in", "brief")
+        usage = {row["resource"]: row for row in self.rows("audrey", "namespace", "usage", "brief")}
+        self.assertEqual((usage["functions"]["used"], usage["code_bytes"]["used"] > 0), (1, True))
+        self.fails(FAILED, "namespace", "delete", "brief", "--yes", says="has functions")
+        self.by("audrey", "function", "delete", "brief/f", "--yes")
         self.by("dev", "namespace", "delete", "brief", "--yes")
+        self.assertNotIn("brief", self.by("dev", "ps") + self.by("dev", "setting", "list"))
         self.assertEqual(self.rows("audrey", "whoami")[0]["roles"], "auditor@cluster")
 
     def test_a_person_without_a_binding_gets_nothing(self) -> None:

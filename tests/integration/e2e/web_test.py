@@ -143,7 +143,7 @@ class WebTest(WebCase):
         api.ok("DELETE", f"/invocations/{late}?reason=not+wanted%21")
         self.assertIn("not wanted!", api.ok("POST", "/outcomes", {"ids": [late]})["items"][0]["message"])
 
-        for path in ("/invocations", "/instances", "/nodes", "/isolation", "/cluster", "/why", "/why?subject=hello", "/whoami"):
+        for path in ("/invocations", "/instances", "/nodes", "/isolation", "/cluster", "/why", "/why?subject=hello", "/whoami", "/namespaces/default/usage"):
             wait_for(lambda: api.ok("GET", path)["items"], path)
         self.assertEqual(len(api.ok("GET", "/why?limit=2")["items"]), 2)
         self.assertEqual(api.ok("GET", "/nodes/n1")["state"], "ready")

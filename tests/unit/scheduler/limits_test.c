@@ -73,13 +73,19 @@ static void limits_of_secrets_stay(void **state)
     assert_int_equal(MANIFEST_SECRETS_MAX, 16);
 }
 
+static void limits_of_version_6_stay(void **state)
+{
+    (void)state;
+    assert_int_equal(CATALOG_NAMED_SETTINGS_MAX, 10000);
+    assert_int_equal(SECRET_ROTATION_BYTES, 8 << 20);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(limits_of_version_1_stay),
-        cmocka_unit_test(limits_of_version_3_stay),
-        cmocka_unit_test(limits_of_version_4_stay),
-        cmocka_unit_test(limits_of_secrets_stay),
+        cmocka_unit_test(limits_of_version_1_stay), cmocka_unit_test(limits_of_version_3_stay),
+        cmocka_unit_test(limits_of_version_4_stay), cmocka_unit_test(limits_of_secrets_stay),
+        cmocka_unit_test(limits_of_version_6_stay),
     };
     return cmocka_run_group_tests_name("limits of the state", tests, NULL, NULL);
 }

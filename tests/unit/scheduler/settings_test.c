@@ -113,6 +113,7 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
                        "backup.since, "
                        "cluster.finalize_after, isolation.interval, "
                        "isolation.required, namespace.NAME.queued, namespace.NAME.running, "
+                       "namespaces.queued, namespaces.running, "
                        "placement.policy, retention.payloads, schedulers.dead_after, "
                        "tenant.NAME.isolation, "
                        "tenant.NAME.queued, tenant.NAME.rate, tenant.NAME.running, "

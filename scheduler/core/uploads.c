@@ -1,0 +1,285 @@
+#include "scheduler/core/uploads.h"
+
+#include "scheduler/core/core_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    COLLECT_EVERY_US = 600 * 1000000,
+    REFUSAL_SHOWN_US = 600 * 1000000,
+    RECOUNT_US = 10 * 1000000,
+    /* A namespace's further chunks are counted as if they all differed. */
+    CHUNKS_COMPARED_MAX = 1 << 18,
+};
+#define PERIOD_US (UPLOADS_GRACE_MS * UINT64_C(1000))
+
+struct uploader {
+    struct access_scope space;
+    uint64_t period, bytes, bytes_before; /* uploaded in that period, and in the one before it */
+    uint64_t deployed_bytes, recount_us;
+    uint64_t refused_until_us;
+    struct stored_use refused;
+    UT_hash_handle hh;
+};
+
+struct uploads {
+    uint64_t store_bytes, store_bytes_max;
+    uint64_t collect_us; /* no collection is proposed before */
+    struct uploader *uploaders;
+};
+
+void uploads_store(struct core *c, uint64_t bytes, uint64_t bytes_max)
+{
+    if (c->uploads == NULL) {
+        c->uploads = mem_must(mem_zalloc(1, sizeof *c->uploads));
+    }
+    c->uploads->store_bytes = bytes;
+    c->uploads->store_bytes_max = bytes_max;
+}
+
+static struct uploader *uploader_find(const struct core *c, const char *space)
+{
+    struct uploader *u = NULL;
+    if (c->uploads != NULL) {
+        HASH_FIND_STR(c->uploads->uploaders, space, u);
+    }
+    return u;
+}
+
+void uploads_forget(struct core *c, const char *space)
+{
+    struct uploader *u = uploader_find(c, space);
+    if (u != NULL) {
+        HASH_DEL(c->uploads->uploaders, u);
+        mem_free(u);
+    }
+}
+
+void uploads_close(struct core *c)
+{
+    while (c->uploads != NULL && c->uploads->uploaders != NULL) {
+        uploads_forget(c, c->uploads->uploaders->space.text);
+    }
+    mem_free(c->uploads);
+    c->uploads = NULL;
+}
+
+/* ---- What a namespace uses ---- */
+
+struct chunk_seen {
+    UT_hash_handle hh;
+};
+
+struct chunk_count {
+    struct arena arena;
+    struct chunk_seen *seen;
+    uint64_t compared, bytes;
+};
+
+uint64_t uploads_tail_bytes(const struct function_spec *spec)
+{
+    const uint64_t chunks = spec->chunks.size / DIGEST_BYTES;
+    const uint64_t before = chunks == 0 ? 0 : (chunks - 1) * CHUNK_BYTES_MAX;
+    return spec->package_bytes > before ? spec->package_bytes - before : CHUNK_BYTES_MAX;
+}
+
+static void count_revision(struct chunk_count *n, const struct function_spec *spec)
+{
+    const size_t chunks = spec->chunks.size / DIGEST_BYTES;
+    size_t i = 0;
+    for (; i < chunks && n->compared < CHUNKS_COMPARED_MAX; i++, n->compared++) {
+        const uint8_t *digest = spec->chunks.data + i * DIGEST_BYTES;
+        struct chunk_seen *s;
+        HASH_FIND(hh, n->seen, digest, DIGEST_BYTES, s);
+        if (s != NULL) {
+            continue;
+        }
+        n->bytes += i + 1 < chunks ? CHUNK_BYTES_MAX : uploads_tail_bytes(spec);
+        s = arena_zalloc(&n->arena, 1, sizeof *s);
+        if (s != NULL) {
+            HASH_ADD_KEYPTR(hh, n->seen, digest, DIGEST_BYTES, s);
+        }
+    }
+    n->bytes += i < chunks ? (chunks - 1 - i) * CHUNK_BYTES_MAX + uploads_tail_bytes(spec) : 0;
+}
+
+static uint64_t deployed_bytes(const struct core *c, const char *space)
+{
+    struct chunk_count n = {.arena = {.bytes_max = SIZE_MAX / 2}};
+    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+        struct name own;
+        qname_namespace(f->name, &own);
+        const struct catalog_revision *r = strcmp(own.text, space) == 0 ? f->revisions : NULL;
+        for (; r != NULL; r = r->next) {
+            count_revision(&n, &r->spec);
+        }
+    }
+    HASH_CLEAR(hh, n.seen);
+    arena_close(&n.arena);
+    return n.bytes;
+}
+
+static uint64_t recent_bytes(const struct uploader *u, struct core_time now)
+{
+    const uint64_t age = u == NULL ? UINT64_MAX : now.mono_us / PERIOD_US - u->period;
+    return age == 0 ? u->bytes + u->bytes_before : age == 1 ? u->bytes : 0;
+}
+
+static struct stored_use use_of(const struct core *c, uint64_t deployed, uint64_t recent)
+{
+    const uint64_t total = c->uploads == NULL ? 0 : c->uploads->store_bytes;
+    const uint64_t max = c->uploads == NULL ? 0 : c->uploads->store_bytes_max;
+    const uint64_t most = deployed > recent ? deployed : recent;
+    const struct share_use use = {.own = most < total ? most : total, .total = total};
+    const uint64_t left = total - use.own < max ? max - (total - use.own) : 0;
+    return (struct stored_use){
+        .name = "code_bytes",
+        .noun = "bytes of code and recent uploads",
+        .used = use.own,
+        .bound = c->catalog.access.namespaces == NULL ? left : share_bound_within(use, max)};
+}
+
+struct stored_use uploads_use(const struct core *c, struct core_time now, const char *space)
+{
+    return use_of(c, deployed_bytes(c, space), recent_bytes(uploader_find(c, space), now));
+}
+
+void uploads_full(const struct core *c, struct core_time now,
+                  void (*fn)(void *data, const char *space, const struct stored_use *use),
+                  void *data)
+{
+    const struct uploader *u = c->uploads == NULL ? NULL : c->uploads->uploaders;
+    for (; u != NULL; u = u->hh.next) {
+        if (now.mono_us < u->refused_until_us) {
+            fn(data, u->space.text, &u->refused);
+        }
+    }
+}
+
+/* ---- Whose an upload is ---- */
+
+/* The first scope in which the asker may deploy; the cluster if there is none. */
+static struct access_scope deploy_scope(const struct core *c, const struct peer *p)
+{
+    const struct access *a = &c->catalog.access;
+    if (p->by_token) {
+        const struct access_token *k = access_token_shown(a, &p->token, 0);
+        return k == NULL ? access_cluster : k->scope;
+    }
+    const struct access_user *u = access_user_find(a, p->who.name.text);
+    const struct access_holding *h = u == NULL ? NULL : u->holdings;
+    while (h != NULL && !gate_may(c, MAY(FUNCTION_DEPLOY), &h->scope)) {
+        h = h->hh.next;
+    }
+    return h == NULL ? access_cluster : h->scope;
+}
+
+/* The function that the chunk names counts only if the asker may deploy it. False: the chunk is
+ * part of an image or a backup, which belong to no namespace. */
+static bool namespace_of(const struct core *c, const struct peer *p, const char *function,
+                         struct access_scope *out)
+{
+    const bool named = function != NULL && function[0] != '\0';
+    struct access_scope scope = named ? access_scope_of(function) : access_cluster;
+    if (!named && gate_may(c, MAY(IMAGE_CHANGE) | MAY(BACKUP_RESTORE), &access_cluster)) {
+        return false;
+    }
+    if (!named || !gate_may(c, MAY(FUNCTION_DEPLOY), &scope)) {
+        scope = deploy_scope(c, p);
+    }
+    *out = access_scope_namespace(&scope);
+    if (!access_has_namespace(&c->catalog.access, out->text)) {
+        *out = (struct access_scope){.text = NAMESPACE_DEFAULT};
+    }
+    return true;
+}
+
+/* ---- Admitting ---- */
+
+static void on_collected(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)data;
+    (void)s;
+    (void)message;
+    (void)index;
+}
+
+/* Through the log, because a scheduler whose state is behind cannot tell what is unused. */
+static void collect(struct core *c, struct core_time now)
+{
+    if (now.mono_us < c->uploads->collect_us ||
+        core_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
+        return;
+    }
+    c->uploads->collect_us = now.mono_us + COLLECT_EVERY_US;
+    const struct command cmd = {
+        .type = COMMAND_IMAGE_GC,
+        .by = "scheduler",
+        .command_image_gc = {.grace_ms = UPLOADS_GRACE_MS, .chunks_only = true}};
+    core_submit(c, now, &cmd, on_collected, NULL);
+}
+
+static struct uploader *uploader_get(struct core *c, struct core_time now,
+                                     const struct access_scope *space)
+{
+    struct uploader *u = uploader_find(c, space->text);
+    if (u == NULL) {
+        u = mem_must(mem_zalloc(1, sizeof *u));
+        u->space = *space;
+        HASH_ADD_STR(c->uploads->uploaders, space.text, u);
+    }
+    if (u->period != now.mono_us / PERIOD_US) {
+        u->bytes_before = recent_bytes(u, now);
+        u->bytes = 0;
+        u->period = now.mono_us / PERIOD_US;
+    }
+    return u;
+}
+
+static struct status uploader_fits(const struct core *c, struct core_time now, struct uploader *u,
+                                   uint64_t bytes, struct errmsg *msg)
+{
+    if (now.mono_us >= u->recount_us) {
+        u->deployed_bytes = deployed_bytes(c, u->space.text);
+        u->recount_us = now.mono_us + RECOUNT_US;
+    }
+    const struct stored_use use = use_of(c, u->deployed_bytes, recent_bytes(u, now));
+    if (use.used + bytes <= use.bound) {
+        return status_ok();
+    }
+    u->refused = use;
+    u->refused_until_us = now.mono_us + REFUSAL_SHOWN_US;
+    return status_fail(msg, STATUS_LIMIT,
+                       "namespace %s would have %" PRIu64 " %s, and its limit is %" PRIu64
+                       "; delete unused functions and try again later, or raise limits.chunks",
+                       u->space.text, use.used + bytes, use.noun, use.bound);
+}
+
+struct status uploads_admit(struct core *c, struct core_time now, uint64_t peer,
+                            const struct chunk_put *put, struct errmsg *msg)
+{
+    const struct peer *p = peer_find(c, peer);
+    struct access_scope space;
+    CHECK(c->uploads != NULL);
+    c->gate.now = now;
+    c->gate.asker = p;
+    const bool counted = p != NULL && namespace_of(c, p, put->function, &space);
+    c->gate.asker = NULL;
+    if (!counted) {
+        return status_ok();
+    }
+    struct uploader *u = uploader_get(c, now, &space);
+    if (c->uploads->store_bytes + put->data.size > c->uploads->store_bytes_max / 2) {
+        if (!c->leader) {
+            return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
+        }
+        collect(c, now);
+        TRY(c->catalog.access.namespaces == NULL ? status_ok()
+                                                 : uploader_fits(c, now, u, put->data.size, msg));
+    }
+    u->bytes += put->data.size;
+    u->refused_until_us = 0;
+    return status_ok();
+}
