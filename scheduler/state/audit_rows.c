@@ -156,6 +156,24 @@ static bool is_released(const struct catalog *c, struct id128 invocation)
     return j != NULL && j->release == OUTPUT_DELETED;
 }
 
+/* Whether the same user has made the same permanent grant before. */
+static bool is_granted(const struct catalog *c, const char *who,
+                       const struct command_binding_put *m)
+{
+    const struct access_user *u = c == NULL ? NULL : access_user_find(&c->access, m->user);
+    const struct access_holding *h = NULL;
+    if (u != NULL && m->for_ms == 0 && strchr(who, '/') != NULL) {
+        HASH_FIND_STR(u->holdings, m->scope, h);
+    }
+    for (const struct access_binding *b = h == NULL ? NULL : h->bindings; b != NULL; b = b->next) {
+        if (b->until_ms == 0 && strcmp(b->role->name, m->role) == 0 &&
+            strcmp(b->by, strchr(who, '/') + 1) == 0 && strcmp(b->reason, m->reason) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool node_is(const struct catalog *c, const struct command_node_set *m)
 {
     const struct catalog_node *n = c == NULL ? NULL : catalog_node_find(c, m->name);
@@ -231,7 +249,8 @@ ROW(command_namespace_end, tell(t, "namespace.delete", m->name))
 ROW(command_role_put, tell(t, "role.put", m->name), with_all(t, "may", m->may, m->may_count))
 ROW(command_role_end, tell(t, "role.delete", m->name))
 ROW(command_binding_put, tell(t, "access.grant", m->user), with(t, "role", m->role),
-    with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms), with(t, "reason", m->reason))
+    with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms), with(t, "reason", m->reason),
+    t->redundant = is_granted(c, t->who, m))
 ROW(command_binding_end, tell(t, "access.end", number(t, m->id)), with_binding(t, c, m->id))
 ROW(command_user_put, tell(t, user_action(m->change), m->name))
 ROW(command_access_mode, tell(t, "access.mode", mode_name(m->mode)),

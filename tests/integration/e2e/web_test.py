@@ -349,6 +349,8 @@ class WebTest(WebCase):
         self.assertEqual(self.api.ask("GET", "/metrics", token=token).status, 403)
         self.cluster.skep("token", "end", "ci")
         self.refused(401, "DENIED", "revoked", "POST", "/functions/hello/call", token=token)
+        refusals = {(r["who"], r["code"]) for r in self.cluster.rows("audit", "list", "--action", "api_token.use")}
+        self.assertTrue(refusals & {("user/token.ci", "DENIED"), ("unknown", "DENIED")}, refusals)
 
     def test_a_skep_web_that_lies_achieves_nothing(self):
         viewer = self.token("seen", "viewer", "default")

@@ -477,10 +477,14 @@ static void commands_that_change_nothing_are_counted(void **state)
         user_admin(w, 9, "node.cordon", "n1", NULL, NULL);
         user_admin(w, 9, "setting.set", HOLD_SETTING, "value", "why");
         world_deploy(w, "f", 2);
+        apply(w, (struct command){
+                     .type = COMMAND_BINDING_PUT,
+                     .command_binding_put = {
+                         .user = "otto", .role = "viewer", .scope = "default", .reason = ""}});
     }
-    assert_int_equal(chain(w)->number - before, 3);
-    assert_int_equal(records_since(w, before), 6);
-    assert_int_equal(times(w, "\"code\":\"OK\",\"count\":50}"), 3);
+    assert_int_equal(chain(w)->number - before, 4);
+    assert_int_equal(records_since(w, before), 8);
+    assert_int_equal(times(w, "\"code\":\"OK\",\"count\":50}"), 4);
 }
 
 static void repeated_reads_and_notes_are_counted(void **state)
