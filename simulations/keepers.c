@@ -200,10 +200,10 @@ static void ignore_outcome(void *data, struct status status, const char *message
 /* The client and the spawner get their bindings first, so that their work goes on under enforce. */
 static void found(struct scheduler *leader)
 {
-    const struct access *a = &core_catalog(leader->core)->access;
-    const char *lacking = access_user_find(a, "c1") == NULL   ? "c1"
-                          : access_user_find(a, "u1") == NULL ? "u1"
-                                                              : NULL;
+    const struct catalog *c = core_catalog(leader->core);
+    const char *lacking = rights_of(c, "c1", "default", 0) == 0   ? "c1"
+                          : rights_of(c, "u1", "default", 0) == 0 ? "u1"
+                                                                  : NULL;
     struct text roots[] = {{"operator"}, {"p0"}, {"p1"}, {"p2"}};
     struct command cmd = {
         .type = COMMAND_ACCESS_FOUND,
