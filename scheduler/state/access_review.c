@@ -3,6 +3,7 @@
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* checked holds the bindings that were created with the right to do so. */
@@ -47,26 +48,33 @@ void access_unchecked_each(const struct access *a, uint64_t at_ms,
     }
 }
 
+enum { OVERLAPS_NAMED = 3, OVERLAP_TEXT_BYTES = 2 * NAME_BYTES_MAX + sizeof ",  in " };
+
 struct overlap {
     struct access backup; /* only its namespaces */
-    unsigned count;
-    const char *user;
-    struct access_scope space;
+    struct access found;  /* the same */
+    char named[OVERLAPS_NAMED * OVERLAP_TEXT_BYTES];
 };
 
+/* Names the first holder in each of the first namespaces. */
 static void overlap_add(struct overlap *o, const char *user, const struct access_scope *scope)
 {
     const struct access_scope space = access_scope_namespace(scope);
-    if (strcmp(space.text, NAMESPACE_DEFAULT) != 0 &&
-        access_has_namespace(&o->backup, space.text) && o->count++ == 0) {
-        o->user = user;
-        o->space = space;
+    if (!access_has_namespace(&o->backup, space.text) ||
+        access_has_namespace(&o->found, space.text)) {
+        return;
+    }
+    access_namespace_put(&o->found, space.text, 0);
+    size_t used = strlen(o->named);
+    if (HASH_COUNT(o->found.namespaces) <= OVERLAPS_NAMED) {
+        (void)snprintf(o->named + used, sizeof o->named - used, "%s%s in %.63s",
+                       used == 0 ? "" : ", ", user, space.text);
     }
 }
 
 void access_restore_warning(const struct catalog *c, const struct state *s, struct errmsg *msg)
 {
-    struct overlap o = {.count = 0};
+    struct overlap o = {.named = ""};
     access_adopt(&o.backup, s);
     for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
         if (access_binding_live(b, c->time_ms)) {
@@ -78,13 +86,14 @@ void access_restore_warning(const struct catalog *c, const struct state *s, stru
             overlap_add(&o, k->user, &k->scope);
         }
     }
+    unsigned count = HASH_COUNT(o.found.namespaces);
     access_close(&o.backup);
-    if (o.count > 0) {
+    access_close(&o.found);
+    if (count > 0) {
         (void)status_fail(
             msg, STATUS_OK,
-            "namespace %s already existed here, so %s has access to what was restored "
-            "into it (bindings and API tokens in such namespaces: %u); review skep "
-            "access list and skep token list",
-            o.space.text, o.user, o.count);
+            "%u of the backup's namespaces already existed, and their bindings and API "
+            "tokens now cover the restored data (see skep access list): %s%s",
+            count, o.named, count > OVERLAPS_NAMED ? " and others" : "");
     }
 }

@@ -394,7 +394,8 @@ static void a_restore_warns_of_existing_rights_and_keeps_token_users(void **stat
     assert_string_equal(said.text, "");
     space.name = "a";
     access_restore_warning(&catalog, &backup, &said);
-    SAID("namespace a already existed here, so olga has access");
+    SAID("1 of the backup's namespaces");
+    SAID(": olga in a");
     catalog_adopt(&catalog, &backup);
     IS(OK, fresh_token("olga", "ci", "a"));
     assert_string_equal(token_scope("token.a.ci"), "a");
