@@ -2,6 +2,7 @@
 #define ACCESS_TEST_VERSION ACCESS_VERSION
 #include "common/pki/pki.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/namespace_limits.h"
 #include "tests/unit/scheduler/access_commands.h"
 
 #define FAMILY "4111111111111111"
@@ -201,7 +202,7 @@ static void an_unseen_former_holder_is_refused_by_the_certificates_date(void **s
 static void at_the_limit_the_oldest_holder_without_a_binding_is_forgotten(void **state)
 {
     (void)state;
-    for (unsigned i = 0; HASH_COUNT(catalog.access.users) < ACCESS_USERS_MAX; i++) {
+    for (unsigned i = 0; HASH_COUNT(catalog.access.users) < namespaces_users_max(&catalog); i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "u%u", i);
         now_ms++;
@@ -211,7 +212,7 @@ static void at_the_limit_the_oldest_holder_without_a_binding_is_forgotten(void *
     assert_null(access_user_find(&catalog.access, "late"));
     IS(OK, grant("olga", "bob", "viewer", "a", 0));
     assert_null(access_user_find(&catalog.access, "u0"));
-    assert_int_equal(HASH_COUNT(catalog.access.users), ACCESS_USERS_MAX);
+    assert_int_equal(HASH_COUNT(catalog.access.users), namespaces_users_max(&catalog));
 }
 
 static void removing_a_user_leaves_nothing_to_the_name(void **state)
