@@ -77,6 +77,7 @@ static const struct verb_option common[] = {
     .request.timeout_ms = CORE_SNAPSHOT_ORDER_MS + 10000 /* The leader answers for silent nodes. */
 #define OF_NODE OPTIONS(OPT("node", "NAME", "Only on this node")), .run = verb_snapshot_query
 #define IDS "With - as the ID, the IDs are read from stdin."
+#define WHOLE_BACKLOG OPT("all", NULL, "With --function: do not stop after 1,000")
 #define SCOPES "A scope is cluster, NAMESPACE or NAMESPACE/FUNCTION."
 
 /* Each row begins with: noun, verb, arguments, flags, summary, example. */
@@ -212,8 +213,12 @@ static const struct verb_row verbs[] = {
  "v-01MAMNY8", SHOW("invocation")},
 {"cancel", NULL, "[ID|-]", ASKS, "Cancel a durable invocation", "v-01MAMNY8 --reason duplicate",
  .details = IDS, ACTION("invocation.cancel", "canceled"), .run = verb_invocation_act,
- OPTIONS(OPT("function", "NAME", "Cancel all invocations of this function"),
+ OPTIONS(OPT("function", "NAME", "Cancel the invocations of this function"), WHOLE_BACKLOG,
          OPT("reason", "TEXT", "Reason to record"))},
+{"release", NULL, "[ID|-]", PROMPTS, "Delete the output of a finished invocation", "v-01MAMNY8",
+ .details = IDS " The invocation keeps its key, so a repeated spawn does not run it again.",
+ ACTION("invocation.release", "released"), .run = verb_release,
+ OPTIONS(OPT("function", "NAME", "Delete the outputs of this function"), WHOLE_BACKLOG)},
 {"dead", "list", "[NAME]", LISTS | QUALIFIED, "List dead letters (permanently failed invocations)",
  "resize", .details = "NAME selects a function.",
  LIST("dead", "no dead letters", "invocation", "function", "tenant", "tries=attempts",
@@ -221,10 +226,10 @@ static const struct verb_row verbs[] = {
 {"dead", "show", "ID", SHOWS | QUALIFIED, "Show a dead letter", "v-01MAMNY8", SHOW("invocation")},
 {"dead", "redrive", "[ID|-]", ASKS | QUALIFIED, "Queue a dead letter again", "--function resize",
  .details = IDS, ACTION("dead.redrive", "queued again"), .run = verb_invocation_act,
- OPTIONS(OPT("function", "NAME", "Queue all dead letters of this function"))},
+ OPTIONS(OPT("function", "NAME", "Queue the dead letters of this function"), WHOLE_BACKLOG)},
 {"dead", "purge", "[ID|-]", PROMPTS | QUALIFIED, "Delete a dead letter and its payload",
  "v-01MAMNY8", .details = IDS, ACTION("dead.purge", "purged"), .run = verb_dead_purge,
- OPTIONS(OPT("function", "NAME", "Delete all dead letters of this function"))},
+ OPTIONS(OPT("function", "NAME", "Delete the dead letters of this function"), WHOLE_BACKLOG)},
 {"schedule", "list", "[NAME]", LISTS | QUALIFIED, "List cron schedules", "--sort next",
  .details = "NAME selects a function.",
  LIST("schedules", "no schedules", "function", "schedule", "cron", "last=last_ms", "next=next_ms",

@@ -1,8 +1,11 @@
-/* skep cancel, dead redrive and dead purge: an action on one durable invocation or on many. */
+/* skep cancel, release, dead redrive and dead purge: an action on one durable invocation or on
+ * many. */
 #include "cli/common/durable.h"
 
 #include <jansson.h>
 #include <string.h>
+
+enum { WHOLE_BACKLOG_MS = 15 * 60 * 1000 };
 
 /* Sends one action about an invocation. */
 static int invocation_act(struct cli *cli, struct client *c, const char *action, struct id128 id,
@@ -64,13 +67,26 @@ int verb_invocation_act(struct cli *cli)
         return cli_usage("name one invocation by its id, - for ids on standard input, or "
                          "--function NAME for all of a function");
     }
+    if (function == NULL && cli->options.all != 0) {
+        return cli_usage("--all needs --function NAME");
+    }
     if (function == NULL) {
         return invocations_act(cli, action, done);
     }
     struct pair args[] = {
         {.key = "function", .value = cli->options.function},
-        {.key = "reason", .value = cli->options.reason == NULL ? "" : cli->options.reason}};
-    return cli_admin(cli, action, "", args, 2, done);
+        {.key = "reason", .value = cli->options.reason == NULL ? "" : cli->options.reason},
+        {.key = "all", .value = "yes"}};
+    if (cli->options.all == 0) {
+        return cli_admin(cli, action, "", args, 2, done);
+    }
+    const struct cli_request *usual = cli->request;
+    struct cli_request patient = *usual;
+    patient.timeout_ms = WHOLE_BACKLOG_MS;
+    cli->request = &patient;
+    int code = cli_admin(cli, action, "", args, 3, done);
+    cli->request = usual;
+    return code;
 }
 
 int verb_dead_purge(struct cli *cli)
@@ -82,6 +98,17 @@ int verb_dead_purge(struct cli *cli)
     if (!cli_confirm(cli, "Purge %s%.80s? Its input is lost",
                      all ? "all dead letters of function " : "dead letter ",
                      all ? cli->options.function : cli_first_arg(cli))) {
+        return CLI_USAGE;
+    }
+    return verb_invocation_act(cli);
+}
+
+/* Whoever names an invocation has usually read its output, so only a whole function is
+ * confirmed. */
+int verb_release(struct cli *cli)
+{
+    const char *function = cli->options.function;
+    if (function != NULL && !cli_confirm(cli, "Delete the outputs of function %.80s", function)) {
         return CLI_USAGE;
     }
     return verb_invocation_act(cli);

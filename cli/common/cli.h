@@ -224,6 +224,7 @@ int verb_context_remove(struct cli *cli);
 int verb_context_use(struct cli *cli);
 int verb_dashboard(struct cli *cli);
 int verb_dead_purge(struct cli *cli);
+int verb_release(struct cli *cli);
 int verb_deploy(struct cli *cli);
 int verb_dev(struct cli *cli);
 int verb_dev_status(struct cli *cli);

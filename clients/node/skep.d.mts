@@ -29,7 +29,7 @@ export class NotEnded extends SkepError {}
 export class Gone extends SkepError {}
 /** Somebody canceled the invocation. */
 export class Canceled extends SkepError {}
-/** A limit is reached, and nothing was done. */
+/** A limit is reached: the request was not done, or a map cannot go on. */
 export class Busy extends SkepError {}
 /** The token is unknown, expired or revoked, or lacks the permission. */
 export class Denied extends SkepError {}
@@ -105,6 +105,8 @@ export interface Invocation<Out = unknown> {
   result(options?: Abortable & { timeout?: Duration }): Promise<Out>;
   /** Whether it is canceled; false when it had ended in another way. */
   cancel(options?: CancelOptions): Promise<boolean>;
+  /** Deletes the output. The invocation keeps its key, so a repeated spawn does not run it again; `result` then throws Gone. */
+  release(options?: Abortable): Promise<void>;
 }
 
 /** The outputs of a map, to be read once. It works while it is read. What is spawned goes on when the reader stops. */

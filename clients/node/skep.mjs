@@ -21,6 +21,7 @@ const PAYLOAD_BYTES_MAX = 4 << 20;
 const BATCH_BYTES_MAX = 2 << 20; // of a batch before its last item: with that one it stays below the 8 MiB of a body
 const BATCH_ITEMS_MAX = 256;
 const KEY_BYTES_MAX = 128;
+const INLINE_BYTES_MAX = 16 << 10; // a larger output takes space in the payload stores
 // What an answer may have.
 const BODY_BYTES_MAX = 256 << 20;
 const IDLE_CONNECTIONS_MAX = 64;
@@ -29,6 +30,8 @@ const CONNECT_MS = 10_000;
 const ANSWER_MS = 30_000; // beyond the time that a request asks the server to wait
 const LONG_WAIT_MS = 20_000;
 const SHORT_WAIT_MS = 50;
+const MAP_WAIT_MS = 3000; // a map learns at the end of a wait that it is blocked
+const BLOCKED_MS = 12_000; // long enough for released outputs to be evicted, and for agents to send theirs again
 const TURN_MS = 250; // for the ends of some invocations, while others are not asked for
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
@@ -477,6 +480,11 @@ class Invocation {
     }
   }
 
+  async release({ signal, ...others } = {}) {
+    noOthers(others);
+    await this.#ask({ method: "DELETE", path: `/invocations/${this.id}/result`, signal });
+  }
+
   async cancel({ reason, signal, ...others } = {}) {
     noOthers(others);
     try {
@@ -605,6 +613,10 @@ class Outputs {
   #doubtful = new Set(); // of the unsent: a try may have been done
   #pending = new Map(); // indexes by id
   #ended = new Map(); // values and errors, by index
+  #large = new Map(); // ids of the ended with a large output, by index
+  #unreleased = []; // ids of large outputs that are to be released
+  #releases = true; // false: the server cannot release
+  #blockedSince;
   #taken = 0;
   #given = 0;
   #spawned = 0;
@@ -711,6 +723,7 @@ class Outputs {
     const { fields } = await this.#of.link.repeat(request);
     const end = (id, value) => this.#pending.delete(id) && this.#end(asked.get(id), value);
     for (const outcome of fields.items) {
+      if (this.#releases && outcome.output_bytes > INLINE_BYTES_MAX) this.#large.set(asked.get(outcome.invocation), outcome.invocation);
       try {
         end(outcome.invocation, valueOf(outcome, this.#of.output));
       } catch (error) {
@@ -720,13 +733,43 @@ class Outputs {
     for (const item of fields.errors) end(item.invocation, refusal(item, Gone));
     // To the back: the others have their turn.
     for (const [id, index] of asked) if (this.#pending.delete(id)) this.#pending.set(id, index);
+    this.#noteBlocked(fields.blocked, fields.items.length + fields.errors.length > 0);
+  }
+
+  // why: the reason why outputs cannot be stored.
+  #noteBlocked(why, progressed) {
+    if (why) {
+      // Outputs that wait for their turn to be read may fill the space that the next one needs.
+      for (const id of this.#large.values()) this.#unreleased.push(id);
+      this.#large.clear();
+    }
+    if (!why || progressed) this.#blockedSince = undefined;
+    else if (this.#blockedSince === undefined) this.#blockedSince = now();
+    else if (now() - this.#blockedSince >= Math.min(BLOCKED_MS, this.#of.link.patience)) throw new Busy(why);
+  }
+
+  // Lets the cluster evict what was read. The map does not depend on it, so no failure is thrown.
+  async #release() {
+    while (this.#unreleased.length > 0 && this.#releases) {
+      const ids = this.#unreleased.slice(0, BATCH_ITEMS_MAX);
+      const body = Buffer.from(JSON.stringify({ ids }));
+      try {
+        await this.#of.link.once({ method: "POST", path: "/releases", parameters: { lazy: "true" }, body, signal: this.#plan.signal });
+      } catch (error) {
+        if (!(error instanceof SkepError)) throw error;
+        if ([Unreachable, Unknown, Busy].some((kind) => error instanceof kind)) return;
+        this.#releases = false;
+      }
+      this.#unreleased.splice(0, ids.length);
+    }
   }
 
   async #advance() {
+    await this.#release();
     const late = this.#room() > 0 && (await this.#gather());
     if (this.#unsent.size > 0 && now() >= this.#sendAt) await this.#send();
-    let waits = LONG_WAIT_MS;
-    if (this.#unsent.size > 0) waits = Math.min(Math.max(0, this.#sendAt - now()), LONG_WAIT_MS);
+    let waits = MAP_WAIT_MS;
+    if (this.#unsent.size > 0) waits = Math.min(Math.max(0, this.#sendAt - now()), MAP_WAIT_MS);
     else if (this.#room() > 0) waits = late ? SHORT_WAIT_MS : 0;
     if (this.#readable() !== undefined) return;
     if (this.#pending.size > 0) await this.#collect(waits);
@@ -753,9 +796,12 @@ class Outputs {
           const value = this.#ended.get(index);
           this.#ended.delete(index);
           this.#given++;
+          if (this.#large.has(index)) this.#unreleased.push(this.#large.get(index));
+          this.#large.delete(index);
           if (value instanceof SkepError && this.#plan.errors === "throw") throw value;
           yield [index, value];
         } else if (this.#exhausted && this.#unsent.size + this.#pending.size === 0) {
+          await this.#release();
           return;
         } else {
           await this.#advance();

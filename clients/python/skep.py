@@ -54,6 +54,7 @@ _PAYLOAD_BYTES_MAX = 4 << 20
 _BATCH_BYTES_MAX = 2 << 20  # of a batch before its last item: with that one it stays below the 8 MiB of a body
 _BATCH_ITEMS_MAX = 256
 _KEY_BYTES_MAX = 128
+_INLINE_BYTES_MAX = 16 << 10  # a larger output takes space in the payload stores
 # What an answer may have.
 _HEAD_BYTES_MAX = 64 << 10
 _BODY_BYTES_MAX = 256 << 20
@@ -63,6 +64,8 @@ _CONNECT_S = 10.0
 _ANSWER_S = 30.0  # beyond the time that a request asks the server to wait
 _LONG_WAIT_S = 20.0
 _SHORT_WAIT_S = 0.05
+_MAP_WAIT_S = 3.0  # a map learns at the end of a wait that it is blocked
+_BLOCKED_S = 12.0  # long enough for released outputs to be evicted, and for agents to send theirs again
 _TURN_S = 0.25  # for the ends of some invocations, while others are not asked for
 
 
@@ -116,7 +119,7 @@ class Canceled(Error):
 
 
 class Busy(Error):
-    """A limit is reached, and nothing was done."""
+    """A limit is reached: the request was not done, or a map cannot go on."""
 
     code = "LIMIT"
 
@@ -735,6 +738,16 @@ class Invocation:
     async def acancel(self, reason: str = "") -> bool:
         return await self._cancel(_LOOP, reason)
 
+    def release(self) -> None:
+        """Deletes the output. The invocation keeps its key, so a repeated spawn does not run it again; `result` then raises Gone."""
+        _run(self._release(_BLOCKING))
+
+    async def arelease(self) -> None:
+        await self._release(_LOOP)
+
+    async def _release(self, waiter: _Waiter) -> None:
+        await self._ask(waiter, _Request("DELETE", f"/invocations/{self.id}/result", not_found=Gone))
+
     async def _ask(self, waiter: _Waiter, request: _Request, until: float = math.inf) -> dict[str, Any]:
         try:
             return (await self._client._repeat(waiter, request, until))[1]
@@ -798,7 +811,8 @@ class Function:
             deadline: Duration | None = None, ttl: Duration | None = None, timeout: Duration | None = None) -> Map:
         """One durable invocation an input, and an iterator over their outputs. At most `window` are spawned and not yet read.
 
-        Input N, from 1, has the key KEY-N, so a map with the same key and inputs goes on where an earlier one stopped.
+        Input N, from 1, has the key KEY-N, so a map with the same key and inputs goes on where an earlier one stopped. Large outputs that
+        were read are released lazily: if the cluster has needed their space since, such a map gets Gone for them.
         """
         options = _Options(priority=priority, delay=None, at=None, deadline=deadline, ttl=ttl, timeout=timeout)
         return Map(_Mapper(self, _BLOCKING, _Inputs(inputs), _Plan(ordered, errors, window, key, progress, options)))
@@ -934,6 +948,10 @@ class _Mapper:
         self.doubtful: set[int] = set()  # of the unsent: a try may have been done
         self.pending: dict[str, int] = {}  # indexes by id
         self.ended: dict[int, Any] = {}  # values and errors
+        self.large: dict[int, str] = {}  # ids of the ended with a large output, by index
+        self.read: list[str] = []  # ids of large outputs that are to be released
+        self.releases = True  # False: the server cannot release
+        self.blocked_since: float | None = None
         self.taken = self.given = self.spawned = self.failed = 0
         self.total: int | None = inputs.total
         self.begun = self.exhausted = False
@@ -1022,23 +1040,54 @@ class _Mapper:
                 value = _value(outcome, self.function._output)
             except Error as error:
                 value = error
-            self.end(self.pending.pop(outcome["invocation"]), value)
+            index = self.pending.pop(outcome["invocation"])
+            self.end(index, value)
+            if self.releases and outcome.get("output_bytes", 0) > _INLINE_BYTES_MAX:
+                self.large[index] = outcome["invocation"]
         for item in fields["errors"]:
             self.end(self.pending.pop(item["invocation"]), _refusal(item, Gone))
         for asked in ids:
             if asked in self.pending:  # to the back: the others have their turn
                 self.pending[asked] = self.pending.pop(asked)
+        self.note_blocked(fields.get("blocked"), bool(fields["items"] or fields["errors"]))
+
+    def note_blocked(self, why: str | None, progressed: bool) -> None:
+        """why: the reason why outputs cannot be stored."""
+        if why:  # Outputs that wait for their turn to be read may fill the space that the next one needs.
+            self.read += self.large.values()
+            self.large.clear()
+        now = time.monotonic()
+        if not why or progressed:
+            self.blocked_since = None
+        elif self.blocked_since is None:
+            self.blocked_since = now
+        elif now - self.blocked_since >= min(_BLOCKED_S, self.client._patience):
+            self.blocked_since = None
+            raise Busy(why)
+
+    async def release(self) -> None:
+        """Lets the cluster evict what was read. The map does not depend on it, so no failure is raised."""
+        while self.read and self.releases:
+            ids = self.read[:_BATCH_ITEMS_MAX]
+            try:
+                await self.client._once(self.waiter, _Request("POST", "/releases", {"lazy": "true"}, json.dumps({"ids": ids}).encode()))
+            except (Unreachable, Unknown, Busy):
+                return
+            except Error:
+                self.releases = False
+            del self.read[:len(ids)]
 
     async def advance(self) -> None:
+        await self.release()
         late = self.has_room() and await self.gather()
         if self.unsent and time.monotonic() >= self.send_at:
             await self.send()
         if self.unsent:
-            wait = min(max(0.0, self.send_at - time.monotonic()), _LONG_WAIT_S)
+            wait = min(max(0.0, self.send_at - time.monotonic()), _MAP_WAIT_S)
         elif self.has_room():
             wait = _SHORT_WAIT_S if late else 0.0
         else:
-            wait = _LONG_WAIT_S
+            wait = _MAP_WAIT_S
         if self.readable() is not None:
             return
         if self.pending:
@@ -1055,6 +1104,7 @@ class _Mapper:
         self.begun = True
         while (index := self.readable()) is None:
             if self.exhausted and not self.unsent and not self.pending:
+                await self.release()
                 return None
             try:
                 await self.advance()
@@ -1066,6 +1116,8 @@ class _Mapper:
                 self.report(self.reported)
         value = self.ended.pop(index)
         self.given += 1
+        if index in self.large:
+            self.read.append(self.large.pop(index))
         if isinstance(value, Error) and self.plan.errors == "raise":
             raise value
         return index, value

@@ -34,6 +34,8 @@ const struct param_row param_rows[PARAMS_COUNT] = {
                         "The revision's digest or a prefix of it. Default: the previous revision.",
                         NULL},
     [PARAM_REASON] = {"reason", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "A human-readable reason.", NULL},
+    [PARAM_LAZY] = {"lazy", PARAM_IS_BOOL, 0, 1, "Keep the output until its space is needed.",
+                    NULL},
     [PARAM_FOLLOW] = {"follow", PARAM_IS_BOOL, 0, 1, "Keep streaming until the instances exit.",
                       NULL},
     [PARAM_TAIL_BYTES] = {"tail_bytes", PARAM_IS_NUMBER, 0, EXACT_MAX,

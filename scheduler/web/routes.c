@@ -28,6 +28,9 @@ const struct route routes[] = {
           serve_spawns, BODY(SPAWNS), ONE(SPAWNS_ANSWER)),
     ROUTE("POST", ROUTE_ROOT "/outcomes", "getOutcomes", "Wait for the first of several outcomes",
           serve_outcomes, BODY(OUTCOMES), ONE(OUTCOMES_ANSWER)),
+    ROUTE("POST", ROUTE_ROOT "/releases", "releaseMany", "Release up to 256 outputs",
+          serve_releases, .what = "invocation.release", BODY(RELEASES), ONE(RELEASES_ANSWER),
+          .params = PARAM_BIT(LAZY)),
 
     ROUTE("GET", ROUTE_FUNCTIONS, "listFunctions", "List functions",
           serve_sorted, .what = "functions", .params = PAGED, LIST(FUNCTION)),
@@ -57,6 +60,8 @@ const struct route routes[] = {
           serve_action, .what = "invocation.cancel", .params = PARAM_BIT(REASON), ONE(CHANGE)),
     ROUTE("GET", INVOCATION "/result", "getResult", "Read, or wait for, an outcome",
           serve_result, .params = PARAM_BIT(WAIT_MS), ONE(OUTCOME)),
+    ROUTE("DELETE", INVOCATION "/result", "release", "Release an output",
+          serve_action, .what = "invocation.release", .params = PARAM_BIT(LAZY), ONE(CHANGE)),
     ROUTE("POST", INVOCATION "/redrive", "redrive", "Queue a dead letter again",
           serve_action, .what = "dead.redrive", ONE(CHANGE)),
 

@@ -23,6 +23,7 @@ void serve_spawns(struct exchange *x);
 /* serve_outcomes.c */
 void serve_result(struct exchange *x);
 void serve_outcomes(struct exchange *x);
+void serve_releases(struct exchange *x);
 
 /* serve_logs.c, serve_events.c */
 void serve_logs(struct exchange *x);

@@ -1,4 +1,5 @@
-/* Outcomes of durable invocations: of one, and of the first of many that end. */
+/* Outcomes of durable invocations: of one, and of the first of many that end; and the release of
+ * many. */
 #include "scheduler/web/serve.h"
 
 #include <string.h>
@@ -41,6 +42,9 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
     json_out_number(o, "run_us", r->run_us);
     json_out_text(o, "node", r->node);
     json_out_text(o, "held", r->held);
+    if (r->blocked[0] != '\0') {
+        json_out_text(o, "blocked", r->blocked);
+    }
     if (json_is_text(r->output)) {
         json_out_string(o, "output", r->output);
     } else {
@@ -94,6 +98,7 @@ struct gathering {
     uint64_t until_ms;
     struct json_out errors; /* members of that list; x->json has those of `items` */
     struct verdict failure; /* the last one that may pass */
+    const char *blocked;    /* why a pending invocation cannot finish; NULL: none is blocked */
     struct wanted wanted[];
 };
 
@@ -111,6 +116,9 @@ static void gathering_answer(struct exchange *x)
         }
     }
     json_out_end(&x->json, ']');
+    if (g->blocked != NULL) {
+        json_out_text(&x->json, "blocked", g->blocked);
+    }
     json_out_end(&x->json, '}');
     x->json.failed = x->json.failed || g->errors.failed;
     exchange_json(x, NULL, 0);
@@ -141,6 +149,15 @@ static void failure_keep(struct exchange *x, struct verdict v)
     g->failure.text = text != NULL ? text : "";
 }
 
+static void error_write(struct json_out *o, struct id128 id, struct verdict v)
+{
+    json_out_begin(o, NULL, '{');
+    json_out_id(o, "invocation", id, INVOCATION_PREFIX);
+    json_out_text(o, "code", status_name(v.code));
+    json_out_text(o, "message", v.text);
+    json_out_end(o, '}');
+}
+
 static void on_wanted(struct upstream_request *e, const struct message *m)
 {
     struct wanted *w = e->data;
@@ -155,15 +172,13 @@ static void on_wanted(struct upstream_request *e, const struct message *m)
     if (v.code == STATUS_UNAVAILABLE || v.code == STATUS_LIMIT) {
         failure_keep(x, v);
     } else if (v.code != STATUS_OK) {
-        json_out_begin(&g->errors, NULL, '{');
-        json_out_id(&g->errors, "invocation", w->id, INVOCATION_PREFIX);
-        json_out_text(&g->errors, "code", status_name(v.code));
-        json_out_text(&g->errors, "message", v.text);
-        json_out_end(&g->errors, '}');
+        error_write(&g->errors, w->id, v);
         w->told = true;
     } else if (m->outcome.state != INVOCATION_QUEUED && x->json.text.size < ANSWER_BYTES_MAX) {
         outcome_write(&x->json, &m->outcome);
         w->told = true;
+    } else if (g->blocked == NULL && m->outcome.blocked[0] != '\0') {
+        g->blocked = arena_text(&x->arena, m->outcome.blocked, strlen(m->outcome.blocked));
     }
     g->told += w->told;
     if (w->told && g->told == 1 && g->wait_ms > 0) {
@@ -181,17 +196,19 @@ static void gathering_close(struct exchange *x)
     json_out_close(&g->errors);
 }
 
-static struct status ids_find(struct exchange *x, const struct json_in **out, struct errmsg *msg)
+/* waits: the body may have wait_ms. */
+static struct status ids_find(struct exchange *x, bool waits, const struct json_in **out,
+                              struct errmsg *msg)
 {
     const struct json_in *body = NULL, *ids = NULL;
     TRY(exchange_body(x, &body, msg));
     for (const struct json_in *k = body->first; k != NULL; k = k->next) {
-        if (json_in_is(k, "wait_ms")) {
+        if (waits && json_in_is(k, "wait_ms")) {
             TRY(exchange_member_put(&x->params, PARAM_WAIT_MS, k, msg));
         } else if (ids == NULL && json_in_is(k, "ids")) {
             ids = k;
         } else {
-            return exchange_member_refuse(k, "ids, wait_ms", msg);
+            return exchange_member_refuse(k, waits ? "ids, wait_ms" : "ids", msg);
         }
     }
     if (ids == NULL || ids->kind != JSON_IN_LIST || ids->count > EXCHANGE_ITEMS_MAX) {
@@ -227,23 +244,35 @@ static struct status questions_send(struct exchange *x, struct gathering *g, str
     return status_ok();
 }
 
-void serve_outcomes(struct exchange *x)
+/* Reads the body's ids. NULL: the request has been answered. */
+static struct gathering *gathering_new(struct exchange *x, bool waits)
 {
     struct errmsg msg;
     const struct json_in *ids = NULL;
-    struct status s = ids_find(x, &ids, &msg);
+    struct status s = ids_find(x, waits, &ids, &msg);
     if (ids == NULL) {
         exchange_fail(x, s, msg.text);
-        return;
+        return NULL;
     }
     struct gathering *g =
         exchange_part(x, sizeof *g + ids->count * sizeof g->wanted[0], gathering_close);
+    s = g == NULL ? s : ids_read(g, ids, &msg);
+    if (!status_is_ok(s)) {
+        exchange_fail(x, s, msg.text);
+        return NULL;
+    }
+    return g;
+}
+
+void serve_outcomes(struct exchange *x)
+{
+    struct errmsg msg;
+    struct gathering *g = gathering_new(x, true);
     if (g == NULL) {
         return;
     }
     g->wait_ms = exchange_wait_ms(x, gathering_answer);
-    s = ids_read(g, ids, &msg);
-    s = status_is_ok(s) ? questions_send(x, g, &msg) : s;
+    struct status s = questions_send(x, g, &msg);
     if (!status_is_ok(s)) {
         exchange_fail(x, s, msg.text);
         return;
@@ -252,4 +281,70 @@ void serve_outcomes(struct exchange *x)
     json_out_begin(&x->json, NULL, '{');
     json_out_begin(&x->json, "items", '[');
     gathering_go_on(x);
+}
+
+/* ---- Releasing many: an action for each. A release can be repeated, so a failure that may pass
+ * fails the whole request. ---- */
+
+static void releases_answer(struct exchange *x)
+{
+    json_out_end(&x->json, ']');
+    json_out_end(&x->json, '}');
+    exchange_json(x, NULL, 0);
+}
+
+static void on_released(struct upstream_request *e, const struct message *m)
+{
+    struct wanted *w = e->data;
+    struct exchange *x = w->exchange;
+    struct gathering *g = x->part;
+    struct verdict v = verdict_of(m, MESSAGE_REPLY);
+    if (v.stranger || v.code == STATUS_UNAVAILABLE || v.code == STATUS_LIMIT ||
+        v.code == STATUS_UNKNOWN || v.code == STATUS_UNSUPPORTED) {
+        exchange_problem(x, &(struct problem){.verdict = v});
+        return;
+    }
+    if (v.code != STATUS_OK) {
+        error_write(&x->json, w->id, v);
+    }
+    if (--g->open == 0) {
+        releases_answer(x);
+    }
+}
+
+static struct status releases_send(struct exchange *x, struct gathering *g, struct errmsg *msg)
+{
+    struct pair lazy = {.key = "lazy", .value = x->params.numbers[PARAM_LAZY] != 0 ? "yes" : ""};
+    for (; g->open < g->count; g->open++) {
+        struct wanted *w = &g->wanted[g->open];
+        char id[ID_STRING_BYTES];
+        id_format(w->id, INVOCATION_PREFIX, id);
+        const struct message m = {
+            .type = MESSAGE_ADMIN,
+            .admin = {.action = x->route->what, .name = id, .args = &lazy, .args_count = 1}};
+        w->exchange = x;
+        w->upstream_request = (struct upstream_request){
+            .credential = exchange_credential(x), .answered = on_released, .data = w};
+        TRY(upstream_request_start(x->front->upstream, &w->upstream_request, &m, msg));
+    }
+    return status_ok();
+}
+
+void serve_releases(struct exchange *x)
+{
+    struct errmsg msg;
+    struct gathering *g = gathering_new(x, false);
+    if (g == NULL) {
+        return;
+    }
+    struct status s = releases_send(x, g, &msg);
+    if (!status_is_ok(s)) {
+        exchange_fail(x, s, msg.text);
+        return;
+    }
+    json_out_begin(&x->json, NULL, '{');
+    json_out_begin(&x->json, "errors", '[');
+    if (g->count == 0) {
+        releases_answer(x);
+    }
 }

@@ -309,6 +309,7 @@ void serve_action(struct exchange *x)
     const struct pair all[] = {
         {.key = "revision", .value = params_text(&x->params, PARAM_REVISION)},
         {.key = "reason", .value = params_text(&x->params, PARAM_REASON)},
+        {.key = "lazy", .value = x->params.numbers[PARAM_LAZY] != 0 ? "yes" : ""},
         {.key = "if_index", .value = index}};
     struct pair args[sizeof all / sizeof all[0]];
     struct message m = {.type = MESSAGE_ADMIN,

@@ -36,7 +36,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "priority attempts crashes payload_bytes output_bytes created_ms not_before_ms "
                   "deadline_ms ended_ms expires_ms"},
     [SHAPE_OUTCOME] = {.name = "Outcome",
-        TEXTS = "invocation function tenant state code message key node held output_base64?",
+        TEXTS = "invocation function tenant state code message key node held blocked? output_base64?",
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
                   "expires_ms run_us output_bytes",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},
@@ -51,7 +51,11 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         .fields[SHAPE_IS_TEXTS] = "ids", .params = PARAM_BIT(WAIT_MS)},
     [SHAPE_OUTCOME_ERROR] = {.name = "OutcomeError", TEXTS = "invocation code message"},
     [SHAPE_OUTCOMES_ANSWER] = {.name = "OutcomesAnswer", .fields[SHAPE_IS_TEXTS] = "pending",
-        .lists = {{"items", SHAPE_OUTCOME}, {"errors", SHAPE_OUTCOME_ERROR}}},
+        .lists = {{"items", SHAPE_OUTCOME}, {"errors", SHAPE_OUTCOME_ERROR}},
+        TEXTS = "blocked?"},
+    [SHAPE_RELEASES] = {.name = "Releases", .fields[SHAPE_IS_TEXTS] = "ids"},
+    [SHAPE_RELEASES_ANSWER] = {.name = "ReleasesAnswer",
+        .lists = {{"errors", SHAPE_OUTCOME_ERROR}}},
 
     [SHAPE_NODE] = {.name = "Node",
         TEXTS = "name state reason gpu_model",

@@ -5,6 +5,8 @@ A function echoes its payload. Its name, up to the first dot, says what goes wro
     lossy      10 answers about it are lost after the work was done
     lose-one   the first answer is lost           lose-all   all are           lose-deny  the first is, and then the token has ended
     full       its queue holds 50                 shaky      the first spawn of each key is done, and answered UNKNOWN
+    cramped    its store holds 3 outputs, and the first input ends last; a lazy release makes space
+    old        as cramped, on a server that cannot release
     hang       a call waits until its caller has gone
     problem    a call is answered with the problem that is its payload
     raw        a call is answered with its payload, in place of HTTP
@@ -33,6 +35,7 @@ TOKEN = "skep_" + "ab" * 32
 ENDS = {b'"fail"': "FAILED", b'"crash"': "CRASHED", b'"late"': "TIMEOUT", b'"huge"': "LIMIT"}
 LOST_ANSWERS = 10
 QUEUE_MAX = 50
+STORE_MAX = 3
 ITEMS_MAX = 256
 JSON_BYTES_MAX = 8 << 20
 
@@ -112,7 +115,12 @@ class Mock(http.server.ThreadingHTTPServer):
         facts["jobs"] += 1
         return {"code": "UNKNOWN", "message": "the leader was lost"} if name.startswith("shaky") else {"code": "OK", "invocation": made, "existing": False}
 
+    def is_cramped(self, job: Job) -> bool:
+        return job.function.startswith(("cramped", "old"))
+
     def can_end(self, job: Job) -> bool:
+        if self.is_cramped(job) and job.state == "queued":
+            return bool(self.facts[job.function]["ended"] - self.facts[job.function]["evictable"] < STORE_MAX)
         return job.state != "queued" or job.payload != b'"held"' or self.facts[job.function]["released"]
 
     def outcome(self, made: str) -> dict[str, Any]:
@@ -120,7 +128,8 @@ class Mock(http.server.ThreadingHTTPServer):
         if job.state == "queued" and self.can_end(job):
             job.state = "dead" if job.payload in ENDS else "done"
             self.facts[job.function]["ended"] += 1
-        fields = {"invocation": made, "state": job.state, "code": ENDS.get(job.payload, "OK"), "message": f"it is {job.state}"}
+        fields = {"invocation": made, "state": job.state, "code": ENDS.get(job.payload, "OK"), "message": f"it is {job.state}",
+                  "output_bytes": len(job.payload)}
         if job.state == "canceled":
             fields["code"] = "CANCELED"
         try:
@@ -138,6 +147,9 @@ class Mock(http.server.ThreadingHTTPServer):
         if not 1 <= len(ids) <= ITEMS_MAX or any(each not in self.jobs for each in ids):
             raise Problem(400, "INVALID")
         self.facts[self.jobs[ids[0]].function]["asked_again"] += sum(self.jobs[each].told for each in ids)
+        if self.is_cramped(self.jobs[ids[0]]):
+            items = [self.outcome(each) for each in reversed(ids) if self.can_end(self.jobs[each])]
+            return {"items": items, "errors": [], **({} if items else {"blocked": "the store is full"})}
         self.wait(ids, wait_ms)
         ready = [each for each in ids if self.can_end(self.jobs[each])]
         ready = ready[len(ready) // 4:][::-1]
@@ -238,9 +250,20 @@ class Handler(http.server.BaseHTTPRequestHandler):
             asked = json.loads(body)
             answer = mock.outcomes(asked["ids"], asked["wait_ms"])
             return mock.jobs[asked["ids"][0]].function, answer
+        if parts == ["releases"]:
+            ids = json.loads(body)["ids"]
+            name = mock.jobs[ids[0]].function
+            mock.facts[name]["releases"] += 1
+            if name.startswith("old") or query != {"lazy": "true"}:
+                raise Problem(404, "NOT_FOUND")
+            mock.facts[name]["evictable"] += len(ids)
+            return name, {"errors": []}
         job = mock.jobs.get(parts[1])
         if job is None or job.payload == b'"gone"':
             raise Problem(404, "NOT_FOUND")
+        if self.command == "DELETE" and parts[-1] == "result":
+            job.payload = b'"gone"'
+            return job.function, {"index": 1}
         if self.command == "DELETE":
             if job.state != "queued":
                 raise Problem(409, "CONFLICT")

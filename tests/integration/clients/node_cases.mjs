@@ -232,6 +232,29 @@ test("a full queue and unknown items are tried again, and a map goes on under it
   assert.deepEqual([jobs, key], [5, "night-5"]);
 });
 
+test("a map releases large outputs, also those that wait for their turn when it is blocked", async () => {
+  const [plain, cramped] = [own("echo"), own("cramped")];
+  const inputs = range(20).map((n) => Buffer.alloc(20_000, 65 + n));
+  await plain.map([inputs[0], 1, inputs[1]]).toArray();
+  assert.equal((await plain.facts()).evictable, 2);
+  assert.deepEqual(await cramped.map(inputs).toArray(), inputs);
+  assert.equal((await cramped.facts()).evictable, 20);
+});
+
+test("a map that stays blocked is busy", async () => {
+  const old = own("old", { patience: 0 });
+  const outputs = old.map(range(20).map(() => Buffer.alloc(20_000)));
+  await assert.rejects(outputs.toArray(), (error) => error instanceof skep.Busy && error.key === outputs.key);
+  assert.equal((await old.facts()).releases, 1);
+});
+
+test("a released output is gone", async () => {
+  const job = await own("echo").spawn(1);
+  assert.equal(await job.result(), 1);
+  await job.release();
+  await assert.rejects(job.result(), skep.Gone);
+});
+
 test("a map that nobody reads says so, and one that is read tells how far it is", () => {
   const { stderr } = spawnSync(process.execPath, script(`skep.fn("lazy").map([1]); await skep.fn("echo").map([1, 2], { progress: true }).toArray()`));
   assert.match(String(stderr), /echo: 2 of 2 ended, 0 failed\n.*a map of lazy was never read/);

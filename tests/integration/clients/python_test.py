@@ -289,6 +289,28 @@ class Maps(Case):
         self.assertEqual(list(f.map(range(50), key=first.key, ttl="1h")), list(range(50)))
         self.assertEqual((self.facts["jobs"], self.facts["key"], self.facts["options"]), (50, f"{first.key}-50", {"ttl_ms": 3600000}))
 
+    def test_a_map_releases_the_large_outputs_that_were_read(self) -> None:
+        outputs = self.function().map([b"x" * 20000, b"small", b"y" * 20000])
+        next(outputs)
+        self.assertEqual(self.facts["evictable"], 0)
+        self.assertEqual((len(list(outputs)), self.facts["evictable"]), (2, 2))
+
+    def test_a_blocked_map_releases_outputs_that_wait_for_their_turn(self) -> None:
+        inputs = [bytes([65 + n]) * 20000 for n in range(20)]
+        self.assertTrue(list(self.function("cramped").map(inputs)) == inputs)
+        self.assertEqual(self.facts["evictable"], 20)
+
+    def test_a_map_that_stays_blocked_is_busy(self) -> None:
+        with self.assertRaisesRegex(skep.Busy, "the store is full"):
+            list(self.function("old", patience=0).map([b"x" * 20000] * 20))
+        self.assertEqual(self.facts["releases"], 1)
+
+    def test_a_released_output_is_gone(self) -> None:
+        job = self.function().spawn(1)
+        self.assertEqual(job.result(), 1)
+        job.release()
+        self.assertRaises(skep.Gone, job.result)
+
     def test_large_inputs_are_split_below_the_limit_of_a_body(self) -> None:
         inputs = [b"\xff" * size for size in (1, 1 << 20, 4 << 20, 4 << 20)]
         self.assertTrue(list(self.function().map(inputs)) == inputs)

@@ -138,6 +138,10 @@ class WebTest(WebCase):
         self.assertEqual((outcome["state"], outcome), ("dead", {**self.cluster.rows("result", dead, check=False)[0], "output": ""}))
         self.assertEqual([row["invocation"] for row in api.ok("GET", "/dead?function=hello")["items"]], [dead])
         api.ok("POST", f"/invocations/{dead}/redrive")
+        read = api.ok("POST", "/functions/hello/spawn", b"x")["invocation"]
+        api.ok("GET", f"/invocations/{read}/result?wait_ms=30000")
+        api.ok("DELETE", f"/invocations/{read}/result")
+        self.assertEqual(api.ok("POST", "/releases", {"ids": [read]}), {"errors": []})
         late = api.ok("POST", "/functions/hello/spawn?delay_ms=3600000&priority=7")["invocation"]
         self.assertEqual([api.ok("GET", f"/invocations/{late}")[key] for key in ("state", "priority")], ["delayed", 7])
         api.ok("DELETE", f"/invocations/{late}?reason=not+wanted%21")
@@ -200,6 +204,12 @@ class WebTest(WebCase):
             outputs |= {o["invocation"]: base64.b64decode(o["output_base64"]) if o["output"] is None else o["output"].encode() for o in answer["items"]}
             pending = answer["pending"]
         self.assertEqual([outputs[i] for i in ids], payloads)
+        errors = self.api.ok("POST", "/releases?lazy=true", {"ids": [ids[0], late]})["errors"]
+        self.assertEqual([(e["invocation"], e["code"]) for e in errors], [(late, "CONFLICT")])
+        self.assertEqual(self.api.ok("GET", f"/invocations/{ids[0]}/result")["state"], "done")
+        self.refused(409, "CONFLICT", "finished", "DELETE", f"/invocations/{ids[0]}")
+        self.cluster.skep("release", ids[0])
+        self.refused(404, "NOT_FOUND", "released", "GET", f"/invocations/{ids[0]}/result")
         answer = self.api.ok("POST", "/outcomes", {"ids": [late, NO_ID], "wait_ms": 30000})
         self.assertEqual((answer["pending"], [(e["invocation"], e["code"]) for e in answer["errors"]]), ([late], [(NO_ID, "NOT_FOUND")]))
         self.assertEqual(self.api.ok("POST", "/outcomes", {"ids": [late], "wait_ms": 50})["pending"], [late])
@@ -332,7 +342,7 @@ class WebTest(WebCase):
             self.refused(401, "DENIED", "unknown", "POST", path, body, token=NOBODY)
 
     def test_nothing_but_the_open_paths_answers_without_a_good_token(self):
-        bodies = {"spawns": {"items": [{}]}, "outcomes": {"ids": [NO_ID]}}
+        bodies = {"spawns": {"items": [{}]}, "outcomes": {"ids": [NO_ID]}, "releases": {"ids": [NO_ID]}}
         for method, path, operation in self.api.operations():
             path = path.format(namespace="team", function="hello", node="n1", invocation=NO_ID, instance="i" + NO_ID[1:])
             for token in ("", "skep_x", NOBODY):

@@ -1,0 +1,109 @@
+#!/usr/bin/env python3
+"""A backlog ends at once: what calls notice of it, and whether the leader keeps its term.
+
+    tests/bench/drain_bench.py BUILD [--count N] [--seconds S] [--folder DIR]
+
+Three schedulers, one agent. One caller calls a function, first for --seconds without a backlog (the floor), then while --count of the
+function's invocations pass limits.queue_age, are redriven, purged, canceled, and expired by a shorter retention limit. Prints drain_*
+lines. Fails when a call fails or the term changes.
+"""
+import argparse
+import os
+import shutil
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+
+from benchlib import Cluster, cpu_seconds, numbers, show, wait_for
+
+DRAIN_SECONDS = 900
+
+
+def prepare(cluster: Cluster, count: int) -> None:
+    folder = shutil.copytree(os.path.join(cluster.build, "tests/bench/echo_function"), os.path.join(cluster.folder, "echo"))
+    with open(os.path.join(folder, "skep.yaml"), "a", encoding="ascii") as f:
+        f.write(f"limits: {{queue_age: 100ms, queue: {count}}}\n")
+    cluster.skep("deploy", folder)
+
+
+def hold(cluster: Cluster, reason: str) -> None:
+    cluster.skep("setting", "set", "work.hold", reason)
+
+
+def await_none(cluster: Cluster, leader: str, metric: str) -> None:
+    wait_for(lambda: cluster.metric(metric, leader) == 0, f"{metric} is 0", DRAIN_SECONDS)
+
+
+def measure(cluster: Cluster, leader: str, name: str, count: int, drain: Callable[[], object]) -> None:
+    """Calls while `drain` runs. count: the invocations that it handles."""
+    journal = os.path.join(cluster.folder, f"{name}.journal")
+    load = cluster.start_load("--mode", "call", "--outstanding", 1, "--interval-ms", 2, "--journal", journal)
+    try:
+        wait_for(lambda: os.path.exists(journal) and os.path.getsize(journal) > 0, "the first call")
+        began, cpu = time.monotonic(), cpu_seconds([cluster.pid(leader)])
+        drain()
+        took, cpu = time.monotonic() - began, cpu_seconds([cluster.pid(leader)]) - cpu
+    finally:
+        load.terminate()
+        text = load.communicate()[0]
+    if load.returncode != 0:
+        sys.exit(f"{name}: {text}")
+    calls = numbers(text)
+    for figure in ("p50", "p99", "max"):
+        show(f"drain_{name}_call_{figure}", calls[f"call_{figure}"] / 1000, "ms")
+    if count > 0:
+        show(f"drain_{name}_time", took, "s")
+        show(f"drain_{name}_leader_cpu_each", cpu / count * 1e6, "us")
+
+
+def run_all(cluster: Cluster, count: int, seconds: float) -> None:
+    leader = wait_for(cluster.leader, "a leader")
+
+    def spawn_backlog() -> None:
+        hold(cluster, "benchmark")
+        cluster.load("--mode", "spawn", "--outstanding", 1024, "--count", count)
+
+    def age_out() -> None:
+        hold(cluster, "")
+        await_none(cluster, leader, "skep_invocations_queued")
+
+    def expire() -> None:
+        cluster.skep("setting", "set", "retention.payloads", RETENTION_MIN)
+        await_none(cluster, leader, "skep_invocations")
+
+    def whole(*command: str) -> Callable[[], object]:
+        return lambda: cluster.skep(*command, "--function", "echo", "--all", timeout=DRAIN_SECONDS)
+
+    term = cluster.metric("skep_raft_term", leader)
+    measure(cluster, leader, "floor", 0, lambda: time.sleep(seconds))
+    spawn_backlog()
+    measure(cluster, leader, "too_old", count, age_out)
+    hold(cluster, "benchmark")
+    measure(cluster, leader, "redrive", count, whole("dead", "redrive"))
+    age_out()
+    measure(cluster, leader, "purge", count, whole("dead", "purge", "--yes"))
+    spawn_backlog()
+    measure(cluster, leader, "cancel", count, whole("cancel"))
+    measure(cluster, leader, "expire", count, expire)
+    elections = cluster.metric("skep_raft_term", leader) - term
+    show("drain_elections", elections, "count")
+    if elections > 0:
+        sys.exit("the leader lost its term")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("build")
+    parser.add_argument("--count", type=int, default=1_000_000)
+    parser.add_argument("--seconds", type=float, default=10)
+    parser.add_argument("--folder", default=tempfile.gettempdir())
+    options = parser.parse_args()
+    print(f"# load average {os.getloadavg()[0]:.1f}, {os.cpu_count()} processors")
+    with Cluster(options.build, options.folder) as cluster:
+        prepare(cluster, options.count)
+        run_all(cluster, options.count, options.seconds)
+
+
+if __name__ == "__main__":
+    main()
