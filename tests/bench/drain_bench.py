@@ -38,7 +38,7 @@ def await_none(cluster: Cluster, leader: str, metric: str) -> None:
 def measure(cluster: Cluster, leader: str, name: str, count: int, drain: Callable[[], object]) -> None:
     """Calls while `drain` runs. count: the invocations that it handles."""
     journal = os.path.join(cluster.folder, f"{name}.journal")
-    load = cluster.start_load("--mode", "call", "--outstanding", 1, "--interval-ms", 2, "--journal", journal)
+    load = cluster.start_load("--mode", "call", "--outstanding", 1, "--interval-ms", 2, "--seconds", DRAIN_SECONDS, "--journal", journal)
     try:
         wait_for(lambda: os.path.exists(journal) and os.path.getsize(journal) > 0, "the first call")
         began, cpu = time.monotonic(), cpu_seconds([cluster.pid(leader)])
@@ -62,15 +62,15 @@ def run_all(cluster: Cluster, count: int, seconds: float) -> None:
 
     def spawn_backlog() -> None:
         hold(cluster, "benchmark")
-        cluster.load("--mode", "spawn", "--outstanding", 1024, "--count", count)
+        cluster.load("--mode", "spawn", "--outstanding", 1024, "--count", count, "--seconds", DRAIN_SECONDS)
 
     def age_out() -> None:
         hold(cluster, "")
-        await_none(cluster, leader, "skep_invocations_queued")
+        await_none(cluster, leader, "skep_durable_queued")
 
     def expire() -> None:
-        cluster.skep("setting", "set", "retention.payloads", RETENTION_MIN)
-        await_none(cluster, leader, "skep_invocations")
+        cluster.skep("setting", "set", "retention.payloads", "10s")
+        await_none(cluster, leader, "skep_durable_held")
 
     def whole(*command: str) -> Callable[[], object]:
         return lambda: cluster.skep(*command, "--function", "echo", "--all", timeout=DRAIN_SECONDS)

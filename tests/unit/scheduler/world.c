@@ -140,6 +140,10 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     struct world *w = data;
     bool agent = peer > AGENT_PEERS;
     note(w, "%c%llu ", agent ? 'a' : 'u', (unsigned long long)(agent ? peer - AGENT_PEERS : peer));
+    if (w->unnamed && m->type == MESSAGE_INVOKE) {
+        note(w, "invoke\n");
+        return;
+    }
     switch (m->type) {
     case MESSAGE_CALL_REPLY:
         note_call_reply(w, m);

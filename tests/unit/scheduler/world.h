@@ -65,7 +65,9 @@ struct world {
     enum status_code propose_code; /* what env.propose answers */
     bool final;                    /* of the results of durable attempts */
     bool no_room;                  /* for calls, towards any agent */
-    bool full;                     /* nor for durable attempts */
+    /* an invoke is the line "a1 invoke", for more than WORLD_IDS_MAX */
+    bool unnamed;
+    bool full; /* nor for durable attempts */
     uint64_t index, seed;
     bool alive[WORLD_AGENTS_MAX + 1]; /* sends heartbeats in world_run */
     bool clocks_told;                 /* in those heartbeats */
