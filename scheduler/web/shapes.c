@@ -36,7 +36,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "priority attempts crashes payload_bytes output_bytes created_ms not_before_ms "
                   "deadline_ms ended_ms expires_ms"},
     [SHAPE_OUTCOME] = {.name = "Outcome",
-        TEXTS = "invocation function tenant state code message key node held blocked? output_base64?",
+        TEXTS = "invocation function tenant state code message key node held blocked? "
+                "output_base64?",
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
                   "expires_ms run_us output_bytes",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},

@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
 """A backlog ends at once: what calls notice of it, and whether the leader keeps its term.
 
-    tests/bench/drain_bench.py BUILD [--count N] [--seconds S] [--folder DIR]
+    tests/bench/drain_bench.py BUILD [--count N] [--floor-calls N] [--election-timeout TIME] [--folder DIR]
 
-Three schedulers, one agent. One caller calls a function, first for --seconds without a backlog (the floor), then while --count of the
+Three schedulers, one agent. One caller calls a function, first --floor-calls times without a backlog, then while --count of the
 function's invocations pass limits.queue_age, are redriven, purged, canceled, and expired by a shorter retention limit. Prints drain_*
 lines. Fails when a call fails or the term changes.
 """
 import argparse
 import os
+import pathlib
 import shutil
 import sys
 import tempfile
@@ -35,12 +36,20 @@ def await_none(cluster: Cluster, leader: str, metric: str) -> None:
     wait_for(lambda: cluster.metric(metric, leader) == 0, f"{metric} is 0", DRAIN_SECONDS)
 
 
+def journal_of(cluster: Cluster, name: str) -> pathlib.Path:
+    return pathlib.Path(cluster.folder, f"{name}.journal")
+
+
+def await_calls(cluster: Cluster, name: str, count: int) -> None:
+    journal = journal_of(cluster, name)
+    wait_for(lambda: journal.exists() and journal.read_bytes().count(b"\n") >= count, f"{count} calls", DRAIN_SECONDS)
+
+
 def measure(cluster: Cluster, leader: str, name: str, count: int, drain: Callable[[], object]) -> None:
     """Calls while `drain` runs. count: the invocations that it handles."""
-    journal = os.path.join(cluster.folder, f"{name}.journal")
-    load = cluster.start_load("--mode", "call", "--outstanding", 1, "--interval-ms", 2, "--seconds", DRAIN_SECONDS, "--journal", journal)
+    load = cluster.start_load("--mode", "call", "--outstanding", 1, "--interval-ms", 2, "--seconds", DRAIN_SECONDS, "--journal", journal_of(cluster, name))
     try:
-        wait_for(lambda: os.path.exists(journal) and os.path.getsize(journal) > 0, "the first call")
+        await_calls(cluster, name, 1)
         began, cpu = time.monotonic(), cpu_seconds([cluster.pid(leader)])
         drain()
         took, cpu = time.monotonic() - began, cpu_seconds([cluster.pid(leader)]) - cpu
@@ -51,13 +60,13 @@ def measure(cluster: Cluster, leader: str, name: str, count: int, drain: Callabl
         sys.exit(f"{name}: {text}")
     calls = numbers(text)
     for figure in ("p50", "p99", "max"):
-        show(f"drain_{name}_call_{figure}", calls[f"call_{figure}"] / 1000, "ms")
+        show(f"drain_{name}_call_{figure}", calls[f"called_{figure}"] / 1000, "ms")
     if count > 0:
         show(f"drain_{name}_time", took, "s")
         show(f"drain_{name}_leader_cpu_each", cpu / count * 1e6, "us")
 
 
-def run_all(cluster: Cluster, count: int, seconds: float) -> None:
+def run_all(cluster: Cluster, count: int, floor_calls: int) -> None:
     leader = wait_for(cluster.leader, "a leader")
 
     def spawn_backlog() -> None:
@@ -76,7 +85,7 @@ def run_all(cluster: Cluster, count: int, seconds: float) -> None:
         return lambda: cluster.skep(*command, "--function", "echo", "--all", timeout=DRAIN_SECONDS)
 
     term = cluster.metric("skep_raft_term", leader)
-    measure(cluster, leader, "floor", 0, lambda: time.sleep(seconds))
+    measure(cluster, leader, "floor", 0, lambda: await_calls(cluster, "floor", floor_calls))
     spawn_backlog()
     measure(cluster, leader, "too_old", count, age_out)
     hold(cluster, "benchmark")
@@ -96,13 +105,16 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("build")
     parser.add_argument("--count", type=int, default=1_000_000)
-    parser.add_argument("--seconds", type=float, default=10)
+    parser.add_argument("--floor-calls", type=int, default=5000)
+    parser.add_argument("--election-timeout", help="instead of the default, for a busy machine")
     parser.add_argument("--folder", default=tempfile.gettempdir())
     options = parser.parse_args()
     print(f"# load average {os.getloadavg()[0]:.1f}, {os.cpu_count()} processors")
-    with Cluster(options.build, options.folder) as cluster:
+    cluster = Cluster(options.build, options.folder)
+    cluster.election_timeout = options.election_timeout
+    with cluster:
         prepare(cluster, options.count)
-        run_all(cluster, options.count, options.seconds)
+        run_all(cluster, options.count, options.floor_calls)
 
 
 if __name__ == "__main__":
