@@ -76,12 +76,6 @@ static uint64_t created_ms(const struct core *c, const char *function)
     return n != NULL ? n->time_ms : strcmp(space.text, NAMESPACE_DEFAULT) == 0 ? 0 : UINT64_MAX;
 }
 
-/* An admitted node had no instance when the namespace was deleted, so no clock is asked. */
-bool instance_is_orphan(const struct core *c, const struct node *n, const struct instance_report *r)
-{
-    return !n->admitted && r->instance.high >> 16 < created_ms(c, r->function);
-}
-
 /* Agents of all versions go on listing a deleted snapshot, with these words. */
 static bool is_deleted(const struct snapshot_report *s)
 {
@@ -143,16 +137,19 @@ static struct status instances_ended(const struct core *c, const struct name *sp
     return status_ok();
 }
 
-static struct status nodes_reported(const struct core *c, const struct name *space,
-                                    struct errmsg *msg)
+/* What a lost node still has is ended when the node returns. */
+static struct status nodes_reported(const struct core *c, struct core_time now,
+                                    const struct name *space, struct errmsg *msg)
 {
+    const uint64_t heard_by_us = c->settle_until_us + c->config.lease_ms * UINT64_C(1000);
     for (const struct catalog_node *k = c->catalog.nodes; k != NULL; k = k->hh.next) {
         const struct node *n = node_find(c, k->name);
-        if (n == NULL || !node_ready(n)) {
-            return status_fail(msg, STATUS_CONFLICT,
-                               "node %s does not respond, and may run instances of namespace %s; "
-                               "restart its agent, or see skep node remove",
-                               k->name, space->text);
+        if (n == NULL ? now.mono_us < heard_by_us : !node_ready(n) && !n->lost) {
+            return status_fail(
+                msg, STATUS_CONFLICT,
+                "node %s has not reported yet, and may run instances of namespace %s; "
+                "try again",
+                k->name, space->text);
         }
     }
     return status_ok();
@@ -185,7 +182,8 @@ static bool has_functions(const struct core *c, const struct name *space)
 }
 
 /* OK: the command can go into the log, where it may still be refused. */
-static struct status may_propose(struct core *c, const struct name *space, struct errmsg *msg)
+static struct status may_propose(struct core *c, struct core_time now, const struct name *space,
+                                 struct errmsg *msg)
 {
     if (c->functions_pending > 0) { /* The last function may be on its way out, or a new one in. */
         return status_fail(msg, STATUS_CONFLICT, "functions are being changed; try again");
@@ -194,7 +192,7 @@ static struct status may_propose(struct core *c, const struct name *space, struc
         return status_ok();
     }
     TRY(instances_ended(c, space, msg));
-    TRY(nodes_reported(c, space, msg));
+    TRY(nodes_reported(c, now, space, msg));
     return snapshots_deleted(c, space, msg);
 }
 
@@ -211,7 +209,7 @@ static void deletion_look(struct core *c, struct core_time now, struct namespace
     const struct peer *p = peer_find(c, d->peer);
     struct errmsg msg = {.text = ""};
     const struct status s =
-        p == NULL ? status_of(STATUS_UNAVAILABLE) : may_propose(c, &d->space, &msg);
+        p == NULL ? status_of(STATUS_UNAVAILABLE) : may_propose(c, now, &d->space, &msg);
     if (status_is_ok(s)) {
         const struct command cmd = {.type = COMMAND_NAMESPACE_END,
                                     .by = p->by,

@@ -1,7 +1,7 @@
 /* Deleting a namespace without leaving anything of it on the nodes.
  *
- *     request -> waits until every node has reported, and none has an instance or a memory snapshot
- *                of the namespace -> command_namespace_end
+ *     request -> waits until every node has reported or is lost, and none has an instance or a
+ *                memory snapshot of the namespace -> command_namespace_end
  *             -> still something left after DELETION_WAIT_MS: CONFLICT, which names it
  *
  * A revision's id depends only on its manifest and code. So a later namespace of the same name
@@ -23,10 +23,8 @@ void namespace_deleted(struct core *c, const char *space);
 void strays_note(struct node *n, const struct instance_report *r);
 void strays_clear(struct node *n);
 
-/* A removed node can join again with what it had. These tell by the clocks whether an instance or
- * a snapshot is older than its namespace. */
-bool instance_is_orphan(const struct core *c, const struct node *n,
-                        const struct instance_report *r);
+/* Whether the snapshot is a deleted namespace's, as a node that was lost may have. This compares
+ * the node's clock with cluster time. log_predates_namespace does the same for instances. */
 bool snapshot_is_orphan(const struct core *c, const struct snapshot_report *s);
 /* Tells the agent to delete the snapshot, unless it has. Returns whether the snapshot exists. */
 bool snapshot_discard(struct core *c, const struct node *n, const struct snapshot_report *s);

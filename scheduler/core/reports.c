@@ -10,6 +10,7 @@
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/log_owners.h"
 #include "scheduler/core/namespace_deletions.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/nodes.h"
@@ -54,7 +55,8 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
                   const struct instance_report *r)
 {
     struct function_state *f = function_state_find(c, r->function);
-    bool known = f != NULL && f->current != NULL && !instance_is_orphan(c, n, r);
+    bool known =
+        f != NULL && f->current != NULL && !log_predates_namespace(c, r->function, r->instance);
     bool current = known && digest_compare(&f->current->id, &r->revision) == 0;
     /* It takes nothing new, but what runs there goes on. */
     bool ending = r->state == INSTANCE_STOPPING && r->inflight > 0;

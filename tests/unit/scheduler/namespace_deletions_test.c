@@ -144,26 +144,19 @@ static void a_new_leader_waits_for_reports_and_for_what_they_name(void **state)
     assert_false(exists(w));
 }
 
-static void a_lost_node_refuses_the_deletion_until_it_is_removed(void **state)
-{
-    struct world *w = *state;
-    agent_up(w, 2);
-    agent_close(w, 2);
-    delete_function(w);
-    ask(w, LONG_MS);
-    said(w, "u1 reply 70 CONFLICT node n2 does not respond");
-    user_admin(w, 1, "node.remove", "n2", NULL, NULL);
-    ask(w, 0);
-    assert_false(exists(w));
-}
-
-static void a_removed_node_that_returns_gives_the_successor_no_instance(void **state)
+static void a_lost_node_that_returns_gives_the_successor_no_instance(void **state)
 {
     struct world *w = *state;
     struct instance_report r = old_instance(w);
     r.instance = id_make(w->now.unix_ms, 1, 1);
+    r.inflight = 1;
+    agent_up(w, 2);
+    agent_close(w, 2);
     delete_function(w);
     ask(w, SHORT_MS);
+    assert_true(exists(w));
+    world_run(w, LONG_MS);
+    said(w, "u1 reply 70 OK");
     create(w, "team");
     world_deploy(w, "team/api", 1);
     agent_open(w, 2);
@@ -267,8 +260,7 @@ int main(void)
         TEST(a_running_call_refuses_the_deletion),
         TEST(the_deletion_waits_for_an_instance_that_stops),
         TEST(a_new_leader_waits_for_reports_and_for_what_they_name),
-        TEST(a_lost_node_refuses_the_deletion_until_it_is_removed),
-        TEST(a_removed_node_that_returns_gives_the_successor_no_instance),
+        TEST(a_lost_node_that_returns_gives_the_successor_no_instance),
         TEST(a_function_that_is_being_deleted_does_not_hide_its_instance),
         TEST(snapshots_are_deleted_first),
         TEST(a_snapshot_older_than_its_namespace_is_deleted_and_never_offered),
