@@ -4,7 +4,7 @@ skep_library(scheduler_web_json
   LINK skep_message skep_common)
 
 skep_library(scheduler_web_upstream
-  SOURCES upstream.c
+  SOURCES open_requests.c upstream.c
   LINK skep_net skep_proto skep_config skep_common PkgConfig::libuv)
 
 file(GLOB_RECURSE page CONFIGURE_DEPENDS page/*)

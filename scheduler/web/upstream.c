@@ -19,14 +19,9 @@ enum {
     TAKEN_MS = 1000,
     RETRY_AFTER_MS_DEFAULT = 1000,
     VERSION_FORWARD = 5,
-    SHARES = 4096, /* by the hashes of credentials, so that none is kept; few have one in common */
 };
 
 #define DETAIL_STRANGER "credential"
-
-struct upstream_share {
-    size_t count, bytes;
-};
 
 struct upstream_scheduler {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
@@ -48,8 +43,7 @@ struct upstream {
     struct upstream_request *by_request;
     struct upstream_request *waiting;
     struct upstream_request *lost; /* to be answered from here, before the loop goes on */
-    size_t bytes;
-    struct upstream_share shares[SHARES];
+    struct open_requests open;
     struct buffer inner;
     struct arena decoded;
     bool closing;
@@ -246,9 +240,7 @@ static void request_forget(struct upstream_request *r)
     struct upstream *u = r->upstream;
     request_move(r, NULL);
     HASH_DEL(u->by_request, r);
-    u->bytes -= r->encoded.size;
-    r->share->count--;
-    r->share->bytes -= r->encoded.size;
+    open_requests_remove(&r->counted);
     buffer_close(&r->encoded);
     r->upstream = NULL;
     r->to = NULL;
@@ -265,18 +257,15 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
     CHECK(r->upstream == NULL);
     struct message numbered = *m;
     numbered.request = ++u->request_last;
-    if (HASH_COUNT(u->by_request) >= UPSTREAM_REQUESTS_MAX || u->bytes >= UPSTREAM_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "skep-web has reached its limit of open requests");
-    }
-    const char *credential = r->credential != NULL ? r->credential : "";
-    r->share = &u->shares[hash_fnv1a(HASH_FNV1A, credential, strlen(credential)) % SHARES];
-    if (r->share->count >= UPSTREAM_REQUESTS_MAX / 4 * 3 ||
-        r->share->bytes >= UPSTREAM_BYTES_MAX / 4 * 3) {
-        return status_fail(msg, STATUS_LIMIT, "this token has reached its limit of open requests");
-    }
     if (!status_is_ok(envelope_make(u, r->credential, &numbered, &r->encoded))) {
         buffer_close(&r->encoded);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    struct status counted = open_requests_add(&u->open, r->credential != NULL ? r->credential : "",
+                                              m, r->encoded.size, &r->counted, msg);
+    if (!status_is_ok(counted)) {
+        buffer_close(&r->encoded);
+        return counted;
     }
     bool endless = m->type == MESSAGE_CALL || (m->type == MESSAGE_LOGS && m->logs.follow);
     bool hurried = r->hurry_ms != 0 && r->hurry_ms < UPSTREAM_PATIENCE_MS;
@@ -290,9 +279,6 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
     r->hops = 0;
     r->answer_ms = endless ? 0 : UPSTREAM_ANSWER_MS + r->question.wait_ms;
     r->patience_end_ms = uv_now(u->loop) + (hurried ? r->hurry_ms : UPSTREAM_PATIENCE_MS);
-    u->bytes += r->encoded.size;
-    r->share->count++;
-    r->share->bytes += r->encoded.size;
     HASH_ADD(hh, u->by_request, request, sizeof r->request, r);
     if (!request_send(r)) {
         request_wait(r);

@@ -17,18 +17,16 @@
 #include "common/hash.h"
 #include "common/net/tls.h"
 #include "proto/message.h"
+#include "scheduler/web/open_requests.h"
 
 #include <uv.h>
 
 enum {
     UPSTREAM_PATIENCE_MS = 10 * 1000,
     UPSTREAM_ANSWER_MS = 30 * 1000, /* that a question or an action may take, beside its wait */
-    UPSTREAM_REQUESTS_MAX = 100000,
-    UPSTREAM_BYTES_MAX = 256 << 20, /* of messages, which are kept until they are answered */
 };
 
 struct upstream;
-struct upstream_share;
 struct upstream_scheduler;
 
 /* Stored in its owner's memory. A zeroed request is not under way. */
@@ -45,7 +43,7 @@ struct upstream_request {
     uint64_t request;
     enum message_type type;
     struct buffer encoded;
-    struct upstream_share *share;  /* of its credential */
+    struct open_request counted;
     struct upstream_scheduler *to; /* NULL: it waits */
     bool repeatable;
     bool maybe; /* it may have been done */
@@ -75,8 +73,7 @@ void upstream_expire(struct upstream *u, const char *why);
 /* NULL while a scheduler is connected; else why none is. */
 const char *upstream_obstacle(const struct upstream *u);
 
-/* The message is copied. LIMIT, also where its credential has three quarters of what all may have;
- * NOMEM. Nothing is answered then. */
+/* The message is copied. LIMIT (open_requests.h), NOMEM. Nothing is answered then. */
 NODISCARD struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
                                                const struct message *m, struct errmsg *msg);
 /* No answer comes any more, and the leader ends a call, a wait or a log. Safe on one that is not
