@@ -174,6 +174,30 @@ static bool env_invocation_sensitive(void *data, struct id128 invocation)
     return core_invocation_sensitive(st->scheduler->core, invocation);
 }
 
+static const char *env_invocation_function(void *data, struct id128 invocation)
+{
+    const struct store *st = data;
+    return core_invocation_function(st->scheduler->core, invocation);
+}
+
+static struct status env_check(void *data, uint64_t peer, const struct message *m,
+                               const struct payloads_storing *storing, struct errmsg *msg)
+{
+    const struct store *st = data;
+    const struct core_storing others = {storing->bytes, storing->own_bytes, storing->own_spawns};
+    return m->type == MESSAGE_SPAWN
+               ? core_spawn_check(st->scheduler->core, scheduler_time(st->scheduler), peer,
+                                  &m->spawn, &others, msg)
+               : core_output_check(st->scheduler->core, scheduler_time(st->scheduler),
+                                   m->result.invocation, m->result.output_bytes, &others, msg);
+}
+
+static bool env_is_named(void *data, const struct digest *payload)
+{
+    const struct store *st = data;
+    return core_payload_named(st->scheduler->core, payload);
+}
+
 static void env_each_named(void *data, void (*fn)(void *arg, const struct digest *payload),
                            void *arg)
 {
@@ -223,6 +247,9 @@ void store_start(struct store *st)
                                      .function_class = env_function_class,
                                      .invocation_sensitive = env_invocation_sensitive,
                                      .names_keyed = env_names_keyed,
+                                     .invocation_function = env_invocation_function,
+                                     .check = env_check,
+                                     .is_named = env_is_named,
                                      .each_named = env_each_named,
                                      .in_use = env_in_use};
     const struct payloads_config config = {.reconcile_ms = RECONCILE_MS};

@@ -3,6 +3,7 @@
  * A payload lives from its put to the moment when nothing names it:
  *
  *     put (pledged) -> named by an applied command -> dropped -> doomed -> deleted, key first
+ *        | its command is refused, or the leader withdraws the put: doomed
  *        | never named: an orphan, doomed by a comparison once it is old
  *        named, and not put here -> looked for -> missing -> fetched
  *
@@ -534,8 +535,13 @@ void payloads_named(struct payloads *p, const struct digest *payload)
 
 void payloads_refused(struct payloads *p, const struct digest *payload)
 {
-    if (!p->closing) {
-        (void)pledge_release(p, payload);
+    if (p->closing || pledge_find(p, payload) == NULL) {
+        return;
+    }
+    (void)pledge_release(p, payload);
+    if (!p->env.is_named(p->env.data, payload)) {
+        cache_drop(p, payload);
+        doom(p, payload, false);
     }
 }
 

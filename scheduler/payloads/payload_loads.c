@@ -13,6 +13,7 @@
 
 #include "common/log.h"
 #include "proto/codec.h"
+#include "scheduler/state/share.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -22,6 +23,7 @@ enum { FETCH_RETRY_MS = 100 };
 enum load_state { LOAD_QUEUED, LOAD_READING, LOAD_FETCHING };
 
 struct payload_load {
+    struct payload_share *share;
     uint64_t peer;
     enum message_type type;
     enum load_state state;
@@ -175,6 +177,8 @@ static void load_free(struct payloads *p, struct payload_load *l)
         HASH_DEL(p->loads_by_invocation, l);
     }
     p->loads_count--;
+    l->share->loads--;
+    share_release(p, l->share);
     buffer_close(&l->message);
     mem_free(l);
 }
@@ -364,8 +368,13 @@ void loads_pump(struct payloads *p)
 static struct status load_new(struct payloads *p, uint64_t peer, const struct message *m,
                               const struct payload_load *like)
 {
-    struct payload_load *l = p->loads_count >= PAYLOAD_LOADS_MAX ? NULL : mem_alloc(sizeof *l);
+    struct payload_share *share = share_hold(
+        p, m->type == MESSAGE_OUTCOME ? m->outcome.function
+                                      : p->env.invocation_function(p->env.data, like->invocation));
+    const struct share_use use = {share->loads + 1, p->loads_count + 1};
+    struct payload_load *l = share_fits(use, PAYLOAD_LOADS_MAX) ? mem_alloc(sizeof *l) : NULL;
     if (l == NULL) {
+        share_release(p, share);
         return status_of(STATUS_LIMIT);
     }
     *l = *like;
@@ -375,8 +384,11 @@ static struct status load_new(struct payloads *p, uint64_t peer, const struct me
     if (!status_is_ok(message_encode(m, &l->message))) {
         buffer_close(&l->message);
         mem_free(l);
+        share_release(p, share);
         return status_of(STATUS_NOMEM);
     }
+    l->share = share;
+    share->loads++;
     DL_APPEND(p->loads, l);
     p->loads_count++;
     if (l->type == MESSAGE_INVOKE) {

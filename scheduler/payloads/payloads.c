@@ -2,12 +2,13 @@
  *
  *     hashing -> storing: here and at the others -> enough of them have it -> the core
  *        |           | store full, no majority in time, leadership lost, client gone
- *        +-----------+-> refused -> gone (once its operation has come back)
+ *        +-----------+-> refused -> gone (once its operation has come back), and its copies deleted
  */
 #include "scheduler/payloads/payloads_internal.h"
 
 #include "common/log.h"
 #include "proto/codec.h"
+#include "scheduler/state/share.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -26,6 +27,7 @@ struct payload_copy {
 
 struct payload_job {
     struct payloads *p;
+    struct payload_share *share;
     uint64_t id, peer;
     enum message_type type;
     struct id128 invocation; /* of a RESULT */
@@ -37,7 +39,8 @@ struct payload_job {
     bool working; /* op is with the io */
     bool over;    /* only op keeps it */
     bool hashed;
-    bool held; /* on disk here */
+    bool held;     /* on disk here */
+    bool accepted; /* by the core: a command will name the payload */
     uint64_t deadline_us;
     struct payload_copy copies[PAYLOADS_OTHERS_MAX];
     size_t copies_count;
@@ -68,6 +71,11 @@ struct payload_op *payload_op_new(enum payload_op_kind kind, const struct digest
 }
 
 /* ---- Answers ---- */
+
+static uint32_t retry_ms(enum status_code code)
+{
+    return code == STATUS_INVALID || code == STATUS_NOT_FOUND ? 0 : PAYLOAD_RETRY_MS;
+}
 
 static void spawn_refuse(struct payloads *p, uint64_t peer, uint64_t request, enum status_code code,
                          uint32_t retry_after_ms, const char *text)
@@ -111,19 +119,47 @@ static void refuse_for_space(struct payloads *p, uint64_t peer, const struct mes
     }
 }
 
+static void have_send(struct payloads *p, uint64_t peer, uint64_t request,
+                      const struct digest *digest, enum status_code code)
+{
+    const struct message m = {.type = MESSAGE_PAYLOAD_HAVE,
+                              .request = request,
+                              .payload_have = {.digest = *digest, .code = (uint32_t)code}};
+    p->env.send(p->env.data, peer, &m);
+}
+
 /* ---- Jobs ---- */
+
+/* Older schedulers ignore a HAVE without a request, and delete the copy as an orphan. */
+static void job_withdraw(struct payload_job *job)
+{
+    for (size_t i = 0; i < job->copies_count; i++) {
+        const struct payload_copy *c = &job->copies[i];
+        if (c->state == COPY_SENT || c->state == COPY_HELD) {
+            have_send(job->p, c->peer, 0, &job->op.digest, STATUS_CANCELED);
+        }
+    }
+    payloads_refused(job->p, &job->op.digest);
+}
 
 static void job_drop(struct payload_job *job)
 {
+    struct payloads *p = job->p;
     if (!job->over) {
-        struct payloads *p = job->p;
         job->over = true;
         DL_DELETE(p->jobs, job);
         HASH_DEL(p->jobs_by_id, job);
         p->jobs_count--;
         p->job_bytes -= job->data->buffer.size;
+        job->share->jobs--;
+        job->share->spawns -= job->type == MESSAGE_SPAWN;
+        job->share->job_bytes -= job->data->buffer.size;
+        share_release(p, job->share);
     }
     if (!job->working) {
+        if (job->hashed && !job->accepted && !p->closing) {
+            job_withdraw(job);
+        }
         payload_blob_unref(job->data);
         buffer_close(&job->message);
         mem_free(job);
@@ -140,29 +176,33 @@ static void job_end(struct payload_job *job, enum status_code code, const char *
     uint64_t peer = job->peer;
     /* While it is hashed, the digest belongs to the thread. */
     struct digest digest = job->hashed ? job->op.digest : (struct digest){{0}};
-    uint64_t bytes = job->data->buffer.size;
     char why[ERRMSG_BYTES_MAX]; /* text may be the job's */
     (void)snprintf(why, sizeof why, "%s", text);
     struct status decoded =
         message_decode(bytes_of(job->message.data, job->message.size), &arena, &m, &msg);
     CHECK(decoded.code != STATUS_INVALID && decoded.code != STATUS_UNSUPPORTED);
+    bool no_space = code == STATUS_LIMIT || code == STATUS_IO;
+    if (status_is_ok(decoded) && code == STATUS_OK && m.type == MESSAGE_SPAWN) {
+        /* What the core would refuse by now must not stay on disk. */
+        code = p->env.check(p->env.data, peer, &m, &(struct payloads_storing){0}, &msg).code;
+        (void)snprintf(why, sizeof why, "%s", msg.text);
+    }
+    job->accepted = status_is_ok(decoded) && code == STATUS_OK;
     job_drop(job);
     if (!status_is_ok(decoded)) {
         LOG_ERROR("out of memory; a payload's message is lost");
     } else if (code == STATUS_OK && m.type == MESSAGE_SPAWN) {
         p->stats.stored++;
         m.spawn.payload_ref = digest;
-        m.spawn.payload_bytes = bytes;
         p->env.core(p->env.data, peer, &m);
     } else if (code == STATUS_OK) {
         p->stats.stored++;
         m.result.output_ref = digest;
-        m.result.output_bytes = bytes;
         p->env.core(p->env.data, peer, &m);
-    } else if (code == STATUS_LIMIT || code == STATUS_IO) {
+    } else if (no_space) {
         refuse_for_space(p, peer, &m, code, why);
     } else if (m.type == MESSAGE_SPAWN) {
-        spawn_refuse(p, peer, m.request, code, PAYLOAD_RETRY_MS, why);
+        spawn_refuse(p, peer, m.request, code, retry_ms(code), why);
     } else {
         result_postpone(p, peer, &m, why);
     }
@@ -338,7 +378,7 @@ static void on_job_hashed(struct payload_op *op)
 
 /* m without the payload's bytes, which stand in payload. */
 static struct status job_new(struct payloads *p, uint64_t peer, const struct message *m,
-                             struct bytes payload)
+                             struct bytes payload, struct payload_share *share)
 {
     struct payload_job *job = mem_zalloc(1, sizeof *job);
     if (job == NULL) {
@@ -369,15 +409,49 @@ static struct status job_new(struct payloads *p, uint64_t peer, const struct mes
     HASH_ADD(hh, p->jobs_by_id, id, sizeof job->id, job);
     p->jobs_count++;
     p->job_bytes += payload.size;
+    job->share = share;
+    share->holders++;
+    share->jobs++;
+    share->spawns += m->type == MESSAGE_SPAWN;
+    share->job_bytes += payload.size;
     payload_io_do(p->io, &job->op);
     return status_ok();
 }
 
 /* ---- SPAWN and RESULT ---- */
 
-static bool jobs_full(const struct payloads *p, uint64_t bytes, uint64_t bytes_max)
+static bool jobs_fit(const struct payloads *p, const struct payload_share *own, uint64_t bytes,
+                     uint64_t bytes_max)
 {
-    return p->jobs_count >= PAYLOAD_JOBS_MAX || p->job_bytes + bytes > bytes_max;
+    return share_fits((struct share_use){own->jobs + 1, p->jobs_count + 1}, PAYLOAD_JOBS_MAX) &&
+           share_fits((struct share_use){own->job_bytes + bytes, p->job_bytes + bytes}, bytes_max);
+}
+
+/* Starts to store the payload of m. Errors: those of env.check; NOMEM; LIMIT for a SPAWN, and
+ * UNAVAILABLE for a RESULT, when too many payloads are on their way. */
+static struct status job_start(struct payloads *p, uint64_t peer, const struct message *m,
+                               struct bytes payload, struct errmsg *msg)
+{
+    bool spawn = m->type == MESSAGE_SPAWN;
+    struct payload_share *own =
+        share_hold(p, spawn ? m->spawn.function
+                            : p->env.invocation_function(p->env.data, m->result.invocation));
+    const struct payloads_storing storing = {p->job_bytes, own->job_bytes, own->spawns};
+    struct status s = p->env.check(p->env.data, peer, m, &storing, msg);
+    if (status_is_ok(s) && !jobs_fit(p, own, payload.size,
+                                     spawn ? PAYLOAD_JOB_BYTES_MAX / 2 : PAYLOAD_JOB_BYTES_MAX)) {
+        /* For a result, LIMIT would mean that there is no space. */
+        s = status_fail(msg, spawn ? STATUS_LIMIT : STATUS_UNAVAILABLE,
+                        "namespace %s has reached its limit of payloads being stored (%llu, with "
+                        "%llu MiB); try again",
+                        own->space.text, (unsigned long long)own->jobs,
+                        (unsigned long long)(own->job_bytes >> 20));
+    }
+    if (status_is_ok(s) && !status_is_ok(job_new(p, peer, m, payload, own))) {
+        s = status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    share_release(p, own);
+    return s;
 }
 
 static void spawn_receive(struct payloads *p, uint64_t peer, const struct message *m)
@@ -400,16 +474,13 @@ static void spawn_receive(struct payloads *p, uint64_t peer, const struct messag
                        "the payload has %zu bytes; at most %d (4 MiB) can be spawned", payload.size,
                        PAYLOAD_BYTES_MAX);
         spawn_refuse(p, peer, m->request, STATUS_LIMIT, 0, text);
-    } else if (class == PAYLOADS_UNKNOWN) {
-        (void)snprintf(text, sizeof text, "no function is named %.80s", m->spawn.function);
-        spawn_refuse(p, peer, m->request, STATUS_NOT_FOUND, 0, text);
-    } else if (jobs_full(p, payload.size, PAYLOAD_JOB_BYTES_MAX / 2)) {
-        (void)snprintf(text, sizeof text,
-                       "%zu payloads with %llu MiB are being stored already; try again",
-                       p->jobs_count, (unsigned long long)(p->job_bytes >> 20));
-        spawn_refuse(p, peer, m->request, STATUS_LIMIT, PAYLOAD_RETRY_MS, text);
-    } else if (!status_is_ok(job_new(p, peer, &clean, payload))) {
-        spawn_refuse(p, peer, m->request, STATUS_NOMEM, PAYLOAD_RETRY_MS, "out of memory");
+        return;
+    }
+    struct errmsg msg = {.text = ""};
+    clean.spawn.payload_bytes = payload.size;
+    struct status s = job_start(p, peer, &clean, payload, &msg);
+    if (!status_is_ok(s)) {
+        spawn_refuse(p, peer, m->request, s.code, retry_ms(s.code), msg.text);
     }
 }
 
@@ -424,6 +495,26 @@ static bool result_known(const struct payloads *p, uint64_t peer, const struct r
         }
     }
     return false;
+}
+
+/* m is without its output. */
+static void output_store(struct payloads *p, uint64_t peer, const struct message *m,
+                         struct bytes output)
+{
+    struct errmsg msg = {.text = ""};
+    struct message sized = *m;
+    sized.result.output_bytes = output.size;
+    struct status s = job_start(p, peer, &sized, output, &msg);
+    /* It is over: what becomes of its instance meanwhile does not concern it. */
+    if (status_is_ok(s)) {
+        p->env.output_waits(p->env.data, peer, m, "");
+    } else if (s.code == STATUS_CONFLICT) {
+        p->env.core(p->env.data, peer, m); /* The core only acknowledges a late result. */
+    } else if (s.code == STATUS_LIMIT) {
+        refuse_for_space(p, peer, m, s.code, msg.text);
+    } else {
+        result_postpone(p, peer, m, msg.text);
+    }
 }
 
 static void result_receive(struct payloads *p, uint64_t peer, const struct message *m)
@@ -446,25 +537,12 @@ static void result_receive(struct payloads *p, uint64_t peer, const struct messa
         p->env.core(p->env.data, peer, &clean);
     } else if (result_known(p, peer, &m->result)) {
         p->env.output_waits(p->env.data, peer, &clean, "the schedulers are slow to write it");
-    } else if (jobs_full(p, output.size, PAYLOAD_JOB_BYTES_MAX)) {
-        result_postpone(p, peer, &clean, "too many payloads are being stored");
-    } else if (!status_is_ok(job_new(p, peer, &clean, output))) {
-        result_postpone(p, peer, &clean, "out of memory");
-    } else { /* It is over: what becomes of its instance meanwhile does not concern it. */
-        p->env.output_waits(p->env.data, peer, &clean, "");
+    } else {
+        output_store(p, peer, &clean, output);
     }
 }
 
 /* ---- Among schedulers ---- */
-
-static void have_send(struct payloads *p, uint64_t peer, uint64_t request,
-                      const struct digest *digest, enum status_code code)
-{
-    const struct message m = {.type = MESSAGE_PAYLOAD_HAVE,
-                              .request = request,
-                              .payload_have = {.digest = *digest, .code = (uint32_t)code}};
-    p->env.send(p->env.data, peer, &m);
-}
 
 static void on_put_stored(struct payload_op *op)
 {
@@ -489,6 +567,8 @@ static void put_receive(struct payloads *p, uint64_t peer, const struct message 
         have_send(p, peer, m->request, &m->payload_put.digest, STATUS_INVALID);
         return;
     }
+    /* The leader may withdraw it before it has the answer. */
+    keep_pledge(p, &m->payload_put.digest);
     struct payload_blob *copy = NULL;
     if (p->put_bytes + data.size <= PAYLOAD_PUT_BYTES_MAX) {
         copy = payload_blob_copy(data);
@@ -508,12 +588,15 @@ static void put_receive(struct payloads *p, uint64_t peer, const struct message 
                                           .done = on_put_stored,
                                           .owner = put}};
     p->put_bytes += data.size;
-    keep_pledge(p, &put->op.digest);
     payload_io_do(p->io, &put->op);
 }
 
 static void have_receive(struct payloads *p, uint64_t peer, const struct message *m)
 {
+    if (m->request == 0 && m->payload_have.code == STATUS_CANCELED) {
+        payloads_refused(p, &m->payload_have.digest); /* job_withdraw of the leader */
+        return;
+    }
     struct payload_job *job;
     HASH_FIND(hh, p->jobs_by_id, &m->request, sizeof m->request, job);
     if (job == NULL || !job->hashed ||

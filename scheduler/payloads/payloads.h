@@ -1,19 +1,20 @@
 /* Payloads outside the log: inputs and outputs of durable invocations that are larger than
  * SPAWN_INLINE_BYTES_MAX, or sensitive (data_class phi) whatever their size.
  *
- * In:  a SPAWN or RESULT with such a payload -> its digest -> stored here and put to the other
- *      schedulers -> a majority of the voters has it on disk -> the core receives the message with
- *      payload_ref (output_ref) instead of the bytes. Failures of a SPAWN: too much in flight, or
- *      stores are full -> LIMIT; no majority in time -> UNAVAILABLE; leadership was lost ->
- *      NOT_LEADER; the client went away -> nothing. Of a RESULT: env.output_waits; its agent keeps
- *      it and sends it again.
+ * In:  a SPAWN or RESULT with such a payload -> the core checks it -> its digest -> stored here and
+ *      put to the other schedulers -> a majority of the voters has it on disk -> the core receives
+ *      the message with payload_ref (output_ref) instead of the bytes. Failures of a SPAWN: too
+ *      much in flight, or stores are full -> LIMIT; no majority in time -> UNAVAILABLE; leadership
+ *      was lost -> NOT_LEADER; the client went away -> nothing. Of a RESULT: env.output_waits; its
+ *      agent keeps it and sends it again.
  * Out: an INVOKE or OUTCOME of the core that names a payload -> read, or fetched from another
  *      scheduler -> sent with the bytes. Failures: nobody that can be reached has it -> the core is
  *      given a RESULT with UNAVAILABLE for that attempt; the user an OUTCOME with UNAVAILABLE. No
  *      scheduler has it -> env.input_lost for that attempt.
  * Kept: what the state names. What it names and is missing here is fetched in the background; what
  *      it names no longer is deleted, key first, once no backup needs it. A payload that was put
- *      for a command not applied yet is pledged: it is not deleted meanwhile.
+ *      for a command not applied yet is pledged: it is not deleted meanwhile. If that command is
+ *      refused or never proposed, the payload is deleted here and on the other schedulers.
  *
  * Thread: the loop's; files are read and written on libuv's threads. Written against an
  * environment, so that tests run it without a server. */
@@ -27,6 +28,7 @@
 
 enum {
     PAYLOADS_OTHERS_MAX = 9,
+    /* The limits of jobs and loads are those of a lone namespace (scheduler/state/share.h). */
     PAYLOAD_JOBS_MAX = 256,            /* payloads on their way in */
     PAYLOAD_JOB_BYTES_MAX = 256 << 20, /* of them; half of it for spawns */
     PAYLOAD_PUT_BYTES_MAX = 128 << 20, /* put by others, not on disk yet */
@@ -52,6 +54,11 @@ struct payloads_other {
 };
 
 enum payloads_class { PAYLOADS_UNKNOWN, PAYLOADS_ORDINARY, PAYLOADS_SENSITIVE };
+
+/* The other payloads on their way in: the bytes of all, and those of the namespace in question. */
+struct payloads_storing {
+    uint64_t bytes, own_bytes, own_spawns;
+};
 
 struct payloads_env {
     void *data;
@@ -80,6 +87,13 @@ struct payloads_env {
     const char *(*leader_address)(void *data);
     enum payloads_class (*function_class)(void *data, const char *function);
     bool (*invocation_sensitive)(void *data, struct id128 invocation);
+    /* Returns the invocation's function, borrowed; "": it is unknown. */
+    const char *(*invocation_function)(void *data, struct id128 invocation);
+    /* Whether the core would accept a SPAWN or RESULT that has payload_bytes (output_bytes) in
+     * place of the payload. CONFLICT for a RESULT: nobody needs its output. */
+    struct status (*check)(void *data, uint64_t peer, const struct message *m,
+                           const struct payloads_storing *storing, struct errmsg *msg);
+    bool (*is_named)(void *data, const struct digest *payload);
     /* Calls fn for each payload that the state names. */
     void (*each_named)(void *data, void (*fn)(void *arg, const struct digest *payload), void *arg);
     /* Whether the cluster's version has names of files that need the key. */
@@ -124,7 +138,8 @@ void payloads_receive(struct payloads *p, uint64_t peer, const struct message *m
 bool payloads_send(struct payloads *p, uint64_t peer, const struct message *m);
 /* Called when a command that names this payload was applied. */
 void payloads_named(struct payloads *p, const struct digest *payload);
-/* Called when the state has refused a command that would have named this payload. */
+/* Called when the state has refused a command that would have named this payload. The payload is
+ * deleted unless the state names it, or another command is about to. */
 void payloads_refused(struct payloads *p, const struct digest *payload);
 /* Called when the state no longer names this payload: it is deleted. */
 void payloads_dropped(struct payloads *p, const struct digest *payload);

@@ -22,6 +22,15 @@ struct payload_doomed;
 struct payload_missing;
 struct payload_reconcile;
 
+/* One namespace's part of the jobs and loads. */
+struct payload_share {
+    struct name space;
+    uint64_t holders;
+    uint64_t jobs, job_bytes, spawns; /* spawns: of the jobs */
+    uint64_t loads;
+    UT_hash_handle hh;
+};
+
 struct payloads {
     struct payloads_env env;
     struct payloads_config config;
@@ -29,6 +38,7 @@ struct payloads {
     struct payload_io *io;
     uv_async_t kick; /* wakes payloads_tick for work that cannot wait for it */
     uint64_t request_last;
+    struct payload_share *shares;
     /* payloads.c: in */
     struct payload_job *jobs; /* oldest first */
     struct payload_job *jobs_by_id;
@@ -71,6 +81,11 @@ static inline uint64_t payloads_after(const struct payloads *p, uint32_t ms)
 struct payload_op *payload_op_new(enum payload_op_kind kind, const struct digest *digest,
                                   struct payload_blob *data, void (*done)(struct payload_op *op),
                                   void *owner);
+
+/* payload_shares.c */
+/* Finds or creates the share of the function's namespace, and keeps it until share_release. */
+struct payload_share *share_hold(struct payloads *p, const char *function);
+void share_release(struct payloads *p, struct payload_share *s);
 
 /* payload_loads.c */
 void loads_pump(struct payloads *p);

@@ -149,6 +149,29 @@ static bool invocation_sensitive(void *data, struct id128 invocation)
     return core_invocation_sensitive(s->core, invocation);
 }
 
+static const char *invocation_function(void *data, struct id128 invocation)
+{
+    const struct server *s = data;
+    return core_invocation_function(s->core, invocation);
+}
+
+static struct status check(void *data, uint64_t peer, const struct message *m,
+                           const struct payloads_storing *storing, struct errmsg *msg)
+{
+    struct server *s = data;
+    const struct core_storing others = {storing->bytes, storing->own_bytes, storing->own_spawns};
+    return m->type == MESSAGE_SPAWN
+               ? core_spawn_check(s->core, server_now(s), peer, &m->spawn, &others, msg)
+               : core_output_check(s->core, server_now(s), m->result.invocation,
+                                   m->result.output_bytes, &others, msg);
+}
+
+static bool is_named(void *data, const struct digest *payload)
+{
+    const struct server *s = data;
+    return core_payload_named(s->core, payload);
+}
+
 static void each_named(void *data, void (*fn)(void *arg, const struct digest *payload), void *arg)
 {
     const struct server *s = data;
@@ -222,6 +245,9 @@ struct status payload_adapter_open(struct server *s, struct errmsg *msg)
                                             .leader_address = leader_address,
                                             .function_class = function_class,
                                             .invocation_sensitive = invocation_sensitive,
+                                            .invocation_function = invocation_function,
+                                            .check = check,
+                                            .is_named = is_named,
                                             .each_named = each_named,
                                             .names_keyed = names_keyed,
                                             .in_use = in_use};

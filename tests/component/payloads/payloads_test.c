@@ -329,6 +329,77 @@ static void too_many_on_their_way_are_a_limit_with_a_hint(void **state)
     world_until(w, nothing_on_its_way, n);
 }
 
+static void a_namespace_at_its_limit_of_payloads_being_stored_stops_no_other(void **state)
+{
+    struct world *w = world_of(state);
+    struct node *n = &w->nodes[0];
+    w->hold = true;
+    for (unsigned i = 0; i <= PAYLOAD_JOBS_MAX; i++) {
+        node_spawn(n, "shop/echo", pattern(SPAWN_INLINE_BYTES_MAX + 1, 1));
+    }
+    assert_int_equal(n->clients_count, 1);
+    assert_non_null(strstr(n->clients[0].m.spawn_reply.message, "namespace shop"));
+    assert_int_equal(n->storing.own_spawns, PAYLOAD_JOBS_MAX);
+    node_spawn(n, "bank/echo", pattern(BIG, 2));
+    assert_int_equal(n->storing.own_bytes, 0);
+    assert_int_equal(n->storing.bytes, PAYLOAD_JOBS_MAX * (SPAWN_INLINE_BYTES_MAX + 1));
+    assert_int_equal(payloads_stats(n->payloads).storing, PAYLOAD_JOBS_MAX + 1);
+    w->user_gone = true;
+    world_until(w, nothing_on_its_way, n);
+}
+
+static void what_the_core_would_refuse_is_not_stored(void **state)
+{
+    struct node *n = &world_of(state)->nodes[0];
+    n->verdict = STATUS_LIMIT;
+    node_spawn(n, "echo", pattern(BIG, 1));
+    assert_int_equal(n->clients[0].m.spawn_reply.code, STATUS_LIMIT);
+    result(n, 1, pattern(BIG, 2));
+    assert_int_equal(n->waits_count, 1);
+    n->verdict = STATUS_CONFLICT; /* The invocation has ended. */
+    result(n, 1, pattern(BIG, 2));
+    assert_int_equal(n->core_count, 1);
+    assert_true(nothing_on_its_way(n));
+}
+
+static void a_spawn_that_is_refused_once_it_is_stored_leaves_no_copy(void **state)
+{
+    struct world *w = world_of(state);
+    struct node *n = &w->nodes[0];
+    node_spawn(n, "echo", pattern(BIG, 1));
+    n->verdict = STATUS_LIMIT;
+    world_until(w, client_told, n);
+    assert_int_equal(n->clients[0].m.spawn_reply.code, STATUS_LIMIT);
+    assert_int_equal(n->core_count, 0);
+    struct at at = {w, pattern_digest(BIG, 1), {true, true, true}};
+    world_until(w, copies_are, &at);
+    world_rest(w);
+    world_skip_ms(w, 10000);
+    at = (struct at){w, at.d, {false, false, false}};
+    world_until(w, copies_are, &at);
+}
+
+static void a_refused_command_deletes_only_a_payload_that_nothing_names(void **state)
+{
+    struct world *w = world_of(state);
+    struct node *n = &w->nodes[0];
+    const struct digest named = node_put(n, BIG, 1), unnamed = pattern_digest(BIG, 2);
+    world_name(w, &named);
+    node_spawn(n, "echo", pattern(BIG, 1));
+    node_spawn(n, "echo", pattern(BIG, 2));
+    world_until(w, core_told_twice, n);
+    struct at at = {w, unnamed, {true, true, true}};
+    world_until(w, copies_are, &at);
+    payloads_refused(n->payloads, &named);
+    payloads_refused(n->payloads, &unnamed);
+    world_skip_ms(w, 10000);
+    at.has[0] = false;
+    world_until(w, copies_are, &at);
+    world_rest(w);
+    assert_true(node_has(n, &named));
+    assert_int_equal(payloads_stats(n->payloads).deleted, 1);
+}
+
 static void a_large_output_is_named_in_the_result(void **state)
 {
     struct world *w = world_of(state);
@@ -698,6 +769,10 @@ int main(void)
         TEST(a_full_store_here_is_a_limit),
         TEST(full_stores_at_the_others_are_a_limit_at_once),
         TEST(too_many_on_their_way_are_a_limit_with_a_hint),
+        TEST(a_namespace_at_its_limit_of_payloads_being_stored_stops_no_other),
+        TEST(what_the_core_would_refuse_is_not_stored),
+        TEST(a_spawn_that_is_refused_once_it_is_stored_leaves_no_copy),
+        TEST(a_refused_command_deletes_only_a_payload_that_nothing_names),
         TEST(a_large_output_is_named_in_the_result),
         TEST(outputs_of_sensitive_invocations_stay_outside),
         TEST(an_output_that_finds_no_majority_waits_for_its_agent),

@@ -156,13 +156,42 @@ static enum payloads_class env_class(void *data, const char *function)
     (void)data;
     return strcmp(function, "phi") == 0
                ? PAYLOADS_SENSITIVE
-               : (strcmp(function, "echo") == 0 ? PAYLOADS_ORDINARY : PAYLOADS_UNKNOWN);
+               : (strstr(function, "echo") != NULL ? PAYLOADS_ORDINARY : PAYLOADS_UNKNOWN);
 }
 
 static bool env_sensitive(void *data, struct id128 invocation)
 {
     (void)data;
     return invocation.low == 7;
+}
+
+static const char *env_function(void *data, struct id128 invocation)
+{
+    (void)data;
+    (void)invocation;
+    return "echo";
+}
+
+static struct status env_check(void *data, uint64_t peer, const struct message *m,
+                               const struct payloads_storing *storing, struct errmsg *msg)
+{
+    (void)peer;
+    struct node *n = data;
+    n->storing = *storing;
+    bool unknown = m->type == MESSAGE_SPAWN && env_class(n, m->spawn.function) == PAYLOADS_UNKNOWN;
+    enum status_code code = unknown ? STATUS_NOT_FOUND : n->verdict;
+    return code == STATUS_OK ? status_ok() : status_fail(msg, code, "the core refuses");
+}
+
+static bool env_is_named(void *data, const struct digest *payload)
+{
+    const struct node *n = data;
+    for (size_t i = 0; i < n->named_count; i++) {
+        if (digest_compare(&n->named[i], payload) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void env_each_named(void *data, void (*fn)(void *arg, const struct digest *payload),
@@ -204,6 +233,9 @@ void node_start(struct node *n)
                                             .leader_address = env_leader_address,
                                             .function_class = env_class,
                                             .invocation_sensitive = env_sensitive,
+                                            .invocation_function = env_function,
+                                            .check = env_check,
+                                            .is_named = env_is_named,
                                             .each_named = env_each_named,
                                             .names_keyed = env_names_keyed,
                                             .in_use = env_in_use};

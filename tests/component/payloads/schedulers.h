@@ -40,7 +40,9 @@ struct node {
     uint64_t queued; /* what every peer seems to have queued */
     struct digest named[NAMED_MAX];
     size_t named_count;
-    struct digest in_use; /* by a backup */
+    enum status_code verdict;        /* of the core on the next SPAWN or RESULT */
+    struct payloads_storing storing; /* as the core was told last */
+    struct digest in_use;            /* by a backup */
     struct told core[TOLD_MAX], clients[TOLD_MAX];
     size_t core_count, clients_count;
     size_t sent_count;  /* inputs that the core was told have left */
