@@ -48,6 +48,7 @@ skep_library(scheduler_core
     query/query_access.c
     query/query_functions.c
     query/query_jobs.c
+    query/query_limits.c
     query/query_nodes.c
     query/query_placement.c
     query/query_recent.c

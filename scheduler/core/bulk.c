@@ -13,8 +13,9 @@ struct bulk {
     char *reason;
     uint64_t left; /* how many more commands may be proposed */
     uint32_t open, done, failed;
-    bool more;    /* the last batch did not reach every invocation */
-    bool refused; /* the log did not take a command */
+    bool more;                    /* the last batch did not reach every invocation */
+    bool refused;                 /* the log did not take a command */
+    char limit[REASON_BYTES_MAX]; /* why a redrive got LIMIT; "": none did */
 };
 
 static struct id128 *invocation_of(struct command *cmd)
@@ -48,8 +49,9 @@ static const struct job *job_next(const struct job_function *f, const struct com
 
 static void answer(struct bulk *b)
 {
-    char text[REASON_BYTES_MAX];
-    (void)snprintf(text, sizeof text, "%u done, %u failed%s", b->done, b->failed,
+    char text[2 * REASON_BYTES_MAX];
+    (void)snprintf(text, sizeof text, "%u done, %u failed%s%s%s", b->done, b->failed,
+                   b->limit[0] == '\0' ? "" : ": ", b->limit,
                    b->more ? "; more remain: repeat the command" : "");
     send_reply(b->core, b->peer, b->request, b->failed > 0 ? STATUS_FAILED : STATUS_OK, text);
     mem_free(b->reason);
@@ -60,8 +62,10 @@ static void batch_start(struct bulk *b, struct core_time now);
 
 static void command_done(void *data, struct status s, const char *message, uint64_t index)
 {
-    (void)message;
     struct bulk *b = data;
+    if (s.code == STATUS_LIMIT && b->command.type == COMMAND_REDRIVE) {
+        (void)snprintf(b->limit, sizeof b->limit, "%s", message);
+    }
     b->done += status_is_ok(s);
     b->failed += !status_is_ok(s);
     b->refused = b->refused || index == 0;

@@ -12,7 +12,7 @@ struct call_load {
 
 /* Proposals about durable invocations that are not applied yet. */
 struct work_load {
-    uint64_t requests;   /* of users: spawns, cancels, redrives and purges */
+    uint64_t requests;   /* of users: spawns, cancels, redrives, purges and releases */
     uint64_t queuing;    /* spawns, also of schedules, and redrives */
     uint64_t bytes;      /* of the inputs inside those requests */
     uint64_t file_bytes; /* of the payload files that spawns and results refer to */

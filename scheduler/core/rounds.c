@@ -15,6 +15,7 @@
 #include "scheduler/core/scale.h"
 #include "scheduler/core/snapshot_orders.h"
 #include "scheduler/core/trials.h"
+#include "scheduler/core/work_bounds.h"
 #include "scheduler/state/settings.h"
 
 #include <string.h>
@@ -95,6 +96,7 @@ static void functions_serve(struct core *c, struct core_time now)
             preemption_forget(c, f);
         }
         usage_look(c, now, f);
+        work_bounds_round(c, f);
         if (rounds_may_rest(f)) {
             function_rest(c, f);
         }

@@ -1,6 +1,7 @@
 #include "scheduler/core/work_bounds.h"
 
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/evictions.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/memory_room.h"
 #include "scheduler/core/tenants.h"
@@ -20,7 +21,7 @@ enum {
     OUTPUTS_PER_INPUTS_PART = 8,
 };
 
-#define FREE_RESULTS "cancel or purge some, or let outcomes expire sooner (--ttl)"
+#define FREE_RESULTS "release outputs, cancel or purge invocations, or lower --ttl"
 
 static uint64_t mib(uint64_t bytes)
 {
@@ -141,16 +142,14 @@ static struct status files_check(const struct core *c, const struct growth *g, s
         share_fits_within(use, c->config.payload_files_bytes_max)) {
         return status_ok();
     }
-    return status_fail(msg, STATUS_LIMIT,
-                       "namespace %s has reached its share of limits.payloads (%" PRIu64
-                       " of %" PRIu64 " MiB); " FREE_RESULTS,
-                       g->stored->name.text, mib(use.own - g->file_bytes),
-                       mib(c->config.payload_files_bytes_max));
+    return status_fail(
+        msg, STATUS_LIMIT,
+        "namespace %s has reached its share of limits.payloads (%" PRIu64 " of %" PRIu64 " MiB)",
+        g->stored->name.text, mib(use.own - g->file_bytes), mib(c->config.payload_files_bytes_max));
 }
 
-static struct status growth_check(const struct core *c, const struct growth *g, struct errmsg *msg)
+static struct status space_check(const struct core *c, const struct growth *g, struct errmsg *msg)
 {
-    TRY(queued_check(c, g, msg));
     if (namespaces_are_shared(c)) {
         TRY(stored_check(c, g, msg));
         TRY(files_check(c, g, msg));
@@ -189,8 +188,14 @@ struct status work_bounds_spawn(struct core *c, struct core_time now, const stru
         .bytes = s->payload.size,
         .file_bytes = s->payload_bytes > s->payload.size ? jobs_file_bytes(s->payload_bytes) : 0};
     TRY(tenant_has_room(c, tenant, msg));
-    TRY(memory_take_work(c, s, msg));
-    struct status fits = growth_check(c, &g, msg);
+    struct status fits = queued_check(c, &g, msg);
+    if (status_is_ok(fits)) {
+        TRY(memory_take_work(c, s, msg));
+        fits = space_check(c, &g, msg);
+        if (!status_is_ok(fits)) {
+            evictions_ask(c, &f->space->name);
+        }
+    }
     if (!status_is_ok(fits)) {
         f->space->refusal =
             (struct namespace_refusal){.spawn = true, .bytes = g.bytes, .file_bytes = g.file_bytes};
@@ -268,6 +273,13 @@ struct status work_bounds_outputs(const struct core *c, const struct function_st
                        n->name.text, n->jobs, mib(n->bytes));
 }
 
+void work_bounds_round(struct core *c, const struct function_state *f)
+{
+    if (f->jobs->waiting > 0 && !status_is_ok(work_bounds_outputs(c, f, NULL))) {
+        evictions_ask(c, &f->space->name);
+    }
+}
+
 struct status core_output_check(struct core *c, struct core_time now, struct id128 invocation,
                                 uint64_t bytes, const struct core_storing *storing,
                                 struct errmsg *msg)
@@ -307,7 +319,8 @@ struct status work_bounds_reached(const struct core *c, struct core_time now,
         TRY(work_bounds_outputs(c, f, msg));
     }
     if (r->spawn) {
-        TRY(growth_check(c, &g, msg));
+        TRY(queued_check(c, &g, msg));
+        TRY(space_check(c, &g, msg));
     }
     return r->at_us != 0 && now.mono_us - r->at_us < REFUSAL_SHOWN_US
                ? status_fail(msg, STATUS_LIMIT, "%s", r->text)

@@ -33,6 +33,8 @@ NODISCARD struct status work_bounds_request(struct core *c, struct core_time now
  * should start. Costs no lookup; msg may be NULL. core_output_check is for payload files. */
 NODISCARD struct status work_bounds_outputs(const struct core *c, const struct function_state *f,
                                             struct errmsg *msg);
+/* Has evictable outputs deleted while work_bounds_outputs holds f's work. */
+void work_bounds_round(struct core *c, const struct function_state *f);
 
 /* Returns LIMIT, with the reason, while a bound of f's namespace refuses or holds work. */
 NODISCARD struct status work_bounds_reached(const struct core *c, struct core_time now,

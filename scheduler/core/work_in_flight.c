@@ -18,6 +18,8 @@ static const struct job *job_of(const struct core *c, const struct command *cmd)
         return jobs_find(t, cmd->command_redrive.invocation);
     case COMMAND_PURGE:
         return jobs_find(t, cmd->command_purge.invocation);
+    case COMMAND_RELEASE:
+        return jobs_find(t, cmd->command_release.invocation);
     default:
         return NULL;
     }

@@ -20,5 +20,9 @@ const char *query_job_state(const struct job *j);
  * another, or for NULL. */
 void why_no_place(const struct core *c, const struct function_state *f, const char *subject,
                   struct table *t);
+/* query_limits.c: rows of `why` for the limits that hold back f's work, or only the invocation that
+ * subject names; none for NULL. */
+void why_limits(const struct core *c, const struct function_state *f, const char *subject,
+                struct table *t);
 
 #endif

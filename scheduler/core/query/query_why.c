@@ -282,7 +282,9 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_draining(c, q->name, t);
     }
     why_decided(c, q, t);
-    why_no_place(c, shows ? function_waiting(c, q->name) : NULL, q->name, t);
+    const struct function_state *waiting = shows ? function_waiting(c, q->name) : NULL;
+    why_limits(c, waiting, q->name, t);
+    why_no_place(c, waiting, q->name, t);
     return t->count > 0 || q->name[0] == '\0' || subject_is_known(c, q->name)
                ? status_ok()
                : function_unknown(c, q->name, SEE_FUNCTION_LIST, msg);

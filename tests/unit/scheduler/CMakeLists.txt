@@ -13,6 +13,7 @@ skep_test(scheduler_retention_test SOURCES retention_test.c LINK scheduler_world
 skep_test(scheduler_backlog_test SOURCES backlog_test.c LINK scheduler_world)
 skep_test(scheduler_outputs_test SOURCES outputs_test.c LINK scheduler_world)
 skep_test(scheduler_alerts_test SOURCES alerts_test.c LINK scheduler_world)
+skep_test(scheduler_work_bounds_test SOURCES work_bounds_test.c LINK scheduler_world)
 skep_test(scheduler_usage_test SOURCES usage_test.c LINK scheduler_world)
 skep_test(scheduler_audit_test SOURCES audit_test.c ../proto/values.c LINK scheduler_world)
 skep_test(scheduler_chunks_test SOURCES chunks_test.c five_members.c LINK scheduler_world scheduler_server)

@@ -1,0 +1,140 @@
+/* The rows of `skep why` that name the limits which hold a function's work back now. */
+#include "common/units.h"
+#include "scheduler/core/functions.h"
+#include "scheduler/core/query/query_internal.h"
+#include "scheduler/core/tenants.h"
+#include "scheduler/core/work_bounds.h"
+#include "scheduler/state/function_spec.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+enum { TENANTS_NAMED_MAX = 16 };
+
+struct limit_rows {
+    const struct core *core;
+    struct table *table;
+    const char *subject;
+};
+
+__attribute__((format(printf, 2, 3))) static void say(const struct limit_rows *r,
+                                                      const char *format, ...)
+{
+    char text[2 * REASON_BYTES_MAX];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    row_begin(r->table);
+    put_number(r->table, "time_ms", r->table->now.unix_ms);
+    put(r->table, "subject", VALUE_TEXT, r->subject);
+    put(r->table, "decision", VALUE_TEXT, text);
+}
+
+/* The bucket is a copy, so that asking takes no token. */
+static bool rate_holds(struct job_bucket bucket, uint64_t rate_nano, uint32_t burst,
+                       struct core_time now)
+{
+    return !bucket_take(&bucket, rate_nano, burst, now.mono_us);
+}
+
+/* False: no limit of the tenant holds its work back. */
+static bool say_tenant(const struct limit_rows *r, const struct job_tenant *n)
+{
+    char key[CATALOG_TEXT_BYTES_MAX];
+    bool full = n->running_max > 0 && n->running >= n->running_max;
+    if (!full && !rate_holds(n->bucket, n->rate_nano, 1, r->table->now)) {
+        return false;
+    }
+    const char *value = tenant_setting_find(r->core, n->name, full ? "running" : "rate", key);
+    say(r, "%s (%s) holds back the invocations of tenant %s, which has %u running", key, value,
+        n->name, n->running);
+    return true;
+}
+
+static bool is_among(const struct job_tenant *const *tenants, size_t count,
+                     const struct job_tenant *n)
+{
+    while (count > 0 && tenants[count - 1] != n) {
+        count--;
+    }
+    return count > 0;
+}
+
+static void say_tenants(const struct limit_rows *r, const struct job_function *jobs)
+{
+    const struct job_tenant *named[TENANTS_NAMED_MAX];
+    size_t count = 0;
+    for (int priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
+        const struct job_lane *l = jobs->lanes[priority];
+        for (; l != NULL && count < TENANTS_NAMED_MAX; l = l->next) {
+            const struct job_tenant *n = l->jobs->tenant;
+            if (!is_among(named, count, n) && say_tenant(r, n)) {
+                named[count++] = n;
+            }
+        }
+    }
+}
+
+static void say_durable(const struct limit_rows *r, const struct function_state *f)
+{
+    const struct function_spec *spec = &f->current->spec;
+    const struct job_namespace *n = f->jobs->space;
+    if (spec->running_max > 0 && f->jobs->running >= spec->running_max) {
+        say(r, "limits.running (%u) holds back the invocations of %s", spec->running_max, f->name);
+    }
+    if (n->running_max > 0 && n->running >= n->running_max) {
+        say(r, "namespace.%s.running (%u) holds back the invocations of namespace %s", n->name.text,
+            n->running_max, n->name.text);
+    }
+    if (rate_holds(f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, r->table->now)) {
+        char rate[UNIT_STRING_BYTES];
+        unit_format(UNIT_RATE, spec_rate_nano(spec), rate);
+        say(r, "limits.rate (%s) holds back the invocations of %s", rate, f->name);
+    }
+}
+
+static void say_schedules(const struct limit_rows *r, const struct function_state *f)
+{
+    char tenant[JOB_TENANT_NAME_BYTES];
+    struct errmsg msg;
+    jobs_tenant_name(f->name, JOB_SCHEDULES_TENANT, tenant);
+    if (!status_is_ok(tenant_has_room(r->core, tenant, &msg)) ||
+        !status_is_ok(jobs_queue_check(&r->core->catalog.jobs, f->name, &f->current->spec, &msg))) {
+        say(r, "its schedules do not fire: %s", msg.text);
+    }
+}
+
+void why_limits(const struct core *c, const struct function_state *f, const char *subject,
+                struct table *t)
+{
+    if (f == NULL || f->current == NULL) {
+        return;
+    }
+    const struct limit_rows r = {c, t, subject};
+    const struct function_spec *spec = &f->current->spec;
+    struct id128 id;
+    const struct job *j = status_is_ok(id_parse(subject, INVOCATION_PREFIX, &id, NULL))
+                              ? jobs_find(&c->catalog.jobs, id)
+                              : NULL;
+    if (f->queued + f->jobs->waiting > 0 &&
+        f->slots >= (uint64_t)spec->scale_max * spec->concurrency) {
+        say(&r, "scaling.max (%u) holds back the work of %s: all %u slots are busy",
+            spec->scale_max, f->name, f->slots);
+    }
+    if (f->jobs->waiting > 0) {
+        say_durable(&r, f);
+    }
+    if (j != NULL) {
+        (void)say_tenant(&r, j->tenant);
+    } else {
+        say_tenants(&r, f->jobs);
+    }
+    if (j == NULL && spec->schedules_count > 0) {
+        say_schedules(&r, f);
+    }
+    struct errmsg msg;
+    if (j == NULL && !status_is_ok(work_bounds_reached(c, t->now, f, &msg))) {
+        say(&r, "%s", msg.text);
+    }
+}
