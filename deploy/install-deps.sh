@@ -279,3 +279,26 @@ if $with_dev; then
     # A test has Prometheus scrape a cluster. Installing it would start it as a service.
     unpack "$cache/skep-prometheus" true "${prometheus_packages[@]}"
 fi
+
+# A test stores backups in `rclone serve s3`, which exists since rclone 1.65. If Debian's rclone is older, it comes from conda-forge, as a
+# single static program. Without micromamba, that test is skipped.
+rclone=$cache/skep-rclone
+rclone_from_conda_forge() {
+    local scratch status=0
+    can_be_root || return
+    need_root "rclone in $rclone"
+    echo "install-deps: installing conda-forge's rclone into $rclone"
+    scratch=$(mktemp -d)
+    micromamba create -y -q -p "$scratch/env" -c conda-forge rclone </dev/null &&
+        "${as_root[@]}" install -D "$scratch/env/bin/rclone" "$rclone/usr/bin/rclone" || status=$?
+    rm -rf "$scratch"
+    return "$status"
+}
+if $with_dev; then
+    if version=$(candidates rclone) && dpkg --compare-versions "${version#*=}" ge 1.65; then
+        unpack "$rclone" true rclone
+    elif [ ! -x "$rclone/usr/bin/rclone" ]; then
+        { command -v micromamba >/dev/null && rclone_from_conda_forge; } ||
+            echo "install-deps: warning: no rclone 1.65 or later from Debian or, with micromamba, from conda-forge: the S3 test is skipped" >&2
+    fi
+fi

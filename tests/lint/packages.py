@@ -34,7 +34,7 @@ USERS = (
     (r"", ("--run", "--gvisor")),
 )
 # Scripts do without them, or are run by hand on a machine that has them; nodes with GPUs have their driver's libraries.
-OPTIONAL = {"sudo", "node", "npm", "libcuda.so.1", "libnvidia-ml.so.1"}
+OPTIONAL = {"sudo", "micromamba", "node", "npm", "libcuda.so.1", "libnvidia-ml.so.1"}
 
 COMMAND = re.compile(
     r"""(?:^|[;&|({`!]|\b(?:if|then|else|elif|while|until|do|exec|env|sudo|command\ -v|setsid|time)\b|"\$\{\w+\[@\]\}"

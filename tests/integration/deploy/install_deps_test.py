@@ -13,6 +13,10 @@ FAKES = {
     "id": 'cat "$FAKE/uid"',
     "sudo": 'echo "sudo $*" >>"$FAKE/calls"; exec "$@"',
     "depmod": 'test -d "$2/lib/modules/$3"',
+    "micromamba": """
+        echo "micromamba $*" >>"$FAKE/calls"
+        [ ! -e "$FAKE/offline" ] && mkdir -p "$5/bin" && printf conda >"$5/bin/rclone"
+        """,
     "apt-config": 'echo "lists=$FAKE/known"',
     "apt-cache": """
         [[ $* == *Dir::State::Lists* ]] && lists=bookworm || lists=known
@@ -37,7 +41,7 @@ FAKES = {
         """,
 }
 UNPACKED = {"node-llhttp": "skep-llhttp", "linux-image-amd64": "skep-kernel", "prometheus": "skep-prometheus", "promtool": "skep-prometheus",
-            "libraft-dev": "skep-raft"}
+            "libraft-dev": "skep-raft", "rclone": "skep-rclone"}
 
 
 class InstallDeps(unittest.TestCase):
@@ -90,6 +94,20 @@ class InstallDeps(unittest.TestCase):
             self.assertEqual([name for name in UNPACKED if f"download {name}" in self.calls], [package])
             self.assertEqual(self.file(package).read_text(), "2")
         self.assertEqual(os.listdir(self.root / "cache/skep-kernel/lib/modules"), ["2"])
+
+    def test_rclone_comes_from_debian_if_new_enough_and_else_from_conda_forge(self):
+        self.write("known/rclone", "1.60.1+dfsg-2")
+        self.install("--dev")
+        program = self.root / "cache/skep-rclone/usr/bin/rclone"
+        self.assertEqual(program.read_text(), "conda")
+        program.unlink()
+        self.write("offline", "")
+        self.assertIn("the S3 test is skipped", self.install("--dev"))
+        (self.root / "offline").unlink()
+        self.write("known/rclone", "1.69.3+dfsg-1")
+        self.install("--dev")
+        self.assertEqual(self.file("rclone").read_text(), "1.69.3+dfsg-1")
+        self.assertNotIn("micromamba", self.calls)
 
     def test_new_sources_are_not_older_than_an_earlier_build(self):
         self.install()
