@@ -8,6 +8,7 @@ skep_library(skep_cli
     commands/verb_access.c
     commands/verb_audit.c
     commands/verb_backup.c
+    commands/verb_backup_schedule.c
     commands/verb_bench.c
     commands/verb_ca.c
     commands/verb_call.c
@@ -35,6 +36,7 @@ skep_library(skep_cli
     commands/verb_token.c
     common/api_token.c
     common/backup_file.c
+    common/backup_source.c
     common/cells.c
     common/deploy_plan.c
     common/input.c
@@ -61,7 +63,7 @@ skep_library(skep_cli
     parse.c
     syntax.c
     syntax_rows.c
-  LINK skep_image skep_audit skep_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
+  LINK skep_image skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     skep_manifest_load PkgConfig::jansson)
 skep_program(skep SOURCES main.c LINK skep_cli)
 

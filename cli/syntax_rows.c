@@ -26,6 +26,9 @@ static const struct option_field fields[] = {
     TEXT("to", 0, to), TEXT("token-file", 0, token_file), TEXT("ttl", 0, ttl),
     TEXT("until", 0, until), TEXT("url", 0, url), TEXT("user", 0, user), TEXT("valid", 0, valid),
     TEXT("walls-not-needed", 0, walls_not_needed),
+    TEXT("credentials", 0, credentials), TEXT("endpoint", 0, endpoint), TEXT("every", 0, every),
+    TEXT("endpoint-ca", 0, endpoint_ca), TEXT("keep", 0, keep), TEXT("region", 0, region),
+    FLAG("no-payloads", 0, no_payloads),
     FLAG("all", 0, all), FLAG("apply", 0, apply), FLAG("at-once", 0, at_once),
     FLAG("detach", 0, detach), FLAG("each", 0, each), FLAG("follow", 0, follow),
     FLAG("hold", 0, hold), FLAG("no-browser", 0, no_browser), FLAG("no-hold", 0, no_hold),
@@ -73,6 +76,12 @@ static const struct verb_option common[] = {
 #define BACKUP_CA OPT("ca", "FILE", "CA certificate for the signature (default: the context's)")
 #define BACKUP_KEY OPT("cluster-key", "KEY",                                                       \
     "Decryption key: a file, file:PATH, credential:NAME or pkcs11:URI")
+#define BUCKET OPT("credentials", "FILE", "The bucket's keys, in the format of AWS; - is stdin"),  \
+    OPT("endpoint", "URL", "S3 endpoint (default: AWS)"),                                          \
+    OPT("endpoint-ca", "FILE", "CA certificate of the endpoint"),                                  \
+    OPT("region", "NAME", "S3 region (default us-east-1)")
+#define BACKUP_FROM BUCKET, OPT("cluster", "NAME", "Whose latest backup (default: the context's)")
+#define BACKUPS "BACKUP is a file, a listed name, latest, or s3://BUCKET/PREFIX[/NAME]."
 #define ON_NODE OPTIONS(OPT("node", "NAME", "Only on this node", .send = SEND_IF_GIVEN)),          \
     .request.timeout_ms = CORE_SNAPSHOT_ORDER_MS + 10000 /* The leader answers for silent nodes. */
 #define OF_NODE OPTIONS(OPT("node", "NAME", "Only on this node")), .run = verb_snapshot_query
@@ -310,14 +319,25 @@ static const struct verb_row verbs[] = {
 {"backup", "create", "FILE", ASKS, "Back up the cluster to a file", "prod.skepbackup",
  .run = verb_backup_create,
  OPTIONS(OPT("stale", NULL, "Accept possibly stale state from any scheduler"), BACKUP_CA)},
-{"backup", "verify", "FILE", ASKS, "Check a backup and summarize its contents",
- "prod.skepbackup --cluster-key cluster.key", .run = verb_backup_verify,
- OPTIONS(BACKUP_CA, BACKUP_KEY)},
-{"backup", "restore", "FILE", PROMPTS, "Restore a backup into an empty cluster",
- "prod.skepbackup --cluster-key cluster.key --hold", .run = verb_backup_restore,
- OPTIONS(BACKUP_CA, BACKUP_KEY,
+{"backup", "verify", "BACKUP", ASKS, "Check a backup and summarize its contents",
+ "latest --cluster-key cluster.key", .run = verb_backup_verify, .details = BACKUPS,
+ OPTIONS(BACKUP_CA, BACKUP_KEY, BACKUP_FROM)},
+{"backup", "restore", "BACKUP", PROMPTS, "Restore a backup into an empty cluster",
+ "prod.skepbackup --cluster-key cluster.key --hold", .run = verb_backup_restore, .details = BACKUPS,
+ OPTIONS(BACKUP_CA, BACKUP_KEY, BACKUP_FROM,
          OPT("hold", NULL, "Pause restored invocations and schedules (default for skep dev)"),
          OPT("no-hold", NULL, "Resume restored work immediately (default elsewhere)"))},
+{"backup", "download", "NAME FILE", ASKS, "Save a scheduled backup to a file",
+ "latest prod.skepbackup", .run = verb_backup_download, OPTIONS(BACKUP_CA)},
+{"backup", "schedule", "[TARGET]", ASKS, "Show or replace the backup schedule",
+ "s3://my-backups/skep --credentials s3.keys", .run = verb_backup_schedule, SHOW("backup_schedule"),
+ .details = "TARGET is file:/PATH or s3://BUCKET/PREFIX.",
+ OPTIONS(OPT("every", "TIME", "Interval (default 6h)"),
+         OPT("keep", "N", "Number of backups to keep (default 28)"),
+         OPT("no-payloads", NULL, "Omit invocations and their payloads"), BUCKET)},
+{"backup", "unschedule", "", PROMPTS, "End scheduled backups", "--yes",
+ .confirm = "End scheduled backups? Those in the target stay, and no longer expire.",
+ ACTION("backup.unschedule", "unscheduled")},
 {"backup", "list", "", SHOWS, "List scheduled backups", "-o json",
  LIST("backups", "no backups", "name", "time", "index", "bytes")},
 {"key", "create", "FILE", JSON, "Create a cluster key for encryption at rest", "cluster.key",

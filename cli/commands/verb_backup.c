@@ -1,6 +1,7 @@
-/* skep backup create (pulls a backup from a scheduler, piece by piece) and verify (digest,
+/* skep backup create and download (save a new or a scheduled backup to a file), and verify (digest,
  * signature, and a rehearsal of the restore). */
 #include "cli/common/backup_file.h"
+#include "cli/common/backup_source.h"
 #include "cli/common/cli.h"
 
 #include "common/dates.h"
@@ -15,8 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-enum { MAKE_MS = 30 * 60 * 1000, TRIES_MAX = 3 };
 
 /* ---- The CA that a backup must be signed under ---- */
 
@@ -36,82 +35,23 @@ struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg)
     return pki_read(context->ca, false, pem, msg);
 }
 
-/* ---- create ---- */
-
-static bool write_all(int fd, struct bytes data, struct errmsg *msg)
+/* The signature covers the content, but not the name: whoever can write to the target could give an
+ * old backup a new name. listed NULL: the user has named a file. */
+static struct status name_check(const struct backup_file *f, const struct target_entry *listed,
+                                struct errmsg *msg)
 {
-    for (size_t done = 0; done < data.size;) {
-        ssize_t wrote = write(fd, data.data + done, data.size - done);
-        if (wrote < 0 && errno != EINTR) {
-            (void)status_fail(msg, STATUS_IO, "write the backup: %s", strerror(errno));
-            return false;
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
+    if (listed == NULL ||
+        (listed->index == f->header.index && listed->time_ms / 1000 == f->header.time_ms / 1000)) {
+        return status_ok();
     }
-    return true;
+    char made[DATE_STRING_BYTES];
+    date_format(f->header.time_ms, made);
+    return status_fail(msg, STATUS_CORRUPT,
+                       "%s contains a different backup, made %s at index %" PRIu64, listed->name,
+                       made, f->header.index);
 }
 
-static void show(uint64_t done, uint64_t all)
-{
-    if (isatty(STDERR_FILENO) != 0) {
-        (void)fprintf(stderr, "\rbackup %" PRIu64 "/%" PRIu64 " KiB%s", done >> 10, all >> 10,
-                      done == all ? "\n" : "");
-    }
-}
-
-/* Pulls a whole backup into fd. *again: the scheduler we read from is gone; begin anew. */
-static int pull(struct cli *cli, struct client *c, int fd, bool *again)
-{
-    uint64_t offset = 0;
-    int code = CLI_DONE;
-    bool end = false;
-    while (!end && code == CLI_DONE) {
-        struct arena a = {0};
-        struct message answer;
-        struct errmsg msg = {.text = ""};
-        const char *text = msg.text, *leader;
-        const struct message ask = {
-            .type = MESSAGE_BACKUP_GET,
-            .backup_get = {.stale = cli->options.stale != 0, .offset = offset}};
-        struct status s = client_ask(c, &ask, MAKE_MS, &a, &answer, &msg);
-        bool asked = status_is_ok(s);
-        if (asked) {
-            s = client_answer_status(&answer, &text, &leader);
-        }
-        *again = s.code == STATUS_UNKNOWN || (offset > 0 && s.code == STATUS_CONFLICT);
-        if (!status_is_ok(s)) {
-            code = *again ? CLI_UNKNOWN : cli_fail(s, asked ? text : msg.text);
-        } else if (answer.type != MESSAGE_BACKUP_DATA || answer.backup_data.offset != offset ||
-                   answer.backup_data.data.size == 0) {
-            code = cli_fail(status_of(STATUS_INTERNAL), "unexpected response type");
-        } else if (!write_all(fd, answer.backup_data.data, &msg)) {
-            code = cli_fail(status_of(STATUS_IO), msg.text);
-        } else {
-            offset += answer.backup_data.data.size;
-            end = answer.backup_data.end;
-            show(offset, answer.backup_data.total);
-        }
-        arena_close(&a);
-    }
-    return code;
-}
-
-static int pull_again(struct cli *cli, struct client *c, int fd)
-{
-    int code = CLI_UNKNOWN;
-    bool again = true;
-    for (unsigned i = 0; i < TRIES_MAX && again; i++) {
-        if (ftruncate(fd, 0) != 0 || lseek(fd, 0, SEEK_SET) != 0) {
-            return cli_fail(status_of(STATUS_IO), strerror(errno));
-        }
-        code = pull(cli, c, fd, &again);
-    }
-    if (code == CLI_UNKNOWN) {
-        return cli_fail(status_of(STATUS_UNAVAILABLE),
-                        "the connection was lost while the backup was read; try again");
-    }
-    return code;
-}
+/* ---- create and download ---- */
 
 /* Digest and signature of what came; the content of a sealed one stays closed. */
 static struct status check_new(struct cli *cli, const char *path, struct backup_file *f,
@@ -139,7 +79,8 @@ static bool name_give(const char *temporary, const char *path)
            renameat2(AT_FDCWD, temporary, AT_FDCWD, path, RENAME_NOREPLACE) == 0;
 }
 
-static int finish(struct cli *cli, int fd, const char *temporary, const char *path)
+static int finish(struct cli *cli, int fd, const char *temporary, const char *path,
+                  const struct target_entry *listed)
 {
     struct errmsg msg = {.text = ""};
     struct backup_file f = {.fd = -1};
@@ -149,6 +90,9 @@ static int finish(struct cli *cli, int fd, const char *temporary, const char *pa
     }
     if (status_is_ok(s)) {
         s = check_new(cli, temporary, &f, &msg);
+    }
+    if (status_is_ok(s)) {
+        s = name_check(&f, listed, &msg);
     }
     if (status_is_ok(s) && !name_give(temporary, path)) {
         int error = errno;
@@ -175,9 +119,10 @@ static int finish(struct cli *cli, int fd, const char *temporary, const char *pa
     return status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
 }
 
-int verb_backup_create(struct cli *cli)
+/* name NULL: a new backup. */
+static int save(struct cli *cli, const char *name, const char *path)
 {
-    const char *path = cli->args[0];
+    struct target_entry listed = {.name = ""};
     char temporary[CONFIG_PATH_BYTES_MAX + 8];
     int used = snprintf(temporary, sizeof temporary, "%s.XXXXXX", path);
     if (used < 0 || (size_t)used >= sizeof temporary) {
@@ -189,7 +134,8 @@ int verb_backup_create(struct cli *cli)
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
     /* Making one takes its time; that there is no leader should not. */
-    if (c == NULL || (cli->options.stale == 0 && !cli_leader_find(c, CLIENT_CONNECT_MS, &code))) {
+    if (c == NULL || (cli->options.stale == 0 && !cli_leader_find(c, CLIENT_CONNECT_MS, &code)) ||
+        (name != NULL && !backup_resolve(cli, c, name, &listed, &code))) {
         client_close(c);
         return code;
     }
@@ -197,8 +143,9 @@ int verb_backup_create(struct cli *cli)
     if (fd < 0) {
         code = cli_fail(status_of(status_from_errno(errno)), strerror(errno));
     } else {
-        code = pull_again(cli, c, fd);
-        code = code == CLI_DONE ? finish(cli, fd, temporary, path) : code;
+        code = backup_pull(cli, c, listed.name, fd);
+        code = code == CLI_DONE ? finish(cli, fd, temporary, path, name != NULL ? &listed : NULL)
+                                : code;
         (void)close(fd);
         if (code != CLI_DONE) {
             (void)unlink(temporary);
@@ -206,6 +153,18 @@ int verb_backup_create(struct cli *cli)
     }
     client_close(c);
     return code;
+}
+
+int verb_backup_create(struct cli *cli)
+{
+    return save(cli, NULL, cli->args[0]);
+}
+
+int verb_backup_download(struct cli *cli)
+{
+    return backup_is_listed(cli->args[0])
+               ? save(cli, cli->args[0], cli->args[1])
+               : cli_usage("give a name from skep backup list, or latest");
 }
 
 /* ---- verify ---- */
@@ -279,12 +238,24 @@ bool backup_examine(struct cli *cli, const char *path, struct backup_file *f, in
 {
     struct errmsg msg = {.text = ""};
     char *ca = NULL;
+    struct target_entry listed;
+    int fd = -1;
+    bool remote = access(path, F_OK) != 0 && backup_is_listed(path);
     struct status s = signer_ca_read(cli, &ca, &msg);
-    if (status_is_ok(s)) {
-        s = backup_file_open(f, path, cli->options.cluster_key, &msg);
+    *code = status_is_ok(s) ? backup_source_usage(cli, path) : cli_fail(s, msg.text);
+    *code = *code == CLI_DONE && remote ? backup_fetch(cli, path, &listed, &fd) : *code;
+    if (*code != CLI_DONE) {
+        mem_free(ca);
+        return false;
     }
+    const char *key = cli->options.cluster_key;
+    s = remote ? backup_file_take(f, fd, listed.name, key, &msg)
+               : backup_file_open(f, path, key, &msg);
     if (status_is_ok(s)) {
         s = backup_file_check(f, ca, &msg);
+    }
+    if (status_is_ok(s)) {
+        s = name_check(f, remote ? &listed : NULL, &msg);
     }
     if (status_is_ok(s) && f->opened) {
         s = backup_file_rehearse(f, &msg);

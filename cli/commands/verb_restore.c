@@ -236,8 +236,9 @@ static bool version_rose(struct restore_run *r, bool last)
             struct errmsg msg;
             r->code = cli_fail(
                 status_fail(&msg, STATUS_UNSUPPORTED,
-                            "%s cluster version %u, this cluster has %u: %s", need.what, wanted,
-                            has,
+                            "cannot restore into cluster %s: %s cluster version %u, this cluster "
+                            "has %u: %s",
+                            client_cluster(r->client), need.what, wanted, has,
                             possible ? record_value(&members.rows[0], "cluster_version_why")
                                      : "upgrade its schedulers, and run `skep cluster finalize`"),
                 msg.text);
@@ -346,21 +347,20 @@ int verb_backup_restore(struct cli *cli)
         return r.code;
     }
     const struct backup_summary *s = &r.file.summary;
-    if (!cli_confirm(cli,
-                     "Restore %" PRIu64 " functions and %" PRIu64
-                     " invocations of cluster %s into this cluster?",
-                     s->functions, s->jobs, r.file.header.cluster)) {
+    r.client = cli_connect(cli, &r.code);
+    if (r.client != NULL && !cli_confirm(cli,
+                                         "Restore %" PRIu64 " functions and %" PRIu64
+                                         " invocations of cluster %s into cluster %s at %s?",
+                                         s->functions, s->jobs, r.file.header.cluster,
+                                         client_cluster(r.client), client_address(r.client, 0))) {
         r.code = CLI_USAGE;
-    } else {
-        r.client = cli_connect(cli, &r.code);
-    }
-    if (r.client != NULL) {
+    } else if (r.client != NULL) {
         hold_choose(&r);
         if (run(&r)) {
             print_restored(&r);
         }
-        client_close(r.client);
     }
+    client_close(r.client);
     backup_file_close(&r.file);
     return r.code;
 }

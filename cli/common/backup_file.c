@@ -120,10 +120,18 @@ static struct status reader_begin(struct backup_file *f, struct errmsg *msg)
 struct status backup_file_open(struct backup_file *f, const char *path, const char *cluster_key,
                                struct errmsg *msg)
 {
-    *f = (struct backup_file){.fd = open(path, O_RDONLY | O_CLOEXEC)};
-    if (f->fd < 0) {
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
     }
+    return backup_file_take(f, fd, path, cluster_key, msg);
+}
+
+struct status backup_file_take(struct backup_file *f, int fd, const char *path,
+                               const char *cluster_key, struct errmsg *msg)
+{
+    *f = (struct backup_file){.fd = fd};
+    (void)lseek(fd, 0, SEEK_SET); /* A pipe is at its start already. */
     struct status s = reader_begin(f, msg);
     f->sealed = status_is_ok(s) && f->header.wrapped.size > 0;
     if (status_is_ok(s) && f->sealed && cluster_key != NULL) {

@@ -45,6 +45,9 @@ struct backup_file {
  * closed. Reads the header. */
 NODISCARD struct status backup_file_open(struct backup_file *f, const char *path,
                                          const char *cluster_key, struct errmsg *msg);
+/* The same for an open file, which f owns from now on; path is for messages. */
+NODISCARD struct status backup_file_take(struct backup_file *f, int fd, const char *path,
+                                         const char *cluster_key, struct errmsg *msg);
 void backup_file_close(struct backup_file *f);
 /* Reads the whole file: digest, signature by ca_pem (NULL: not checked), and what it holds. */
 NODISCARD struct status backup_file_check(struct backup_file *f, const char *ca_pem,
@@ -53,8 +56,8 @@ NODISCARD struct status backup_file_check(struct backup_file *f, const char *ca_
  * fills in the summary. CORRUPT for a state that cannot be restored, or that names code which the
  * file lacks. */
 NODISCARD struct status backup_file_rehearse(struct backup_file *f, struct errmsg *msg);
-/* verb_backup.c: opens, checks and rehearses the file as the options say; what fails is printed
- * and *code set. */
+/* verb_backup.c: opens or fetches the backup (backup_source.h), checks and rehearses it as the
+ * options say; what fails is printed and *code set. */
 struct cli;
 bool backup_examine(struct cli *cli, const char *path, struct backup_file *f, int *code);
 /* Begins to read again, for backup_reader_next on f->reader. */

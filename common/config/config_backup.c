@@ -1,5 +1,6 @@
-/* What the texts of scheduler.yaml's backup section may be. */
+/* The values of a backup schedule, from scheduler.yaml or from skep backup schedule. */
 #include "common/config/config.h"
+#include "common/mem.h"
 #include "common/units.h"
 
 #include <string.h>
@@ -74,4 +75,62 @@ struct status backup_region_check(const char *text, struct errmsg *msg)
     return size > 0 && size <= REGION_BYTES_MAX && strspn(text, lower_digits) == size
                ? status_ok()
                : refuse(text, "is not a region, such as eu-central-1", msg);
+}
+
+bool config_backup_is_folder(const struct config_backup *b)
+{
+    return b->to != NULL && strncmp(b->to, CONFIG_BACKUP_FOLDER, strlen(CONFIG_BACKUP_FOLDER)) == 0;
+}
+
+static struct status bucket_options_check(const struct config_backup *b, struct errmsg *msg)
+{
+    if (b->credentials == NULL && b->credentials_text == NULL) {
+        return status_fail(msg, STATUS_INVALID, "a bucket needs --credentials FILE");
+    }
+    if (b->endpoint != NULL) {
+        TRY(status_prefix(msg, backup_endpoint_check(b->endpoint, msg), "endpoint"));
+    }
+    if (b->endpoint_ca_text != NULL &&
+        strstr(b->endpoint_ca_text, "-----BEGIN CERTIFICATE-----") == NULL) {
+        return status_fail(msg, STATUS_INVALID, "--endpoint-ca is not a PEM certificate");
+    }
+    return status_prefix(msg, backup_region_check(b->region == NULL ? "" : b->region, msg),
+                         "region");
+}
+
+struct status config_backup_check(const struct config_backup *b, struct errmsg *msg)
+{
+    TRY(status_prefix(msg, backup_to_check(b->to == NULL ? "" : b->to, msg), "target"));
+    if (b->every_ms < CONFIG_BACKUP_EVERY_MS_MIN || b->every_ms > CONFIG_BACKUP_EVERY_MS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "every: the interval must be from 1s to 8784h");
+    }
+    if (b->keep < 1 || b->keep > CONFIG_BACKUP_KEEP_MAX) {
+        return status_fail(msg, STATUS_INVALID, "keep: the number must be from 1 to %d",
+                           CONFIG_BACKUP_KEEP_MAX);
+    }
+    if (!config_backup_is_folder(b)) {
+        return bucket_options_check(b, msg);
+    }
+    if (b->endpoint != NULL || b->endpoint_ca != NULL || b->endpoint_ca_text != NULL ||
+        b->region != NULL || b->credentials != NULL || b->credentials_text != NULL) {
+        return status_fail(
+            msg, STATUS_INVALID,
+            "--endpoint, --endpoint-ca, --region and --credentials apply only to a bucket");
+    }
+    return status_ok();
+}
+
+void config_backup_close(struct config_backup *b)
+{
+    if (b->credentials_text != NULL) {
+        mem_wipe(b->credentials_text, strlen(b->credentials_text));
+    }
+    mem_free(b->to);
+    mem_free(b->endpoint);
+    mem_free(b->endpoint_ca);
+    mem_free(b->region);
+    mem_free(b->credentials);
+    mem_free(b->endpoint_ca_text);
+    mem_free(b->credentials_text);
+    *b = (struct config_backup){.to = NULL};
 }

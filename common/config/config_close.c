@@ -23,11 +23,7 @@ void scheduler_config_close(struct scheduler_config *c)
     mem_free(c->seal.cluster_key);
     mem_free(c->seal.cluster_key_old);
     mem_free(c->seal.pkcs11_module);
-    mem_free(c->backup.to);
-    mem_free(c->backup.endpoint);
-    mem_free(c->backup.endpoint_ca);
-    mem_free(c->backup.region);
-    mem_free(c->backup.credentials);
+    config_backup_close(&c->backup);
     for (size_t i = 0; i < c->peers_count; i++) {
         mem_free(c->peers[i].address);
     }

@@ -2,7 +2,8 @@
 skep_library(scheduler_backup
   SOURCES
     credentials.c
+    curl_lib.c
     s3.c
     s3_list.c
     target.c
-  LINK skep_config skep_common PkgConfig::libcurl PkgConfig::openssl)
+  LINK skep_config skep_store skep_common PkgConfig::openssl)

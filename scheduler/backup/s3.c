@@ -2,8 +2,10 @@
 
 #include "common/mem.h"
 #include "common/store/chunks.h"
+#include "common/store/disk_space.h"
+#include "scheduler/backup/curl_lib.h"
 
-#include <curl/curl.h>
+#include <errno.h>
 #include <openssl/evp.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -18,6 +20,8 @@ enum {
     HASH_BYTES = 1 << 20,
     PAGES_MAX = 100,
     HTTP_NOT_IMPLEMENTED = 501,
+    HTTP_OK = 200,
+    FREE_CHECK_BYTES = 32 << 20,
 };
 
 /* The SHA-256 of no bytes. */
@@ -29,7 +33,8 @@ struct s3 {
     char base[CONFIG_PATH_BYTES_MAX + 1];   /* ENDPOINT/BUCKET */
     char prefix[CONFIG_PATH_BYTES_MAX + 1]; /* of keys; ends in a slash when not empty */
     char signing[CONFIG_PATH_BYTES_MAX + 32];
-    const char *ca; /* of the configuration */
+    const char *ca;           /* of the configuration */
+    struct curl_blob ca_text; /* likewise */
     struct s3_credentials credentials;
     const atomic_bool *canceled;
     struct buffer answer;
@@ -47,12 +52,17 @@ struct body {
 struct status s3_open(struct s3 **out, const struct config_backup *config,
                       const atomic_bool *canceled, struct errmsg *msg)
 {
+    TRY(curl_lib_load(msg));
     struct s3 *s = mem_zalloc(1, sizeof *s);
     if (s == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     s->canceled = canceled;
     s->ca = config->endpoint_ca;
+    if (config->endpoint_ca_text != NULL) {
+        s->ca_text = (struct curl_blob){config->endpoint_ca_text, strlen(config->endpoint_ca_text),
+                                        CURL_BLOB_NOCOPY};
+    }
     const char *bucket = config->to + strlen(CONFIG_BACKUP_S3);
     const char *slash = strchr(bucket, '/');
     int bucket_size = slash == NULL ? (int)strlen(bucket) : (int)(slash - bucket);
@@ -69,8 +79,11 @@ struct status s3_open(struct s3 **out, const struct config_backup *config,
                        bucket_size, bucket);
     }
     (void)snprintf(s->signing, sizeof s->signing, "aws:amz:%s:s3", config->region);
-    struct status read = s3_credentials_read(config->credentials, &s->credentials, msg);
-    s->curl = status_is_ok(read) ? curl_easy_init() : NULL;
+    const char *text = config->credentials_text;
+    struct status read =
+        text != NULL ? s3_credentials_parse("credentials", text, strlen(text), &s->credentials, msg)
+                     : s3_credentials_read(config->credentials, &s->credentials, msg);
+    s->curl = status_is_ok(read) ? curl_lib.easy_init() : NULL;
     if (s->curl == NULL) {
         s3_close(s);
         return status_is_ok(read) ? status_fail(msg, STATUS_NOMEM, "out of memory") : read;
@@ -84,7 +97,7 @@ void s3_close(struct s3 *s)
     if (s == NULL) {
         return;
     }
-    curl_easy_cleanup(s->curl);
+    curl_lib.easy_cleanup(s->curl);
     buffer_close(&s->answer);
     mem_wipe(&s->credentials, sizeof s->credentials);
     mem_free(s);
@@ -141,29 +154,31 @@ static int on_progress(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl
 static void prepare(struct s3 *s, const char *url)
 {
     CURL *c = s->curl;
-    curl_easy_reset(c);
+    curl_lib.easy_reset(c);
     s->answer.size = 0;
     s->answer_long = false;
     s->error[0] = '\0';
-    (void)curl_easy_setopt(c, CURLOPT_URL, url);
-    (void)curl_easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
-    (void)curl_easy_setopt(c, CURLOPT_PROTOCOLS_STR, "http,https");
-    (void)curl_easy_setopt(c, CURLOPT_FOLLOWLOCATION, 0L);
-    (void)curl_easy_setopt(c, CURLOPT_CONNECTTIMEOUT, (long)CONNECT_S);
-    (void)curl_easy_setopt(c, CURLOPT_LOW_SPEED_LIMIT, (long)SLOW_BYTES_S);
-    (void)curl_easy_setopt(c, CURLOPT_LOW_SPEED_TIME, (long)SLOW_S);
-    (void)curl_easy_setopt(c, CURLOPT_ERRORBUFFER, s->error);
-    (void)curl_easy_setopt(c, CURLOPT_USERAGENT, "skep/" SKEP_VERSION);
-    (void)curl_easy_setopt(c, CURLOPT_AWS_SIGV4, s->signing);
-    (void)curl_easy_setopt(c, CURLOPT_USERNAME, s->credentials.access_key);
-    (void)curl_easy_setopt(c, CURLOPT_PASSWORD, s->credentials.secret_key);
-    (void)curl_easy_setopt(c, CURLOPT_WRITEFUNCTION, on_answer);
-    (void)curl_easy_setopt(c, CURLOPT_WRITEDATA, s);
-    (void)curl_easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
-    (void)curl_easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_progress);
-    (void)curl_easy_setopt(c, CURLOPT_XFERINFODATA, s);
+    (void)curl_lib.easy_setopt(c, CURLOPT_URL, url);
+    (void)curl_lib.easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
+    (void)curl_lib.easy_setopt(c, CURLOPT_PROTOCOLS_STR, "http,https");
+    (void)curl_lib.easy_setopt(c, CURLOPT_FOLLOWLOCATION, 0L);
+    (void)curl_lib.easy_setopt(c, CURLOPT_CONNECTTIMEOUT, (long)CONNECT_S);
+    (void)curl_lib.easy_setopt(c, CURLOPT_LOW_SPEED_LIMIT, (long)SLOW_BYTES_S);
+    (void)curl_lib.easy_setopt(c, CURLOPT_LOW_SPEED_TIME, (long)SLOW_S);
+    (void)curl_lib.easy_setopt(c, CURLOPT_ERRORBUFFER, s->error);
+    (void)curl_lib.easy_setopt(c, CURLOPT_USERAGENT, "skep/" SKEP_VERSION);
+    (void)curl_lib.easy_setopt(c, CURLOPT_AWS_SIGV4, s->signing);
+    (void)curl_lib.easy_setopt(c, CURLOPT_USERNAME, s->credentials.access_key);
+    (void)curl_lib.easy_setopt(c, CURLOPT_PASSWORD, s->credentials.secret_key);
+    (void)curl_lib.easy_setopt(c, CURLOPT_WRITEFUNCTION, on_answer);
+    (void)curl_lib.easy_setopt(c, CURLOPT_WRITEDATA, s);
+    (void)curl_lib.easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
+    (void)curl_lib.easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_progress);
+    (void)curl_lib.easy_setopt(c, CURLOPT_XFERINFODATA, s);
     if (s->ca != NULL) {
-        (void)curl_easy_setopt(c, CURLOPT_CAINFO, s->ca);
+        (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO, s->ca);
+    } else if (s->ca_text.data != NULL) {
+        (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO_BLOB, &s->ca_text);
     }
 }
 
@@ -178,7 +193,7 @@ static enum status_code code_of(long http)
 /* Takes the line into the list; when there is no memory the bucket refuses the request. */
 static void header_add(struct curl_slist **headers, const char *line)
 {
-    struct curl_slist *longer = curl_slist_append(*headers, line);
+    struct curl_slist *longer = curl_lib.slist_append(*headers, line);
     *headers = longer == NULL ? *headers : longer;
 }
 
@@ -196,10 +211,10 @@ static struct status perform(struct s3 *s, const char *what, const char *body_di
         header_add(&headers, line);
         mem_wipe(line, sizeof line);
     }
-    (void)curl_easy_setopt(s->curl, CURLOPT_HTTPHEADER, headers);
-    CURLcode rc = curl_easy_perform(s->curl);
-    curl_slist_free_all(headers);
-    (void)curl_easy_setopt(s->curl, CURLOPT_HTTPHEADER, NULL);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HTTPHEADER, headers);
+    CURLcode rc = curl_lib.easy_perform(s->curl);
+    curl_lib.slist_free_all(headers);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HTTPHEADER, NULL);
     if (rc == CURLE_ABORTED_BY_CALLBACK && atomic_load(s->canceled)) {
         return status_fail(msg, STATUS_CANCELED, "the scheduler is stopping");
     }
@@ -208,10 +223,10 @@ static struct status perform(struct s3 *s, const char *what, const char *body_di
                                 : s->answer_long          ? STATUS_CORRUPT
                                                           : STATUS_UNAVAILABLE;
         return status_fail(msg, code, "%s: %s", what,
-                           s->error[0] != '\0' ? s->error : curl_easy_strerror(rc));
+                           s->error[0] != '\0' ? s->error : curl_lib.easy_strerror(rc));
     }
     long http = 0;
-    (void)curl_easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
+    (void)curl_lib.easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
     if (http >= 200 && http < 300) {
         return status_ok();
     }
@@ -255,8 +270,8 @@ static struct status page_get(struct s3 *s, const struct name *cluster, const ch
 {
     char url[URL_BYTES], ours[sizeof s->prefix + sizeof cluster->text + 1];
     (void)snprintf(ours, sizeof ours, "%s%s-", s->prefix, cluster->text);
-    char *next = curl_easy_escape(s->curl, token, 0);
-    char *prefix = curl_easy_escape(s->curl, ours, 0);
+    char *next = curl_lib.easy_escape(s->curl, token, 0);
+    char *prefix = curl_lib.easy_escape(s->curl, ours, 0);
     struct status st = status_fail(msg, STATUS_NOMEM, "out of memory");
     if (next != NULL && prefix != NULL) {
         /* In the order of their names, as they are signed. */
@@ -264,11 +279,11 @@ static struct status page_get(struct s3 *s, const struct name *cluster, const ch
                        token[0] != '\0' ? "continuation-token=" : "", next,
                        token[0] != '\0' ? "&" : "", prefix);
         prepare(s, url);
-        (void)curl_easy_setopt(s->curl, CURLOPT_HTTPGET, 1L);
+        (void)curl_lib.easy_setopt(s->curl, CURLOPT_HTTPGET, 1L);
         st = perform(s, "list the bucket", nothing_digest, NULL, msg);
     }
-    curl_free(next);
-    curl_free(prefix);
+    curl_lib.free(next);
+    curl_lib.free(prefix);
     return st;
 }
 
@@ -334,12 +349,12 @@ static struct status body_put(struct s3 *s, const char *name, int fd, uint64_t b
     }
     struct body body = {.fd = fd, .size = bytes};
     prepare(s, url);
-    (void)curl_easy_setopt(s->curl, CURLOPT_UPLOAD, 1L);
-    (void)curl_easy_setopt(s->curl, CURLOPT_INFILESIZE_LARGE, (curl_off_t)bytes);
-    (void)curl_easy_setopt(s->curl, CURLOPT_READFUNCTION, on_body);
-    (void)curl_easy_setopt(s->curl, CURLOPT_READDATA, &body);
-    (void)curl_easy_setopt(s->curl, CURLOPT_SEEKFUNCTION, on_seek);
-    (void)curl_easy_setopt(s->curl, CURLOPT_SEEKDATA, &body);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_UPLOAD, 1L);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_INFILESIZE_LARGE, (curl_off_t)bytes);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_READFUNCTION, on_body);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_READDATA, &body);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_SEEKFUNCTION, on_seek);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_SEEKDATA, &body);
     (void)snprintf(what, sizeof what, "PUT %s", name);
     return perform(s, what, hex, headers, msg);
 }
@@ -355,12 +370,59 @@ struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, str
     TRY(body_digest(s, fd, bytes, &digest, msg));
     struct status st = body_put(s, name, fd, bytes, &digest, msg);
     long http = 0;
-    (void)curl_easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
+    (void)curl_lib.easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
     if (status_is_ok(st) || http != HTTP_NOT_IMPLEMENTED || s->no_checksum) {
         return st;
     }
     s->no_checksum = true;
     return body_put(s, name, fd, bytes, &digest, msg);
+}
+
+/* Where a GET writes. */
+struct download {
+    struct s3 *s3;
+    int fd;
+    uint64_t bytes, check_at;
+    const char *failure; /* NULL: none */
+};
+
+static size_t on_download(char *data, size_t one, size_t size, void *arg)
+{
+    struct download *d = arg;
+    struct disk_room room;
+    long http = 0;
+    (void)curl_lib.easy_getinfo(d->s3->curl, CURLINFO_RESPONSE_CODE, &http);
+    if (http != HTTP_OK) {
+        return on_answer(data, one, size, d->s3);
+    }
+    if (size > S3_PUT_BYTES_MAX - d->bytes) {
+        d->failure = "the object is larger than any backup";
+    } else if (d->bytes >= d->check_at) {
+        d->check_at = d->bytes + FREE_CHECK_BYTES;
+        d->failure = disk_is_short(d->fd, TARGET_FREE_BYTES_MIN, &room)
+                         ? "the disk for temporary files is nearly full"
+                         : NULL;
+    }
+    for (size_t done = 0; done < size && d->failure == NULL;) {
+        ssize_t wrote = write(d->fd, data + done, size - done);
+        d->failure = wrote < 0 && errno != EINTR ? strerror(errno) : NULL;
+        done += wrote > 0 ? (size_t)wrote : 0;
+    }
+    d->bytes += size;
+    return d->failure == NULL ? size : 0;
+}
+
+struct status s3_get(struct s3 *s, const char *name, int fd, struct errmsg *msg)
+{
+    char url[URL_BYTES], what[TARGET_NAME_BYTES + 16];
+    struct download d = {.s3 = s, .fd = fd};
+    (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
+    (void)snprintf(what, sizeof what, "GET %s", name);
+    prepare(s, url);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_WRITEFUNCTION, on_download);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_WRITEDATA, &d);
+    struct status st = perform(s, what, nothing_digest, NULL, msg);
+    return d.failure == NULL ? st : status_fail(msg, STATUS_IO, "%s: %s", what, d.failure);
 }
 
 struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg)
@@ -369,7 +431,7 @@ struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg)
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
     (void)snprintf(what, sizeof what, "DELETE %s", name);
     prepare(s, url);
-    (void)curl_easy_setopt(s->curl, CURLOPT_CUSTOMREQUEST, "DELETE");
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_CUSTOMREQUEST, "DELETE");
     struct status st = perform(s, what, nothing_digest, NULL, msg);
     return st.code == STATUS_NOT_FOUND ? status_ok() : st;
 }

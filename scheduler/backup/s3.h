@@ -1,13 +1,14 @@
 /* A bucket that speaks S3, by libcurl, which signs requests (AWS Signature Version 4). Addresses
  * are ENDPOINT/BUCKET/PREFIX/NAME, which every implementation understands.
  *
- * Thread: one at a time, blocking. curl_global_init is the program's, at its start. */
+ * Thread: one at a time, blocking. */
 #ifndef SCHEDULER_BACKUP_S3_H
 #define SCHEDULER_BACKUP_S3_H
 
 #include "common/buffer.h"
 #include "scheduler/backup/target.h"
 
+#define S3_REGION_DEFAULT "us-east-1"
 #define S3_PUT_BYTES_MAX (UINT64_C(5) << 30) /* of one PUT: S3's own limit */
 enum { S3_ANSWER_BYTES_MAX = 8 << 20, S3_TOKEN_BYTES_MAX = 2048 };
 
@@ -20,6 +21,7 @@ NODISCARD struct status s3_list(struct s3 *s, const struct name *cluster, struct
                                 struct errmsg *msg);
 NODISCARD struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes,
                                struct errmsg *msg);
+NODISCARD struct status s3_get(struct s3 *s, const char *name, int fd, struct errmsg *msg);
 NODISCARD struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg);
 
 /* s3_list.c: the part of ListObjectsV2's answer that we need; a bounded decoder of outside bytes.

@@ -10,12 +10,17 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
-enum { COPY_BYTES = 1 << 20, STAMP_BYTES = 16 };
+enum {
+    COPY_BYTES = 1 << 20,
+    STAMP_BYTES = 16,
+    CLOCKS_APART_MS = 3600 * 1000 /* a user's and a scheduler's */
+};
 
 static const char suffix[] = ".skepbackup";
 static const char suffix_without[] = ".no-payloads.skepbackup";
@@ -129,6 +134,19 @@ bool target_name_parse(const struct name *cluster, const char *name, size_t size
     return true;
 }
 
+bool target_name_split(const char *name, struct name *cluster, struct target_entry *out)
+{
+    for (const char *at = strchr(name, '-'); at != NULL; at = strchr(at + 1, '-')) {
+        struct name head;
+        if (status_is_ok(name_parse("cluster", name, (size_t)(at - name), &head, NULL)) &&
+            target_name_parse(&head, name, strlen(name), out)) {
+            *cluster = head;
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- Lists ---- */
 
 struct status target_list_add(struct target_list *l, const struct target_entry *e)
@@ -176,6 +194,13 @@ const struct target_entry *target_list_newest(const struct target_list *l, bool 
         }
     }
     return NULL;
+}
+
+const struct target_entry *target_list_latest(const struct target_list *l, uint64_t now_ms)
+{
+    size_t i = newest_of(l, now_ms + CLOCKS_APART_MS);
+    bool extra = i + 1 < l->count && !l->items[i].payloads && l->items[i + 1].payloads;
+    return i < l->count ? &l->items[i + extra] : NULL;
 }
 
 size_t target_list_since(const struct target_list *l, uint64_t since_ms)
@@ -354,6 +379,14 @@ static struct status folder_remove(const struct target *t, const char *name, str
     return status_ok();
 }
 
+static struct status folder_get(const struct target *t, const char *name, int *fd,
+                                struct errmsg *msg)
+{
+    AUTO_CLOSE int folder = open(t->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    *fd = folder < 0 ? -1 : openat(folder, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    return *fd < 0 ? folder_fail(t, name, errno, msg) : status_ok();
+}
+
 /* ---- Either ---- */
 
 struct status target_open(struct target **out, const struct config_backup *config,
@@ -369,7 +402,7 @@ struct status target_open(struct target **out, const struct config_backup *confi
     t->kinds_apart = !config->without_payloads;
     t->stay_ms = TARGET_PAYLOADS_MS;
     struct status s = status_ok();
-    if (strncmp(config->to, CONFIG_BACKUP_FOLDER, strlen(CONFIG_BACKUP_FOLDER)) == 0) {
+    if (config_backup_is_folder(config)) {
         t->folder = mem_strdup(config->to + strlen(CONFIG_BACKUP_FOLDER));
         s = t->folder == NULL ? status_fail(msg, STATUS_NOMEM, "out of memory") : s;
     } else {
@@ -423,6 +456,44 @@ struct status target_put(struct target *t, const char *name, int fd, uint64_t by
 {
     return t->folder != NULL ? folder_put(t, name, fd, bytes, msg)
                              : s3_put(t->s3, name, fd, bytes, msg);
+}
+
+struct status target_temporary(const char *directory, int *fd, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 64];
+    (void)snprintf(path, sizeof path, "%s/skepbackup.XXXXXX", directory);
+    int made = mkostemp(path, O_CLOEXEC);
+    if (made < 0 || unlink(path) != 0) {
+        struct status s =
+            status_fail(msg, status_from_errno(errno), "create a temporary file in %s: %s",
+                        directory, strerror(errno));
+        if (made >= 0) {
+            (void)close(made);
+        }
+        return s;
+    }
+    *fd = made;
+    return status_ok();
+}
+
+struct status target_get(struct target *t, const char *name, const char *temporary, int *fd,
+                         uint64_t *bytes, struct errmsg *msg)
+{
+    AUTO_CLOSE int file = -1;
+    struct stat st;
+    if (t->folder != NULL) {
+        TRY(folder_get(t, name, &file, msg));
+    } else {
+        TRY(target_temporary(temporary, &file, msg));
+        TRY(s3_get(t->s3, name, file, msg));
+    }
+    if (fstat(file, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size == 0) {
+        return status_fail(msg, STATUS_CORRUPT, "%s is empty or not a regular file", name);
+    }
+    *fd = file;
+    *bytes = (uint64_t)st.st_size;
+    file = -1;
+    return status_ok();
 }
 
 struct status target_remove(struct target *t, const char *name, struct errmsg *msg)

@@ -30,6 +30,8 @@ enum {
 };
 /* How long a backup is kept that may have payloads and does not tell their age. */
 #define TARGET_PAYLOADS_MS (UINT64_C(7) * 24 * 3600 * 1000)
+/* A download leaves so much of its disk free; on a small disk, a share of it. */
+#define TARGET_FREE_BYTES_MIN (UINT64_C(1) << 30)
 
 struct target_entry {
     char name[TARGET_NAME_BYTES];
@@ -70,11 +72,20 @@ uint64_t target_list_age_ms(const struct target_list *l, uint64_t now_ms);
 /* Finds the newest backup with payloads, or without, that is not of the future; NULL: none. */
 const struct target_entry *target_list_newest(const struct target_list *l, bool payloads,
                                               uint64_t now_ms);
+/* Finds the backup to restore: the newest that is not of the future. A backup without payloads
+ * that directly follows a backup with payloads is only an extra, and is passed over. NULL: none. */
+const struct target_entry *target_list_latest(const struct target_list *l, uint64_t now_ms);
 /* Returns how many backups were made since then; they come first. */
 size_t target_list_since(const struct target_list *l, uint64_t since_ms);
 /* Copies the whole file of that descriptor; the target then has all of it or nothing. */
 NODISCARD struct status target_put(struct target *t, const char *name, int fd, uint64_t bytes,
                                    struct errmsg *msg);
+/* Opens a backup for reading; the caller closes *fd. A bucket's backup is downloaded into an
+ * unnamed file in the directory `temporary`. As target_list; CORRUPT for an empty file. */
+NODISCARD struct status target_get(struct target *t, const char *name, const char *temporary,
+                                   int *fd, uint64_t *bytes, struct errmsg *msg);
+/* Creates an unnamed file in that directory. */
+NODISCARD struct status target_temporary(const char *directory, int *fd, struct errmsg *msg);
 /* Removes the oldest backups made since then until `keep` are left, and takes them out of the list.
  * Where the configuration wants payloads, those with and those without count apart. `stored` was
  * stored just now: where a clock was, or is, wrong, it may be the oldest by its name, and names of
@@ -101,6 +112,8 @@ void target_name_since(const struct name *cluster, uint64_t time_ms, uint64_t in
 /* Parses a name. False when it is no name of a backup of this cluster. Fills in all but bytes. */
 bool target_name_parse(const struct name *cluster, const char *name, size_t size,
                        struct target_entry *out);
+/* The same for a backup of any cluster, whose name it also gives. */
+bool target_name_split(const char *name, struct name *cluster, struct target_entry *out);
 /* Adds an entry. NOMEM, LIMIT. */
 NODISCARD struct status target_list_add(struct target_list *l, const struct target_entry *e);
 

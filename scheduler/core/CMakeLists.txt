@@ -58,6 +58,7 @@ skep_library(scheduler_core
     quotes.c
     raft_snapshot.c
     reports.c
+    recovery_watch.c
     retention_watch.c
     revision_rights.c
     rollout.c

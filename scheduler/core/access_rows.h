@@ -21,6 +21,7 @@
  *     LOGS         at the function, or at that of the instance
  *     JOINER       in the cluster; the role that is to join chooses the permission
  *     SETTING      in the cluster; how long data and records are kept takes access.change, too
+ *     RETENTION    in the cluster, and access.change, too
  * audit:
  *     APPLIED      from its command, when that is applied
  *     NOTED        a record when it is let in, since no command tells of it
@@ -95,6 +96,7 @@
     A("settings", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_settings))                                \
     A("keys", CLUSTER_READ, CLUSTER, NONE, SERVER(seals_query))                                    \
     A("backups", CLUSTER_READ, CLUSTER, NONE, SERVER(backups_query))                               \
+    A("backup_schedule", CLUSTER_READ, CLUSTER, NONE, SERVER(backup_settings_query))               \
     A("tokens", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_tokens))                                    \
     A("revoked", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_revoked))                                  \
     A("whoami", ANYBODY, CLUSTER, NONE, QUERY(ask_whoami))                                         \
@@ -137,6 +139,8 @@
     A("cluster.finalize", MEMBER_CHANGE, CLUSTER, APPLIED, CORE(upgrade_finalize))                 \
     A("key.rotate", KEY_CHANGE, CLUSTER, APPLIED, SERVER(seals_rotate))                            \
     A("key.rewrap", KEY_CHANGE, CLUSTER, APPLIED, SERVER(seals_rewrap))                            \
+    A("backup.schedule", BACKUP_READ, RETENTION, APPLIED, SERVER(backup_settings_set))             \
+    A("backup.unschedule", BACKUP_READ, RETENTION, APPLIED, SERVER(backup_settings_end))           \
     A("token.create", MEMBER_JOIN, JOINER, APPLIED, SERVER(token_create))                          \
     A("ca.revoke", ACCESS_CHANGE, CLUSTER, APPLIED, CHECKED(names_check_revoke, make_ca_revoke))   \
     A("namespace.create", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_namespace_create))         \
@@ -199,7 +203,8 @@ enum access_object {
     OBJECT_REDRIVE,
     OBJECT_LOGS,
     OBJECT_JOINER,
-    OBJECT_SETTING
+    OBJECT_SETTING,
+    OBJECT_RETENTION
 };
 enum access_audit { AUDITED_NONE, AUDITED_APPLIED, AUDITED_NOTED, AUDITED_COUNTED, AUDITED_READ };
 

@@ -129,6 +129,7 @@ struct status make_setting_set(const struct action *a, struct command *out)
     }
     const char *value = arg_find(a->admin, "value");
     TRY(setting_check(a->admin->name, value, a->msg));
+    TRY(setting_check_date(a->admin->name, value, a->now.unix_ms, a->msg));
     value =
         setting_written(a->admin->name, value, mem_must(arena_alloc(a->arena, UNIT_STRING_BYTES)));
     out->type = COMMAND_SETTING;

@@ -122,6 +122,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     check_members(c, now);
     check_clock(c, now);
     retention_watch_alert(c, now);
+    recovery_watch_alert(c, now);
 }
 
 /* ---- Nodes ---- */

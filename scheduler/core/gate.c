@@ -289,13 +289,6 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
     demand(r, r->row->rights, hidden ? &access_cluster : &scope);
 }
 
-/* These can end every namespace's work, or the proof of what was done. */
-static bool setting_keeps(const char *key)
-{
-    return strcmp(key, RETENTION_SETTING) == 0 || strcmp(key, AUDIT_KEEP_SETTING) == 0 ||
-           strcmp(key, AUDIT_SIGN_SETTING) == 0;
-}
-
 static void request_fill(const struct core *c, const struct peer *p, const struct asker *k,
                          const struct message *m, struct request *r)
 {
@@ -334,8 +327,9 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
         demand_logs(c, k, &m->logs, r);
         break;
     case OBJECT_SETTING:
+    case OBJECT_RETENTION:
         demand(r, rights, &access_cluster);
-        if (setting_keeps(m->admin.name)) {
+        if (r->row->object == OBJECT_RETENTION || setting_guards_retention(m->admin.name)) {
             demand(r, MAY(ACCESS_CHANGE), &access_cluster);
         }
         break;

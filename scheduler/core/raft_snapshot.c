@@ -15,6 +15,7 @@ struct core_pin {
     struct buffer catalog; /* encoded when pinned: it is small beside the invocations */
     struct restore_pin *restore;
     struct job_pin *jobs;
+    bool has_credentials; /* of the backup schedule */
 };
 
 struct core_pin *core_pin(struct core *c)
@@ -39,6 +40,7 @@ struct core_pin *core_pin(struct core *c)
         mem_free(p);
         return NULL;
     }
+    p->has_credentials = c->catalog.backup != NULL && c->catalog.backup->credentials[0] != '\0';
     p->restore = restore_pin(&c->restore);
     return p;
 }
@@ -50,7 +52,8 @@ struct status core_pin_encode(const struct core_pin *p, struct parts *out)
     return restore_pin_encode(p->restore, out);
 }
 
-/* The first frame of a backup, which holds no markers; idle: nor any other invocation. */
+/* The first frame of a backup, which holds neither markers nor the credentials of its own target;
+ * idle: nor any other invocation. */
 static struct status head_encode(const struct core_pin *p, bool idle, struct parts *out)
 {
     struct arena a = {.bytes_max = SIZE_MAX / 2};
@@ -62,6 +65,9 @@ static struct status head_encode(const struct core_pin *p, bool idle, struct par
         state.jobs_count = idle ? 0 : state.jobs_count - jobs_pin_markers(p->jobs);
         if (idle) {
             state.input_secret = (struct bytes){0}; /* the first spawn brings another one */
+        }
+        for (size_t i = 0; i < state.backup_count; i++) {
+            state.backup[i].credentials = "";
         }
         s = state_encode(&state, &head);
     }
@@ -75,7 +81,7 @@ static struct status head_encode(const struct core_pin *p, bool idle, struct par
 
 struct status core_pin_encode_work(const struct core_pin *p, struct parts *out)
 {
-    if (jobs_pin_markers(p->jobs) == 0) {
+    if (jobs_pin_markers(p->jobs) == 0 && !p->has_credentials) {
         return core_pin_encode(p, out);
     }
     TRY(head_encode(p, false, out));

@@ -5,8 +5,10 @@ skep_library(scheduler_server
     audit_owed.c
     audit_readers.c
     audit_shelf.c
+    backup_fetch.c
     backup_make.c
     backup_schedule.c
+    backup_settings.c
     backups.c
     ca_key.c
     chunk_service.c

@@ -38,6 +38,7 @@ struct audit_putting {
     atomic_bool canceled;
     struct buffer text;
     char name[128];
+    struct config_backup target;
     struct status status;
     struct errmsg msg;
 };

@@ -8,6 +8,7 @@
 #include "scheduler/backup/target.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/server/audit_internal.h"
+#include "scheduler/server/backup_settings.h"
 #include "scheduler/server/seals.h"
 #include "scheduler/state/settings.h"
 
@@ -112,7 +113,7 @@ static struct status put(const struct scheduler_config *config, struct audit_put
         return status_fail(&p->msg, STATUS_IO, "create an in-memory file: %s", strerror(errno));
     }
     struct target *t = NULL;
-    TRY(target_open(&t, &config->backup, &config->cluster, &p->canceled, &p->msg));
+    TRY(target_open(&t, &p->target, &config->cluster, &p->canceled, &p->msg));
     struct status s = target_put(t, p->name, fd, p->text.size, &p->msg);
     target_close(t);
     return s;
@@ -128,6 +129,7 @@ static void sign_end(struct audit_files *a)
 {
     struct audit_putting *p = &a->putting;
     p->under_way = false;
+    config_backup_close(&p->target);
     buffer_close(&p->text);
     if (status_is_ok(p->status)) {
         a->stats.signed_at_s = server_now(a->server).unix_ms / 1000;
@@ -159,7 +161,8 @@ static void sign(struct audit_files *a, struct core_time now)
     hex_format(bytes_of(chain->head.v, DIGEST_BYTES), head);
     LOG_INFO("audit head", LOG_UINT("number", chain->number), LOG_STR("head", head));
     p->status = audit_leader_sign(a, false, &p->text, &p->msg);
-    if (!status_is_ok(p->status) || s->config->backup.to == NULL) {
+    backup_settings_copy(s, &p->target);
+    if (!status_is_ok(p->status) || p->target.to == NULL) {
         sign_end(a);
         return;
     }

@@ -9,6 +9,7 @@
 #include "common/seal/keyring.h"
 #include "common/store/disk_space.h"
 #include "common/store/payload_store.h"
+#include "scheduler/backup/target.h"
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/server/image_chunks.h"
 #include "scheduler/server/offload.h"
@@ -26,8 +27,6 @@
 #include <unistd.h>
 
 enum { FREE_CHECK_BLOCKS = 64 };
-/* Left for the log and the stores beside it; on a small disk, a share of it. */
-#define FREE_BYTES_MIN (UINT64_C(1) << 30)
 
 struct making {
     struct server *server; /* of the loop */
@@ -58,16 +57,15 @@ struct making {
 
 /* ---- The folder ---- */
 
-static void folder_path(const struct server *s, const char *name, char *out, size_t out_size)
+static void folder_path(const struct server *s, char *out, size_t out_size)
 {
-    (void)snprintf(out, out_size, "%s/" BACKUP_TMP_FOLDER "%s%s", s->config->data,
-                   name[0] == '\0' ? "" : "/", name);
+    (void)snprintf(out, out_size, "%s/" BACKUP_TMP_FOLDER, s->config->data);
 }
 
 struct status making_folder(const struct server *s, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 64];
-    folder_path(s, "", path, sizeof path);
+    folder_path(s, path, sizeof path);
     TRY(server_make_folder(path, msg));
     DIR *dir = opendir(path);
     if (dir == NULL) {
@@ -86,18 +84,8 @@ struct status making_folder(const struct server *s, struct errmsg *msg)
 static struct status file_open(const struct server *s, int *fd, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 64];
-    folder_path(s, "new.XXXXXX", path, sizeof path);
-    int made = mkostemp(path, O_CLOEXEC);
-    if (made < 0 || unlink(path) != 0) {
-        struct status st =
-            status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
-        if (made >= 0) {
-            (void)close(made);
-        }
-        return st;
-    }
-    *fd = made;
-    return status_ok();
+    folder_path(s, path, sizeof path);
+    return target_temporary(path, fd, msg);
 }
 
 /* ---- On the thread ---- */
@@ -108,7 +96,8 @@ static struct status go_on(struct making *m)
         return status_fail(&m->msg, STATUS_CANCELED, "the backup was canceled");
     }
     struct disk_room room;
-    if (m->blocks++ % FREE_CHECK_BLOCKS != 0 || !disk_is_short(m->fd, FREE_BYTES_MIN, &room)) {
+    if (m->blocks++ % FREE_CHECK_BLOCKS != 0 ||
+        !disk_is_short(m->fd, TARGET_FREE_BYTES_MIN, &room)) {
         return status_ok();
     }
     return status_fail(&m->msg, STATUS_LIMIT,

@@ -2,7 +2,8 @@
  *
  *     LOOKING (what does the target hold?) -> due -> MAKING -> STORING (put, list, remove) -> IDLE
  *
- * At the start every scheduler is TRYING whether it could write there, and not only who leads.
+ * With each new schedule (backup_settings.h) every scheduler is TRYING whether it could write
+ * there, and not only who leads.
  *
  * A backup goes before its oldest invocation reaches the limit (common/retention.h), and a new one
  * is made before that. Where this is sooner than `keep` would have it, one without payloads is made
@@ -21,25 +22,24 @@
  * setting backup.since says when that was; a restore brings back that of the cluster which made the
  * backup.
  *
- * A failure is logged and counted, and the next look comes after RETRY_MS or `every`, whichever is
- * sooner. One that cannot be made for a moment (UNAVAILABLE) is a failure after BACKUP_PIN_MS. */
+ * A failure is logged, counted, and reported for the alert backup_fails until the same step
+ * succeeds. The leader tries again after RETRY_MS or `every`, whichever is sooner. A backup that
+ * cannot be made for a moment (UNAVAILABLE) is a failure after BACKUP_PIN_MS. */
 #include "common/dates.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "scheduler/backup/target.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/retention_watch.h"
+#include "scheduler/server/backup_settings.h"
 #include "scheduler/server/backups_internal.h"
 #include "scheduler/server/offload.h"
+#include "scheduler/state/settings.h"
 
-#include <curl/curl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
-
-#define SINCE "backup.since"
-#define STORED "backup.stored" /* "2027-01-31T08:30:00Z s1", of folders */
 
 enum {
     RETRY_MS = 60 * 1000,
@@ -62,6 +62,17 @@ enum schedule_step {
     STEP_STORING
 };
 
+/* In the order in which they are reported. */
+enum failure { FAILED_STORE, FAILED_LIST, FAILED_TRY, FAILED_RETAIN, FAILED_TIDY, FAILURES };
+
+static const char *const failure_events[FAILURES] = {
+    [FAILED_STORE] = "scheduled backup failed",
+    [FAILED_LIST] = "the backup target cannot be listed",
+    [FAILED_TRY] = "backups cannot be stored",
+    [FAILED_RETAIN] = "old backups were not removed",
+    [FAILED_TIDY] = "old backups were not removed",
+};
+
 /* A user who asks what there is; answered by the next look. */
 struct waiting {
     uint64_t session, request;
@@ -69,11 +80,14 @@ struct waiting {
 
 struct backup_schedule {
     struct backups *b;
-    const struct config_backup *config;
+    struct config_backup config; /* `to` NULL: no schedule. Changes only in STEP_IDLE */
     enum schedule_step step;
     struct offload offload;
     struct making *making;
-    bool tried;
+    bool leader;                                   /* at the last idle tick */
+    char failures[FAILURES][BACKUP_FAILURE_BYTES]; /* empty: the step does not fail */
+    uint64_t newest_ms; /* of this cluster's newest in the target; 0: not known */
+    uint64_t try_us;    /* when to try the target next */
     bool empty_told;
     atomic_bool canceled;
     uint64_t look_us;           /* when to look next */
@@ -113,7 +127,7 @@ static struct status retain(struct backup_schedule *c, struct target *t)
 {
     TRY(look(c, t));
     size_t before = c->list.count;
-    struct status s = target_retain(t, &c->list, c->since_ms, c->config->keep, c->name, &c->msg);
+    struct status s = target_retain(t, &c->list, c->since_ms, c->config.keep, c->name, &c->msg);
     c->removed = before - c->list.count;
     return s;
 }
@@ -136,7 +150,7 @@ static void on_thread(void *data)
     struct backup_schedule *c = data;
     struct target *t = NULL;
     struct status s =
-        target_open(&t, c->config, &c->b->server->config->cluster, &c->canceled, &c->msg);
+        target_open(&t, &c->config, &c->b->server->config->cluster, &c->canceled, &c->msg);
     if (status_is_ok(s) && c->step == STEP_STORING) {
         s = target_put(t, c->name, c->fd, c->bytes, &c->msg);
         c->stored = status_is_ok(s);
@@ -191,6 +205,9 @@ static void records_send(struct backup_schedule *c, struct session *to, uint64_t
 static void answer_all(struct backup_schedule *c)
 {
     struct server *s = c->b->server;
+    if (!backup_settings_are(s, &c->config)) {
+        return; /* They get the list of the new target. */
+    }
     for (size_t i = 0; i < c->waiting_count; i++) {
         struct session *to = session_find(s, c->waiting[i].session);
         if (to != NULL && status_is_ok(c->status)) {
@@ -207,7 +224,7 @@ static void answer_all(struct backup_schedule *c)
 uint64_t backups_since_ms(const struct server *s)
 {
     uint64_t ms = 0;
-    const char *text = catalog_setting_find(core_catalog(s->core), SINCE, "");
+    const char *text = catalog_setting_find(core_catalog(s->core), BACKUP_SINCE_SETTING, "");
     return text[0] != '\0' && status_is_ok(date_parse(text, &ms, NULL)) ? ms : 0;
 }
 
@@ -230,21 +247,16 @@ static void record(struct server *s, char *setting, char *value)
 
 void backups_founded(struct server *s)
 {
-    static char since[] = SINCE;
+    static char since[] = BACKUP_SINCE_SETTING;
     char date[DATE_STRING_BYTES];
     /* The next second: names tell no less, and a backup of this one is older. */
     date_format(server_now(s).unix_ms + 1000, date);
     record(s, since, date);
 }
 
-static bool is_folder(const struct backup_schedule *c)
-{
-    return strncmp(c->config->to, CONFIG_BACKUP_FOLDER, strlen(CONFIG_BACKUP_FOLDER)) == 0;
-}
-
 static void stored_record(const struct backup_schedule *c)
 {
-    static char stored[] = STORED;
+    static char stored[] = BACKUP_STORED_SETTING;
     char value[DATE_STRING_BYTES + 1 + NAME_BYTES_MAX];
     date_format(c->made_ms, value);
     size_t size = strlen(value);
@@ -256,16 +268,12 @@ static void stored_record(const struct backup_schedule *c)
 static uint64_t elsewhere_ms(struct server *s)
 {
     uint64_t ms = 0;
-    char date[DATE_STRING_BYTES] = "";
-    const char *text = catalog_setting_find(core_catalog(s->core), STORED, "");
+    const char *by = setting_backup_stored(
+        catalog_setting_find(core_catalog(s->core), BACKUP_STORED_SETTING, ""), &ms);
     const char *leader = members_name(s, replica_status(s->replica).leader_id);
-    size_t size = strcspn(text, " ");
-    if (core_is_leader(s->core) || leader[0] == '\0' || size >= sizeof date || text[size] == '\0' ||
-        strcmp(text + size + 1, leader) != 0) {
-        return 0;
-    }
-    memcpy(date, text, size);
-    return status_is_ok(date_parse(date, &ms, NULL)) ? ms : 0;
+    return !core_is_leader(s->core) && by != NULL && leader[0] != '\0' && strcmp(by, leader) == 0
+               ? ms
+               : 0;
 }
 
 /* The limit may have been raised while a follower was away, and its folder may be the leader's too.
@@ -290,20 +298,39 @@ static void look_after(struct backup_schedule *c, uint64_t from_us, uint64_t ms)
     c->look_us = from_us + (ms < c->retention.step_ms ? ms : c->retention.step_ms) * 1000;
 }
 
-static void look_again(struct backup_schedule *c)
+static uint64_t retry_ms(const struct backup_schedule *c)
 {
-    uint64_t retry_ms = c->config->every_ms < RETRY_MS ? c->config->every_ms : RETRY_MS;
-    look_after(c, server_now(c->b->server).mono_us, retry_ms);
+    return c->config.every_ms < RETRY_MS ? c->config.every_ms : RETRY_MS;
 }
 
-static void failed(struct backup_schedule *c, const char *what, struct status s, const char *why)
+static uint64_t retry_at_us(const struct backup_schedule *c)
 {
-    look_again(c);
+    return server_now(c->b->server).mono_us + retry_ms(c) * 1000;
+}
+
+static void look_again(struct backup_schedule *c)
+{
+    look_after(c, server_now(c->b->server).mono_us, retry_ms(c));
+}
+
+static void succeeded(struct backup_schedule *c, enum failure step)
+{
+    c->failures[step][0] = '\0';
+}
+
+static void failed(struct backup_schedule *c, enum failure step, struct status s, const char *why)
+{
+    if (step == FAILED_STORE || step == FAILED_LIST) {
+        look_again(c);
+    }
     c->step = STEP_IDLE;
     if (s.code != STATUS_CANCELED) {
         c->b->store_failures++;
-        LOG_ERROR(what, LOG_STR("to", c->config->to), LOG_STR("code", status_name(s.code)),
-                  LOG_STR("why", why));
+        (void)snprintf(c->failures[step], sizeof c->failures[step],
+                       "%.40s (%.100s, on %.63s): %.230s", failure_events[step], c->config.to,
+                       c->b->server->config->id.text, why);
+        LOG_ERROR(failure_events[step], LOG_STR("to", c->config.to),
+                  LOG_STR("code", status_name(s.code)), LOG_STR("why", why));
     }
 }
 
@@ -346,22 +373,23 @@ static void on_stored(void *data)
         b->stored_at_s = now.unix_ms / 1000;
         b->stored_bytes = c->bytes;
         b->stored_us = now.mono_us - c->begun_us;
-        if (is_folder(c)) {
-            stored_record(c);
-        }
+        c->newest_ms = c->made_ms;
+        succeeded(c, FAILED_STORE);
+        stored_record(c);
     }
     if (c->stored) {
         b->stored++;
-        LOG_INFO("scheduled backup stored", LOG_STR("to", c->config->to), LOG_STR("name", c->name),
+        LOG_INFO("scheduled backup stored", LOG_STR("to", c->config.to), LOG_STR("name", c->name),
                  LOG_UINT("bytes", c->bytes), LOG_UINT("removed", c->removed),
                  LOG_UINT("took_ms", (now.mono_us - c->begun_us) / 1000));
     }
     if (!status_is_ok(c->status)) {
-        failed(c, c->stored ? "old backups were not removed" : "scheduled backup failed", c->status,
-               c->msg.text);
+        failed(c, c->stored ? FAILED_RETAIN : FAILED_STORE, c->status, c->msg.text);
+    } else {
+        succeeded(c, FAILED_RETAIN);
     }
     if (c->stored) {
-        look_after(c, c->begun_us, c->twin ? 0 : c->config->every_ms);
+        look_after(c, c->begun_us, c->twin ? 0 : c->config.every_ms);
     }
     c->step = STEP_IDLE;
     answer_all(c);
@@ -375,7 +403,7 @@ static void on_made(void *data, const struct made *made)
     c->making = NULL;
     if (!status_is_ok(made->status)) {
         b->failed += made->status.code != STATUS_CANCELED;
-        failed(c, "scheduled backup failed", made->status, made->why);
+        failed(c, FAILED_STORE, made->status, made->why);
     } else if (atomic_load(&c->canceled)) {
         (void)close(made->fd);
         c->step = STEP_IDLE;
@@ -389,7 +417,7 @@ static void on_made(void *data, const struct made *made)
             target_name_since(cluster, made->time_ms, made->index, c->spawned_ms, c->name);
         } else {
             target_name(cluster, made->time_ms, made->index,
-                        !c->config->without_payloads && !c->twin, c->name);
+                        !c->config.without_payloads && !c->twin, c->name);
         }
         run(c, STEP_STORING, on_stored);
     }
@@ -414,7 +442,7 @@ static uint64_t oldest_spawn_ms(const struct server *s, struct core_time now)
 static bool twin_is_due(const struct backup_schedule *c, const struct target_list *own,
                         uint64_t spawned_ms, uint64_t now_ms)
 {
-    const struct config_backup *k = c->config;
+    const struct config_backup *k = &c->config;
     const struct target_entry *last = target_list_newest(own, false, now_ms);
     return !c->twin && spawned_ms != 0 &&
            spawned_ms + c->retention.kept_ms < now_ms + k->every_ms * k->keep &&
@@ -425,10 +453,10 @@ static void make(struct backup_schedule *c, const struct target_list *own)
 {
     struct errmsg msg = {.text = ""};
     struct core_time now = server_now(c->b->server);
-    uint64_t spawned_ms = c->config->without_payloads ? 0 : oldest_spawn_ms(c->b->server, now);
+    uint64_t spawned_ms = c->config.without_payloads ? 0 : oldest_spawn_ms(c->b->server, now);
     bool twin = twin_is_due(c, own, spawned_ms, now.unix_ms);
     c->begun_us = now.mono_us;
-    struct status s = making_start(c->b->server, c->config->without_payloads || twin, on_made, c,
+    struct status s = making_start(c->b->server, c->config.without_payloads || twin, on_made, c,
                                    &c->making, &msg);
     if (s.code == STATUS_UNAVAILABLE) {
         c->refused_us = c->refused_us == 0 ? c->begun_us : c->refused_us;
@@ -444,7 +472,7 @@ static void make(struct backup_schedule *c, const struct target_list *own)
         c->step = STEP_MAKING;
         c->b->under_way++;
     } else {
-        failed(c, "scheduled backup failed", s, msg.text);
+        failed(c, FAILED_STORE, s, msg.text);
     }
 }
 
@@ -455,7 +483,7 @@ static uint64_t newest_age_ms(const struct backup_schedule *c, const struct targ
 {
     const struct retention *r = &c->retention;
     const struct target_entry *e = target_list_newest(own, true, now_ms);
-    if (c->config->without_payloads) {
+    if (c->config.without_payloads) {
         return target_list_age_ms(own, now_ms);
     }
     if (e == NULL) {
@@ -478,12 +506,18 @@ static void make_when_due(struct backup_schedule *c)
         LOG_INFO("no scheduled backup", LOG_STR("why", "the cluster is empty"));
     }
     c->empty_told = empty;
+    const struct target_entry *newest =
+        target_list_newest(&own, !c->config.without_payloads, now.unix_ms);
+    c->newest_ms = newest != NULL ? newest->time_ms : 0;
+    if (empty || age_ms < c->config.every_ms) {
+        succeeded(c, FAILED_STORE);
+    }
     if (empty) {
         look_again(c);
-    } else if (age_ms >= c->config->every_ms) {
+    } else if (age_ms >= c->config.every_ms) {
         make(c, &own);
     } else {
-        look_after(c, now.mono_us, c->config->every_ms - age_ms);
+        look_after(c, now.mono_us, c->config.every_ms - age_ms);
     }
 }
 
@@ -491,10 +525,13 @@ static void on_looked(void *data)
 {
     struct backup_schedule *c = data;
     c->step = STEP_IDLE;
-    answer_all(c);
+    succeeded(c, FAILED_LIST);
     if (!status_is_ok(c->status)) {
-        failed(c, "the backup target cannot be listed", c->status, c->msg.text);
-    } else if (core_is_leader(c->b->server->core) && !atomic_load(&c->canceled)) {
+        failed(c, FAILED_LIST, c->status, c->msg.text);
+    }
+    answer_all(c);
+    if (status_is_ok(c->status) && core_is_leader(c->b->server->core) &&
+        !atomic_load(&c->canceled) && backup_settings_are(c->b->server, &c->config)) {
         make_when_due(c);
     }
     backups_ended(c->b);
@@ -504,8 +541,11 @@ static void on_tried(void *data)
 {
     struct backup_schedule *c = data;
     c->step = STEP_IDLE;
+    c->try_us = UINT64_MAX;
+    succeeded(c, FAILED_TRY);
     if (!status_is_ok(c->status)) {
-        failed(c, "backups cannot be stored", c->status, c->msg.text);
+        failed(c, FAILED_TRY, c->status, c->msg.text);
+        c->try_us = c->leader ? retry_at_us(c) : UINT64_MAX;
         c->tidy_us = server_now(c->b->server).mono_us + c->retention.step_ms * 1000;
     }
     backups_ended(c->b);
@@ -520,8 +560,10 @@ static void on_tidied(void *data)
         LOG_INFO("old backups removed", LOG_UINT("removed", c->removed),
                  LOG_STR("why", "they held inputs and outputs past the retention limit"));
     }
+    succeeded(c, FAILED_TIDY);
     if (!status_is_ok(c->status)) {
-        failed(c, "old backups were not removed", c->status, c->msg.text);
+        failed(c, FAILED_TIDY, c->status, c->msg.text);
+        c->tidy_us = c->leader && retry_at_us(c) < c->tidy_us ? retry_at_us(c) : c->tidy_us;
     }
     backups_ended(c->b);
 }
@@ -533,7 +575,7 @@ static bool may_tidy(const struct backup_schedule *c)
     const struct server *s = c->b->server;
     bool known = backups_since_ms(s) != 0 || !catalog_is_empty(core_catalog(s->core));
     bool led = replica_status(s->replica).leader_id != 0;
-    return known && (core_is_leader(s->core) || (is_folder(c) && led));
+    return known && (core_is_leader(s->core) || (config_backup_is_folder(&c->config) && led));
 }
 
 /* A backup that is made in the second of the founding would pass for an earlier cluster's, and
@@ -544,13 +586,67 @@ static bool is_founding_second(const struct server *s)
     return now_ms < since_ms && since_ms - now_ms <= 1000;
 }
 
+static void config_warn(const struct config_backup *k)
+{
+    if (!k->without_payloads && k->every_ms * k->keep > TARGET_PAYLOADS_MS) {
+        LOG_WARN(
+            "backups are kept for 7 days only",
+            LOG_STR("why",
+                    "they contain inputs and outputs; set payloads: no to keep backups longer"),
+            LOG_UINT("keep", k->keep));
+    }
+    if (k->endpoint != NULL && strncmp(k->endpoint, "http://", strlen("http://")) == 0) {
+        LOG_WARN("backups are sent without TLS", LOG_STR("endpoint", k->endpoint));
+    }
+}
+
+/* What was found out about another schedule, or before this scheduler led, may be wrong now. */
+static void changes_follow(struct backup_schedule *c)
+{
+    struct server *s = c->b->server;
+    bool changed = !backup_settings_are(s, &c->config), leader = core_is_leader(s->core);
+    if (changed) {
+        config_backup_close(&c->config);
+        backup_settings_copy(s, &c->config);
+        config_warn(&c->config);
+        c->twin = false;
+    }
+    if (changed || (leader && !c->leader)) {
+        memset(c->failures, 0, sizeof c->failures);
+        c->newest_ms = 0;
+        c->try_us = 0;
+        c->look_us = 0;
+        c->tidy_us = 0;
+    }
+    c->leader = leader;
+    if (c->empty_told && !catalog_is_empty(core_catalog(s->core))) {
+        c->empty_told = false;
+        c->look_us = 0;
+    }
+}
+
+void schedule_report(const struct backups *b, struct backup_report *out)
+{
+    const struct backup_schedule *c = b->schedule;
+    *out = (struct backup_report){.every_ms = c->config.every_ms, .newest_ms = c->newest_ms};
+    for (size_t i = 0; i < FAILURES && out->failure[0] == '\0'; i++) {
+        (void)snprintf(out->failure, sizeof out->failure, "%s", c->failures[i]);
+    }
+}
+
 void schedule_tick(struct backups *b, uint64_t now_us)
 {
     struct backup_schedule *c = b->schedule;
-    if (c != NULL && !core_is_leader(b->server->core)) {
+    if (!core_is_leader(b->server->core)) {
         c->refused_us = 0;
     }
-    if (c == NULL || c->step != STEP_IDLE || b->server->stopping) {
+    if (c->step != STEP_IDLE || b->server->stopping) {
+        return;
+    }
+    changes_follow(c);
+    if (c->config.to == NULL) {
+        c->status = status_fail(&c->msg, STATUS_NOT_FOUND, BACKUP_SETTINGS_NONE);
+        answer_all(c);
         return;
     }
     const struct retention r = core_retention(b->server->core);
@@ -559,8 +655,7 @@ void schedule_tick(struct backups *b, uint64_t now_us)
         c->look_us = 0;
         c->tidy_us = 0;
     }
-    if (!c->tried) {
-        c->tried = true;
+    if (now_us >= c->try_us) {
         run(c, STEP_TRYING, on_tried);
     } else if (c->waiting_count > 0 || (core_is_leader(b->server->core) && now_us >= c->look_us)) {
         if (!is_founding_second(b->server)) {
@@ -580,11 +675,7 @@ void backups_query(struct server *s, struct session *from, const struct message 
 {
     struct backups *b = s->backups;
     struct backup_schedule *c = b->schedule;
-    if (c == NULL) {
-        session_records_fail(
-            s, from, m->request, STATUS_NOT_FOUND,
-            "no scheduled backups are configured: scheduler.yaml has no backup section");
-    } else if (c->waiting_count == QUERIES_MAX) {
+    if (c->waiting_count == QUERIES_MAX) {
         session_records_fail(s, from, m->request, STATUS_LIMIT,
                              "too many concurrent requests; try again");
     } else {
@@ -598,37 +689,13 @@ void backups_query(struct server *s, struct session *from, const struct message 
 
 struct status schedule_open(struct backups *b, struct errmsg *msg)
 {
-    const struct config_backup *config = &b->server->config->backup;
-    if (config->to == NULL) {
-        return status_ok();
-    }
-    if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
-        return status_fail(msg, STATUS_NOMEM, "out of memory");
-    }
     b->schedule = mem_zalloc(1, sizeof *b->schedule);
     if (b->schedule == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     b->schedule->b = b;
-    b->schedule->config = config;
     b->schedule->fd = -1;
-    /* What is wrong with it is told now, not in six hours. */
-    struct target *t = NULL;
-    struct status s =
-        target_open(&t, config, &b->server->config->cluster, &b->schedule->canceled, msg);
-    target_close(t);
-    if (!config->without_payloads && config->every_ms * config->keep > TARGET_PAYLOADS_MS) {
-        LOG_WARN(
-            "backups are kept for 7 days only",
-            LOG_STR("why",
-                    "they contain inputs and outputs; set payloads: no to keep backups longer"),
-            LOG_UINT("keep", config->keep));
-    }
-    if (status_is_ok(s) && config->endpoint != NULL &&
-        strncmp(config->endpoint, "http://", strlen("http://")) == 0) {
-        LOG_WARN("backups are sent without TLS", LOG_STR("endpoint", config->endpoint));
-    }
-    return status_is_ok(s) ? s : status_prefix(msg, s, "backup");
+    return status_ok();
 }
 
 void schedule_stop(struct backups *b)
@@ -647,6 +714,7 @@ void schedule_close(struct backups *b)
     struct backup_schedule *c = b->schedule;
     if (c != NULL) {
         fd_close(c);
+        config_backup_close(&c->config);
         target_list_close(&c->list);
         mem_free(c);
         b->schedule = NULL;

@@ -2,6 +2,8 @@
 #include "common/mem.h"
 #include "scheduler/core/gate.h"
 #include "scheduler/server/audit_files.h"
+#include "scheduler/server/backup_fetch.h"
+#include "scheduler/server/backup_settings.h"
 #include "scheduler/server/backups_internal.h"
 
 #include <inttypes.h>
@@ -12,7 +14,7 @@
 
 enum read_state {
     READ_WAITING, /* for the state to be free to pin */
-    READ_MAKING,
+    READ_MAKING,  /* or fetching */
     READ_READY,
     READ_SENDING, /* a piece is being read */
     READ_OVER,    /* nobody wants it: what is under way frees it */
@@ -24,6 +26,7 @@ struct backup_read {
     uint64_t session, request;
     enum read_state state;
     struct making *making;
+    struct fetching *fetching;
     int fd;
     uint64_t size, offset, used_us;
     uv_fs_t fs;
@@ -67,6 +70,8 @@ static void read_drop(struct backup_read *r)
     if (r->state == READ_MAKING || r->state == READ_SENDING) {
         if (r->making != NULL) {
             making_cancel(r->making);
+        } else if (r->fetching != NULL) {
+            fetching_cancel(r->fetching);
         }
         r->state = READ_OVER;
     } else if (r->state != READ_OVER) {
@@ -137,30 +142,54 @@ static void send_piece(struct backup_read *r, uint64_t offset)
     r->b->under_way++;
 }
 
-static void on_made(void *data, const struct made *made)
+/* The file was made or fetched, or that has failed. */
+static void on_file(void *data, const struct made *made)
 {
     struct backup_read *r = data;
     struct backups *b = r->b;
     r->making = NULL;
+    r->fetching = NULL;
     r->fd = made->fd;
     r->size = made->bytes;
-    b->made += status_is_ok(made->status);
-    b->failed += !status_is_ok(made->status) && made->status.code != STATUS_CANCELED;
     if (r->state == READ_OVER) {
         read_free(r);
     } else if (!status_is_ok(made->status)) {
-        LOG_WARN("backup failed", LOG_STR("code", status_name(made->status.code)),
-                 LOG_STR("why", made->why));
         fail(b->server, r->session, r->request, made->status.code, made->why);
         read_free(r);
     } else {
-        LOG_INFO("backup made", LOG_UINT("bytes", made->bytes), LOG_UINT("index", made->index),
-                 LOG_UINT("payloads", made->totals.payloads),
-                 LOG_UINT("chunks", made->totals.chunks));
         r->state = READ_READY;
         send_piece(r, 0);
     }
     backups_ended(b);
+}
+
+static void on_made(void *data, const struct made *made)
+{
+    struct backup_read *r = data;
+    if (status_is_ok(made->status)) {
+        r->b->made++;
+        LOG_INFO("backup made", LOG_UINT("bytes", made->bytes), LOG_UINT("index", made->index),
+                 LOG_UINT("payloads", made->totals.payloads),
+                 LOG_UINT("chunks", made->totals.chunks));
+    } else if (made->status.code != STATUS_CANCELED) {
+        r->b->failed++;
+        LOG_WARN("backup failed", LOG_STR("code", status_name(made->status.code)),
+                 LOG_STR("why", made->why));
+    }
+    on_file(r, made);
+}
+
+static void read_fetch(struct backup_read *r, const char *name)
+{
+    struct errmsg msg = {.text = ""};
+    struct status s = fetching_start(r->b->server, name, on_file, r, &r->fetching, &msg);
+    if (status_is_ok(s)) {
+        r->state = READ_MAKING;
+        r->b->under_way++;
+    } else {
+        fail(r->b->server, r->session, r->request, s.code, msg.text);
+        read_free(r);
+    }
 }
 
 /* Begins to make it, or lets it wait. */
@@ -226,7 +255,11 @@ static void answer_get(struct backups *b, struct session *from, const struct mes
     if (!core_is_leader(s->core) && gate_enforces(s->core)) {
         audit_files_owe(s, from);
     }
-    read_begin(r, r->used_us);
+    if (m->backup_get.name[0] != '\0') {
+        read_fetch(r, m->backup_get.name);
+    } else {
+        read_begin(r, r->used_us);
+    }
 }
 
 /* ---- Restoring ---- */
@@ -239,6 +272,14 @@ struct restoring {
 static void on_restored(void *data, struct status status, const char *message, uint64_t index)
 {
     struct restoring *r = data;
+    char text[ERRMSG_BYTES_MAX];
+    if (status.code == STATUS_CONFLICT || status.code == STATUS_UNSUPPORTED) {
+        /* The usual cause is a context that still selects the old cluster. */
+        (void)snprintf(text, sizeof text, "cannot restore into cluster %s (scheduler %s at %s): %s",
+                       r->server->config->cluster.text, r->server->config->id.text,
+                       r->server->config->advertise, message);
+        message = text;
+    }
     session_reply_detail(r->server, r->session, r->request, status, message, index,
                          bytes_of(NULL, 0));
     mem_free(r);
@@ -304,6 +345,19 @@ void backups_session_closed(struct server *s, uint64_t handle)
     }
 }
 
+static void report(struct server *s)
+{
+    struct backups *b = s->backups;
+    struct core_time now = server_now(s);
+    struct backup_report r;
+    schedule_report(b, &r);
+    core_backups_report(s->core, now, &r);
+    const struct backup_times t =
+        core_is_leader(s->core) ? core_backup_times(s->core, now) : (struct backup_times){0};
+    b->last_s = t.last_ms / 1000;
+    b->deadline_s = t.deadline_ms / 1000;
+}
+
 void backups_tick(struct server *s, uint64_t now_us)
 {
     struct backup_read *r, *next;
@@ -315,7 +369,9 @@ void backups_tick(struct server *s, uint64_t now_us)
             read_free(r);
         }
     }
+    backup_settings_tick(s, now_us);
     schedule_tick(s->backups, now_us);
+    report(s);
 }
 
 struct status backups_open(struct server *s, struct errmsg *msg)

@@ -1,7 +1,8 @@
 /* Backups, as users and the schedule ask for them (docs/operate/backup.md).
  *
  * A user's, in order: backup_get at offset 0 -> the state is pinned and written to a file
- * (backup_make.h) -> backup_data, piece by piece at the user's pull -> the end: the file goes.
+ * (backup_make.h), or a named backup is fetched (backup_fetch.h) -> backup_data, piece by piece at
+ * the user's pull -> the end: the file goes.
  * Failures: too many at once; not the leader, unless stale is set; the connection closes or is idle
  * for BACKUP_IDLE_MS: the file goes.
  *

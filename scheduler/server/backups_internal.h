@@ -1,7 +1,8 @@
-/* State and functions that backups.c and backup_schedule.c share. */
+/* State and functions that backups.c, backup_schedule.c and backup_settings.c share. */
 #ifndef SCHEDULER_SERVER_BACKUPS_INTERNAL_H
 #define SCHEDULER_SERVER_BACKUPS_INTERNAL_H
 
+#include "scheduler/core/recovery_watch.h"
 #include "scheduler/server/backup_make.h"
 #include "scheduler/server/backups.h"
 
@@ -14,12 +15,14 @@ struct backups {
     size_t reads_count;
     uint64_t restore_session; /* the session whose pieces are taken */
     struct id128 restore;
-    struct backup_schedule *schedule; /* NULL: none is configured */
-    unsigned under_way;               /* operations that will call back */
+    struct backup_schedule *schedule;
+    uint64_t section_us; /* the backup section is not copied again before this */
+    unsigned under_way;  /* operations that will call back */
     void (*stopped)(struct server *s);
     /* For metrics. */
     uint64_t made, failed, stored, store_failures, removed;
     uint64_t stored_at_s, stored_bytes, stored_us;
+    uint64_t last_s, deadline_s; /* of the cluster, on the leader */
 };
 
 /* Notes the end of an operation that calls back. The last one lets backups_stop finish. */
@@ -30,5 +33,6 @@ NODISCARD struct status schedule_open(struct backups *b, struct errmsg *msg);
 void schedule_close(struct backups *b);
 void schedule_stop(struct backups *b);
 void schedule_tick(struct backups *b, uint64_t now_us);
+void schedule_report(const struct backups *b, struct backup_report *out);
 
 #endif

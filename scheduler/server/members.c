@@ -3,6 +3,7 @@
 #include "common/mem.h"
 #include "common/units.h"
 #include "scheduler/core/access_rows.h"
+#include "scheduler/core/recovery_watch.h"
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/server/audit_files.h"
 #include "scheduler/server/backups.h"
@@ -57,14 +58,20 @@ const char *members_leader_address(struct server *s)
     return s->leader_address;
 }
 
-size_t members_majority(struct server *s)
+static uint32_t voters_count(struct server *s)
 {
     struct replica_member members[REPLICA_MEMBERS_MAX];
-    size_t count = replica_members(s->replica, members), voters = 0;
+    size_t count = replica_members(s->replica, members);
+    uint32_t voters = 0;
     for (size_t i = 0; i < count; i++) {
         voters += members[i].role == REPLICA_VOTER;
     }
-    return voters / 2 + 1;
+    return voters;
+}
+
+size_t members_majority(struct server *s)
+{
+    return voters_count(s) / 2 + 1;
 }
 
 static void on_recorded(void *data, struct status status, const char *message, uint64_t index)
@@ -183,6 +190,7 @@ void members_maintain(struct server *s)
 {
     members_dial(s);
     versions_tell(s);
+    core_voters(s->core, voters_count(s));
     nonmembers_tick(s);
     removals_step(s);
     if (core_is_leader(s->core)) {

@@ -3,6 +3,7 @@
 #include "common/log.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/server/audit_files.h"
+#include "scheduler/server/backup_settings.h"
 #include "scheduler/server/backups.h"
 #include "scheduler/server/payload_adapter.h"
 #include "scheduler/server/seals.h"
@@ -178,6 +179,7 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_CA_KEY] = ca_key_receive,
         [MESSAGE_BACKUP_GET] = backups_receive,
         [MESSAGE_BACKUP_DATA] = backups_receive,
+        [MESSAGE_BACKUP_SECTION] = backup_settings_receive,
         [MESSAGE_AUDIT_GET] = audit_files_receive,
         [MESSAGE_AUDIT_DATA] = audit_files_receive,
         [MESSAGE_AUDIT_FETCH] = audit_files_receive,

@@ -140,6 +140,12 @@ static const struct stat_row rows[] = {
     {PLAIN("skep_backup_stored_time_seconds", "Unix time of this scheduler's last stored backup, "
                                               "excluding extra backups without invocations."),
      BACKUPS(stored_at_s), true},
+    {PLAIN("skep_backup_last_time_seconds",
+           "Unix time of the cluster's last scheduled backup; 0 on followers."),
+     BACKUPS(last_s), true},
+    {PLAIN("skep_backup_deadline_time_seconds",
+           "Unix time from which a backup is overdue; 0 on followers, or if none is expected."),
+     BACKUPS(deadline_s), true},
     {PLAIN("skep_backup_stored_bytes", "Size of the last stored backup."), BACKUPS(stored_bytes),
      true},
     {PLAIN("skep_backup_stored_microseconds", "Duration of the last stored backup."),

@@ -6,6 +6,7 @@
 #include "scheduler/core/quotes.h"
 #include "scheduler/replica/snapshot_bytes.h"
 #include "scheduler/replica/stored.h"
+#include "scheduler/server/backup_settings.h"
 #include "scheduler/server/backups.h"
 #include "scheduler/server/seals.h"
 
@@ -51,11 +52,12 @@ void survey_own_begin(struct survey_own *o, struct server *s, const struct reten
 {
     static const char *const kinds[SURVEY_KINDS] = {
         "invocations", "messages", "log", "snapshots", "payloads", "files", "backups"};
-    const char *to = s->config->backup.to;
-    bool folder =
-        to != NULL && strncmp(to, CONFIG_BACKUP_FOLDER, strlen(CONFIG_BACKUP_FOLDER)) == 0;
-    bool backups = folder || (to != NULL && core_is_leader(s->core));
+    struct config_backup backup;
+    backup_settings_copy(s, &backup);
+    bool backups =
+        config_backup_is_folder(&backup) || (backup.to != NULL && core_is_leader(s->core));
     *o = (struct survey_own){.config = s->config,
+                             .backup = backup,
                              .store = s->payload_store,
                              .ring = seals_keyring(s),
                              .cluster_ms = check->now_ms,
@@ -144,9 +146,8 @@ static uint64_t file_search(void *data, int fd, const char *path, struct finding
 
 /* The entry of the data folder below which scheduled backups lie; empty: they lie elsewhere.
  * Backups are large and hold no marker. */
-static void backups_folder(const struct scheduler_config *c, char out[NAME_MAX + 1])
+static void backups_folder(const struct scheduler_config *c, const char *to, char out[NAME_MAX + 1])
 {
-    const char *to = c->backup.to;
     size_t prefix = strlen(CONFIG_BACKUP_FOLDER), data = strlen(c->data);
     while (data > 0 && c->data[data - 1] == '/') {
         data--;
@@ -162,7 +163,7 @@ static void backups_folder(const struct scheduler_config *c, char out[NAME_MAX +
 static void files_read(struct survey_own *o)
 {
     char backups[NAME_MAX + 1];
-    backups_folder(o->config, backups);
+    backups_folder(o->config, o->backup.to, backups);
     const char *const skip[] = {"chunks", "payloads", "audit", backups, NULL};
     struct finding *f = &o->findings[SURVEY_FILES];
     struct unsealing u = {.needle = o->needle,
@@ -237,18 +238,22 @@ static void payloads_read(struct survey_own *o)
 /* ---- Backups ---- */
 
 /* One that does not tell its oldest invocation may have none. It counts once it should have been
- * removed, which the newest is not. */
+ * removed, which the newest is not. Backups from before backup.since are never removed, but their
+ * inputs are just as readable, so they count too. */
 static void backups_count(struct survey_own *o, const struct target_list *l)
 {
     struct finding *f = &o->findings[SURVEY_BACKUPS];
     uint64_t over_ms = TARGET_PAYLOADS_MS + retention_of(0).sweep_ms;
     size_t own = target_list_since(l, o->backups_since_ms);
-    for (size_t i = 0; i < own; i++) {
+    for (size_t i = 0; i < l->count; i++) {
         const struct target_entry *e = &l->items[i];
+        char what[FINDING_TEXT_BYTES];
+        (void)snprintf(what, sizeof what, "%s%s", e->name,
+                       i < own ? "" : " (before backup.since, so Skep does not delete it)");
         if (e->spawned_ms != 0) {
-            finding_count(f, e->name, e->spawned_ms, o->unix_ms);
+            finding_count(f, what, e->spawned_ms, o->unix_ms);
         } else if (e->payloads && i > 0 && e->time_ms + over_ms < o->unix_ms) {
-            finding_count(f, e->name, e->time_ms, o->unix_ms);
+            finding_count(f, what, e->time_ms, o->unix_ms);
         }
     }
 }
@@ -258,12 +263,11 @@ static void backups_read(struct survey_own *o)
     struct errmsg msg = {.text = ""};
     struct target *t = NULL;
     struct target_list list = {.count = 0};
-    if (status_is_ok(
-            target_open(&t, &o->config->backup, &o->config->cluster, &o->canceled, &msg)) &&
+    if (status_is_ok(target_open(&t, &o->backup, &o->config->cluster, &o->canceled, &msg)) &&
         status_is_ok(target_list(t, &list, &msg))) {
         backups_count(o, &list);
     } else {
-        finding_error(&o->findings[SURVEY_BACKUPS], o->config->backup.to, msg.text);
+        finding_error(&o->findings[SURVEY_BACKUPS], o->backup.to, msg.text);
     }
     target_list_close(&list);
     target_close(t);
@@ -298,4 +302,9 @@ void survey_own_end(struct survey_own *o, const struct server *s,
                                              f->limit_ms, f->marker, f->error};
     }
     *out = (struct retention_report){.findings = rows, .findings_count = o->count};
+}
+
+void survey_own_close(struct survey_own *o)
+{
+    config_backup_close(&o->backup);
 }

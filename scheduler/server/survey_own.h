@@ -23,6 +23,7 @@ enum { SURVEY_OLD_PAYLOADS_MAX = 256 }; /* that are compared with the state */
 struct survey_own {
     /* What the thread may use of the server. */
     const struct scheduler_config *config;
+    struct config_backup backup; /* from survey_own_begin to survey_own_close */
     struct payload_store *store;
     struct keyring *ring;
     atomic_bool canceled;
@@ -42,5 +43,7 @@ void survey_own_read(struct survey_own *o);
 /* Fills in the report, which borrows from o and from rows. */
 void survey_own_end(struct survey_own *o, const struct server *s,
                     struct retention_finding rows[SURVEY_KINDS], struct retention_report *out);
+/* Call it after each survey_own_begin, once no thread reads. */
+void survey_own_close(struct survey_own *o);
 
 #endif

@@ -182,6 +182,7 @@ static void on_looked(void *data)
 {
     struct surveys *v = data;
     v->looking = false;
+    survey_own_close(&v->own);
     if (!v->server->stopping) {
         report_send(v);
     }
@@ -201,6 +202,9 @@ static void look_when_due(struct surveys *v)
     v->next_waits = false;
     survey_own_begin(&v->own, v->server, &check);
     v->looking = thread_start(v, &v->look, on_look, on_looked);
+    if (!v->looking) {
+        survey_own_close(&v->own);
+    }
 }
 
 /* Of those that come while one is under way the last is done. */

@@ -53,7 +53,9 @@ static void spec_put(struct catalog *c, const struct backup_spec *from)
     char *at = (char *)(k + 1);
     for (size_t i = 0; i < TEXTS; i++) {
         memcpy((char *)k + text_offsets[i], &at, sizeof at);
-        at = stpcpy(at, text_get(from, i)) + 1;
+        size_t size = strlen(text_get(from, i)) + 1;
+        memcpy(at, text_get(from, i), size);
+        at += size;
     }
     backup_spec_close(c);
     c->backup = k;

@@ -120,7 +120,7 @@ static const struct {
 } settings[] = {
     {AUDIT_KEEP_SETTING, audit_keep_check, UNIT_DURATION},
     {AUDIT_SIGN_SETTING, audit_sign_check, UNIT_DURATION},
-    {"backup.since", date_check, UNIT_COUNT},
+    {BACKUP_SINCE_SETTING, date_check, UNIT_COUNT},
     {"cluster.finalize_after", duration_check, UNIT_DURATION},
     {"isolation.interval", duration_check, UNIT_DURATION},
     {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT},
@@ -131,6 +131,7 @@ static const struct {
     {POLICY_SETTING, policy_check, UNIT_COUNT},
     {RETENTION_SETTING, retention_check, UNIT_DURATION},
     {"schedulers.dead_after", duration_check, UNIT_DURATION},
+    {SCHEDULERS_EXPECTED_SETTING, count_check, UNIT_COUNT},
     {TENANT_ANY "isolation", isolation_value_check, UNIT_COUNT},
     {TENANT_ANY "queued", count_check, UNIT_COUNT},
     {TENANT_ANY "rate", rate_check, UNIT_RATE},
@@ -192,6 +193,42 @@ struct status setting_check(const char *key, const char *value, struct errmsg *m
     return unknown(key, msg);
 }
 
+/* By prefix, so that a new key of these groups is guarded from the start. */
+bool setting_guards_retention(const char *key)
+{
+    static const char *const groups[] = {"audit.", "backup.", "retention."};
+    for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
+        if (strncmp(key, groups[i], strlen(groups[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct status setting_check_date(const char *key, const char *value, uint64_t now_ms,
+                                 struct errmsg *msg)
+{
+    uint64_t ms;
+    if (strcmp(key, BACKUP_SINCE_SETTING) == 0 && status_is_ok(date_parse(value, &ms, NULL)) &&
+        ms > now_ms + SETTING_FUTURE_MS_MAX) {
+        return status_fail(msg, STATUS_INVALID,
+                           "%s: %s is in the future, so no backup would be deleted until then", key,
+                           value);
+    }
+    return status_ok();
+}
+
+const char *setting_backup_stored(const char *value, uint64_t *made_ms)
+{
+    char date[DATE_STRING_BYTES] = "";
+    size_t size = strcspn(value, " ");
+    if (size >= sizeof date || value[size] == '\0') {
+        return NULL;
+    }
+    memcpy(date, value, size);
+    return status_is_ok(date_parse(date, made_ms, NULL)) ? value + size + 1 : NULL;
+}
+
 /* Digits and a unit, as every version reads them. */
 static bool is_plain(enum unit unit, const char *value)
 {
@@ -209,7 +246,7 @@ const char *setting_written(const char *key, const char *value, char out[UNIT_ST
     uint64_t ms;
     _Static_assert((int)DATE_STRING_BYTES <= (int)UNIT_STRING_BYTES,
                    "a date fits where an amount does");
-    if (strcmp(key, "backup.since") == 0 && status_is_ok(date_parse(value, &ms, NULL))) {
+    if (strcmp(key, BACKUP_SINCE_SETTING) == 0 && status_is_ok(date_parse(value, &ms, NULL))) {
         date_format(ms, out);
         return out;
     }

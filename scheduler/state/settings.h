@@ -36,6 +36,26 @@ enum {
 /* Whether the key is PREFIX NAME.WORD, and the name. Names may have dots. */
 bool setting_subject(const char *key, const char *prefix, struct name *out);
 
+/* Backups before this date belong to an earlier cluster, and are never deleted. */
+#define BACKUP_SINCE_SETTING "backup.since"
+/* When the last scheduled backup was made and by which scheduler: "2027-01-31T08:30:00Z s1". The
+ * leader sets it. */
+#define BACKUP_STORED_SETTING "backup.stored"
+/* How many voting schedulers the alert no_redundancy expects. */
+#define SCHEDULERS_EXPECTED_SETTING "schedulers.expected"
+/* A date that is further ahead is in the future, not an effect of clock skew. */
+enum { SETTING_FUTURE_MS_MAX = 60 * 1000 };
+
+/* Whether the setting decides how long data or audit records are kept. Changing or removing such a
+ * setting also takes the permission access.change. */
+bool setting_guards_retention(const char *key);
+/* Refuses a date in the future for a value that setting_check accepts. INVALID. */
+NODISCARD struct status setting_check_date(const char *key, const char *value, uint64_t now_ms,
+                                           struct errmsg *msg);
+/* Reads a value of BACKUP_STORED_SETTING, and returns the scheduler's name in it; NULL for any
+ * other text. */
+const char *setting_backup_stored(const char *value, uint64_t *made_ms);
+
 /* Checks a setting before it is set. INVALID, with the list of keys, or with the key and its
  * values. An empty value removes a setting, whatever its key. */
 NODISCARD struct status setting_check(const char *key, const char *value, struct errmsg *msg);

@@ -81,6 +81,8 @@ const struct route routes[] = {
           serve_list, .what = "cluster", LIST(SCHEDULER)),
     ROUTE("GET", ROUTE_ROOT "/cluster/backups", "listBackups", "List scheduled backups",
           serve_list, .what = "backups", LIST(BACKUP)),
+    ROUTE("GET", ROUTE_ROOT "/cluster/backup-schedule", "getBackupSchedule",
+          "Show the backup schedule", serve_one, .what = "backup_schedule", ONE(BACKUP_SCHEDULE)),
     ROUTE("GET", ROUTE_ROOT "/why", "why", "List the leader's last decisions",
           serve_list, .what = "why", .params = PARAM_BIT(SUBJECT) | PARAM_BIT(LIMIT), LIST(WHY)),
     ROUTE("GET", ROUTE_ROOT "/alerts", "listAlerts", "List alerts",

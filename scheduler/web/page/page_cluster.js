@@ -26,8 +26,10 @@ function schedulersCard(members) {
 
 function backupsCard() {
   const answer = live.asked(route.api("cluster/backups"), { everyMs: 60000 });
+  const schedule = live.asked(route.api("cluster/backup-schedule"), { everyMs: 60000 }).data;
   const backups = answer.data?.items.toSorted((a, b) => b.time_ms - a.time_ms);
   return parts.card("Backups", null,
+    schedule?.active && parts.quiet(`Every ${format.span(schedule.every_ms)} to ${schedule.to}, keeping ${format.count(schedule.keep)}.`),
     !backups && parts.missing(answer, "cluster.read"),
     backups?.length === 0 && parts.quiet("No backups yet."),
     backups?.length > 0 && parts.table("Backups", [

@@ -12,13 +12,16 @@ import shutil
 import signal
 import socket
 import socketserver
+import subprocess
 import threading
 import unittest
 
-from cluster import COMMAND_SECONDS, DENIED, DONE, FAILED, STABLE_ELECTION_TIMEOUT, UNREACHABLE, USAGE, Cluster, ClusterCase, wait_for
+from cluster import COMMAND_SECONDS, DENIED, DONE, FAILED, STABLE_ELECTION_TIMEOUT, UNREACHABLE, USAGE, Cluster, ClusterCase, free_ports, run, spawn, wait_for
 from s3_server import Bucket
 
 MARK = "this-is-a-marked-payload"
+RCLONE = "/var/cache/skep-rclone/usr/bin/rclone"
+SECRET = "a/secret+key"
 ECHO = "def handle(p):\n    return p\n"
 SESSION_TOKEN = "to/k+en=" * 2048  # as long as one may be
 
@@ -33,6 +36,10 @@ def keys(cluster, folder):
         os.chmod(copy, 0o600)
         options += [option, copy]
     return options
+
+
+def backup_alerts(cluster):
+    return {row["kind"]: row["text"] for row in cluster.rows("alerts") if row["kind"].startswith("backup_")}
 
 
 class Saved(ClusterCase):
@@ -279,19 +286,22 @@ class InFoldersOfTheirOwn(ClusterCase):
         cls.cluster.skep("setting", "set", "backup.since", "2020-01-01T00:00:00Z")
 
     def configure(self, name):
-        """Gives the scheduler, which does not run, a folder for backups; returns it."""
+        """Gives the scheduler, which does not run, a folder for backups; returns it. The folder does not exist yet."""
         folder = os.path.join(self.cluster.folder, f"backups-of-{name}")
-        os.makedirs(folder)
         with open(os.path.join(self.cluster.data, name, "config.yaml"), "a", encoding="utf-8") as f:
             f.write(f'backup: {{every: 48h, to: "file:{folder}"}}\n')
         return folder
 
     def test_the_last_one_stays_until_the_leader_has_a_newer_one(self):
         cluster = self.cluster
-        leader = cluster.elected()
-        follower, third = (name for name in ("s1", "s2", "s3") if name != leader)
-        cluster.kill(follower, signal.SIGTERM)
-        folder = self.configure(follower)
+        follower, others = "s1", ("s2", "s3")
+        for name in (follower, *others):
+            cluster.kill(name, signal.SIGTERM)
+        folder, *missing = (self.configure(name) for name in (follower, *others))
+        os.makedirs(folder)
+        for name in others:
+            cluster.restart(name)
+        wait_for(lambda: cluster.leader() and "backup_fails" in backup_alerts(cluster), "the leader cannot store backups")
         day = datetime.datetime.now(datetime.timezone.utc) - datetime.timedelta(days=8)
         old = os.path.join(folder, f"dev-{day:%Y%m%dT%H%M%SZ}-7.skepbackup")
         with open(old, "wb"):
@@ -300,14 +310,121 @@ class InFoldersOfTheirOwn(ClusterCase):
         wait_for(lambda: os.path.exists(os.path.join(folder, f".used-by-{follower}")), "it looks for old ones")
         cluster.kill(follower, signal.SIGTERM)
         self.assertTrue(os.path.exists(old))
-        for name in (third, leader):
+        for name, own in zip(others, missing):
             cluster.kill(name, signal.SIGTERM)
-            self.configure(name)
+            os.makedirs(own)
             cluster.restart(name)
             wait_for(cluster.leader, "a leader")
         wait_for(lambda: [row for row in cluster.rows("setting", "list") if row["key"] == "backup.stored"], "one is stored")
         cluster.restart(follower)
         wait_for(lambda: not os.path.exists(old), "the old one is removed")
+
+
+class Replicated(ClusterCase):
+    SCHEDULERS, AGENTS = 3, 0
+
+    @classmethod
+    def prepare(cls):
+        cls.cluster.deploy_python("echo", ECHO)
+
+    def write(self, name, text):
+        path = pathlib.Path(self.cluster.folder, name)
+        path.write_text(text, "ascii")
+        path.chmod(0o600)
+        return str(path)
+
+    def shown(self):
+        answer = self.cluster.skep("backup", "schedule", "-o", "json", check=False)
+        return self.cluster.rows("backup", "schedule")[0] if answer.returncode == DONE else {}
+
+    def restart(self, name, config):
+        self.cluster.kill(name, signal.SIGTERM)
+        pathlib.Path(self.cluster.data, name, "config.yaml").write_text(config, "utf-8")
+        self.cluster.restart(name)
+
+    def test_a_leader_without_the_section_follows_that_of_another_scheduler(self):
+        cluster = self.cluster
+        follower = cluster.followers()[0]
+        config = pathlib.Path(cluster.data, follower, "config.yaml").read_text("utf-8")
+        credentials = os.path.join(cluster.folder, "late")
+        with Bucket("backups", "AKIATEST", "right") as bucket:
+            self.restart(follower, f'{config}backup: {{every: 1s, to: "s3://backups", endpoint: "{bucket.endpoint}", credentials: "{credentials}"}}\n')
+            wait_for(lambda: self.shown().get("set_by") == f"scheduler/{follower}", "the section is replicated")
+            cluster.transfer(follower)
+            wait_for(lambda: "late: No such file" in backup_alerts(cluster).get("backup_fails", ""), "it serves without credentials, and alerts")
+            self.fails(FAILED, "backup", "unschedule", "--yes", says=f"scheduler {follower} has a backup section")
+            cluster.transfer(cluster.followers()[0])
+            self.restart(follower, config)
+            wait_for(lambda: "backup_fails" in backup_alerts(cluster), "the next leader alerts too")
+            self.write("late", "aws_access_key_id = AKIATEST\naws_secret_access_key = right\n")
+            wait_for(lambda: bucket.objects and not backup_alerts(cluster), "a backup is stored, and the alerts end", 60)
+            cluster.skep("backup", "unschedule", "--yes")
+            self.fails(FAILED, "backup", "list", says="no scheduled backups are configured")
+
+    def serve_s3(self):
+        """Starts rclone with the bucket `backups`, over HTTPS. Returns the bucket's directory and the options that reach it."""
+        folder, port = self.cluster.folder, free_ports(1)[0]
+        os.makedirs(f"{folder}/s3/backups")
+        made = run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=s3",
+                    "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", f"{folder}/s3.key", "-out", f"{folder}/s3.crt"])
+        self.assertEqual(made.returncode, DONE, made.stderr)
+        log = pathlib.Path(folder, "rclone.log")
+        with log.open("wb") as out:
+            server = spawn([RCLONE, "serve", "s3", f"{folder}/s3", "--addr", f"127.0.0.1:{port}", "--auth-key", f"AKIATEST,{SECRET}",
+                            "--cert", f"{folder}/s3.crt", "--key", f"{folder}/s3.key", "--config", "", "--cache-dir", f"{folder}/cache",
+                            "--dir-cache-time", "0s"], stdin=subprocess.DEVNULL, stdout=out, stderr=out)
+        self.addCleanup(server.wait)
+        self.addCleanup(server.kill)
+        wait_for(lambda: f"127.0.0.1:{port}" in log.read_text("utf-8"), "rclone listens")
+        return pathlib.Path(folder, "s3/backups/skep"), ["--endpoint", f"https://127.0.0.1:{port}", "--endpoint-ca", f"{folder}/s3.crt"]
+
+    @unittest.skipUnless(os.path.exists(RCLONE), "no rclone")
+    def test_a_real_s3_server_takes_backups_and_gives_them_back(self):
+        cluster, target = self.cluster, "s3://backups/skep"
+        stored, endpoint = self.serve_s3()
+        wrong, right = ([*endpoint, "--credentials", self.write(name, f"aws_access_key_id = AKIATEST\naws_secret_access_key = {secret}\n")]
+                        for name, secret in (("wrong", f"{SECRET}x"), ("right", SECRET)))
+        opens = keys(cluster, cluster.folder)
+
+        def listed():
+            return [row["name"] for row in cluster.rows("backup", "list")]
+
+        self.assertIn(b"SignatureDoesNotMatch", cluster.skep("backup", "schedule", target, *wrong).stderr)
+        wait_for(lambda: "SignatureDoesNotMatch" in backup_alerts(cluster).get("backup_fails", ""), "the alert")
+        cluster.skep("backup", "schedule", target, *right, "--every", "1s", "--keep", "1")
+        wait_for(listed, "a backup", 60)
+        leader = cluster.followers()[0]
+        cluster.transfer(leader)
+        wait_for(lambda: cluster.metric("skep_backups_removed_total", leader) >= 2, "the next leader replaces backups", 60)
+        cluster.skep("backup", "schedule", target, *right)
+        name = listed()[0]
+        wait_for(lambda: not backup_alerts(cluster) and cluster.metric("skep_backup_last_time_seconds", leader) > 1e9, "all is well")
+
+        for backup in ("latest", name, f"{target}/{name}"):
+            self.assertEqual(cluster.rows("backup", "verify", backup, *opens)[0]["index"], int(name.split("-")[2].split(".")[0]))
+        cluster.skep("backup", "download", "latest", f"{cluster.folder}/downloaded")
+        self.assertEqual(pathlib.Path(cluster.folder, "downloaded").read_bytes(), (stored / name).read_bytes())
+        self.fails(USAGE, "backup", "verify", "s3://other/latest", says="give --credentials")
+        self.fails(DENIED, "backup", "verify", f"{target}/{name}", *wrong, says="SignatureDoesNotMatch")
+        self.fails(FAILED, "backup", "restore", "latest", "--yes", *opens, says="cannot restore into cluster dev .*only into an empty cluster")
+
+        # A backup from before the cluster is not deleted, but the scan names it. Its name does not pass for its content.
+        earlier = "dev-20200102T000000Z-7.since-20200101T000000Z.skepbackup"
+        self.fails(FAILED, "backup", "verify", earlier, says="HTTP 404")
+        shutil.copy(stored / name, stored / earlier)
+        self.fails(FAILED, "backup", "verify", earlier, *opens, says="contains a different backup")
+        self.fails(FAILED, "retention", "verify", says=f"{earlier} .before backup.since")
+
+        shown = [cluster.skep(*args, "-o", "json").stdout for args in (("backup", "schedule"), ("setting", "list"), ("audit", "list"))]
+        self.assertIn(b"backup.schedule", shown[2])
+        files = [path.read_bytes() for path in pathlib.Path(cluster.data, leader, "data", "raft").iterdir() if path.is_file()]
+        self.assertFalse([text for text in (*shown, *files, cluster.log(leader).encode()) if SECRET.encode() in text])
+        cluster.skep("backup", "unschedule", "--yes")
+
+        cluster.skep("function", "delete", "echo", "--yes")
+        cluster.skep("backup", "restore", f"{target}/latest", "--yes", *right, *opens)
+        self.assertEqual([row["name"] for row in cluster.rows("function", "list")], ["echo"])
+        wait_for(lambda: "have not resumed since the restore" in backup_alerts(cluster).get("backup_overdue", ""), "the reminder")
 
 
 class Scheduled(SchedulingCase):

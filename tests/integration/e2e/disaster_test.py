@@ -203,6 +203,7 @@ class Disaster(ClusterCase):
         wait_for(lambda: cluster.leader() == survivor, "the survivor leads alone")
         self.assertEqual([row["name"] for row in cluster.rows("function", "list")],
                          [row["name"] for row in functions])
+        wait_for(lambda: "no_redundancy" in [row["kind"] for row in cluster.rows("alerts")], "the alert", REJOINS_SECONDS)
         # The catalog still has its name, which Raft has forgotten.
         cluster.skep("cluster", "remove", others[0], "--yes")
         self.fails(FAILED, "cluster", "remove", others[0], "--yes", says=f"no scheduler is named {others[0]}")

@@ -165,7 +165,8 @@ class WebTest(WebCase):
         api.ok("GET", "/openapi.json", token="")
         # ServiceTest has backups.
         self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backups")
-        self.assertEqual({operation["operationId"] for _, _, operation in api.operations()} - api.served, {"listBackups"})
+        self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backup-schedule")
+        self.assertEqual({operation["operationId"] for _, _, operation in api.operations()} - api.served, {"listBackups", "getBackupSchedule"})
 
     # -- Work --
 
@@ -597,6 +598,7 @@ class ServiceTest(unittest.TestCase):
         os.mkdir(f"{cluster.folder}/backups")
         cluster.restart("s1")
         wait_for(lambda: api.ask("GET", "/api/v1/cluster/backups").json.get("items"), "a backup")
+        self.assertEqual(api.ok("GET", "/cluster/backup-schedule")["keep"], 1)
 
         self.assertEqual(cluster.broken(), [])
         with api.events("/events"):

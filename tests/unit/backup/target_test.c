@@ -686,6 +686,85 @@ static void a_backup_section_is_read(void **state)
     }
 }
 
+static void a_name_tells_its_cluster(void **state)
+{
+    (void)state;
+    struct name of;
+    struct target_entry e;
+    assert_true(target_name_split("eu-prod-2-20270131T083005Z-7.skepbackup", &of, &e));
+    assert_string_equal(of.text, "eu-prod-2");
+    assert_int_equal(e.time_ms, when_ms);
+    assert_false(target_name_split("prod.skepbackup", &of, &e));
+    assert_false(target_name_split("../prod-20270131T083005Z-7.skepbackup", &of, &e));
+}
+
+static void the_latest_is_neither_an_extra_nor_of_the_future(void **state)
+{
+    (void)state;
+    struct target_entry e[] = {{.time_ms = when_ms + DAY_MS, .payloads = true},
+                               {.time_ms = when_ms},
+                               {.time_ms = when_ms - DAY_MS, .payloads = true}};
+    struct target_list l = {.items = e, .count = 3};
+    assert_ptr_equal(target_list_latest(&l, when_ms + DAY_MS), &e[0]);
+    assert_ptr_equal(target_list_latest(&l, when_ms), &e[2]);
+    e[2].payloads = false;
+    assert_ptr_equal(target_list_latest(&l, when_ms), &e[1]);
+    l.count = 1;
+    assert_null(target_list_latest(&l, when_ms));
+}
+
+static void a_stored_backup_is_read_back_but_no_link_is_followed(void **state)
+{
+    struct place *p = *state;
+    char name[TARGET_NAME_BYTES], link[TARGET_NAME_BYTES], path[256], text[16] = "";
+    int fd = -1;
+    uint64_t bytes = 0;
+    target_name(&cluster, when_ms, 7, true, name);
+    target_name(&cluster, when_ms, 8, true, link);
+    assert_int_equal(target_get(p->target, name, p->folder, &fd, &bytes, NULL).code,
+                     STATUS_NOT_FOUND);
+    assert_int_equal(target_put(p->target, name, p->fd, 8, NULL).code, STATUS_OK);
+    assert_int_equal(target_get(p->target, name, p->folder, &fd, &bytes, NULL).code, STATUS_OK);
+    assert_int_equal(read(fd, text, sizeof text), bytes);
+    assert_string_equal(text, "a backup");
+    assert_int_equal(close(fd), 0);
+    (void)snprintf(path, sizeof path, "%s/%s", p->folder, link);
+    assert_int_equal(symlink(name, path), 0);
+    assert_false(status_is_ok(target_get(p->target, link, p->folder, &fd, &bytes, NULL)));
+    assert_int_equal(unlink(path), 0);
+}
+
+static void a_schedule_is_checked_as_a_whole(void **state)
+{
+    (void)state;
+    char folder[] = "file:/b", bucket[] = "s3://bucket", region[] = "auto", text[] = "text";
+    const struct {
+        struct config_backup b;
+        const char *says; /* NULL: it is valid */
+    } cases[] = {
+        {{.to = folder, .every_ms = 1000, .keep = CONFIG_BACKUP_KEEP_MAX}, NULL},
+        {{.to = bucket, .every_ms = 1000, .keep = 1, .region = region, .credentials_text = text},
+         NULL},
+        {{.to = text, .every_ms = 1000, .keep = 1}, "target"},
+        {{.to = folder, .every_ms = 999, .keep = 1}, "every"},
+        {{.to = folder, .every_ms = CONFIG_BACKUP_EVERY_MS_MAX + 1, .keep = 1}, "every"},
+        {{.to = folder, .every_ms = 1000, .keep = 0}, "keep"},
+        {{.to = folder, .every_ms = 1000, .keep = CONFIG_BACKUP_KEEP_MAX + 1}, "keep"},
+        {{.to = folder, .every_ms = 1000, .keep = 1, .credentials_text = text}, "only to a bucket"},
+        {{.to = bucket, .every_ms = 1000, .keep = 1, .region = region}, "--credentials"},
+        {{.to = bucket, .every_ms = 1000, .keep = 1, .credentials = text, .endpoint = text},
+         "endpoint"},
+        {{.to = bucket, .every_ms = 1000, .keep = 1, .credentials = text, .endpoint_ca_text = text},
+         "PEM"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct errmsg msg = {.text = ""};
+        assert_int_equal(config_backup_check(&cases[i].b, &msg).code,
+                         cases[i].says == NULL ? STATUS_OK : STATUS_INVALID);
+        assert_true(cases[i].says == NULL || strstr(msg.text, cases[i].says) != NULL);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -728,6 +807,11 @@ int main(void)
         cmocka_unit_test(where_backups_go_is_checked),
         cmocka_unit_test(endpoints_are_checked),
         cmocka_unit_test(a_backup_section_is_read),
+        cmocka_unit_test(a_name_tells_its_cluster),
+        cmocka_unit_test(the_latest_is_neither_an_extra_nor_of_the_future),
+        cmocka_unit_test_setup_teardown(a_stored_backup_is_read_back_but_no_link_is_followed, setup,
+                                        teardown),
+        cmocka_unit_test(a_schedule_is_checked_as_a_whole),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

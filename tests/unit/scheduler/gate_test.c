@@ -358,7 +358,7 @@ static void settings_need_both_permissions_and_hold_no_digest(void **state)
 static void an_operator_does_not_say_how_long_things_are_kept(void **state)
 {
     static const char *const keys[] = {"isolation.interval", "retention.payloads", "audit.keep",
-                                       "audit.sign_every"};
+                                       "audit.sign_every",   "backup.since",       "backup.stored"};
     struct world *w = *state;
     grant(w, "nobody", "operator", "cluster");
     for (size_t i = 0; i < COUNT(keys); i++) {
@@ -366,6 +366,30 @@ static void an_operator_does_not_say_how_long_things_are_kept(void **state)
                                   .request = 7,
                                   .admin = {.action = "setting.set", .name = keys[i]}};
         assert_int_equal(pass(w, NOBODY, &m), i == 0);
+        assert_true(pass(w, ALICE, &m));
+    }
+}
+
+static void neither_an_operator_nor_a_reader_of_backups_redirects_them(void **state)
+{
+    static const char *const changes[] = {"backup.schedule", "backup.unschedule"};
+    struct world *w = *state;
+    struct text may = {"backup.read"};
+    assert_int_equal(world_apply(w, &(struct command){.type = COMMAND_ROLE_PUT,
+                                                      .by = "user/alice",
+                                                      .command_role_put = {.name = "saver",
+                                                                           .may = &may,
+                                                                           .may_count = 1}})
+                         .code,
+                     STATUS_OK);
+    grant(w, "nobody", "operator", "cluster");
+    grant(w, "nobody", "saver", "cluster");
+    for (size_t i = 0; i < COUNT(changes); i++) {
+        const struct message m = {.type = MESSAGE_ADMIN,
+                                  .request = 7,
+                                  .admin = {.action = changes[i], .name = "file:/b"}};
+        assert_false(pass(w, NOBODY, &m));
+        assert_non_null(strstr(w->text, "access.change"));
         assert_true(pass(w, ALICE, &m));
     }
 }
@@ -769,6 +793,7 @@ int main(void)
         WITH(setup, no_list_tells_of_another_namespace),
         WITH(setup, an_operator_sees_states_but_no_words_of_functions),
         WITH(setup, an_operator_does_not_say_how_long_things_are_kept),
+        WITH(setup, neither_an_operator_nor_a_reader_of_backups_redirects_them),
         WITH(setup, an_invoker_reads_and_cancels_his_own_alone),
         WITH(setup, a_wait_does_not_outlive_its_right),
         WITH(setup, a_read_is_judged_again_after_its_record),

@@ -115,7 +115,7 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
                        "isolation.required, namespace.NAME.queued, namespace.NAME.running, "
                        "namespaces.queued, namespaces.running, "
                        "placement.policy, retention.payloads, schedulers.dead_after, "
-                       "tenant.NAME.isolation, "
+                       "schedulers.expected, tenant.NAME.isolation, "
                        "tenant.NAME.queued, tenant.NAME.rate, tenant.NAME.running, "
                        "tenant.NAME.weight, work.hold",
                        keys[i]);

@@ -1,0 +1,361 @@
+#include "cli/common/backup_source.h"
+
+#include "common/mem.h"
+#include "scheduler/backup/s3.h"
+#include "scheduler/state/backup_spec.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#define LATEST "latest"
+
+enum { MAKE_MS = 30 * 60 * 1000, TRIES_MAX = 3 };
+
+/* ---- From a scheduler ---- */
+
+static bool write_all(int fd, struct bytes data, struct errmsg *msg)
+{
+    for (size_t done = 0; done < data.size;) {
+        ssize_t wrote = write(fd, data.data + done, data.size - done);
+        if (wrote < 0 && errno != EINTR) {
+            (void)status_fail(msg, STATUS_IO, "write the backup: %s", strerror(errno));
+            return false;
+        }
+        done += wrote > 0 ? (size_t)wrote : 0;
+    }
+    return true;
+}
+
+static void show(uint64_t done, uint64_t all)
+{
+    if (isatty(STDERR_FILENO) != 0) {
+        (void)fprintf(stderr, "\rbackup %" PRIu64 "/%" PRIu64 " KiB%s", done >> 10, all >> 10,
+                      done == all ? "\n" : "");
+    }
+}
+
+/* Pulls a whole backup into fd. *again: the scheduler we read from is gone; begin anew. */
+static int pull(struct cli *cli, struct client *c, const char *name, int fd, bool *again)
+{
+    uint64_t offset = 0;
+    int code = CLI_DONE;
+    bool end = false;
+    while (!end && code == CLI_DONE) {
+        struct arena a = {0};
+        struct message answer;
+        struct errmsg msg = {.text = ""};
+        const char *text = msg.text, *leader;
+        const struct message ask = {
+            .type = MESSAGE_BACKUP_GET,
+            .backup_get = {.stale = cli->options.stale != 0, .offset = offset, .name = name}};
+        struct status s = client_ask(c, &ask, MAKE_MS, &a, &answer, &msg);
+        bool asked = status_is_ok(s);
+        if (asked) {
+            s = client_answer_status(&answer, &text, &leader);
+        }
+        *again = s.code == STATUS_UNKNOWN || (offset > 0 && s.code == STATUS_CONFLICT);
+        if (!status_is_ok(s)) {
+            code = *again ? CLI_UNKNOWN : cli_fail(s, asked ? text : msg.text);
+        } else if (answer.type != MESSAGE_BACKUP_DATA || answer.backup_data.offset != offset ||
+                   answer.backup_data.data.size == 0) {
+            code = cli_fail(status_of(STATUS_INTERNAL), "unexpected response type");
+        } else if (!write_all(fd, answer.backup_data.data, &msg)) {
+            code = cli_fail(status_of(STATUS_IO), msg.text);
+        } else {
+            offset += answer.backup_data.data.size;
+            end = answer.backup_data.end;
+            show(offset, answer.backup_data.total);
+        }
+        arena_close(&a);
+    }
+    return code;
+}
+
+int backup_pull(struct cli *cli, struct client *c, const char *name, int fd)
+{
+    int code = CLI_UNKNOWN;
+    bool again = true;
+    for (unsigned i = 0; i < TRIES_MAX && again; i++) {
+        if (ftruncate(fd, 0) != 0 || lseek(fd, 0, SEEK_SET) != 0) {
+            return cli_fail(status_of(STATUS_IO), strerror(errno));
+        }
+        code = pull(cli, c, name, fd, &again);
+    }
+    if (code == CLI_UNKNOWN) {
+        return cli_fail(status_of(STATUS_UNAVAILABLE),
+                        "the connection was lost while the backup was read; try again");
+    }
+    return code;
+}
+
+/* ---- The options of a bucket ---- */
+
+static char *text_copy(const char *text)
+{
+    return text == NULL ? NULL : mem_must(mem_strdup(text));
+}
+
+static struct status text_read(const char *path, char **out, struct errmsg *msg)
+{
+    struct buffer b = {0};
+    struct status s = input_read(path, BACKUP_SPEC_TEXT_BYTES_MAX, &b, msg);
+    if (b.size > BACKUP_SPEC_TEXT_BYTES_MAX) {
+        s = status_fail(msg, STATUS_INVALID, "%s is larger than %d bytes", path,
+                        BACKUP_SPEC_TEXT_BYTES_MAX);
+    }
+    if (status_is_ok(s)) {
+        *out = mem_must(mem_zalloc(b.size + 1, 1));
+    }
+    if (b.data != NULL) {
+        if (status_is_ok(s)) {
+            memcpy(*out, b.data, b.size);
+        }
+        mem_wipe(b.data, b.size);
+    }
+    buffer_close(&b);
+    return s;
+}
+
+/* Keeps only the keys in use: the file may have profiles for other accounts. */
+static struct status credentials_read(const char *path, char **text, struct errmsg *msg)
+{
+    struct s3_credentials c;
+    TRY(text_read(path, text, msg));
+    TRY(s3_credentials_parse(path, *text, strlen(*text), &c, msg));
+    mem_wipe(*text, strlen(*text));
+    mem_free(*text);
+    size_t size = sizeof c + 128;
+    *text = mem_must(mem_alloc(size));
+    (void)snprintf(*text, size,
+                   "aws_access_key_id = %s\naws_secret_access_key = %s\naws_session_token = %s\n",
+                   c.access_key, c.secret_key, c.session_token);
+    mem_wipe(&c, sizeof c);
+    return status_ok();
+}
+
+static bool is_bucket(const char *text)
+{
+    return strncmp(text, CONFIG_BACKUP_S3, strlen(CONFIG_BACKUP_S3)) == 0;
+}
+
+struct status backup_target_read(const struct options *o, const char *to, struct config_backup *out,
+                                 struct errmsg *msg)
+{
+    const char *region = o->region == NULL && is_bucket(to) ? S3_REGION_DEFAULT : o->region;
+    *out = (struct config_backup){.to = text_copy(to),
+                                  .every_ms = CONFIG_BACKUP_EVERY_MS_DEFAULT,
+                                  .keep = CONFIG_BACKUP_KEEP_DEFAULT,
+                                  .endpoint = text_copy(o->endpoint),
+                                  .region = text_copy(region)};
+    if (o->credentials != NULL) {
+        TRY(credentials_read(o->credentials, &out->credentials_text, msg));
+    }
+    if (o->endpoint_ca != NULL) {
+        TRY(text_read(o->endpoint_ca, &out->endpoint_ca_text, msg));
+    }
+    return config_backup_check(out, msg);
+}
+
+/* ---- What the argument names ---- */
+
+struct wanted {
+    char to[CONFIG_PATH_BYTES_MAX + 1]; /* empty: the schedule's target */
+    bool latest;
+    struct name cluster; /* of a name */
+    struct target_entry entry;
+};
+
+bool backup_is_listed(const char *arg)
+{
+    struct name cluster;
+    struct target_entry entry;
+    return is_bucket(arg) || strcmp(arg, LATEST) == 0 || target_name_split(arg, &cluster, &entry);
+}
+
+static size_t size_without_slash(const char *text, size_t size)
+{
+    return size > 0 && text[size - 1] == '/' ? size - 1 : size;
+}
+
+static void wanted_parse(const char *arg, struct wanted *w)
+{
+    const char *slash = is_bucket(arg) ? strrchr(arg + strlen(CONFIG_BACKUP_S3), '/') : NULL;
+    const char *last = slash != NULL ? slash + 1 : arg;
+    *w = (struct wanted){.to = ""};
+    w->latest = !target_name_split(last, &w->cluster, &w->entry);
+    bool target_alone = w->latest && strcmp(last, LATEST) != 0;
+    size_t size = size_without_slash(arg, target_alone ? strlen(arg) : (size_t)(last - arg));
+    (void)snprintf(w->to, sizeof w->to, "%.*s", (int)size, arg);
+}
+
+static int latest_choose(const struct target_list *list, const char *cluster, struct wanted *w)
+{
+    struct errmsg msg = {.text = ""};
+    const struct target_entry *e = target_list_latest(list, (uint64_t)time(NULL) * 1000);
+    if (e == NULL) {
+        return cli_fail(status_fail(&msg, STATUS_NOT_FOUND, "%s has no backup of cluster %s",
+                                    w->to[0] != '\0' ? w->to : "the target", cluster),
+                        msg.text);
+    }
+    w->entry = *e;
+    (void)fprintf(stderr, "skep: the latest backup is %s\n", e->name);
+    return CLI_DONE;
+}
+
+static const char *temporary_directory(void)
+{
+    const char *directory = getenv("TMPDIR");
+    return directory != NULL && directory[0] != '\0' ? directory : "/tmp";
+}
+
+/* ---- Through the leader ---- */
+
+static int latest_ask(struct cli *cli, struct client *c, struct wanted *w)
+{
+    struct arena a = {0};
+    struct records r;
+    struct target_list list = {.count = 0};
+    int code = CLI_DONE;
+    if (cli_records(cli, c, "backups", "", &a, &r, &code)) {
+        struct status s = status_ok();
+        for (size_t i = 0; i < r.rows_count && status_is_ok(s); i++) {
+            struct target_entry e;
+            if (target_name_split(record_value(&r.rows[i], "name"), &w->cluster, &e)) {
+                s = target_list_add(&list, &e);
+            }
+        }
+        code = status_is_ok(s) ? latest_choose(&list, client_cluster(c), w)
+                               : cli_fail(s, "the target has too many backups");
+    }
+    target_list_close(&list);
+    arena_close(&a);
+    return code;
+}
+
+static int target_compare(struct cli *cli, struct client *c, const struct wanted *w)
+{
+    struct arena a = {0};
+    struct records r;
+    int code = CLI_DONE;
+    if (cli_records(cli, c, "backup_schedule", "", &a, &r, &code) && r.rows_count > 0) {
+        const char *to = record_value(&r.rows[0], "to");
+        size_t size = size_without_slash(to, strlen(to));
+        if (size != strlen(w->to) || strncmp(to, w->to, size) != 0) {
+            code = cli_usage("cluster %s stores its backups in %s: to read %s, give --credentials",
+                             client_cluster(c), to, w->to);
+        }
+    }
+    arena_close(&a);
+    return code;
+}
+
+bool backup_resolve(struct cli *cli, struct client *c, const char *arg, struct target_entry *out,
+                    int *code)
+{
+    struct wanted w;
+    wanted_parse(arg, &w);
+    /* An older scheduler would ignore the name and make a new backup. */
+    if (client_leader_reads(c) < BACKUP_SPEC_VERSION) {
+        *code = cli_fail(status_of(STATUS_UNSUPPORTED),
+                         "the leader's release cannot fetch scheduled backups: upgrade it, or give "
+                         "a file, or an s3:// address and --credentials");
+        return false;
+    }
+    *code = w.to[0] != '\0' ? target_compare(cli, c, &w) : CLI_DONE;
+    *code = *code == CLI_DONE && w.latest ? latest_ask(cli, c, &w) : *code;
+    *out = w.entry;
+    return *code == CLI_DONE;
+}
+
+static int leader_fetch(struct cli *cli, struct client *c, const char *arg,
+                        struct target_entry *entry, int *fd)
+{
+    struct errmsg msg = {.text = ""};
+    int code = CLI_DONE;
+    if (!cli_leader_find(c, CLIENT_CONNECT_MS, &code) ||
+        !backup_resolve(cli, c, arg, entry, &code)) {
+        return code;
+    }
+    struct status s = target_temporary(temporary_directory(), fd, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    code = backup_pull(cli, c, entry->name, *fd);
+    if (code != CLI_DONE) {
+        (void)close(*fd);
+    }
+    return code;
+}
+
+/* ---- From the bucket directly ---- */
+
+/* Backup names begin with the cluster's name: --cluster, or the context's. */
+static int cluster_choose(struct cli *cli, struct name *out)
+{
+    struct errmsg msg = {.text = ""};
+    int code = CLI_DONE;
+    struct client *c = cli->options.cluster == NULL ? cli_connect(cli, &code) : NULL;
+    const char *name = c != NULL ? client_cluster(c) : cli->options.cluster;
+    if (name == NULL) {
+        return cli_usage("name the cluster whose latest backup you want with --cluster NAME");
+    }
+    struct status s = name_parse("--cluster", name, strlen(name), out, &msg);
+    client_close(c);
+    return status_is_ok(s) ? CLI_DONE : cli_usage("%s", msg.text);
+}
+
+static int bucket_fetch(struct cli *cli, struct wanted *w, int *fd)
+{
+    static const atomic_bool never;
+    struct errmsg msg = {.text = ""};
+    struct config_backup config;
+    struct target *t = NULL;
+    struct target_list list = {.count = 0};
+    struct status s = backup_target_read(&cli->options, w->to, &config, &msg);
+    int code = status_is_ok(s) && w->latest ? cluster_choose(cli, &w->cluster) : CLI_DONE;
+    if (status_is_ok(s) && code == CLI_DONE) {
+        s = target_open(&t, &config, &w->cluster, &never, &msg);
+    }
+    if (t != NULL && w->latest) {
+        s = target_list(t, &list, &msg);
+        code = status_is_ok(s) ? latest_choose(&list, w->cluster.text, w) : code;
+    }
+    if (status_is_ok(s) && code == CLI_DONE) {
+        s = target_get(t, w->entry.name, temporary_directory(), fd, &w->entry.bytes, &msg);
+    }
+    target_list_close(&list);
+    target_close(t);
+    config_backup_close(&config);
+    return status_is_ok(s) ? code : cli_fail(s, msg.text);
+}
+
+int backup_fetch(struct cli *cli, const char *arg, struct target_entry *entry, int *fd)
+{
+    int code = CLI_DONE;
+    if (cli->options.credentials != NULL) {
+        struct wanted w;
+        wanted_parse(arg, &w);
+        code = bucket_fetch(cli, &w, fd);
+        *entry = w.entry;
+        return code;
+    }
+    struct client *c = cli_connect(cli, &code);
+    code = c != NULL ? leader_fetch(cli, c, arg, entry, fd) : code;
+    client_close(c);
+    return code;
+}
+
+int backup_source_usage(const struct cli *cli, const char *arg)
+{
+    const struct options *o = &cli->options;
+    bool more =
+        o->endpoint != NULL || o->endpoint_ca != NULL || o->region != NULL || o->cluster != NULL;
+    if (o->credentials != NULL ? !is_bucket(arg) : more) {
+        return cli_usage("to read a bucket directly, give s3://BUCKET/PREFIX and --credentials");
+    }
+    return CLI_DONE;
+}

@@ -1,0 +1,33 @@
+/* libcurl, loaded when it is first used. It depends on about thirty libraries, which would slow the
+ * start of every skep command.
+ *
+ *     TRY(curl_lib_load(msg));
+ *     CURL *c = curl_lib.easy_init(); ...
+ *
+ * Thread: any. */
+#ifndef SCHEDULER_BACKUP_CURL_LIB_H
+#define SCHEDULER_BACKUP_CURL_LIB_H
+
+#include "common/status.h"
+
+#include <curl/curl.h>
+
+#define CURL_LIB_FUNCTIONS(X)                                                                      \
+    X(easy_cleanup)                                                                                \
+    X(easy_escape)                                                                                 \
+    X(easy_getinfo)                                                                                \
+    X(easy_init)                                                                                   \
+    X(easy_perform) X(easy_reset) X(easy_setopt) X(easy_strerror) X(free) X(global_init)           \
+        X(slist_append) X(slist_free_all)
+
+struct curl_lib {
+#define X(name) __typeof__(curl_##name) *name;
+    CURL_LIB_FUNCTIONS(X)
+#undef X
+};
+extern struct curl_lib curl_lib;
+
+/* Loads and initializes the library. UNSUPPORTED: it is not installed. */
+NODISCARD struct status curl_lib_load(struct errmsg *msg);
+
+#endif
