@@ -32,7 +32,9 @@ groups:
           summary: "{{ $value }} active alerts of kind {{ $labels.kind }}"
           command: skep alerts
       - alert: SkepNeedsYou
-        expr: max without (daemon, role) (skep_alert{kind!~"isolation_breach|scheduler_away|leader_full|outputs_blocked|audit_unwritten|clock_apart|start_fails"}) > 0
+        expr: >
+          max without (daemon, role)
+          (skep_alert{kind!~"isolation_breach|scheduler_away|leader_full|outputs_blocked|audit_unwritten|clock_apart|start_fails|backup_fails|backup_overdue|no_redundancy"}) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
@@ -53,11 +55,28 @@ groups:
           summary: "{{ $labels.daemon }} is missing {{ $value }} payloads of durable invocations"
           command: "skep metrics {{ $labels.daemon }}"
       - alert: SkepBackupsFail
-        expr: sum without (daemon, role) (increase(skep_backup_store_failures_total[1h])) > 0
+        expr: >
+          sum without (daemon, role) (increase(skep_backup_store_failures_total[1h])) > 0
+          or max without (daemon, role, kind) (skep_alert{kind="backup_fails"}) > 0
         labels: {severity: ticket}
         annotations:
           summary: Scheduled backups failed in the last hour
-          command: skep backup list
+          command: skep backup schedule
+      # The deadline is the time of the last backup, plus the interval and a grace period.
+      - alert: SkepBackupOverdue
+        expr: time() - max without (daemon, role) (skep_backup_deadline_time_seconds > 0) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "The scheduled backup is overdue by {{ $value | humanizeDuration }}"
+          command: skep backup schedule
+      - alert: SkepNoRedundancy
+        expr: max without (daemon, role) (skep_alert{kind="no_redundancy"}) > 0
+        for: 30m
+        labels: {severity: page}
+        annotations:
+          summary: The failure of a single scheduler would stop the cluster
+          command: skep cluster status
 
   - name: skep-functions
     rules:

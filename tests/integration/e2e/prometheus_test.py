@@ -78,6 +78,10 @@ class Prometheus(ClusterCase):
         said = (linted.stdout + linted.stderr).decode()
         self.assertEqual({line.split()[0] for line in said.splitlines()}, OLD_NAMES, said)
 
+    def test_the_rules_pass_their_own_tests(self) -> None:
+        tested = run([f"{UNPACKED}/promtool", "test", "rules", "skep-rules-test.yml"], cwd=self.folder)
+        self.assertEqual(tested.returncode, DONE, (tested.stdout + tested.stderr).decode())
+
     def test_each_query_of_the_board_finds_series(self) -> None:
         self.scraped()
         board = json.loads(read(MONITORING, "skep-board.json"))
@@ -98,7 +102,7 @@ class Prometheus(ClusterCase):
         kinds = set(self.api("label/kind/values"))
         for rule in rules:
             self.assertLessEqual(set(re.findall(r"skep_\w+", rule["query"])), names, rule["name"])
-            self.assertLessEqual({kind for said in re.findall(r'kind[=!]~"(.*?)"', rule["query"]) for kind in said.split("|")}, kinds, rule["name"])
+            self.assertLessEqual({kind for said in re.findall(r'kind[=!]~?"(.*?)"', rule["query"]) for kind in said.split("|")}, kinds, rule["name"])
             self.series(rule["query"])
         query = {rule["name"]: rule["query"] for rule in rules}
 
@@ -108,5 +112,6 @@ class Prometheus(ClusterCase):
 
         self.assertEqual([s["metric"]["function"] for s in wait_for(failing, "the rule for failing calls")], ["divide"])
         self.assertIn("dead_letters", [s["metric"]["kind"] for s in wait_for(lambda: self.series(query["SkepNeedsYou"]), "the rule for alerts")])
-        for name in ("SkepNeedsYouNow", "SkepMetricsLeftOut", "SkepCertificateExpires", "SkepPayloadsMissing", "SkepBackupsFail", "SkepGpuGone"):
+        for name in ("SkepNeedsYouNow", "SkepMetricsLeftOut", "SkepCertificateExpires", "SkepPayloadsMissing", "SkepBackupsFail", "SkepBackupOverdue",
+                     "SkepNoRedundancy", "SkepGpuGone"):
             self.assertEqual(self.series(query[name]), [], name)
