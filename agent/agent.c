@@ -174,16 +174,14 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
         a->labels[i] =
             (struct pair){.key = a->config->labels[i].key, .value = a->config->labels[i].value};
     }
-    uint64_t boot;
     const char *why;
-    if (RAND_bytes((unsigned char *)&boot, sizeof boot) != 1) {
+    if (RAND_bytes((unsigned char *)&a->boot, sizeof a->boot) != 1) {
         return status_fail(msg, STATUS_INTERNAL, "cannot get random numbers");
     }
     /* Functions below the own group have what it has, whatever the configuration says. */
     uint64_t most_bytes = a->machine.group[0] != '\0' ? memory_limit() : UINT64_MAX;
-    const struct agent_core_config config = {
-        .boot = boot,
-        .term_heard = dispatch_term_heard(a),
+    struct agent_core_config config = {
+        .boot = a->boot,
         .cpu_millis = a->config->cpu_millis,
         .memory_bytes = a->config->memory_bytes < most_bytes ? a->config->memory_bytes : most_bytes,
         .probe = a->paths->probe != NULL,
@@ -193,6 +191,7 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
         .egress = egress_able(a->egress, &why),
         .no_images = images_able(a) ? NULL : a->no_images.text,
     };
+    dispatch_term_heard(a, &config);
     const struct agent_env env = dispatch_core(a);
     return agent_core_new(&a->core, &config, &env);
 }
@@ -522,6 +521,7 @@ static struct status open_uplink(struct agent *a, struct errmsg *msg)
     const struct tls_identity own = certificate_tls(&a->certificate);
     const struct uplink_events events = dispatch_uplink(a);
     TRY(uplink_open(&a->uplink, a->loop, &own, &events, msg));
+    uplink_introduce(a->uplink, a->boot, 0);
     a->chunks.uplink = a->uplink;
     for (size_t i = 0; i < a->config->schedulers_count; i++) {
         TRY(uplink_dial(a->uplink, a->config->schedulers[i], true, msg));

@@ -69,9 +69,12 @@ struct agent {
     uint32_t beat_ms;
     uv_timer_t look; /* at the GPUs, while some are checked */
     bool had_lease;
-    uint64_t term;    /* of the leader that commands */
-    size_t opened;    /* parts */
-    unsigned closing; /* calls of part_closed that are still to come */
+    uint64_t term;             /* of the leader that commands */
+    uint64_t boot;             /* differs at each start */
+    struct cluster_id cluster; /* that leader's, or the stored one */
+    size_t cluster_changes;    /* that have been logged */
+    size_t opened;             /* parts */
+    unsigned closing;          /* calls of part_closed that are still to come */
     bool stopping;
     void (*on_stopped)(void *data);
     void *stopped_data;
@@ -98,8 +101,8 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m);
 void dispatch_dial(struct agent *a, const char *address);
 /* What the core, the instances and the uplink are opened with. */
 struct agent_env dispatch_core(struct agent *a);
-/* The highest term that the agent of this data folder had heard when it ended; 0: none. */
-uint64_t dispatch_term_heard(const struct agent *a);
+/* Fills in the last term that the agent of this data directory obeyed, and that term's cluster. */
+void dispatch_term_heard(struct agent *a, struct agent_core_config *config);
 struct instance_table_events dispatch_instances(struct agent *a);
 /* As `turn` of struct instance_table_config; data: the agent. */
 void dispatch_turn(void *data, struct id128 instance, bool come);

@@ -11,8 +11,10 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/pki/pki.h"
+#include "proto/cluster_id.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* ---- The core's clock ---- */
@@ -89,32 +91,53 @@ static void term_path(const struct agent *a, char out[CONFIG_PATH_BYTES_MAX + 8]
     (void)snprintf(out, CONFIG_PATH_BYTES_MAX + 8, "%s/term", a->config->data);
 }
 
-/* For the agent's successor. */
+/* For the agent's successor. The term comes first, since older builds read only that. */
 static void term_write(const struct agent *a, uint64_t term)
 {
-    char path[CONFIG_PATH_BYTES_MAX + 8], text[24];
+    char path[CONFIG_PATH_BYTES_MAX + 8], text[CLUSTER_ID_LINE_BYTES];
     struct errmsg msg = {.text = ""};
     term_path(a, path);
-    (void)snprintf(text, sizeof text, "%llu\n", (unsigned long long)term);
+    cluster_id_line_write(&a->cluster, &term, 1, text);
     if (!status_is_ok(pki_write(path, false, text, &msg))) {
         LOG_WARN("cannot write the term", LOG_STR("why", msg.text));
     }
 }
 
-uint64_t dispatch_term_heard(const struct agent *a)
+void dispatch_term_heard(struct agent *a, struct agent_core_config *config)
 {
-    char path[CONFIG_PATH_BYTES_MAX + 8];
-    unsigned long long term = 0;
+    char path[CONFIG_PATH_BYTES_MAX + 8], line[CLUSTER_ID_LINE_BYTES];
     term_path(a, path);
     AUTO_FILE FILE *f = fopen(path, "re");
-    return f != NULL && fscanf(f, "%20llu", &term) == 1 ? term : 0;
+    if (f == NULL || fgets(line, sizeof line, f) == NULL) {
+        return;
+    }
+    if (status_is_ok(cluster_id_line_read(line, &a->cluster, &config->term_heard, 1))) {
+        config->cluster_heard = &a->cluster;
+    } else {
+        config->term_heard = strtoull(line, NULL, 10);
+    }
+}
+
+static void cluster_change_log(struct agent *a, const struct cluster_id *to)
+{
+    char before[CLUSTER_ID_TEXT_BYTES], now[CLUSTER_ID_TEXT_BYTES];
+    cluster_id_describe(&a->cluster, before);
+    cluster_id_describe(to, now);
+    LOG_WARN("cluster changed: terms start over", LOG_STR("from", before), LOG_STR("to", now));
+    a->cluster_changes = agent_core_cluster_changes(a->core);
 }
 
 static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)
 {
     struct agent *a = data;
-    if (term != a->term) {
+    const struct cluster_id cluster = cluster_id_of(l->cluster, l->cluster_count);
+    if (agent_core_cluster_changes(a->core) != a->cluster_changes) {
+        cluster_change_log(a, &cluster);
+    }
+    if (term != a->term || !cluster_id_equal(&cluster, &a->cluster)) {
+        a->cluster = cluster;
         term_write(a, term);
+        uplink_introduce(a->uplink, a->boot, term);
         a->isolation_due = peer;
     }
     a->term = term;
@@ -127,8 +150,11 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
     if (a->chunks.fetcher != NULL) {
         image_fetcher_revoke(a->chunks.fetcher);
     }
-    uplink_learn(a->uplink, l->schedulers, l->schedulers_count);
-    learnt_take(&a->learnt, a->config->data, l->schedulers, l->schedulers_count);
+    /* An empty cluster may be an accident: the former cluster's schedulers stay in the list. */
+    if (!l->empty || a->cluster_changes == 0) {
+        uplink_learn(a->uplink, l->schedulers, l->schedulers_count);
+        learnt_take(&a->learnt, a->config->data, l->schedulers, l->schedulers_count);
+    }
     agent_shield(a);
     a->snapshots_due = true;
 }
@@ -214,10 +240,11 @@ void dispatch_secrets_held(void *data, const struct secrets_held *held)
 
 /* ---- Connections to schedulers ---- */
 
-static void on_peer_open(void *data, uint64_t peer, const char *name)
+static void on_peer_open(void *data, uint64_t peer, const char *name, const struct hello *hello)
 {
     struct agent *a = data;
-    struct status s = agent_core_peer_open(a->core, agent_now_us(), peer);
+    const struct cluster_id cluster = cluster_id_of(hello->cluster, hello->cluster_count);
+    struct status s = agent_core_peer_open_in(a->core, agent_now_us(), peer, &cluster);
     if (!status_is_ok(s)) {
         LOG_ERROR("cannot register", LOG_STR("scheduler", name),
                   LOG_STR("status", status_name(s.code)));
@@ -346,8 +373,23 @@ static void reply_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     if (m->request == 0 && m->reply.code == STATUS_NOT_LEADER && m->reply.leader[0] != '\0') {
         dispatch_dial(a, m->reply.leader);
+    } else if (m->request == 0 && m->reply.code == STATUS_EXISTS) {
+        LOG_ERROR("another agent has this node's name", LOG_STR("why", m->reply.message));
     } else {
         core_take(a, peer, m);
+    }
+}
+
+static void lead_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    bool refused = agent_core_refusal(a->core, peer)[0] != '\0';
+    core_take(a, peer, m);
+    if (!refused && agent_core_refusal(a->core, peer)[0] != '\0') {
+        const struct cluster_id cluster = cluster_id_of(m->lead.cluster, m->lead.cluster_count);
+        char other[CLUSTER_ID_TEXT_BYTES];
+        cluster_id_describe(&cluster, other);
+        LOG_WARN("leader of another cluster refused", LOG_STR("scheduler", m->lead.leader),
+                 LOG_STR("of", other), LOG_STR("why", agent_core_refusal(a->core, peer)));
     }
 }
 
@@ -372,6 +414,7 @@ static const struct route {
     {MESSAGE_SNAPSHOT_ORDER, snapshot_order_take},
     {MESSAGE_RETENTION_CHECK, retention_check_take},
     {MESSAGE_METRICS_QUERY, metrics_answer},
+    {MESSAGE_LEAD, lead_take},
     {MESSAGE_START, start_take},
     {MESSAGE_REPLY, reply_take},
 };

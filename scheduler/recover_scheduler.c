@@ -1,12 +1,14 @@
 #include "scheduler/recover_scheduler.h"
 
 #include "common/cleanup.h"
+#include "common/clock.h"
 #include "common/config/config.h"
 #include "common/folders.h"
 #include "common/seal/payload_seal.h"
 #include "common/store/payload_store.h"
 #include "scheduler/replica/folder.h"
 #include "scheduler/replica/replica.h"
+#include "scheduler/server/origins.h"
 #include "scheduler/server/server.h"
 
 #include <errno.h>
@@ -16,6 +18,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <uv.h>
 
 /* Becomes the data folder's owner for good: what root makes there would be closed to the scheduler,
  * which runs as that user. */
@@ -33,6 +36,22 @@ static struct status owner_become(const char *data, struct errmsg *msg)
     return status_ok();
 }
 
+/* The history forks here: members that were not wiped are refused, and agents count terms anew. */
+static struct status recovery_record(const char *folder, struct cluster_id cluster,
+                                     struct errmsg *msg)
+{
+    uint64_t now_ms = clock_unix_ms(clock_real()), random[2];
+    if (cluster.kind == CLUSTER_ID_NONE) {
+        if (uv_random(NULL, NULL, random, sizeof random, 0, NULL) != 0) {
+            return status_fail(msg, STATUS_IO, "cannot get random bytes from the system");
+        }
+        cluster.id = id_make(now_ms, random[0], random[1]);
+        cluster.kind = CLUSTER_ID_UPGRADING;
+    }
+    cluster.recovered_ms = now_ms > cluster.recovered_ms ? now_ms : cluster.recovered_ms + 1;
+    return origins_write(folder, &(struct log_origin_record){.cluster = cluster}, msg);
+}
+
 struct status recover_scheduler(const struct scheduler_config *config, bool yes, struct errmsg *msg)
 {
     char folder[CONFIG_PATH_BYTES_MAX + 16];
@@ -42,9 +61,21 @@ struct status recover_scheduler(const struct scheduler_config *config, bool yes,
     TRY(replica_folder_last(folder, &term, &index, msg));
     (void)printf("scheduler %s: the last entry is %" PRIu64 " of term %" PRIu64 " (%s)\n",
                  config->id.text, index, term, folder);
+    struct log_origin_record origin;
+    char cluster[CLUSTER_ID_TEXT_BYTES];
+    TRY(origins_read(folder, &origin, msg));
+    cluster_id_describe(&origin.cluster, cluster);
+    if (!cluster_id_has_log(&origin.cluster) && index <= term + 1) { /* only barriers */
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "scheduler %s started with an empty data directory and has no data: "
+                           "recover from another scheduler",
+                           config->id.text);
+    }
+    (void)printf("Its log belongs to %s.\n", cluster);
     if (!yes) {
         (void)printf(
-            "Choose the surviving scheduler with the highest term, then the highest entry.\n"
+            "Among the schedulers of the cluster that has your data, choose the one with the "
+            "highest term,\nthen the highest entry.\n"
             "Only there, repeat this with --yes: it becomes the only member. On every other "
             "scheduler, run skep-scheduler wipe\n"
             "before it starts again, and add it with skep cluster add.\n");
@@ -55,6 +86,7 @@ struct status recover_scheduler(const struct scheduler_config *config, bool yes,
     const struct replica_config replica = {
         .folder = folder, .id = member.id, .address = config->advertise};
     TRY(replica_recover(&replica, &member, msg));
+    TRY(recovery_record(folder, origin.cluster, msg));
     (void)printf(
         "It is the only member now: start it. Run skep-scheduler wipe on the others before "
         "they start again,\nand add them with skep cluster add.\n");

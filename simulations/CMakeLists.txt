@@ -1,6 +1,7 @@
 # Real libraft under a virtual clock.
 skep_library(sim_raft
   SOURCES
+    lost_disks.c
     raft_chaos.c
     raft_chaos_checks.c
     raft_chaos_faults.c

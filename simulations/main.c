@@ -177,8 +177,8 @@ static int run(const struct arguments *a)
         return EXIT_USAGE;
     }
     if (options.bug != SIMULATION_BUG_NONE && a->scenario != NULL &&
-        strcmp(a->scenario, "raft") == 0) {
-        (void)fprintf(stderr, "skep-sim: raft takes no bugs\n");
+        (strcmp(a->scenario, "raft") == 0 || strcmp(a->scenario, "disks") == 0)) {
+        (void)fprintf(stderr, "skep-sim: %s takes no bugs\n", a->scenario);
         return EXIT_USAGE;
     }
     if (a->jobs > JOBS_MAX || (a->jobs > 1 && a->trace != 0)) {

@@ -697,6 +697,20 @@ void sim_raft_wipe(struct sim_raft *w, uint64_t id)
     m->mark = 0;
 }
 
+void sim_raft_recover(struct sim_raft *w, const struct replica_member *member)
+{
+    struct member *m = member_get(w, member->id);
+    struct raft_configuration conf;
+    struct raft_buffer encoded;
+    CHECK(m->host == NULL);
+    CHECK(status_is_ok(replica_configuration(member, 1, &conf, NULL)));
+    CHECK(raft_configuration_encode(&conf, &encoded) == 0);
+    sim_disk_recover(&m->disk);
+    sim_disk_append(&m->disk, 1, RAFT_CHANGE, encoded.base, encoded.len);
+    raft_free(encoded.base);
+    raft_configuration_close(&conf);
+}
+
 uint64_t sim_raft_rot(struct sim_raft *w, uint64_t id, uint64_t entries)
 {
     struct member *m = member_get(w, id);

@@ -56,6 +56,8 @@ NODISCARD struct status replica_open_sim(struct replica **out, struct sim_raft *
 void sim_raft_crash(struct sim_raft *w, uint64_t id);
 /* Its disk is lost, too. The member must be down. */
 void sim_raft_wipe(struct sim_raft *w, uint64_t id);
+/* As replica_recover. The member must be down. */
+void sim_raft_recover(struct sim_raft *w, const struct replica_member *member);
 /* Its disk loses the end of the log, as by bit rot in an open segment: what was not known to be
  * committed, and so many entries before. The member must be down. Returns how many; 0: nothing was
  * lost, as the log holds too little. */

@@ -10,6 +10,7 @@
 #include "simulations/faults.h"
 #include "simulations/forgetting.h"
 #include "simulations/keepers.h"
+#include "simulations/lost_disks.h"
 #include "simulations/operators.h"
 #include "simulations/population.h"
 #include "simulations/racers.h"
@@ -545,6 +546,19 @@ static struct status run_raft(const struct simulation_options *options,
     return status_of(out->failure[0] == '\0' ? STATUS_OK : STATUS_FAILED);
 }
 
+/* Bare replicas, of which a majority restarts with empty disks: see lost_disks.h. */
+static struct status run_disks(const struct simulation_options *options,
+                               struct simulation_result *out)
+{
+    struct lost_disks_result r;
+    lost_disks_run(&(struct lost_disks_options){.seed = options->seed, .trace = options->trace},
+                   &r);
+    *out = (struct simulation_result){
+        .virtual_ms = r.virtual_ms, .commands = r.commands, .leaders = r.leaders};
+    (void)snprintf(out->failure, sizeof out->failure, "%s", r.failure);
+    return status_of(out->failure[0] == '\0' ? STATUS_OK : STATUS_FAILED);
+}
+
 static const struct scenario *find_scenario(const char *name, uint64_t seed)
 {
     for (size_t i = 0; i < SCENARIOS; i++) {
@@ -560,7 +574,8 @@ static const struct scenario *find_scenario(const char *name, uint64_t seed)
 
 bool simulation_known(const char *scenario)
 {
-    return strcmp(scenario, "raft") == 0 || find_scenario(scenario, 0) != NULL;
+    return strcmp(scenario, "raft") == 0 || strcmp(scenario, "disks") == 0 ||
+           find_scenario(scenario, 0) != NULL;
 }
 
 struct status simulation_run(const struct simulation_options *options,
@@ -569,6 +584,9 @@ struct status simulation_run(const struct simulation_options *options,
     const char *name = options->scenario == NULL ? "spine" : options->scenario;
     if (strcmp(name, "raft") == 0) {
         return run_raft(options, out);
+    }
+    if (strcmp(name, "disks") == 0) {
+        return run_disks(options, out);
     }
     struct world w = {.scenario = find_scenario(name, options->seed)};
     if (w.scenario == NULL) {
@@ -623,6 +641,8 @@ void simulation_list(FILE *to)
     (void)fprintf(to, "  %-15s %s\n", "mix", "each seed runs another one of these, but for fleet");
     (void)fprintf(to, "  %-15s %s\n", forgetting_scenario.name, forgetting_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", "raft", "bare replicas under chaos; takes no bugs");
+    (void)fprintf(to, "  %-15s %s\n", "disks",
+                  "a majority restarts with empty disks; takes no bugs");
     (void)fprintf(to, "bugs:\n");
     for (int i = 0; i < SIMULATION_BUG_COUNT_; i++) {
         (void)fprintf(to, "  %-15s %s\n", bugs[i].name, bugs[i].text);

@@ -2,6 +2,7 @@
 skep_library(agent_core
   SOURCES
     agent_core.c
+    allegiance.c
     attempts.c
     gpus.c
     instances.c

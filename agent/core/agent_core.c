@@ -4,6 +4,7 @@
 #include "common/check.h"
 #include "common/wall.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,6 +16,10 @@ struct status agent_core_new(struct agent_core **out, const struct agent_core_co
         return status_of(STATUS_NOMEM);
     }
     c->config = *config;
+    c->config.cluster_heard = NULL;
+    if (config->cluster_heard != NULL) {
+        c->allegiance = (struct allegiance){.known = true, .cluster = *config->cluster_heard};
+    }
     c->env = *env;
     c->gvisor = "";
     c->gvisor_why = "";
@@ -90,7 +95,7 @@ static uint64_t own_clock_ms(const struct agent_core *c)
 
 /* Tells one scheduler what this node is and what runs on it. The term says which leader's commands
  * this already contains. */
-static struct status node_register(struct agent_core *c, uint64_t peer)
+static struct status node_register(struct agent_core *c, const struct core_peer *p)
 {
     size_t instances_count = HASH_COUNT(c->instances);
     struct instance_report *instances = mem_zalloc(instances_count, sizeof *instances);
@@ -111,7 +116,7 @@ static struct status node_register(struct agent_core *c, uint64_t peer)
     struct text walls[WALLS_COUNT_];
     struct message m = {
         .type = MESSAGE_NODE_REGISTER,
-        .term = c->term, /* The leader takes only reports of its own term. */
+        .term = p->foreign ? 0 : c->term, /* The leader takes only reports of its own term. */
         .node_register = {.boot = c->config.boot,
                           .cpu_millis = c->config.cpu_millis,
                           .memory_bytes = c->config.memory_bytes,
@@ -136,7 +141,7 @@ static struct status node_register(struct agent_core *c, uint64_t peer)
                           .address = c->address,
                           .unix_ms = own_clock_ms(c)},
     };
-    bool sent = c->env.send(c->env.data, peer, &m);
+    bool sent = c->env.send(c->env.data, p->handle, &m);
     mem_free(instances);
     mem_free(attempts);
     mem_free(finished);
@@ -155,7 +160,7 @@ enum { REGISTER_RETRY_MS = 100 };
 
 static void peer_register(struct agent_core *c, uint64_t now_us, struct core_peer *p)
 {
-    p->register_due = !status_is_ok(node_register(c, p->handle));
+    p->register_due = !status_is_ok(node_register(c, p));
     if (p->register_due) {
         core_due(c, after_ms(now_us, REGISTER_RETRY_MS));
     }
@@ -172,6 +177,12 @@ static void registers_tick(struct agent_core *c, uint64_t now_us)
 
 struct status agent_core_peer_open(struct agent_core *c, uint64_t now_us, uint64_t peer)
 {
+    return agent_core_peer_open_in(c, now_us, peer, &c->allegiance.cluster);
+}
+
+struct status agent_core_peer_open_in(struct agent_core *c, uint64_t now_us, uint64_t peer,
+                                      const struct cluster_id *cluster)
+{
     CHECK(peer != 0);
     if (peer_find(c, peer) != NULL) {
         return status_of(STATUS_EXISTS);
@@ -184,6 +195,7 @@ struct status agent_core_peer_open(struct agent_core *c, uint64_t now_us, uint64
         return status_of(STATUS_NOMEM);
     }
     p->handle = peer;
+    p->foreign = !cluster_id_has_log(cluster) || allegiance_is_foreign(&c->allegiance, cluster);
     HASH_ADD(hh, c->peers, handle, sizeof p->handle, p);
     if (!HASH_IN(p)) {
         mem_free(p);
@@ -230,8 +242,8 @@ static void command_refuse(struct agent_core *c, uint64_t peer, const struct mes
 }
 
 /* A leader that stood still may not know yet that it was replaced. An agent that restarts knows the
- * terms it has heard, and waits for the newer leader. Only in a cluster that was founded anew there
- * is none: after TERM_HEARD_MS the older term counts. */
+ * terms it has heard, and waits for the newer leader. There is none in a cluster without an ID that
+ * was bootstrapped anew: after TERM_HEARD_MS the older term counts. */
 static bool may_be_deposed(struct agent_core *c, uint64_t now_us, uint64_t term)
 {
     if (c->term != 0 || term >= c->config.term_heard) {
@@ -243,15 +255,53 @@ static bool may_be_deposed(struct agent_core *c, uint64_t now_us, uint64_t term)
     return now_us - c->older_since_us < (uint64_t)TERM_HEARD_MS * 1000;
 }
 
+/* Whether the agent obeys the sender of this lead from now on. */
+static bool lead_counts(struct agent_core *c, uint64_t now_us, struct core_peer *p,
+                        const struct message *m)
+{
+    const struct cluster_id cluster = cluster_id_of(m->lead.cluster, m->lead.cluster_count);
+    bool has_work = c->instances != NULL || c->kept != NULL;
+    if (m->term == 0 ||
+        allegiance_refuses(&c->allegiance, now_us, &m->lead, has_work, p->refusal)) {
+        return false;
+    }
+    p->refusal[0] = '\0';
+    if (allegiance_is_foreign(&c->allegiance, &cluster)) {
+        return m->term >= allegiance_former_term(&c->allegiance, &cluster);
+    }
+    return m->term >= c->term && !may_be_deposed(c, now_us, m->term);
+}
+
+/* The former leader may still be there, and must not count on this node. */
+static void cluster_leave(struct agent_core *c)
+{
+    char now[CLUSTER_ID_TEXT_BYTES];
+    cluster_id_describe(&c->allegiance.cluster, now);
+    for (struct core_peer *p = c->peers; p != NULL; p = p->hh.next) {
+        p->foreign = true;
+        if (p->handle == c->leader) {
+            (void)snprintf(p->refusal, sizeof p->refusal, "the node has changed over to %s", now);
+        }
+    }
+}
+
 /* A leader announces itself. The same term over another connection is the same leader, connected
  * anew: Raft elects one a term. */
 static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, const struct message *m)
 {
-    if (m->term == 0 || m->term < c->term || may_be_deposed(c, now_us, m->term)) {
+    struct core_peer *p = peer_find(c, peer);
+    if (!lead_counts(c, now_us, p, m)) {
         command_refuse(c, peer, m);
         return;
     }
-    bool newer = m->term > c->term;
+    size_t changes = c->allegiance.changes;
+    allegiance_take(&c->allegiance, &m->lead, c->term != 0 ? c->term : c->config.term_heard);
+    if (c->allegiance.changes != changes) {
+        cluster_leave(c);
+    }
+    bool newer = m->term > c->term || p->foreign;
+    p->foreign = false;
+    p->refusal[0] = '\0';
     bool other = newer || c->leader != peer;
     c->term = m->term;
     c->leader = peer;
@@ -270,7 +320,7 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     core_kept_flush(c, now_us, other);
     if (newer || m->request != 0) {
         /* With a request the leader asks: it had given this node up for lost. */
-        peer_register(c, now_us, peer_find(c, peer));
+        peer_register(c, now_us, p);
     }
     core_held_flush(c, now_us);
 }
@@ -294,6 +344,7 @@ static void reply_take(struct agent_core *c, uint64_t now_us, uint64_t peer,
         return;
     }
     c->lease_seen_us = now_us;
+    allegiance_confirm(&c->allegiance);
     core_held_flush(c, now_us);
     core_kept_flush(c, now_us, false);
 }
@@ -368,7 +419,11 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
     m.heartbeat.gvisor = c->gvisor;
     m.heartbeat.gvisor_why = c->gvisor_why;
     m.heartbeat.unix_ms = own_clock_ms(c);
-    core_send_all(c, &m);
+    m.heartbeat.leased = agent_core_has_lease(c, now_us);
+    for (const struct core_peer *p = c->peers; p != NULL; p = p->hh.next) {
+        m.heartbeat.refusal = p->refusal;
+        (void)c->env.send(c->env.data, p->handle, &m);
+    }
 }
 
 void agent_core_tick(struct agent_core *c, uint64_t now_us)
@@ -397,6 +452,17 @@ bool agent_core_has_lease(const struct agent_core *c, uint64_t now_us)
 uint64_t agent_core_leader(const struct agent_core *c)
 {
     return c->leader;
+}
+
+const char *agent_core_refusal(const struct agent_core *c, uint64_t peer)
+{
+    const struct core_peer *p = peer_find(c, peer);
+    return p == NULL ? "" : p->refusal;
+}
+
+size_t agent_core_cluster_changes(const struct agent_core *c)
+{
+    return c->allegiance.changes;
 }
 
 struct agent_core_stats agent_core_stats(const struct agent_core *c)

@@ -8,7 +8,7 @@
  * Fencing: a command is obeyed only when its term is the highest this agent has seen announced
  * by `lead` and when it comes over the connection that announced it. Lease: an agent that has
  * not heard from its leader for lease_ms takes no new attempts, lets running ones finish, and keeps
- * the results for the next leader.
+ * the results for the next leader. Terms count within one cluster: see allegiance.h.
  *
  * Durable attempts (invoke.durable): their results are kept until a leader acknowledges them, and
  * sent again to a new leader, over a new connection, and every RESULT_AGAIN_MS (core_results.c).
@@ -79,11 +79,12 @@ struct agent_env {
 
 /* Facts about this node. Texts and labels are borrowed for the core's life. */
 struct agent_core_config {
-    uint64_t boot;         /* differs at each start of the agent */
-    uint64_t term_heard;   /* the highest term that the agent had heard when it ended; 0: none */
-    uint32_t cpu_millis;   /* capacity for instances */
-    uint64_t memory_bytes; /* capacity for instances */
-    bool probe;            /* the edge takes isolation_check */
+    uint64_t boot;       /* differs at each start of the agent */
+    uint64_t term_heard; /* the highest term that the agent had heard when it ended; 0: none */
+    const struct cluster_id *cluster_heard; /* the cluster of that term, copied; NULL: not known */
+    uint32_t cpu_millis;                    /* capacity for instances */
+    uint64_t memory_bytes;                  /* capacity for instances */
+    bool probe;                             /* the edge takes isolation_check */
     struct pair *labels;
     size_t labels_count;
     uint32_t walls_not_needed; /* wall_set of common/wall.h, said at each registration */
@@ -125,6 +126,9 @@ void agent_core_free(struct agent_core *c);
 /* A connection to a scheduler is up, hellos exchanged: the node registers there. LIMIT, NOMEM,
  * EXISTS. */
 NODISCARD struct status agent_core_peer_open(struct agent_core *c, uint64_t now_us, uint64_t peer);
+/* The same, with the cluster ID of the scheduler's hello. */
+NODISCARD struct status agent_core_peer_open_in(struct agent_core *c, uint64_t now_us,
+                                                uint64_t peer, const struct cluster_id *cluster);
 /* A connection is gone. Unknown peers are ignored. */
 void agent_core_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer);
 
@@ -209,6 +213,11 @@ uint64_t agent_core_next_us(const struct agent_core *c);
 bool agent_core_has_lease(const struct agent_core *c, uint64_t now_us);
 /* The leader's connection, 0 when there is none. */
 uint64_t agent_core_leader(const struct agent_core *c);
+/* Why the agent refuses that peer, the leader of another cluster; "": it does not. Borrowed until
+ * the next event. */
+const char *agent_core_refusal(const struct agent_core *c, uint64_t peer);
+/* How often this process has changed over to another cluster. */
+size_t agent_core_cluster_changes(const struct agent_core *c);
 struct agent_core_stats agent_core_stats(const struct agent_core *c);
 /* Calls fn for every live instance, oldest first. The report is borrowed for the call. */
 void agent_core_instances(const struct agent_core *c,

@@ -6,6 +6,7 @@
 #define AGENT_CORE_CORE_INTERNAL_H
 
 #include "agent/core/agent_core.h"
+#include "agent/core/allegiance.h"
 #include "common/mem.h"
 
 /* uthash iterates in the order of insertion, which keeps the core deterministic. An element that
@@ -21,7 +22,9 @@
 
 struct core_peer {
     uint64_t handle;
-    bool register_due; /* node_register could not be sent: tried again by the tick */
+    bool register_due;           /* node_register could not be sent: tried again by the tick */
+    bool foreign;                /* its scheduler is not known to count terms as this agent does */
+    char refusal[REFUSAL_BYTES]; /* why it is not obeyed as another cluster's leader; "": none */
     UT_hash_handle hh;
 };
 
@@ -103,7 +106,8 @@ struct agent_core {
     struct core_kept *kept;       /* all, in their order */
     struct core_kept *kept_unsent, *kept_sent;
     struct core_kept_share *kept_shares; /* by namespace */
-    uint64_t term;                       /* the highest announced */
+    struct allegiance allegiance;
+    uint64_t term;           /* the highest announced in that cluster */
     uint64_t older_since_us; /* when a leader older than config.term_heard came first; 0: never */
     uint64_t leader;         /* the peer that announced it; 0 once its connection is gone */
     uint64_t retention_ms;   /* as the last leader said */

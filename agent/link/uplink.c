@@ -47,6 +47,7 @@ struct uplink {
     struct peer peers[UPLINK_PEERS_MAX];
     struct dial dials[UPLINK_DIALS_MAX]; /* address NULL: free; the index is the link's tag */
     uint64_t generation;
+    uint64_t boot, term; /* of hellos */
     struct request *requests;
     size_t requests_count;
     uint64_t number_last;
@@ -218,7 +219,13 @@ static void hello_take(struct uplink *u, struct peer *p, const struct hello *h)
     p->open = true;
     LOG_INFO("scheduler connected", LOG_STR("scheduler", link_peer(p->link)->name.text),
              LOG_STR("address", link_address(p->link)), LOG_STR("build", h->build));
-    u->events.peer_open(u->events.data, p->handle, link_peer(p->link)->name.text);
+    u->events.peer_open(u->events.data, p->handle, link_peer(p->link)->name.text, h);
+}
+
+void uplink_introduce(struct uplink *u, uint64_t boot, uint64_t term)
+{
+    u->boot = boot;
+    u->term = term;
 }
 
 static void on_open(void *data, struct link *l)
@@ -245,7 +252,9 @@ static void on_open(void *data, struct link *l)
         .type = MESSAGE_HELLO,
         .hello = {.version_min = version_own.min,
                   .version_max = version_own.max,
-                  .build = SKEP_VERSION},
+                  .build = SKEP_VERSION,
+                  .boot = u->boot,
+                  .term = u->term},
     };
     if (!peer_send(u, l, &m)) {
         link_close(l, false, "hello could not be sent");

@@ -29,7 +29,7 @@ struct uplink;
 struct uplink_events {
     void *data;
     /* A scheduler is connected, and a protocol version is common to both. */
-    void (*peer_open)(void *data, uint64_t peer, const char *name);
+    void (*peer_open)(void *data, uint64_t peer, const char *name, const struct hello *hello);
     void (*peer_close)(void *data, uint64_t peer, const char *name);
     /* A message that answers no request of uplink_ask. Borrowed for the call. */
     void (*message)(void *data, uint64_t peer, const struct message *m);
@@ -54,6 +54,8 @@ NODISCARD struct status uplink_dial(struct uplink *u, const char *address, bool 
 /* Takes the list of schedulers (name, address) from the leader: dials new ones, and lets go of
  * those that are gone. An empty list changes nothing. */
 void uplink_learn(struct uplink *u, const struct pair *schedulers, size_t count);
+/* Sets what hellos say from now on: the number of this process, and its last leader's term. */
+void uplink_introduce(struct uplink *u, uint64_t boot, uint64_t term);
 /* Sets the revocations, and applies them to live connections. */
 void uplink_revoke(struct uplink *u, const struct text *items, size_t count);
 

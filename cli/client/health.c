@@ -146,7 +146,7 @@ static void list_add(struct list *l, const char *name)
 
 /* What is wrong with the members, by their names. */
 struct findings {
-    struct list silent, voteless, behind, cut;
+    struct list silent, voteless, behind, cut, foreign, empty;
     unsigned voters, live; /* voters that answer */
     const char *leader;
 };
@@ -158,12 +158,16 @@ static void look(const struct health *h, uint64_t followed, struct findings *f)
         const char *name = value(r, "name")[0] != '\0' ? value(r, "name") : value(r, "address");
         bool voter = strcmp(value(r, "role"), "voter") == 0, answered = is_true(r, "answered");
         f->voters += voter;
-        f->live += voter && answered;
+        bool foreign = strcmp(value(r, "log"), "foreign") == 0;
+        bool empty = strcmp(value(r, "log"), "empty") == 0;
+        f->live += voter && answered && !foreign && !empty;
         /* A follower believes in a dead leader for a moment. */
         if (is_true(r, "leader") && (answered || is_true(r, "connected"))) {
             f->leader = name;
         }
-        if (!answered) {
+        if (foreign || empty) {
+            list_add(foreign ? &f->foreign : &f->empty, name);
+        } else if (!answered) {
             list_add(&f->silent, name);
         } else if (!voter) {
             list_add(&f->voteless, name);
@@ -182,7 +186,9 @@ static void describe(struct health *h, const struct findings *f)
     const struct {
         const struct list *who;
         const char *what;
-    } all[] = {{&f->silent, "no answer from"},
+    } all[] = {{&f->foreign, "of another cluster:"},
+               {&f->empty, "with an empty data directory:"},
+               {&f->silent, "no answer from"},
                {&f->cut, "the leader is not connected to"},
                {&f->behind, "still catching up:"},
                {&f->voteless, "without a vote (skep cluster promote):"}};
@@ -194,8 +200,10 @@ static void describe(struct health *h, const struct findings *f)
     }
     if (f->leader == NULL) {
         h->state = HEALTH_NO_LEADER;
-        (void)snprintf(h->why, sizeof h->why, "%u of %u schedulers %s reachable, no leader",
-                       h->answering, h->members, h->answering == 1 ? "is" : "are");
+        bool lost = f->foreign.used > 0 || f->empty.used > 0;
+        (void)snprintf(h->why, sizeof h->why, "%s%u of %u schedulers %s reachable, no leader%s",
+                       lost ? wrong : "", h->answering, h->members,
+                       h->answering == 1 ? "is" : "are", lost ? "; see skep cluster recover" : "");
         return;
     }
     h->state = wrong[0] == '\0' ? HEALTH_GOOD : HEALTH_DEGRADED;

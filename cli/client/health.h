@@ -18,7 +18,7 @@ enum health_state {
 
 struct health {
     enum health_state state;
-    char why[256];        /* one line, for people */
+    char why[320];        /* one line, for people */
     unsigned members;     /* all that the answers name */
     unsigned answering;   /* of these */
     uint64_t commit;      /* the leader's last committed entry */

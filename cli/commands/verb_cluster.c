@@ -24,6 +24,35 @@ static void print_version(const struct record *r)
     (void)putchar('\n');
 }
 
+/* Prints the leader's ID, or without a leader the first that is known, and those of members of
+ * another cluster. */
+static void print_ids(const struct records *members)
+{
+    const char *id = "";
+    for (size_t i = 0; i < members->rows_count; i++) {
+        const struct record *r = &members->rows[i];
+        if (strcmp(record_value(r, "log"), "member") == 0 &&
+            (id[0] == '\0' || strcmp(record_value(r, "leader"), "true") == 0)) {
+            id = record_value(r, "cluster_id");
+        }
+    }
+    if (id[0] != '\0') {
+        (void)fputs("cluster id ", stdout);
+        output_text(stdout, id);
+        (void)putchar('\n');
+    }
+    for (size_t i = 0; i < members->rows_count; i++) {
+        const struct record *r = &members->rows[i];
+        if (strcmp(record_value(r, "log"), "foreign") == 0) {
+            const char *other = record_value(r, "cluster_id");
+            output_text(stdout, record_value(r, "name"));
+            (void)fputs(" is refused: its log has another history, with cluster id ", stdout);
+            output_text(stdout, other[0] == '\0' ? "(none)" : other);
+            (void)putchar('\n');
+        }
+    }
+}
+
 /* A scheduler may be too old to tell. */
 static void print_access(const struct record *r)
 {
@@ -107,6 +136,7 @@ static int print_status(struct cli *cli, const struct health *h)
     int code = output_records(stdout, cli->json, &h->rows, columns);
     if (!cli->json && h->rows.rows_count > 0) {
         print_version(&h->rows.rows[0]);
+        print_ids(&h->rows);
         print_access(&h->rows.rows[0]);
         print_hold(&h->rows.rows[0]);
         (void)printf("%s: ", health_name(h->state));

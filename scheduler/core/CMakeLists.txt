@@ -15,6 +15,7 @@ skep_library(scheduler_core
     bulk.c
     calls.c
     clock.c
+    conflicts.c
     core.c
     decisions.c
     dispatch.c

@@ -1,6 +1,7 @@
 #include "scheduler/core/alert_checks.h"
 
 #include "scheduler/core/alerts.h"
+#include "scheduler/core/conflicts.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/memory_room.h"
@@ -121,6 +122,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     namespace_usage_alert(c, now);
     check_members(c, now);
     check_clock(c, now);
+    conflicts_alert(c, now);
     retention_watch_alert(c, now);
     recovery_watch_alert(c, now);
 }

@@ -5,6 +5,7 @@
 #include "scheduler/core/audit.h"
 #include "scheduler/core/calls.h"
 #include "scheduler/core/clock.h"
+#include "scheduler/core/conflicts.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/dispatch.h"
@@ -80,6 +81,7 @@ void core_free(struct core *c)
     }
     alerts_clear(c);
     decisions_close(&c->decisions);
+    conflicts_clear(c);
     access_notes_close(&c->access_notes);
     namespace_deletions_close(c);
     uploads_close(c);
@@ -301,6 +303,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     c->applying = now;
     c->gate.now = now;
     uint64_t before_ms = c->catalog.time_ms, retention_ms = c->catalog.jobs.retention_ms;
+    bool was_empty = conflicts_cluster_is_empty(c);
     struct audit_record record;
     audit_record_of(&c->catalog, cmd, &record);
     struct status s = catalog_apply(&c->catalog, index, cmd, &local);
@@ -349,7 +352,8 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         dispatch_job(c, now, j);
     }
     if (c->leader &&
-        (changes_what_agents_know(c, cmd->type) || c->catalog.jobs.retention_ms != retention_ms)) {
+        (changes_what_agents_know(c, cmd->type) || c->catalog.jobs.retention_ms != retention_ms ||
+         conflicts_cluster_is_empty(c) != was_empty)) {
         nodes_lead(c);
     }
     return s;

@@ -5,6 +5,7 @@
 #include "scheduler/core/nodes.h"
 
 #include "scheduler/core/clock.h"
+#include "scheduler/core/conflicts.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/drain.h"
@@ -60,6 +61,11 @@ static struct message lead_make(const struct core *c, struct arena *a)
     m.lead.leader = c->leader_name;
     m.lead.lease_ms = c->config.lease_ms;
     m.lead.retention_ms = c->catalog.jobs.retention_ms;
+    if (c->cluster_id.kind != CLUSTER_ID_NONE) {
+        m.lead.cluster = mem_must(arena_alloc(a, sizeof m.lead.cluster[0]));
+        m.lead.cluster[m.lead.cluster_count++] = c->cluster_id;
+    }
+    m.lead.empty = conflicts_cluster_is_empty(c);
     m.lead.schedulers = mem_must(arena_zalloc(a, schedulers, sizeof(struct pair)));
     m.lead.revoked = mem_must(arena_zalloc(a, revoked, sizeof(struct text)));
     struct catalog_setting *self;
@@ -376,6 +382,12 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     if (!c->leader || n == NULL) {
         return;
     }
+    if (m->heartbeat.refusal != NULL && m->heartbeat.refusal[0] != '\0') {
+        conflicts_foreign_node(c, now, n->name, m->heartbeat.refusal);
+        if (n->registered) {
+            return; /* It has changed over to another cluster: its lease runs out. */
+        }
+    }
     if (!n->registered) {
         /* Lost for its silence, yet its connection has survived: it must say again what runs
          * there. */
@@ -396,6 +408,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     n->beat.snapshots = NULL;
     n->beat.snapshots_count = 0;
     n->beat.gvisor = "";
+    n->beat.refusal = "";
     n->beat.gvisor_why = "";
     bool had = n->gvisor[0] != '\0';
     keep_gvisor(n, m->heartbeat.gvisor, m->heartbeat.gvisor_why);

@@ -28,6 +28,7 @@ skep_library(scheduler_replica
     guard_conf.c
     guard_disk.c
     inbound.c
+    log_origin.c
     outbox.c
     pressure.c
     proposals.c
@@ -39,4 +40,4 @@ skep_library(scheduler_replica
     uv_host.c
     uv_workarounds.c
     wire.c
-  LINK skep_common PkgConfig::libuv raft::raft)
+  LINK skep_message skep_common PkgConfig::libuv raft::raft)

@@ -4,6 +4,7 @@
  *     mark            the last entry known to be committed and on this disk, written about once a
  *                     second
  *     ballast         space that is given up when the disk is full
+ *     cluster-id      which bootstrap the log comes from (log_origin.h)
  *     rejoin          the member was wiped: it waits to be added, and founds no cluster
  *     bootstrap.tmp/  the first configuration, while it is made (bootstrap.c)
  *
@@ -22,6 +23,7 @@
 #define FOLDER_LOCK "lock"
 #define FOLDER_MARK "mark"
 #define FOLDER_BALLAST "ballast"
+#define FOLDER_CLUSTER_ID "cluster-id"
 #define FOLDER_REJOIN "rejoin"
 #define FOLDER_STAGING "bootstrap.tmp"
 

@@ -9,7 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { PROGRESS_SNAPSHOT = 2 }; /* of raft_progress.state, which raft.h does not name */
+/* Of raft_progress.state, which raft.h does not name. */
+enum { PROGRESS_PROBE = 0, PROGRESS_SNAPSHOT = 2 };
 
 static const char *const cure_names[GUARD_CURES] = {
     "hold",  "clamp", "stale", "tick",  "vote",   "fatal",   "serial",  "mark",  "prefix", "conf",
@@ -142,6 +143,20 @@ static uint64_t snapshot_sent_to(const struct raft *r, raft_id id)
         }
     }
     return 0;
+}
+
+void guard_progress_reset(struct guard *g, raft_id id)
+{
+    struct raft *r = g->raft;
+    for (unsigned i = 0; r->state == RAFT_LEADER && i < r->configuration.n; i++) {
+        struct raft_progress *p = &r->leader_state.progress[i];
+        if (r->configuration.servers[i].id == id && id != r->id && p->match_index > 1) {
+            p->state = PROGRESS_PROBE;
+            p->next_index = p->match_index + 1;
+            p->match_index = 0;
+            p->snapshot_index = 0;
+        }
+    }
 }
 
 /* ARRIVED (no cure upstream is known): when a member's only answer to an installed snapshot is

@@ -155,6 +155,10 @@ void guard_turn(struct guard *g);
  * none. */
 const struct guard_conf *guard_conf_at(const struct guard *g, uint64_t index);
 
+/* Makes a leader probe that member's log anew. libraft ignores a rejection of entries that the
+ * member has acknowledged before. */
+void guard_progress_reset(struct guard *g, raft_id id);
+
 /* Stops the replica for good, as after a storage error. */
 void guard_fail(struct guard *g, const char *what, int raft_code);
 

@@ -655,6 +655,11 @@ struct status replica_receive(struct replica *r, uint64_t from_id, const char *f
     return status_ok();
 }
 
+void replica_member_emptied(struct replica *r, uint64_t id)
+{
+    guard_progress_reset(&r->guard, id);
+}
+
 size_t replica_members(const struct replica *r, struct replica_member out[REPLICA_MEMBERS_MAX])
 {
     const struct raft_configuration *conf = &r->raft.configuration;

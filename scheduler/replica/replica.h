@@ -11,9 +11,8 @@
  * on_fatal, after which nothing is sent, applied or accepted; the process must end
  * (replica_close is possible).
  *
- * A member that has lost its disk must not come back under its id while it is still a member:
- * what it voted and acknowledged is forgotten, and the leader would wait for it for ever. Remove
- * it, then add it again. */
+ * A member that has lost its disk has forgotten what it voted and acknowledged. The replica does
+ * not guard against that: log_origin.h does. */
 #ifndef SCHEDULER_REPLICA_REPLICA_H
 #define SCHEDULER_REPLICA_REPLICA_H
 
@@ -158,6 +157,9 @@ const char *replica_refusal(struct replica *r);
  * has changed then. */
 NODISCARD struct status replica_receive(struct replica *r, uint64_t from_id,
                                         const char *from_address, struct bytes message);
+
+/* Makes a leader forget which entries that member has acknowledged, and send them again. */
+void replica_member_emptied(struct replica *r, uint64_t id);
 
 /* Sets snapshot_age_ms of the configuration anew. */
 void replica_snapshot_age(struct replica *r, uint64_t age_ms);

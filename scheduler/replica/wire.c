@@ -427,3 +427,31 @@ void wire_close(struct wire_message *m)
         raft_configuration_init(&m->part.conf);
     }
 }
+
+bool wire_peek(struct bytes in, struct wire_head *out)
+{
+    struct reader r = reader_of(in);
+    unsigned version = reader_u8(&r), type = reader_u8(&r);
+    (void)reader_u16(&r);
+    struct wire_head head = {.type = (enum wire_type)type, .term = reader_u64(&r)};
+    if (type == WIRE_APPEND) {
+        uint64_t previous = reader_u64(&r);
+        (void)reader_u64(&r);
+        uint64_t commit = reader_u64(&r);
+        head.index = previous > commit ? previous : commit;
+    } else if (type == WIRE_APPEND_RESULT) {
+        head.rejected = reader_u64(&r) != 0;
+        head.index = reader_u64(&r);
+    } else if (type == WIRE_VOTE) {
+        (void)reader_u64(&r);
+        head.index = reader_u64(&r);
+        head.log_term = reader_u64(&r);
+    } else if (type == WIRE_PART) {
+        head.index = reader_u64(&r);
+    }
+    if (r.failed || version != WIRE_VERSION || type < WIRE_APPEND || type > WIRE_PART_ACK) {
+        return false;
+    }
+    *out = head;
+    return true;
+}

@@ -13,6 +13,7 @@
 #include "common/buffer.h"
 #include "common/status.h"
 #include "scheduler/replica/replica.h"
+#include "scheduler/replica/wire_head.h"
 
 #include <raft.h>
 
@@ -25,16 +26,6 @@ enum {
     WIRE_PART_BYTES_MAX = 1 << 20,      /* snapshot bytes in one part */
 };
 #define WIRE_SNAPSHOT_BYTES_MAX ((uint64_t)REPLICA_SNAPSHOT_BYTES_MAX + 4096)
-
-enum wire_type {
-    WIRE_APPEND = 1,
-    WIRE_APPEND_RESULT = 2,
-    WIRE_VOTE = 3,
-    WIRE_VOTE_RESULT = 4,
-    WIRE_PART = 5,
-    WIRE_TIMEOUT_NOW = 6,
-    WIRE_PART_ACK = 7,
-};
 
 /* One piece of an InstallSnapshot; offset and total count bytes of the snapshot. */
 struct wire_part {

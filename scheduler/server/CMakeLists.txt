@@ -1,5 +1,6 @@
 skep_library(scheduler_server
   SOURCES
+    agent_sessions.c
     audit_files.c
     audit_leader.c
     audit_owed.c
@@ -27,6 +28,7 @@ skep_library(scheduler_server
     names.c
     nonmembers.c
     offload.c
+    origins.c
     own_certificate.c
     payload_adapter.c
     relay_logs.c

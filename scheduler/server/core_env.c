@@ -10,6 +10,7 @@
 #include "common/mem.h"
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/server/backup_make.h"
+#include "scheduler/server/origins.h"
 #include "scheduler/server/payload_adapter.h"
 #include "scheduler/server/seals.h"
 #include "scheduler/server/server_internal.h"
@@ -159,6 +160,7 @@ static void on_apply(void *data, uint64_t index, uint64_t term, struct bytes byt
         revocations_refresh(s);
     }
     if (cmd.type == COMMAND_CLUSTER_VERSION && status_is_ok(applied)) {
+        origins_lead(s);
         versions_risen(s);
     }
     if (cmd.type == COMMAND_RESTORE) {
@@ -178,6 +180,7 @@ static void on_proposed(void *data, uint64_t ticket, struct status status, uint6
 static void on_role(void *data, const struct replica_status *st)
 {
     (void)st;
+    origins_lead(data);
     members_role(data);
     seals_role(data);
 }
@@ -226,7 +229,8 @@ static void on_replica_send(void *data, uint64_t member_id, const char *address,
     (void)address;
     struct server *s = data;
     struct session *to = members_session(s, member_id, bulk);
-    if (to != NULL) { /* Not connected: Raft sends again. */
+    /* Not connected: Raft sends again. */
+    if (to != NULL && log_origin_sends(&s->origin, &to->cluster, message)) {
         const struct message m = {.type = MESSAGE_RAFT, .raft = {.data = message}};
         session_send(s, to, &m);
     }

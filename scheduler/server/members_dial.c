@@ -114,9 +114,11 @@ void members_disconnected(struct server *s, struct session *p)
 {
     if (p->scheduler_prev != NULL) {
         DL_DELETE2(s->schedulers, p, scheduler_prev, scheduler_next);
+        p->scheduler_prev = NULL;
     }
     if (p->prev != NULL) {
         DL_DELETE(s->inbound, p);
+        p->prev = NULL;
     }
     for (int i = 0; p->outbound != NULL && i < 2; i++) {
         if (p->outbound->sessions[i] == p) {

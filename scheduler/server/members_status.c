@@ -2,6 +2,7 @@
  * with or without a leader; skep asks all of them. */
 #include "common/log.h"
 #include "scheduler/core/access_rows.h"
+#include "scheduler/server/origins.h"
 #include "scheduler/server/server_internal.h"
 #include "scheduler/state/settings.h"
 
@@ -20,7 +21,7 @@ static void protocol_text(const struct version_range *r, char out[VERSION_TEXT_B
     }
 }
 
-enum { ROW_FIELDS = 16 };
+enum { ROW_FIELDS = 18 };
 
 /* What all rows have in common, as text. */
 struct shared {
@@ -33,6 +34,7 @@ struct row {
     struct pair fields[ROW_FIELDS];
     char protocol[VERSION_TEXT_BYTES];
     char commit[24], applied[24];
+    char cluster_id[ID_STRING_BYTES];
 };
 
 static const char *truth(bool b)
@@ -55,6 +57,25 @@ static void progress_put(const struct server *s, uint64_t id, struct row *out)
     (void)snprintf(out->applied, sizeof out->applied, "%" PRIu64, applied);
 }
 
+/* Returns how the member's log relates to this scheduler's; "" when the member is not connected. */
+static const char *log_put(const struct server *s, uint64_t id, struct row *out)
+{
+    const struct cluster_id *own = &s->origin.record.cluster, *its = own;
+    out->cluster_id[0] = '\0';
+    if (id != member_id_of(s->config->id.text)) {
+        const struct session *p = origins_session(s, id);
+        if (p == NULL) {
+            return "";
+        }
+        its = &p->cluster;
+    }
+    cluster_id_format(its, out->cluster_id);
+    return cluster_id_conflicts(own, its)     ? "foreign"
+           : its->kind == CLUSTER_ID_WAITING  ? "empty"
+           : its->kind == CLUSTER_ID_PROPOSED ? "new"
+                                              : "member";
+}
+
 static void row_put(struct server *s, const struct replica_member *m, const struct shared *all,
                     struct row *out)
 {
@@ -65,6 +86,7 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
     const struct session *to = self ? NULL : members_dialled(s, m->id);
     protocol_text(self ? &version_own : to == NULL ? NULL : &to->speaks, out->protocol);
     progress_put(s, m->id, out);
+    const char *log = log_put(s, m->id, out);
     const struct pair fields[ROW_FIELDS] = {
         {"name", members_name(s, m->id), 0},
         {"address", m->address, 0},
@@ -85,6 +107,8 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"cluster_version_why", all->upgrade.why, 0},
         {"access_mode", access_mode_name(core_access_mode(s->core)), 0},
         {"work_hold", all->hold, 0},
+        {"cluster_id", out->cluster_id, 0},
+        {"log", log, 0},
         {"answered", truth(self), 2}};
     memcpy(out->fields, fields, sizeof fields);
 }

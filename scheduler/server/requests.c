@@ -92,6 +92,9 @@ static void on_request(struct server *s, struct session *from, const struct mess
 static void on_raft(struct server *s, struct session *from, const struct message *m)
 {
     const char *name = link_peer(from->link)->name.text;
+    if (!log_origin_admits(&s->origin, member_id_of(name), &from->cluster, m->raft.data)) {
+        return;
+    }
     struct status taken =
         replica_receive(s->replica, member_id_of(name), from->address, m->raft.data);
     if (status_is_ok(taken)) {

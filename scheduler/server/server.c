@@ -6,9 +6,11 @@
 #include "common/memory_limit.h"
 #include "common/pki/pki.h"
 #include "scheduler/payloads/payloads.h"
+#include "scheduler/replica/folder.h"
 #include "scheduler/server/audit_files.h"
 #include "scheduler/server/backups.h"
 #include "scheduler/server/image_chunks.h"
+#include "scheduler/server/origins.h"
 #include "scheduler/server/payload_adapter.h"
 #include "scheduler/server/seals.h"
 #include "scheduler/server/server_internal.h"
@@ -53,6 +55,7 @@ static void on_maintenance(uv_timer_t *timer)
     struct server *s = timer->data;
     struct core_time now = server_now(s);
     members_maintain(s);
+    origins_tick(s);
     ca_key_tick(s);
     seals_tick(s);
     deploys_tick(s, now.mono_us);
@@ -126,22 +129,22 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     return payload_adapter_open(s, msg); /* Last: it cannot be taken apart outside the loop. */
 }
 
-static void replica_path(const struct server *s, char out[CONFIG_PATH_BYTES_MAX + 16])
+void server_replica_path(const struct server *s, char out[SERVER_PATH_BYTES])
 {
-    (void)snprintf(out, CONFIG_PATH_BYTES_MAX + 16, "%s/raft", s->config->data);
+    (void)snprintf(out, SERVER_PATH_BYTES, "%s/raft", s->config->data);
 }
 
 bool server_founds(const struct server *s)
 {
-    char folder[CONFIG_PATH_BYTES_MAX + 16];
-    replica_path(s, folder);
+    char folder[SERVER_PATH_BYTES];
+    server_replica_path(s, folder);
     return s->config->bootstrap && replica_folder_empty(folder) && !replica_folder_waits(folder);
 }
 
 static struct status open_replica(struct server *s, struct errmsg *msg)
 {
-    char folder[CONFIG_PATH_BYTES_MAX + 16];
-    replica_path(s, folder);
+    char folder[SERVER_PATH_BYTES];
+    server_replica_path(s, folder);
     TRY(server_make_folder(folder, msg));
     const struct replica_config config = {.folder = folder,
                                           .id = member_id_of(s->config->id.text),
@@ -160,13 +163,17 @@ static struct status open_replica(struct server *s, struct errmsg *msg)
             (void)snprintf(members[i].address, sizeof members[i].address, "%s",
                            s->config->peers[i].address);
         }
+        TRY(folder_check(folder, msg));
+        TRY(origins_forget(folder, msg));
         TRY(replica_bootstrap(&config, members, s->config->peers_count, msg));
-        core_founded(s->core);
-        LOG_INFO("bootstrapped a new cluster", LOG_UINT("members", s->config->peers_count));
+        s->bootstrapped = true;
+        LOG_INFO("empty data directory: bootstrapping, unless a peer has a log",
+                 LOG_UINT("members", s->config->peers_count));
     }
     struct replica_events events = *core_env_events();
     events.data = s;
-    return replica_open(&s->replica, s->loop, &config, &events, msg);
+    TRY(replica_open(&s->replica, s->loop, &config, &events, msg));
+    return origins_open(s, msg);
 }
 
 static void server_free(struct server *s)

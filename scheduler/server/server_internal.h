@@ -15,6 +15,7 @@
 #include "proto/codec.h"
 #include "proto/version.h"
 #include "scheduler/core/core.h"
+#include "scheduler/replica/log_origin.h"
 #include "scheduler/replica/replica.h"
 #include "scheduler/server/server.h"
 #include "scheduler/state/catalog.h"
@@ -36,7 +37,19 @@ enum {
     RECORD_MS = 5000,     /* until the leader looks again whether the catalog has all schedulers */
     RANDOM_POOL = 256,    /* numbers drawn at once */
     PULL_CHUNKS_MAX = 16, /* asked for at once from another scheduler */
+    SERVER_PATH_BYTES = CONFIG_PATH_BYTES_MAX + 16,
     HEARD_MAX = 2 * REPLICA_MEMBERS_MAX,
+};
+
+/* What agent_sessions.c keeps of an agent's session. */
+struct session_agent {
+    uint64_t boot, term; /* of its hello */
+    uint64_t since_us;
+    uint64_t heartbeats;
+    bool leased;                      /* as its last heartbeat says */
+    bool standby;                     /* another session has the node's name */
+    bool told;                        /* that it is refused */
+    uint64_t rival, rival_heartbeats; /* that session, and its count when it became the rival */
 };
 
 /* A connection that has passed the handshake; hello tells whether it speaks our protocol. */
@@ -60,7 +73,11 @@ struct session {
     int64_t renewed_until_s; /* the end of the certificate that was signed for it here */
     uint64_t told_index;     /* a scheduler: the last outside_index that it was told here */
     bool told_keys;
-    bool outside; /* it says that this scheduler is no member */
+    bool outside;              /* it says that this scheduler is no member */
+    struct cluster_id cluster; /* of a scheduler's last hello */
+    bool foreign;              /* a scheduler of another cluster */
+    struct session_agent agent;
+    struct session *aside_prev, *aside_next; /* of server.foreign or server.standby */
     bool refused_logged;
     bool dropped_logged;         /* a Raft message */
     struct session *prev, *next; /* of server.inbound; prev is NULL outside of it */
@@ -161,6 +178,10 @@ struct server {
     struct session *sessions;
     struct session *inbound;    /* those that other schedulers made, the newest first */
     struct session *schedulers; /* all of other schedulers that have said hello */
+    struct session *foreign;    /* of schedulers of another cluster */
+    struct session *standby;    /* of agents whose name another session has */
+    struct log_origin origin;
+    bool bootstrapped; /* this process has written the first configuration */
     struct outbound outbound[OUTBOUND_MAX];
     uint64_t outside_index;                     /* the highest that a member told */
     bool outside;                               /* of the cluster: see nonmembers.c */
@@ -206,6 +227,7 @@ struct core_time server_now(const struct server *s);
 /* Makes a folder unless it is there. Its parent must be: a mistyped path is an error, not a new
  * cluster. */
 NODISCARD struct status server_make_folder(const char *folder, struct errmsg *msg);
+void server_replica_path(const struct server *s, char out[SERVER_PATH_BYTES]);
 /* Whether this start makes a new cluster. Call it before the replica is opened. */
 bool server_founds(const struct server *s);
 

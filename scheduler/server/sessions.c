@@ -6,7 +6,9 @@
 #include "common/config/config.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "scheduler/server/agent_sessions.h"
 #include "scheduler/server/backups.h"
+#include "scheduler/server/origins.h"
 #include "scheduler/server/roles.h"
 #include "scheduler/server/server_internal.h"
 
@@ -91,7 +93,9 @@ void session_hello(struct server *s, struct session *p, uint64_t outside_index, 
                                         .build = SKEP_VERSION,
                                         .address = s->config->advertise,
                                         .outside_index = outside_index,
-                                        .keys = keys}};
+                                        .keys = keys,
+                                        .cluster = &s->origin.record.cluster,
+                                        .cluster_count = 1}};
     session_send(s, p, &m);
 }
 
@@ -111,18 +115,6 @@ static void on_open(void *data, struct link *l)
     /* The first frame must be short: what outsiders need follows. */
     session_hello(s, p, 0, bytes_of(NULL, 0));
     nonmembers_tell(s, p);
-}
-
-/* A node has one connection: an older one of the same agent would be open and deaf from now on. */
-static void close_older(struct server *s, const struct session *newest)
-{
-    const struct identity *who = link_peer(newest->link);
-    const struct session *p = session_find(s, core_node_peer(s->core, who->name.text));
-    if (p != NULL) {
-        LOG_WARN("agent reconnected", LOG_STR("name", who->name.text),
-                 LOG_STR("old", link_address(p->link)), LOG_STR("new", link_address(newest->link)));
-        link_close(p->link, true, "replaced by a newer connection of this node");
-    }
 }
 
 void session_refuse(struct server *s, struct session *p, uint64_t request, enum status_code code,
@@ -153,6 +145,12 @@ static void take_hello(struct server *s, struct session *p, const struct message
     (void)snprintf(peer, sizeof peer, "%s %s", role_name(who->role), who->name.text);
     p->speaks = (struct version_range){.min = m->hello.version_min, .max = m->hello.version_max};
     (void)snprintf(p->build, sizeof p->build, "%s", m->hello.build);
+    if (who->role == ROLE_SCHEDULER && status_is_ok(address_check(m->hello.address, 1, NULL))) {
+        (void)snprintf(p->address, sizeof p->address, "%s", m->hello.address);
+    }
+    if (who->role == ROLE_SCHEDULER && !origins_hello(s, p, &m->hello)) {
+        return;
+    }
     if (!status_is_ok(version_check(own, peer, &m->hello, &msg)) ||
         !status_is_ok(versions_hello(s, p, &msg))) {
         s->refused_hello++;
@@ -164,20 +162,15 @@ static void take_hello(struct server *s, struct session *p, const struct message
         return;
     }
     p->hello = true;
-    if (who->role == ROLE_SCHEDULER && status_is_ok(address_check(m->hello.address, 1, NULL))) {
-        (void)snprintf(p->address, sizeof p->address, "%s", m->hello.address);
-    }
     LOG_AT(level_of(who->role), "connected", LOG_STR("peer", link_address(p->link)),
            LOG_STR("role", role_name(who->role)), LOG_STR("name", who->name.text));
     if (who->role == ROLE_SCHEDULER) {
         members_connected(s, p);
-    } else if (who->role == ROLE_USER || who->role == ROLE_AGENT) {
-        if (who->role == ROLE_AGENT) {
-            close_older(s, p);
-        }
+    } else if (who->role == ROLE_AGENT) {
+        agent_sessions_hello(s, p, &m->hello);
+    } else if (who->role == ROLE_USER) {
         core_peer_open(s->core, server_now(s), p->handle, who);
-        (who->role == ROLE_AGENT ? core_agent_speaks : core_user_speaks)(s->core, p->handle,
-                                                                         p->speaks.max);
+        core_user_speaks(s->core, p->handle, p->speaks.max);
     }
 }
 
@@ -185,7 +178,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
 {
     struct server *s = data;
     struct session *p = link_data(l);
-    if (p == NULL) {
+    if (p == NULL || p->foreign) {
         return;
     }
     struct message m;
@@ -211,7 +204,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     } else if (!p->hello) {
         s->refused_hello++;
         session_refuse(s, p, m.request, STATUS_DENIED, "the first message must be hello");
-    } else {
+    } else if (role != ROLE_AGENT || agent_sessions_admit(s, p, &m)) {
         requests_receive(s, p, &m);
     }
 }
@@ -227,6 +220,11 @@ void session_free(struct server *s, struct session *p)
     metrics_gather_session_closed(s, p->handle);
     backups_session_closed(s, p->handle);
     core_peer_close(s->core, server_now(s), p->handle);
+    if (p->foreign) {
+        DL_DELETE2(s->foreign, p, aside_prev, aside_next);
+    } else if (p->who.role == ROLE_AGENT) {
+        agent_sessions_closed(s, p);
+    }
     HASH_DEL(s->sessions, p);
     mem_free(p);
 }

@@ -79,7 +79,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "node isolation checks failed why node_state",
         NUMBERS = "held breached not_applicable not_run time_ms round interval_ms"},
     [SHAPE_SCHEDULER] = {.name = "Scheduler",
-        TEXTS = "name address role skep protocol cluster_version_why work_hold access_mode?",
+        TEXTS = "name address role skep protocol cluster_version_why work_hold access_mode? "
+            "cluster_id? log?",
         NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible",
         BOOLS = "leader connected answered"},
     [SHAPE_BACKUP] = {.name = "Backup",

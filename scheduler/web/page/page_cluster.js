@@ -60,6 +60,7 @@ export function cluster({ needs }) {
       h("div.stack", schedulersCard(topic.rows), !live.topic("nodes").denied && backupsCard()),
       h("div.stack",
         parts.card("State", null, parts.facts([
+          ["Cluster ID", topic.rows.find((m) => m.leader)?.cluster_id],
           ["Term", any.term],
           ["Entries", format.count(Math.max(...topic.rows.map((m) => m.commit_index)))],
           ["Cluster version", any.cluster_version],

@@ -16,6 +16,7 @@ endfunction()
 sim_seeds(sim_quick_seeds mix 1 24)
 sim_seeds(sim_seeds mix 25 976)
 sim_seeds(sim_raft_seeds raft 1 300)
+sim_seeds(sim_disks_seeds disks 61 400)
 sim_seeds(sim_fleet_seeds fleet 1 8)
 # Fixed seeds find only what is new in the code. A new seed that fails needs a directed test for the fault that it found.
 sim_seeds(sim_new_seeds mix new 100)

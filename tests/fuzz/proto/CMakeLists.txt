@@ -5,3 +5,7 @@ foreach(what message command state)
     LINK proto_values skep_proto
     CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/${what}_decode_fuzz)
 endforeach()
+skep_fuzz(cluster_id_line_fuzz
+  SOURCES cluster_id_line_fuzz.c
+  LINK skep_message
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cluster_id_line_fuzz)

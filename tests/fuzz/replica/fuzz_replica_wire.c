@@ -19,9 +19,12 @@ static struct status put_again(struct buffer *out, const struct wire_message *m)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct wire_message m;
+    struct wire_head head;
+    bool peeked = wire_peek(bytes_of(data, size), &head);
     if (!status_is_ok(wire_decode(bytes_of(data, size), &m))) {
         return 0;
     }
+    CHECK(peeked && head.type == m.type); /* Nothing reaches libraft without being judged. */
     struct buffer again = {0};
     if (status_is_ok(put_again(&again, &m))) {
         CHECK(bytes_equal(bytes_of(again.data, again.size), bytes_of(data, size)));

@@ -182,6 +182,39 @@ class Disaster(ClusterCase):
         cluster.transfer(name)
         self.assertIn("hello", [row["name"] for row in cluster.rows("function", "list")])
 
+    def test_an_empty_majority_does_not_overwrite_the_survivor(self):
+        cluster = self.cluster
+        cluster.transfer("s3")
+        (before,) = {row["cluster_id"] for row in cluster.status()}
+        self.assertIn(f"cluster id {before}", cluster.skep("cluster", "status").stdout.decode())
+        for name in ("s1", "s2", "s3"):
+            cluster.kill(name)
+        for name in ("s1", "s2"):
+            shutil.rmtree(self.raft(name))
+            cluster.restart(name)
+        cluster.elected()
+        cluster.restart("s3")
+
+        def refused():
+            return [row for row in cluster.status() if row["log"] == "foreign"]
+
+        self.assertEqual([(row["name"], row["cluster_id"]) for row in wait_for(refused, "s3 is refused")], [("s3", before)])
+        for name in ("s1", "s2", "s3"):
+            cluster.kill(name)
+        cluster.skep("cluster", "recover", "--config", self.config("s3"), "--yes")
+        cluster.restart("s3")
+        wait_for(lambda: cluster.leader() == "s3", "the survivor leads alone")
+        cluster.restart("s1")
+        alerts = wait_for(lambda: [row for row in cluster.rows("alerts") if row["kind"] == "foreign_scheduler"], "an alert about s1")
+        self.assertEqual([row["command"] for row in alerts], ["skep cluster remove s1"])
+        cluster.kill("s1")
+        for name in ("s1", "s2"):
+            self.wipe(name)
+            cluster.restart(name)
+            self.add(name)
+        self.assertEqual({row["cluster_id"] for row in cluster.status()}, {before})
+        wait_for(lambda: cluster.skep("call", "hello", check=False).stdout == b"hello, world\n", "calls go on", REJOINS_SECONDS)
+
     def test_the_majority_is_lost(self):
         cluster = self.cluster
         survivor = wait_for(cluster.leader, "a leader")

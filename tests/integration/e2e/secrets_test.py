@@ -213,7 +213,6 @@ class Restored(ClusterCase):
         cluster.skep("backup", "create", backup)
         self.assertEqual(cluster.rows("backup", "verify", backup, "--cluster-key", key)[0]["secrets"], 1)
         cluster.kill("n1", signal.SIGTERM)
-        os.remove(os.path.join(cluster.data, "n1", "data", "term"))
 
         self.found_anew("")
         self.fails(USAGE, "secret", "set", "db", "--file", "-", input=value(3).encode(), says="secrets need encryption at rest")

@@ -1,0 +1,154 @@
+/* Two agents with the name n1 connect to a leader. */
+#include "common/log.h"
+#include "proto/cluster_id.h"
+#include "proto/version.h"
+#include "tests/component/members/server_fixture.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+static struct server_fixture f;
+static struct test_certificate user, agent;
+static struct end first, second;
+
+static bool got(const struct end *e, enum message_type type)
+{
+    struct message m;
+    return server_fixture_last(&f, e, type, &m) != NULL;
+}
+
+static void agent_connect(struct end *e, uint64_t boot, uint64_t term)
+{
+    char to[32];
+    const struct identity expect = {.role = ROLE_SCHEDULER};
+    end_open(&f.net, e, &f.net.ca, &agent, NULL);
+    (void)snprintf(to, sizeof to, "127.0.0.1:%u", server_port(f.server));
+    assert_true(status_is_ok(link_hub_dial(e->hub, to, &expect, 1, NULL)));
+    RUN_UNTIL(&f.net, got(e, MESSAGE_HELLO));
+    const struct message m = {.type = MESSAGE_HELLO,
+                              .hello = {.version_min = version_own.min,
+                                        .version_max = version_own.max,
+                                        .boot = boot,
+                                        .term = term}};
+    server_fixture_send(e, &m);
+}
+
+static void beat(struct end *e, const char *refusal)
+{
+    server_fixture_send(
+        e, &(struct message){.type = MESSAGE_HEARTBEAT, .heartbeat = {.refusal = refusal}});
+}
+
+/* Returns the text of that alert; NULL: there is none. */
+static const char *alert_text(const char *id)
+{
+    struct message m = {.type = MESSAGE_QUERY, .query = {.what = "alerts"}}, answer;
+    server_fixture_ask(&f, &m, MESSAGE_RECORDS, &answer);
+    for (size_t i = 0; i < answer.records.rows_count; i++) {
+        const struct record *r = &answer.records.rows[i];
+        for (size_t k = 0; k < r->fields_count && strcmp(r->fields[0].value, id) == 0; k++) {
+            if (strcmp(r->fields[k].key, "text") == 0) {
+                return r->fields[k].value;
+            }
+        }
+    }
+    return NULL;
+}
+
+/* Both agents send heartbeats until the alert is there. */
+static const char *beat_until(const char *id, const char *refusal)
+{
+    const char *text = NULL;
+    for (unsigned i = 0; text == NULL; i++) {
+        assert_true(i < 10000);
+        beat(&first, refusal);
+        if (second.last != NULL) {
+            beat(&second, "");
+        }
+        text = alert_text(id);
+    }
+    return text;
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    f = (struct server_fixture){.request = 0};
+    first = second = (struct end){.opens = 0};
+    server_fixture_open(
+        &f, "raft: {ballast: 0B, free_min: 0B}\npeers: [{id: s2, address: \"127.0.0.1:7402\"}]\n",
+        NULL);
+    test_certificate_for(&user, &f.net.ca, "skep://test/user/u");
+    test_certificate_for(&agent, &f.net.ca, "skep://test/agent/n1");
+    end_open(&f.net, &f.net.client, &f.net.ca, &user, NULL);
+    server_fixture_connect(&f, &f.net.client, "");
+    server_fixture_deploy(&f);
+    agent_connect(&first, 1, 0);
+    RUN_UNTIL(&f.net, got(&first, MESSAGE_LEAD));
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    for (struct end *const *e = (struct end *const[]){&first, &second, NULL}; *e != NULL; e++) {
+        if ((*e)->hub != NULL) {
+            end_close(*e);
+        }
+    }
+    test_certificate_close(&user);
+    test_certificate_close(&agent);
+    return server_fixture_close(&f);
+}
+
+static void a_clone_is_refused_until_the_first_is_gone(void **state)
+{
+    (void)state;
+    struct message m;
+    agent_connect(&second, 2, 0);
+    assert_non_null(strstr(beat_until("node_cloned/n1", ""), "two agents use the name n1"));
+    RUN_UNTIL(&f.net, server_fixture_last(&f, &second, MESSAGE_REPLY, &m) != NULL);
+    assert_int_equal(m.reply.code, STATUS_EXISTS);
+    assert_int_equal(second.messages, 2); /* the hello, and the refusal */
+    assert_int_equal(first.closes, 0);
+    end_close(&first);
+    RUN_UNTIL(&f.net, got(&second, MESSAGE_LEAD));
+}
+
+static void the_same_process_replaces_its_connection(void **state)
+{
+    (void)state;
+    agent_connect(&second, 1, 0);
+    RUN_UNTIL(&f.net, got(&second, MESSAGE_LEAD) && first.closes > 0);
+}
+
+static void an_agent_of_another_cluster_is_an_alert(void **state)
+{
+    (void)state;
+    struct message m;
+    assert_non_null(server_fixture_last(&f, &first, MESSAGE_LEAD, &m));
+    assert_int_equal(cluster_id_of(m.lead.cluster, m.lead.cluster_count).kind,
+                     CLUSTER_ID_BOOTSTRAPPED);
+    assert_false(m.lead.empty);
+    assert_null(alert_text("foreign_node/n1"));
+    assert_non_null(strstr(beat_until("foreign_node/n1", "its reason"), "its reason"));
+}
+
+int main(void)
+{
+    log_open("test", LOG_LEVEL_ERROR, LOG_FORMAT_KV, STDERR_FILENO);
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_clone_is_refused_until_the_first_is_gone, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(the_same_process_replaces_its_connection, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_agent_of_another_cluster_is_an_alert, setup, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
