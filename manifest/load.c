@@ -327,6 +327,8 @@ static struct status spec_load(const struct loader *l, struct function_spec *spe
         return status_fail(l->msg, STATUS_INVALID, "%s: is empty", l->doc->name);
     }
     TRY(section_check(l, manifest_keys, l->doc->root, "", 0));
+    static const char *const protections[] = {"data_class", "isolation", NULL};
+    TRY(yamldoc_need_values(l->doc, protections, l->msg));
     TRY(record_load(l, manifest_keys, l->doc->root, spec));
     TRY(runtime_resolve(l, spec));
     TRY(zones_resolve(l, spec));

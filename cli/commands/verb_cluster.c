@@ -67,6 +67,14 @@ static void print_access(const struct record *r)
     }
 }
 
+/* A scheduler may be too old to tell. */
+static void print_encryption(const struct record *r)
+{
+    if (strcmp(record_value(r, "encrypted"), "false") == 0) {
+        (void)puts("encryption: off, the schedulers' data is not encrypted; set seal.cluster_key");
+    }
+}
+
 static void print_hold(const struct record *r)
 {
     const char *why = record_value(r, "work_hold");
@@ -138,6 +146,7 @@ static int print_status(struct cli *cli, const struct health *h)
         print_version(&h->rows.rows[0]);
         print_ids(&h->rows);
         print_access(&h->rows.rows[0]);
+        print_encryption(&h->rows.rows[0]);
         print_hold(&h->rows.rows[0]);
         (void)printf("%s: ", health_name(h->state));
         output_text(stdout, h->why);

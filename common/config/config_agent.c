@@ -569,7 +569,9 @@ static struct status agent_take(struct yamldoc *d, struct agent_config **out, st
 {
     void *raw = NULL;
     struct agent_config *c = NULL;
-    struct status s = yamldoc_load(d, &agent_schema, &raw, msg);
+    static const char *const protections[] = {"cells.root", "cells.io_bps", "network.egress", NULL};
+    struct status s = yamldoc_need_values(d, protections, msg);
+    s = status_is_ok(s) ? yamldoc_load(d, &agent_schema, &raw, msg) : s;
     if (status_is_ok(s)) {
         c = mem_zalloc(1, sizeof *c);
         s = c != NULL ? agent_fill(d, raw, c, msg) : status_of(STATUS_NOMEM);

@@ -352,7 +352,11 @@ static struct status scheduler_take(struct yamldoc *d, struct scheduler_config *
 {
     void *raw = NULL;
     struct scheduler_config *c = NULL;
-    struct status s = yamldoc_load(d, &scheduler_schema, &raw, msg);
+    static const char *const protections[] = {
+        "seal",      "seal.cluster_key", "access",          "access.mode",        "backup",
+        "backup.to", "backup.payloads",  "backup.endpoint", "backup.endpoint_ca", NULL};
+    struct status s = yamldoc_need_values(d, protections, msg);
+    s = status_is_ok(s) ? yamldoc_load(d, &scheduler_schema, &raw, msg) : s;
     if (status_is_ok(s)) {
         c = mem_zalloc(1, sizeof *c);
         s = c != NULL ? scheduler_fill(d, raw, c, msg) : status_of(STATUS_NOMEM);

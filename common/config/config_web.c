@@ -110,7 +110,9 @@ static struct status web_take(struct yamldoc *d, struct web_config **out, struct
 {
     void *raw = NULL;
     struct web_config *c = NULL;
-    struct status s = yamldoc_load(d, &web_schema, &raw, msg);
+    static const char *const protections[] = {"http.listen", NULL};
+    struct status s = yamldoc_need_values(d, protections, msg);
+    s = status_is_ok(s) ? yamldoc_load(d, &web_schema, &raw, msg) : s;
     if (status_is_ok(s)) {
         c = mem_zalloc(1, sizeof *c);
         s = config_nomem_named(d, c != NULL ? web_fill(d, raw, c, msg) : status_of(STATUS_NOMEM),

@@ -846,6 +846,19 @@ bool yamldoc_off(const char *text)
     return yamldoc_bool(text, &on) && !on;
 }
 
+struct status yamldoc_need_values(const struct yamldoc *d, const char *const *paths,
+                                  struct errmsg *msg)
+{
+    for (; *paths != NULL; paths++) {
+        const struct yamlnode *n = yamldoc_find(d, *paths);
+        if (n != NULL && n->empty) {
+            return yamldoc_fail_node(d, n, STATUS_INVALID, msg,
+                                     "has no value; give it a value, or remove the key");
+        }
+    }
+    return status_ok();
+}
+
 struct status yamldoc_load(struct yamldoc *d, const cyaml_schema_value_t *schema, void **out,
                            struct errmsg *msg)
 {

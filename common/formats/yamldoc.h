@@ -59,6 +59,12 @@ NODISCARD struct status yamldoc_parse(struct yamldoc **out, const char *name, st
                                       struct errmsg *msg);
 void yamldoc_close(struct yamldoc *d);
 
+/* Refuses each of the keys (paths, ended by NULL) that is present without a value. For keys whose
+ * default turns a protection off: a template's unset variable must not do that silently. Call it
+ * before yamldoc_load. INVALID. */
+NODISCARD struct status yamldoc_need_values(const struct yamldoc *d, const char *const *paths,
+                                            struct errmsg *msg);
+
 /* Checks the document against the schema, a mapping by pointer whose values are texts, lists and
  * mappings (further CYAML_IGNORE), and loads it. An optional key without a value (null, ~ or
  * nothing) is as good as not there. *out is freed by yamldoc_unload with the same

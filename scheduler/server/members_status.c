@@ -21,7 +21,7 @@ static void protocol_text(const struct version_range *r, char out[VERSION_TEXT_B
     }
 }
 
-enum { ROW_FIELDS = 18 };
+enum { ROW_FIELDS = 19 };
 
 /* What all rows have in common, as text. */
 struct shared {
@@ -106,6 +106,7 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"cluster_version_possible", all->possible, 1},
         {"cluster_version_why", all->upgrade.why, 0},
         {"access_mode", access_mode_name(core_access_mode(s->core)), 0},
+        {"encrypted", truth(s->seals != NULL), 2},
         {"work_hold", all->hold, 0},
         {"cluster_id", out->cluster_id, 0},
         {"log", log, 0},

@@ -66,6 +66,7 @@ export function cluster({ needs }) {
           ["Cluster version", any.cluster_version],
           ["Upgrade", any.cluster_version_why],
           ["Access mode", any.access_mode],
+          ["Encryption", any.encrypted === undefined ? "" : any.encrypted ? "on" : "off"],
           ["Work is held", any.work_hold],
         ])),
         youCard())),

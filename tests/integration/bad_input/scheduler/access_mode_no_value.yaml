@@ -1,0 +1,11 @@
+# FILE:11: access.mode: has no value; give it a value, or remove the key
+cluster: c
+id: s1
+listen: "h:1"
+data: /d
+ca: /ca
+cert: /c
+key: /k
+peers: [{id: s1, address: "h:1"}]
+access:
+  mode:
