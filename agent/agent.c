@@ -6,6 +6,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/memory_limit.h"
+#include "common/retention.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -390,6 +391,9 @@ CLOSE_WHERE_PRESENT(sweeper, sweeper, sweeper_close)
 static void tick_sweeper(struct agent *a)
 {
     sweeper_tick(a->sweeper);
+    if (a->snapshots != NULL) {
+        snapshots_expire_reasons(a->snapshots, retention_of(a->retention_ms).kept_ms);
+    }
 }
 
 static bool net_is_used(void *arg, struct id128 instance)

@@ -55,6 +55,7 @@ struct agent {
     struct renewal renewal;
     struct chunk_sources chunks;
     struct log_server *logs;
+    uint64_t retention_ms; /* the setting, as the last leader sent it; 0: the default */
     struct sweeper *sweeper;
     struct agent_metrics *metrics;
     struct agent_gpus *gpus;

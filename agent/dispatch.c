@@ -145,6 +145,7 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
              LOG_UINT("lease_ms", l->lease_ms));
     heartbeat_pace(a, l->lease_ms != 0 ? l->lease_ms : AGENT_LEASE_MS_DEFAULT);
     sweeper_limit(a->sweeper, l->retention_ms);
+    a->retention_ms = l->retention_ms;
     uplink_revoke(a->uplink, l->revoked, l->revoked_count);
     snapshot_exchange_revoke(a->exchange);
     if (a->chunks.fetcher != NULL) {
@@ -204,10 +205,6 @@ static void on_ended(void *data, struct id128 instance, enum status_code code, c
         (a->maker != NULL && snapshot_maker_ended(a->maker, instance, message))) {
         return;
     }
-    char text[ID_STRING_BYTES];
-    id_format(instance, INSTANCE_PREFIX, text);
-    LOG_INFO("instance ended", LOG_STR("instance", text), LOG_STR("status", status_name(code)),
-             LOG_STR("why", message));
     agent_core_instance_ended(a->core, agent_now_us(), instance, code, message);
     dispatch_arm(a);
 }

@@ -22,6 +22,15 @@ struct retention retention_of(uint64_t limit_ms)
                               .day_ms = limit_ms / DAYS};
 }
 
+bool quote_erase(char *message, size_t size)
+{
+    char *quote = strstr(message, ": ");
+    if (quote != NULL) {
+        explicit_bzero(quote, size - (size_t)(quote - message));
+    }
+    return quote != NULL;
+}
+
 void marker_needle(const uint8_t key[MARKER_KEY_BYTES], char out[MARKER_NEEDLE_BYTES])
 {
     char hex[2 * MARKER_KEY_BYTES + 1];

@@ -44,6 +44,10 @@ struct retention {
 /* limit_ms 0: the default. Others are taken as the nearest that is allowed. */
 struct retention retention_of(uint64_t limit_ms);
 
+/* In a message that quotes a function, the function's text is everything after the first ": ".
+ * Overwrites that text in a buffer of that size. False: the message has none. */
+bool quote_erase(char *message, size_t size);
+
 void marker_needle(const uint8_t key[MARKER_KEY_BYTES], char out[MARKER_NEEDLE_BYTES]);
 /* needle: of marker_needle. */
 void marker_text(const char *needle, uint64_t time_ms, char out[MARKER_TEXT_BYTES]);

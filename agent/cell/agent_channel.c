@@ -1,6 +1,7 @@
 #include "agent/cell/agent_channel.h"
 
 #include "agent/cell/common/fd_packet.h"
+#include "agent/cell/common/secret_set.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 
@@ -94,6 +95,16 @@ void agent_channel_accept(struct agent_channel *c)
     }
 }
 
+/* An agent that gets no answer withholds the cell's error messages. */
+static void send_mask(const struct agent_channel *c)
+{
+    const uint8_t packet = CELL_MASK;
+    AUTO_CLOSE int fd = -1;
+    if (status_is_ok(secret_mask_memory(c->mask, &fd, NULL))) {
+        (void)fd_packet_send(c->agent_fd, bytes_of(&packet, sizeof packet), &fd, 1);
+    }
+}
+
 void agent_channel_receive(struct agent_channel *c, bool *stop, bool *kill)
 {
     for (int i = 0; i < PACKETS_PER_TURN_MAX && c->agent_fd >= 0; i++) {
@@ -111,6 +122,8 @@ void agent_channel_receive(struct agent_channel *c, bool *stop, bool *kill)
                    c->secrets != NULL) {
             const struct cell_event answer = c->secrets(c->secrets_data, with.fds[0]);
             agent_channel_tell(c, &answer);
+        } else if (size == 1 && packet[0] == CELL_MASK && c->mask != NULL) {
+            send_mask(c);
         } else {
             agent_drop(c); /* The end, or not one of ours. */
         }

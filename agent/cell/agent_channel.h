@@ -7,6 +7,7 @@
 #define AGENT_CELL_AGENT_CHANNEL_H
 
 #include "agent/cell/common/cell.h"
+#include "agent/cell/common/logmask.h"
 
 struct agent_channel {
     int listen_fd; /* -1: not yet; poll for reading, then agent_channel_accept */
@@ -18,6 +19,7 @@ struct agent_channel {
      * packet is taken. */
     struct cell_event (*secrets)(void *data, int fd);
     void *secrets_data;
+    const struct logmask *mask; /* for CELL_MASK. NULL: no such packet is taken. */
 };
 
 /* Serves agent_fd (or -1), a connection that exists already; channel_fd is the agent's end of the

@@ -114,9 +114,7 @@ static struct status files_put_as_cell(const struct cell_secrets *s, const struc
 static struct status set_put(struct cell_secrets *s, const struct secret_set *set,
                              struct errmsg *msg)
 {
-    for (size_t i = 0; i < set->count; i++) {
-        TRY(logmask_add(&s->mask, set->entries[i].value));
-    }
+    TRY(secret_set_hide(set, &s->mask));
     return files_put_as_cell(s, set, msg);
 }
 
@@ -172,10 +170,6 @@ struct status cell_secrets_begin(struct cell_secrets *s, int fd, struct cell_spe
 static struct status update(struct cell_secrets *s, const struct secret_set *set,
                             struct errmsg *msg)
 {
-    /* What the program has read at its start it may print for as long as it runs. */
-    for (size_t i = 0; i < s->first.count; i++) {
-        TRY(logmask_add(&s->mask, s->first.entries[i].value));
-    }
     TRY(set_put(s, set, msg));
     for (size_t i = 0; i < set->count; i++) {
         const struct secret_entry *e = &set->entries[i];

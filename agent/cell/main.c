@@ -153,6 +153,7 @@ static struct status secrets_begin(struct cell *c, struct errmsg *msg)
 {
     c->agent.secrets = cell_secrets_update;
     c->agent.secrets_data = &c->secrets;
+    c->agent.mask = &c->secrets.mask;
     if (c->spec.secret_files != 0 && !c->was_blank) {
         int folder_fd;
         TRY(launch_secrets_folder(&c->launched, &folder_fd, msg));

@@ -88,6 +88,7 @@ static struct status secrets_begin(struct instance *i, struct errmsg *msg)
     AUTO_CLOSE int fd = -1;
     i->agent.secrets = cell_secrets_update;
     i->agent.secrets_data = &i->secrets;
+    i->agent.mask = &i->secrets.mask;
     if (i->spec.secret_files != 0) {
         int folder_fd;
         TRY(sandbox_secrets_folder(&folder_fd, msg));

@@ -3,6 +3,7 @@ skep_library(agent_instance
   SOURCES
     attempt_file.c
     ended_log.c
+    ended_log_shares.c
     gvisor_probe.c
     instance.c
     instance_adopt.c

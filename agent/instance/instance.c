@@ -100,8 +100,12 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
     end_message(e, text, sizeof text);
     uint32_t concurrency;
     uint64_t startup_us;
+    size_t plain_bytes = strlen(text);
     if (!orderly && !attempt_file_ready(&i->attempts, &concurrency, &startup_us)) {
         last_words(i, text, sizeof text);
+    }
+    if (i->phase != PHASE_ENDING && text[plain_bytes] == ':') {
+        i->end_quote_bytes = strlen(text) - plain_bytes;
     }
     instance_end_soon(i, orderly ? STATUS_OK : STATUS_CRASHED, text);
 }
@@ -158,6 +162,9 @@ bool instance_cell_read(struct instance *i)
             return false;
         case CELL_MESSAGE_HELLO:
             hello_take(i, m.channel_fd);
+            break;
+        case CELL_MESSAGE_MASK:
+            instance_secrets_adopted(i, m.mask_fd);
             break;
         case CELL_MESSAGE_EVENT:
             if (m.event.kind == CELL_EVENT_STARTED) {
@@ -334,9 +341,7 @@ struct status instance_launch(struct instance *i, struct errmsg *msg)
     TRY(cell_get(i, &process, msg));
     instance_files_close(i); /* The cell has its own. */
     instance_spec_close(i);
-    if (!i->restoring) {
-        instance_secrets_close(i);
-    }
+    instance_secrets_close(i);
     i->process = process;
     i->pidfd = process.pidfd;
     struct errmsg why = {{0}};
@@ -364,6 +369,7 @@ struct status instance_attach(struct instance *i, struct errmsg *msg)
     if (!status_is_ok(s)) {
         LOG_WARN("a cell does not answer", LOG_STR("why", msg->text));
     }
+    instance_secrets_adopt(i);
     s = watch(i, msg);
     if (!status_is_ok(s)) {
         return s;
@@ -373,10 +379,13 @@ struct status instance_attach(struct instance *i, struct errmsg *msg)
         return status_ok();
     }
     /* The channel comes with the cell's first packet: waiting a moment spares the first
-     * invocations a refusal. */
+     * invocations a refusal. The mask follows, and results that wait in the channel need it. */
     struct pollfd p = {.fd = i->client.fd, .events = POLLIN};
-    if (poll(&p, 1, ATTACH_HELLO_MS) == 1) {
+    while (poll(&p, 1, ATTACH_HELLO_MS) == 1) {
         on_client(&i->client_poll, 0, UV_READABLE);
+        if (!i->mask_awaited || !i->client.open) {
+            break;
+        }
     }
     return status_ok();
 }

@@ -7,6 +7,7 @@
 
 #include "agent/cell/common/cell_client.h"
 #include "agent/cell/common/cgroup.h"
+#include "agent/cell/common/logmask.h"
 #include "agent/gpu/parked.h"
 #include "agent/instance/attempt_file.h"
 #include "agent/instance/instance_files.h"
@@ -58,8 +59,10 @@ struct instance {
      * specification for a cold start, should the restore fail. */
     bool restoring;
     int spec_fd;          /* what its cell is made of, until the cell has it; -1: none */
-    int secrets_fd;       /* its first secrets, likewise; of a restored one until it has taken up */
+    int secrets_fd;       /* its first secrets, likewise */
     bool secrets_waiting; /* a standby was sent them: its runner hears RESTORED after the answer */
+    struct logmask mask;  /* for the error messages of its runner */
+    bool mask_awaited;    /* it was adopted, and its cell has not sent the values yet */
     struct cell_restore files;
     /* the devices of its snapshot, where the instance has others */
     char gpus_made[PARKED_TEXT_BYTES];
@@ -104,6 +107,7 @@ struct instance {
     struct cell_event exit;
     enum status_code end_code;
     char end_message[INSTANCE_MESSAGE_BYTES_MAX];
+    size_t end_quote_bytes; /* at the end of the message: the last line of its log */
     bool end_told;
     bool closing;
     bool left_alone;                      /* the agent ends and leaves the instance running */
@@ -208,9 +212,13 @@ void instance_secrets_close(struct instance *i);
 /* Called when a start has taken a standby instance. True when it has secrets: its runner hears
  * RESTORED only once they are in place. */
 bool instance_secrets_wait(struct instance *i);
-/* Hides its secrets in what a restored runner says of its failure, which goes into logs and
- * reports. Where that cannot be done the text becomes empty. */
-void instance_secrets_hide(const struct instance *i, char text[RUNNER_ERROR_BYTES_MAX + 1]);
+/* Asks the cell of an adopted instance for the values to hide, if the instance has secrets. */
+void instance_secrets_adopt(struct instance *i);
+/* Called with the cell's answer. Takes fd. */
+void instance_secrets_adopted(struct instance *i, int fd);
+/* Writes an error message of the runner, cut to fit, without the instance's secrets. */
+void instance_secrets_hide(struct instance *i, struct bytes error,
+                           char out[RUNNER_ERROR_BYTES_MAX + 1]);
 /* Called with its cell's CELL_EVENT_SECRETS. */
 void instance_secrets_taken(struct instance *i, const struct cell_event *e);
 

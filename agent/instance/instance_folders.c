@@ -4,6 +4,7 @@
 #include "agent/instance/instance.h"
 
 #include "agent/instance/ended_log.h"
+#include "agent/instance/ended_log_shares.h"
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/function/package.h"
@@ -72,8 +73,7 @@ static int is_log(const struct dirent *d)
            !ends_with(d->d_name, ENDED_LOG_FUNCTION_SUFFIX);
 }
 
-/* Those that are too old, and the oldest of too many. Ids sort by time: the smallest names are the
- * oldest logs. */
+/* Removes the logs that are too old, then the oldest of too many. */
 static void ended_logs_trim(const struct instance_table *t)
 {
     uint64_t now_ms = clock_unix_ms(clock_real());
@@ -82,15 +82,20 @@ static void ended_logs_trim(const struct instance_table *t)
     if (count < 0) {
         return;
     }
-    int excess = count - INSTANCE_TABLE_ENDED_LOGS_MAX;
+    size_t kept = 0;
     for (int k = 0; k < count; k++) {
         char path[INSTANCE_PATH_BYTES_MAX + NAME_MAX + 2];
         (void)snprintf(path, sizeof path, "%s/%s", t->ended_folder, names[k]->d_name);
-        if (excess > 0 || log_is_due(t, path, now_ms)) {
+        if (log_is_due(t, path, now_ms)) {
             (void)ended_log_remove(path);
-            excess--;
+            free(names[k]);
+        } else {
+            names[kept++] = names[k];
         }
-        free(names[k]);
+    }
+    ended_log_shares_enforce(t->ended_folder, names, kept);
+    while (kept > 0) {
+        free(names[--kept]);
     }
     free(names);
 }

@@ -50,16 +50,6 @@ static void result_tell(struct instance *i, uint64_t token, enum status_code cod
     i->table->events.result(i->table->events.data, &r);
 }
 
-/* The error text of a runner, cut to fit. */
-static void frame_text(const struct runner_frame *f, char out[RUNNER_ERROR_BYTES_MAX + 1])
-{
-    size_t size = f->data.size < RUNNER_ERROR_BYTES_MAX ? f->data.size : RUNNER_ERROR_BYTES_MAX;
-    if (size > 0) {
-        memcpy(out, f->data.data, size);
-    }
-    out[size] = '\0';
-}
-
 static void result_take(struct instance *i, const struct runner_frame *f)
 {
     struct snapshots *all = i->table->config.snapshots;
@@ -75,7 +65,7 @@ static void result_take(struct instance *i, const struct runner_frame *f)
         return;
     }
     char text[RUNNER_ERROR_BYTES_MAX + 1];
-    frame_text(f, text);
+    instance_secrets_hide(i, f->data, text);
     result_tell(i, f->id, code, text[0] != '\0' ? text : status_text(code), (struct bytes){0},
                 f->arg == RUNNER_ARG_FINAL);
 }
@@ -209,15 +199,13 @@ static void restored_take(struct instance *i, const struct runner_frame *f)
     if (status_from_wire(f->status) != STATUS_OK) {
         char text[RUNNER_ERROR_BYTES_MAX + 1];
         char why[SNAPSHOT_TEXT_BYTES];
-        frame_text(f, text);
-        instance_secrets_hide(i, text);
+        instance_secrets_hide(i, f->data, text);
         (void)snprintf(why, sizeof why, "its runner could not resume%s%s",
                        text[0] != '\0' ? ": " : "", text);
         instance_restore_failed(i, why);
         return;
     }
     i->restoring = false;
-    instance_secrets_close(i);
     (void)uv_timer_stop(&i->end_timer);
     uint64_t took_us = 0;
     if (f->data.size == sizeof took_us) {
@@ -239,7 +227,7 @@ void instance_parked_tell(struct instance *i, const char *why)
 static void parked_take(struct instance *i, const struct runner_frame *f)
 {
     char why[RUNNER_ERROR_BYTES_MAX + 1];
-    frame_text(f, why);
+    instance_secrets_hide(i, f->data, why);
     if (status_from_wire(f->status) != STATUS_OK) {
         if (i->park && i->phase == PHASE_RUNNING) {
             i->table->events.parked(i->table->events.data, i->id, 0, why);

@@ -5,7 +5,11 @@
  *     a standby:  when a start takes it; its runner hears RESTORED once they are in place
  *     an update:  at any time; the supervisor's answer goes to the leader
  *
- * The instance that a snapshot is made of gets none. */
+ * The instance that a snapshot is made of gets none.
+ *
+ * The supervisor hides the values in the log. Error messages do not pass through the supervisor, so
+ * the agent has the same mask, in memory only. The next agent gets the values from the
+ * supervisor. */
 #include "agent/instance/instance.h"
 
 #include "agent/cell/common/logmask.h"
@@ -13,32 +17,47 @@
 #include "common/cleanup.h"
 #include "common/log.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
+
+/* An empty file in the instance's folder: the instance has secrets, and its supervisor answers
+ * CELL_MASK. Older agents refuse unknown keys in meta.json. */
+#define MASKED_FILE "masked"
+#define WITHHELD_TEXT                                                                              \
+    "the error message was withheld: the restarted agent could not mask secrets in it"
+/* What runners put where they shorten a message. */
+#define CUT_LINES "\n...\n"
+#define CUT_END "..."
+
+enum { CUT_SLACK_BYTES = 4 }; /* A runner cuts at the end of a character. */
 
 static struct bytes bytes_of_text(const char *text)
 {
     return bytes_of(text, strlen(text));
 }
 
-static struct status values_write(const struct secret_value *values, size_t count, uint64_t index,
-                                  int *fd, struct errmsg *msg)
+static struct status values_write(struct instance *i, const struct secret_value *values,
+                                  size_t count, uint64_t index, int *fd, struct errmsg *msg)
 {
     struct secret_set set = {.index = index};
     for (size_t k = 0; k < count; k++) {
         const struct secret_value *v = &values[k];
         TRY(secret_set_add(&set, bytes_of_text(v->name), bytes_of_text(v->env), v->value, msg));
     }
+    TRY(secret_set_hide(&set, &i->mask));
     return secret_set_memory(&set, fd, msg);
 }
 
-static struct status start_write(const struct start *s, int *fd, struct errmsg *msg)
+static struct status start_write(struct instance *i, const struct start *s, struct errmsg *msg)
 {
     if (s->secrets_count != s->spec->secrets_count) {
         return status_fail(msg, STATUS_INVALID, "the leader sent %zu of its %zu secrets",
                            s->secrets_count, s->spec->secrets_count);
     }
-    return values_write(s->secrets, s->secrets_count, 0, fd, msg);
+    return values_write(i, s->secrets, s->secrets_count, 0, &i->secrets_fd, msg);
 }
 
 void instance_secrets_close(struct instance *i)
@@ -47,13 +66,26 @@ void instance_secrets_close(struct instance *i)
     i->secrets_fd = -1;
 }
 
+/* Opens MASKED_FILE. -1 and errno. */
+static int masked_open(const struct instance *i, int flags)
+{
+    char path[INSTANCE_PATH_BYTES_MAX + sizeof MASKED_FILE];
+    (void)snprintf(path, sizeof path, "%s/" MASKED_FILE, i->folder);
+    return open(path, flags | O_CLOEXEC | O_NOFOLLOW, 0600);
+}
+
 struct status instance_secrets_write(struct instance *i, const struct start *s, struct errmsg *msg)
 {
     instance_secrets_close(i);
-    if (s->spec->secrets_count == 0 || i->park || i->standby) {
+    if (s->spec->secrets_count == 0 || i->park) {
         return status_ok();
     }
-    return start_write(s, &i->secrets_fd, msg);
+    AUTO_CLOSE int fd = masked_open(i, O_WRONLY | O_CREAT);
+    if (fd < 0) {
+        return status_fail(msg, status_from_errno(errno), "create %s/" MASKED_FILE ": %s",
+                           i->folder, strerror(errno));
+    }
+    return i->standby ? status_ok() : start_write(i, s, msg);
 }
 
 static struct status send_to_cell(struct instance *i, int fd, struct errmsg *msg)
@@ -74,11 +106,12 @@ bool instance_secrets_wait(struct instance *i)
         return false;
     }
     struct errmsg msg = {{0}};
-    if (!status_is_ok(start_write(&i->start, &i->secrets_fd, &msg)) ||
+    if (!status_is_ok(start_write(i, &i->start, &msg)) ||
         !status_is_ok(send_to_cell(i, i->secrets_fd, &msg))) {
         instance_restore_failed(i, msg.text);
         return true;
     }
+    instance_secrets_close(i);
     i->secrets_waiting = true;
     (void)uv_timer_start(&i->end_timer, on_late, instance_restore_ms(i, RESTORE_MS_MAX), 0);
     return true;
@@ -104,34 +137,84 @@ void instance_secrets_taken(struct instance *i, const struct cell_event *e)
     }
 }
 
-/* What does not fit is left out. */
-static void words_add(void *out, struct bytes more)
+void instance_secrets_adopt(struct instance *i)
 {
-    size_t used = strlen(out);
-    (void)snprintf((char *)out + used, RUNNER_ERROR_BYTES_MAX + 1 - used, "%.*s", (int)more.size,
-                   (const char *)more.data);
+    AUTO_CLOSE int fd = masked_open(i, O_PATH);
+    i->mask_awaited = fd >= 0 || errno != ENOENT;
+    if (i->mask_awaited && i->client.open) {
+        /* The cell has ended. */
+        (void)!status_is_ok(cell_client_send(&i->client, CELL_MASK, NULL));
+    }
 }
 
-void instance_secrets_hide(const struct instance *i, char text[RUNNER_ERROR_BYTES_MAX + 1])
+void instance_secrets_adopted(struct instance *i, int fd)
 {
-    if (i->secrets_fd < 0) {
+    struct errmsg msg = {{0}};
+    struct status s = secret_mask_read(fd, &i->mask, &msg);
+    (void)close(fd);
+    if (status_is_ok(s)) {
+        i->mask_awaited = false;
+    } else {
+        LOG_WARN("the error messages of an instance are withheld",
+                 LOG_STR("function", i->meta.function.text),
+                 LOG_STR("why", msg.text[0] != '\0' ? msg.text : status_text(s.code)));
+    }
+}
+
+struct error_text {
+    char *text;
+    size_t size;
+};
+
+/* What does not fit is left out. */
+static void error_add(void *data, struct bytes more)
+{
+    struct error_text *e = data;
+    size_t left = RUNNER_ERROR_BYTES_MAX - e->size, size = more.size < left ? more.size : left;
+    if (size > 0) {
+        memcpy(e->text + e->size, more.data, size);
+    }
+    e->size += size;
+    e->text[e->size] = '\0';
+}
+
+/* Adds the first `size` bytes of *rest, which may end within a secret, then the mark behind
+ * them. */
+static void cut_add(struct logmask *m, struct bytes *rest, size_t size, const char *mark,
+                    struct error_text *e)
+{
+    logmask_write(m, bytes_of(rest->data, size), error_add, e);
+    logmask_end(m, error_add, e);
+    error_add(e, bytes_of_text(mark));
+    *rest = bytes_of(rest->data + size + strlen(mark), rest->size - size - strlen(mark));
+}
+
+void instance_secrets_hide(struct instance *i, struct bytes error,
+                           char out[RUNNER_ERROR_BYTES_MAX + 1])
+{
+    struct error_text e = {.text = out};
+    out[0] = '\0';
+    if (error.size == 0) {
         return;
     }
-    char hidden[RUNNER_ERROR_BYTES_MAX + 1] = "";
-    struct buffer values = {0};
-    struct secret_set set = {.count = 0};
-    struct logmask mask = {.count = 0};
-    struct status s = secret_set_read(i->secrets_fd, &values, &set, NULL);
-    for (size_t k = 0; k < set.count && status_is_ok(s); k++) {
-        s = logmask_add(&mask, set.entries[k].value);
+    if (i->mask_awaited) {
+        error_add(&e, bytes_of_text(WITHHELD_TEXT));
+        return;
     }
-    if (status_is_ok(s)) {
-        logmask_write(&mask, bytes_of_text(text), words_add, hidden);
-        logmask_end(&mask, words_add, hidden);
+    bool full = error.size + CUT_SLACK_BYTES >= RUNNER_ERROR_BYTES_MAX;
+    error.size = error.size < RUNNER_ERROR_BYTES_MAX ? error.size : RUNNER_ERROR_BYTES_MAX;
+    const uint8_t *gap = memmem(error.data, error.size, CUT_LINES, strlen(CUT_LINES));
+    if (gap != NULL) {
+        cut_add(&i->mask, &error, (size_t)(gap - error.data), CUT_LINES, &e);
     }
-    memcpy(text, hidden, sizeof hidden);
-    logmask_close(&mask);
-    secret_set_wipe(&values);
+    if (full) {
+        size_t dots = strlen(CUT_END);
+        bool marked =
+            error.size >= dots && memcmp(error.data + error.size - dots, CUT_END, dots) == 0;
+        cut_add(&i->mask, &error, error.size - (marked ? dots : 0), marked ? CUT_END : "", &e);
+    }
+    logmask_write(&i->mask, error, error_add, &e);
+    logmask_flush(&i->mask, error_add, &e);
 }
 
 void instance_table_update_secrets(struct instance_table *t, const struct secrets_update *m)
@@ -142,7 +225,7 @@ void instance_table_update_secrets(struct instance_table *t, const struct secret
     }
     struct errmsg msg = {{0}};
     AUTO_CLOSE int fd = -1;
-    struct status s = values_write(m->secrets, m->secrets_count, m->index, &fd, &msg);
+    struct status s = values_write(i, m->secrets, m->secrets_count, m->index, &fd, &msg);
     if (!status_is_ok(s) || !status_is_ok(send_to_cell(i, fd, &msg))) {
         LOG_WARN("cannot update the secrets of an instance",
                  LOG_STR("function", i->meta.function.text), LOG_STR("why", msg.text));

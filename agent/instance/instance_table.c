@@ -138,6 +138,7 @@ void instance_free(struct instance *i)
     instance_files_close(i);
     instance_spec_close(i);
     instance_secrets_close(i);
+    logmask_close(&i->mask);
     arena_close(&i->arena);
     HASH_DEL(t->all, i);
     mem_free(i);
@@ -168,6 +169,17 @@ void instance_settle(struct instance *i)
     }
 }
 
+/* Without the function's own text: nothing deletes the agent's log at the retention limit. */
+static void end_log(const struct instance *i)
+{
+    char id[ID_STRING_BYTES], why[INSTANCE_MESSAGE_BYTES_MAX];
+    id_format(i->id, INSTANCE_PREFIX, id);
+    (void)snprintf(why, sizeof why, "%.*s", (int)(strlen(i->end_message) - i->end_quote_bytes),
+                   i->end_message);
+    LOG_INFO("instance ended", LOG_STR("instance", id), LOG_STR("status", status_name(i->end_code)),
+             LOG_STR("why", why));
+}
+
 /* Tells the ends that have come up, from the loop. */
 static void on_soon(uv_timer_t *timer)
 {
@@ -177,6 +189,9 @@ static void on_soon(uv_timer_t *timer)
         DL_DELETE2(t->ends, i, end_prev, end_next);
         i->end_listed = false;
         i->end_told = true;
+        if (!i->own) {
+            end_log(i);
+        }
         if (!i->standby) {
             t->events.ended(t->events.data, i->id, i->end_code, i->end_message);
         }

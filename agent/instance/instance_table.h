@@ -27,9 +27,8 @@
 #include <uv.h>
 
 enum {
-    INSTANCE_TABLE_ENDED_LOGS_MAX = 128, /* logs of ended instances that are kept */
-    ENDED_LOGS_LOOK_MS = 10 * 1000,      /* from one look at their age to the next */
-    ENDED_LOGS_NEW_MAX = 32,             /* after so many the look comes earlier */
+    ENDED_LOGS_LOOK_MS = 10 * 1000, /* between two looks at the age of ended logs */
+    ENDED_LOGS_NEW_MAX = 32,        /* after so many the look comes earlier */
     /* sealed ones are kept for no longer, whatever the configuration says */
     SEALED_LOGS_KEEP_MS_MAX = 7 * 24 * 60 * 60 * 1000,
     INSTANCE_MESSAGE_BYTES_MAX = 384,

@@ -11,6 +11,7 @@
 #include "common/function/image_ref.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/retention.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -89,7 +90,19 @@ static void state_set(struct entry *e, uint32_t state, const char *why)
 {
     e->state = state;
     (void)snprintf(e->why, sizeof e->why, "%s", why);
+    e->why_ms = now_ms();
     e->table->changed = true;
+}
+
+void snapshots_expire_reasons(struct snapshots *t, uint64_t age_ms)
+{
+    uint64_t time_ms = now_ms();
+    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+        bool quotes = e->state == SNAPSHOT_REFUSED || e->state == SNAPSHOT_QUARANTINED;
+        if (quotes && e->why_ms + age_ms <= time_ms && quote_erase(e->why, sizeof e->why)) {
+            t->changed = true;
+        }
+    }
 }
 
 void snapshots_tell_waits(struct entry *e)
@@ -469,15 +482,19 @@ void snapshots_failed(struct snapshots *t, const struct digest *revision, const 
         return;
     }
     t->failed++;
+    /* The agent's log and the store's index outlive the retention limit. */
+    char plain[SNAPSHOT_TEXT_BYTES];
+    (void)snprintf(plain, sizeof plain, "%s", reason);
+    quote_erase(plain, sizeof plain);
     LOG_WARN("a snapshot is in quarantine", LOG_STR("function", e->function.text),
-             LOG_STR("why", reason));
+             LOG_STR("why", plain));
     state_set(e, SNAPSHOT_QUARANTINED, reason);
     again_later(e);
     files_close(e);
     t->config.gone(t->config.gone_data, revision);
     if (t->store != NULL && !digest_is_zero(&e->name)) {
         struct snapshot_work w = {.kind = WORK_QUARANTINE, .name = e->name, .files = {-1, -1}};
-        (void)snprintf(w.reason, sizeof w.reason, "%s", reason);
+        (void)snprintf(w.reason, sizeof w.reason, "%s", plain);
         (void)!status_is_ok(work_start(e, &w)); /* it is not offered, that is what counts */
     }
 }

@@ -81,6 +81,8 @@ void snapshots_gvisor(struct snapshots *t, const char *sandbox);
 /* Checks the node's programs and libraries, on the thread pool, if that was not done for
  * SNAPSHOT_LOOK_MS. Snapshots that were made with other versions become stale. */
 void snapshots_look(struct snapshots *t);
+/* Erases what functions wrote in the reasons that are older than age_ms. */
+void snapshots_expire_reasons(struct snapshots *t, uint64_t age_ms);
 /* Whether the first look is over: before, nothing can be made. */
 bool snapshots_known(const struct snapshots *t);
 

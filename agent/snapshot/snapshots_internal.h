@@ -21,9 +21,10 @@ struct entry {
     struct name function;
     uint32_t state; /* enum snapshot_state; 0: no snapshot, only failed tries */
     char why[SNAPSHOT_TEXT_BYTES];
-    bool making;    /* also a new one while the old is offered */
-    bool renew;     /* asked for by an order */
-    uint32_t tries; /* failed ones */
+    uint64_t why_ms; /* when it was set */
+    bool making;     /* also a new one while the old is offered */
+    bool renew;      /* asked for by an order */
+    uint32_t tries;  /* failed ones */
     uint64_t again_ms;
     struct snapshot_key key;
     struct snapshot_key node; /* as it was when the making began */

@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/retention.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -56,6 +57,7 @@ struct snapshot_maker {
     bool written, good, refused;
     bool yielded; /* its GPUs went to an instance: it has its turn again */
     char why[SNAPSHOT_TEXT_BYTES];
+    bool quotes;      /* why ends with the function's own text, which is not logged */
     unsigned handles; /* that are open */
     bool closing;
     void (*closed)(void *data);
@@ -114,9 +116,12 @@ static void outcome_tell(struct snapshot_maker *m, const struct start *s)
         LOG_INFO("snapshot created", LOG_STR("function", s->spec->name), LOG_UINT("ms", ms));
         return;
     }
+    snapshots_not_made(m->config.snapshots, &s->revision, m->refused, m->why);
+    if (m->quotes) {
+        quote_erase(m->why, sizeof m->why);
+    }
     LOG_WARN("cannot create a snapshot", LOG_STR("function", s->spec->name),
              LOG_STR("why", m->why));
-    snapshots_not_made(m->config.snapshots, &s->revision, m->refused, m->why);
 }
 
 static void gpus_let_go(struct snapshot_maker *m)
@@ -144,6 +149,7 @@ static void maybe_idle(struct snapshot_maker *m)
     }
     files_close(m);
     gpus_let_go(m);
+    m->quotes = false;
     m->phase = MAKER_IDLE;
     next_begin(m);
 }
@@ -467,6 +473,15 @@ bool snapshot_maker_ready(struct snapshot_maker *m, struct id128 instance)
     return true;
 }
 
+/* As give_up, for a reason that ends with the function's own text. */
+static void give_up_quoting(struct snapshot_maker *m, const char *what, const char *quote)
+{
+    char text[SNAPSHOT_TEXT_BYTES];
+    (void)snprintf(text, sizeof text, "%s%s%s", what, quote[0] != '\0' ? ": " : "", quote);
+    m->quotes = m->quotes || m->phase != MAKER_ENDS;
+    give_up(m, text);
+}
+
 bool snapshot_maker_parked(struct snapshot_maker *m, struct id128 instance, int pid,
                            const char *why)
 {
@@ -476,7 +491,7 @@ bool snapshot_maker_parked(struct snapshot_maker *m, struct id128 instance, int 
     if (m->phase == MAKER_STARTS && pid > 0) {
         checkpoint_begin(m, pid);
     } else if (m->phase == MAKER_STARTS) {
-        give_up(m, why[0] != '\0' ? why : "its runner is not ready to be frozen");
+        give_up_quoting(m, "its runner is not ready to be frozen", why);
     }
     return true;
 }
@@ -490,12 +505,9 @@ bool snapshot_maker_ended(struct snapshot_maker *m, struct id128 instance, const
     if (m->phase == MAKER_WRITES) {
         maybe_try(m);
     } else {
-        char text[SNAPSHOT_TEXT_BYTES];
-        (void)snprintf(text, sizeof text, "%s%s",
-                       m->phase == MAKER_TRIES ? "a restored instance exited: "
-                                               : "an instance exited: ",
-                       message);
-        give_up(m, text);
+        give_up_quoting(
+            m, m->phase == MAKER_TRIES ? "a restored instance exited" : "an instance exited",
+            message);
         maybe_idle(m);
     }
     return true;

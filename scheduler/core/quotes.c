@@ -16,14 +16,6 @@ static bool has_quote(const char *text)
     return strstr(text, ": ") != NULL;
 }
 
-void quote_erase(char *text, size_t size)
-{
-    char *quote = strstr(text, ": ");
-    if (quote != NULL) {
-        mem_wipe(quote, size - (size_t)(quote - text));
-    }
-}
-
 bool quote_has_expired(const struct core *c, struct core_time now, uint64_t quoted_ms)
 {
     return jobs_gone_ms(&c->catalog.jobs, quoted_ms) <= durable_wall_ms(c, now);

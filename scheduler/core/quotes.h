@@ -12,8 +12,6 @@
 
 #include "scheduler/core/core.h"
 
-/* Overwrites the quote in a buffer of that size. */
-void quote_erase(char *text, size_t size);
 /* quoted_ms: the cluster's time from which the age counts. */
 bool quote_has_expired(const struct core *c, struct core_time now, uint64_t quoted_ms);
 bool quote_of_error_is_allowed(const struct core *c, struct id128 invocation);

@@ -8,9 +8,11 @@ skep_library(cell_parts
     cgroup.c
     fd_packet.c
     landlock.c
+    line_set.c
     logmask.c
     logring.c
     secret_set.c
+    unescape.c
   LINK skep_common ${NETTLE_ARCHIVE})
 
 # For the agent; no loop in it.

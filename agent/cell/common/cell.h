@@ -43,6 +43,9 @@
  * secrets_follow it is the next packet after CELL_BEGIN; any later one is answered by
  * CELL_EVENT_SECRETS.
  *
+ * CELL_MASK asks for the values that the log hides. The answer is CELL_MASK with a memory file
+ * (secret_mask_memory). An older skep-cell closes the connection instead.
+ *
  * Packets cell -> agent: struct cell_event, fixed size. CELL_EVENT_STARTED {pid, startup_us}, sent
  * on every connection once process 1 runs; CELL_EVENT_EXITED {see exit.json's fields}, sent after
  * exit.json is in place.
@@ -175,6 +178,7 @@ enum cell_packet {
     CELL_BEGIN = 4,
     CELL_BLANK = 5,
     CELL_SECRETS = 6,
+    CELL_MASK = 7,
 };
 enum { CELL_PACKET_BYTES_MAX = 64 << 10 };
 /* SECRETS: detail is 0 when the cell has all values now, else a status; message says why. */

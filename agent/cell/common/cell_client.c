@@ -278,11 +278,11 @@ struct status cell_client_next(struct cell_client *client, struct cell_message *
     CHECK(client->open);
     union {
         struct cell_event event;
-        uint8_t hello;
+        uint8_t packet;
     } data;
     struct fd_packet with;
     ssize_t size = fd_packet_receive(client->fd, &data, sizeof data, MSG_DONTWAIT, &with);
-    *out = (struct cell_message){.kind = CELL_MESSAGE_NONE, .channel_fd = -1};
+    *out = (struct cell_message){.kind = CELL_MESSAGE_NONE, .channel_fd = -1, .mask_fd = -1};
     if (size < 0 && (errno == EAGAIN || errno == EWOULDBLOCK)) {
         return status_ok();
     }
@@ -290,9 +290,14 @@ struct status cell_client_next(struct cell_client *client, struct cell_message *
         out->kind = CELL_MESSAGE_CLOSED;
         return status_ok();
     }
-    if (size == 1 && data.hello == CELL_HELLO && with.fds_count == 1) {
+    if (size == 1 && data.packet == CELL_HELLO && with.fds_count == 1) {
         out->kind = CELL_MESSAGE_HELLO;
         out->channel_fd = with.fds[0];
+        return status_ok();
+    }
+    if (size == 1 && data.packet == CELL_MASK && with.fds_count == 1) {
+        out->kind = CELL_MESSAGE_MASK;
+        out->mask_fd = with.fds[0];
         return status_ok();
     }
     if (size == (ssize_t)sizeof data.event && with.fds_count == 0 && event_is_valid(&data.event)) {
@@ -308,7 +313,7 @@ struct status cell_client_send(struct cell_client *client, enum cell_packet pack
                                struct errmsg *msg)
 {
     CHECK(client->open);
-    CHECK(packet == CELL_STOP || packet == CELL_KILL);
+    CHECK(packet == CELL_STOP || packet == CELL_KILL || packet == CELL_MASK);
     uint8_t byte = (uint8_t)packet;
     ssize_t sent = 0;
     do {

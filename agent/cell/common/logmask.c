@@ -1,5 +1,6 @@
 #include "agent/cell/common/logmask.h"
 
+#include "agent/cell/common/line_set.h"
 #include "common/check.h"
 #include "common/mem.h"
 
@@ -8,10 +9,17 @@
 enum {
     TEXTS_MAX = 6, /* of a value: itself, three places in base64, two widths of lines */
     TEXT_BYTES_MAX = LOGMASK_VALUE_BYTES_MAX / 2 * 3,
-    ROOM_BYTES = TEXT_BYTES_MAX + (16 << 10),
-    STEP_BYTES = 2, /* what a step of one text counts for */
+    /* A longer run of escapes is no value: the longest escape of a byte is \u00XX. */
+    ESCAPED_BYTES_MAX = 6 * LOGMASK_VALUE_BYTES_MAX,
+    ROOM_BYTES = ESCAPED_BYTES_MAX + (16 << 10),
+    NORMAL_BYTES_MIN = LOGMASK_VALUE_BYTES_MIN / 2, /* the normal form has no backslashes */
+    STEP_BYTES = 2,                                 /* what a step of one text counts for */
+    MARKS_PER_STEP = 64,
 };
 _Static_assert(TEXT_BYTES_MAX <= UINT16_MAX, "a place in a text has 16 bits");
+_Static_assert((int)LOGMASK_VALUE_BYTES_MAX <= (int)LINE_SET_TEXT_BYTES_MAX, "any lines fit");
+_Static_assert((LOGMASK_VALUE_BYTES_MAX & (LOGMASK_VALUE_BYTES_MAX - 1)) == 0,
+               "the ring of starts goes on where its count wraps around");
 
 /* One way to write a value. */
 struct sought {
@@ -27,6 +35,8 @@ struct sought {
 struct logmask_value {
     struct sought texts[TEXTS_MAX]; /* the value itself first */
     size_t count;
+    struct sought normal;   /* of size 0: the normal form is too short */
+    struct line_set *lines; /* of the normal form; NULL: it has a single line */
 };
 
 /* ---- What is looked for ---- */
@@ -45,9 +55,8 @@ static size_t step(const struct sought *s, size_t matched, uint8_t byte)
     return matched + (s->text[matched] == byte);
 }
 
-static struct status sought_add(struct logmask_value *v, struct bytes text, bool base64)
+static struct status sought_fill(struct sought *s, struct bytes text, bool base64)
 {
-    struct sought *s = &v->texts[v->count++];
     *s = (struct sought){.text = mem_dup(text.data, text.size),
                          .border = mem_zalloc(text.size, sizeof s->border[0]),
                          .size = text.size,
@@ -60,6 +69,11 @@ static struct status sought_add(struct logmask_value *v, struct bytes text, bool
         s->border[i] = (uint16_t)step(s, s->border[i - 1], s->text[i]);
     }
     return status_ok();
+}
+
+static struct status sought_add(struct logmask_value *v, struct bytes text, bool base64)
+{
+    return sought_fill(&v->texts[v->count++], text, base64);
 }
 
 /* The characters that the value alone decides when `before` bytes of a group of three precede it.
@@ -80,17 +94,65 @@ static struct bytes base64_of(struct bytes value, size_t before, size_t width, u
     return bytes_of(out, size);
 }
 
+/* Of UTF-8 or UTF-16. A value that would become too short keeps its mark. */
+static struct bytes without_byte_order_mark(struct bytes value)
+{
+    static const char *const marks[] = {"\xEF\xBB\xBF", "\xFF\xFE", "\xFE\xFF"};
+    for (size_t i = 0; i < sizeof marks / sizeof marks[0]; i++) {
+        size_t size = strlen(marks[i]);
+        if (value.size >= size + LOGMASK_VALUE_BYTES_MIN &&
+            memcmp(value.data, marks[i], size) == 0) {
+            return bytes_of(value.data + size, value.size - size);
+        }
+    }
+    return value;
+}
+
+static struct bytes normal_of(struct bytes value, uint8_t *out)
+{
+    struct unescape u = {.pending = 0};
+    struct unescaped next;
+    size_t size = 0;
+    for (size_t at = 0; at <= value.size; at++) {
+        if (at < value.size) {
+            unescape_take(&u, value.data[at], &next);
+        } else {
+            unescape_flush(&u, &next);
+        }
+        for (size_t k = 0; k < next.count; k++) {
+            out[size++] = next.bytes[k].byte;
+        }
+    }
+    return line_trimmed(bytes_of(out, size));
+}
+
+static struct status normal_fill(struct logmask_value *v, struct bytes value, uint8_t *room)
+{
+    const struct bytes normal = normal_of(value, room);
+    if (line_trimmed(value).size < LOGMASK_VALUE_BYTES_MIN || normal.size < NORMAL_BYTES_MIN) {
+        return status_ok();
+    }
+    TRY(sought_fill(&v->normal, normal, false));
+    if (memchr(normal.data, '\n', normal.size) == NULL) {
+        return status_ok();
+    }
+    v->lines = line_set_new(normal);
+    return status_of(v->lines != NULL ? STATUS_OK : STATUS_NOMEM);
+}
+
 static struct status value_fill(struct logmask_value *v, struct bytes value, uint8_t *room)
 {
     static const size_t widths[] = {64, 76};
+    const struct bytes text = without_byte_order_mark(value);
     TRY(sought_add(v, value, false));
     for (size_t before = 0; before < 3; before++) {
-        TRY(sought_add(v, base64_of(value, before, 0, room), true));
+        TRY(sought_add(v, base64_of(text, before, 0, room), true));
     }
-    for (size_t i = 0; i < sizeof widths / sizeof widths[0] && v->texts[1].size > widths[i]; i++) {
+    for (size_t i = 0; i < sizeof widths / sizeof widths[0] && value.size * 4 / 3 > widths[i];
+         i++) {
         TRY(sought_add(v, base64_of(value, 0, widths[i], room), true));
     }
-    return status_ok();
+    return normal_fill(v, text, room);
 }
 
 static void wipe_free(void *p, size_t size)
@@ -101,13 +163,28 @@ static void wipe_free(void *p, size_t size)
     mem_free(p);
 }
 
+static void sought_close(struct sought *s)
+{
+    wipe_free(s->text, s->size);
+    mem_free(s->border);
+}
+
 static void value_free(struct logmask_value *v)
 {
-    for (size_t i = 0; v != NULL && i < v->count; i++) {
-        wipe_free(v->texts[i].text, v->texts[i].size);
-        mem_free(v->texts[i].border);
+    if (v == NULL) {
+        return;
     }
+    for (size_t i = 0; i < v->count; i++) {
+        sought_close(&v->texts[i]);
+    }
+    sought_close(&v->normal);
+    line_set_free(v->lines);
     mem_free(v);
+}
+
+static struct bytes value_bytes(const struct logmask_value *v)
+{
+    return bytes_of(v->texts[0].text, v->texts[0].size);
 }
 
 /* NULL when out of memory. */
@@ -142,35 +219,66 @@ static struct bytes trimmed(struct bytes value)
     return value;
 }
 
+static void begins_add(struct logmask *m, const struct logmask_value *v)
+{
+    for (size_t i = 0; i < v->count; i++) {
+        m->begins[v->texts[i].text[0]] = true;
+    }
+    m->begins['-'] |= m->begins['+'];
+    m->begins['_'] |= m->begins['/'];
+    if (v->normal.size > 0) {
+        m->normal.begins[v->normal.text[0]] = true;
+    }
+    for (size_t byte = 0; v->lines != NULL && byte <= UINT8_MAX; byte++) {
+        m->normal.begins[byte] |= v->lines->first[byte] != 0;
+    }
+}
+
+/* False when out of memory. Only the pages that a stream uses are touched. */
+static bool buffers_make(struct logmask *m)
+{
+    if (m->waiting == NULL) {
+        m->waiting = mem_alloc(2 * ROOM_BYTES);
+    }
+    if (m->normal.starts == NULL) {
+        m->normal.starts = mem_alloc(LOGMASK_VALUE_BYTES_MAX * sizeof m->normal.starts[0]);
+    }
+    m->hidden = m->waiting == NULL ? NULL : m->waiting + ROOM_BYTES;
+    return m->waiting != NULL && m->normal.starts != NULL;
+}
+
 struct status logmask_add(struct logmask *m, struct bytes value)
 {
     if (value.size < LOGMASK_VALUE_BYTES_MIN || value.size > LOGMASK_VALUE_BYTES_MAX) {
         return status_of(value.size < LOGMASK_VALUE_BYTES_MIN ? STATUS_OK : STATUS_LIMIT);
     }
     value = trimmed(value);
-    struct logmask_value *v = NULL;
-    for (size_t i = 0; i < m->count && v == NULL; i++) {
-        const struct sought *own = &m->values[i]->texts[0];
-        v = bytes_equal(bytes_of(own->text, own->size), value) ? value_take(m, i) : NULL;
+    size_t at = 0;
+    while (at < m->count && !bytes_equal(value_bytes(m->values[at]), value)) {
+        at++;
     }
-    if (m->waiting == NULL) {
-        m->waiting = mem_alloc(2 * ROOM_BYTES);
+    if (at < m->pinned) {
+        return status_ok();
     }
-    v = v != NULL || m->waiting == NULL ? v : value_new(value);
+    struct logmask_value *v = at < m->count     ? value_take(m, at)
+                              : buffers_make(m) ? value_new(value)
+                                                : NULL;
     if (v == NULL) {
         return status_of(STATUS_NOMEM);
     }
-    m->hidden = m->waiting + ROOM_BYTES;
     if (m->count == LOGMASK_VALUES_MAX) {
-        value_free(value_take(m, 0));
+        value_free(value_take(m, m->pinned));
     }
     m->values[m->count++] = v;
-    for (size_t i = 0; i < v->count; i++) {
-        m->begins[v->texts[i].text[0]] = true;
-    }
-    m->begins['-'] |= m->begins['+'];
-    m->begins['_'] |= m->begins['/'];
+    begins_add(m, v);
     return status_ok();
+}
+
+void logmask_pin(struct logmask *m)
+{
+    if (m->pinned == 0) {
+        m->pinned = m->count < LOGMASK_VALUES_MAX ? m->count : LOGMASK_VALUES_MAX - 1;
+    }
 }
 
 void logmask_close(struct logmask *m)
@@ -179,7 +287,56 @@ void logmask_close(struct logmask *m)
         value_free(value_take(m, m->count - 1));
     }
     wipe_free(m->waiting, ROOM_BYTES);
+    mem_free(m->normal.starts);
     *m = (struct logmask){.count = 0};
+}
+
+/* ---- From one process to another ---- */
+
+/* The buffer grows only once, since growing leaves copies behind. */
+struct status logmask_save(const struct logmask *m, struct buffer *out)
+{
+    size_t size = sizeof(uint32_t);
+    for (size_t i = 0; i < m->count; i++) {
+        size += sizeof(uint32_t) + value_bytes(m->values[i]).size;
+    }
+    TRY(buffer_reserve(out, size));
+    TRY(buffer_put_u32(out, (uint32_t)m->pinned));
+    for (size_t i = 0; i < m->count; i++) {
+        TRY(buffer_put_blob(out, value_bytes(m->values[i])));
+    }
+    return status_ok();
+}
+
+static struct status saved_add(struct logmask *m, struct bytes saved)
+{
+    struct reader in = reader_of(saved);
+    uint32_t pinned = reader_u32(&in);
+    for (uint32_t count = 1; count <= LOGMASK_VALUES_MAX && !in.failed && in.rest.size > 0;
+         count++) {
+        const struct bytes value = reader_blob(&in, LOGMASK_VALUE_BYTES_MAX);
+        TRY(in.failed ? status_ok() : logmask_add(m, value));
+        if (count == pinned) {
+            logmask_pin(m);
+        }
+    }
+    return status_of(in.failed || in.rest.size > 0 ? STATUS_CORRUPT : STATUS_OK);
+}
+
+struct status logmask_load(struct logmask *m, struct bytes saved)
+{
+    struct logmask made = {.count = 0};
+    struct status s = saved_add(&made, saved);
+    for (size_t i = 0; i < m->count && status_is_ok(s); i++) {
+        s = logmask_add(&made, value_bytes(m->values[i]));
+    }
+    if (!status_is_ok(s)) {
+        logmask_close(&made);
+        return s;
+    }
+    logmask_close(m);
+    *m = made;
+    return status_ok();
 }
 
 /* ---- The stream ---- */
@@ -197,11 +354,9 @@ static void sought_step(struct logmask *m, struct sought *s)
     }
 }
 
-/* Returns how many steps it took. */
-static size_t byte_take(struct logmask *m, uint8_t byte)
+/* Takes the last byte that waits as it is. Returns how many steps it took. */
+static size_t plain_take(struct logmask *m, uint8_t byte)
 {
-    m->waiting[m->size] = byte;
-    m->hidden[m->size++] = 0;
     if (m->open == 0 && !m->begins[byte]) {
         return 0;
     }
@@ -218,10 +373,127 @@ static size_t byte_take(struct logmask *m, uint8_t byte)
     return steps;
 }
 
+/* How many bytes of the stream lie between that offset and its end. */
+static size_t normal_age(const struct logmask_normal *n, uint32_t offset)
+{
+    return (uint32_t)(n->unescape.next - offset);
+}
+
+/* Where the last `size` bytes of the normal form begin in the stream. */
+static uint32_t normal_start(const struct logmask_normal *n, size_t size)
+{
+    return n->starts[(n->count - size) % LOGMASK_VALUE_BYTES_MAX];
+}
+
+/* How many bytes of the stream wait for the search in the normal form. */
+static size_t normal_held(const struct logmask_normal *n)
+{
+    return n->open > 0                ? normal_age(n, normal_start(n, n->open))
+           : n->unescape.pending != 0 ? normal_age(n, n->unescape.from)
+                                      : 0;
+}
+
+/* Hides the last `size` bytes of the normal form, which end at `to` in the stream. Does not mark
+ * again what the last find has marked. Returns the work, in steps. */
+static size_t normal_hide(struct logmask *m, size_t size, uint32_t to)
+{
+    struct logmask_normal *n = &m->normal;
+    uint32_t from = normal_start(n, size);
+    if ((uint32_t)(from - n->found_from) <= (uint32_t)(n->found_to - n->found_from)) {
+        from = n->found_to;
+    } else {
+        n->found_from = from;
+    }
+    n->found_to = to;
+    size_t bytes = (uint32_t)(to - from);
+    memset(m->hidden + m->size - normal_age(n, from), 1, bytes);
+    return bytes / MARKS_PER_STEP;
+}
+
+/* Returns the size of the longest text of the value that ends with this byte; 0: none does. */
+static size_t value_step(struct logmask_normal *n, struct logmask_value *v, uint8_t byte,
+                         size_t *steps)
+{
+    struct sought *s = &v->normal;
+    size_t found = 0;
+    if (v->lines != NULL) {
+        const struct line_node *node = line_set_take(v->lines, byte, steps);
+        found = node->found;
+        n->open = node->size > n->open ? node->size : n->open;
+    }
+    if (s->size > 0) {
+        ++*steps;
+        s->matched = step(s, s->matched, byte);
+        if (s->matched == s->size) {
+            found = s->size;
+            s->matched = s->border[s->size - 1];
+        }
+        n->open = s->matched > n->open ? s->matched : n->open;
+    }
+    return found;
+}
+
+/* Returns how many steps it took. */
+static size_t normal_take(struct logmask *m, const struct unescaped *in)
+{
+    struct logmask_normal *n = &m->normal;
+    size_t steps = 0;
+    for (const struct unescaped_byte *b = in->bytes; b < in->bytes + in->count; b++) {
+        if (n->open == 0 && !n->begins[b->byte]) {
+            continue;
+        }
+        if (n->open == 0) {
+            n->count = 0;
+            n->found_from = n->found_to = b->from;
+        }
+        n->starts[n->count++ % LOGMASK_VALUE_BYTES_MAX] = b->from;
+        n->open = 0;
+        size_t longest = 0;
+        for (size_t i = 0; i < m->count; i++) {
+            size_t found = value_step(n, m->values[i], b->byte, &steps);
+            longest = found > longest ? found : longest;
+        }
+        steps += longest > 0 ? normal_hide(m, longest, b->to) : 0;
+    }
+    return steps;
+}
+
+static void normal_reset(struct logmask *m)
+{
+    m->normal.open = 0;
+    m->normal.unescape = (struct unescape){.pending = 0};
+    for (size_t i = 0; i < m->count; i++) {
+        m->values[i]->normal.matched = 0;
+        if (m->values[i]->lines != NULL) {
+            m->values[i]->lines->at = 0;
+        }
+    }
+}
+
+/* Returns how many steps it took. */
+static size_t byte_take(struct logmask *m, uint8_t byte)
+{
+    struct logmask_normal *n = &m->normal;
+    m->waiting[m->size] = byte;
+    m->hidden[m->size++] = 0;
+    size_t steps = plain_take(m, byte);
+    if (n->open == 0 && n->unescape.pending == 0 && byte != '\\' && !n->begins[byte]) {
+        return steps; /* No offset is in use, so the byte need not be counted. */
+    }
+    struct unescaped next;
+    unescape_take(&n->unescape, byte, &next);
+    steps += normal_take(m, &next);
+    if (normal_held(n) > ESCAPED_BYTES_MAX) {
+        normal_reset(m);
+    }
+    return steps;
+}
+
 /* Lets all go out that is decided. */
 static void release(struct logmask *m, logmask_sink sink, void *data)
 {
-    size_t end = m->size - m->open;
+    size_t held = normal_held(&m->normal) > m->open ? normal_held(&m->normal) : m->open;
+    size_t end = m->size - held;
     for (size_t at = 0, until = 0; at < end; at = until) {
         bool hidden = m->hidden[at] != 0;
         const uint8_t *other = memchr(m->hidden + at, !hidden, end - at);
@@ -234,9 +506,9 @@ static void release(struct logmask *m, logmask_sink sink, void *data)
         m->in_mask = hidden;
     }
     if (end > 0) {
-        memmove(m->waiting, m->waiting + end, m->open);
-        memmove(m->hidden, m->hidden + end, m->open);
-        m->size = m->open;
+        memmove(m->waiting, m->waiting + end, held);
+        memmove(m->hidden, m->hidden + end, held);
+        m->size = held;
     }
 }
 
@@ -257,11 +529,28 @@ size_t logmask_write(struct logmask *m, struct bytes in, logmask_sink sink, void
     return in.size + steps * STEP_BYTES;
 }
 
+static void escape_end(struct logmask *m)
+{
+    struct unescaped rest;
+    unescape_flush(&m->normal.unescape, &rest);
+    normal_take(m, &rest);
+}
+
 void logmask_end(struct logmask *m, logmask_sink sink, void *data)
 {
-    if (m->open >= LOGMASK_VALUE_BYTES_MIN) {
-        memset(m->hidden + m->size - m->open, 1, m->open);
+    /* Before the pending escape ends: it may be the part of a value that was cut off. */
+    size_t hide = m->normal.open >= LOGMASK_VALUE_BYTES_MIN ? normal_held(&m->normal) : 0;
+    hide = m->open >= LOGMASK_VALUE_BYTES_MIN && m->open > hide ? m->open : hide;
+    if (hide > 0) {
+        memset(m->hidden + m->size - hide, 1, hide);
     }
+    logmask_flush(m, sink, data);
+}
+
+void logmask_flush(struct logmask *m, logmask_sink sink, void *data)
+{
+    escape_end(m);
+    normal_reset(m);
     m->open = 0;
     for (size_t i = 0; i < m->count; i++) {
         for (size_t k = 0; k < m->values[i]->count; k++) {

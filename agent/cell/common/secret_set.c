@@ -61,19 +61,22 @@ static struct status encode(const struct secret_set *s, struct buffer *out)
     return status_ok();
 }
 
+static struct status memory_write(const struct buffer *text, int *fd, struct errmsg *msg)
+{
+    AUTO_CLOSE int made = memfd_create("skep-secrets", MFD_CLOEXEC);
+    if (made < 0 || write(made, text->data, text->size) != (ssize_t)text->size) {
+        return status_fail(msg, STATUS_IO, "write the secrets to memory: %s", strerror(errno));
+    }
+    *fd = fd_steal(&made);
+    return status_ok();
+}
+
 struct status secret_set_memory(const struct secret_set *s, int *fd, struct errmsg *msg)
 {
     struct buffer text = {0};
     struct status status = encode(s, &text);
-    AUTO_CLOSE int made = status_is_ok(status) ? memfd_create("skep-secrets", MFD_CLOEXEC) : -1;
-    if (status_is_ok(status) &&
-        (made < 0 || write(made, text.data, text.size) != (ssize_t)text.size)) {
-        status = status_fail(msg, STATUS_IO, "write the secrets to memory: %s", strerror(errno));
-    }
+    status = status_is_ok(status) ? memory_write(&text, fd, msg) : status;
     secret_set_wipe(&text);
-    if (status_is_ok(status)) {
-        *fd = fd_steal(&made);
-    }
     return status;
 }
 
@@ -94,13 +97,12 @@ struct status secret_set_decode(struct bytes text, struct secret_set *out, struc
     return status_ok();
 }
 
-struct status secret_set_read(int fd, struct buffer *text, struct secret_set *out,
-                              struct errmsg *msg)
+static struct status memory_read(int fd, int bytes_max, struct buffer *text, struct errmsg *msg)
 {
     struct stat st;
-    if (fstat(fd, &st) != 0 || st.st_size > TEXT_BYTES_MAX) {
+    if (fstat(fd, &st) != 0 || st.st_size > bytes_max) {
         return status_fail(msg, STATUS_CORRUPT, "the secrets are not a file of at most %d bytes",
-                           TEXT_BYTES_MAX);
+                           bytes_max);
     }
     TRY(buffer_reserve(text, (size_t)st.st_size + 1));
     ssize_t size = pread(fd, text->data, (size_t)st.st_size, 0);
@@ -108,7 +110,41 @@ struct status secret_set_read(int fd, struct buffer *text, struct secret_set *ou
         return status_fail(msg, STATUS_IO, "read the secrets: %s", strerror(errno));
     }
     text->size = (size_t)size;
+    return status_ok();
+}
+
+struct status secret_set_read(int fd, struct buffer *text, struct secret_set *out,
+                              struct errmsg *msg)
+{
+    TRY(memory_read(fd, TEXT_BYTES_MAX, text, msg));
     return secret_set_decode(bytes_of(text->data, text->size), out, msg);
+}
+
+struct status secret_set_hide(const struct secret_set *s, struct logmask *m)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        TRY(logmask_add(m, s->entries[i].value));
+    }
+    logmask_pin(m);
+    return status_ok();
+}
+
+struct status secret_mask_memory(const struct logmask *m, int *fd, struct errmsg *msg)
+{
+    struct buffer text = {0};
+    struct status status = logmask_save(m, &text);
+    status = status_is_ok(status) ? memory_write(&text, fd, msg) : status;
+    secret_set_wipe(&text);
+    return status;
+}
+
+struct status secret_mask_read(int fd, struct logmask *m, struct errmsg *msg)
+{
+    struct buffer text = {0};
+    struct status status = memory_read(fd, LOGMASK_SAVED_BYTES_MAX, &text, msg);
+    status = status_is_ok(status) ? logmask_load(m, bytes_of(text.data, text.size)) : status;
+    secret_set_wipe(&text);
+    return status;
 }
 
 void secret_set_wipe(struct buffer *text)

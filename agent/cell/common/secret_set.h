@@ -6,6 +6,7 @@
 #ifndef AGENT_CELL_COMMON_SECRET_SET_H
 #define AGENT_CELL_COMMON_SECRET_SET_H
 
+#include "agent/cell/common/logmask.h"
 #include "common/buffer.h"
 #include "common/function/manifest_limits.h"
 #include "common/ids.h"
@@ -37,6 +38,14 @@ NODISCARD struct status secret_set_read(int fd, struct buffer *text, struct secr
 /* Bounded. As secret_set_add; CORRUPT. */
 NODISCARD struct status secret_set_decode(struct bytes text, struct secret_set *out,
                                           struct errmsg *msg);
+/* Adds the values to the mask. Those of the first set stay there for good. NOMEM. */
+NODISCARD struct status secret_set_hide(const struct secret_set *s, struct logmask *m);
+
+/* Writes the values of a mask to a memory file, which the caller closes. NOMEM, IO. */
+NODISCARD struct status secret_mask_memory(const struct logmask *m, int *fd, struct errmsg *msg);
+/* Adds the values of such a file to the mask. As logmask_load; IO. */
+NODISCARD struct status secret_mask_read(int fd, struct logmask *m, struct errmsg *msg);
+
 /* Wipes and closes a buffer. */
 void secret_set_wipe(struct buffer *text);
 

@@ -131,6 +131,9 @@ static bool take_messages(struct harness *h)
             fail_msg("%s", msg.text);
         }
         switch (m.kind) {
+        case CELL_MESSAGE_MASK:
+            fail_msg("the cell sent its mask unasked");
+            break;
         case CELL_MESSAGE_NONE:
             return true;
         case CELL_MESSAGE_HELLO:

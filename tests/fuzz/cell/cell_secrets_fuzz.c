@@ -1,9 +1,11 @@
 /* A set of secrets, MARK, then what a cell prints: any bytes decode or are refused; of
- * what decodes no value gets through the log's mask, and the cuts between writes change nothing. */
+ * what decodes no value gets through the log's mask, plain or escaped, and the cuts between writes
+ * change nothing. Any bytes also load as a saved mask, or are refused. */
 #include "agent/cell/common/logmask.h"
 #include "agent/cell/common/secret_set.h"
 #include "common/check.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define MARK "\n--\n"
@@ -34,8 +36,46 @@ static void print(const struct secret_set *s, struct bytes text, size_t cut, str
     buffer_close(&in);
 }
 
+static bool is_plain(uint8_t byte)
+{
+    return byte > ' ' && byte < 0x7F && byte != '\\';
+}
+
+/* Written as Python's repr writes bytes, a value with enough plain bytes is hidden. */
+static void escaped_check(struct bytes value)
+{
+    struct logmask m = {.count = 0};
+    struct buffer out = {0};
+    size_t plain = 0;
+    CHECK(status_is_ok(logmask_add(&m, value)));
+    for (size_t at = 0; at < value.size; at++) {
+        uint8_t byte = value.data[at];
+        char text[8];
+        (void)snprintf(text, sizeof text,
+                       byte == '\\'     ? "\\%c"
+                       : is_plain(byte) ? "%c"
+                                        : "\\x%02x",
+                       byte);
+        logmask_write(&m, bytes_of(text, strlen(text)), keep, &out);
+        plain += is_plain(byte) && strchr("abcdefnrtvxuABCDEFU0123456789", byte) == NULL;
+    }
+    logmask_flush(&m, keep, &out);
+    CHECK(plain < LOGMASK_VALUE_BYTES_MIN ||
+          memmem(out.data, out.size, LOGMASK_TEXT, strlen(LOGMASK_TEXT)) != NULL);
+    logmask_close(&m);
+    buffer_close(&out);
+}
+
+static void saved_check(struct bytes saved)
+{
+    struct logmask m = {.count = 0};
+    CHECK(status_is_ok(logmask_load(&m, saved)) || m.count == 0);
+    logmask_close(&m);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    saved_check(bytes_of(data, size));
     const uint8_t *mark = size == 0 ? NULL : memmem(data, size, MARK, sizeof MARK - 1);
     size_t head = mark == NULL ? size : (size_t)(mark - data);
     struct secret_set s;
@@ -50,6 +90,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(bytes_equal(bytes_of(whole.data, whole.size), bytes_of(cut.data, cut.size)));
     for (size_t i = 0; i < s.count; i++) {
         const struct bytes v = s.entries[i].value;
+        escaped_check(v);
         CHECK(strchr(s.entries[i].name.text, '/') == NULL);
         CHECK(v.size < LOGMASK_VALUE_BYTES_MIN || memchr(v.data, LOGMASK_TEXT[0], v.size) != NULL ||
               memmem(whole.data, whole.size, v.data, v.size) == NULL);

@@ -85,6 +85,14 @@ class Private(ClusterCase):
         self.assertEqual(self.holding(PASSWORD), [])
         cluster.skep("function", "delete", "fails", "--yes")
 
+    def test_the_daemons_do_not_log_why_a_start_failed(self):
+        cluster = self.cluster
+        cluster.deploy_python("plain", "raise ValueError('mark-' + '31d7')\n", **SMALL)
+        self.fails(FAILED, "call", "plain", says="exit code 3: .*mark-31d7")
+        self.assertIn('why="exit code 3"', cluster.log("n1"))
+        self.assertNotIn("mark-31d7", cluster.log("n1") + cluster.log("s1"))
+        cluster.skep("function", "delete", "plain", "--yes")
+
     def restored(self, name, **settings):
         cluster = self.cluster
         cluster.deploy_python(name, "def handle(p):\n    return p\n", snapshot="memory", **SMALL,

@@ -13,15 +13,17 @@ from cluster import DONE, FAILED, USAGE, Cluster, ClusterCase, cmdline, descenda
 from disk import files_below, written
 
 MARK = "marker-7c1e9b"
+BOTH_HIDDEN = re.escape('ValueError: ["***", "***"]')
 DEADLINE = 60
 RUNSC = "/usr/bin/runsc"
 SMALL = {"resources": "{cpu: 100m, memory: 96Mi}"}
 KEPT = {**SMALL, "scaling": "{idle: 10m}"}
 
 READS = """
-import base64, os, sys, time
+import base64, json, os, sys, time
 AT_LOAD = sorted(os.listdir("/run/secrets")) if os.path.isdir("/run/secrets") else None
 AT_RESTORE = None
+SEEN = set()
 
 def files():
     return {name: open("/run/secrets/" + name).read() for name in os.listdir("/run/secrets") if name[0] != "."}
@@ -31,6 +33,11 @@ def after_restore():
     AT_RESTORE = files()
 
 def handle(p):
+    SEEN.update(files().values() if AT_LOAD else ())
+    if p == "raise":
+        raise ValueError(json.dumps(sorted(SEEN)))
+    if p == "raise at the limit":
+        raise ValueError("x" * 4070 + files()["db"] * 9)
     if p == "print":
         value = files()["db"]
         for part in ("whole " + value + "\\ncut " + value[:9], value[9:] + "\\n", "encoded " + base64.b64encode(value.encode()).decode() + "\\n"):
@@ -116,6 +123,9 @@ class Secrets(ClusterCase):
         self.assertEqual(self.ask("variable")[0]["variable"], value(2))
 
         self.expect_masked("file")
+        # The new agent was never sent the first value.
+        self.fails(FAILED, "spawn", "file", "--wait", "--data", '"raise"', says=BOTH_HIDDEN)
+        self.assertIn(b"x***...", cluster.skep("call", "pinned", "-o", "json", "--data", '"raise at the limit"', check=False).stdout)
         self.assertEqual([os.path.basename(path) for path in holding(cluster, "whole ***")], ["log"])
 
         self.fails(FAILED, "secret", "delete", "db", "--yes", says="function file uses secret db")
@@ -143,13 +153,14 @@ class Secrets(ClusterCase):
 
             answer = wait_for(started, f"an instance of {origin}", DEADLINE)
             self.assertEqual((answer["at_load"], answer["at_restore"]), ([], {"warm": value(number)}))
-        # Why a hook failed goes into reports and the agent's log.
+        # Why a hook failed goes into reports, but not into the agent's log.
         hook = "def after_restore():\n    raise ValueError('no way to ' + open('/run/secrets/warm').read())\ndef handle(p):\n    return 1\n"
         cluster.deploy_python("hook", hook, secrets="[warm]", snapshot="memory", resources="{cpu: 1, memory: 96Mi}")
         self.addCleanup(cluster.skep, "function", "delete", "hook", "--yes")
         self.ask("hook")
         why = wait_for(lambda: [row["why"] for row in cluster.rows("snapshot", "list", "hook") if "no way" in row["why"]], "the trial", DEADLINE)
         self.assertIn("no way to ***", why[0])
+        self.assertNotIn("no way", cluster.log("n1"))
         self.assertEqual(holding(cluster), [])
 
     @unittest.skipIf(not os.path.exists(RUNSC), "no runsc")
@@ -167,6 +178,7 @@ class Secrets(ClusterCase):
         answer, later = self.ask("team/sandbox")
         self.assertEqual((answer["files"], later["instance"]), ({"db": value(7)}, call["instance"]))
         self.expect_masked("team/sandbox")
+        self.fails(FAILED, "call", "team/sandbox", "--data", '"raise"', says=BOTH_HIDDEN)
         self.assertEqual(holding(cluster), [])
 
     def test_what_cannot_be_is_refused(self) -> None:
@@ -214,7 +226,9 @@ class Restored(ClusterCase):
         self.assertEqual(cluster.rows("backup", "verify", backup, "--cluster-key", key)[0]["secrets"], 1)
         cluster.kill("n1", signal.SIGTERM)
 
+        self.assertNotIn(b"encryption: off", cluster.skep("cluster", "status").stdout)
         self.found_anew("")
+        self.assertIn(b"encryption: off", cluster.skep("cluster", "status").stdout)
         self.fails(USAGE, "secret", "set", "db", "--file", "-", input=value(3).encode(), says="secrets need encryption at rest")
         self.fails(USAGE, *restore, says="the backup has secrets, which need encryption at rest")
         self.assertEqual(holding(cluster), [])

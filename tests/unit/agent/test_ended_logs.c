@@ -1,5 +1,6 @@
 /* How long logs of ended instances are kept. */
 #include "agent/instance/ended_log.h"
+#include "agent/instance/ended_log_shares.h"
 #include "agent/instance/instance_table.h"
 #include "tests/unit/config/folder.h"
 
@@ -104,7 +105,7 @@ static void of_too_many_logs_the_oldest_go(void **state)
 {
     struct fixture *x = *state;
     char name[16];
-    for (int i = 0; i < INSTANCE_TABLE_ENDED_LOGS_MAX + 3; i++) {
+    for (int i = 0; i < ENDED_LOGS_NAMESPACE_MAX + 3; i++) {
         (void)snprintf(name, sizeof name, "%03d", i);
         log_put(x, name, i == 1 ? KEEP_DAYS + 1 : 1, false);
     }
@@ -132,6 +133,34 @@ static void a_log_names_its_function_until_it_goes(void **state)
     assert_true(id_is_zero(instance_table_log_last(x->table, "shop/old")));
 }
 
+/* Names sort by time: the prefix, then the number. */
+static void logs_put(const struct fixture *x, char prefix, const char *function, int count)
+{
+    char name[16], path[PATH_BYTES];
+    for (int i = 0; i < count; i++) {
+        (void)snprintf(name, sizeof name, "%c%03d", prefix, i);
+        log_put(x, name, 1, false);
+        ended_log_label(path_of(x, name, path), function);
+    }
+}
+
+static void the_namespaces_with_the_most_logs_lose_their_oldest(void **state)
+{
+    struct fixture *x = *state;
+    char path[PATH_BYTES];
+    struct stat st;
+    logs_put(x, 'a', "bank/f", 2);
+    logs_put(x, 'b', "f", ENDED_LOGS_NAMESPACE_MAX);
+    logs_put(x, 'c', "shop/f", ENDED_LOGS_NAMESPACE_MAX + 10);
+    look(x);
+    assert_true(is_there(x, "a000"));
+    assert_false(is_there(x, "b000"));
+    assert_true(is_there(x, "b001"));
+    assert_false(is_there(x, "c010"));
+    assert_int_equal(lstat(path_of(x, "c010" ENDED_LOG_FUNCTION_SUFFIX, path), &st), -1);
+    assert_true(is_there(x, "c011"));
+}
+
 int main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -139,6 +168,7 @@ int main(void)
         T(old_logs_go_and_sealed_ones_earlier),
         T(a_log_names_its_function_until_it_goes),
         T(of_too_many_logs_the_oldest_go),
+        T(the_namespaces_with_the_most_logs_lose_their_oldest),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

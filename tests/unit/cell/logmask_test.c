@@ -178,7 +178,7 @@ static void without_memory_the_mask_stays(void **state)
         struct logmask m = {.count = 0};
         add(&m, "12345678");
         mem_fault(n, 1);
-        struct status s = logmask_add(&m, text_of(VALUE));
+        struct status s = logmask_add(&m, text_of("another line\n" VALUE));
         faults = mem_fault_clear();
         assert_int_equal(s.code, faults > 0 ? STATUS_NOMEM : STATUS_OK);
         expect_masked(&m, "12345678 " VALUE "\n", faults > 0 ? "*** " VALUE "\n" : "*** ***\n");
@@ -202,6 +202,141 @@ static void the_work_grows_with_what_is_looked_for(void **state)
     logmask_close(&m);
 }
 
+/* The texts are those of Python's json.dumps and repr, once and twice, of PHP and of Go. */
+static void escapes_are_hidden(void **state)
+{
+    (void)state;
+    expect_one("pa\\ss\"w'ord", "\"pa\\\\ss\\\"w'ord\" 'pa\\\\ss\"w\\'ord'\n", "\"***\" '***'\n");
+    expect_one("pa\\ss\"word", "\\\"pa\\\\\\\\ss\\\\\\\"word\\\"\n", "\\\"***\\\"\n");
+    expect_one("do\\not\ttell", "'do\\\\not\\ttell'\n", "'***'\n");
+    expect_one("a/b<c>d&e", "a\\/b\\u003cc\\u003Ed\\u0026e\n", "***\n");
+    expect_one("one\r\ntwo\r\n3", "one\\r\\ntwo\\r\\n3 one\\ntwo\\n3 one\ntwo\n3.", "*** *** ***.");
+    expect_one("pass\\x4", "pass\\\\x4!", "pass\\\\x4!");
+    expect_one("passw\\x4", "passw\\\\x4! passw\\\\x4", "***! ***");
+    expect_one(VALUE, "C:\\temp\\x\\u12 \\\n", "C:\\temp\\x\\u12 \\\n");
+}
+
+static void escapes_of_other_characters_than_ascii_are_hidden(void **state)
+{
+    (void)state;
+    static const char value[] = "s\xC3\xA9\xE2\x82\xAC\xF0\x9F\x98\x80\xC2\xA0z";
+    expect_one(value, "-s\\u00e9\\u20ac\\ud83d\\ude00\\u00a0z-", "-***-");
+    expect_one(value, "-s\xC3\xA9\xE2\x82\xAC\\U0001f600\\xa0z-", "-***-");
+    expect_one(value, "b's\\xc3\\xa9\\xe2\\x82\\xac\\xf0\\x9f\\x98\\x80\\xc2\\xa0z'", "b'***'");
+    expect_one("not\xFFutf-8", "'not\\udcffutf-8'", "'***'");
+}
+
+static void a_byte_order_mark_is_no_part_of_it(void **state)
+{
+    (void)state;
+    expect_one("\xEF\xBB\xBF" VALUE "\r\n", VALUE " '\\ufeff" VALUE "'", "*** '\\ufeff***'");
+    expect_one("\xEF\xBB\xBF" VALUE, "aHVudGVyMj9odW50ZXIyPj4+fg==\n", "***g==\n");
+    static const char utf16[] = "\xFF\xFEp\0a\0s\0s\0w\0o\0r\0d\0\r\0\n";
+    struct logmask m = {.count = 0};
+    assert_int_equal(logmask_add(&m, bytes_of(utf16, sizeof utf16)).code, STATUS_OK);
+    expect_masked(&m, "a password.", "a ***.");
+    logmask_close(&m);
+}
+
+static void each_long_line_is_hidden(void **state)
+{
+    (void)state;
+    static const char value[] =
+        "key:\n  0123456789abcdef  \n0123456789abcde\nxx0123456789abcdefyy\n";
+    expect_one(value, "1 0123456789abcdef\n2 0123456789abcde\n", "1 ***\n2 0123456789abcde\n");
+    expect_one(value, "xx0123456789abcdefy. xx0123456789abcdefyy key:.", "xx***y. *** key:.");
+    /* A key inside a JSON file, printed after the file was parsed. */
+    expect_one("{\"key\": \"BEGIN\\nQk9EWS1PRi1USEUt\\/S0VZ\\nEND\"}",
+               "BEGIN\nQk9EWS1PRi1USEUt/S0VZ\nEND\n", "BEGIN\n***\nEND\n");
+}
+
+static void the_work_does_not_grow_with_the_number_of_lines(void **state)
+{
+    (void)state;
+    static char value[LOGMASK_VALUE_BYTES_MAX + 1];
+    enum { LINE = 32, LINES = LOGMASK_VALUE_BYTES_MAX / LINE };
+    for (unsigned n = 0; n < LINES; n++) {
+        (void)snprintf(value + n * LINE, LINE + 1, "%031u\n", n * 7919);
+    }
+    struct logmask m = {.count = 0};
+    struct buffer out = {0};
+    add(&m, value);
+    size_t work = logmask_write(&m, bytes_of(value + (LINES - 1) * LINE, LINE), keep, &out);
+    expect_out(&out, "***\n");
+    assert_in_range(work, LINE, 40 * LINE);
+    logmask_close(&m);
+}
+
+static void the_largest_value_is_hidden_with_the_longest_escapes(void **state)
+{
+    (void)state;
+    static uint8_t value[LOGMASK_VALUE_BYTES_MAX];
+    struct logmask m = {.count = 0};
+    struct buffer out = {0};
+    memset(value, 1, sizeof value);
+    assert_int_equal(logmask_add(&m, bytes_of(value, sizeof value)).code, STATUS_OK);
+    for (size_t i = 0; i < sizeof value; i++) {
+        logmask_write(&m, text_of("\\u0001"), keep, &out);
+    }
+    logmask_write(&m, text_of("\n"), keep, &out);
+    expect_out(&out, "***\n");
+    logmask_close(&m);
+}
+
+static void endless_backslashes_do_not_wait_for_ever(void **state)
+{
+    (void)state;
+    static uint8_t in[32 * LOGMASK_VALUE_BYTES_MAX];
+    struct logmask m = {.count = 0};
+    struct buffer out = {0};
+    memset(in, '\\', sizeof in);
+    in[0] = (uint8_t)VALUE[0];
+    add(&m, VALUE);
+    logmask_write(&m, bytes_of(in, sizeof in), keep, &out);
+    assert_in_range(out.size, sizeof in - 6 * LOGMASK_VALUE_BYTES_MAX, sizeof in);
+    logmask_flush(&m, keep, &out);
+    assert_true(bytes_equal(bytes_of(out.data, out.size), bytes_of(in, sizeof in)));
+    buffer_close(&out);
+    logmask_close(&m);
+}
+
+static void a_complete_text_may_end_like_a_beginning(void **state)
+{
+    (void)state;
+    struct logmask m = {.count = 0};
+    struct buffer out = {0};
+    add(&m, "postgres://app:hunter2@db");
+    logmask_write(&m, text_of("no postgres"), keep, &out);
+    logmask_flush(&m, keep, &out);
+    expect_out(&out, "no postgres");
+    logmask_close(&m);
+}
+
+static void pinned_values_stay_also_in_a_copy(void **state)
+{
+    (void)state;
+    struct logmask m = {.count = 0}, copy = {.count = 0};
+    struct buffer saved = {0};
+    char value[32];
+    add(&m, "value-00");
+    logmask_pin(&m);
+    for (int i = 1; i < LOGMASK_VALUES_MAX; i++) {
+        (void)snprintf(value, sizeof value, "value-%02d", i);
+        add(&m, value);
+        logmask_pin(&m);
+    }
+    assert_int_equal(logmask_save(&m, &saved).code, STATUS_OK);
+    add(&copy, "value-48");
+    assert_int_equal(logmask_load(&copy, bytes_of(saved.data, saved.size - 1)).code,
+                     STATUS_CORRUPT);
+    expect_masked(&copy, "value-00 value-48\n", "value-00 ***\n");
+    assert_int_equal(logmask_load(&copy, bytes_of(saved.data, saved.size)).code, STATUS_OK);
+    expect_masked(&copy, "value-00 value-01 value-02 value-48\n", "*** value-01 *** ***\n");
+    buffer_close(&saved);
+    logmask_close(&copy);
+    logmask_close(&m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -217,6 +352,15 @@ int main(void)
         cmocka_unit_test(the_value_added_longest_ago_goes),
         cmocka_unit_test(the_work_grows_with_what_is_looked_for),
         cmocka_unit_test(without_memory_the_mask_stays),
+        cmocka_unit_test(escapes_are_hidden),
+        cmocka_unit_test(escapes_of_other_characters_than_ascii_are_hidden),
+        cmocka_unit_test(a_byte_order_mark_is_no_part_of_it),
+        cmocka_unit_test(each_long_line_is_hidden),
+        cmocka_unit_test(the_work_does_not_grow_with_the_number_of_lines),
+        cmocka_unit_test(the_largest_value_is_hidden_with_the_longest_escapes),
+        cmocka_unit_test(endless_backslashes_do_not_wait_for_ever),
+        cmocka_unit_test(a_complete_text_may_end_like_a_beginning),
+        cmocka_unit_test(pinned_values_stay_also_in_a_copy),
     };
     return cmocka_run_group_tests_name("log mask", tests, NULL, NULL);
 }
