@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "proto/version.h"
 #include "scheduler/core/alerts.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/scheduler/durable_kit.h"
@@ -190,6 +191,35 @@ static void those_beyond_the_limit_are_counted_and_hide_no_other_kind(void **sta
     expect_records(w, "command=skep node remove far255 taken_by=user1");
     expect_records(w, "alert=leader_full/cluster");
     assert_int_equal(metric(w, "node_lost"), ALERTS_OF_KIND_MAX + 1);
+}
+
+static void unplaceable_add(struct world *w, const char *space, unsigned count)
+{
+    const struct command put = {.type = COMMAND_NAMESPACE_PUT,
+                                .by = "",
+                                .command_namespace_put = {.name = space, .owner = "olga"}};
+    assert_int_equal(world_apply(w, &put).code, STATUS_OK);
+    w->spec.cpu_millis = 2 * WORLD_CPU;
+    w->spec.scale_min = 1;
+    for (unsigned n = 0; n < count; n++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "%s/g%u", space, n);
+        world_deploy(w, name, 2);
+    }
+    run(w, 3000);
+}
+
+static void a_namespace_hides_no_alert_of_another(void **state)
+{
+    struct world *w = *state;
+    const struct command version = {.type = COMMAND_CLUSTER_VERSION,
+                                    .by = "",
+                                    .command_cluster_version = {.version = VERSION_LATEST}};
+    assert_int_equal(world_apply(w, &version).code, STATUS_OK);
+    unplaceable_add(w, "shop", ALERTS_OF_KIND_MAX + 5);
+    unplaceable_add(w, "bank", 3);
+    expect_listed(w, "never_fits/bank/g2", "5 more alerts of kind never_fits are not listed");
+    assert_int_equal(metric(w, "never_fits"), ALERTS_OF_KIND_MAX + 8);
 }
 
 /* ---- Nodes ---- */
@@ -388,6 +418,7 @@ int main(void)
         LED(it_stays_taken_until_it_is_over_though_nobody_asks),
         LED(what_is_not_there_cannot_be_taken),
         LED(a_follower_has_none_and_a_new_leader_finds_them_again),
+        LED(a_namespace_hides_no_alert_of_another),
         LED(those_beyond_the_limit_are_counted_and_hide_no_other_kind),
         LED(a_breach_is_one_until_a_round_is_passed),
         LED(a_gpu_is_one_at_once_when_unwell_and_after_a_minute_when_dirty),
