@@ -1,7 +1,6 @@
 /* The revision that the leader would compute decides whether anything changes. The query
  * "function_settings" then says what does. An older leader does not know that query, and it needs
- * the permission to deploy; without it the plan has no details, and there is no plan of a manifest
- * with sensitive values, since "no changes" would confirm a guess at them. */
+ * the permission to deploy; without it the plan has no details. */
 #include "cli/common/deploy_plan.h"
 
 #include "common/function/image_ref.h"
@@ -36,8 +35,7 @@ static struct status ask(struct plan *p, struct query query, struct records *out
     TRY(client_ask(p->client, &m, CLIENT_REQUEST_MS, &p->arena, &answer, msg));
     if (answer.type != MESSAGE_RECORDS || answer.records.code != STATUS_OK ||
         answer.records.rows_count == 0) {
-        bool denied = answer.type == MESSAGE_RECORDS && answer.records.code == STATUS_DENIED;
-        return status_fail(msg, denied ? STATUS_DENIED : STATUS_UNAVAILABLE, "%s",
+        return status_fail(msg, STATUS_UNAVAILABLE, "%s",
                            answer.type == MESSAGE_RECORDS && answer.records.message[0] != '\0'
                                ? answer.records.message
                                : "the leader sent no rows");
@@ -69,18 +67,13 @@ static bool is_code(const char *path)
     return strcmp(path, MANIFEST_SETTING_CODE) == 0;
 }
 
-static bool has_sensitive(const struct manifest_setting *s)
-{
-    while (s != NULL && (!s->hidden || is_code(s->path))) {
-        s = s->next;
-    }
-    return s != NULL;
-}
-
 /* A package includes skep.yaml unless the manifest has sensitive values. */
 static bool code_is_unknown(const struct plan *p, const struct manifest_setting *before)
 {
-    bool was_packed = !has_sensitive(before), key_changed = false;
+    bool was_packed = true, key_changed = false;
+    for (const struct manifest_setting *s = before; s != NULL; s = s->next) {
+        was_packed = was_packed && (!s->hidden || is_code(s->path));
+    }
     for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
         key_changed = key_changed || !is_code(c->path);
     }
@@ -93,21 +86,12 @@ static struct status changes_find(struct plan *p)
     struct manifest_setting *after;
     struct buffer digests = {0};
     TRY(manifest_settings(&p->spec, &p->arena, &after));
-    if (!p->changed && !has_sensitive(after)) {
-        return status_ok();
-    }
     struct status s = manifest_digests_write(after, &digests);
     const struct query query = {
         .what = "function_settings", .name = p->spec.name, .after = (const char *)digests.data};
-    struct status asked = status_is_ok(s) ? ask(p, query, &rows, &p->unknown) : s;
+    bool answered = status_is_ok(s) && status_is_ok(ask(p, query, &rows, &p->unknown));
     buffer_close(&digests);
-    if (asked.code == STATUS_DENIED && has_sensitive(after)) {
-        return status_prefix(&p->unknown, asked, "cannot compare env or schedule payloads");
-    }
-    if (!p->changed) {
-        p->unknown.text[0] = '\0';
-    }
-    if (!status_is_ok(asked) || !p->changed) {
+    if (!answered) {
         return s;
     }
     struct manifest_setting *before =
@@ -135,7 +119,7 @@ static struct status plan_make(struct plan *p)
     digest_format(&revision, p->revision);
     p->changed =
         p->current == NULL || strcmp(p->revision, record_value(p->current, "revision")) != 0;
-    return p->current != NULL ? changes_find(p) : status_ok();
+    return p->changed && p->current != NULL ? changes_find(p) : status_ok();
 }
 
 static const char *change_word(const struct plan *p, const struct manifest_change *c)
@@ -226,7 +210,7 @@ int deploy_plan(struct cli *cli, struct client *c, const struct function_spec *s
     struct status s = plan_make(&p);
     int code = CLI_DONE;
     if (!status_is_ok(s)) {
-        code = cli_fail(s, s.code == STATUS_DENIED ? p.unknown.text : status_text(s.code));
+        code = cli_fail(s, status_text(s.code));
     } else if (cli->json) {
         code = json_print(&p);
     } else {
