@@ -214,12 +214,17 @@ static void check_starts(struct core *c, struct core_time now, const struct func
     if (f->trial.failed_count > 0 && trial_state(c, now, f) == TRIAL_FAILED) {
         const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
         bool first = k == NULL || k->revisions == f->current;
+        struct trial_withheld w = {.why = ""};
+        bool withheld = trial_withheld(c, f, &w);
         const struct alert_found fails = {.kind = ALERT_START_FAILS,
                                           .object = f->name,
                                           .count = f->trial.failed_count,
-                                          .command = first ? "skep logs" : "skep function rollback",
-                                          .options = ""};
-        alert_raise(c, now, &fails, "the current revision does not start: %s", f->trial.words);
+                                          .command = withheld ? w.command
+                                                     : first  ? "skep logs"
+                                                              : "skep function rollback",
+                                          .options = withheld ? NULL : ""};
+        alert_raise(c, now, &fails, "%s%sthe current revision does not start: %s", w.why,
+                    withheld ? "; " : "", f->trial.words);
     }
     if (f->side->refused > 0 && now.mono_us < f->side->backoff_until_us + REFUSALS_OVER_US) {
         const struct alert_found refused = {.kind = ALERT_STARTS_REFUSED,

@@ -23,15 +23,17 @@ static bool uses_secret(const struct function_spec *spec, const char *name)
     return false;
 }
 
-bool revision_gains(const struct function_spec *to, const struct function_spec *current)
+const char *revision_gain(const struct function_spec *to, const struct function_spec *current)
 {
     for (size_t i = 0; i < to->secrets_count; i++) {
         if (!uses_secret(current, to->secrets[i].name)) {
-            return true;
+            return "another secret";
         }
     }
-    return (revision_rights(to, current) & MAY(PLACEMENT_PRIORITY)) != 0 ||
-           (isolation_is_gvisor(current) && !isolation_is_gvisor(to));
+    if ((revision_rights(to, current) & MAY(PLACEMENT_PRIORITY)) != 0) {
+        return "a higher priority";
+    }
+    return isolation_is_gvisor(current) && !isolation_is_gvisor(to) ? "weaker isolation" : NULL;
 }
 
 struct status revision_choose(const struct catalog_function *f, const char *wanted,

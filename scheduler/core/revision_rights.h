@@ -10,8 +10,9 @@
  * whose priority may be kept; NULL for a deploy. */
 uint32_t revision_rights(const struct function_spec *to, const struct function_spec *current);
 
-/* Whether `to` has a higher priority, another secret or weaker isolation than `current`. */
-bool revision_gains(const struct function_spec *to, const struct function_spec *current);
+/* What `to` has that `current` lacks, for people: another secret, a priority that needs a
+ * permission, or weaker isolation. NULL: none of these. */
+const char *revision_gain(const struct function_spec *to, const struct function_spec *current);
 
 /* The revision that a rollback means. wanted: a digest or a unique prefix; empty: the revision
  * before the current one. INVALID, NOT_FOUND. */

@@ -128,22 +128,19 @@ static const struct catalog_revision *predecessor(const struct catalog_function 
 
 /* No user authorizes the automatic rollback. So it may undo the last change, but it goes further
  * back only to a revision that gains nothing: a failing deploy must not bring back a priority or a
- * secret that was taken away. Returns r, or NULL. */
-static const struct catalog_revision *
-permitted(const struct core *c, const struct function_state *f, const struct catalog_revision *r)
+ * secret that was taken away. Returns what the revision has against it; NULL: nothing. */
+static const char *objection(const struct core *c, const struct function_state *f,
+                             const struct catalog_revision *r)
 {
-    if (r == NULL || r == f->current) {
-        return NULL;
-    }
     struct errmsg ignored = {.text = ""};
+    if (!status_is_ok(isolation_allow(&c->catalog, &r->spec, "", &ignored))) {
+        return "less isolation than the cluster requires";
+    }
     bool undoes = digest_compare(&r->id, &f->trial.replaced) == 0;
-    return (undoes || !revision_gains(&r->spec, &f->current->spec)) &&
-                   status_is_ok(isolation_allow(&c->catalog, &r->spec, "", &ignored))
-               ? r
-               : NULL;
+    return undoes ? NULL : revision_gain(&r->spec, &f->current->spec);
 }
 
-/* The revision that served before; NULL: none did, or it may not run any more. */
+/* The revision that served before; NULL: none did. */
 static const struct catalog_revision *before(const struct core *c, const struct function_state *f)
 {
     const struct trial *t = &f->trial;
@@ -159,13 +156,21 @@ static const struct catalog_revision *before(const struct core *c, const struct 
     if (k != NULL && r == NULL) {
         r = catalog_revision_find(k, &t->inherited);
     }
-    return permitted(c, f, r);
+    return r == f->current ? NULL : r;
+}
+
+/* As before, while the current revision is on trial; otherwise NULL. */
+static const struct catalog_revision *fallback(const struct core *c, const struct function_state *f)
+{
+    bool on_trial =
+        f->current != NULL && !f->trial.stays && !has_served(&f->trial, &f->current->id);
+    return on_trial ? before(c, f) : NULL;
 }
 
 static bool can_go_back(const struct core *c, const struct function_state *f)
 {
-    return f->current != NULL && !f->trial.stays && !has_served(&f->trial, &f->current->id) &&
-           before(c, f) != NULL;
+    const struct catalog_revision *r = fallback(c, f);
+    return r != NULL && objection(c, f, r) == NULL;
 }
 
 void trial_failed(struct function_state *f, enum status_code code, const char *message,
@@ -252,6 +257,28 @@ const char *trial_words(const struct core *c, const struct function_state *f)
 {
     return gate_reads_words(c, f->name) ? f->trial.words
                                         : "the reason requires the log.read permission";
+}
+
+bool trial_withheld(const struct core *c, const struct function_state *f,
+                    struct trial_withheld *out)
+{
+    const struct catalog_revision *r = f->trial.failures > 0 ? fallback(c, f) : NULL;
+    const char *has = r == NULL ? NULL : objection(c, f, r);
+    if (has == NULL) {
+        return false;
+    }
+    char to[DIGEST_STRING_BYTES];
+    struct errmsg ignored = {.text = ""};
+    digest_format(&r->id, to);
+    (void)snprintf(out->why, sizeof out->why,
+                   "there is no automatic rollback, because revision %.*s has %s", SHOWN, to, has);
+    if (status_is_ok(isolation_allow(&c->catalog, &r->spec, "", &ignored))) {
+        (void)snprintf(out->command, sizeof out->command,
+                       "skep function rollback %s --revision %.*s", f->name, SHOWN, to);
+    } else {
+        (void)snprintf(out->command, sizeof out->command, "skep function history %s", f->name);
+    }
+    return true;
 }
 
 void trial_obstacle(const struct core *c, const struct function_state *f, char *out,

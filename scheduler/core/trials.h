@@ -42,6 +42,13 @@ enum trial_state { TRIAL_IDLE, TRIAL_STARTING, TRIAL_WAITING, TRIAL_READY, TRIAL
 /* Why no instance has started lately; empty: nothing has kept one from it. */
 void trial_obstacle(const struct core *c, const struct function_state *f, char *out,
                     size_t out_size);
+struct trial_withheld {
+    char why[128], command[128];
+};
+/* Whether the current revision fails to start and only a user may roll it back. Fills `out`
+ * then. */
+bool trial_withheld(const struct core *c, const struct function_state *f,
+                    struct trial_withheld *out);
 /* Why the last start failed, as far as who asks may read it. */
 const char *trial_words(const struct core *c, const struct function_state *f);
 enum trial_state trial_state(const struct core *c, struct core_time now,

@@ -156,6 +156,23 @@ static const struct function_state *function_waiting(const struct core *c, const
     return j != NULL && j->lane != NULL ? j->function->state : function_state_find(c, name);
 }
 
+/* f may be NULL. */
+static void why_withheld(const struct core *c, const struct function_state *f, const char *name,
+                         struct table *t)
+{
+    struct trial_withheld w;
+    char text[2 * sizeof w];
+    if (f != NULL && trial_withheld(c, f, &w)) {
+        (void)snprintf(text, sizeof text,
+                       "the current revision does not start, and %s; deploy a fix, or run %s",
+                       w.why, w.command);
+        row_begin(t);
+        put_number(t, "time_ms", t->now.unix_ms);
+        put(t, "subject", VALUE_TEXT, name);
+        put(t, "decision", VALUE_TEXT, text);
+    }
+}
+
 /* An id may be of something that has ended long ago. */
 static bool subject_is_known(const struct core *c, const char *name)
 {
@@ -283,6 +300,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
     }
     why_decided(c, q, t);
     const struct function_state *waiting = shows ? function_waiting(c, q->name) : NULL;
+    why_withheld(c, waiting, q->name, t);
     why_limits(c, waiting, q->name, t);
     why_no_place(c, waiting, q->name, t);
     return t->count > 0 || q->name[0] == '\0' || subject_is_known(c, q->name)

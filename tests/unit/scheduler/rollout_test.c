@@ -387,6 +387,14 @@ static void the_automatic_rollback_brings_back_no_priority(void **state)
     world_deploy(w, "f", 3);
     fail_after_plain_revisions(w, 2);
     expect_function(w, " revision=05ab");
+    static const char *const queries[] = {"why", "alerts"};
+    for (size_t i = 0; i < 2; i++) {
+        user_query(w, 9, queries[i], i == 0 ? "f" : "");
+        expect_records(
+            w, "no automatic rollback, because revision 03ab00000000 has a higher priority");
+        expect_records(w, "skep function rollback f --revision 03ab00000000");
+    }
+    forget_lines(w);
 }
 
 static void the_automatic_rollback_brings_back_no_secret(void **state)
@@ -401,6 +409,8 @@ static void the_automatic_rollback_brings_back_no_secret(void **state)
     w->spec.secrets_count = 1;
     world_deploy(w, "f", 3);
     fail_after_plain_revisions(w, 2);
+    user_query(w, 9, "why", "f");
+    expect_records(w, "revision 03ab00000000 has another secret");
     expect_function(w, " revision=05ab");
 }
 
