@@ -66,15 +66,19 @@ static bool refusal_counted(struct core *c, const struct command *cmd, enum stat
 }
 
 /* Anybody who may send a command can repeat it at will, so a command that changes nothing is
- * counted. So are changes of invocations while the files fall behind: a function can have millions,
- * whose records would stop all reads and then displace others. Only the leader counts. */
+ * counted. Only the leader counts, so a crash can lose a count.
+ *
+ * A function can have millions of invocations, whose records would stop all reads and then displace
+ * others. So while the files fall behind, a long run of the same change is counted too. Its first
+ * records show who did what to which function. */
 static void command_record(struct core *c, const struct audit_record *record,
                            enum status_code outcome)
 {
     struct audit_entry e = audit_record_entry(record, outcome);
     bool changed = outcome == STATUS_OK && !record->redundant;
-    bool crowds =
-        record->function.text[0] != '\0' && c->catalog.audit.bytes > AUDIT_UNSTORED_BYTES_MAX / 2;
+    bool crowds = changed && record->function.text[0] != '\0' &&
+                  c->catalog.audit.bytes > AUDIT_UNSTORED_BYTES_MAX / 2 &&
+                  audit_chain_ends_with(&c->catalog.audit, &e, AUDIT_REPEATS_MAX);
     if ((changed && !crowds) || catalog_cluster_version(&c->catalog) < AUDIT_VERSION_SCOPES) {
         audit_chain_add(&c->catalog, &e);
     } else if (c->leader) {

@@ -6,6 +6,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 static void drop_oldest(struct audit_chain *a)
 {
@@ -67,6 +68,30 @@ void audit_chain_add(struct catalog *c, const struct audit_entry *e)
     while (a->bytes > AUDIT_HELD_BYTES_MAX) {
         drop_oldest(a);
     }
+}
+
+/* A value that a line would escape never matches. */
+static bool line_has(struct bytes line, const char *key, const char *value)
+{
+    char field[2 * AUDIT_TEXT_BYTES_MAX];
+    (void)snprintf(field, sizeof field, ",\"%s\":\"%s\",", key, value);
+    return memmem(line.data, line.size, field, strlen(field)) != NULL;
+}
+
+bool audit_chain_ends_with(const struct audit_chain *a, const struct audit_entry *e, size_t count)
+{
+    const struct buffer *lines = a->segments == NULL ? NULL : &a->segments->prev->lines;
+    for (size_t end = lines == NULL ? 0 : lines->size; count > 0 && end > 0; count--) {
+        const uint8_t *newline = memrchr(lines->data, '\n', end - 1);
+        size_t start = newline == NULL ? 0 : (size_t)(newline - lines->data) + 1;
+        const struct bytes line = bytes_of(lines->data + start, end - start);
+        if (!line_has(line, "who", e->who) || !line_has(line, "action", e->action) ||
+            !line_has(line, "detail", e->detail)) {
+            return false;
+        }
+        end = start;
+    }
+    return count == 0;
 }
 
 static void trim(struct catalog *c, const char *by, uint64_t first)

@@ -40,6 +40,8 @@ struct audit_chain {
 void audit_chain_close(struct audit_chain *a);
 /* Adds a record, with the catalog's index and time; nothing below AUDIT_VERSION. */
 void audit_chain_add(struct catalog *c, const struct audit_entry *e);
+/* Whether the newest segment ends with that many records of the entry's who, action and detail. */
+bool audit_chain_ends_with(const struct audit_chain *a, const struct audit_entry *e, size_t count);
 /* Applies a command_audit. INVALID for a `first` beyond the newest record. */
 struct status audit_chain_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
 

@@ -174,10 +174,11 @@ static bool is_granted(const struct catalog *c, const char *who,
     return false;
 }
 
+/* A repeated drain can have an earlier deadline, which the command does not show. */
 static bool node_is(const struct catalog *c, const struct command_node_set *m)
 {
     const struct catalog_node *n = c == NULL ? NULL : catalog_node_find(c, m->name);
-    return n != NULL && n->mode == m->mode &&
+    return n != NULL && n->mode == m->mode && m->mode != NODE_MODE_DRAINING &&
            strcmp(n->reason, m->reason == NULL ? "" : m->reason) == 0;
 }
 

@@ -562,15 +562,39 @@ static void the_tokens_of_a_namespace_share_its_counts(void **state)
     assert_int_equal(others, 1);
 }
 
-static void changes_of_invocations_are_counted_while_the_files_fall_behind(void **state)
+static void only_a_long_run_of_changes_is_counted_while_the_files_fall_behind(void **state)
+{
+    enum { RUN = AUDIT_REPEATS_MAX + 5 };
+    struct world *w = of_version_6(state);
+    const struct spawn later = {.delay_ms = 600000};
+    for (unsigned n = 2; n <= RUN + 2; n++) {
+        user_spawn(w, 1, 7, &later);
+    }
+    fill(w, AUDIT_UNSTORED_BYTES_MAX / 2);
+    audit_apply(w, (struct command_audit){.cut = true});
+    uint64_t before = chain(w)->number;
+    for (unsigned n = 2; n <= RUN + 1; n++) {
+        user_on_invocation(w, 9, "invocation.cancel", n);
+    }
+    assert_int_equal(chain(w)->number - before, AUDIT_REPEATS_MAX);
+    const struct command of_another = {
+        .type = COMMAND_INVOCATION_CANCEL,
+        .by = "user/user2",
+        .command_invocation_cancel = {.invocation = invocation_n(w, RUN + 2), .reason = ""}};
+    assert_int_equal(world_apply(w, &of_another).code, STATUS_OK);
+    user_on_invocation(w, 9, "dead.purge", 1);
+    assert_int_equal(chain(w)->number - before, AUDIT_REPEATS_MAX + 2);
+    (void)records_since(w, before);
+    assert_int_equal(times(w, "\"action\":\"invocation.cancel\",\"object\":\"f\""), 1);
+    assert_int_equal(times(w, " in=default/f\",\"code\":\"OK\",\"count\":5}"), 1);
+}
+
+static void a_repeated_drain_is_recorded(void **state)
 {
     struct world *w = of_version_6(state);
-    fill(w, AUDIT_UNSTORED_BYTES_MAX / 2);
-    uint64_t before = chain(w)->number;
-    user_on_invocation(w, 9, "dead.purge", 1);
-    assert_int_equal(chain(w)->number, before);
-    assert_int_equal(records_since(w, before), 1);
-    assert_int_equal(times(w, "\"action\":\"dead.purge\",\"object\":\"f\""), 1);
+    user_admin(w, 9, "node.drain", "n1", NULL, NULL);
+    user_admin(w, 9, "node.drain", "n1", NULL, NULL);
+    assert_int_equal(times(w, "node.drain"), 2);
 }
 
 static void a_count_keeps_its_start_across_a_leader_change(void **state)
@@ -664,7 +688,8 @@ int main(void)
         TEST(a_read_is_no_repeat_of_reads_that_were_not_recorded),
         TEST(a_full_share_of_the_queue_stops_no_other_reader),
         TEST(the_tokens_of_a_namespace_share_its_counts),
-        TEST(changes_of_invocations_are_counted_while_the_files_fall_behind),
+        TEST(only_a_long_run_of_changes_is_counted_while_the_files_fall_behind),
+        TEST(a_repeated_drain_is_recorded),
         TEST(a_count_keeps_its_start_across_a_leader_change),
         TEST(only_closed_segments_that_are_stored_leave_the_state),
         TEST(the_state_holds_no_more_than_its_limit),
