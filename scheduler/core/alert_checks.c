@@ -114,11 +114,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     }
     unstored_alert(c, now);
     check_access(c, now);
-    const struct alert_found unwritten = {
-        .kind = ALERT_AUDIT_UNWRITTEN, .object = CLUSTER, .command = "skep metrics"};
-    if (audit_trouble(c) != NULL) {
-        alert_raise(c, now, &unwritten, "the audit log cannot be written: %s", audit_trouble(c));
-    }
+    audit_alert(c, now);
     namespace_usage_alert(c, now);
     check_members(c, now);
     check_clock(c, now);

@@ -36,6 +36,7 @@ static const struct {
     [ALERT_LEADER_FULL] = {"leader_full", 0},
     [ALERT_OUTPUTS_BLOCKED] = {"outputs_blocked", 10},
     [ALERT_AUDIT_UNWRITTEN] = {"audit_unwritten", 0},
+    [ALERT_AUDIT_FILLS_DISK] = {"audit_fills_disk", 0},
     [ALERT_BACKUP_OVERDUE] = {"backup_overdue", 0},
     [ALERT_BACKUP_FAILS] = {"backup_fails", 0},
     [ALERT_NO_REDUNDANCY] = {"no_redundancy", 10},

@@ -8,6 +8,7 @@
 #include "scheduler/state/audit_rows.h"
 #include "scheduler/state/share.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -457,6 +458,33 @@ const char *audit_trouble(const struct core *c)
     return c->catalog.audit.bytes > AUDIT_UNSTORED_BYTES_MAX
                ? "its files are not stored on a quorum of schedulers"
                : NULL;
+}
+
+void audit_disk_set(struct core *c, struct audit_disk disk)
+{
+    c->audit.disk = disk;
+}
+
+/* Every change is recorded, and none is refused for the log's sake, so only an operator can end a
+ * flood of changes. */
+void audit_alert(struct core *c, struct core_time now)
+{
+    const struct audit_disk *d = &c->audit.disk;
+    const struct alert_found unwritten = {
+        .kind = ALERT_AUDIT_UNWRITTEN, .object = "cluster", .command = "skep metrics"};
+    const struct alert_found fills = {.kind = ALERT_AUDIT_FILLS_DISK,
+                                      .object = "cluster",
+                                      .command = "skep audit list --since 1m"};
+    if (audit_trouble(c) != NULL) {
+        alert_raise(c, now, &unwritten, "the audit log cannot be written: %s", audit_trouble(c));
+    }
+    if (d->day_bytes > d->free_bytes / AUDIT_DISK_DAYS_MIN) {
+        alert_raise(c, now, &fills,
+                    "the audit log grew by about %" PRIu64
+                    " MiB in 24 hours, and the leader's disk "
+                    "has %" PRIu64 " MiB free: stop the user who floods it, or add disk space",
+                    d->day_bytes >> 20, d->free_bytes >> 20);
+    }
 }
 
 struct audit_stats audit_stats(const struct core *c)

@@ -25,10 +25,17 @@ enum {
     AUDIT_COUNT_MS = 60 * 1000,
     /* Of records that no majority has in files: from here on the log counts as not written. */
     AUDIT_UNSTORED_BYTES_MAX = 8 << 20,
+    AUDIT_DISK_DAYS_MIN = 7, /* for which the free space must last, at the last day's growth */
 };
 
 struct audit_stats {
     uint64_t reads_refused; /* because their record could not be written */
+};
+
+/* This scheduler's files. */
+struct audit_disk {
+    uint64_t day_bytes; /* added in the last 24 hours */
+    uint64_t free_bytes;
 };
 
 /* All zeros is a valid empty one. */
@@ -43,6 +50,7 @@ struct audit {
     uint32_t items, held; /* of both lists */
     bool sending;
     char files_why[256];
+    struct audit_disk disk;
     struct audit_stats stats;
 };
 
@@ -70,11 +78,14 @@ void audit_applied(struct core *c, const struct command *cmd, const struct audit
                    enum status_code outcome);
 /* On every scheduler. */
 void audit_tick(struct core *c, struct core_time now);
+/* For a pass of the alerts. */
+void audit_alert(struct core *c, struct core_time now);
 
 /* ---- For the edge ---- */
 
 /* Says why this scheduler cannot write its files; NULL: it can. why is copied. */
 void audit_files_fail(struct core *c, const char *why);
+void audit_disk_set(struct core *c, struct audit_disk disk);
 /* Returns why the log counts as not written, for people; NULL: it is written. */
 const char *audit_trouble(const struct core *c);
 /* Proposes all counts at once: the leader is about to stop. True: a command is on its way. */

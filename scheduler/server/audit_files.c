@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
 
 enum {
     RETRY_US = 1000000,
@@ -14,6 +15,7 @@ enum {
     MISSES_MAX = 2 * REPLICA_MEMBERS_MAX, /* in a row; from then on members are asked seldom */
     SELDOM_US = 10000000,
     COUNTS_US = 2000000,
+    DAY_MS = 24 * 3600 * 1000,
 };
 
 static void step(struct audit_files *a);
@@ -82,6 +84,19 @@ static void on_thread(void *data)
         t->status = audit_file_write(a->folder, t->ring, &t->file,
                                      bytes_of(t->lines.data, t->lines.size), &t->msg);
     }
+    struct statvfs disk;
+    t->free_bytes = statvfs(a->folder, &disk) == 0 ? disk.f_bavail * disk.f_frsize : UINT64_MAX;
+}
+
+static void disk_report(struct audit_files *a)
+{
+    uint64_t wall_ms = core_wall_ms(a->server->core, server_now(a->server));
+    const struct audit_disk disk = {
+        .day_bytes = audit_shelf_bytes_since(&a->shelf, wall_ms > DAY_MS ? wall_ms - DAY_MS : 0),
+        .free_bytes = a->task.free_bytes};
+    audit_disk_set(a->server->core, disk);
+    a->stats.day_bytes = disk.day_bytes;
+    a->stats.free_bytes = disk.free_bytes;
 }
 
 /* why NULL: the folder is in order. */
@@ -167,6 +182,9 @@ static void task_end(struct audit_files *a)
                                                          [AUDIT_REMOVE] = removed};
     if (!a->server->closing) {
         ends[a->task.kind](a);
+        if (status_is_ok(a->task.status) && a->task.kind != AUDIT_READ) {
+            disk_report(a);
+        }
     }
     if (a->task.kind != AUDIT_READ || !status_is_ok(a->task.status)) {
         a->linked = (struct audit_gap){.first = 0};

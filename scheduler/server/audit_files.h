@@ -21,7 +21,7 @@
 
 struct audit_files_stats {
     uint64_t records, unstored_bytes, missing, files, unwritable, reads_refused;
-    uint64_t fetched, damaged, signed_at_s, head_failures;
+    uint64_t fetched, damaged, signed_at_s, head_failures, day_bytes, free_bytes;
 };
 
 /* NOMEM. */

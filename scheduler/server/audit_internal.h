@@ -19,6 +19,7 @@ struct audit_task {
     struct audit_file file;
     struct buffer lines;
     struct audit_shelf shelf;
+    uint64_t free_bytes; /* of the disk afterwards; UINT64_MAX: not known */
     struct status status;
     struct errmsg msg;
 };

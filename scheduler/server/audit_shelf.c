@@ -17,6 +17,7 @@
 static const char mark[] = "skep-audit-v1\n";
 enum {
     MARK_BYTES = sizeof mark - 1,
+    RECORD_BYTES = 320, /* of a typical change */
     FILE_BYTES_MAX = MARK_BYTES + 1 + AUDIT_SEGMENT_BYTES_MAX + SEAL_EXTRA_BYTES,
 };
 
@@ -175,6 +176,15 @@ uint64_t audit_shelf_trim(const struct audit_shelf *s, uint64_t before_ms)
         first = f->last + 1;
     }
     return first;
+}
+
+uint64_t audit_shelf_bytes_since(const struct audit_shelf *s, uint64_t since_ms)
+{
+    uint64_t bytes = 0;
+    for (size_t i = s->count; i > 0 && s->files[i - 1].last_ms >= since_ms; i--) {
+        bytes += (s->files[i - 1].last - s->files[i - 1].first + 1) * RECORD_BYTES;
+    }
+    return bytes;
 }
 
 /* ---- The disk ---- */

@@ -59,6 +59,8 @@ void audit_shelf_link(struct audit_shelf *s, const struct audit_gap *wanted);
 /* Returns the oldest record that stays when used files go whose records are all older than
  * before_ms; 0: none goes. */
 uint64_t audit_shelf_trim(const struct audit_shelf *s, uint64_t before_ms);
+/* Estimates the size of the files that end at since_ms or later, from their numbers of records. */
+uint64_t audit_shelf_bytes_since(const struct audit_shelf *s, uint64_t since_ms);
 
 /* Makes the folder unless it is there, removes what a crash has left, and lists it into an empty
  * shelf, which the caller closes in any case. IO, LIMIT, NOMEM and what errno says. */

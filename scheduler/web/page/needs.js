@@ -25,6 +25,7 @@ const KINDS = new Map(Object.entries({
   backup_overdue: ["bad", "cluster", "A backup is overdue"],
   backup_fails: ["bad", "cluster", "Scheduled backups fail"],
   no_redundancy: ["bad", "cluster", "The schedulers have no redundancy"],
+  audit_fills_disk: ["bad", "cluster", "The audit log is filling the disk"],
   clock_apart: ["bad", "cluster", "The clocks disagree"],
   node_lost: ["bad", "node", "is lost"],
   namespace_full: ["warn", "other", "the namespace has reached a limit"],

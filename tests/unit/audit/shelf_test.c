@@ -88,6 +88,19 @@ static void gaps_beyond_the_limit_are_counted(void **state)
     audit_shelf_close(&s);
 }
 
+static void growth_counts_the_records_of_recent_files(void **state)
+{
+    (void)state;
+    struct audit_shelf s = {.count = 0};
+    assert_int_equal(audit_shelf_bytes_since(&s, 0), 0);
+    put(&s, 1, 10, 0);
+    put(&s, 11, 30, 0);
+    assert_int_equal(audit_shelf_bytes_since(&s, UINT64_C(10) * HOUR_MS), 30 * 320);
+    assert_int_equal(audit_shelf_bytes_since(&s, UINT64_C(11) * HOUR_MS), 20 * 320);
+    assert_int_equal(audit_shelf_bytes_since(&s, UINT64_C(31) * HOUR_MS), 0);
+    audit_shelf_close(&s);
+}
+
 static void a_trim_takes_whole_old_files_and_a_day_at_most(void **state)
 {
     (void)state;
@@ -219,6 +232,7 @@ int main(void)
         cmocka_unit_test(gaps_are_found_newest_first),
         cmocka_unit_test(files_of_another_history_do_not_count),
         cmocka_unit_test(gaps_beyond_the_limit_are_counted),
+        cmocka_unit_test(growth_counts_the_records_of_recent_files),
         cmocka_unit_test(a_trim_takes_whole_old_files_and_a_day_at_most),
         DISK_TEST(a_sealed_file_needs_the_first_key_whatever_came_since),
         DISK_TEST(a_damaged_file_is_put_aside_sealed_or_not),

@@ -597,6 +597,18 @@ static void a_repeated_drain_is_recorded(void **state)
     assert_int_equal(times(w, "node.drain"), 2);
 }
 
+static void growth_that_fills_the_disk_in_a_week_raises_an_alert(void **state)
+{
+    struct world *w = of_version_6(state);
+    audit_disk_set(w->core, (struct audit_disk){.day_bytes = 100 << 20, .free_bytes = 699 << 20});
+    user_query(w, 9, "alerts", "");
+    expect_records(w, "audit_fills_disk/cluster");
+    expect_records(w, "about 100 MiB in 24 hours, and the leader's disk has 699 MiB free");
+    audit_disk_set(w->core, (struct audit_disk){.day_bytes = 100 << 20, .free_bytes = 700 << 20});
+    user_query(w, 9, "alerts", "");
+    assert_null(strstr(w->records, "audit_fills_disk"));
+}
+
 static void a_count_keeps_its_start_across_a_leader_change(void **state)
 {
     struct world *w = of_version_5(state);
@@ -690,6 +702,7 @@ int main(void)
         TEST(the_tokens_of_a_namespace_share_its_counts),
         TEST(only_a_long_run_of_changes_is_counted_while_the_files_fall_behind),
         TEST(a_repeated_drain_is_recorded),
+        TEST(growth_that_fills_the_disk_in_a_week_raises_an_alert),
         TEST(a_count_keeps_its_start_across_a_leader_change),
         TEST(only_closed_segments_that_are_stored_leave_the_state),
         TEST(the_state_holds_no_more_than_its_limit),
