@@ -216,6 +216,7 @@ void session_free(struct server *s, struct session *p)
         HASH_DELETE(by_token, p->carrier->carried, p);
     }
     members_disconnected(s, p);
+    p->hello = false; /* A log lookup that ends now must not ask this agent again. */
     relays_session_closed(s, p->handle);
     metrics_gather_session_closed(s, p->handle);
     backups_session_closed(s, p->handle);
