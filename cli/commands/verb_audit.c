@@ -141,6 +141,31 @@ static void row_add(struct listing *l, const json_t *record)
     l->rows[l->count++] = (struct record){.fields = fields, .fields_count = KEYS};
 }
 
+/* Finds the user of more than half of the rows by a majority vote; NULL: there is none. */
+static const char *user_of_most(const struct listing *l)
+{
+    const char *user = "";
+    size_t lead = 0, count = 0;
+    for (size_t i = 0; i < l->count; i++) {
+        const char *who = record_value(&l->rows[i], "who");
+        user = lead == 0 ? who : user;
+        lead = strcmp(who, user) == 0 ? lead + 1 : lead - 1;
+    }
+    for (size_t i = 0; i < l->count; i++) {
+        count += strcmp(record_value(&l->rows[i], "who"), user) == 0;
+    }
+    return count > l->count / 2 ? user : NULL;
+}
+
+static struct status too_many(const struct listing *l, struct errmsg *msg)
+{
+    const char *user = user_of_most(l);
+    return status_fail(msg, STATUS_LIMIT,
+                       "more than %d records%s%.80s: choose with --user, --object, --action or "
+                       "--since, or use skep audit export",
+                       LIST_MAX, user == NULL ? "" : ", mostly by ", user == NULL ? "" : user);
+}
+
 static struct status list_piece(void *data, const struct audit_data *piece, struct errmsg *msg)
 {
     struct listing *l = data;
@@ -156,11 +181,7 @@ static struct status list_piece(void *data, const struct audit_data *piece, stru
         }
         json_decref(record);
         if (l->count > LIST_MAX) {
-            return status_fail(
-                msg, STATUS_LIMIT,
-                "more than %d records: choose with --user, --object, --action or --since, or "
-                "use skep audit export",
-                LIST_MAX);
+            return too_many(l, msg);
         }
         at += size + 1;
     }
