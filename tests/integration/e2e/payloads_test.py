@@ -7,6 +7,8 @@ import hashlib
 import json
 import os
 import shutil
+import signal
+import subprocess
 
 from cluster import UNREACHABLE, ClusterCase, wait_for
 
@@ -142,6 +144,66 @@ class Payloads(ClusterCase):
         # Who reads the disk cannot look whether a guess is right.
         self.assertNotIn(hashlib.sha256(json.dumps(text).encode()).hexdigest(), name)
         self.cluster.skep("cancel", invocation)
+
+
+class Namespaces(ClusterCase):
+    SCHEDULERS, AGENTS = 1, 1
+    RANDOM = "import os\ndef handle(p: bytes):\n    return os.urandom(1000000 if p == b'large' else 4)\n"
+
+    @classmethod
+    def prepare(cls):
+        cluster = cls.cluster
+        with open(os.path.join(cluster.data, "s1", "config.yaml"), "a", encoding="utf-8") as f:
+            f.write("limits: {payloads: 16Mi}\n")
+        cluster.kill("s1", signal.SIGTERM)
+        cluster.restart("s1")
+        cluster.elected()
+        for name in ("shop", "bank"):
+            cluster.skep("namespace", "create", name)
+        cluster.deploy_python("shop/f", cls.RANDOM, scaling="{max: 1}")
+
+    def shop_is_refused(self, bound):
+        """skep spawn retries, so the refusal is read from the alert."""
+        with self.cluster.start_skep("spawn", "shop/f", "--file", self.large(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as spawn:
+            try:
+                self.await_alert("namespace_full/shop", bound)
+            finally:
+                spawn.kill()
+
+    def await_alert(self, alert, text):
+        wait_for(lambda: any(a["alert"] == alert and text in a["text"] for a in self.cluster.rows("alerts", check=False)), alert)
+
+    def large(self):
+        path = os.path.join(self.cluster.folder, "large")
+        with open(path, "wb") as f:
+            f.write(os.urandom(1000000))
+        return path
+
+    def bank_works(self, function):
+        cluster = self.cluster
+        cluster.skep("secret", "set", "bank/db", "--file", "-", input=function.encode())
+        cluster.deploy_python(function, self.RANDOM, schedules='[{name: tick, cron: "@every 1s"}]')
+        self.assertEqual(len(cluster.call(function, "small")), 4)
+        self.assertEqual(len(cluster.skep("spawn", function, "--file", self.large(), "--wait").stdout), 4)
+        self.assertEqual(len(cluster.skep("spawn", function, "--data", "large", "--wait").stdout), 1000000)
+        wait_for(lambda: any(r["tenant"] == "schedules" and r["state"] == "done" for r in cluster.rows("invocation", "list", function)),
+                 "the schedule has run")
+        cluster.skep("release", "--function", function, "--yes")
+
+    def test_one_namespace_reaches_each_bound_and_another_goes_on(self):
+        cluster = self.cluster
+        for _ in range(12):
+            cluster.skep("spawn", "shop/f", "--file", self.large(), "--delay", "1h")
+        self.shop_is_refused("limits.payloads")
+        self.bank_works("bank/a")
+
+        cluster.skep("cancel", "--function", "shop/f")
+        wait_for(lambda: cluster.metric("skep_payloads_bytes") < MIB, "the inputs are deleted")
+        cluster.skep("spawn", "shop/f", "--each", input=b"large\n" * 20)
+        self.await_alert("outputs_blocked/shop", "namespace shop has reached its share")
+        cluster.skep("setting", "set", "namespace.shop.queued", "1")
+        self.shop_is_refused("namespace.shop.queued")
+        self.bank_works("bank/b")
 
 
 class Burst(ClusterCase):
