@@ -49,11 +49,10 @@ static bool follow_instance(struct server *s, struct session *from, const struct
     const char *node = "";
     uint64_t target = core_instance_peer(s->core, instance, &node);
     struct session *agent = target == 0 ? NULL : session_find(s, target);
-    struct relay *r = agent == NULL ? NULL : relay_new(s, from, m->request, target, true);
+    struct relay *r = agent == NULL ? NULL : relay_new(s, from, m->request, target, function);
     if (r == NULL) {
         return false;
     }
-    r->function = *function;
     const struct message ask = {
         .type = MESSAGE_LOGS,
         .request = r->id,
@@ -71,11 +70,10 @@ static size_t agents_ask(struct server *s, struct session *from, const struct re
         if (!p->hello || link_dialled(p->link) || link_peer(p->link)->role != ROLE_AGENT) {
             continue;
         }
-        struct relay *r = relay_new(s, from, like->request, p->handle, true);
+        struct relay *r = relay_new(s, from, like->request, p->handle, &like->function);
         if (r == NULL) {
             break;
         }
-        r->function = like->function;
         r->search = true;
         r->last = like->last;
         r->unconfirmed = like->unconfirmed;

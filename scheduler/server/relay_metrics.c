@@ -59,7 +59,7 @@ void metrics_receive(struct server *s, struct session *from, const struct messag
         return;
     }
     struct session *to = metrics_target(s, target);
-    struct relay *r = to == NULL ? NULL : relay_new(s, from, m->request, to->handle, false);
+    struct relay *r = to == NULL ? NULL : relay_new(s, from, m->request, to->handle, NULL);
     if (r == NULL) {
         char text[ERRMSG_BYTES_MAX];
         (void)snprintf(text, sizeof text, "no scheduler or connected node is named %.80s", target);

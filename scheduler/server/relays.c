@@ -3,11 +3,18 @@
  * client under the client's own number. */
 #include "common/mem.h"
 #include "scheduler/server/server_internal.h"
+#include "scheduler/state/share.h"
 
 struct relay *relay_new(struct server *s, struct session *client, uint64_t request, uint64_t target,
-                        bool logs)
+                        const struct name *log_of)
 {
-    if (HASH_COUNT(s->relays) >= RELAYS_MAX) {
+    struct name space = {.text = ""};
+    if (log_of != NULL && log_of->text[0] != '\0') {
+        qname_namespace(log_of->text, &space);
+    }
+    const struct share_use use = {pending_shares_count(&s->relays_by_namespace, space.text) + 1,
+                                  HASH_COUNT(s->relays) + 1};
+    if (!share_fits(use, RELAYS_MAX)) {
         return NULL;
     }
     struct relay *r = mem_zalloc(1, sizeof *r);
@@ -18,7 +25,9 @@ struct relay *relay_new(struct server *s, struct session *client, uint64_t reque
                         .client = client->handle,
                         .request = request,
                         .target = target,
-                        .logs = logs};
+                        .logs = log_of != NULL,
+                        .function = log_of != NULL ? *log_of : (struct name){.text = ""},
+                        .share = pending_shares_add(&s->relays_by_namespace, space.text, 0)};
     HASH_ADD(hh, s->relays, id, sizeof r->id, r);
     return r;
 }
@@ -26,6 +35,7 @@ struct relay *relay_new(struct server *s, struct session *client, uint64_t reque
 void relay_free(struct server *s, struct relay *r)
 {
     HASH_DEL(s->relays, r);
+    pending_shares_give(&s->relays_by_namespace, r->share, 0);
     log_lookup_release(r->lookup);
     mem_free(r);
 }

@@ -15,6 +15,7 @@
 #include "proto/codec.h"
 #include "proto/version.h"
 #include "scheduler/core/core.h"
+#include "scheduler/core/pending_shares.h"
 #include "scheduler/replica/log_origin.h"
 #include "scheduler/replica/replica.h"
 #include "scheduler/server/server.h"
@@ -109,12 +110,13 @@ struct relay {
     uint64_t client, request;
     uint64_t target;
     bool logs;
-    bool search;               /* for an ended instance: many agents are asked */
-    bool found;                /* an agent had it */
-    bool last;                 /* of a function of which no instance runs: its last one */
-    struct name function;      /* whose log it is; empty: not known */
-    struct log_lookup *lookup; /* only asks whose log it is; shared by the request's relays */
-    bool unconfirmed;          /* only the request says whose log it is: the agent must agree */
+    bool search;                 /* for an ended instance: many agents are asked */
+    bool found;                  /* an agent had it */
+    bool last;                   /* of a function of which no instance runs: its last one */
+    struct name function;        /* whose log it is; empty: not known */
+    struct pending_share *share; /* of the function's namespace */
+    struct log_lookup *lookup;   /* only asks whose log it is; shared by the request's relays */
+    bool unconfirmed;            /* only the request says whose log it is: the agent must agree */
     UT_hash_handle hh;
 };
 
@@ -193,6 +195,7 @@ struct server {
     struct heard heard[HEARD_MAX];
     size_t heard_next;
     struct relay *relays;
+    struct pending_shares relays_by_namespace;
     struct gather *gathers;
     struct deploy_job *deploys;
     struct arena decode; /* reset for each message */
@@ -328,9 +331,10 @@ bool names_known(const struct server *s, enum role role, const char *name);
 struct status own_certificate_open(struct server *s, struct errmsg *msg);
 void own_certificate_renew(struct server *s);
 
-/* relays.c. relay_new returns NULL at RELAYS_MAX or without memory. */
+/* relays.c. log_of: the function whose log is relayed, empty if it is not known; NULL for metrics.
+ * relay_new returns NULL when the namespace has its share of RELAYS_MAX, or without memory. */
 struct relay *relay_new(struct server *s, struct session *client, uint64_t request, uint64_t target,
-                        bool logs);
+                        const struct name *log_of);
 void relay_free(struct server *s, struct relay *r);
 /* Hands an answer on to the client who asked. False when no relay waits for it. */
 bool relays_answer(struct server *s, struct session *from, const struct message *m);

@@ -10,6 +10,7 @@
 #include "common/hash.h"
 #include "common/mem.h"
 #include "common/units.h"
+#include "scheduler/state/share.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -71,6 +72,7 @@ struct stream {
 
 struct feed {
     char token[TOKEN_STRING_BYTES];
+    struct name space; /* of the token's scope, or "cluster" */
     struct front *front;
     uv_timer_t poll;
     struct topic topics[TOPICS];
@@ -263,13 +265,37 @@ static void on_poll(uv_timer_t *timer)
     }
 }
 
-/* NULL: there is no room for another. */
-static struct feed *feed_of(const struct exchange *x)
+/* The field `roles` of a token's whoami is ROLE@SCOPE. */
+static struct name space_of(const struct records *whoami)
+{
+    struct name space = {.text = ""};
+    for (size_t i = 0; whoami->rows_count > 0 && i < whoami->rows[0].fields_count; i++) {
+        const struct pair *p = &whoami->rows[0].fields[i];
+        const char *at = strcmp(p->key, "roles") == 0 ? strchr(p->value, '@') : NULL;
+        if (at != NULL) {
+            (void)snprintf(space.text, sizeof space.text, "%.*s", (int)strcspn(at + 1, "/,"),
+                           at + 1);
+        }
+    }
+    return space;
+}
+
+static bool feed_fits(const struct front *front, const struct name *space)
+{
+    struct share_use use = {1, HASH_COUNT(front->feeds) + 1};
+    for (const struct feed *f = front->feeds; f != NULL; f = f->hh.next) {
+        use.own += strcmp(f->space.text, space->text) == 0;
+    }
+    return share_fits(use, FEEDS_MAX);
+}
+
+/* NULL: the namespace has its share of the feeds, or there is no memory. */
+static struct feed *feed_of(const struct exchange *x, const struct name *space)
 {
     struct front *front = x->front;
     struct feed *f;
     HASH_FIND_STR(front->feeds, x->token, f);
-    if (f != NULL || HASH_COUNT(front->feeds) >= FEEDS_MAX) {
+    if (f != NULL || !feed_fits(front, space)) {
         return f;
     }
     f = mem_zalloc(1, sizeof *f);
@@ -277,6 +303,7 @@ static struct feed *feed_of(const struct exchange *x)
         return NULL;
     }
     memcpy(f->token, x->token, sizeof f->token);
+    f->space = *space;
     f->front = front;
     for (struct topic *t = f->topics; t < f->topics + TOPICS; t++) {
         t->feed = f;
@@ -329,9 +356,14 @@ static void on_known(struct upstream_request *e, const struct message *m)
     if (!exchange_expect(x, m, MESSAGE_RECORDS)) {
         return;
     }
-    s->feed = feed_of(x);
+    const struct name space = space_of(&m->records);
+    s->feed = feed_of(x, &space);
     if (s->feed == NULL) {
-        exchange_fail(x, status_of(STATUS_LIMIT), "too many tokens have open event streams");
+        struct errmsg msg;
+        exchange_fail(x,
+                      status_fail(&msg, STATUS_LIMIT,
+                                  "too many tokens of %s have open event streams", space.text),
+                      msg.text);
         return;
     }
     s->exchange = x;

@@ -19,6 +19,7 @@ skep_test(scheduler_recovery_test SOURCES recovery_test.c LINK scheduler_world)
 skep_test(scheduler_usage_test SOURCES usage_test.c LINK scheduler_world)
 skep_test(scheduler_audit_test SOURCES audit_test.c ../proto/values.c LINK scheduler_world)
 skep_test(scheduler_chunks_test SOURCES chunks_test.c five_members.c LINK scheduler_world scheduler_server)
+skep_test(scheduler_relays_test SOURCES relays_test.c LINK scheduler_server)
 
 skep_test(scheduler_fleet_random_test SOURCES fleet_random_test.c LINK scheduler_placement)
 foreach(test fleet_choose_test fleet_gpu_test fleet_scale_test)
