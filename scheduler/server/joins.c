@@ -155,11 +155,13 @@ static struct status join_newcomer_check(const struct server *s, const struct se
 }
 
 /* Chooses the family of the joiner's certificate and writes it as the log has it. A person whose
- * name was given anew may join from several machines: all are of one family. */
-static void family_choose(const struct server *s, struct identity *id,
-                          char out[SERIAL_FAMILY_DIGITS + 1])
+ * name was given anew may join from several machines: all are of one family. A newcomer
+ * gets another family than the former holder. */
+static void family_choose(struct server *s, struct identity *id, char out[SERIAL_FAMILY_DIGITS + 1])
 {
-    if (id->role == ROLE_USER) {
+    const uint64_t now_ms = core_wall_ms(s->core, server_now(s));
+    if (id->role == ROLE_USER &&
+        !access_name_vacant(core_catalog(s->core), id->name.text, now_ms)) {
         const char *known = catalog_family_of(core_catalog(s->core), id->name.text);
         memcpy(id->serial, known, strlen(known));
     }
@@ -293,7 +295,7 @@ static void holder_notice(const struct token_job *job)
     if (access_name_vacant(c, u->name, core_wall_ms(s->core, server_now(s)))) {
         (void)snprintf(text, sizeof text,
                        "user %s is known but has no binding: joining with this token revokes that "
-                       "name's older certificates and API tokens",
+                       "name's older certificates and restricted API tokens",
                        u->name);
     } else {
         (void)snprintf(text, sizeof text,

@@ -3,6 +3,7 @@ skep_library(scheduler_state
   SOURCES
     access.c
     access_apply.c
+    access_effects.c
     access_gifts.c
     access_holders.c
     access_joins.c

@@ -315,7 +315,7 @@ uint32_t access_token_rights(const struct access *a, const struct access_token *
     }
     const struct access_user *creator = access_user_find(a, k->by);
     bool held =
-        (k->delegated && a->mode == ACCESS_ENFORCE) || (creator != NULL && creator->suspended);
+        k->delegated && (a->mode == ACCESS_ENFORCE || (creator != NULL && creator->suspended));
     return held ? rights & access_rights(creator, scope == NULL ? &k->scope : scope, at_ms)
                 : rights;
 }

@@ -82,7 +82,11 @@ static struct status apply_binding_end(struct catalog *c, const struct command *
     TRY(outlasts_check(c, access_actor(cmd), b, msg));
     TRY(access_keepers_check(c, &(struct access_loss){.binding = b}, msg));
     access_tokens_delegate(c);
-    access_binding_end(&c->access, b);
+    struct access_user *u = b->user;
+    const struct access_scope scope = b->scope;
+    access_binding_free(&c->access, b);
+    access_tell_restricted(c, u->name, &scope, msg);
+    access_user_tidy(&c->access, u);
     return status_ok();
 }
 
@@ -368,6 +372,10 @@ static struct status apply_user_put(struct catalog *c, const struct command *cmd
     } else {
         u->suspended = put->change == USER_SUSPEND;
     }
+    if (put->change == USER_SUSPEND) {
+        access_user_tokens_delegate(c, u->name);
+        access_tell_restricted(c, u->name, &access_cluster, msg);
+    }
     access_user_tidy(&c->access, u);
     return status_ok();
 }
@@ -430,7 +438,7 @@ static struct status tokens_check(const struct catalog *c, struct errmsg *msg)
 {
     for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
         if (k->delegated && access_token_rights(&c->access, k, NULL, c->time_ms) != 0 &&
-            !access_token_backed(&c->access, k, c->time_ms)) {
+            !access_token_backed(&c->access, k)) {
             return status_fail(msg, STATUS_CONFLICT,
                                "enforce would restrict token %s, because its creator lacks its "
                                "permissions: skep access grant %s %s --in %s, or give --force",
@@ -531,8 +539,7 @@ static struct status apply_token_put(struct catalog *c, const struct command *cm
                                      struct errmsg *msg)
 {
     const struct command_api_token_put *put = &cmd->command_api_token_put;
-    struct access_token like = {
-        .hash = put->hash, .time_ms = c->time_ms, .delegated = access_tracks_holders(c)};
+    struct access_token like = {.hash = put->hash, .time_ms = c->time_ms};
     struct access_gift g = {.for_ms = put->for_ms};
     TRY(token_name_check(put->name, msg));
     if (put->for_ms == 0 || digest_is_zero(&put->hash)) {
@@ -559,6 +566,10 @@ static struct status apply_token_put(struct catalog *c, const struct command *cm
     like.until_ms = g.until_ms;
     (void)snprintf(like.by, sizeof like.by, "%s", access_actor(cmd));
     (void)snprintf(like.name, sizeof like.name, "%s", put->name);
+    /* In mode enforce, only a break-glass user can create a token that outlasts its creator's
+     * binding, and does so on purpose. */
+    like.delegated = access_tracks_holders(c) &&
+                     (c->access.mode != ACCESS_ENFORCE || access_token_backed(&c->access, &like));
     access_token_user_take(c, &like);
     access_token_put(&c->access, &like);
     return status_ok();

@@ -88,21 +88,23 @@ void access_holder_seen(struct catalog *c, const char *name, uint64_t time_ms)
 
 /* ---- The end of a user ---- */
 
-unsigned access_user_tokens_end(struct catalog *c, const char *name)
+static void tokens_end(struct catalog *c, const char *name, bool independent_too)
 {
-    unsigned live = 0;
     struct access_token *k, *next;
     HASH_ITER(hh, c->access.tokens, k, next) {
-        if (name[0] != '\0' && strcmp(k->by, name) == 0) {
-            live += k->until_ms > c->time_ms;
+        if (strcmp(k->by, name) == 0 && (k->delegated || independent_too)) {
             access_token_end(c, k);
         }
     }
-    return live;
+}
+
+void access_user_tokens_end(struct catalog *c, const char *name)
+{
+    tokens_end(c, name, true);
 }
 
 /* Whoever has the name from now on gets nothing from its former holder. */
-static unsigned name_reset(struct catalog *c, struct access_user *u)
+static void name_reset(struct catalog *c, struct access_user *u)
 {
     struct access_use *use, *next;
     HASH_ITER(hh, c->access.uses, use, next) {
@@ -113,7 +115,6 @@ static unsigned name_reset(struct catalog *c, struct access_user *u)
     }
     u->since_ms = c->time_ms;
     u->family[0] = '\0';
-    return access_user_tokens_end(c, u->name);
 }
 
 void access_holder_join(struct catalog *c, const struct catalog_token *t,
@@ -124,12 +125,16 @@ void access_holder_join(struct catalog *c, const struct catalog_token *t,
     }
     struct access_user *u = access_user_put(&c->access, use->name);
     if (newcomer) {
-        (void)name_reset(c, u);
+        name_reset(c, u);
+        /* An independent token gains nothing from the newcomer, and a program may still need it. */
+        tokens_end(c, u->name, false);
         (void)snprintf(u->family, sizeof u->family, "%s", use->family == NULL ? "" : use->family);
         u->seen_ms = 0;
     }
     u->holder_ms = newcomer || u->holder_ms == 0 ? c->time_ms : u->holder_ms;
-    memcpy(u->invited_by, t->by, sizeof u->invited_by);
+    if (strcmp(t->by, u->name) != 0) {
+        memcpy(u->invited_by, t->by, sizeof u->invited_by);
+    }
 }
 
 void access_user_remove(struct catalog *c, struct access_user *u, struct errmsg *msg)
@@ -144,10 +149,11 @@ void access_user_remove(struct catalog *c, struct access_user *u, struct errmsg 
     }
     u->emergency = false;
     u->suspended = false;
-    unsigned tokens = name_reset(c, u);
+    name_reset(c, u);
     access_tenant_settings_end(c, u->name);
-    (void)status_fail(msg, STATUS_OK, "revoked all certificates, %u binding%s and %u API token%s",
-                      bindings, bindings == 1 ? "" : "s", tokens, tokens == 1 ? "" : "s");
+    (void)status_fail(msg, STATUS_OK, "revoked %u binding%s", bindings, bindings == 1 ? "" : "s");
+    access_tell_revoked(c, u->name, msg);
+    access_user_tokens_end(c, u->name);
 }
 
 void access_tenant_settings_end(struct catalog *c, const char *tenant)

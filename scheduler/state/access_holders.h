@@ -33,8 +33,8 @@ const char *access_join_ended(const struct catalog *c, const struct catalog_toke
 
 /* ---- API tokens (access_tokens.c) ---- */
 
-/* Returns whether the token's creator holds all of the token's permissions. */
-bool access_token_backed(const struct access *a, const struct access_token *k, uint64_t at_ms);
+/* Returns whether an unexpired token lacks some of its permissions because of its creator. */
+bool access_token_restricted(const struct access *a, const struct access_token *k, uint64_t at_ms);
 /* Finds the token that a command api_token_end names, among those that its actor may see.
  * NOT_FOUND; INVALID if the name is ambiguous. */
 NODISCARD struct status access_token_named(const struct catalog *c, const struct command *cmd,

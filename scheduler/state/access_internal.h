@@ -81,8 +81,8 @@ void access_holder_seen(struct catalog *c, const char *name, uint64_t time_ms);
 /* Records a join, after access_welcome_check. */
 void access_holder_join(struct catalog *c, const struct catalog_token *t,
                         const struct command_token_use *use, bool newcomer);
-/* Revokes the API tokens that the user created, and returns how many had not expired. */
-unsigned access_user_tokens_end(struct catalog *c, const char *name);
+/* Revokes the API tokens that the user created. */
+void access_user_tokens_end(struct catalog *c, const char *name);
 /* Ends the user's bindings, marks, API tokens and settings, and writes a summary into msg. */
 void access_user_remove(struct catalog *c, struct access_user *u, struct errmsg *msg);
 /* Removes the settings tenant.TENANT.*. */
@@ -102,10 +102,21 @@ void access_token_end(struct catalog *c, struct access_token *k);
 void access_token_settings_end(struct catalog *c, const struct access_scope *space);
 /* Reserves the user names of a backup's tokens, whose settings are restored. */
 void access_token_users_adopt(struct catalog *c, const struct state *s);
-/* Call before a user loses a permission. Ties the tokens from before ACCESS_VERSION_HOLDERS to
- * their creators, except those whose creators already lack their permissions: an upgrade must not
- * stop a token that works. */
+/* Returns whether the token's creator holds all of its permissions until it expires. */
+bool access_token_backed(const struct access *a, const struct access_token *k);
+/* Call before a user loses a permission. Ties the backed tokens to their creators. The others stay
+ * independent: an upgrade or the end of an emergency must not stop a token that works. */
 void access_tokens_delegate(struct catalog *c);
+/* Ties all tokens of a user to that user, so that a suspension stops them. */
+void access_user_tokens_delegate(struct catalog *c, const char *name);
+
+/* access_effects.c. Both append to msg. */
+/* Names the creator's restricted tokens within the scope. */
+void access_tell_restricted(const struct catalog *c, const char *creator,
+                            const struct access_scope *scope, struct errmsg *msg);
+/* Names a revoked user's tokens, and the users who got access from that user. Call before the
+ * tokens end. */
+void access_tell_revoked(const struct catalog *c, const char *name, struct errmsg *msg);
 
 /* access_apply.c */
 /* Applies any command of access. */

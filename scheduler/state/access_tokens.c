@@ -162,16 +162,34 @@ void access_token_users_adopt(struct catalog *c, const struct state *s)
 
 /* ---- Creators ---- */
 
-bool access_token_backed(const struct access *a, const struct access_token *k, uint64_t at_ms)
+static uint32_t token_role_rights(const struct access_token *k)
 {
-    uint32_t rights = access_role_rights(k->role, &k->scope) & RIGHTS_OF_TOKENS;
-    return (rights & ~access_rights(access_user_find(a, k->by), &k->scope, at_ms)) == 0;
+    return access_role_rights(k->role, &k->scope) & RIGHTS_OF_TOKENS;
+}
+
+bool access_token_backed(const struct access *a, const struct access_token *k)
+{
+    const uint32_t held = access_rights(access_user_find(a, k->by), &k->scope, k->until_ms - 1);
+    return (token_role_rights(k) & ~held) == 0;
+}
+
+bool access_token_restricted(const struct access *a, const struct access_token *k, uint64_t at_ms)
+{
+    return at_ms < k->until_ms && access_token_rights(a, k, NULL, at_ms) != token_role_rights(k);
 }
 
 void access_tokens_delegate(struct catalog *c)
 {
     for (struct access_token *k = c->access.tokens; k != NULL && access_tracks_holders(c);
          k = k->hh.next) {
-        k->delegated = k->delegated || access_token_backed(&c->access, k, c->time_ms);
+        k->delegated = k->delegated || access_token_backed(&c->access, k);
+    }
+}
+
+void access_user_tokens_delegate(struct catalog *c, const char *name)
+{
+    for (struct access_token *k = c->access.tokens; k != NULL && access_tracks_holders(c);
+         k = k->hh.next) {
+        k->delegated = k->delegated || strcmp(k->by, name) == 0;
     }
 }

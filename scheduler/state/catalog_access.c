@@ -124,10 +124,10 @@ struct status catalog_apply_revoke(struct catalog *c, const struct command *cmd,
         return status_ok();
     }
     access_joins_revoke(c, what);
-    unsigned tokens = access_user_tokens_end(c, access_actor(&(struct command){.by = what}));
-    if (tokens > 0) {
-        (void)status_fail(msg, STATUS_OK, "also %u API token%s that the user created", tokens,
-                          tokens == 1 ? "" : "s");
+    const char *user = access_actor(&(struct command){.by = what});
+    if (user[0] != '\0') {
+        access_tell_revoked(c, user, msg);
+        access_user_tokens_end(c, user);
     }
     return status_ok();
 }
@@ -238,6 +238,12 @@ static struct status name_give(struct catalog *c, const struct command_token_use
     bool takes = takes_name(c, use->role, use->name) || (former != NULL && former->holder_ms != 0);
     if (use->family == NULL || use->family[0] == '\0' || !takes) {
         return status_ok();
+    }
+    /* The leader chose the former holder's family, and the last binding ended meanwhile. */
+    const struct catalog_revoked *r = catalog_revoked_find(c, use->role, use->name);
+    if (newcomer && r != NULL && strcmp(r->kept, use->family) == 0) {
+        return status_fail(msg, STATUS_CONFLICT, "user %s changed during the join; try again",
+                           use->name);
     }
     char who[CATALOG_TEXT_BYTES_MAX];
     who_format(use->role, use->name, who);

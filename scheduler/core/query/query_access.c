@@ -141,14 +141,12 @@ struct status ask_users(const struct core *c, const struct query *q, struct tabl
     return status_ok();
 }
 
-/* A token is restricted while its creator lacks some of its permissions or is suspended. */
 static const char *token_state(const struct access *a, const struct access_token *k,
                                uint64_t now_ms)
 {
-    uint32_t all = access_role_rights(k->role, &k->scope) & RIGHTS_OF_TOKENS;
-    return now_ms >= k->until_ms                            ? "expired"
-           : access_token_rights(a, k, NULL, now_ms) != all ? "restricted"
-                                                            : "active";
+    return now_ms >= k->until_ms                   ? "expired"
+           : access_token_restricted(a, k, now_ms) ? "restricted"
+                                                   : "active";
 }
 
 struct status ask_api_tokens(const struct core *c, const struct query *q, struct table *t,

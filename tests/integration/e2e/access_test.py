@@ -260,6 +260,16 @@ class Team(ClusterCase):
         self.assertRegex(shown, r"\nkim +person +revoked ")
         self.assertRegex(shown, r" kim .* kim .* revoked +its user was suspended")
 
+    def test_each_newcomer_ends_the_former_holder_of_the_name(self) -> None:
+        for holder in ("lee-1", "lee-2", "lee-3"):
+            token = self.by("dev", "ca", "token", "--role", "user", "--name", "lee", "--grant", "viewer@shop").encode()
+            self.cluster.skep("join", "--token-file", "-", "--name", "lee", "--context", holder, input=token)
+            self.cluster.skep("context", "use", "dev")
+            self.assertIn("viewer@shop", self.by(holder, "whoami"))
+            self.by("dev", "access", "revoke", str(self.rows("dev", "access", "list", "lee")[0]["id"]))
+        for former in ("lee-1", "lee-2"):
+            wait_for(lambda: self.cluster.skep("whoami", "--context", former, check=False).returncode == DENIED, f"{former} is refused")
+
     def test_a_token_is_shown_once(self) -> None:
         create, listing, end = commands("token create")
         token = self.by("dev", *create).strip()

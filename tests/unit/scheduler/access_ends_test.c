@@ -1,6 +1,7 @@
 /* What ends with a user, a binding or a namespace, from cluster version 6 on. */
 #define ACCESS_TEST_VERSION ACCESS_VERSION
 #include "common/pki/pki.h"
+#include "scheduler/core/parts.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/namespace_limits.h"
 #include "tests/unit/scheduler/access_commands.h"
@@ -225,7 +226,7 @@ static void removing_a_user_leaves_nothing_to_the_name(void **state)
     IS(INVALID, change("sam", "sam", USER_REMOVE));
     IS(CONFLICT, change("sam", "alice", USER_REMOVE));
     IS(OK, change("sam", "olga", USER_REMOVE));
-    SAID("1 binding and 1 API token");
+    SAID("1 binding; also revoked 1 API token (ci in a)");
     assert_true(access_user_revoked(&catalog, "olga"));
     assert_null(catalog.access.tokens);
     assert_null(catalog_setting_find(&catalog, "tenant.olga.running", NULL));
@@ -241,10 +242,12 @@ static void an_api_token_has_no_more_than_its_creator(void **state)
     IS(OK, fresh_token("olga", "ci", "a"));
     const uint32_t all = token_rights("token.ci");
     IS(OK, change("sam", "olga", USER_SUSPEND));
+    SAID("restricts 1 API token (ci in a)");
     assert_int_equal(token_rights("token.ci"), 0);
     IS(OK, change("sam", "olga", USER_RESUME));
     assert_int_equal(token_rights("token.ci"), all);
     IS(OK, unbind("alice", "olga"));
+    SAID("restricts 1 API token (ci in a)");
     assert_int_equal(token_rights("token.ci"), 0);
     (void)access_refusal(&catalog.access, "token.ci", MAY(FUNCTION_CALL), NULL, now_ms, &said);
     SAID("its creator olga");
@@ -266,6 +269,78 @@ static void an_upgrade_stops_no_token_but_a_later_loss_does(void **state)
     IS(OK, unbind("alice", "olga"));
     assert_int_not_equal(token_rights("token.orphan"), 0);
     assert_int_equal(token_rights("token.ci"), 0);
+}
+
+static void an_upgrade_stops_no_token_of_a_user_who_left(void **state)
+{
+    (void)state;
+    IS(OK, grant("alice", "gone", "owner", "a", 0));
+    IS(OK, fresh_token("gone", "orphan", "a"));
+    IS(OK, unbind("alice", "gone"));
+    IS(OK, fresh_token("olga", "ci", "a"));
+    IS(OK, change("alice", "olga", USER_SUSPEND));
+    assert_int_not_equal(token_rights("token.ci"), 0);
+    finalize();
+    IS(OK, invite("alice", "namesake", "", ""));
+    IS(OK, join_signed("namesake", "gone"));
+    IS(OK, grant("alice", "gone", "owner", "a", 5));
+    IS(OK, unbind("alice", "sam"));
+    now_ms += 5;
+    assert_int_not_equal(token_rights("token.orphan"), 0);
+    assert_int_not_equal(token_rights("token.ci"), 0);
+    IS(OK, change("alice", "gone", USER_SUSPEND));
+    SAID("(orphan in a)");
+    assert_int_equal(token_rights("token.orphan"), 0);
+}
+
+static void a_token_from_an_emergency_outlasts_the_hour(void **state)
+{
+    (void)state;
+    IS(OK, change("alice", "safe", USER_EMERGENCY));
+    IS(OK, AS("safe", ACCESS_EMERGENCY, access_emergency, .reason = "fire"));
+    now_ms += ACCESS_EMERGENCY_MS - 1;
+    IS(OK, fresh_token("safe", "ci", "a"));
+    IS(OK, unbind("alice", "sam"));
+    now_ms += 1;
+    assert_int_not_equal(token_rights("token.ci"), 0);
+    IS(OK, change("alice", "olga", USER_EMERGENCY));
+    IS(OK, ca_revoke("user/safe"));
+    assert_null(catalog.access.tokens);
+}
+
+static void a_revocation_names_the_users_who_got_access_from_the_user(void **state)
+{
+    (void)state;
+    IS(OK, invite("sam", "1", "", ""));
+    IS(OK, join("1", "alias"));
+    IS(OK, grant("alice", "alias", "security", "cluster", 0));
+    IS(OK, invite("alias", "2", "alias", ""));
+    IS(OK, join("2", "alias"));
+    IS(OK, grant("sam", "bob", "auditor", "cluster", 0));
+    IS(OK, grant("sam", "sam", "auditor", "cluster", 0));
+    IS(OK, ca_revoke("user/sam"));
+    SAID("review 2 users with access from this user (alias, bob)");
+    for (unsigned i = 0; i < 100; i++) {
+        char name[NAME_BYTES_MAX + 1];
+        (void)snprintf(name, sizeof name, "u%049u", i);
+        IS(OK, grant("olga", name, "viewer", "a", 0));
+        IS(OK, fresh_token("olga", name, "a"));
+    }
+    IS(OK, change("alice", "olga", USER_REMOVE));
+    SAID("0 in a and 99 more); review 100 users");
+    assert_in_range(strlen(said.text), 0, REASON_BYTES_MAX - 1);
+}
+
+static void a_newcomer_never_shares_the_former_holders_family(void **state)
+{
+    (void)state;
+    IS(OK, change("alice", "olga", USER_REMOVE));
+    IS(OK, invite("alice", "1", "olga", "viewer@a"));
+    IS(OK, join_signed("1", "olga"));
+    IS(OK, invite("alice", "2", "olga", "owner@a"));
+    IS(OK, unbind("alice", "olga"));
+    IS(CONFLICT, join_signed("2", "olga"));
+    assert_int_equal(rights("olga", "a"), 0);
 }
 
 static void version_5_applies_as_it_did(void **state)
@@ -419,6 +494,10 @@ int main(void)
         FINALIZED(removing_a_user_leaves_nothing_to_the_name),
         FINALIZED(an_api_token_has_no_more_than_its_creator),
         ENFORCED(an_upgrade_stops_no_token_but_a_later_loss_does),
+        ENFORCED(an_upgrade_stops_no_token_of_a_user_who_left),
+        FINALIZED(a_token_from_an_emergency_outlasts_the_hour),
+        FINALIZED(a_revocation_names_the_users_who_got_access_from_the_user),
+        FINALIZED(a_newcomer_never_shares_the_former_holders_family),
         ENFORCED(version_5_applies_as_it_did),
         FINALIZED(token_names_are_per_namespace_and_user_names_stay_there),
         FINALIZED(at_the_limit_the_oldest_token_user_is_released_without_its_settings),
