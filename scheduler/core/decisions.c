@@ -88,11 +88,20 @@ static uint32_t entry_hash(const char *subject, const char *text)
     return (uint32_t)hash_fnv1a(hash, text, strlen(text));
 }
 
+/* A quote may begin within parentheses. */
+static void text_unquote(char text[REASON_BYTES_MAX])
+{
+    if (quote_erase(text, REASON_BYTES_MAX) && strchr(text, '(') != NULL &&
+        strchr(text, ')') == NULL) {
+        text[strlen(text)] = ')';
+    }
+}
+
 static void entry_unquote(struct decisions *d, struct decision *e)
 {
     if (e->quotes) {
         DL_DELETE2(d->quoting, e, quoting_prev, quoting_next);
-        quote_erase(e->text, sizeof e->text);
+        text_unquote(e->text);
         e->hash = entry_hash(e->subject, e->text);
         e->quotes = false;
     }
@@ -214,7 +223,7 @@ void decisions_of(struct core *c, struct core_time now, struct decision_subject 
     va_end(args);
     e.quotes = about.quotes && !g->deleted && !has_expired(c, now, &e);
     if (about.quotes && !e.quotes) {
-        quote_erase(e.text, sizeof e.text);
+        text_unquote(e.text);
     }
     entry_put(&c->decisions, g, &e);
 }
@@ -302,6 +311,6 @@ void decision_text(const struct core *c, struct core_time now, const struct deci
 {
     memcpy(out, e->text, sizeof e->text);
     if (e->quotes && has_expired(c, now, e)) {
-        quote_erase(out, REASON_BYTES_MAX);
+        text_unquote(out);
     }
 }

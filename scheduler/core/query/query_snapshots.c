@@ -36,7 +36,10 @@ static void snapshot_row(const struct core *c, struct table *t, const struct nod
 {
     char why[SNAPSHOT_TEXT_BYTES];
     (void)snprintf(why, sizeof why, "%s", s->why);
-    if (quotes(s)) {
+    const struct catalog_function *f = catalog_function_find(&c->catalog, s->function);
+    if (quotes(s) && (f == NULL || catalog_revision_find(f, &s->revision) == NULL)) {
+        quote_erase(why, sizeof why); /* The name may be another function's by now. */
+    } else if (quotes(s)) {
         gate_cut_words(c, s->function, why);
     }
     row_begin_by(t, n->name);

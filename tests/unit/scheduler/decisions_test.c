@@ -150,7 +150,10 @@ static void quotes_end_with_their_function(void **state)
 {
     struct world *w = *state;
     attempt_fails(w);
+    decisions_of(w->core, w->now, ABOUT(.function = "f", .quotes = true),
+                 "waited (cold: " INPUT ")");
     admin(w, "function.delete", "f", NULL, NULL);
+    assert_true(shows(w, "why", "f", "decision=waited (cold) "));
     assert_int_equal(stored(w, INPUT), 0);
     assert_true(shows(w, "why", "f", "ended with FAILED"));
 }

@@ -97,6 +97,18 @@ static void a_node_s_word_counts_until_its_next_one(void **state)
               "u1 records 8 NOT_FOUND rows=0 no function is named nobody\n");
 }
 
+static void a_successor_reads_no_text_of_a_deleted_function(void **state)
+{
+    struct world *w = *state;
+    tell_one(w, 1, "g", 2, SNAPSHOT_QUARANTINED, "an instance exited: its words");
+    user_query(w, 3, "snapshots", "g");
+    expect_records(w, "why=an instance exited: its words ");
+    user_admin(w, 4, "function.delete", "g", NULL, NULL);
+    world_deploy(w, "g", 3);
+    user_query(w, 5, "snapshots", "g");
+    assert_null(strstr(w->records, "its words"));
+}
+
 static void a_lost_node_s_snapshots_are_forgotten(void **state)
 {
     struct world *w = *state;
@@ -357,6 +369,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_node_s_word_counts_until_its_next_one),
+        TEST(a_successor_reads_no_text_of_a_deleted_function),
         TEST(a_lost_node_s_snapshots_are_forgotten),
         TEST(a_registration_tells_too_and_a_restarted_agent_begins_anew),
         TEST(an_answer_has_a_limit),
