@@ -253,6 +253,17 @@ bool chunk_store_renew(const struct chunk_store *s, const struct digest *digest)
     return utimensat(s->folder, name, NULL, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
+uint64_t chunk_store_bytes_before(const struct chunk_store *s, const struct digest *digest,
+                                  uint64_t before_ms)
+{
+    char name[CHUNK_NAME_BYTES];
+    struct stat file;
+    chunk_name(digest, name);
+    const bool before = fstatat(s->folder, name, &file, AT_SYMLINK_NOFOLLOW) == 0 &&
+                        file.st_mtim.tv_sec < (time_t)(before_ms / 1000);
+    return before ? (uint64_t)file.st_size : 0;
+}
+
 /* Writes and syncs a new file of that name in the store's folder. */
 static struct status file_write(const struct chunk_store *s, const char *name, struct bytes data,
                                 struct errmsg *msg)

@@ -54,6 +54,9 @@ NODISCARD struct status chunk_store_put(struct chunk_store *s, const struct dige
 bool chunk_store_has(const struct chunk_store *s, const struct digest *digest);
 /* The same, and the chunk counts as asked for at this time: see chunk_collection. */
 bool chunk_store_renew(const struct chunk_store *s, const struct digest *digest);
+/* The chunk's size if it was last put or renewed before that Unix time; else 0. */
+uint64_t chunk_store_bytes_before(const struct chunk_store *s, const struct digest *digest,
+                                  uint64_t before_ms);
 /* Replaces what out holds by the chunk. NOT_FOUND. CORRUPT when the disk gave other bytes: the
  * chunk is then removed, so that it can be fetched and put again. */
 NODISCARD struct status chunk_store_get(struct chunk_store *s, const struct digest *digest,

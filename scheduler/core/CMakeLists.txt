@@ -71,6 +71,7 @@ skep_library(scheduler_core
     spawns.c
     start_failures.c
     start_phases.c
+    state_size.c
     submit.c
     survey.c
     tenants.c

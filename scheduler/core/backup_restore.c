@@ -17,6 +17,7 @@
 #include <string.h>
 
 enum { FRAME_HEAD = 4, FRAME_MAX = RESTORE_BYTES_MAX, DAY_MS = 24 * 3600 * 1000 };
+enum { LARGE_STATE_VERSION = 6 }; /* Earlier cluster versions restore at most 1 GiB. */
 
 /* Never changed once made; a pin shares it. */
 struct restore_piece {
@@ -289,10 +290,12 @@ static struct status piece_check(const struct core *c, const struct command_rest
                            HASH_COUNT(c->catalog.functions),
                            (unsigned)jobs_count(&c->catalog.jobs));
     }
-    if (p->total > RESTORE_BYTES_MAX) {
+    const int max =
+        catalog_cluster_version(&c->catalog) < LARGE_STATE_VERSION ? 1 << 30 : RESTORE_BYTES_MAX;
+    if (p->total > (uint64_t)max) {
         return status_fail(msg, STATUS_LIMIT,
                            "the backup's state has %" PRIu64 " bytes; at most %d can be restored",
-                           p->total, RESTORE_BYTES_MAX);
+                           p->total, max);
     }
     if (p->data.size == 0 || p->data.size > RESTORE_PIECE_BYTES_MAX || p->offset > p->total ||
         p->data.size > p->total - p->offset) {

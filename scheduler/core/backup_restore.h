@@ -23,7 +23,7 @@
 #include "proto/message.h"
 
 enum {
-    RESTORE_BYTES_MAX = 1 << 30, /* of all pieces */
+    RESTORE_BYTES_MAX = 1984 << 20, /* of all pieces, which a Raft snapshot must hold */
     RESTORE_PIECE_BYTES_MAX = 512 << 10,
 };
 

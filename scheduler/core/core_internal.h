@@ -99,7 +99,8 @@ struct core {
     uint64_t ticket_last;
     struct proposal *proposals;
     uint32_t changes_pending;
-    uint32_t functions_pending; /* deploys, rollbacks and deletions among them */
+    uint64_t changes_pending_bytes; /* that they may add to the state */
+    uint32_t functions_pending;     /* deploys, rollbacks and deletions among them */
     struct pending_shares work_pending;
     struct pending_shares tenants_queuing; /* work_in_flight.c */
     struct work_load pending;              /* the sum over the namespaces */

@@ -7,6 +7,7 @@
 #include "scheduler/core/memory_room.h"
 
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/state_size.h"
 
 enum {
     WORK_PART = 5, /* of the process's memory: one in so many */
@@ -27,20 +28,12 @@ struct share_use memory_use(struct share_use count, struct share_use bytes)
                               bytes.total + count.total * JOB_SIDE_BYTES};
 }
 
-/* Several namespaces together may exceed these limits, and all of the state is in one snapshot. */
-static uint64_t catalog_excess(const struct catalog *k)
-{
-    uint64_t bytes = k->spec_bytes + k->secrets.bytes;
-    uint64_t planned = (uint64_t)CATALOG_SPEC_BYTES_MAX + CATALOG_SECRET_BYTES_MAX;
-    return bytes > planned ? bytes - planned : 0;
-}
-
 bool memory_has_room(const struct core *c, size_t input_bytes)
 {
     uint64_t bytes = c->catalog.jobs.bytes + c->work_pending.bytes + input_bytes;
     uint64_t side = (uint64_t)HASH_COUNT(c->catalog.jobs.jobs) * JOB_SIDE_BYTES;
-    return bytes + catalog_excess(&c->catalog) <= CORE_WORK_BYTES_MAX &&
-           bytes + side <= c->work_bytes_max;
+    return bytes <= CORE_WORK_BYTES_MAX && bytes + side <= c->work_bytes_max &&
+           state_size_takes_input(c, input_bytes);
 }
 
 struct status memory_take_work(const struct core *c, const struct command_spawn *s,

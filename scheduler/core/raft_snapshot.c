@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-enum { FRAME_BYTES_MAX = 1 << 30, JOB_FRAME_BYTES_MAX = 1 << 20 };
+enum { FRAME_BYTES_MAX = RESTORE_BYTES_MAX, JOB_FRAME_BYTES_MAX = 1 << 20 };
 
 struct core_pin {
     struct buffer catalog; /* encoded when pinned: it is small beside the invocations */

@@ -4,6 +4,7 @@
  *     core_submit -> core_env.propose -> core_apply -> core_proposed -> done */
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/durable.h"
+#include "scheduler/core/state_size.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/core/work_in_flight.h"
 #include "scheduler/state/share.h"
@@ -20,6 +21,7 @@ struct proposal {
     void *data;
     bool change;                 /* counts towards CORE_PENDING_MAX */
     struct access_scope holder;  /* whose share of that it takes; empty: nobody's */
+    uint64_t growth;             /* state_size_growth */
     bool functions;              /* changes a function */
     struct pending_share *share; /* whose room it takes, and how much; NULL: nobody's */
     size_t bytes;
@@ -46,6 +48,7 @@ static void proposal_remove(struct core *c, struct proposal *p)
 {
     HASH_DEL(c->proposals, p);
     c->changes_pending -= p->change;
+    c->changes_pending_bytes -= p->growth;
     c->functions_pending -= p->functions;
     if (p->share != NULL) {
         pending_shares_give(&c->work_pending, p->share, p->bytes);
@@ -111,6 +114,7 @@ static void submit(struct core *c, struct core_time now, const struct command *c
     p->work = work_in_flight_add(c, cmd, p->share != NULL);
     HASH_ADD(hh, c->proposals, ticket, sizeof p->ticket, p);
     c->changes_pending += p->change;
+    c->changes_pending_bytes += p->growth;
     c->functions_pending += p->functions;
     struct status s = c->env.propose(c->env.data, p->ticket, &stamped);
     if (!status_is_ok(s)) {
@@ -162,13 +166,21 @@ void core_submit(struct core *c, struct core_time now, const struct command *cmd
     if (!may_submit(c, now, cmd, done, data)) {
         return;
     }
+    struct errmsg msg;
+    const uint64_t growth = state_size_growth(cmd);
+    const struct status fits = state_size_takes_change(c, growth, &msg);
+    if (!status_is_ok(fits)) {
+        done(data, fits, msg.text, 0);
+        return;
+    }
     const struct access_scope holder = holder_of(cmd);
     if (!change_fits(c, &holder)) {
         done(data, status_of(STATUS_LIMIT), "too many changes are in flight; try again", 0);
         return;
     }
     submit(c, now, cmd,
-           &(struct proposal){.done = done, .data = data, .change = true, .holder = holder});
+           &(struct proposal){
+               .done = done, .data = data, .change = true, .holder = holder, .growth = growth});
 }
 
 void core_submit_work(struct core *c, struct core_time now, const struct command *cmd,

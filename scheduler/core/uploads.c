@@ -10,10 +10,10 @@ enum {
     COLLECT_EVERY_US = 600 * 1000000,
     REFUSAL_SHOWN_US = 600 * 1000000,
     RECOUNT_US = 10 * 1000000,
+    IMPORT_MS_MAX = 24 * 3600 * 1000,
     /* A namespace's further chunks are counted as if they all differed. */
     CHUNKS_COMPARED_MAX = 1 << 18,
 };
-#define PERIOD_US (UPLOADS_GRACE_MS * UINT64_C(1000))
 
 struct uploader {
     struct access_scope space;
@@ -27,6 +27,8 @@ struct uploader {
 struct uploads {
     uint64_t store_bytes, store_bytes_max;
     uint64_t collect_us; /* no collection is proposed before */
+    /* The first and the latest of a run of uploads for images or a restore, in monotonic time. */
+    uint64_t import_first_ms, import_last_ms;
     struct uploader *uploaders;
 };
 
@@ -123,7 +125,7 @@ static uint64_t deployed_bytes(const struct core *c, const char *space)
 
 static uint64_t recent_bytes(const struct uploader *u, struct core_time now)
 {
-    const uint64_t age = u == NULL ? UINT64_MAX : now.mono_us / PERIOD_US - u->period;
+    const uint64_t age = u == NULL ? UINT64_MAX : now.unix_ms / UPLOADS_GRACE_MS - u->period;
     return age == 0 ? u->bytes + u->bytes_before : age == 1 ? u->bytes : 0;
 }
 
@@ -134,11 +136,11 @@ static struct stored_use use_of(const struct core *c, uint64_t deployed, uint64_
     const uint64_t most = deployed > recent ? deployed : recent;
     const struct share_use use = {.own = most < total ? most : total, .total = total};
     const uint64_t left = total - use.own < max ? max - (total - use.own) : 0;
-    return (struct stored_use){
-        .name = "code_bytes",
-        .noun = "bytes of code and recent uploads",
-        .used = use.own,
-        .bound = c->catalog.access.namespaces == NULL ? left : share_bound_within(use, max)};
+    return (struct stored_use){.name = "code_bytes",
+                               .noun = "bytes of code and recent uploads",
+                               .used = use.own,
+                               .bound =
+                                   namespaces_are_shared(c) ? share_bound_within(use, max) : left};
 }
 
 struct stored_use uploads_use(const struct core *c, struct core_time now, const char *space)
@@ -178,8 +180,8 @@ static struct access_scope deploy_scope(const struct core *c, const struct peer 
 
 /* The function that the chunk names counts only if the asker may deploy it. False: the chunk is
  * part of an image or a backup, which belong to no namespace. */
-static bool namespace_of(const struct core *c, const struct peer *p, const char *function,
-                         struct access_scope *out)
+static bool namespace_find(const struct core *c, const struct peer *p, const char *function,
+                           struct access_scope *out)
 {
     const bool named = function != NULL && function[0] != '\0';
     struct access_scope scope = named ? access_scope_of(function) : access_cluster;
@@ -196,7 +198,39 @@ static bool namespace_of(const struct core *c, const struct peer *p, const char 
     return true;
 }
 
-/* ---- Admitting ---- */
+static bool namespace_of(struct core *c, struct core_time now, const struct upload *upload,
+                         struct access_scope *out)
+{
+    const struct peer *p = peer_find(c, upload->peer);
+    CHECK(c->uploads != NULL);
+    c->gate.now = now;
+    c->gate.asker = p;
+    const bool found = p != NULL && namespace_find(c, p, upload->function, out);
+    c->gate.asker = NULL;
+    return found;
+}
+
+/* ---- Collecting ---- */
+
+static bool import_goes_on(const struct uploads *all, struct core_time now)
+{
+    return all->import_last_ms != 0 && now.mono_us / 1000 - all->import_last_ms < UPLOADS_GRACE_MS;
+}
+
+static void import_note(struct uploads *all, struct core_time now)
+{
+    if (!import_goes_on(all, now)) {
+        all->import_first_ms = now.mono_us / 1000;
+    }
+    all->import_last_ms = now.mono_us / 1000;
+}
+
+/* The upload of an image may take longer than a period. */
+static uint64_t grace_ms(const struct uploads *all, struct core_time now)
+{
+    const uint64_t ms = import_goes_on(all, now) ? now.mono_us / 1000 - all->import_first_ms : 0;
+    return UPLOADS_GRACE_MS + (ms < IMPORT_MS_MAX ? ms : IMPORT_MS_MAX);
+}
 
 static void on_collected(void *data, struct status s, const char *message, uint64_t index)
 {
@@ -206,10 +240,11 @@ static void on_collected(void *data, struct status s, const char *message, uint6
     (void)index;
 }
 
-/* Through the log, because a scheduler whose state is behind cannot tell what is unused. */
+/* Through the log, because a scheduler whose state is behind cannot tell what is unused. Nothing
+ * names the code of a restore until its last piece is applied. */
 static void collect(struct core *c, struct core_time now)
 {
-    if (now.mono_us < c->uploads->collect_us ||
+    if (now.mono_us < c->uploads->collect_us || c->restore.total != 0 ||
         core_cluster_version(c) < NAMESPACE_LIMITS_VERSION) {
         return;
     }
@@ -217,9 +252,11 @@ static void collect(struct core *c, struct core_time now)
     const struct command cmd = {
         .type = COMMAND_IMAGE_GC,
         .by = "scheduler",
-        .command_image_gc = {.grace_ms = UPLOADS_GRACE_MS, .chunks_only = true}};
+        .command_image_gc = {.grace_ms = grace_ms(c->uploads, now), .chunks_only = true}};
     core_submit(c, now, &cmd, on_collected, NULL);
 }
+
+/* ---- Admitting ---- */
 
 static struct uploader *uploader_get(struct core *c, struct core_time now,
                                      const struct access_scope *space)
@@ -230,22 +267,28 @@ static struct uploader *uploader_get(struct core *c, struct core_time now,
         u->space = *space;
         HASH_ADD_STR(c->uploads->uploaders, space.text, u);
     }
-    if (u->period != now.mono_us / PERIOD_US) {
+    if (u->period != now.unix_ms / UPLOADS_GRACE_MS) {
         u->bytes_before = recent_bytes(u, now);
         u->bytes = 0;
-        u->period = now.mono_us / PERIOD_US;
+        u->period = now.unix_ms / UPLOADS_GRACE_MS;
     }
     return u;
 }
 
-static struct status uploader_fits(const struct core *c, struct core_time now, struct uploader *u,
-                                   uint64_t bytes, struct errmsg *msg)
+static struct stored_use uploader_use(const struct core *c, struct core_time now,
+                                      struct uploader *u, uint64_t renewed)
 {
     if (now.mono_us >= u->recount_us) {
         u->deployed_bytes = deployed_bytes(c, u->space.text);
         u->recount_us = now.mono_us + RECOUNT_US;
     }
-    const struct stored_use use = use_of(c, u->deployed_bytes, recent_bytes(u, now));
+    return use_of(c, u->deployed_bytes, recent_bytes(u, now) + renewed);
+}
+
+static struct status uploader_fits(const struct core *c, struct core_time now, struct uploader *u,
+                                   uint64_t bytes, struct errmsg *msg)
+{
+    const struct stored_use use = uploader_use(c, now, u, 0);
     if (use.used + bytes <= use.bound) {
         return status_ok();
     }
@@ -257,29 +300,51 @@ static struct status uploader_fits(const struct core *c, struct core_time now, s
                        u->space.text, use.used + bytes, use.noun, use.bound);
 }
 
-struct status uploads_admit(struct core *c, struct core_time now, uint64_t peer,
-                            const struct chunk_put *put, struct errmsg *msg)
+/* Below that, every namespace is within its bound. */
+static bool half_full(const struct core *c, uint64_t more)
 {
-    const struct peer *p = peer_find(c, peer);
+    return c->uploads->store_bytes + more > c->uploads->store_bytes_max / 2;
+}
+
+struct status uploads_admit(struct core *c, struct core_time now, const struct upload *upload,
+                            struct errmsg *msg)
+{
     struct access_scope space;
-    CHECK(c->uploads != NULL);
-    c->gate.now = now;
-    c->gate.asker = p;
-    const bool counted = p != NULL && namespace_of(c, p, put->function, &space);
-    c->gate.asker = NULL;
-    if (!counted) {
+    if (!namespace_of(c, now, upload, &space)) {
+        import_note(c->uploads, now);
         return status_ok();
     }
-    struct uploader *u = uploader_get(c, now, &space);
-    if (c->uploads->store_bytes + put->data.size > c->uploads->store_bytes_max / 2) {
-        if (!c->leader) {
-            return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
-        }
-        collect(c, now);
-        TRY(c->catalog.access.namespaces == NULL ? status_ok()
-                                                 : uploader_fits(c, now, u, put->data.size, msg));
+    /* A follower must keep the capacity for what the leader admits. */
+    if (!c->leader && namespaces_are_shared(c)) {
+        return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
     }
-    u->bytes += put->data.size;
+    struct uploader *u = uploader_get(c, now, &space);
+    if (c->leader && half_full(c, upload->bytes)) {
+        collect(c, now);
+        TRY(namespaces_are_shared(c) ? uploader_fits(c, now, u, upload->bytes, msg) : status_ok());
+    }
+    u->bytes += upload->bytes;
     u->refused_until_us = 0;
     return status_ok();
+}
+
+bool uploads_renew(struct core *c, struct core_time now, const struct upload *renewal)
+{
+    struct access_scope space;
+    if (renewal->bytes == 0 || !namespaces_are_shared(c) ||
+        !namespace_of(c, now, renewal, &space)) {
+        return true;
+    }
+    if (!c->leader) {
+        return false;
+    }
+    struct uploader *u = uploader_get(c, now, &space);
+    if (half_full(c, 0)) {
+        const struct stored_use use = uploader_use(c, now, u, renewal->bytes);
+        if (use.used > use.bound) {
+            return false;
+        }
+    }
+    u->bytes += renewal->bytes;
+    return true;
 }

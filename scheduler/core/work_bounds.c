@@ -4,6 +4,7 @@
 #include "scheduler/core/evictions.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/memory_room.h"
+#include "scheduler/core/state_size.h"
 #include "scheduler/core/tenants.h"
 #include "scheduler/core/work_in_flight.h"
 #include "scheduler/state/share.h"
@@ -261,6 +262,7 @@ struct status work_bounds_outputs(const struct core *c, const struct function_st
     const struct job_table *t = &c->catalog.jobs;
     const struct job_namespace *n = f->jobs->space;
     const struct share_use count = {n->jobs, HASH_COUNT(t->jobs)}, bytes = {n->bytes, t->bytes};
+    TRY(state_size_takes_outputs(c, msg));
     if (!namespaces_are_shared(c) ||
         n->bytes - n->queued_bytes <= n->queued_bytes / OUTPUTS_PER_INPUTS_PART ||
         (outputs_fit(bytes, CORE_WORK_BYTES_MAX) &&

@@ -7,11 +7,31 @@
 #include "scheduler/server/server_internal.h"
 #include "scheduler/state/function_spec.h"
 
-struct status chunks_missing(struct server *s, struct bytes digests, struct buffer *out)
+/* Whether the asker may keep these chunks from being collected. Each is counted once a period. */
+static bool renewal_admit(struct server *s, const struct session *from, const char *function,
+                          struct bytes digests)
 {
+    if (from->who.role != ROLE_USER) {
+        return true;
+    }
+    const struct core_time now = server_now(s);
+    struct upload renewal = {.peer = from->handle, .function = function};
     for (size_t i = 0; i < digests.size / DIGEST_BYTES; i++) {
-        if (!chunk_store_renew(s->chunks, digest_at(digests, i))) {
-            TRY(buffer_append(out, digest_at(digests, i), DIGEST_BYTES));
+        renewal.bytes +=
+            chunk_store_bytes_before(s->chunks, digest_at(digests, i), uploads_period_ms(now));
+    }
+    chunks_report(s);
+    return uploads_renew(s->core, now, &renewal);
+}
+
+struct status chunks_missing(struct server *s, const struct session *from, const char *function,
+                             struct bytes digests, struct buffer *out)
+{
+    const bool renews = renewal_admit(s, from, function, digests);
+    for (size_t i = 0; i < digests.size / DIGEST_BYTES; i++) {
+        const struct digest *d = digest_at(digests, i);
+        if (!(renews ? chunk_store_renew(s->chunks, d) : chunk_store_has(s->chunks, d))) {
+            TRY(buffer_append(out, d, DIGEST_BYTES));
         }
     }
     return status_ok();
@@ -28,7 +48,7 @@ static void answer_query(struct server *s, struct session *from, const struct me
         return;
     }
     struct buffer missing = {0};
-    if (status_is_ok(chunks_missing(s, digests, &missing))) {
+    if (status_is_ok(chunks_missing(s, from, "", digests, &missing))) {
         const struct message answer = {
             .type = MESSAGE_CHUNK_MISSING,
             .request = m->request,
@@ -45,24 +65,26 @@ void chunks_report(struct server *s)
     uploads_store(s->core, chunk_store_bytes(s->chunks), s->config->chunk_bytes_max);
 }
 
-static struct status put_admit(struct server *s, const struct session *from,
-                               const struct chunk_put *put, struct errmsg *msg)
+static struct status put_take(struct server *s, const struct session *from,
+                              const struct chunk_put *put, struct errmsg *msg)
 {
-    if (from->who.role != ROLE_USER || chunk_store_has(s->chunks, &put->digest)) {
-        return status_ok();
+    if (chunk_store_has(s->chunks, &put->digest)) {
+        if (!renewal_admit(s, from, put->function, bytes_of(&put->digest, DIGEST_BYTES))) {
+            return status_ok();
+        }
+    } else if (from->who.role == ROLE_USER) {
+        const struct upload upload = {from->handle, put->function, put->data.size};
+        chunks_report(s);
+        TRY(uploads_admit(s->core, server_now(s), &upload, msg));
     }
-    chunks_report(s);
-    return uploads_admit(s->core, server_now(s), from->handle, put, msg);
+    return chunk_store_put(s->chunks, &put->digest, put->data, msg);
 }
 
 static void answer_put(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
-    struct status put = put_admit(s, from, &m->chunk_put, &msg);
-    if (status_is_ok(put)) {
-        put = chunk_store_put(s->chunks, &m->chunk_put.digest, m->chunk_put.data, &msg);
-        chunks_report(s);
-    }
+    const struct status put = put_take(s, from, &m->chunk_put, &msg);
+    chunks_report(s);
     session_reply(s, from, m->request, put.code, msg.text);
 }
 

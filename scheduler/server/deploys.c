@@ -183,6 +183,7 @@ static void job_start(struct server *s, struct session *from, uint64_t request,
     job->deadline_us = server_now(s).mono_us + (uint64_t)DEPLOY_TIMEOUT_MS * 1000;
     session_who(from, job->by);
     HASH_ADD(hh, s->deploys, id, sizeof job->id, job);
+    s->collection.named_index = UINT64_MAX; /* A collection under way must spare its chunks. */
     if (majority_has(s, job)) {
         job_submit(s, job);
     } else {
@@ -190,12 +191,13 @@ static void job_start(struct server *s, struct session *from, uint64_t request,
     }
 }
 
-static struct status job_complete(struct server *s, const struct deploy_job *job,
-                                  struct errmsg *msg)
+static struct status job_complete(struct server *s, const struct session *from,
+                                  const struct deploy_job *job, struct errmsg *msg)
 {
     struct buffer missing = {0};
-    struct status status = chunks_missing(
-        s, bytes_of(job->digests.items, job->digests.count * DIGEST_BYTES), &missing);
+    struct status status =
+        chunks_missing(s, from, job->is_image ? "" : job->spec.name,
+                       bytes_of(job->digests.items, job->digests.count * DIGEST_BYTES), &missing);
     bool complete = status_is_ok(status) && missing.size == 0;
     buffer_close(&missing);
     return complete
@@ -257,12 +259,13 @@ static struct status deploy_fill(struct server *s, const struct session *from,
         TRY(digests_add(&job->digests, digest_at(job->spec.chunks, i)));
     }
     TRY(check_index_take(s, deploy, &job->check_index, msg));
-    TRY(job_complete(s, job, msg));
+    TRY(job_complete(s, from, job, msg));
     return package_bytes_check(s, job, msg);
 }
 
-static struct status image_fill(struct server *s, struct deploy_job *job,
-                                const struct image_put *put, struct errmsg *msg)
+static struct status image_fill(struct server *s, const struct session *from,
+                                struct deploy_job *job, const struct image_put *put,
+                                struct errmsg *msg)
 {
     job->is_image = true;
     TRY(image_spec_check(put->spec, msg));
@@ -272,7 +275,7 @@ static struct status image_fill(struct server *s, struct deploy_job *job,
         return status_fail(msg, STATUS_CONFLICT, "not all chunks of the image have been uploaded");
     }
     TRY(listed);
-    return job_complete(s, job, msg);
+    return job_complete(s, from, job, msg);
 }
 
 static struct status job_admit(const struct server *s, const struct message *m,
@@ -305,7 +308,7 @@ static void job_receive(struct server *s, struct session *from, const struct mes
     struct status status = job == NULL ? status_of(STATUS_NOMEM) : job_admit(s, m, job, &msg);
     if (status_is_ok(status)) {
         status = m->type == MESSAGE_DEPLOY ? deploy_fill(s, from, job, &m->deploy, &msg)
-                                           : image_fill(s, job, &m->image_put, &msg);
+                                           : image_fill(s, from, job, &m->image_put, &msg);
     }
     if (status_is_ok(status)) {
         job_start(s, from, m->request, job);

@@ -82,15 +82,15 @@ static struct status list_named(struct server *s, struct errmsg *msg)
     return status_ok();
 }
 
-/* The list of what must stay may be older than a deploy that is under way: that has renewed its
- * chunks, so they are too young to go. Once it is in the catalog the list is made anew, for this
- * scheduler may hold chunks of it that nobody asked it about. */
+/* The list of what must stay is made anew when a deploy starts, and again once it is in the
+ * catalog, for this scheduler may hold chunks of it that nobody asked it about. A backup that is
+ * being made reads the chunks of an earlier state, so the collection waits for it. */
 void chunks_collect(struct server *s)
 {
     const struct catalog *c = core_catalog(s->core);
     struct collection *g = &s->collection;
     struct errmsg msg = {.text = ""};
-    if (g->done_index == c->images.collect_index) {
+    if (g->done_index == c->images.collect_index || s->makings != NULL) {
         return;
     }
     bool begins = g->index != c->images.collect_index;

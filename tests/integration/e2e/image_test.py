@@ -388,3 +388,31 @@ class BetweenNodes(ImageCase):
         self.assertGreater(int(chunks), 8)
         self.assertEqual((first, second), ("0", (chunks, chunks)))
         self.delete("seen")
+
+
+class SharedStore(ClusterCase):
+    """Code and images are in one chunk store, which the namespaces divide."""
+
+    SCHEDULERS, AGENTS = 1, 1
+
+    def deploy(self, name, size, check=True):
+        files = {"main.py": "def handle(p):\n    return 7\n", "data": os.urandom(size)}
+        return self.cluster.deploy_files(name, files, check=check, runtime="python", handler="main.py:handle")
+
+    def test_a_namespace_that_is_full_of_code_stops_no_other(self):
+        cluster = self.cluster
+        with open(os.path.join(cluster.data, "s1", "config.yaml"), "a", encoding="utf-8") as f:
+            f.write("limits: {chunks: 8Mi}\n")
+        cluster.kill("s1", signal.SIGTERM)
+        cluster.restart("s1")
+        cluster.elected()
+        for name in ("shop", "bank"):
+            cluster.skep("namespace", "create", name)
+        self.deploy("shop/kept", 3 << 20)
+        self.assertRegex(self.deploy("shop/refused", 7 << 20, check=False).stderr.decode(), "namespace shop would have .* bytes of code")
+        wait_for(lambda: any(a["alert"] == "namespace_full/shop" for a in cluster.rows("alerts", check=False)), "the alert")
+        (code,) = (r for r in cluster.rows("namespace", "usage", "shop") if r["resource"] == "code_bytes")
+        self.assertGreater(code["used"], 5 << 20)
+        self.deploy("bank/f", 1 << 20)
+        wait_for(lambda: "unreferenced chunks removed" in cluster.log("s1"), "the collection has ended")
+        self.assertEqual([cluster.call(name).strip() for name in ("bank/f", "shop/kept")], [b"7", b"7"])

@@ -33,6 +33,9 @@ skep_test(scheduler_secret_updates_test SOURCES secret_updates_test.c LINK sched
 skep_test(scheduler_owed_test SOURCES owed_test.c LINK scheduler_world scheduler_server)
 target_link_options(scheduler_owed_test PRIVATE LINKER:--wrap=replica_status,--wrap=members_session,--wrap=session_send)
 
-foreach(test namespace_deletions_test namespace_limits_test)
+skep_test(scheduler_uploads_test SOURCES uploads_test.c five_members.c LINK scheduler_world scheduler_server)
+target_link_options(scheduler_uploads_test PRIVATE LINKER:--wrap=server_now,--wrap=session_send,--wrap=session_reply,--wrap=session_reply_detail)
+
+foreach(test exhaustion_test namespace_deletions_test namespace_limits_test)
   skep_test(scheduler_${test} SOURCES ${test}.c LINK scheduler_world)
 endforeach()

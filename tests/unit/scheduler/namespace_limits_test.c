@@ -1,4 +1,4 @@
-/* A namespace that exhausts a stored resource leaves capacity for the others. */
+/* The bounds on stored state in detail. exhaustion_test.c reaches each bound once. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,216 +6,8 @@
 
 #include <cmocka.h>
 
-#include "common/function/manifest_limits.h"
-#include "scheduler/core/core_internal.h"
-#include "scheduler/core/functions.h"
-#include "scheduler/core/uploads.h"
-#include "tests/unit/scheduler/world.h"
-
-#include <stdio.h>
-#include <string.h>
-
-enum { HOUR_MS = 3600 * 1000, STORE_CHUNKS = 40 };
-
-static struct errmsg msg;
-static const uint8_t zeros[4 << 20];
-
-static const struct catalog *catalog(const struct world *w)
-{
-    return core_catalog(w->core);
-}
-
-static enum status_code apply(struct world *w, struct command cmd)
-{
-    cmd.time_ms = w->now.unix_ms;
-    msg.text[0] = '\0';
-    return core_apply(w->core, w->now, ++w->index, &cmd, &msg).code;
-}
-
-static void version(struct world *w, uint32_t number)
-{
-    assert_int_equal(apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
-                                               .command_cluster_version = {.version = number}}),
-                     STATUS_OK);
-}
-
-static void create(struct world *w, const char *name)
-{
-    assert_int_equal(
-        apply(w, (struct command){.type = COMMAND_NAMESPACE_PUT,
-                                  .command_namespace_put = {.name = name, .owner = "olga"}}),
-        STATUS_OK);
-}
-
-static int setup_old(void **state)
-{
-    (void)world_setup(state);
-    struct world *w = *state;
-    world_lead(w, WORLD_TERM);
-    user_open(w, 1);
-    version(w, NAMESPACE_LIMITS_VERSION - 1);
-    create(w, "shop");
-    create(w, "bank");
-    return 0;
-}
-
-static int setup(void **state)
-{
-    (void)setup_old(state);
-    version(*state, NAMESPACE_LIMITS_VERSION);
-    return 0;
-}
-
-static void said(const char *text)
-{
-    if (strstr(msg.text, text) == NULL) {
-        fail_msg("\"%s\" does not hold \"%s\"", msg.text, text);
-    }
-}
-
-/* Good until the next call. */
-static const char *name_of(const char *space, const char *separator, unsigned n)
-{
-    static char name[CATALOG_TEXT_BYTES_MAX];
-    (void)snprintf(name, sizeof name, "%s%sn%u", space, separator, n);
-    return name;
-}
-
-static struct digest digest_n(const char *space, unsigned n)
-{
-    struct digest d = {{(uint8_t)space[0]}};
-    memcpy(d.v + 1, &n, sizeof n);
-    return d;
-}
-
-/* ---- Item n of each resource ---- */
-
-static enum status_code deploy(struct world *w, const char *name, struct digest revision,
-                               struct bytes chunks)
-{
-    struct function_spec spec = w->spec;
-    spec.name = name;
-    spec.chunks = chunks;
-    spec.package_bytes = chunks.size / DIGEST_BYTES * CHUNK_BYTES_MAX;
-    return apply(w, (struct command){.type = COMMAND_DEPLOY,
-                                     .command_deploy = {.spec = &spec, .revision = revision}});
-}
-
-static enum status_code add_function(struct world *w, const char *space, unsigned n)
-{
-    return deploy(w, name_of(space, "/", n), digest_n(space, n), bytes_of(zeros, DIGEST_BYTES));
-}
-
-static enum status_code add_large_function(struct world *w, const char *space, unsigned n)
-{
-    return deploy(w, name_of(space, "/", n), digest_n(space, n), bytes_of(zeros, 1 << 20));
-}
-
-static enum status_code secret_set(struct world *w, const char *name, size_t size)
-{
-    return apply(
-        w, (struct command){.type = COMMAND_SECRET_PUT,
-                            .command_secret_put = {.name = name, .value = bytes_of(zeros, size)}});
-}
-
-static enum status_code add_secret(struct world *w, const char *space, unsigned n)
-{
-    return secret_set(w, name_of(space, "/", n), 1);
-}
-
-static enum status_code add_large_secret(struct world *w, const char *space, unsigned n)
-{
-    return secret_set(w, name_of(space, "/", n), SECRET_BYTES_MAX);
-}
-
-static enum status_code add_api_token(struct world *w, const char *space, unsigned n)
-{
-    return apply(w, (struct command){.type = COMMAND_API_TOKEN_PUT,
-                                     .command_api_token_put = {.name = name_of(space, "-", n),
-                                                               .hash = digest_n(space, n),
-                                                               .role = "invoker",
-                                                               .scope = space,
-                                                               .for_ms = HOUR_MS}});
-}
-
-static enum status_code add_binding(struct world *w, const char *space, unsigned n)
-{
-    return apply(w, (struct command){.type = COMMAND_BINDING_PUT,
-                                     .command_binding_put = {.user = name_of(space, "-", n),
-                                                             .role = "viewer",
-                                                             .scope = space,
-                                                             .for_ms = HOUR_MS,
-                                                             .reason = ""}});
-}
-
-static enum status_code add_join_token(struct world *w, const char *space, unsigned n)
-{
-    char grant[32];
-    (void)snprintf(grant, sizeof grant, "viewer@%s/f", space);
-    return apply(w, (struct command){.type = COMMAND_TOKEN_CREATE,
-                                     .command_token_create = {.id = name_of(space, "-", n),
-                                                              .role = "user",
-                                                              .name = "",
-                                                              .expires_ms = w->now.unix_ms + 1000,
-                                                              .grant = grant}});
-}
-
-static unsigned fill(struct world *w, const char *space,
-                     enum status_code (*add)(struct world *, const char *, unsigned))
-{
-    unsigned n = 0;
-    enum status_code code;
-    while ((code = add(w, space, n)) == STATUS_OK) {
-        n++;
-    }
-    assert_int_equal(code, STATUS_LIMIT);
-    return n;
-}
-
-/* ---- Tests ---- */
-
-static void one_full_namespace_stops_no_other(void **state)
-{
-    (void)state;
-    static const struct {
-        enum status_code (*add)(struct world *, const char *, unsigned);
-        unsigned count;
-        const char *text;
-    } resources[] = {
-        {add_function, 10000, "namespace shop would have 10001 functions, and its limit is 10000"},
-        {add_large_function, 255, "bytes of function specifications, and its limit is 268435456"},
-        {add_secret, 10000, "namespace shop would have 10001 secrets"},
-        {add_large_secret, 2048, "bytes of secrets, and its limit is 67108864"},
-        {add_api_token, 10000, "namespace shop would have 10001 API tokens"},
-        {add_binding, 49998, "namespace shop would have 50000 bindings, and its limit is 49999"},
-        {add_join_token, 1000, "namespace shop would have 1001 join tokens"},
-    };
-    for (size_t i = 0; i < sizeof resources / sizeof resources[0]; i++) {
-        void *world;
-        (void)setup(&world);
-        struct world *w = world;
-        assert_int_equal(fill(w, "shop", resources[i].add), resources[i].count);
-        said(resources[i].text);
-        for (unsigned n = 0; n < 3; n++) {
-            assert_int_equal(resources[i].add(w, "bank", n), STATUS_OK);
-        }
-        create(w, "lab");
-        user_query(w, 1, "alerts", "");
-        expect_records(w, "kind=namespace_full object=shop");
-        assert_null(strstr(w->records, "object=bank"));
-
-        struct buffer snapshot = {0};
-        const uint64_t digest = catalog_digest(catalog(w));
-        world_snapshot(w, &snapshot);
-        assert_int_equal(
-            core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), &msg).code,
-            STATUS_OK);
-        buffer_close(&snapshot);
-        assert_int_equal(catalog_digest(catalog(w)), digest);
-        assert_int_equal(resources[i].add(w, "shop", 99999), STATUS_LIMIT);
-        (void)world_teardown(&world);
-    }
-}
+#include "scheduler/core/state_size.h"
+#include "tests/unit/scheduler/namespace_kit.h"
 
 static void the_next_namespace_gets_half_and_expired_items_do_not_count(void **state)
 {
@@ -343,49 +135,75 @@ static void an_older_cluster_applies_commands_as_before(void **state)
     assert_int_equal(fill(w, "tenant", add_setting), CATALOG_SETTINGS_MAX - 1);
 }
 
-static void another_namespace_still_gets_metrics_by_function(void **state)
+/* ---- The size of the whole state ---- */
+
+/* These tests raise a counter instead of storing gigabytes. */
+static void the_state_fits_a_snapshot_whatever_grows_last(void **state)
 {
     struct world *w = *state;
-    for (unsigned n = 0; n <= USAGE_NAMED_MAX + 1; n++) {
-        const char *space = n <= USAGE_NAMED_MAX ? "shop" : "bank";
-        assert_int_equal(add_function(w, space, n), STATUS_OK);
-        struct function_state *f = function_state_find(w->core, name_of(space, "/", n));
-        usage_started(w->core, w->now, f);
-        assert_true((f->usage->named != NULL) == (n != USAGE_NAMED_MAX));
-    }
+    enum status_code first, second;
+    world_deploy(w, "f", 1);
+    (void)fill(w, "shop", add_large_function);
+    (void)fill(w, "shop", add_large_secret);
+    assert_int_equal(add_large_function(w, "bank", 0), STATUS_OK);
+    assert_int_equal(add_large_function(w, "bank", 1), STATUS_OK);
+    const uint64_t pretended = STATE_SIZE_BYTES_MAX - state_size(w->core) - 40;
+    assert_true(pretended < CORE_WORK_BYTES_MAX - (1 << 19));
+    w->core->catalog.jobs.bytes += pretended;
+
+    propose_deploy(w, "bank/g", &first);
+    assert_int_equal(first, STATUS_LIMIT);
+    said("the cluster's state is full");
+    propose_secret(w, "bank/a", 30, &first);
+    propose_secret(w, "bank/b", 30, &second);
+    assert_int_equal(second, STATUS_LIMIT);
+    forget_lines(w);
+    user_spawn(w, 1, 7, &(struct spawn){.payload = bytes_of(zeros, 30)});
+    assert_non_null(strstr(w->text, "spawn_reply 7 LIMIT"));
+    assert_int_equal(first, STATUS_OK);
+
+    w->core->catalog.jobs.bytes -= pretended;
+    propose_deploy(w, "bank/g", &first);
+    world_commit(w);
+    assert_int_equal(first, STATUS_OK);
 }
 
-static void changes_in_flight_leave_capacity(void **state)
+static void no_attempt_starts_whose_output_a_snapshot_could_not_hold(void **state)
 {
     struct world *w = *state;
-    w->hold = true;
-    for (unsigned n = 0; n < CORE_PENDING_MAX; n++) {
-        user_admin(w, 1, "secret.delete", "shop/db", NULL, NULL);
-    }
-    assert_int_equal(w->pending_count, CORE_PENDING_MAX / 4 * 3);
-    user_admin(w, 2, "secret.delete", "bank/db", NULL, NULL);
-    assert_int_equal(w->pending_count, CORE_PENDING_MAX / 4 * 3 + 1);
+    world_run(w, 1100);
+    user_spawn(w, 1, 7, &(struct spawn){.delay_ms = 100});
+    const uint64_t pretended = STATE_SIZE_OUTPUTS_BYTES_MAX - state_size(w->core) + 1;
+    w->core->catalog.spec_bytes += pretended;
+    world_run(w, 500);
+    assert_null(strstr(w->text, "start"));
+    user_query(w, 8, "alerts", "");
+    expect_records(w, "the cluster's state is full");
+    w->core->catalog.spec_bytes -= pretended;
+    world_run(w, 500);
+    assert_non_null(strstr(w->text, "a1 start i1 f"));
+}
+
+static enum status_code restore_begin(struct world *w, uint64_t total)
+{
+    return apply(w,
+                 (struct command){.type = COMMAND_RESTORE,
+                                  .command_restore = {.total = total, .data = bytes_of(zeros, 1)}});
+}
+
+static void the_largest_state_can_be_restored_since_version_6(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(restore_begin(w, (1 << 30) + 1), STATUS_LIMIT);
+    version(w, NAMESPACE_LIMITS_VERSION);
+    assert_int_equal(restore_begin(w, STATE_SIZE_OUTPUTS_BYTES_MAX), STATUS_OK);
 }
 
 /* ---- Code ---- */
 
-static uint64_t stored_chunks;
-
-static enum status_code upload(struct world *w, const char *space, unsigned n)
-{
-    const struct chunk_put put = {.data = bytes_of(zeros, CHUNK_BYTES_MAX),
-                                  .function = space == NULL ? "" : name_of(space, "/", n)};
-    uploads_store(w->core, stored_chunks * CHUNK_BYTES_MAX, STORE_CHUNKS * CHUNK_BYTES_MAX);
-    const enum status_code code = uploads_admit(w->core, w->now, 1, &put, &msg).code;
-    stored_chunks += code == STATUS_OK;
-    world_commit(w);
-    return code;
-}
-
 static void uploads_without_a_deploy_leave_capacity_and_are_collected(void **state)
 {
     struct world *w = *state;
-    stored_chunks = 0;
     assert_int_equal(fill(w, "shop", upload), 30);
     said("namespace shop would have 8126464 bytes of code and recent uploads, and its limit is "
          "7864320");
@@ -398,6 +216,35 @@ static void uploads_without_a_deploy_leave_capacity_and_are_collected(void **sta
     world_tick(w, 2 * UPLOADS_GRACE_MS);
     assert_int_equal(upload(w, "shop", 0), STATUS_OK);
     assert_int_equal(catalog(w)->images.collect_before_ms, w->now.unix_ms - UPLOADS_GRACE_MS);
+}
+
+static void a_long_import_or_restore_keeps_its_chunks(void **state)
+{
+    struct world *w = *state;
+    const uint64_t began_ms = w->now.unix_ms;
+    stored_chunks = STORE_CHUNKS / 2;
+    for (unsigned n = 0; n < 6; n++) {
+        assert_int_equal(upload(w, NULL, n), STATUS_OK);
+        world_tick(w, HOUR_MS / 2);
+    }
+    assert_int_equal(upload(w, "shop", 0), STATUS_OK);
+    assert_int_equal(catalog(w)->images.collect_before_ms, began_ms - UPLOADS_GRACE_MS);
+
+    assert_int_equal(restore_begin(w, 2), STATUS_OK);
+    world_tick(w, 2 * HOUR_MS);
+    assert_int_equal(upload(w, "shop", 1), STATUS_OK);
+    assert_int_equal(catalog(w)->images.collect_before_ms, began_ms - UPLOADS_GRACE_MS);
+    assert_int_equal(restore_begin(w, 0), STATUS_OK);
+    assert_int_equal(upload(w, "shop", 2), STATUS_OK);
+    assert_int_equal(catalog(w)->images.collect_before_ms, w->now.unix_ms - UPLOADS_GRACE_MS);
+}
+
+static void a_follower_takes_no_code_from_a_user(void **state)
+{
+    struct world *w = *state;
+    world_follow(w, "");
+    assert_int_equal(upload(w, "shop", 0), STATUS_NOT_LEADER);
+    assert_false(uploads_renew(w->core, w->now, &(struct upload){1, "shop/f", 1}));
 }
 
 static void deployed_code_counts_once_under_a_new_leader(void **state)
@@ -423,7 +270,6 @@ static void an_upload_cannot_be_charged_to_another_namespace(void **state)
     assert_int_equal(add_api_token(w, "shop", 0), STATUS_OK);
     user_close(w, 1);
     core_token_open(w->core, 1, &who, &hash);
-    stored_chunks = 0;
     assert_int_equal(fill(w, "bank", upload), 30);
     said("namespace shop");
     assert_int_equal(upload(w, NULL, 0), STATUS_LIMIT);
@@ -434,7 +280,6 @@ static void an_upload_cannot_be_charged_to_another_namespace(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_full_namespace_stops_no_other),
         TEST(the_next_namespace_gets_half_and_expired_items_do_not_count),
         TEST(secrets_rotate_and_are_deleted_at_the_bound),
         TEST(rotations_cannot_exhaust_the_secrets),
@@ -443,9 +288,14 @@ int main(void)
         TEST(a_namespace_without_its_own_limit_has_the_default),
         cmocka_unit_test_setup_teardown(an_older_cluster_applies_commands_as_before, setup_old,
                                         world_teardown),
-        TEST(another_namespace_still_gets_metrics_by_function),
-        TEST(changes_in_flight_leave_capacity),
         TEST(uploads_without_a_deploy_leave_capacity_and_are_collected),
+        TEST(the_state_fits_a_snapshot_whatever_grows_last),
+        cmocka_unit_test_setup_teardown(no_attempt_starts_whose_output_a_snapshot_could_not_hold,
+                                        world_setup_led, world_teardown),
+        cmocka_unit_test_setup_teardown(the_largest_state_can_be_restored_since_version_6,
+                                        setup_old, world_teardown),
+        TEST(a_long_import_or_restore_keeps_its_chunks),
+        TEST(a_follower_takes_no_code_from_a_user),
         TEST(deployed_code_counts_once_under_a_new_leader),
         TEST(an_upload_cannot_be_charged_to_another_namespace),
     };

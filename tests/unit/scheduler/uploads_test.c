@@ -1,0 +1,286 @@
+/* What a namespace's uploads and deploys may take of a scheduler. The server here has no links and
+ * no loop, so no deploy finds its majority until a test gives it one. */
+#include "scheduler/server/image_chunks.h"
+#include "tests/unit/config/folder.h"
+#include "tests/unit/scheduler/five_members.h"
+#include "tests/unit/scheduler/namespace_kit.h"
+
+enum { BYTES = 1000, LONG_AGO_S = 1 };
+
+static struct fixture {
+    struct world *world;
+    struct folder folder;
+    struct scheduler_config config;
+    struct server server;
+    struct session user;
+    enum status_code code; /* of the last reply, with its text in msg; UNKNOWN: none yet */
+} f;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
+__typeof__(server_now) __wrap_server_now;
+__typeof__(session_send) __wrap_session_send;
+__typeof__(session_reply) __wrap_session_reply;
+__typeof__(session_reply_detail) __wrap_session_reply_detail;
+
+/* The world's time lies before that of any file that the store writes or renews. */
+struct core_time __wrap_server_now(const struct server *s)
+{
+    (void)s;
+    return f.world->now;
+}
+
+void __wrap_session_send(struct server *s, struct session *to, const struct message *m)
+{
+    (void)s;
+    (void)to;
+    assert_int_equal(m->type, MESSAGE_CHUNK_MISSING);
+    f.code = m->chunk_missing.digests.size == 0 ? STATUS_OK : STATUS_NOT_FOUND;
+}
+
+void __wrap_session_reply(struct server *s, struct session *to, uint64_t request,
+                          enum status_code code, const char *text)
+{
+    (void)s;
+    (void)to;
+    note_done(&f.code, status_of(code), text, request);
+}
+
+void __wrap_session_reply_detail(struct server *s, uint64_t handle, uint64_t request,
+                                 struct status status, const char *text, uint64_t index,
+                                 struct bytes detail)
+{
+    (void)handle;
+    (void)index;
+    (void)detail;
+    __wrap_session_reply(s, NULL, request, status.code, text);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static int setup_server(void **state)
+{
+    char path[PATH_BYTES];
+    (void)setup(state);
+    f = (struct fixture){.world = *state,
+                         .config = {.chunk_bytes_max = STORE_CHUNKS * BYTES},
+                         .user = {.handle = 1, .who = {.role = ROLE_USER, .name = {"user1"}}}};
+    f.server.core = f.world->core;
+    f.server.config = &f.config;
+    f.server.replica = five_members_new();
+    folder_open(&f.folder);
+    assert_int_equal(chunk_store_open(&f.server.chunks, folder_path(&f.folder, "chunks", path),
+                                      f.config.chunk_bytes_max, NULL)
+                         .code,
+                     STATUS_OK);
+    return 0;
+}
+
+static int teardown_server(void **state)
+{
+    deploys_tick(&f.server, UINT64_MAX);
+    five_members_free(f.server.replica);
+    digests_close(&f.server.collection.named);
+    chunk_store_close(f.server.chunks);
+    folder_close(&f.folder);
+    return world_teardown(state);
+}
+
+/* ---- Chunks ---- */
+
+/* Good until the next call. */
+static struct chunk_put chunk_n(const char *space, unsigned n)
+{
+    static char data[BYTES];
+    struct chunk_put put = {.data = bytes_of(data, sizeof data),
+                            .function = name_of(space, "/", n)};
+    memset(data, 0, sizeof data);
+    (void)snprintf(data, sizeof data, "%s", put.function);
+    assert_int_equal(digest_of(&put.data, 1, &put.digest).code, STATUS_OK);
+    return put;
+}
+
+static enum status_code chunk_put(struct world *w, const char *space, unsigned n)
+{
+    chunks_receive(&f.server, &f.user,
+                   &(struct message){.type = MESSAGE_CHUNK_PUT, .chunk_put = chunk_n(space, n)});
+    world_commit(w);
+    return f.code;
+}
+
+static enum status_code chunk_query(struct world *w, const char *space, unsigned n)
+{
+    (void)w;
+    const struct digest d = chunk_n(space, n).digest;
+    chunks_receive(
+        &f.server, &f.user,
+        &(struct message){.type = MESSAGE_CHUNK_QUERY, .chunk_query = {bytes_of(&d, sizeof d)}});
+    return f.code;
+}
+
+/* Lets so much time pass that the first chunks of shop no longer count, and can be collected. */
+static void shop_ages(struct world *w, unsigned count)
+{
+    const struct timespec old[2] = {{.tv_sec = LONG_AGO_S}, {.tv_sec = LONG_AGO_S}};
+    for (unsigned n = 0; n < count; n++) {
+        const struct digest d = chunk_n("shop", n).digest;
+        char hex[DIGEST_STRING_BYTES], name[128], path[PATH_BYTES];
+        digest_format(&d, hex);
+        (void)snprintf(name, sizeof name, "chunks/%.2s/%s", hex, hex + 2);
+        assert_int_equal(utimensat(AT_FDCWD, folder_path(&f.folder, name, path), old, 0), 0);
+    }
+    world_tick(w, 2 * UPLOADS_GRACE_MS);
+}
+
+static void collect(struct world *w)
+{
+    assert_int_equal(apply(w, (struct command){.type = COMMAND_IMAGE_GC}), STATUS_OK);
+    chunks_collect(&f.server);
+}
+
+static void user_is_of_shop(struct world *w)
+{
+    const struct identity who = {.role = ROLE_USER, .name = {"token.shop-n0"}};
+    const struct digest hash = digest_n("shop", 0);
+    assert_int_equal(add_api_token(w, "shop", 0), STATUS_OK);
+    f.user.handle = 2;
+    core_token_open(w->core, 2, &who, &hash);
+}
+
+static void renewed_chunks_go_on_counting(void **state)
+{
+    struct world *w = *state;
+    enum status_code (*const renew[])(struct world *, const char *, unsigned) = {chunk_query,
+                                                                                 chunk_put};
+    user_is_of_shop(w);
+    assert_int_equal(fill(w, "shop", chunk_put), 30);
+    for (size_t k = 0; k < 2; k++) {
+        shop_ages(w, 30);
+        for (unsigned n = 0; n < 60; n++) {
+            assert_int_equal(renew[k](w, "shop", n / 2), STATUS_OK);
+        }
+        assert_int_equal(chunk_put(w, "shop", 30), STATUS_LIMIT);
+        collect(w);
+        assert_int_equal(chunk_store_bytes(f.server.chunks), 30 * BYTES);
+    }
+}
+
+static void no_more_is_renewed_than_the_namespace_may_have(void **state)
+{
+    struct world *w = *state;
+    user_is_of_shop(w);
+    assert_int_equal(fill(w, "shop", chunk_put), 30);
+    shop_ages(w, 30);
+    for (unsigned n = 30; n < 37; n++) {
+        assert_int_equal(chunk_put(w, "shop", n), STATUS_OK);
+    }
+    for (unsigned n = 0; n < 30; n++) {
+        assert_int_equal(chunk_query(w, "shop", n), STATUS_OK);
+    }
+    collect(w);
+    assert_in_range(chunk_store_bytes(f.server.chunks), 7 * BYTES, 30 * BYTES);
+}
+
+/* ---- Deploys ---- */
+
+/* OK: the deploy is in progress. */
+static enum status_code deploy_begin(struct world *w, const char *space, unsigned n)
+{
+    (void)w;
+    const struct digest d = chunk_n("shop", 0).digest;
+    struct function_spec spec = {.name = name_of(space, "/", n),
+                                 .runtime = "python",
+                                 .handler = "f.py:f",
+                                 .cpu_millis = 500,
+                                 .memory_bytes = 256 << 20,
+                                 .processes_max = 64,
+                                 .scale_max = 1,
+                                 .concurrency = 1,
+                                 .idle_ms = 60000,
+                                 .queue_max = 1000,
+                                 .timeout_ms = 300000,
+                                 .startup_timeout_ms = 60000,
+                                 .chunks = bytes_of(&d, sizeof d),
+                                 .package_bytes = BYTES};
+    f.code = STATUS_UNKNOWN;
+    deploys_receive(&f.server, &f.user,
+                    &(struct message){.type = MESSAGE_DEPLOY, .deploy = {.spec = &spec}});
+    return f.code == STATUS_UNKNOWN ? STATUS_OK : f.code;
+}
+
+static void a_majority_gets_the_code(struct world *w)
+{
+    f.server.outbound[2] = (struct outbound){.used = true, .member_id = 2};
+    for (struct deploy_job *job = f.server.deploys; job != NULL; job = job->hh.next) {
+        job->peers[2].have = job->digests.count;
+    }
+    deploys_tick(&f.server, 0);
+    world_commit(w);
+    assert_null(f.server.deploys);
+}
+
+static void deploys_in_progress_leave_capacity(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
+    assert_int_equal(fill(w, "shop", deploy_begin), DEPLOYS_MAX);
+    said("64 deploys are in progress in namespace shop");
+    assert_int_equal(fill(w, "bank", deploy_begin), DEPLOYS_MAX / 2);
+    a_majority_gets_the_code(w);
+    assert_non_null(catalog_function_find(catalog(w), "bank/n31"));
+    assert_int_equal(deploy_begin(w, "shop", 99), STATUS_OK);
+}
+
+static void a_deploy_does_not_reach_a_later_namespace_of_the_same_name(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
+    assert_int_equal(deploy_begin(w, "shop", 0), STATUS_OK);
+    assert_int_equal(apply(w, (struct command){.type = COMMAND_NAMESPACE_END,
+                                               .command_namespace_end = {.name = "shop"}}),
+                     STATUS_OK);
+    world_tick(w, 1);
+    create(w, "shop");
+    a_majority_gets_the_code(w);
+    assert_int_equal(f.code, STATUS_CONFLICT);
+    assert_null(catalog(w)->functions);
+}
+
+static void a_collection_under_way_spares_a_deploy_in_progress(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
+    collect(w);
+    f.server.collection.done_index = f.server.collection.parts.folder = 0; /* It has just begun. */
+    assert_int_equal(deploy_begin(w, "shop", 0), STATUS_OK);
+    shop_ages(w, 1);
+    chunks_collect(&f.server);
+    assert_int_equal(f.server.collection.parts.seen, 2);
+    assert_int_equal(chunk_store_bytes(f.server.chunks), BYTES);
+}
+
+static void a_collection_waits_for_a_backup(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(chunk_put(w, "shop", 0), STATUS_OK);
+    shop_ages(w, 1);
+    f.server.makings = (struct making *)(void *)&f; /* It is only compared with NULL. */
+    collect(w);
+    assert_int_equal(chunk_store_bytes(f.server.chunks), BYTES);
+    f.server.makings = NULL;
+    chunks_collect(&f.server);
+    assert_int_equal(chunk_store_bytes(f.server.chunks), 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup_server, teardown_server)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(renewed_chunks_go_on_counting),
+        TEST(no_more_is_renewed_than_the_namespace_may_have),
+        TEST(deploys_in_progress_leave_capacity),
+        TEST(a_deploy_does_not_reach_a_later_namespace_of_the_same_name),
+        TEST(a_collection_under_way_spares_a_deploy_in_progress),
+        TEST(a_collection_waits_for_a_backup),
+    };
+    return cmocka_run_group_tests_name("uploads", tests, NULL, NULL);
+}
