@@ -478,12 +478,13 @@ void audit_alert(struct core *c, struct core_time now)
     if (audit_trouble(c) != NULL) {
         alert_raise(c, now, &unwritten, "the audit log cannot be written: %s", audit_trouble(c));
     }
-    if (d->day_bytes > d->free_bytes / AUDIT_DISK_DAYS_MIN) {
+    uint64_t usable = d->free_bytes > d->free_bytes_min ? d->free_bytes - d->free_bytes_min : 0;
+    if (d->day_bytes > usable / AUDIT_DISK_DAYS_MIN) {
         alert_raise(c, now, &fills,
                     "the audit log grew by about %" PRIu64
                     " MiB in 24 hours, and the leader's disk "
-                    "has %" PRIu64 " MiB free: stop the user who floods it, or add disk space",
-                    d->day_bytes >> 20, d->free_bytes >> 20);
+                    "has %" PRIu64 " MiB left: stop the user who floods it, or add disk space",
+                    d->day_bytes >> 20, usable >> 20);
     }
 }
 

@@ -36,6 +36,7 @@ struct audit_stats {
 struct audit_disk {
     uint64_t day_bytes; /* added in the last 24 hours */
     uint64_t free_bytes;
+    uint64_t free_bytes_min; /* below it the scheduler accepts no changes */
 };
 
 /* All zeros is a valid empty one. */

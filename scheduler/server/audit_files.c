@@ -93,7 +93,8 @@ static void disk_report(struct audit_files *a)
     uint64_t wall_ms = core_wall_ms(a->server->core, server_now(a->server));
     const struct audit_disk disk = {
         .day_bytes = audit_shelf_bytes_since(&a->shelf, wall_ms > DAY_MS ? wall_ms - DAY_MS : 0),
-        .free_bytes = a->task.free_bytes};
+        .free_bytes = a->task.free_bytes,
+        .free_bytes_min = a->server->config->free_bytes_min};
     audit_disk_set(a->server->core, disk);
     a->stats.day_bytes = disk.day_bytes;
     a->stats.free_bytes = disk.free_bytes;

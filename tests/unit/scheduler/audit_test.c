@@ -600,11 +600,14 @@ static void a_repeated_drain_is_recorded(void **state)
 static void growth_that_fills_the_disk_in_a_week_raises_an_alert(void **state)
 {
     struct world *w = of_version_6(state);
-    audit_disk_set(w->core, (struct audit_disk){.day_bytes = 100 << 20, .free_bytes = 699 << 20});
+    struct audit_disk disk = {
+        .day_bytes = 100 << 20, .free_bytes = 899 << 20, .free_bytes_min = 200 << 20};
+    audit_disk_set(w->core, disk);
     user_query(w, 9, "alerts", "");
     expect_records(w, "audit_fills_disk/cluster");
-    expect_records(w, "about 100 MiB in 24 hours, and the leader's disk has 699 MiB free");
-    audit_disk_set(w->core, (struct audit_disk){.day_bytes = 100 << 20, .free_bytes = 700 << 20});
+    expect_records(w, "about 100 MiB in 24 hours, and the leader's disk has 699 MiB left");
+    disk.free_bytes = 900 << 20;
+    audit_disk_set(w->core, disk);
     user_query(w, 9, "alerts", "");
     assert_null(strstr(w->records, "audit_fills_disk"));
 }
