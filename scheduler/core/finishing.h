@@ -5,7 +5,7 @@
 #include "scheduler/core/parts.h"
 
 /* Ends of invocations that are too old, in flight at once. A function takes at most half. */
-enum { TOO_OLD_PENDING_MAX = 512 };
+enum { TOO_OLD_PENDING_MAX = 2000 };
 
 /* Handles the result of w's attempt, and frees w. */
 void durable_ended(struct core *c, struct core_time now, struct attempt *w, const struct result *r,
