@@ -461,8 +461,9 @@ static void step_result(struct core_world *w, uint8_t a, uint8_t b)
                                          .durable = s->durable}};
     if (s->peer != 0 && w->connected[s->peer] && b >= 224 && s->durable) {
         /* Payloads outside the log that are lost, or not stored yet. */
-        (b & 1) != 0 ? core_input_lost(w->core, w->now, s->peer, &m.result)
-                     : core_output_waits(w->core, w->now, s->peer, &m.result, "later");
+        (b & 1) != 0   ? core_input_lost(w->core, w->now, s->peer, &m.result)
+        : (b & 2) != 0 ? core_output_refused(w->core, w->now, s->peer, &m.result, "full")
+                       : core_output_waits(w->core, w->now, s->peer, &m.result, "later");
         return;
     }
     receive(w, s->peer, &m);
@@ -488,21 +489,34 @@ static void step_admin(struct core_world *w, uint8_t a, uint8_t b)
 {
     static const struct {
         const char *action, *key, *value;
-    } actions[] = {{"function.delete", "", ""},        {"function.rollback", "revision", ""},
-                   {"image.delete", "", ""},           {"image.gc", "", ""},
-                   {"node.cordon", "reason", "r"},     {"node.uncordon", "", ""},
-                   {"node.drain", "reason", "r"},      {"node.remove", "", ""},
-                   {"ca.revoke", "reason", "r"},       {"isolation.run", "", ""},
-                   {"snapshot.delete", "", ""},        {"snapshot.verify", "", ""},
-                   {"snapshot.renew", "node", "n3"},   {"invocation.cancel", "", ""},
-                   {"dead.redrive", "", ""},           {"dead.purge", "", ""},
-                   {"cluster.finalize", "", ""},       {"invocation.cancel", "function", NULL},
-                   {"dead.redrive", "function", NULL}, {"dead.purge", "function", NULL},
-                   {"setting.set", "value", "1"},      {"setting.set", "value", ""}};
+    } actions[] = {{"function.delete", "", ""},
+                   {"function.rollback", "revision", ""},
+                   {"image.delete", "", ""},
+                   {"image.gc", "", ""},
+                   {"node.cordon", "reason", "r"},
+                   {"node.uncordon", "", ""},
+                   {"node.drain", "reason", "r"},
+                   {"node.remove", "", ""},
+                   {"ca.revoke", "reason", "r"},
+                   {"isolation.run", "", ""},
+                   {"snapshot.delete", "", ""},
+                   {"snapshot.verify", "", ""},
+                   {"snapshot.renew", "node", "n3"},
+                   {"invocation.cancel", "", ""},
+                   {"dead.redrive", "", ""},
+                   {"dead.purge", "", ""},
+                   {"invocation.release", "lazy", "yes"},
+                   {"cluster.finalize", "", ""},
+                   {"invocation.release", "function", NULL},
+                   {"invocation.cancel", "function", NULL},
+                   {"dead.redrive", "function", NULL},
+                   {"dead.purge", "function", NULL},
+                   {"setting.set", "value", "1"},
+                   {"setting.set", "value", ""}};
     static const char *const settings[] = {"tenant.u1.running", "tenant.u1.rate",
                                            "tenant.u2.queued", "tenant.default.weight",
                                            "isolation.interval"};
-    enum { ACTIONS = sizeof actions / sizeof actions[0], SETTINGS = ACTIONS - 2, MANY = 17 };
+    enum { ACTIONS = sizeof actions / sizeof actions[0], SETTINGS = ACTIONS - 2, MANY = 18 };
     unsigned which = a % ACTIONS;
     char id[ID_STRING_BYTES];
     const char *name = which >= SETTINGS ? settings[b % 5] : which >= MANY ? "" : name_of(w, b, id);

@@ -206,6 +206,29 @@ class Namespaces(ClusterCase):
         self.bank_works("bank/b")
 
 
+class FullStore(ClusterCase):
+    AGENTS = 1
+
+    def test_a_refused_output_waits_for_a_release_and_does_not_run_again(self):
+        self.cluster.kill("s1", signal.SIGTERM)
+        with open(os.path.join(self.cluster.data, "s1", "config.yaml"), "a", encoding="ascii") as f:
+            f.write("limits: {payloads: 8Mi}\n")
+        self.cluster.restart("s1")
+        self.cluster.deploy_python("repeat", REPEAT)
+
+        def spawn(text):
+            return self.cluster.skep("spawn", "repeat", "--data", json.dumps(text)).stdout.decode().split()[0]
+
+        stored = [spawn("one"), spawn("two")]
+        for invocation in stored:
+            self.cluster.skep("result", invocation, "--wait")
+        refused = spawn("six")
+        wait_for(lambda: b"cannot be stored" in self.cluster.skep("why", refused).stdout, "the output is refused")
+        self.cluster.skep("release", stored[0])
+        self.assertEqual(json.loads(self.cluster.skep("result", refused, "--wait").stdout), "six" * 1000000)
+        self.assertEqual(self.cluster.metric("skep_durable_attempts_total", "s1"), 3)
+
+
 class Burst(ClusterCase):
     """One scheduler: a call that runs while a busy machine takes the lead from its leader may be answered with UNKNOWN."""
 
