@@ -5,7 +5,7 @@
 
 Three schedulers, one agent. One caller calls a function, first --floor-calls times without a backlog, then while --count of the
 function's invocations pass limits.queue_age, are redriven, purged, canceled, and expired by a shorter retention limit. Prints drain_*
-lines. Fails when a call fails or the term changes.
+lines. Fails when a call fails or the term changes during a drain.
 """
 import argparse
 import os
@@ -32,7 +32,8 @@ def hold(cluster: Cluster, reason: str) -> None:
     cluster.skep("setting", "set", "work.hold", reason)
 
 
-def await_none(cluster: Cluster, leader: str, metric: str) -> None:
+def await_none(cluster: Cluster, metric: str) -> None:
+    leader = wait_for(cluster.leader, "a leader")
     wait_for(lambda: cluster.metric(metric, leader) == 0, f"{metric} is 0", DRAIN_SECONDS)
 
 
@@ -45,8 +46,10 @@ def await_calls(cluster: Cluster, name: str, count: int) -> None:
     wait_for(lambda: journal.exists() and journal.read_bytes().count(b"\n") >= count, f"{count} calls", DRAIN_SECONDS)
 
 
-def measure(cluster: Cluster, leader: str, name: str, count: int, drain: Callable[[], object]) -> None:
-    """Calls while `drain` runs. count: the invocations that it handles."""
+def measure(cluster: Cluster, name: str, count: int, drain: Callable[[], object]) -> float:
+    """Calls while `drain` runs, and returns by how much the term rose. count: the invocations that it handles."""
+    leader = wait_for(cluster.leader, "a leader")
+    term = cluster.metric("skep_raft_term", leader)
     load = cluster.start_load("--mode", "call", "--outstanding", 1, "--interval-ms", 2, "--seconds", DRAIN_SECONDS, "--journal", journal_of(cluster, name))
     try:
         await_calls(cluster, name, 1)
@@ -64,39 +67,37 @@ def measure(cluster: Cluster, leader: str, name: str, count: int, drain: Callabl
     if count > 0:
         show(f"drain_{name}_time", took, "s")
         show(f"drain_{name}_leader_cpu_each", cpu / count * 1e6, "us")
+    elections = cluster.metric("skep_raft_term", leader) - term
+    show(f"drain_{name}_elections", elections, "count")
+    return elections
 
 
 def run_all(cluster: Cluster, count: int, floor_calls: int) -> None:
-    leader = wait_for(cluster.leader, "a leader")
-
     def spawn_backlog() -> None:
         hold(cluster, "benchmark")
         cluster.load("--mode", "spawn", "--outstanding", 1024, "--count", count, "--seconds", DRAIN_SECONDS)
 
     def age_out() -> None:
         hold(cluster, "")
-        await_none(cluster, leader, "skep_durable_queued")
+        await_none(cluster, "skep_durable_queued")
 
     def expire() -> None:
         cluster.skep("setting", "set", "retention.payloads", "10s")
-        await_none(cluster, leader, "skep_durable_held")
+        await_none(cluster, "skep_durable_held")
 
     def whole(*command: str) -> Callable[[], object]:
         return lambda: cluster.skep(*command, "--function", "echo", "--all", timeout=DRAIN_SECONDS)
 
-    term = cluster.metric("skep_raft_term", leader)
-    measure(cluster, leader, "floor", 0, lambda: await_calls(cluster, "floor", floor_calls))
+    measure(cluster, "floor", 0, lambda: await_calls(cluster, "floor", floor_calls))
     spawn_backlog()
-    measure(cluster, leader, "too_old", count, age_out)
+    elections = measure(cluster, "too_old", count, age_out)
     hold(cluster, "benchmark")
-    measure(cluster, leader, "redrive", count, whole("dead", "redrive"))
+    elections += measure(cluster, "redrive", count, whole("dead", "redrive"))
     age_out()
-    measure(cluster, leader, "purge", count, whole("dead", "purge", "--yes"))
+    elections += measure(cluster, "purge", count, whole("dead", "purge", "--yes"))
     spawn_backlog()
-    measure(cluster, leader, "cancel", count, whole("cancel"))
-    measure(cluster, leader, "expire", count, expire)
-    elections = cluster.metric("skep_raft_term", leader) - term
-    show("drain_elections", elections, "count")
+    elections += measure(cluster, "cancel", count, whole("cancel"))
+    elections += measure(cluster, "expire", count, expire)
     if elections > 0:
         sys.exit("the leader lost its term")
 

@@ -214,6 +214,7 @@ class FullStore(ClusterCase):
         with open(os.path.join(self.cluster.data, "s1", "config.yaml"), "a", encoding="ascii") as f:
             f.write("limits: {payloads: 8Mi}\n")
         self.cluster.restart("s1")
+        wait_for(self.cluster.leader, "a leader")
         self.cluster.deploy_python("repeat", REPEAT)
 
         def spawn(text):
