@@ -374,13 +374,13 @@ static size_t plain_take(struct logmask *m, uint8_t byte)
 }
 
 /* How many bytes of the stream lie between that offset and its end. */
-static size_t normal_age(const struct logmask_normal *n, uint32_t offset)
+static size_t normal_age(const struct logmask_normal *n, uint64_t offset)
 {
-    return (uint32_t)(n->unescape.next - offset);
+    return n->unescape.next - offset;
 }
 
 /* Where the last `size` bytes of the normal form begin in the stream. */
-static uint32_t normal_start(const struct logmask_normal *n, size_t size)
+static uint64_t normal_start(const struct logmask_normal *n, size_t size)
 {
     return n->starts[(n->count - size) % LOGMASK_VALUE_BYTES_MAX];
 }
@@ -395,17 +395,17 @@ static size_t normal_held(const struct logmask_normal *n)
 
 /* Hides the last `size` bytes of the normal form, which end at `to` in the stream. Does not mark
  * again what the last find has marked. Returns the work, in steps. */
-static size_t normal_hide(struct logmask *m, size_t size, uint32_t to)
+static size_t normal_hide(struct logmask *m, size_t size, uint64_t to)
 {
     struct logmask_normal *n = &m->normal;
-    uint32_t from = normal_start(n, size);
-    if ((uint32_t)(from - n->found_from) <= (uint32_t)(n->found_to - n->found_from)) {
+    uint64_t from = normal_start(n, size);
+    if (from >= n->found_from && from <= n->found_to) {
         from = n->found_to;
     } else {
         n->found_from = from;
     }
     n->found_to = to;
-    size_t bytes = (uint32_t)(to - from);
+    size_t bytes = to - from;
     memset(m->hidden + m->size - normal_age(n, from), 1, bytes);
     return bytes / MARKS_PER_STEP;
 }

@@ -37,10 +37,10 @@ struct logmask_value;
 struct logmask_normal {
     struct unescape unescape;
     bool begins[UINT8_MAX + 1];
-    uint32_t *starts; /* a ring: where the last bytes of the normal form begin in the stream */
+    uint64_t *starts; /* a ring: where the last bytes of the normal form begin in the stream */
     uint32_t count;   /* of the bytes that were put into the ring */
     size_t open;      /* so many of them may be the beginning of a text */
-    uint32_t found_from, found_to; /* the part of the stream that was hidden last */
+    uint64_t found_from, found_to; /* the part of the stream that was hidden last */
 };
 
 /* All zeros hides nothing. */

@@ -4,7 +4,7 @@
 
 enum { SURROGATE_SEEN = 4 };
 
-static void put(struct unescaped *out, uint32_t byte, uint32_t from, uint32_t to)
+static void put(struct unescaped *out, uint32_t byte, uint64_t from, uint64_t to)
 {
     if (byte != '\r' && byte != 0 && byte != 0xC2 && byte != '\\') {
         out->bytes[out->count++] = (struct unescaped_byte){(uint8_t)byte, from, to};
@@ -74,7 +74,7 @@ static void escaped_take(struct unescape *u, uint8_t byte, struct unescaped *out
 /* A letter with too few digits stands for itself. */
 void unescape_flush(struct unescape *u, struct unescaped *out)
 {
-    uint32_t at = u->next - u->digits_count;
+    uint64_t at = u->next - u->digits_count;
     out->count = 0;
     put(out, u->pending, u->from, at);
     for (size_t k = 0; k < u->digits_count; k++, at++) {
@@ -89,7 +89,7 @@ void unescape_take(struct unescape *u, uint8_t byte, struct unescaped *out)
     if (u->pending != 0 && u->pending != '\\' && digit_value(byte) < 0) {
         unescape_flush(u, out);
     }
-    uint32_t at = u->next++;
+    uint64_t at = u->next++;
     if (u->pending == 0 ? byte != '\\' : u->pending == '\\' && byte != '\\' && byte != 'u') {
         u->surrogate = 0; /* The halves of a pair are adjacent. */
     }

@@ -19,13 +19,13 @@
 
 enum { UNESCAPE_DIGITS_MAX = 8, UNESCAPE_OUT_MAX = UNESCAPE_DIGITS_MAX + 1 };
 
-/* All zeros: the beginning of a stream. Offsets in the stream wrap around. */
+/* All zeros: the beginning of a stream. */
 struct unescape {
     uint8_t pending; /* 0, a backslash, or the letter whose digits are being read */
     uint8_t digits[UNESCAPE_DIGITS_MAX];
     uint8_t digits_count;
     uint8_t surrogate;   /* after a high surrogate: 4 plus its two bits that are not written yet */
-    uint32_t from, next; /* the offsets of the pending escape and of the next byte */
+    uint64_t from, next; /* the offsets of the pending escape and of the next byte */
 };
 
 /* The bytes of the normal form that one step gives. */
@@ -33,7 +33,7 @@ struct unescaped {
     size_t count;
     struct unescaped_byte {
         uint8_t byte;
-        uint32_t from, to; /* where the stream has it; `to` is the offset behind */
+        uint64_t from, to; /* where the stream has it; `to` is the offset behind */
     } bytes[UNESCAPE_OUT_MAX];
 };
 

@@ -337,6 +337,27 @@ static void pinned_values_stay_also_in_a_copy(void **state)
     logmask_close(&m);
 }
 
+/* Moves the offsets as if the beginning of the value had been printed for almost 4 GiB. */
+static void a_match_is_not_mistaken_for_one_4_gib_earlier(void **state)
+{
+    (void)state;
+    enum { REPEATS = 100 };
+    const uint32_t skipped = UINT32_MAX - 2 * REPEATS + 10;
+    struct logmask m = {.count = 0};
+    struct buffer out = {0};
+    add(&m, "abababab");
+    for (int k = 0; k < REPEATS; k++) {
+        logmask_write(&m, text_of("ab"), keep, &out);
+    }
+    logmask_write(&m, text_of("aaa"), keep, &out);
+    m.normal.unescape.next += skipped;
+    m.normal.starts[m.normal.count - 1] += skipped;
+    logmask_write(&m, text_of("b\\x61babab."), keep, &out);
+    logmask_flush(&m, keep, &out);
+    expect_out(&out, "***aa***.");
+    logmask_close(&m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -360,6 +381,7 @@ int main(void)
         cmocka_unit_test(the_largest_value_is_hidden_with_the_longest_escapes),
         cmocka_unit_test(endless_backslashes_do_not_wait_for_ever),
         cmocka_unit_test(a_complete_text_may_end_like_a_beginning),
+        cmocka_unit_test(a_match_is_not_mistaken_for_one_4_gib_earlier),
         cmocka_unit_test(pinned_values_stay_also_in_a_copy),
     };
     return cmocka_run_group_tests_name("log mask", tests, NULL, NULL);
