@@ -569,9 +569,7 @@ static struct status agent_take(struct yamldoc *d, struct agent_config **out, st
 {
     void *raw = NULL;
     struct agent_config *c = NULL;
-    static const char *const protections[] = {"cells.root", "cells.io_bps", "network.egress", NULL};
-    struct status s = yamldoc_need_values(d, protections, msg);
-    s = status_is_ok(s) ? yamldoc_load(d, &agent_schema, &raw, msg) : s;
+    struct status s = yamldoc_load(d, &agent_schema, &raw, msg);
     if (status_is_ok(s)) {
         c = mem_zalloc(1, sizeof *c);
         s = c != NULL ? agent_fill(d, raw, c, msg) : status_of(STATUS_NOMEM);
@@ -589,8 +587,10 @@ static struct status agent_take(struct yamldoc *d, struct agent_config **out, st
 
 struct status agent_config_load(const char *path, struct agent_config **out, struct errmsg *msg)
 {
+    static const char *const notable[] = {"cells.root", "cells.io_bps", "network.egress", NULL};
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
+    config_warn_without_value(d, notable);
     return agent_take(d, out, msg);
 }
 

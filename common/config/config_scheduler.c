@@ -352,9 +352,8 @@ static struct status scheduler_take(struct yamldoc *d, struct scheduler_config *
 {
     void *raw = NULL;
     struct scheduler_config *c = NULL;
-    static const char *const protections[] = {
-        "seal",      "seal.cluster_key", "access",          "access.mode",        "backup",
-        "backup.to", "backup.payloads",  "backup.endpoint", "backup.endpoint_ca", NULL};
+    static const char *const protections[] = {"seal.cluster_key", "access.mode", "backup.to",
+                                              "backup.payloads", NULL};
     struct status s = yamldoc_need_values(d, protections, msg);
     s = status_is_ok(s) ? yamldoc_load(d, &scheduler_schema, &raw, msg) : s;
     if (status_is_ok(s)) {
@@ -375,8 +374,11 @@ static struct status scheduler_take(struct yamldoc *d, struct scheduler_config *
 struct status scheduler_config_load(const char *path, struct scheduler_config **out,
                                     struct errmsg *msg)
 {
+    static const char *const notable[] = {
+        "seal", "access", "backup", "backup.endpoint", "backup.endpoint_ca", NULL};
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
+    config_warn_without_value(d, notable);
     return scheduler_take(d, out, msg);
 }
 

@@ -1,5 +1,6 @@
 #include "common/config/config_values.h"
 
+#include "common/log.h"
 #include "common/mem.h"
 #include "common/seal/wrap.h"
 
@@ -113,6 +114,17 @@ struct status config_log_take(const struct yamldoc *d, const struct raw_log *raw
     TRY(config_word_take(d, "log.format", formats, raw->format, &format, msg));
     *out = (struct config_log){(enum log_level)level, (enum log_format)format};
     return status_ok();
+}
+
+void config_warn_without_value(const struct yamldoc *d, const char *const *paths)
+{
+    for (; *paths != NULL; paths++) {
+        const struct yamlnode *n = yamldoc_find(d, *paths);
+        if (n != NULL && n->empty) {
+            LOG_WARN("a key has no value, so its default applies", LOG_STR("file", d->name),
+                     LOG_UINT("line", n->line), LOG_STR("key", *paths));
+        }
+    }
 }
 
 struct status config_nomem_named(const struct yamldoc *d, struct status s, struct errmsg *msg)

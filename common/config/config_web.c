@@ -110,9 +110,7 @@ static struct status web_take(struct yamldoc *d, struct web_config **out, struct
 {
     void *raw = NULL;
     struct web_config *c = NULL;
-    static const char *const protections[] = {"http.listen", NULL};
-    struct status s = yamldoc_need_values(d, protections, msg);
-    s = status_is_ok(s) ? yamldoc_load(d, &web_schema, &raw, msg) : s;
+    struct status s = yamldoc_load(d, &web_schema, &raw, msg);
     if (status_is_ok(s)) {
         c = mem_zalloc(1, sizeof *c);
         s = config_nomem_named(d, c != NULL ? web_fill(d, raw, c, msg) : status_of(STATUS_NOMEM),
@@ -130,8 +128,10 @@ static struct status web_take(struct yamldoc *d, struct web_config **out, struct
 
 struct status web_config_load(const char *path, struct web_config **out, struct errmsg *msg)
 {
+    static const char *const notable[] = {"http.listen", NULL};
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
+    config_warn_without_value(d, notable);
     return web_take(d, out, msg);
 }
 

@@ -1,4 +1,6 @@
 #include "common/config/config.h"
+#include "common/config/config_web.h"
+#include "common/log.h"
 #include "common/mem.h"
 #include "tests/unit/config/folder.h"
 
@@ -576,6 +578,44 @@ static void every_boolean_key_takes_every_spelling(void **state)
     }
 }
 
+#define IDENTITY "cluster: c\nca: /a\ncert: /b\nkey: /k\n"
+
+static void empty_sections_and_harmless_keys_load_with_a_warning(void **state)
+{
+    (void)state;
+    struct folder f;
+    char path[PATH_BYTES], logged[4096] = "";
+    struct scheduler_config *s = NULL;
+    struct agent_config *a = NULL;
+    struct web_config *w = NULL;
+    folder_open(&f);
+    text_put(&f, "s",
+             IDENTITY "id: s1\nlisten: h:1\ndata: /d\npeers: [{id: s1, address: \"h:1\"}]\n"
+                      "seal:\naccess:\nbackup:\n#  to: file:/b\n");
+    text_put(&f, "a",
+             IDENTITY "name: n\ndata: /d\nschedulers: [\"h:1\"]\ncells:\n  root:\n  io_bps:\n"
+                      "network:\n  egress:\n");
+    text_put(&f, "w", IDENTITY "name: w\ndata: /d\nschedulers: [\"h:1\"]\nhttp:\n  listen:\n");
+    int fd = open(folder_path(&f, "log", path), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    log_open("test", LOG_LEVEL_WARN, LOG_FORMAT_KV, fd);
+    assert_int_equal(scheduler_config_load(folder_path(&f, "s", path), &s, NULL).code, STATUS_OK);
+    assert_int_equal(agent_config_load(folder_path(&f, "a", path), &a, NULL).code, STATUS_OK);
+    assert_int_equal(web_config_load(folder_path(&f, "w", path), &w, NULL).code, STATUS_OK);
+    log_open("test", LOG_LEVEL_WARN, LOG_FORMAT_KV, STDERR_FILENO);
+    assert_true(pread(fd, logged, sizeof logged - 1, 0) > 0);
+    static const char *const warnings[] = {
+        "line=9 key=seal\n",  "key=access\n",         "key=backup\n",     "key=cells.root\n",
+        "key=cells.io_bps\n", "key=network.egress\n", "key=http.listen\n"};
+    for (size_t i = 0; i < sizeof warnings / sizeof warnings[0]; i++) {
+        assert_non_null(strstr(logged, warnings[i]));
+    }
+    scheduler_config_close(s);
+    agent_config_close(a);
+    web_config_close(w);
+    (void)close(fd);
+    folder_close(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -599,6 +639,7 @@ int main(void)
         cmocka_unit_test(a_removed_context_is_no_longer_current),
         cmocka_unit_test(contexts_have_a_limit),
         cmocka_unit_test(out_of_memory_in_put_changes_nothing),
+        cmocka_unit_test(empty_sections_and_harmless_keys_load_with_a_warning),
         cmocka_unit_test(access_is_off_without_its_section),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
