@@ -280,25 +280,24 @@ if $with_dev; then
     unpack "$cache/skep-prometheus" true "${prometheus_packages[@]}"
 fi
 
-# A test stores backups in `rclone serve s3`, which exists since rclone 1.65. If Debian's rclone is older, it comes from conda-forge, as a
-# single static program. Without micromamba, that test is skipped.
-rclone=$cache/skep-rclone
+# A test stores backups in `rclone serve s3`, which exists since rclone 1.65. Debian 12 and 13 have 1.60, so it comes from conda-forge, as a
+# single static program. Without it the test is skipped, so no failure here stops the script.
+rclone=$cache/skep-rclone/usr/bin/rclone
 rclone_from_conda_forge() {
     local scratch status=0
-    can_be_root || return
-    need_root "rclone in $rclone"
-    echo "install-deps: installing conda-forge's rclone into $rclone"
-    scratch=$(mktemp -d)
-    micromamba create -y -q -p "$scratch/env" -c conda-forge rclone </dev/null &&
-        "${as_root[@]}" install -D "$scratch/env/bin/rclone" "$rclone/usr/bin/rclone" || status=$?
+    can_be_root && scratch=$(mktemp -d) || return
+    need_root "$rclone"
+    echo "install-deps: installing conda-forge's rclone as $rclone"
+    CONDA_PKGS_DIRS=$scratch/packages timeout 300 micromamba create -y -q -p "$scratch/env" -c conda-forge 'rclone>=1.65' </dev/null &&
+        "${as_root[@]}" install -D "$scratch/env/bin/rclone" "$rclone.new" &&
+        "${as_root[@]}" mv "$rclone.new" "$rclone" || status=$?
     rm -rf "$scratch"
     return "$status"
 }
-if $with_dev; then
-    if version=$(candidates rclone) && dpkg --compare-versions "${version#*=}" ge 1.65; then
-        unpack "$rclone" true rclone
-    elif [ ! -x "$rclone/usr/bin/rclone" ]; then
-        { command -v micromamba >/dev/null && rclone_from_conda_forge; } ||
-            echo "install-deps: warning: no rclone 1.65 or later from Debian or, with micromamba, from conda-forge: the S3 test is skipped" >&2
+if $with_dev && [ ! -x "$rclone" ]; then
+    if ! command -v micromamba >/dev/null; then
+        echo "install-deps: without micromamba there is no rclone 1.65 or later: the S3 test is skipped"
+    elif ! rclone_from_conda_forge; then
+        echo "install-deps: warning: could not install conda-forge's rclone: the S3 test is skipped" >&2
     fi
 fi

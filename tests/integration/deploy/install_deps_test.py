@@ -15,7 +15,7 @@ FAKES = {
     "depmod": 'test -d "$2/lib/modules/$3"',
     "micromamba": """
         echo "micromamba $*" >>"$FAKE/calls"
-        [ ! -e "$FAKE/offline" ] && mkdir -p "$5/bin" && printf conda >"$5/bin/rclone"
+        [ ! -e "$FAKE/no-conda" ] && mkdir -p "$5/bin" && printf conda >"$5/bin/rclone"
         """,
     "apt-config": 'echo "lists=$FAKE/known"',
     "apt-cache": """
@@ -41,7 +41,7 @@ FAKES = {
         """,
 }
 UNPACKED = {"node-llhttp": "skep-llhttp", "linux-image-amd64": "skep-kernel", "prometheus": "skep-prometheus", "promtool": "skep-prometheus",
-            "libraft-dev": "skep-raft", "rclone": "skep-rclone"}
+            "libraft-dev": "skep-raft"}
 
 
 class InstallDeps(unittest.TestCase):
@@ -84,7 +84,7 @@ class InstallDeps(unittest.TestCase):
             self.assertEqual(self.install("--dev"), "")
             self.assertEqual(self.calls, "")
         self.assertEqual(self.file("promtool").read_text(), "1")
-        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted(set(UNPACKED.values())))
+        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted({*UNPACKED.values(), "skep-rclone"}))
 
     def test_another_version_replaces_only_its_own_directory(self):
         self.install("--dev")
@@ -95,19 +95,15 @@ class InstallDeps(unittest.TestCase):
             self.assertEqual(self.file(package).read_text(), "2")
         self.assertEqual(os.listdir(self.root / "cache/skep-kernel/lib/modules"), ["2"])
 
-    def test_rclone_comes_from_debian_if_new_enough_and_else_from_conda_forge(self):
-        self.write("known/rclone", "1.60.1+dfsg-2")
-        self.install("--dev")
+    def test_a_failed_download_of_rclone_is_only_a_warning(self):
         program = self.root / "cache/skep-rclone/usr/bin/rclone"
-        self.assertEqual(program.read_text(), "conda")
-        program.unlink()
-        self.write("offline", "")
+        self.write("no-conda", "")
         self.assertIn("the S3 test is skipped", self.install("--dev"))
-        (self.root / "offline").unlink()
-        self.write("known/rclone", "1.69.3+dfsg-1")
+        self.assertFalse(program.exists())
+        (self.root / "no-conda").unlink()
         self.install("--dev")
-        self.assertEqual(self.file("rclone").read_text(), "1.69.3+dfsg-1")
-        self.assertNotIn("micromamba", self.calls)
+        self.assertEqual(program.read_text(), "conda")
+        self.assertIn("sudo install", self.calls)
 
     def test_new_sources_are_not_older_than_an_earlier_build(self):
         self.install()
