@@ -332,6 +332,22 @@ void alerts_list(struct core *c, struct table *t)
     }
 }
 
+void alerts_explain(const struct core *c, const char *object, struct table *t)
+{
+    for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
+        const struct alert *a = alert_find(&c->alerts, kind, object);
+        /* start_fails quotes a function, and the decisions have the same text. */
+        if (a != NULL && kind != ALERT_START_FAILS && has_lasted(kind, a->since_us, t->now)) {
+            char text[ALERT_ID_BYTES + ALERT_TEXT_BYTES];
+            (void)snprintf(text, sizeof text, "alert %s: %s", kinds[kind].name, a->text);
+            row_begin(t);
+            put_number(t, "time_ms", a->since_ms);
+            put(t, "subject", VALUE_TEXT, object);
+            put(t, "decision", VALUE_TEXT, text);
+        }
+    }
+}
+
 /* id: KIND/OBJECT. NULL: no such alert is shown. */
 static struct alert *shown_find(const struct alerts *s, const char *id, struct core_time now)
 {

@@ -95,5 +95,7 @@ void alerts_tick(struct core *c, struct core_time now);
 void alerts_clear(struct core *c);
 /* Fills the answer to the query "alerts", after a whole pass. */
 void alerts_list(struct core *c, struct table *t);
+/* Adds rows of `why` for the alerts of that object, as the last pass found them. */
+void alerts_explain(const struct core *c, const char *object, struct table *t);
 
 #endif

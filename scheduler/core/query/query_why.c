@@ -1,5 +1,6 @@
 /* What people ask when something waits or has gone wrong: what the leader has decided, and what is
  * still missing. */
+#include "scheduler/core/alerts.h"
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/durable.h"
@@ -299,6 +300,9 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_draining(c, q->name, t);
     }
     why_decided(c, q, t);
+    if (all && strcmp(q->name, "cluster") == 0) {
+        alerts_explain(c, q->name, t);
+    }
     const struct function_state *waiting = shows ? function_waiting(c, q->name) : NULL;
     why_withheld(c, waiting, q->name, t);
     why_limits(c, waiting, q->name, t);
