@@ -36,19 +36,23 @@ struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg)
 }
 
 /* The signature covers the content, but not the name: whoever can write to the target could give an
- * old backup a new name. listed NULL: the user has named a file. */
+ * old backup, or another cluster's, a new name. listed NULL: the user has named a file. */
 static struct status name_check(const struct backup_file *f, const struct target_entry *listed,
                                 struct errmsg *msg)
 {
+    struct name cluster;
+    struct target_entry e;
     if (listed == NULL ||
-        (listed->index == f->header.index && listed->time_ms / 1000 == f->header.time_ms / 1000)) {
+        (target_name_split(listed->name, &cluster, &e) &&
+         strcmp(cluster.text, f->header.cluster) == 0 && e.index == f->header.index &&
+         e.time_ms / 1000 == f->header.time_ms / 1000)) {
         return status_ok();
     }
     char made[DATE_STRING_BYTES];
     date_format(f->header.time_ms, made);
     return status_fail(msg, STATUS_CORRUPT,
-                       "%s contains a different backup, made %s at index %" PRIu64, listed->name,
-                       made, f->header.index);
+                       "%s contains a different backup, made %s at index %" PRIu64 " of cluster %s",
+                       listed->name, made, f->header.index, f->header.cluster);
 }
 
 /* ---- create and download ---- */

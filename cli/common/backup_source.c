@@ -195,7 +195,12 @@ static void wanted_parse(const char *arg, struct wanted *w)
 static int latest_choose(const struct target_list *list, const char *cluster, struct wanted *w)
 {
     struct errmsg msg = {.text = ""};
-    const struct target_entry *e = target_list_latest(list, (uint64_t)time(NULL) * 1000);
+    uint64_t now_ms = (uint64_t)time(NULL) * 1000;
+    const struct target_entry *e = target_list_latest(list, now_ms);
+    if (list->count > 0 && list->items[0].time_ms > now_ms + TARGET_CLOCKS_APART_MS) {
+        (void)fprintf(stderr, "skep: warning: ignoring %s, which is dated in the future\n",
+                      list->items[0].name);
+    }
     if (e == NULL) {
         return cli_fail(status_fail(&msg, STATUS_NOT_FOUND, "%s has no backup of cluster %s",
                                     w->to[0] != '\0' ? w->to : "the target", cluster),

@@ -16,11 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum {
-    COPY_BYTES = 1 << 20,
-    STAMP_BYTES = 16,
-    CLOCKS_APART_MS = 3600 * 1000 /* a user's and a scheduler's */
-};
+enum { COPY_BYTES = 1 << 20, STAMP_BYTES = 16 };
 
 static const char suffix[] = ".skepbackup";
 static const char suffix_without[] = ".no-payloads.skepbackup";
@@ -198,7 +194,7 @@ const struct target_entry *target_list_newest(const struct target_list *l, bool 
 
 const struct target_entry *target_list_latest(const struct target_list *l, uint64_t now_ms)
 {
-    size_t i = newest_of(l, now_ms + CLOCKS_APART_MS);
+    size_t i = newest_of(l, now_ms + TARGET_CLOCKS_APART_MS);
     bool extra = i + 1 < l->count && !l->items[i].payloads && l->items[i + 1].payloads;
     return i < l->count ? &l->items[i + extra] : NULL;
 }

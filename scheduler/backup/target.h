@@ -24,7 +24,8 @@
 
 enum {
     TARGET_NAME_BYTES = 144,
-    TARGET_ENTRIES_MAX = 20000, /* of one listing */
+    TARGET_CLOCKS_APART_MS = 3600 * 1000, /* a user's and a scheduler's */
+    TARGET_ENTRIES_MAX = 20000,           /* of one listing */
     TARGET_NEW_S = 3600,
     TARGET_USED_S = 2 * 24 * 3600,
 };
