@@ -1,5 +1,6 @@
 #include "scheduler/server/backup_settings.h"
 
+#include "common/cleanup.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/units.h"
@@ -11,7 +12,10 @@
 #include "scheduler/server/seals.h"
 #include "scheduler/state/backup_spec.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { SECTION_RETRY_US = 2000000 };
 
@@ -104,40 +108,77 @@ static void on_section_copied(void *data, struct status status, const char *mess
     }
 }
 
+/* An empty k->to ends the schedule. */
 static void section_copy(struct server *s, struct backup_spec *k, const char *scheduler)
 {
     char by[2 * NAME_BYTES_MAX];
-    (void)snprintf(by, sizeof by, "%s/%s", role_name(ROLE_SCHEDULER), scheduler);
-    const struct command cmd = {.type = COMMAND_BACKUP_SCHEDULE,
-                                .by = by,
-                                .command_backup_schedule = {.spec = k, .spec_count = 1}};
+    (void)snprintf(by, sizeof by, BACKUP_SPEC_BY_SCHEDULER "%s", scheduler);
+    const struct command cmd = {
+        .type = COMMAND_BACKUP_SCHEDULE,
+        .by = by,
+        .command_backup_schedule = {.spec = k, .spec_count = k->to[0] != '\0'}};
+    if (k->to[0] == '\0') {
+        LOG_WARN("scheduled backups end", LOG_STR("why", "the backup section was removed"),
+                 LOG_STR("scheduler", scheduler));
+    }
     core_submit(s->core, server_now(s), &cmd, on_section_copied, NULL);
 }
 
-static bool state_lacks_schedule(const struct server *s)
+/* Whether that scheduler's section, or with an empty k->to its removal, changes the state. */
+static bool section_is_news(const struct server *s, const struct backup_spec *k,
+                            const char *scheduler)
 {
-    const struct backup_spec *k = core_catalog(s->core)->backup;
-    return k == NULL || k->origin == BACKUP_BY_RESTORE;
+    const struct backup_spec *stored = core_catalog(s->core)->backup;
+    if (stored == NULL || stored->origin != BACKUP_BY_SECTION) {
+        return k->to[0] != '\0' && (stored == NULL || stored->origin == BACKUP_BY_RESTORE);
+    }
+    const char *source = backup_spec_scheduler(stored->by);
+    if (strcmp(source, scheduler) == 0) {
+        return !backup_spec_equal(stored, k);
+    }
+    return k->to[0] != '\0' && !members_has(s, member_id_of(source));
+}
+
+/* Returns whether this scheduler has a section, or had a section since its log began. The marker
+ * file tells an edited scheduler.yaml from a replacement under the same name. */
+static bool section_remember(struct server *s)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 32];
+    (void)snprintf(path, sizeof path, "%s/raft/had-backup-section", s->config->data);
+    if (s->config->backup.to == NULL) {
+        return access(path, F_OK) == 0;
+    }
+    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        LOG_WARN("cannot create a file", LOG_STR("path", path), LOG_STR("why", strerror(errno)));
+    }
+    return true;
 }
 
 void backup_settings_tick(struct server *s, uint64_t now_us)
 {
     struct backups *b = s->backups;
-    if (s->config->backup.to == NULL || now_us < b->section_us || s->stopping ||
+    if (now_us < b->section_us || s->stopping ||
         core_cluster_version(s->core) < BACKUP_SPEC_VERSION) {
         return;
     }
+    if (b->section_us == 0 && !section_remember(s)) {
+        b->section_us = UINT64_MAX;
+        return;
+    }
+    b->section_us = now_us;
     const struct backup_spec *k = core_catalog(s->core)->backup;
     struct backup_spec own = spec_of(&s->config->backup, BACKUP_BY_SECTION);
-    bool lacks = state_lacks_schedule(s);
+    bool news = section_is_news(s, &own, s->config->id.text);
     if (core_is_leader(s->core)) {
-        if (lacks || (k->origin == BACKUP_BY_SECTION && !backup_spec_equal(k, &own))) {
+        if (news ||
+            (own.to[0] != '\0' && k->origin == BACKUP_BY_SECTION && !backup_spec_equal(k, &own))) {
             b->section_us = now_us + SECTION_RETRY_US;
             section_copy(s, &own, s->config->id.text);
         }
         return;
     }
-    uint64_t leader_id = lacks ? replica_status(s->replica).leader_id : 0;
+    uint64_t leader_id = news ? replica_status(s->replica).leader_id : 0;
     struct session *leader = leader_id == 0 ? NULL : members_session(s, leader_id, false);
     if (leader != NULL && leader->hello && leader->speaks.max >= BACKUP_SPEC_VERSION) {
         b->section_us = now_us + SECTION_RETRY_US;
@@ -153,8 +194,14 @@ void backup_settings_receive(struct server *s, struct session *from, const struc
     struct backup_spec k = *m->backup_section.spec;
     k.origin = BACKUP_BY_SECTION;
     k.credentials = "";
-    if (core_is_leader(s->core) && s->config->backup.to == NULL && state_lacks_schedule(s) &&
-        members_has(s, member_id_of(name)) && status_is_ok(spec_check(&k, NULL))) {
+    if (!core_is_leader(s->core) || core_cluster_version(s->core) < BACKUP_SPEC_VERSION ||
+        !members_has(s, member_id_of(name)) || !section_is_news(s, &k, name)) {
+        return;
+    }
+    if (s->config->backup.to != NULL) {
+        struct backup_spec own = spec_of(&s->config->backup, BACKUP_BY_SECTION);
+        section_copy(s, &own, s->config->id.text);
+    } else if (k.to[0] == '\0' || status_is_ok(spec_check(&k, NULL))) {
         section_copy(s, &k, name);
     }
 }
@@ -265,8 +312,8 @@ void backup_settings_end(struct server *s, struct session *from, const struct me
     if (s->config->backup.to != NULL && in_force(s).origin != BACKUP_BY_COMMAND) {
         struct status refused = status_fail(
             &msg, STATUS_CONFLICT,
-            "scheduler %s has a backup section: first remove it from every scheduler.yaml, and "
-            "restart the schedulers",
+            "scheduler %s has a backup section: remove it from every scheduler.yaml, and restart "
+            "the schedulers",
             s->config->id.text);
         session_reply(s, from, m->request, refused.code, msg.text);
     } else {

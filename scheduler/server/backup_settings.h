@@ -5,9 +5,11 @@
  *     2. this scheduler's backup section
  *     3. the replicated copy of another scheduler's section
  *
- * A leader copies its section into the state. While the state has no schedule, followers send
- * their sections to the leader. A copy names the credentials file, not its content. Only skep
- * backup unschedule removes a copy: a missing section may be a replaced scheduler's.
+ * A leader copies its section into the state. A follower sends its section to the leader while the
+ * state has no schedule, or when the copy's source is no longer a member. The source also sends a
+ * changed section, and the removal of its section, which ends the schedule until another scheduler
+ * sends a section. Replacing the source ends nothing. A copy names the credentials file, not its
+ * content.
  *
  * Thread: the loop's. */
 #ifndef SCHEDULER_SERVER_BACKUP_SETTINGS_H

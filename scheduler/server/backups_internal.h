@@ -16,7 +16,7 @@ struct backups {
     uint64_t restore_session; /* the session whose pieces are taken */
     struct id128 restore;
     struct backup_schedule *schedule;
-    uint64_t section_us; /* the backup section is not copied again before this */
+    uint64_t section_us; /* the section is not copied before this; 0: never checked */
     unsigned under_way;  /* operations that will call back */
     void (*stopped)(struct server *s);
     /* For metrics. */

@@ -78,12 +78,22 @@ static struct status specs_check(const struct backup_spec *k, size_t count, stru
     return status_ok();
 }
 
+const char *backup_spec_scheduler(const char *by)
+{
+    size_t size = strlen(BACKUP_SPEC_BY_SCHEDULER);
+    return strncmp(by, BACKUP_SPEC_BY_SCHEDULER, size) == 0 ? by + size : "";
+}
+
 struct status backup_spec_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     const struct command_backup_schedule *m = &cmd->command_backup_schedule;
     const struct backup_spec *old = c->backup;
     if (m->spec_count == 0 && old == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND, "the cluster has no backup schedule");
+    }
+    if (m->spec_count == 0 && old->origin != BACKUP_BY_SECTION &&
+        backup_spec_scheduler(cmd->by)[0] != '\0') {
+        return status_fail(msg, STATUS_CONFLICT, "the schedule is not from a backup section");
     }
     if (m->spec_count == 0) {
         backup_spec_close(c);

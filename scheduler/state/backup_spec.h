@@ -12,6 +12,9 @@
 #include "common/status.h"
 #include "proto/message.h"
 
+/* Begins the `by` of a command that copies a section, before the scheduler's name. */
+#define BACKUP_SPEC_BY_SCHEDULER "scheduler/"
+
 enum {
     BACKUP_SPEC_VERSION = 6,               /* of the cluster */
     BACKUP_SPEC_TEXT_BYTES_MAX = 64 << 10, /* of each text */
@@ -30,8 +33,10 @@ struct catalog;
 /* Wipes the credentials, and frees the schedule. */
 void backup_spec_close(struct catalog *c);
 /* Applies command_backup_schedule. INVALID, LIMIT; NOT_FOUND when there is no schedule to end;
- * CONFLICT when a section would replace the schedule of a command. */
+ * CONFLICT when a section would replace or end the schedule of a command. */
 struct status backup_spec_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
+/* The scheduler that `by` names; empty for a user. */
+const char *backup_spec_scheduler(const char *by);
 /* Whether both describe the same backups, regardless of who set them and when. */
 bool backup_spec_equal(const struct backup_spec *a, const struct backup_spec *b);
 

@@ -348,18 +348,31 @@ class Replicated(ClusterCase):
         config = pathlib.Path(cluster.data, follower, "config.yaml").read_text("utf-8")
         credentials = os.path.join(cluster.folder, "late")
         with Bucket("backups", "AKIATEST", "right") as bucket:
-            self.restart(follower, f'{config}backup: {{every: 1s, to: "s3://backups", endpoint: "{bucket.endpoint}", credentials: "{credentials}"}}\n')
+            def section(every):
+                return f'{config}backup: {{every: {every}, to: "s3://backups", endpoint: "{bucket.endpoint}", credentials: "{credentials}"}}\n'
+
+            self.restart(follower, section("1h"))
             wait_for(lambda: self.shown().get("set_by") == f"scheduler/{follower}", "the section is replicated")
             cluster.transfer(follower)
             wait_for(lambda: "late: No such file" in backup_alerts(cluster).get("backup_fails", ""), "it serves without credentials, and alerts")
             self.fails(FAILED, "backup", "unschedule", "--yes", says=f"scheduler {follower} has a backup section")
             cluster.transfer(cluster.followers()[0])
-            self.restart(follower, config)
+            self.restart(follower, section("1s"))
+            wait_for(lambda: self.shown().get("every_ms") == 1000, "the edit reaches the leader")
             wait_for(lambda: "backup_fails" in backup_alerts(cluster), "the next leader alerts too")
+
+            # To the cluster, a replacement under the same name differs from an edit only by this file.
+            marker = pathlib.Path(cluster.data, follower, "data/raft/had-backup-section")
+            marker.unlink()
+            self.restart(follower, config)
+            wait_for(lambda: follower in cluster.followers() or cluster.leader() == follower, "it is back")
             self.write("late", "aws_access_key_id = AKIATEST\naws_secret_access_key = right\n")
-            wait_for(lambda: bucket.objects and not backup_alerts(cluster), "a backup is stored, and the alerts end", 60)
-            cluster.skep("backup", "unschedule", "--yes")
-            self.fails(FAILED, "backup", "list", says="no scheduled backups are configured")
+            wait_for(lambda: len(cluster.skep("backup", "list", check=False).stdout.splitlines()) > 2 and not backup_alerts(cluster),
+                     "backups are stored, and the alerts end", 60)
+            marker.touch()
+            self.restart(follower, config)
+            wait_for(lambda: b"no scheduled backups" in cluster.skep("backup", "list", check=False).stderr, "removing the last section ends backups")
+            wait_for(lambda: b"backup.unschedule" in cluster.skep("audit", "list", check=False).stdout, "the audit record")
 
     def serve_s3(self):
         """Starts rclone with the bucket `backups`, over HTTPS. Returns the bucket's directory and the options that reach it."""
@@ -413,6 +426,11 @@ class Replicated(ClusterCase):
         self.fails(FAILED, "backup", "verify", earlier, says="HTTP 404")
         shutil.copy(stored / name, stored / earlier)
         self.fails(FAILED, "backup", "verify", earlier, *opens, says="contains a different backup")
+        foreign, future = name.replace("dev", "prod", 1), "dev-29990101T000000Z-7.skepbackup"
+        for planted in (foreign, future):
+            shutil.copy(stored / name, stored / planted)
+        self.fails(FAILED, "backup", "verify", f"{target}/{foreign}", *right, *opens, says="contains a different backup.* of cluster dev")
+        self.assertIn(f"ignoring {future}".encode(), cluster.skep("backup", "verify", "latest", *opens).stderr)
         self.fails(FAILED, "retention", "verify", says=f"{earlier} .before backup.since")
 
         shown = [cluster.skep(*args, "-o", "json").stdout for args in (("backup", "schedule"), ("setting", "list"), ("audit", "list"))]

@@ -156,6 +156,9 @@ static void a_section_does_not_replace_the_schedule_of_a_command(void **state)
     assert_int_equal(spec_apply(w, &section), STATUS_OK);
     schedule(w, "s3://one");
     assert_int_equal(spec_apply(w, &section), STATUS_CONFLICT);
+    struct command removal = {
+        .type = COMMAND_BACKUP_SCHEDULE, .by = "scheduler/s1", .time_ms = w->now.unix_ms};
+    assert_int_equal(world_apply(w, &removal).code, STATUS_CONFLICT);
     assert_string_equal(core_catalog(w->core)->backup->to, "s3://one");
     assert_int_equal(spec_apply(w, NULL), STATUS_OK);
     assert_int_equal(spec_apply(w, NULL), STATUS_NOT_FOUND);
@@ -262,8 +265,14 @@ static void a_failure_is_an_alert_while_it_is_reported(void **state)
     report(w, "HTTP 403");
     assert_true(alerts(w, "backup_fails/cluster"));
     expect_records(w, "HTTP 403");
+    forget_lines(w);
+    user_query(w, 71, "why", "cluster");
+    expect_records(w, "alert backup_fails: HTTP 403");
     report(w, "");
     assert_false(alerts(w, "backup_"));
+    forget_lines(w);
+    user_query(w, 72, "why", "cluster");
+    assert_null(strstr(w->records, "backup_fails"));
 }
 
 static void a_backup_is_overdue_after_the_interval_and_the_grace_period(void **state)
