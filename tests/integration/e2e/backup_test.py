@@ -385,7 +385,7 @@ class Replicated(ClusterCase):
         with log.open("wb") as out:
             server = spawn([RCLONE, "serve", "s3", f"{folder}/s3", "--addr", f"127.0.0.1:{port}", "--auth-key", f"AKIATEST,{SECRET}",
                             "--cert", f"{folder}/s3.crt", "--key", f"{folder}/s3.key", "--config", "", "--cache-dir", f"{folder}/cache",
-                            "--dir-cache-time", "0s"], stdin=subprocess.DEVNULL, stdout=out, stderr=out)
+                            "--dir-cache-time", "0s"], env={"HOME": folder}, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
         self.addCleanup(server.wait)
         self.addCleanup(server.kill)
         wait_for(lambda: f"127.0.0.1:{port}" in log.read_text("utf-8"), "rclone listens")
