@@ -15,7 +15,6 @@ enum {
     ELECTION_MS = 100,
     HEARTBEAT_MS = 20,
     SETTLE_MS_MAX = 30000,
-    ADDS_MAX = 4,
     FIRST = 1,  /* a command of the first bootstrap */
     SECOND = 2, /* of any later bootstrap */
 };
@@ -529,17 +528,13 @@ static void on_added(void *data, struct status s, const char *message)
     r->added = status_is_ok(s);
 }
 
-/* Repeats the command as an operator would: a lost answer to a snapshot can make it time out. */
 static void add(struct run *r, struct member *leader, const struct member *m)
 {
     const struct replica_member row = member_row(m);
-    r->added = false;
-    for (unsigned i = 0; i < ADDS_MAX && !r->added && holds(r); i++) {
-        r->adding = true;
-        replica_add(leader->replica, &row, on_added, r);
-        while (r->adding && holds(r)) {
-            pass(r, 1, false);
-        }
+    r->adding = true;
+    replica_add(leader->replica, &row, on_added, r);
+    while (r->adding && holds(r)) {
+        pass(r, 1, false);
     }
     if (!r->added) {
         violated(r, "a wiped member cannot be added");

@@ -168,6 +168,10 @@ static void ask_arrived(const struct guard *g, struct raft_message *m)
 {
     struct raft_append_entries *args = &m->append_entries;
     uint64_t index = snapshot_sent_to(g->raft, m->server_id);
+    if (index != 0 && guard_term_of(&g->raft->log, index) == 0) {
+        /* A newer snapshot has replaced that entry, and may be the snapshot that was sent. */
+        index = g->raft->log.snapshot.last_index;
+    }
     uint64_t term = guard_term_of(&g->raft->log, index);
     if (args->n_entries > 0 || term == 0 || !guard_has(g, GUARD_ARRIVED)) {
         return;

@@ -43,12 +43,22 @@ static void without_ids_a_survivor_takes_foreign_commands(void **state)
     assert_string_equal(r.failure, "a survivor has taken commands of another bootstrap");
 }
 
+/* In this seed the leader takes a snapshot while it begins to send one, and the answer is lost. */
+static void a_member_is_added_while_the_leader_takes_a_snapshot(void **state)
+{
+    (void)state;
+    struct lost_disks_result r;
+    lost_disks_run(&(struct lost_disks_options){.seed = 2490}, &r);
+    assert_string_equal(r.failure, "");
+}
+
 int main(void)
 {
     log_open("test", LOG_LEVEL_ERROR, LOG_FORMAT_KV, STDERR_FILENO);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_survivors_log_stays_recoverable),
         cmocka_unit_test(without_ids_a_survivor_takes_foreign_commands),
+        cmocka_unit_test(a_member_is_added_while_the_leader_takes_a_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
