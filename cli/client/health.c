@@ -201,9 +201,12 @@ static void describe(struct health *h, const struct findings *f)
     if (f->leader == NULL) {
         h->state = HEALTH_NO_LEADER;
         bool lost = f->foreign.used > 0 || f->empty.used > 0;
+        /* A recovery loses what only the silent members have. */
+        const char *cure = f->silent.used > 0 ? "; start the others, or see skep cluster recover"
+                                              : "; see skep cluster recover";
         (void)snprintf(h->why, sizeof h->why, "%s%u of %u schedulers %s reachable, no leader%s",
                        lost ? wrong : "", h->answering, h->members,
-                       h->answering == 1 ? "is" : "are", lost ? "; see skep cluster recover" : "");
+                       h->answering == 1 ? "is" : "are", lost ? cure : "");
         return;
     }
     h->state = wrong[0] == '\0' ? HEALTH_GOOD : HEALTH_DEGRADED;

@@ -25,7 +25,7 @@ groups:
           command: skep node list
       # Without `daemon`, so that a leader change neither resolves nor repeats an alert.
       - alert: SkepNeedsYouNow
-        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|start_fails"}) > 0
+        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|start_fails"}) > 0
         for: 1m
         labels: {severity: page}
         annotations:
@@ -34,7 +34,7 @@ groups:
       - alert: SkepNeedsYou
         expr: >
           max without (daemon, role)
-          (skep_alert{kind!~"isolation_breach|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|start_fails|backup_fails|backup_overdue|no_redundancy"}) > 0
+          (skep_alert{kind!~"isolation_breach|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|start_fails|backup_fails|backup_overdue|no_redundancy"}) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:

@@ -39,8 +39,9 @@ struct status origins_read(const char *folder, struct log_origin_record *out, st
     }
     if (fd >= 0 && !status_is_ok(cluster_id_line_read(line, &cluster, numbers, NUMBERS))) {
         return status_fail(msg, STATUS_CORRUPT,
-                           "%s is damaged: copy that file from another member; otherwise %s", path,
-                           FOLDER_CURE);
+                           "%s is damaged: copy that file from another member. If no other member "
+                           "has your data, delete the file: the cluster gets a new ID",
+                           path);
     }
     *out = (struct log_origin_record){cluster, numbers[0], numbers[1]};
     return status_ok();

@@ -57,7 +57,7 @@ static void row_put(const struct view *v, int n, struct record *out)
         {"term", v->term, 1},
         {"commit_index", n == v->from ? v->applied : "0", 1},
         {"applied_index", n == v->from ? v->applied : "0", 1}};
-    out->fields = mem_must(arena_zalloc(&h.survey.arena, FIELDS + 1, sizeof(struct pair)));
+    out->fields = mem_must(arena_zalloc(&h.survey.arena, FIELDS + 2, sizeof(struct pair)));
     memcpy(out->fields, fields, sizeof fields);
     out->fields[FIELDS] = (struct pair){"answered", truth(n == v->from), 2};
     out->fields_count = FIELDS + 1;
@@ -155,6 +155,29 @@ static void a_lost_majority_is_no_leader(void **state)
     expect(HEALTH_UNKNOWN, "no scheduler answers");
 }
 
+/* Judges the views again, with s3 reported as empty. */
+static void judge_with_s3_empty(const struct view *views)
+{
+    judge(views, 0);
+    for (int i = 0; i < MEMBERS; i++) {
+        if (h.survey.each[i].answered) {
+            struct record *r = &h.survey.each[i].records.rows[2];
+            r->fields[r->fields_count++] = (struct pair){"log", "empty", 0};
+        }
+    }
+    health_judge(&h, 0);
+}
+
+static void recovery_is_not_the_first_advice_while_a_member_is_down(void **state)
+{
+    (void)state;
+    const struct view s2 = {2, 0, "5", "9", "1", NULL}, s3 = {3, 0, "1", "0", "1", NULL};
+    judge_with_s3_empty((struct view[]){{0}, s2, s3});
+    expect(HEALTH_NO_LEADER,
+           "with an empty data directory: s3; no answer from s1; 2 of 3 schedulers are reachable, "
+           "no leader; start the others, or see skep cluster recover");
+}
+
 static void a_deposed_leader_is_not_believed(void **state)
 {
     (void)state;
@@ -173,6 +196,8 @@ int main(void)
         cmocka_unit_test_teardown(one_that_has_not_followed_is_named, teardown),
         cmocka_unit_test_teardown(who_is_silent_or_has_no_vote_is_named, teardown),
         cmocka_unit_test_teardown(a_lost_majority_is_no_leader, teardown),
+        cmocka_unit_test_teardown(recovery_is_not_the_first_advice_while_a_member_is_down,
+                                  teardown),
         cmocka_unit_test_teardown(a_deposed_leader_is_not_believed, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
