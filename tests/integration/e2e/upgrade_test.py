@@ -261,6 +261,11 @@ class FromTheVersionBefore(Rolling):
             self.refused(USAGE, "deploy", self.placed(share), says=f"resources.gpu.share {needs}")
             self.refused(USAGE, "setting", "set", "placement.policy", "fgd", says=f"placement.policy {needs}")
             self.refused(USAGE, *secret, says="a secret needs cluster version 5, this cluster has 1")
+            released, _ = written.popitem()
+            of_version_6 = (("backup", "schedule", f"file:{cluster.folder}/backups"), ("release", released),
+                            ("user", "remove", "leaver", "--yes"), ("setting", "set", "namespaces.queued", "100000"))
+            for command in of_version_6:
+                self.refused(USAGE, *command, says="needs cluster version 6.*skep cluster (finalize|status)")
             self.assertEqual(json.loads(self.skep_of(BIN, "cluster", "finalize", "-o", "json")), [{"cluster_version": LATEST, "raised": True}])
             cluster.transfer(self.others()[1][0])
             self.assertEqual(wait_for(self.version, "the version"), (LATEST, LATEST))
@@ -270,6 +275,9 @@ class FromTheVersionBefore(Rolling):
             self.skep_of(BIN, "deploy", self.placed(f"{share}\nplacement: {{{', '.join(keys)}}}"))
             self.skep_of(BIN, "setting", "set", "placement.policy", "fgd")
             self.skep_of(BIN, *secret)
+            self.skep_of(BIN, "access", "grant", "leaver", "invoker", "--in", "default")
+            for command in of_version_6:
+                self.skep_of(BIN, *command)
             # A name that was revoked before is given anew.
             gone = {**cluster.environ, "SKEP_CONTEXTS": os.path.join(cluster.folder, "gone", "contexts.yaml")}
             self.skep_of(BIN, "join", "--token-file", "-", "--name", "gone", input=self.skep_of(BIN, *named), env=gone)
@@ -278,6 +286,10 @@ class FromTheVersionBefore(Rolling):
             (shown,) = json.loads(self.skep_of(BIN, "function", "show", "placed", "-o", "json"))
             self.assertEqual([shown[key] for key in PLACEMENT], [250, "zone=a", "zone", "hello", 7])
             self.assertEqual([row["name"] for row in json.loads(self.skep_of(BIN, "secret", "list", "-o", "json"))], ["db"])
+            self.assertEqual(cluster.rows("backup", "schedule")[0]["to"], f"file:{cluster.folder}/backups")
+            self.refused(FAILED, "result", released, says="released")
+            self.assertNotIn("leaver", [row["user"] for row in cluster.rows("access", "list")])
+            self.assertRegex(cluster.skep("setting", "list").stdout.decode(), r"namespaces\.queued +100000")
             self.assertEqual(self.skep_of(BIN, "cluster", "finalize"),
                              f"nothing to do: the cluster has version {LATEST}, the highest that its schedulers support\n".encode())
             # An earlier one comes back. It disturbs nobody, and catches up as soon as it is upgraded.
@@ -373,6 +385,7 @@ class Files(unittest.TestCase):
 
     VERSION, CLUSTER, SEAL = 0, "", ""
     FUNCTIONS, SETTINGS = ("greet",), ()
+    STATES = ("done", "done", "done", "delayed")
 
     def setUp(self):
         self.folder = tempfile.mkdtemp(prefix="skep-e2e.")
@@ -404,7 +417,7 @@ class Files(unittest.TestCase):
     def start(self, programs):
         with open(os.path.join(self.folder, "log"), "ab") as log:
             process = spawn([os.path.join(programs, "skep-scheduler"), "--config", os.path.join(self.folder, "scheduler.yaml")],
-                            stdout=log, stderr=log)
+                            stdout=log, stderr=log, cwd=self.folder)
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         return process
@@ -430,11 +443,11 @@ class Files(unittest.TestCase):
 
     def is_whole(self, interval):
         jobs = self.rows("invocation", "list")
-        self.assertEqual([job["state"] for job in jobs], ["done", "done", "done", "delayed"])
+        self.assertEqual([job["state"] for job in jobs], list(self.STATES))
         self.assertEqual([self.skep("result", job["invocation"]) for job in jobs[:3]], ['"hello, one"', '"hello, two"', '"hello, three"'])
         self.assertEqual([row["name"] for row in self.rows("function", "list")], list(self.FUNCTIONS))
         self.assertEqual([row["cron"] for row in self.rows("schedule", "list")], ["0 0 1 1 *"])
-        settings = {row["key"]: row["value"] for row in self.rows("setting", "list") if row["key"] != "backup.since"}
+        settings = {row["key"]: row["value"] for row in self.rows("setting", "list") if not row["key"].startswith("backup.")}
         self.assertEqual(settings, {"tenant.dev.weight": "3", "isolation.interval": interval, **dict(self.SETTINGS)})
         # Its key still names the invocation.
         self.assertEqual(self.skep("spawn", "greet", "--data", '{"name": "one"}', "--key", "key-one").strip(), jobs[0]["invocation"])
@@ -510,17 +523,37 @@ class FilesOfVersionFive(FilesOfVersionFour):
 
     VERSION = 5
     FUNCTIONS = ("greet", "placed", "team/keeper")
+    USERS = (("dev", "person", "active", "root@cluster"), ("olga", "person", "active", "owner@team"),
+             ("sam", "person", "suspended", "support@team"), ("eve", "emergency", "active", ""))
+    TOKENS = (("dev", "cluster"), ("ci", "team"))
 
     def is_whole(self, interval):
         super().is_whole(interval)
         self.assertEqual(self.rows("cluster", "status")[0]["access_mode"], "enforce")
-        self.assertEqual([(row["user"], row["kind"], row["state"], row["roles"]) for row in self.rows("user", "list")],
-                         [("dev", "person", "active", "root@cluster"), ("olga", "person", "active", "owner@team"),
-                          ("sam", "person", "suspended", "support@team"), ("eve", "emergency", "active", "")])
+        self.assertEqual([(row["user"], row["kind"], row["state"], row["roles"]) for row in self.rows("user", "list")], list(self.USERS))
         self.assertEqual(self.rows("role", "list")[-1]["may"], "function.read,log.read")
-        self.assertEqual([(row["token"], row["scope"]) for row in self.rows("token", "list")], [("dev", "cluster"), ("ci", "team")])
+        self.assertEqual([(row["token"], row["scope"]) for row in self.rows("token", "list")], list(self.TOKENS))
         self.assertEqual([row["version"] for row in self.rows("secret", "list", "team/db")], [1, 2])
         with tempfile.TemporaryDirectory(dir=self.folder) as parent:
             self.skep("audit", "export", "--to", f"{parent}/export")
             self.skep("audit", "verify", f"{parent}/export", "--ca", "user/ca.crt")
         self.assertIn("access.grant", self.skep("audit", "list", "--object", "sam"))
+
+
+class FilesOfVersionSix(FilesOfVersionFive):
+    """They also have a backup schedule, a released output, a removed user, and API tokens of one name in two namespaces."""
+
+    VERSION = 6
+    STATES = (*FilesOfVersionFive.STATES, "done")
+    SETTINGS = (*FilesOfVersionFive.SETTINGS, ("namespaces.queued", "500"))
+    USERS = (*FilesOfVersionFive.USERS, ("rita", "person", "revoked", ""))
+    TOKENS = (*FilesOfVersionFive.TOKENS, ("ci", "default"))
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        (schedule,) = self.rows("backup", "schedule")
+        self.assertEqual((schedule["to"], schedule["keep"]), ("file:/proc/self/cwd/backups", 3))
+        result = run([os.path.join(BIN, "skep"), "result", self.rows("invocation", "list")[-1]["invocation"]], env=self.environ)
+        self.assertEqual(result.returncode, FAILED)
+        self.assertIn(b"released", result.stderr)
+        self.assertIn("its name was revoked", self.skep("ca", "list"))

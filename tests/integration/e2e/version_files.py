@@ -5,17 +5,34 @@ only scheduler, sealed, with a state snapshot, a log behind it, and payloads bes
 
 The cluster's clock is in 2090, so that nothing in the folder expires."""
 
+import contextlib
 import glob
 import json
 import os
 import sys
 import tarfile
+from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Cluster, wait_for
+from cluster import BIN, Cluster, wait_for
 
 GREET = 'def handle(p):\n    return "hello, " + p["name"]\n'
 BIG = json.dumps({"name": "x" * 20000})
 YEARS_DAYS = 64 * 365
+BACKUPS = "file:/proc/self/cwd/backups"  # in the working directory of whichever scheduler opens the files
+
+
+def fill_version_6(cluster: Cluster) -> None:
+    cluster.skep("setting", "set", "namespaces.queued", "500")
+    cluster.skep("backup", "schedule", BACKUPS, "--every", "48h", "--keep", "3", "--no-payloads")
+    cluster.skep("token", "create", "ci", "--role", "invoker", "--in", "default")
+    cluster.skep("token", "create", "retired", "--role", "invoker", "--in", "team")
+    cluster.skep("token", "revoke", "retired")
+    cluster.skep("ca", "token", "--role", "user", "--name", "rita")
+    cluster.skep("access", "grant", "rita", "support", "--in", "team")
+    cluster.skep("user", "remove", "rita", "--yes")
+    invocation = cluster.skep("spawn", "greet", "--data", '{"name": "four"}').stdout.decode().strip()
+    cluster.skep("result", invocation, "--wait")
+    cluster.skep("release", invocation)
 
 
 def fill(cluster: Cluster) -> None:
@@ -34,8 +51,10 @@ def fill(cluster: Cluster) -> None:
     for name in ("one", "two", "three"):
         cluster.skep("spawn", "greet", "--data", json.dumps({"name": name}), "--key", f"key-{name}", "--wait")
     cluster.skep("spawn", "greet", "--data", BIG, "--delay", "144h")
-    for number in range(1600):  # more than makes a state snapshot due
-        cluster.skep("setting", "set", "isolation.interval", f"{number + 60}s")
+    fill_version_6(cluster)
+    # More commands than make a state snapshot due. They repeat a value, so the audit log only counts them.
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda _: cluster.skep("setting", "set", "isolation.interval", "60s"), range(1600)))
     # snapshot-TERM-INDEX-TIME: one that holds all of the above.
     wait_for(lambda: any(int(path.split("-")[-2]) > 1000 for path in glob.glob(f"{cluster.data}/s1/data/raft/snapshot-*.meta")),
              "a state snapshot")
@@ -56,7 +75,7 @@ def plain(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
 
 def main() -> None:
     faketime = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0]
-    cluster = Cluster(1, 1)
+    cluster = Cluster(1, 1, os.path.abspath(BIN), gvisor=False)
     cluster.environ |= {"LD_PRELOAD": faketime, "FAKETIME": f"+{YEARS_DAYS}d", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
                         "DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1"}
     try:
@@ -64,7 +83,8 @@ def main() -> None:
         with open(f"{cluster.data}/s1/config.yaml", "a", encoding="utf-8") as f:
             f.write("raft: {snapshot_entries: 1024}\n")
         cluster.kill("s1")
-        cluster.restart("s1")
+        with contextlib.chdir(cluster.folder):
+            cluster.restart("s1")
         wait_for(cluster.leader, "a leader")
         fill(cluster)
         version = cluster.status()[0]["cluster_version"]

@@ -56,6 +56,20 @@ static void message_is(enum message_type type, const char *hex)
     buffer_close(&golden);
 }
 
+static void command_is(const struct command *c, const char *hex)
+{
+    struct arena a = {0};
+    struct buffer made = {0};
+    struct command back;
+    assert_int_equal(command_encode(c, &made).code, STATUS_OK);
+    expect_bytes(&made, hex);
+    assert_int_equal(command_decode(bytes_of(made.data, made.size), &a, &back, NULL).code,
+                     STATUS_OK);
+    assert_true(command_equal(c, &back));
+    arena_close(&a);
+    buffer_close(&made);
+}
+
 static void hello_keeps_its_bytes(void **state)
 {
     (void)state;
@@ -196,16 +210,9 @@ static void command_deploy_keeps_its_bytes(void **state)
 {
     (void)state;
     struct arena a = {0};
-    struct buffer made = {0}, golden = bytes_from(golden_command_deploy);
-    struct command c = value_command_first(&a, COMMAND_DEPLOY), back;
-    assert_int_equal(command_encode(&c, &made).code, STATUS_OK);
-    expect_bytes(&made, golden_command_deploy);
-    assert_int_equal(command_decode(bytes_of(golden.data, golden.size), &a, &back, NULL).code,
-                     STATUS_OK);
-    assert_true(command_equal(&c, &back));
+    const struct command c = value_command_first(&a, COMMAND_DEPLOY);
+    command_is(&c, golden_command_deploy);
     arena_close(&a);
-    buffer_close(&made);
-    buffer_close(&golden);
 }
 
 static void state_keeps_its_bytes(void **state)
@@ -239,6 +246,63 @@ static void a_state_of_version_2_says_so_and_is_the_same_otherwise(void **state)
     buffer_close(&made);
     buffer_close(&golden);
     buffer_close(&version);
+}
+
+static void commands_of_version_6_keep_their_bytes(void **state)
+{
+    (void)state;
+    static const struct {
+        enum command_type type;
+        const char *hex;
+    } rows[] = {
+        {COMMAND_RELEASE, golden_command_release},
+        {COMMAND_BACKUP_SCHEDULE, golden_command_backup_schedule},
+        {COMMAND_TOKEN_CREATE, golden_command_token_create},
+        {COMMAND_API_TOKEN_END, golden_command_api_token_end},
+        {COMMAND_IMAGE_GC, golden_command_image_gc},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct arena a = {0};
+        const struct command c = value_command(&a, rows[i].type);
+        command_is(&c, rows[i].hex);
+        arena_close(&a);
+    }
+}
+
+/* Only the fields that version 6 added, each with a value of its own. */
+static void a_state_of_version_6_keeps_its_bytes(void **state)
+{
+    (void)state;
+    struct state_token token = {.family = "a", .ended = "b"};
+    struct state_user user = {.holder_ms = 1,
+                              .since_ms = 2,
+                              .family = "c",
+                              .invited_by = "d",
+                              .emergency_ms = 3,
+                              .emergency_reason = "e"};
+    struct state_api_token api_token = {.short_name = "f", .delegated = true};
+    struct pair token_user = {.key = "g", .value = "h"};
+    struct backup_spec backup = {.to = "i"};
+    const struct state s = {.cluster_version = 6,
+                            .tokens = &token,
+                            .tokens_count = 1,
+                            .users = &user,
+                            .users_count = 1,
+                            .api_tokens = &api_token,
+                            .api_tokens_count = 1,
+                            .token_users = &token_user,
+                            .token_users_count = 1,
+                            .backup = &backup,
+                            .backup_count = 1,
+                            .access_lowered_ms = 4,
+                            .schedulers_most = 5};
+    struct buffer made = {0}, job = {0};
+    assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
+    expect_bytes(&made, golden_state_6);
+    assert_int_equal(state_job_encode(&(struct state_job){.release = 2}, &job).code, STATUS_OK);
+    expect_bytes(&job, golden_state_job_6);
+    buffer_close(&made);
+    buffer_close(&job);
 }
 
 /* The numbers of an envelope of nothing but a hello, as the protobuf specification says they
@@ -278,6 +342,8 @@ int main(void)
         cmocka_unit_test(command_deploy_keeps_its_bytes),
         cmocka_unit_test(state_keeps_its_bytes),
         cmocka_unit_test(a_state_of_version_2_says_so_and_is_the_same_otherwise),
+        cmocka_unit_test(commands_of_version_6_keep_their_bytes),
+        cmocka_unit_test(a_state_of_version_6_keeps_its_bytes),
         cmocka_unit_test(a_plain_hello_is_as_the_specification_says),
     };
     return cmocka_run_group_tests_name("proto golden bytes", tests, NULL, NULL);

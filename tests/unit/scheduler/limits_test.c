@@ -10,9 +10,12 @@
 
 #include <cmocka.h>
 
+#include "scheduler/core/audit.h"
 #include "scheduler/core/backup_restore.h"
+#include "scheduler/state/backup_spec.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/function_spec.h"
+#include "scheduler/state/namespace_limits.h"
 
 static void limits_of_version_1_stay(void **state)
 {
@@ -42,7 +45,6 @@ static void limits_of_version_1_stay(void **state)
     assert_int_equal(SPAWN_INLINE_BYTES_MAX, 16384);
     assert_int_equal(SPAWN_PRIORITY_MAX, 9);
     assert_int_equal(NAME_BYTES_MAX, 63);
-    assert_int_equal(RESTORE_BYTES_MAX, 1984 << 20);
     assert_int_equal(RESTORE_PIECE_BYTES_MAX, 512 << 10);
 }
 
@@ -73,19 +75,56 @@ static void limits_of_secrets_stay(void **state)
     assert_int_equal(MANIFEST_SECRETS_MAX, 16);
 }
 
+static void limits_of_access_stay(void **state)
+{
+    (void)state;
+    assert_int_equal(ACCESS_NAMESPACES_MAX, 10000);
+    assert_int_equal(ACCESS_ROLES_MAX, 256);
+    assert_int_equal(ACCESS_BINDINGS_MAX, 50000);
+    assert_int_equal(ACCESS_USERS_MAX, 50000);
+    assert_int_equal(ACCESS_TOKENS_MAX, 10000);
+    assert_int_equal(ACCESS_USES_MAX, 20000);
+    assert_int_equal(ACCESS_KEEPERS_MIN, 2);
+    assert_int_equal(ACCESS_EMERGENCY_MS, 3600 * 1000);
+}
+
 static void limits_of_version_6_stay(void **state)
 {
     (void)state;
     assert_int_equal(CATALOG_NAMED_SETTINGS_MAX, 10000);
     assert_int_equal(SECRET_ROTATION_BYTES, 8 << 20);
+    assert_int_equal(ACCESS_TOKEN_USERS_MAX, 10000);
+    assert_int_equal(BACKUP_SPEC_TEXT_BYTES_MAX, 64 << 10);
+    assert_int_equal(RESTORE_BYTES_MAX, 1984 << 20);
+    /* These two decide whether a command gets a record in the replicated audit log. */
+    assert_int_equal(AUDIT_REPEATS_MAX, 8);
+    assert_int_equal(AUDIT_UNSTORED_BYTES_MAX, 8 << 20);
+}
+
+static void totals_of_all_namespaces_rise_with_version_6(void **state)
+{
+    (void)state;
+    const struct catalog five = {.cluster_version = 5}, six = {.cluster_version = 6};
+    assert_int_equal(namespaces_total_max(&five, STORED_API_TOKENS), 10000);
+    assert_int_equal(namespaces_total_max(&six, STORED_API_TOKENS), 20000);
+    assert_int_equal(namespaces_total_max(&five, STORED_JOIN_TOKENS), 1000);
+    assert_int_equal(namespaces_total_max(&six, STORED_JOIN_TOKENS), 2000);
+    assert_int_equal(namespaces_total_max(&five, STORED_BINDINGS), 50000);
+    assert_int_equal(namespaces_total_max(&six, STORED_BINDINGS), 99000);
+    assert_int_equal(namespaces_users_max(&five), 50000);
+    assert_int_equal(namespaces_users_max(&six), 100000);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(limits_of_version_1_stay), cmocka_unit_test(limits_of_version_3_stay),
-        cmocka_unit_test(limits_of_version_4_stay), cmocka_unit_test(limits_of_secrets_stay),
+        cmocka_unit_test(limits_of_version_1_stay),
+        cmocka_unit_test(limits_of_version_3_stay),
+        cmocka_unit_test(limits_of_version_4_stay),
+        cmocka_unit_test(limits_of_secrets_stay),
+        cmocka_unit_test(limits_of_access_stay),
         cmocka_unit_test(limits_of_version_6_stay),
+        cmocka_unit_test(totals_of_all_namespaces_rise_with_version_6),
     };
     return cmocka_run_group_tests_name("limits of the state", tests, NULL, NULL);
 }
