@@ -154,6 +154,15 @@ bool cli_ask(struct cli *cli, struct client *c, const struct message *m, uint32_
     }
     const char *text, *leader;
     s = client_answer_status(answer, &text, &leader);
+    /* The CLI sends only actions that its own build has. */
+    if (s.code == STATUS_INVALID &&
+        strncmp(text, "no such action: ", strlen("no such action: ")) == 0) {
+        s = status_fail(
+            &msg, STATUS_INVALID,
+            "%.80s: the scheduler at %.80s is older than this skep; upgrade the schedulers first",
+            text, client_server(c));
+        text = msg.text;
+    }
     if (!status_is_ok(s)) {
         *code = cli_fail(s, text);
         return false;
