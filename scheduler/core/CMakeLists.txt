@@ -45,6 +45,7 @@ skep_library(scheduler_core
     pending_shares.c
     preemption.c
     preemption_plan.c
+    query/job_search.c
     query/query.c
     query/query_access.c
     query/query_functions.c

@@ -230,24 +230,23 @@ void job_changed(struct job_table *t, struct job *j, enum job_change change)
 
 /* ---- Lists ---- */
 
-/* NULL: the job is in no list. */
 static struct job **list_of(const struct job *j)
 {
-    struct job **lists = j->function->lists;
-    if (j->state == INVOCATION_DONE && j->release != OUTPUT_DELETED) {
-        return &lists[j->release == OUTPUT_KEPT ? JOB_LIST_KEPT : JOB_LIST_EVICTABLE];
-    }
-    return j->state == INVOCATION_QUEUED ? &lists[JOB_LIST_QUEUED]
-           : j->state == INVOCATION_DEAD ? &lists[JOB_LIST_DEAD]
-                                         : NULL;
+    enum job_list list = j->state == INVOCATION_QUEUED    ? JOB_LIST_QUEUED
+                         : j->state == INVOCATION_DEAD    ? JOB_LIST_DEAD
+                         : j->state != INVOCATION_DONE    ? JOB_LIST_CANCELED
+                         : j->release == OUTPUT_KEPT      ? JOB_LIST_KEPT
+                         : j->release == OUTPUT_EVICTABLE ? JOB_LIST_EVICTABLE
+                                                          : JOB_LIST_RELEASED;
+    return &j->function->lists[list];
 }
 
 static void list_put(struct job *j, bool in)
 {
     struct job **list = list_of(j);
-    if (list != NULL && in) {
+    if (in) {
         DL_APPEND2(*list, j, list_prev, list_next);
-    } else if (list != NULL) {
+    } else {
         DL_DELETE2(*list, j, list_prev, list_next);
     }
 }
@@ -352,15 +351,20 @@ static void lane_order(struct job_lane *l)
 }
 
 /* Jobs of a restored backup may share an index. */
+int jobs_compare_spawns(const struct job *a, const struct job *b)
+{
+    if (a->index != b->index) {
+        return compare_numbers(a->index, b->index);
+    }
+    return a->created_ms != b->created_ms ? compare_numbers(a->created_ms, b->created_ms)
+                                          : id_compare(a->id, b->id);
+}
+
 static int compare_spawns(const void *a, const void *b)
 {
     const struct place *x = a, *y = b;
-    if (x->index != y->index) {
-        return compare_numbers(x->index, y->index);
-    }
-    return x->job->created_ms != y->job->created_ms
-               ? compare_numbers(x->job->created_ms, y->job->created_ms)
-               : id_compare(x->job->id, y->job->id);
+    return x->index != y->index ? compare_numbers(x->index, y->index)
+                                : jobs_compare_spawns(x->job, y->job);
 }
 
 /* What HASH_SORT does, without its walks through the memory. */
@@ -711,7 +715,7 @@ void jobs_check(const struct job_table *t)
         bytes += slot_frame(t, j->slot)->size;
         queued += j->state == INVOCATION_QUEUED;
         in_lanes += j->lane != NULL;
-        listed += list_of(j) != NULL;
+        listed++;
         CHECK_IMPLIES(j->state != INVOCATION_QUEUED, j->lane == NULL && !j->delayed);
         CHECK_IMPLIES(j->busy, j->lane == NULL && !j->delayed);
         CHECK_IMPLIES(j->state == INVOCATION_QUEUED && !j->busy, j->delayed || j->lane != NULL);

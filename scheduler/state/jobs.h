@@ -102,6 +102,8 @@ enum job_list {
     JOB_LIST_DEAD,
     JOB_LIST_KEPT,      /* DONE and OUTPUT_KEPT */
     JOB_LIST_EVICTABLE, /* DONE and OUTPUT_EVICTABLE */
+    JOB_LIST_RELEASED,  /* DONE and OUTPUT_DELETED */
+    JOB_LIST_CANCELED,
     JOB_LISTS
 };
 
@@ -325,6 +327,8 @@ NODISCARD struct status jobs_load(struct job_table *t, struct bytes frame, uint6
                                   struct errmsg *msg);
 /* Sorts the table and the lanes by their spawns, after jobs were loaded in another order. */
 void jobs_order(struct job_table *t);
+/* Compares two jobs by that order. */
+int jobs_compare_spawns(const struct job *a, const struct job *b);
 
 /* Forgets all jobs; schedules and functions stay. */
 void jobs_clear(struct job_table *t);

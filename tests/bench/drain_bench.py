@@ -4,8 +4,8 @@
     tests/bench/drain_bench.py BUILD [--count N] [--floor-calls N] [--election-timeout TIME] [--folder DIR]
 
 Three schedulers, one agent. One caller calls a function, first --floor-calls times without a backlog, then while --count of the
-function's invocations pass limits.queue_age, are redriven, purged, canceled, and expired by a shorter retention limit. Prints drain_*
-lines. Fails when a call fails or the term changes during a drain.
+function's invocations are searched, pass limits.queue_age, are redriven, purged, canceled, and expired by a shorter retention limit.
+Prints drain_* lines. Fails when a call fails or the term changes during a drain.
 """
 import argparse
 import os
@@ -19,6 +19,7 @@ from collections.abc import Callable
 from benchlib import Cluster, cpu_seconds, numbers, show, wait_for
 
 DRAIN_SECONDS = 900
+SEARCHES = 10
 
 
 def prepare(cluster: Cluster, count: int) -> None:
@@ -85,12 +86,19 @@ def run_all(cluster: Cluster, count: int, floor_calls: int) -> None:
         cluster.skep("setting", "set", "retention.payloads", "10s")
         await_none(cluster, "skep_durable_held")
 
+    def search() -> None:
+        """Queries that match nothing. The last one walks the whole table."""
+        for _ in range(SEARCHES):
+            cluster.skep("dead", "list")
+            cluster.skep("invocation", "show", "v-7ZZZZZZZ", check=False)
+
     def whole(*command: str) -> Callable[[], object]:
         return lambda: cluster.skep(*command, "--function", "echo", "--all", timeout=DRAIN_SECONDS)
 
     measure(cluster, "floor", 0, lambda: await_calls(cluster, "floor", floor_calls))
     spawn_backlog()
-    elections = measure(cluster, "too_old", count, age_out)
+    elections = measure(cluster, "search", 0, search)
+    elections += measure(cluster, "too_old", count, age_out)
     hold(cluster, "benchmark")
     elections += measure(cluster, "redrive", count, whole("dead", "redrive"))
     age_out()

@@ -6,12 +6,13 @@
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/query/job_search.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/schedules.h"
 
 #include <string.h>
 
-enum { JOB_ROWS_MAX = 1000, PREFIX_TEXT = ID_STRING_BYTES };
+enum { JOB_ROWS_MAX = 1000, PREFIX_ROWS_MAX = 10, PREFIX_TEXT = ID_STRING_BYTES };
 
 const char *query_job_state(const struct job *j)
 {
@@ -84,15 +85,13 @@ static struct status job_rows(const struct core *c, const struct query *q, const
     const struct job *j = NULL;
     TRY(function_name_check(c, q->name, msg));
     TRY(job_first(c, q, &j, msg));
-    size_t left = q->limit == 0 || q->limit > JOB_ROWS_MAX + 1 ? JOB_ROWS_MAX : q->limit;
-    for (; j != NULL && left > 0; j = job_step(j, q->newest)) {
-        bool wanted = (q->name[0] == '\0' ? gate_sees(c, j->function->name)
-                                          : strcmp(q->name, j->function->name) == 0) &&
-                      (state[0] == '\0' || strcmp(state, query_job_state(j)) == 0);
-        if (wanted && !j->marker) {
-            job_row(c, t, j);
-            left--;
-        }
+    const struct job_search wanted = {
+        .function = q->name, .state = state, .prefix = "", .newest = q->newest};
+    const struct job *found[JOB_ROWS_MAX + 1];
+    size_t max = q->limit == 0 || q->limit > JOB_ROWS_MAX + 1 ? JOB_ROWS_MAX : q->limit;
+    size_t count = job_search(c, &wanted, j, found, max);
+    for (size_t i = 0; i < count; i++) {
+        job_row(c, t, found[i]);
     }
     return status_ok();
 }
@@ -135,15 +134,11 @@ struct status ask_invocation(const struct core *c, const struct query *q, struct
             job_shown(c, t, j);
         }
     } else {
-        size_t rows = 0;
-        for (struct job *j = c->catalog.jobs.jobs; j != NULL && rows < 10; j = j->hh.next) {
-            char text[ID_STRING_BYTES];
-            id_format(j->id, INVOCATION_PREFIX, text);
-            if (!j->marker && strncmp(text, q->name, size) == 0 &&
-                gate_sees(c, j->function->name)) {
-                job_shown(c, t, j);
-                rows++;
-            }
+        const struct job_search wanted = {.function = "", .state = "", .prefix = q->name};
+        const struct job *found[PREFIX_ROWS_MAX];
+        size_t count = job_search(c, &wanted, c->catalog.jobs.jobs, found, PREFIX_ROWS_MAX);
+        for (size_t i = 0; i < count; i++) {
+            job_shown(c, t, found[i]);
         }
     }
     return t->count > 0

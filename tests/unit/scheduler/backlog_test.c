@@ -8,8 +8,11 @@
 
 #include "proto/codec.h"
 #include "scheduler/core/bulk.h"
+#include "scheduler/core/core_internal.h"
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/finishing.h"
+#include "scheduler/core/query/job_search.h"
+#include "scheduler/core/query/query_internal.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 enum { BACKLOG = 5000, TOO_OLD_SHARE = TOO_OLD_PENDING_MAX / 2 };
@@ -298,6 +301,63 @@ static void waits_for_outcomes_end_over_several_ticks(void **state)
     assert_int_equal(lines_with(w, "outcome"), 1);
 }
 
+enum { PAGE = 4 };
+
+/* Compares a search with a walk through the whole table. Returns the number of matches. */
+static size_t search_checked(struct world *w, const struct job_search *s, const struct job *first)
+{
+    const struct job *found[PAGE];
+    size_t count = job_search(w->core, s, first, found, PAGE), seen = 0;
+    for (const struct job *j = first; j != NULL && seen < PAGE;
+         j = s->newest ? j->hh.prev : j->hh.next) {
+        char id[ID_STRING_BYTES];
+        id_format(j->id, INVOCATION_PREFIX, id);
+        if ((s->function[0] == '\0' || strcmp(s->function, j->function->name) == 0) &&
+            (s->state[0] == '\0' || strcmp(s->state, query_job_state(j)) == 0) &&
+            strncmp(id, s->prefix, strlen(s->prefix)) == 0) {
+            assert_true(seen < count);
+            assert_ptr_equal(found[seen++], j);
+        }
+    }
+    assert_int_equal(count, seen);
+    return count;
+}
+
+static void searches_find_the_few_invocations_around_a_backlog(void **state)
+{
+    static const char *const functions[] = {"", "f", "g", "h"};
+    static const char *const states[] = {"", "queued", "running", "canceled", "dead", "other"};
+    struct world *w = warm(state);
+    world_deploy(w, "g", 3);
+    spawn(w, 7, "x");
+    hold(w, "test");
+    backlog(w, "f", 2);
+    backlog(w, "g", 1);
+    user_admin(w, 7, "invocation.cancel", "", "function", "g");
+    backlog(w, "g", 2 * JOB_SEARCH_STEPS_MAX);
+    backlog(w, "f", 3);
+    forget_lines(w);
+    const struct job *oldest = core_catalog(w->core)->jobs.jobs;
+    const struct job *newest = ELMT_FROM_HH(oldest->hh.tbl, oldest->hh.tbl->tail);
+    for (size_t f = 0; f < sizeof functions / sizeof functions[0]; f++) {
+        for (size_t k = 0; k < sizeof states / sizeof states[0]; k++) {
+            struct job_search s = {.function = functions[f], .state = states[k], .prefix = ""};
+            (void)search_checked(w, &s, oldest->hh.next);
+            s.newest = true;
+            (void)search_checked(w, &s, newest->hh.prev);
+        }
+    }
+    const struct job_search running = {"", "running", "", true};
+    assert_int_equal(search_checked(w, &running, newest), 1);
+    char id[ID_STRING_BYTES];
+    id_format(newest->id, INVOCATION_PREFIX, id);
+    for (size_t size = strlen(id); size > 0; size--) {
+        id[size] = '\0';
+        assert_true(search_checked(w, &(struct job_search){"", "", id, false}, oldest) > 0);
+    }
+    assert_int_equal(search_checked(w, &(struct job_search){"", "", "v-8", false}, oldest), 0);
+}
+
 #define LED(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 static int setup(void **state)
@@ -323,6 +383,7 @@ int main(void)
         LED(waiting_calls_time_out_over_several_ticks),
         LED(the_calls_of_a_deleted_function_fail_over_several_rounds),
         LED(waits_for_outcomes_end_over_several_ticks),
+        LED(searches_find_the_few_invocations_around_a_backlog),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
