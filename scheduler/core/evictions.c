@@ -78,13 +78,20 @@ static void batch_start(struct core *c, struct core_time now, struct eviction *e
     }
 }
 
+/* A namespace is also refused at its share, or for memory: no other namespace pays for that. */
+static bool stores_are_full(const struct core *c)
+{
+    uint64_t max = c->config.payload_files_bytes_max;
+    return max != 0 && c->catalog.jobs.file_bytes + 2 * (uint64_t)PAYLOAD_BYTES_MAX > max;
+}
+
 void evictions_tick(struct core *c, struct core_time now)
 {
     struct eviction *e, *next;
     HASH_ITER(hh, c->evictions, e, next) {
         if (e->until_us == 0 && c->evictions_pending == 0) {
             batch_start(c, now, e, true);
-            if (e->bytes == 0 && c->evictions_pending == 0) {
+            if (e->bytes == 0 && c->evictions_pending == 0 && stores_are_full(c)) {
                 batch_start(c, now, e, false);
             }
             if (c->evictions_pending == 0 && e->bytes == 0) {

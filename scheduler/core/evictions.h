@@ -5,7 +5,8 @@
  *     a payload is refused -> evictions_ask -> one batch of command_release at a time -> a pause,
  *     in which the files are deleted
  *
- * A namespace loses its own evictable outputs first, and each function its oldest. */
+ * A namespace loses its own evictable outputs first, and each function its oldest. Other
+ * namespaces lose theirs only when limits.payloads is reached. */
 #ifndef SCHEDULER_CORE_EVICTIONS_H
 #define SCHEDULER_CORE_EVICTIONS_H
 

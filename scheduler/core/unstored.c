@@ -7,7 +7,9 @@
  *        -> it is not sent again in time -> the invocation waits for another attempt
  *
  * While an output that the stores have refused waits, its namespace is blocked: more attempts would
- * only make more outputs that cannot be stored. */
+ * only make more outputs that cannot be stored. But when the namespace's inputs take space,
+ * attempts free that space. Then each function goes on until UNSTORED_REFUSED_MAX of its outputs
+ * wait. */
 #include "scheduler/core/unstored.h"
 
 #include "scheduler/core/attempts.h"
@@ -27,10 +29,18 @@
 
 enum { WAIT_US = 12000000 }; /* longer than agents take to send a result twice */
 
+/* The refused outputs of a function. */
+struct refusals {
+    char function[NAME_BYTES_MAX + 1];
+    uint32_t outputs;
+    UT_hash_handle hh;
+};
+
 /* A namespace with refused outputs. */
 struct blockage {
     struct name space;
     uint32_t outputs;
+    struct refusals *functions;
     uint64_t since_us;
     char function[NAME_BYTES_MAX + 1], why[REASON_BYTES_MAX]; /* of the last refusal */
     UT_hash_handle hh;
@@ -41,6 +51,7 @@ struct unstored {
     struct id128 invocation;
     uint64_t until_us;         /* the result must have come again */
     struct blockage *blockage; /* NULL: the output was not refused */
+    struct refusals *refusals; /* of its function, in the blockage */
     UT_hash_handle hh;
 };
 
@@ -49,6 +60,10 @@ static void end(struct core *c, struct core_time now, struct unstored *u)
     struct job *j = jobs_find(&c->catalog.jobs, u->invocation);
     if (j != NULL && j->state == INVOCATION_QUEUED && j->busy && j->running == NULL) {
         jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);
+    }
+    if (u->blockage != NULL && --u->refusals->outputs == 0) {
+        HASH_DEL(u->blockage->functions, u->refusals);
+        mem_free(u->refusals);
     }
     if (u->blockage != NULL && --u->blockage->outputs == 0) {
         HASH_DEL(c->blockages, u->blockage);
@@ -104,6 +119,34 @@ static struct blockage *blockage_find(const struct core *c, const struct job_fun
     return b;
 }
 
+static struct refusals *refusals_find(const struct blockage *b, const struct job_function *f)
+{
+    struct refusals *r;
+    HASH_FIND_STR(b->functions, f->name, r);
+    return r;
+}
+
+static void refusal_count(struct blockage *b, struct unstored *u, const struct job_function *f)
+{
+    struct refusals *r = refusals_find(b, f);
+    if (r == NULL) {
+        r = mem_must(mem_zalloc(1, sizeof *r));
+        (void)snprintf(r->function, sizeof r->function, "%s", f->name);
+        HASH_ADD_STR(b->functions, function, r);
+    }
+    r->outputs++;
+    b->outputs++;
+    u->refusals = r;
+    u->blockage = b;
+}
+
+/* max: the refused outputs at which a function stops although attempts may free space. */
+static bool is_stopped(const struct blockage *b, const struct job_function *f, uint32_t max)
+{
+    const struct refusals *r = b == NULL ? NULL : refusals_find(b, f);
+    return b != NULL && (f->space->input_file_bytes == 0 || (r != NULL && r->outputs >= max));
+}
+
 static void block(struct core *c, struct core_time now, struct unstored *u,
                   const struct job_function *f, const char *why)
 {
@@ -114,8 +157,9 @@ static void block(struct core *c, struct core_time now, struct unstored *u,
         b->since_us = now.mono_us;
         HASH_ADD_STR(c->blockages, space.text, b);
     }
-    b->outputs += u->blockage == NULL;
-    u->blockage = b;
+    if (u->blockage == NULL) {
+        refusal_count(b, u, f);
+    }
     (void)snprintf(b->function, sizeof b->function, "%s", f->name);
     (void)snprintf(b->why, sizeof b->why, "%s", why);
     evictions_ask(c, &b->space);
@@ -142,7 +186,7 @@ static bool memory_is_full(const struct core *c, const struct job_function *f, s
 
 bool unstored_blocks(const struct core *c, const struct job_function *f)
 {
-    return blockage_find(c, f) != NULL || memory_is_full(c, f, NULL);
+    return is_stopped(blockage_find(c, f), f, UNSTORED_REFUSED_MAX) || memory_is_full(c, f, NULL);
 }
 
 static void blockage_text(const struct blockage *b, char out[UNSTORED_TEXT_BYTES])
@@ -162,7 +206,7 @@ void unstored_explain(const struct core *c, const struct job_function *f, const 
         return;
     }
     struct errmsg msg;
-    if (b != NULL) {
+    if (is_stopped(b, f, 1)) {
         blockage_text(b, out);
     } else if (j != NULL && memory_is_full(c, f, &msg)) {
         (void)snprintf(out, UNSTORED_TEXT_BYTES, "%s", msg.text);

@@ -4,11 +4,11 @@
 
 #include "scheduler/core/parts.h"
 
-enum { UNSTORED_TEXT_BYTES = 2 * REASON_BYTES_MAX };
+enum { UNSTORED_TEXT_BYTES = 2 * REASON_BYTES_MAX, UNSTORED_REFUSED_MAX = 16 };
 
 /* Whether the payload stores have refused an output of the function's namespace that still waits,
- * or the namespace has filled its share of the memory. No attempt of the namespace starts
- * meanwhile. */
+ * or the namespace has filled its share of the memory. No attempt of the function starts
+ * meanwhile. False while its attempts may still free the space of inputs. */
 bool unstored_blocks(const struct core *c, const struct job_function *f);
 /* Writes why that keeps the function's invocation j from finishing, or "". j NULL: any invocation,
  * and only for refused outputs. */

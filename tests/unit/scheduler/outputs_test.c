@@ -6,7 +6,9 @@
 
 #include <cmocka.h>
 
+#include "scheduler/core/core_internal.h"
 #include "scheduler/core/evictions.h"
+#include "scheduler/core/unstored.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 static void version(struct world *w, uint32_t number)
@@ -103,6 +105,26 @@ static void calls_and_other_namespaces_go_on(void **state)
     forget_lines(w);
     agent_ready(w, 1, 2);
     expect(w, "a1 invoke v5.1 i2 \n");
+}
+
+/* Otherwise a store that is full of inputs would stay full. */
+static void attempts_go_on_while_they_may_free_the_space_of_inputs(void **state)
+{
+    struct world *w = latest(state);
+    for (unsigned n = 2; n <= UNSTORED_REFUSED_MAX + 2; n++) {
+        user_spawn(w, 1, n, &(struct spawn){.payload_ref = {{0xff}}, .payload_bytes = 1 << 20});
+    }
+    for (unsigned n = 2; n <= UNSTORED_REFUSED_MAX + 1; n++) {
+        assert_non_null(strstr(w->text, "a1 invoke"));
+        forget_lines(w);
+        refused(w, n);
+    }
+    world_run(w, 1000);
+    expect(w, "");
+    stored(w, 2);
+    world_tick(w, 50);
+    assert_non_null(strstr(w->text, "a1 invoke"));
+    forget_lines(w);
 }
 
 static void a_canceled_invocation_no_longer_blocks(void **state)
@@ -209,6 +231,23 @@ static void the_oldest_evictable_outputs_go_when_space_is_needed(void **state)
     expect(w, "dropped 05\n");
 }
 
+static void another_namespace_evicts_only_from_full_stores(void **state)
+{
+    struct world *w = with_evictable(state);
+    user_admin(w, 9, "namespace.create", "team", NULL, NULL);
+    world_deploy(w, "team/g", 3);
+    forget_lines(w);
+    uint64_t used = core_catalog(w->core)->jobs.file_bytes;
+    w->core->config.payload_files_bytes_max = 2 * used;
+    core_input_refused(w->core, "team/g");
+    world_run(w, 1000);
+    expect(w, "");
+    w->core->config.payload_files_bytes_max = used;
+    core_input_refused(w->core, "team/g");
+    world_run(w, 1000);
+    expect(w, "dropped 03\ndropped 04\n");
+}
+
 static void releases_survive_a_snapshot(void **state)
 {
     struct world *w = with_evictable(state), *other = world_new(&(struct core_config){0});
@@ -243,11 +282,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LED(no_attempt_starts_until_the_refused_output_is_stored),
         LED(calls_and_other_namespaces_go_on),
+        LED(attempts_go_on_while_they_may_free_the_space_of_inputs),
         LED(a_canceled_invocation_no_longer_blocks),
         LED(an_attempt_that_is_registered_as_finished_does_not_run_again),
         LED(a_release_deletes_the_output_and_keeps_the_key),
         LED(an_earlier_cluster_refuses_a_release),
         LED(the_oldest_evictable_outputs_go_when_space_is_needed),
+        LED(another_namespace_evicts_only_from_full_stores),
         LED(releases_survive_a_snapshot),
         LED(a_functions_outputs_are_released_together),
     };
