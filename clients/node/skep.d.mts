@@ -79,6 +79,8 @@ export interface MapOptions extends SpawnOptions {
   errors?: "throw" | "return";
   /** How many may be spawned and not yet read; 1000. */
   window?: number;
+  /** false: large outputs that were read stay for their ttl, even when the cluster needs their space. */
+  release?: boolean;
   /** true: a line on standard error. */
   progress?: boolean | ((progress: Progress) => void);
 }

@@ -615,7 +615,7 @@ class Outputs {
   #ended = new Map(); // values and errors, by index
   #large = new Map(); // ids of the ended with a large output, by index
   #unreleased = []; // ids of large outputs that are to be released
-  #releases = true; // false: the server cannot release
+  #releases; // also false once the server has refused to release
   #blockedSince;
   #taken = 0;
   #given = 0;
@@ -628,12 +628,13 @@ class Outputs {
   #reported;
   #reader;
 
-  constructor(of, inputs, { ordered = true, errors = "throw", window = 1000, key, progress = false, signal, ...options }) {
+  constructor(of, inputs, { ordered = true, errors = "throw", window = 1000, key, progress = false, release = true, signal, ...options }) {
     if (!["throw", "return"].includes(errors)) throw new Invalid(`errors: ${errors} is neither throw nor return`);
     if (!Number.isInteger(window) || window < 1) throw new Invalid(`window: ${window} is not a positive integer`);
     this.key = keyOf(key, 16);
     this.#plan = { ordered, errors, window, signal, options: spawnOptions(options), report: progress === true ? progressLine(of.name) : progress };
     this.#of = of;
+    this.#releases = release;
     this.#inputs = new Inputs(inputs);
     this.#reader = this.#read();
     if (!process.listeners("beforeExit").includes(warnOfUnread)) process.on("beforeExit", warnOfUnread);

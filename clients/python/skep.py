@@ -808,21 +808,22 @@ class Function:
 
     def map(self, inputs: Iterable[object], *, ordered: bool = True, errors: Literal["raise", "return"] = "raise", window: int = 1000,
             key: str | None = None, progress: bool | Callable[[Progress], object] = False, priority: int | None = None,
-            deadline: Duration | None = None, ttl: Duration | None = None, timeout: Duration | None = None) -> Map:
+            deadline: Duration | None = None, ttl: Duration | None = None, timeout: Duration | None = None, release: bool = True) -> Map:
         """One durable invocation an input, and an iterator over their outputs. At most `window` are spawned and not yet read.
 
         Input N, from 1, has the key KEY-N, so a map with the same key and inputs goes on where an earlier one stopped. Large outputs that
-        were read are released lazily: if the cluster has needed their space since, such a map gets Gone for them.
+        were read are released lazily: if the cluster has needed their space since, such a map gets Gone for them. release=False keeps them
+        for their ttl.
         """
         options = _Options(priority=priority, delay=None, at=None, deadline=deadline, ttl=ttl, timeout=timeout)
-        return Map(_Mapper(self, _BLOCKING, _Inputs(inputs), _Plan(ordered, errors, window, key, progress, options)))
+        return Map(_Mapper(self, _BLOCKING, _Inputs(inputs), _Plan(ordered, errors, window, key, progress, release, options)))
 
     def amap(self, inputs: Iterable[object] | AsyncIterable[object], *, ordered: bool = True, errors: Literal["raise", "return"] = "raise",
              window: int = 1000, key: str | None = None, progress: bool | Callable[[Progress], object] = False, priority: int | None = None,
-             deadline: Duration | None = None, ttl: Duration | None = None, timeout: Duration | None = None) -> AsyncMap:
+             deadline: Duration | None = None, ttl: Duration | None = None, timeout: Duration | None = None, release: bool = True) -> AsyncMap:
         options = _Options(priority=priority, delay=None, at=None, deadline=deadline, ttl=ttl, timeout=timeout)
         source: _Inputs | _AsyncInputs = _AsyncInputs(inputs) if isinstance(inputs, AsyncIterable) else _Inputs(inputs)
-        return AsyncMap(_Mapper(self, _LOOP, source, _Plan(ordered, errors, window, key, progress, options)))
+        return AsyncMap(_Mapper(self, _LOOP, source, _Plan(ordered, errors, window, key, progress, release, options)))
 
     async def _call(self, waiter: _Waiter, payload: object, timeout: Duration | None, again: bool) -> Any:
         request = _Request("POST", self._path + "/call", body=_encode(payload), waits=None)
@@ -927,6 +928,7 @@ class _Plan:
     window: int
     key: str | None
     progress: bool | Callable[[Progress], object]
+    release: bool
     options: _Options
 
 
@@ -950,7 +952,7 @@ class _Mapper:
         self.ended: dict[int, Any] = {}  # values and errors
         self.large: dict[int, str] = {}  # ids of the ended with a large output, by index
         self.read: list[str] = []  # ids of large outputs that are to be released
-        self.releases = True  # False: the server cannot release
+        self.releases = plan.release  # also False once the server has refused to release
         self.blocked_since: float | None = None
         self.taken = self.given = self.spawned = self.failed = 0
         self.total: int | None = inputs.total

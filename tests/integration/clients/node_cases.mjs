@@ -236,6 +236,7 @@ test("a map releases large outputs, also those that wait for their turn when it 
   const [plain, cramped] = [own("echo"), own("cramped")];
   const inputs = range(20).map((n) => Buffer.alloc(20_000, 65 + n));
   await plain.map([inputs[0], 1, inputs[1]]).toArray();
+  await plain.map(inputs, { release: false }).toArray();
   assert.equal((await plain.facts()).evictable, 2);
   assert.deepEqual(await cramped.map(inputs).toArray(), inputs);
   assert.equal((await cramped.facts()).evictable, 20);

@@ -295,6 +295,10 @@ class Maps(Case):
         self.assertEqual(self.facts["evictable"], 0)
         self.assertEqual((len(list(outputs)), self.facts["evictable"]), (2, 2))
 
+    def test_a_map_can_keep_its_outputs(self) -> None:
+        self.assertEqual(len(list(self.function().map([b"x" * 20000] * 2, release=False))), 2)
+        self.assertEqual(self.facts["releases"], 0)
+
     def test_a_blocked_map_releases_outputs_that_wait_for_their_turn(self) -> None:
         inputs = [bytes([65 + n]) * 20000 for n in range(20)]
         self.assertTrue(list(self.function("cramped").map(inputs)) == inputs)
