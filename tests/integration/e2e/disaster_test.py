@@ -192,7 +192,8 @@ class Disaster(ClusterCase):
         for name in ("s1", "s2"):
             shutil.rmtree(self.raft(name))
             cluster.restart(name)
-        cluster.elected()
+        # A leader that has committed nothing yet would wait for s3 instead.
+        wait_for(lambda: {row["log"] for row in cluster.status() if row["name"] != "s3"} == {"member"}, "a second bootstrap")
         cluster.restart("s3")
 
         def refused():
