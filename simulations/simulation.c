@@ -325,7 +325,8 @@ static void operators_plan(struct world *w)
     const char *second =
         w->agents->each[w->agents->count / 2 + world_below(w, w->agents->count / 2)].name;
     operators_setting(o, now + part, "tenant.u1.running", "2");
-    operators_setting(o, now + part, "tenant.default.queued", "40");
+    /* With payload files, the limit refuses many spawns, some after their input was stored. */
+    operators_setting(o, now + part, "tenant.default.queued", w->scenario->payloads ? "8" : "40");
     operators_node(o, now + 2 * part, "node.cordon", first);
     operators_deploy(o, now + 3 * part, &functions[world_below(w, FUNCTIONS_COUNT)], 2);
     operators_node(o, now + 4 * part, "node.drain", second);

@@ -115,6 +115,7 @@ static void on_thread(uv_work_t *work)
         op->status = digest_of(&data, 1, &op->digest);
         break;
     case PAYLOAD_OP_PUT:
+        op->existed = payload_store_has(store, &op->digest);
         op->status =
             payload_store_put(store, &op->digest, payload_blob_bytes(op->data), &op->message);
         break;

@@ -50,6 +50,7 @@ struct payload_op {
     void *owner;
     struct status status;
     struct errmsg message;
+    bool existed;                   /* PUT: the store had the payload before */
     struct payload_op *prev, *next; /* among those on the same payload */
     struct payload_op *ready_prev, *ready_next;
 };

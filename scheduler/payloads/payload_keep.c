@@ -3,7 +3,8 @@
  * A payload lives from its put to the moment when nothing names it:
  *
  *     put (pledged) -> named by an applied command -> dropped -> doomed -> deleted, key first
- *        | its command is refused, or the leader withdraws the put: doomed
+ *        | every put is withdrawn, and one of them created the file: doomed
+ *        | its command is refused: doomed, and pledged until the pledge expires
  *        | never named: an orphan, doomed by a comparison once it is old
  *        named, and not put here -> looked for -> missing -> fetched
  *
@@ -11,7 +12,10 @@
  * is being made names it, and when all that the log of the start holds has been applied: during a
  * replay, "not named" means nothing. Every comparison lists what the state names and what the store
  * holds, and looks at the difference off the loop; what a command names meanwhile is taken out of
- * its findings. */
+ * its findings.
+ *
+ * Equal payloads share one file, and a follower's state may lag. So "not named here" alone never
+ * justifies an early deletion: a leader may have counted this copy for another command. */
 #include "scheduler/payloads/payloads_internal.h"
 
 #include "common/digests.h"
@@ -31,8 +35,11 @@ enum {
 
 struct payload_pledge {
     struct digest digest;
-    uint32_t count; /* puts whose commands were not seen yet */
+    uint32_t count;   /* puts that were not withdrawn, and whose commands were not seen yet */
+    uint32_t writing; /* puts that have not ended */
     bool stored;
+    bool created; /* the file was not here before these puts */
+    bool refused; /* a command for it was refused: only its expiry or another command ends it */
     uint64_t expires_us;
     UT_hash_handle hh;
 };
@@ -93,15 +100,8 @@ void keep_pledge(struct payloads *p, const struct digest *digest)
         HASH_ADD(hh, p->pledges, digest, sizeof g->digest, g);
     }
     g->count++;
+    g->writing++;
     g->expires_us = payloads_after(p, PLEDGE_MS);
-}
-
-void keep_stored(struct payloads *p, const struct digest *digest)
-{
-    struct payload_pledge *g = pledge_find(p, digest);
-    if (g != NULL) {
-        g->stored = true;
-    }
 }
 
 /* A command that was to name it is there. True: what was put here for it is on disk. */
@@ -109,7 +109,7 @@ static bool pledge_release(struct payloads *p, const struct digest *digest)
 {
     struct payload_pledge *g = pledge_find(p, digest);
     bool stored = g != NULL && g->stored;
-    if (g != NULL && --g->count == 0) {
+    if (g != NULL && g->count-- <= 1) {
         pledge_free(p, g);
     }
     return stored;
@@ -517,6 +517,39 @@ static void reconcile_step(struct payloads *p, uint64_t now_us, bool settled)
 
 /* ---- Events ---- */
 
+/* Ends a pledge whose puts were all withdrawn. A file that was here before them stays. */
+static void pledge_settle(struct payloads *p, struct payload_pledge *g)
+{
+    if (g->count > 0 || g->writing > 0 || g->refused || p->closing) {
+        return;
+    }
+    if (g->created && !p->env.is_named(p->env.data, &g->digest)) {
+        cache_drop(p, &g->digest);
+        doom(p, &g->digest, false);
+    }
+    pledge_free(p, g);
+}
+
+void keep_put_ended(struct payloads *p, const struct payload_op *put)
+{
+    struct payload_pledge *g = pledge_find(p, &put->digest);
+    if (g != NULL) {
+        g->writing -= g->writing > 0;
+        g->stored = g->stored || status_is_ok(put->status);
+        g->created = g->created || (status_is_ok(put->status) && !put->existed);
+        pledge_settle(p, g);
+    }
+}
+
+void keep_withdrawn(struct payloads *p, const struct digest *digest)
+{
+    struct payload_pledge *g = pledge_find(p, digest);
+    if (g != NULL) {
+        g->count -= g->count > 0;
+        pledge_settle(p, g);
+    }
+}
+
 void payloads_named(struct payloads *p, const struct digest *payload)
 {
     if (p->closing || digest_is_zero(payload)) {
@@ -528,20 +561,31 @@ void payloads_named(struct payloads *p, const struct digest *payload)
         doomed_free(p, d);
     }
     /* During the replay of a start every payload is named anew; the comparison after it looks. */
+    struct payload_pledge *g = pledge_find(p, payload);
+    if (g != NULL) {
+        g->refused = false;
+    }
     if (!pledge_release(p, payload) && p->reconciled) {
         (void)missing_put(p, payload, payloads_after(p, p->config.check_ms));
     }
 }
 
+/* A command does not say whether its put came here, so the pledge may be that of another command
+ * with the same payload, which is still to come. */
 void payloads_refused(struct payloads *p, const struct digest *payload)
 {
-    if (p->closing || pledge_find(p, payload) == NULL) {
+    struct payload_pledge *g = p->closing ? NULL : pledge_find(p, payload);
+    if (g == NULL) {
         return;
     }
-    (void)pledge_release(p, payload);
-    if (!p->env.is_named(p->env.data, payload)) {
-        cache_drop(p, payload);
-        doom(p, payload, false);
+    if (!g->refused && (doomed_find(p, payload) != NULL || p->env.is_named(p->env.data, payload))) {
+        (void)pledge_release(p, payload); /* An invocation decides when the file goes. */
+        return;
+    }
+    g->count -= g->count > 0;
+    if (!g->refused) {
+        g->refused = true;
+        doom(p, payload, true);
     }
 }
 

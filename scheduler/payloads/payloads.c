@@ -139,7 +139,7 @@ static void job_withdraw(struct payload_job *job)
             have_send(job->p, c->peer, 0, &job->op.digest, STATUS_CANCELED);
         }
     }
-    payloads_refused(job->p, &job->op.digest);
+    keep_withdrawn(job->p, &job->op.digest);
 }
 
 static void job_drop(struct payload_job *job)
@@ -338,9 +338,7 @@ static void on_job_stored(struct payload_op *op)
     struct payload_job *job = op->owner;
     struct payloads *p = job->p;
     job->working = false;
-    if (status_is_ok(op->status)) {
-        keep_stored(p, &op->digest);
-    }
+    keep_put_ended(p, op);
     if (job->over || p->closing) {
         job_drop(job);
         return;
@@ -549,9 +547,7 @@ static void on_put_stored(struct payload_op *op)
     struct payload_remote *put = op->owner;
     struct payloads *p = put->p;
     p->put_bytes -= op->data->buffer.size;
-    if (status_is_ok(op->status)) {
-        keep_stored(p, &op->digest);
-    }
+    keep_put_ended(p, op);
     if (!p->closing) {
         have_send(p, put->peer, put->request, &op->digest, op->status.code);
     }
@@ -576,6 +572,8 @@ static void put_receive(struct payloads *p, uint64_t peer, const struct message 
     }
     if (put == NULL) {
         payload_blob_unref(copy);
+        keep_put_ended(p, &(struct payload_op){.digest = m->payload_put.digest,
+                                               .status = status_of(STATUS_UNAVAILABLE)});
         have_send(p, peer, m->request, &m->payload_put.digest, STATUS_UNAVAILABLE);
         return;
     }
@@ -594,7 +592,7 @@ static void put_receive(struct payloads *p, uint64_t peer, const struct message 
 static void have_receive(struct payloads *p, uint64_t peer, const struct message *m)
 {
     if (m->request == 0 && m->payload_have.code == STATUS_CANCELED) {
-        payloads_refused(p, &m->payload_have.digest); /* job_withdraw of the leader */
+        keep_withdrawn(p, &m->payload_have.digest); /* job_withdraw of the leader */
         return;
     }
     struct payload_job *job;

@@ -139,7 +139,7 @@ bool payloads_send(struct payloads *p, uint64_t peer, const struct message *m);
 /* Called when a command that names this payload was applied. */
 void payloads_named(struct payloads *p, const struct digest *payload);
 /* Called when the state has refused a command that would have named this payload. The payload is
- * deleted unless the state names it, or another command is about to. */
+ * deleted three minutes after its last put, unless a command names it by then. */
 void payloads_refused(struct payloads *p, const struct digest *payload);
 /* Called when the state no longer names this payload: it is deleted. */
 void payloads_dropped(struct payloads *p, const struct digest *payload);

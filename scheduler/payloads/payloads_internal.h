@@ -113,8 +113,10 @@ void fetches_close(struct payloads *p);
 /* Notes that the payload was put for a command that is still to come: it is not deleted
  * meanwhile. */
 void keep_pledge(struct payloads *p, const struct digest *digest);
-/* Notes that a pledged payload is on this scheduler's disk. */
-void keep_stored(struct payloads *p, const struct digest *digest);
+/* Notes the result of the put. Call it once for each keep_pledge. */
+void keep_put_ended(struct payloads *p, const struct payload_op *put);
+/* Notes that no command will come for one of the puts. */
+void keep_withdrawn(struct payloads *p, const struct digest *digest);
 /* Notes the end of a fetch. lost: every other scheduler has said that it lacks the payload. */
 void keep_fetched(struct payloads *p, const struct digest *digest, bool found, bool lost);
 /* Notes that a payload that the state names is not here, so that it is fetched. */

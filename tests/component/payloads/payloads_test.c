@@ -392,12 +392,62 @@ static void a_refused_command_deletes_only_a_payload_that_nothing_names(void **s
     world_until(w, copies_are, &at);
     payloads_refused(n->payloads, &named);
     payloads_refused(n->payloads, &unnamed);
-    world_skip_ms(w, 10000);
+    world_skip_ms(w, 200000);
     at.has[0] = false;
     world_until(w, copies_are, &at);
     world_rest(w);
     assert_true(node_has(n, &named));
     assert_int_equal(payloads_stats(n->payloads).deleted, 1);
+}
+
+/* Spawns the payload with the given seed, has the core refuse it once it is stored, and waits
+ * until the copies of a payload that was refused after it are deleted. */
+static void spawn_withdrawn(struct world *w, uint8_t seed)
+{
+    struct node *n = &w->nodes[0];
+    const uint8_t seeds[] = {seed, 99};
+    struct at at;
+    for (size_t i = 0; i < sizeof seeds; i++) {
+        node_forget(n);
+        n->verdict = STATUS_OK;
+        node_spawn(n, "echo", pattern(BIG, seeds[i]));
+        n->verdict = STATUS_LIMIT;
+        world_until(w, client_told, n);
+        at = (struct at){w, pattern_digest(BIG, seeds[i]), {true, true, true}};
+        world_until(w, copies_are, &at);
+        world_rest(w);
+    }
+    world_skip_ms(w, 10000);
+    at = (struct at){w, at.d, {false, false, false}};
+    world_until(w, copies_are, &at);
+    world_rest(w);
+}
+
+/* The follower has restarted or lags: it has the file of a command that it has not applied. */
+static void a_withdrawal_spares_a_file_that_was_there_before(void **state)
+{
+    struct world *w = world_of(state);
+    const struct digest d = node_put(&w->nodes[1], BIG, 1);
+    spawn_withdrawn(w, 1);
+    assert_true(node_has(&w->nodes[1], &d));
+    assert_false(node_has(&w->nodes[2], &d));
+}
+
+static void a_withdrawal_spares_the_file_of_a_command_in_flight(void **state)
+{
+    struct world *w = world_of(state);
+    struct at at = {w, pattern_digest(BIG, 1), {true, true, true}};
+    node_spawn(&w->nodes[0], "echo", pattern(BIG, 1));
+    world_until(w, core_told, &w->nodes[0]);
+    world_until(w, copies_are, &at);
+    /* The follower applies the refusal of an earlier command, whose put it never got. */
+    payloads_refused(w->nodes[1].payloads, &at.d);
+    spawn_withdrawn(w, 1);
+    assert_true(copies_are(&at));
+    world_name(w, &at.d);
+    world_skip_ms(w, 200000);
+    spawn_withdrawn(w, 1);
+    assert_true(copies_are(&at));
 }
 
 static void a_large_output_is_named_in_the_result(void **state)
@@ -773,6 +823,8 @@ int main(void)
         TEST(what_the_core_would_refuse_is_not_stored),
         TEST(a_spawn_that_is_refused_once_it_is_stored_leaves_no_copy),
         TEST(a_refused_command_deletes_only_a_payload_that_nothing_names),
+        TEST(a_withdrawal_spares_a_file_that_was_there_before),
+        TEST(a_withdrawal_spares_the_file_of_a_command_in_flight),
         TEST(a_large_output_is_named_in_the_result),
         TEST(outputs_of_sensitive_invocations_stay_outside),
         TEST(an_output_that_finds_no_majority_waits_for_its_agent),
