@@ -51,5 +51,7 @@ void namespace_state_leave(struct core *c, struct function_state *f)
 
 bool namespaces_are_shared(const struct core *c)
 {
-    return c->catalog.access.namespaces != NULL;
+    unsigned named = HASH_COUNT(c->catalog.access.namespaces);
+    const struct namespace_state *n = named == 1 ? namespace_state_find(c, "") : NULL;
+    return named > 1 || (n != NULL && n->functions != NULL);
 }

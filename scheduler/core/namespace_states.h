@@ -49,7 +49,8 @@ void namespace_state_release(struct core *c, struct namespace_state *n);
 void namespace_state_enter(struct core *c, struct function_state *f);
 void namespace_state_leave(struct core *c, struct function_state *f);
 
-/* Whether the cluster has a namespace besides default. If not, nothing is kept free for others. */
+/* Whether the cluster has several namespaces; default counts only while it has functions. If not,
+ * nothing is kept free for others. */
 bool namespaces_are_shared(const struct core *c);
 
 #endif

@@ -41,21 +41,27 @@ static int setup_default(void **state)
     return 0;
 }
 
-static int setup(void **state)
+/* Creates the first count of shop and bank. */
+static void namespaces_create(struct world *w, size_t count)
 {
-    (void)setup_default(state);
-    struct world *w = *state;
     const struct command version = {.type = COMMAND_CLUSTER_VERSION,
                                     .by = "",
                                     .command_cluster_version = {.version = ACCESS_VERSION}};
     assert_int_equal(world_apply(w, &version).code, STATUS_OK);
     static const char *const names[] = {"shop", "bank"};
-    for (size_t k = 0; k < 2; k++) {
+    for (size_t k = 0; k < count; k++) {
         const struct command cmd = {.type = COMMAND_NAMESPACE_PUT,
                                     .by = "",
                                     .command_namespace_put = {.name = names[k], .owner = "ann"}};
         assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
     }
+}
+
+static int setup(void **state)
+{
+    (void)setup_default(state);
+    struct world *w = *state;
+    namespaces_create(w, 2);
     world_deploy(w, "shop/f", 1);
     world_deploy(w, "bank/f", 1);
     forget_lines(w);
@@ -279,6 +285,23 @@ static void default_alone_has_all_of_the_memory_and_the_payload_store(void **sta
     while (spawns(w, 1, "f", sizeof large)) {
     }
     assert_int_equal(stored(w, "f")->jobs, 16);
+}
+
+static void a_named_namespace_has_all_of_the_memory_while_default_is_unused(void **state)
+{
+    struct world *w = *state;
+    namespaces_create(w, 1);
+    world_deploy(w, "shop/f", 1);
+    core_memory(w->core, 5 * 17 * sizeof large);
+    while (spawns(w, 1, "shop/f", sizeof large)) {
+    }
+    assert_int_equal(stored(w, "shop/f")->jobs, 12);
+    const struct command delete = {
+        .type = COMMAND_FUNCTION_DELETE, .by = "", .command_function_delete = {.name = "f"}};
+    assert_int_equal(world_apply(w, &delete).code, STATUS_OK);
+    while (spawns(w, 1, "shop/f", sizeof large)) {
+    }
+    assert_int_equal(stored(w, "shop/f")->jobs, 16);
 }
 
 static void kept_outputs_hold_only_their_own_namespace(void **state)
@@ -509,6 +532,7 @@ int main(void)
         SHARED(the_queue_limit_holds_for_redrives),
         SHARED(a_namespace_leaves_memory_for_others),
         ALONE(default_alone_has_all_of_the_memory_and_the_payload_store),
+        ALONE(a_named_namespace_has_all_of_the_memory_while_default_is_unused),
         SHARED(kept_outputs_hold_only_their_own_namespace),
         SHARED(a_namespace_that_is_full_of_inputs_still_runs_them),
         SHARED(a_namespace_leaves_tenants_for_others),
