@@ -6,6 +6,7 @@
 #include "scheduler/core/instance_watch.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/outcomes.h"
 #include "scheduler/core/rounds.h"
 
 static void check_slots(const struct instance *i)
@@ -123,12 +124,32 @@ static void check_nodes(const struct core *c)
     fleet_check(c->fleet);
 }
 
-void core_check(const struct core *c)
+static void count_calls(struct call_load *sum, const struct attempt *list)
 {
-    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
-        check_function(f);
+    for (const struct attempt *a = list; a != NULL; a = a->next) {
+        sum->count += a->job == NULL;
+        sum->bytes += a->payload_size;
     }
-    check_nodes(c);
+}
+
+static void check_namespace_calls(const struct namespace_state *n)
+{
+    struct call_load sum = {0};
+    for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
+        struct call_load own = {0};
+        count_calls(&own, f->queue);
+        for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+            count_calls(&own, i->attempts);
+        }
+        CHECK(f->space == n && own.count == f->calls.count && own.bytes == f->calls.bytes);
+        sum.count += own.count;
+        sum.bytes += own.bytes;
+    }
+    CHECK(sum.count == n->calls.count && sum.bytes == n->calls.bytes);
+}
+
+static void check_calls(const struct core *c)
+{
     uint64_t calls = 0, bytes = 0;
     for (const struct attempt *k = c->attempts; k != NULL; k = k->hh.next) {
         calls += k->job == NULL;
@@ -136,10 +157,60 @@ void core_check(const struct core *c)
     }
     CHECK(calls == c->calls.count && bytes == c->calls.bytes);
     for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        check_namespace_calls(n);
         calls -= n->calls.count;
         bytes -= n->calls.bytes;
     }
     CHECK(calls == 0 && bytes == 0);
+}
+
+static bool load_is_zero(const struct work_load *l)
+{
+    return l->requests == 0 && l->queuing == 0 && l->bytes == 0 && l->file_bytes == 0;
+}
+
+static uint32_t readings_of(const struct reading *list, const struct namespace_state *n)
+{
+    uint32_t count = 0;
+    for (const struct reading *r = list; r != NULL; r = r->next) {
+        count += r->space == n;
+    }
+    return count;
+}
+
+/* What the namespaces hold adds up, and nothing remains once the last proposal has ended. */
+static void check_namespaces(const struct core *c)
+{
+    struct work_load rest = c->pending;
+    uint64_t holders = 0, waiters = 0;
+    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        CHECK(n->readings == readings_of(c->readings, n) + readings_of(c->readings_sent, n));
+        CHECK_IMPLIES(c->proposals == NULL, load_is_zero(&n->pending));
+        rest.requests -= n->pending.requests;
+        rest.queuing -= n->pending.queuing;
+        rest.bytes -= n->pending.bytes;
+        rest.file_bytes -= n->pending.file_bytes;
+        holders += n->holders;
+    }
+    CHECK(load_is_zero(&rest));
+    CHECK(c->pending.queuing == c->tenants_queuing.count);
+    CHECK_IMPLIES(c->proposals == NULL, c->work_pending.count == 0);
+    CHECK_IMPLIES(c->proposals == NULL, holders == HASH_COUNT(c->functions) + c->readings_count);
+    for (const struct job_namespace *n = c->catalog.jobs.namespaces; n != NULL; n = n->hh.next) {
+        CHECK(n->waiters <= c->waiters_count);
+        waiters += n->waiters;
+    }
+    CHECK(waiters == c->waiters_count && waiters == HASH_COUNT(c->waiters));
+}
+
+void core_check(const struct core *c)
+{
+    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+        check_function(f);
+    }
+    check_nodes(c);
+    check_calls(c);
+    check_namespaces(c);
     jobs_check(&c->catalog.jobs);
     for (const struct attempt *w = c->attempts; w != NULL; w = w->hh.next) {
         CHECK_IMPLIES(w->job != NULL, w->job->running == w && w->state == ATTEMPT_RUNNING);

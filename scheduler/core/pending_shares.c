@@ -3,7 +3,7 @@
 #include "common/check.h"
 #include "common/mem.h"
 
-#include <stdio.h>
+#include <string.h>
 
 static struct pending_share *find(const struct pending_shares *s, const char *user)
 {
@@ -37,7 +37,7 @@ struct pending_share *pending_shares_add(struct pending_shares *s, const char *u
     struct pending_share *u = find(s, user);
     if (u == NULL) {
         u = mem_must(mem_zalloc(1, sizeof *u));
-        (void)snprintf(u->user, sizeof u->user, "%s", user);
+        memcpy(u->user, user, strnlen(user, sizeof u->user - 1));
         HASH_ADD_STR(s->by_user, user, u);
     }
     u->count++;

@@ -113,8 +113,12 @@ struct job_tenant *jobs_tenant_find(const struct job_table *t, const char *name)
 void jobs_tenant_name(const char *function, const char *tenant, char out[JOB_TENANT_NAME_BYTES])
 {
     const char *slash = strcmp(tenant, JOB_SCHEDULES_TENANT) == 0 ? strchr(function, '/') : NULL;
-    (void)snprintf(out, JOB_TENANT_NAME_BYTES, "%.*s%s",
-                   slash == NULL ? 0 : (int)(slash + 1 - function), function, tenant);
+    size_t prefix = slash == NULL ? 0 : (size_t)(slash + 1 - function);
+    prefix = prefix < JOB_TENANT_NAME_BYTES ? prefix : JOB_TENANT_NAME_BYTES - 1;
+    size_t length = strnlen(tenant, JOB_TENANT_NAME_BYTES - 1 - prefix);
+    memcpy(out, function, prefix); /* Each spawn comes here three times: no snprintf. */
+    memcpy(out + prefix, tenant, length);
+    out[prefix + length] = '\0';
 }
 
 static struct job_tenant *tenant_get(struct job_table *t, const struct state_job *s)
