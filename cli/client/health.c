@@ -276,7 +276,8 @@ static void add_named(struct health *h)
     }
 }
 
-void health_ask(struct health *h, const struct client *c, uint32_t timeout_ms, uint64_t followed)
+static void ask_once(struct health *h, const struct client *c, uint32_t timeout_ms,
+                     uint64_t followed)
 {
     static const struct query question = {.what = "cluster", .name = ""};
     const struct tls_identity own = client_identity(c);
@@ -291,6 +292,19 @@ void health_ask(struct health *h, const struct client *c, uint32_t timeout_ms, u
         add_named(h);
     }
     health_judge(h, followed);
+}
+
+/* The answers come at different times, and a busy leader commits thousands of entries between
+ * them. So members that seem behind are asked again, and compared with the first commit index. */
+void health_ask(struct health *h, const struct client *c, uint32_t timeout_ms, uint64_t followed)
+{
+    ask_once(h, c, timeout_ms, followed);
+    if (followed == 0 && h->state == HEALTH_DEGRADED && h->answering == h->members &&
+        h->commit > HEALTH_BEHIND_MAX) {
+        uint64_t nearly = h->commit - HEALTH_BEHIND_MAX;
+        health_close(h);
+        ask_once(h, c, timeout_ms, nearly);
+    }
 }
 
 void health_close(struct health *h)
