@@ -198,9 +198,8 @@
  * From a scheduler to any peer: cluster, at most one.
  * From an agent: boot, as in node_register; term: of the last leader that this process obeyed. */
 #define FIELDS_hello(F, L, M)                                                                      \
-    F(U32, version_min)                                                                            \
-    F(U32, version_max) F(STR, build) F(STR, address) F(U64, outside_index) F(BYTES, keys)         \
-    L(cluster_id, cluster) F(U64, boot) F(U64, term)
+    F(U32, version_min) F(U32, version_max) F(STR, build) F(STR, address) F(U64, outside_index)    \
+    F(BYTES, keys) L(cluster_id, cluster) F(U64, boot) F(U64, term)
 /* The answer to whatever has no answer of its own. leader: where to ask instead, when code is
  * NOT_LEADER. */
 #define FIELDS_reply(F, L, M)                                                                      \
@@ -359,24 +358,11 @@
  * before, who do not say. address: where other agents get memory snapshots from this one; empty:
  * nowhere. */
 #define FIELDS_node_register(F, L, M)                                                              \
-    F(U64, boot)                                                                                   \
-    F(U32, cpu_millis)                                                                             \
-    F(U64, memory_bytes)                                                                           \
-    L(pair, labels)                                                                                \
-    L(instance_report, instances)                                                                  \
-    L(attempt_report, attempts)                                                                    \
-    L(gpu_inventory, gpu)                                                                          \
-    F(BOOL, walls_said)                                                                            \
-    L(text, walls_not_needed)                                                                      \
-    F(BOOL, egress)                                                                                \
-    F(STR, gvisor)                                                                                 \
-    F(STR, gvisor_why)                                                                             \
-    F(BOOL, probe)                                                                                 \
-    L(snapshot_inventory, snapshots)                                                               \
-    F(STR, no_images)                                                                              \
-    F(STR, address)                                                                                \
-    F(U64, unix_ms) \
-    L(attempt_report, finished)
+    F(U64, boot) F(U32, cpu_millis) F(U64, memory_bytes) L(pair, labels)                           \
+    L(instance_report, instances) L(attempt_report, attempts) L(gpu_inventory, gpu)                \
+    F(BOOL, walls_said) L(text, walls_not_needed) F(BOOL, egress) F(STR, gvisor)                   \
+    F(STR, gvisor_why) F(BOOL, probe) L(snapshot_inventory, snapshots) F(STR, no_images)           \
+    F(STR, address) F(U64, unix_ms) L(attempt_report, finished)
 /* leased: a leader has answered the agent within the lease. refusal: why the agent does not obey
  * the receiver, which leads another cluster; else empty. */
 #define FIELDS_heartbeat(F, L, M)                                                                  \
@@ -513,15 +499,9 @@
  * of files; a scheduler's backup section gives their paths instead. origin: enum backup_origin.
  * since_ms: since when the cluster has had a schedule. */
 #define FIELDS_backup_spec(F, L, M)                                                                \
-    F(STR, to)                                                                                     \
-    F(U64, every_ms)                                                                               \
-    F(U32, keep)                                                                                   \
-    F(BOOL, without_payloads)                                                                      \
-    F(STR, endpoint)                                                                               \
-    F(STR, region)                                                                                 \
-    F(STR, endpoint_ca)                                                                            \
-    F(STR, credentials)                                                                            \
-    F(STR, endpoint_ca_file) F(STR, credentials_file) F(U32, origin) F(STR, by) F(U64, since_ms)
+    F(STR, to) F(U64, every_ms) F(U32, keep) F(BOOL, without_payloads) F(STR, endpoint)            \
+    F(STR, region) F(STR, endpoint_ca) F(STR, credentials) F(STR, endpoint_ca_file)                \
+    F(STR, credentials_file) F(U32, origin) F(STR, by) F(U64, since_ms)
 
 /* A follower's backup section, for a leader whose state has no schedule. Since version 6. */
 #define FIELDS_backup_section(F, L, M) M(backup_spec, spec)
@@ -689,17 +669,12 @@
     F(STR, user)                                                                                   \
     F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(STR, reason) F(U64, time_ms)
 #define FIELDS_state_user(F, L, M)                                                                 \
-    F(STR, name)                                                                                   \
-    F(BOOL, emergency)                                                                             \
-    F(BOOL, suspended) F(U64, seen_ms) F(U64, holder_ms) F(U64, since_ms) F(STR, family)           \
-        F(STR, invited_by) F(U64, emergency_ms) F(STR, emergency_reason)
+    F(STR, name) F(BOOL, emergency) F(BOOL, suspended) F(U64, seen_ms) F(U64, holder_ms)           \
+    F(U64, since_ms) F(STR, family) F(STR, invited_by) F(U64, emergency_ms)                        \
+    F(STR, emergency_reason)
 #define FIELDS_state_api_token(F, L, M)                                                            \
-    F(STR, name)                                                                                   \
-    F(DIGEST, hash)                                                                                \
-    F(STR, role)                                                                                   \
-    F(STR, scope)                                                                                  \
-    F(U64, until_ms) F(STR, by) F(U64, time_ms) F(U64, used_ms) F(STR, short_name)                 \
-        F(BOOL, delegated)
+    F(STR, name) F(DIGEST, hash) F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by)            \
+    F(U64, time_ms) F(U64, used_ms) F(STR, short_name) F(BOOL, delegated)
 /* A user has made use of a permission. Without one: he was there. */
 #define FIELDS_state_use(F, L, M) F(STR, user) F(STR, scope) F(STR, permission) F(U64, time_ms)
 #define FIELDS_state_image(F, L, M) M(image_spec, spec) F(U64, index) F(U64, time_ms)
@@ -709,10 +684,8 @@
     F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions)
 #define FIELDS_state_node(F, L, M) F(STR, name) F(U32, mode) F(U64, index) F(STR, reason)
 #define FIELDS_state_token(F, L, M)                                                                \
-    F(STR, id)                                                                                     \
-    F(STR, role)                                                                                   \
-    F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by) F(STR, grant) F(STR, family)        \
-        F(STR, ended)
+    F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by)             \
+    F(STR, grant) F(STR, family) F(STR, ended)
 #define FIELDS_state_revoked(F, L, M) F(STR, what) F(STR, reason) F(U64, time_ms)
 /* A durable invocation. In a snapshot these follow the state, one frame each. A repeated key is
  * compared by input_tag; by key_check when the invocation is older than the tag. gone_ms: when all
@@ -766,31 +739,15 @@
  * input_tags, from the first spawn that brought one; empty before. given: the revoked names that
  * were given anew, each with the family that has it. */
 #define FIELDS_state(F, L, M)                                                                      \
-    F(U64, index)                                                                                  \
-    F(U64, time_ms)                                                                                \
-    L(state_function, functions)                                                                   \
-    L(state_node, nodes)                                                                           \
-    L(state_token, tokens)                                                                         \
-    L(state_revoked, revoked)                                                                      \
-    L(pair, settings)                                                                              \
-    L(pair, schedulers)                                                                            \
-    L(state_schedule, schedules)                                                                   \
-    L(state_key, keys)                                                                             \
-    F(U64, jobs_count)                                                                             \
-    F(U64, jobs_late)                                                                              \
-    L(state_image, images)                                                                         \
-    F(U64, collect_index)                                                                          \
-    F(U64, collect_before_ms)                                                                      \
-    F(U32, cluster_version)                                                                        \
-    F(BYTES, input_secret)                                                                         \
-    L(pair, given)                                                                                 \
-    F(U32, access_mode)                                                                            \
-    F(BOOL, access_inherit)                                                                        \
-    F(U64, access_lowered_ms)                                                                      \
-    L(pair, token_users) L(state_namespace, namespaces) L(state_role, roles)                       \
-        L(state_binding, bindings) L(state_user, users) L(state_api_token, api_tokens)             \
-            L(state_use, uses) L(state_secret, secrets) L(state_audit, audit)                     \
-    L(backup_spec, backup) F(U32, schedulers_most)
+    F(U64, index) F(U64, time_ms) L(state_function, functions) L(state_node, nodes)                \
+    L(state_token, tokens) L(state_revoked, revoked) L(pair, settings) L(pair, schedulers)         \
+    L(state_schedule, schedules) L(state_key, keys) F(U64, jobs_count) F(U64, jobs_late)           \
+    L(state_image, images) F(U64, collect_index) F(U64, collect_before_ms) F(U32, cluster_version) \
+    F(BYTES, input_secret) L(pair, given) F(U32, access_mode) F(BOOL, access_inherit)              \
+    F(U64, access_lowered_ms) L(pair, token_users) L(state_namespace, namespaces)                  \
+    L(state_role, roles) L(state_binding, bindings) L(state_user, users)                           \
+    L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets)                     \
+    L(state_audit, audit) L(backup_spec, backup) F(U32, schedulers_most)
 
 /* Nested types first, in an order in which each is complete before it is used. Names in snake and
  * camel case. */

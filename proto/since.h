@@ -151,8 +151,7 @@
 
 /* Those alone that do harm when a leader overlooks them. */
 #define SINCE_SETTINGS(S)                                                                          \
-    S("work.hold", 3)                                                                              \
-    S("placement.policy", 4) S("retention.payloads", 5) S("namespaces.queued", 6)                  \
-        S("namespaces.running", 6)
+    S("work.hold", 3) S("placement.policy", 4) S("retention.payloads", 5)                          \
+    S("namespaces.queued", 6) S("namespaces.running", 6)
 
 #endif

@@ -36,7 +36,9 @@
 /* 2: the cluster's version itself. 3: names given anew, holds, keys for the names of payload files
  * and for comparing inputs, limits of the state (tests/unit/scheduler/limits_test.c), stop_grace,
  * failures for good. 4: shares of GPUs, the keys of placement beside require. 5: namespaces,
- * access, tokens, the audit log, retention, secrets. 6: see docs/reference/version-history.md. */
+ * access, tokens, the audit log, retention, secrets. 6: the cluster ID, limits per namespace,
+ * certificate holders, token names per namespace, scopes in audit records, releasing outputs, the
+ * backup schedule. */
 enum { VERSION_LATEST = 6 };
 
 struct version_range {
