@@ -17,7 +17,7 @@
 #include <string.h>
 
 enum { FRAME_HEAD = 4, FRAME_MAX = RESTORE_BYTES_MAX, DAY_MS = 24 * 3600 * 1000 };
-enum { LARGE_STATE_VERSION = 6 }; /* Earlier cluster versions restore at most 1 GiB. */
+enum { LARGE_STATE_VERSION = 6 };
 
 /* Never changed once made; a pin shares it. */
 struct restore_piece {
@@ -290,8 +290,9 @@ static struct status piece_check(const struct core *c, const struct command_rest
                            HASH_COUNT(c->catalog.functions),
                            (unsigned)jobs_count(&c->catalog.jobs));
     }
-    const int max =
-        catalog_cluster_version(&c->catalog) < LARGE_STATE_VERSION ? 1 << 30 : RESTORE_BYTES_MAX;
+    const int max = catalog_cluster_version(&c->catalog) < LARGE_STATE_VERSION
+                        ? RESTORE_SMALL_BYTES_MAX
+                        : RESTORE_BYTES_MAX;
     if (p->total > (uint64_t)max) {
         return status_fail(msg, STATUS_LIMIT,
                            "the backup's state has %" PRIu64 " bytes; at most %d can be restored",

@@ -45,6 +45,7 @@ static void limits_of_version_1_stay(void **state)
     assert_int_equal(SPAWN_INLINE_BYTES_MAX, 16384);
     assert_int_equal(SPAWN_PRIORITY_MAX, 9);
     assert_int_equal(NAME_BYTES_MAX, 63);
+    assert_int_equal(RESTORE_SMALL_BYTES_MAX, 1 << 30);
     assert_int_equal(RESTORE_PIECE_BYTES_MAX, 512 << 10);
 }
 
