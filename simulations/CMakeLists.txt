@@ -11,7 +11,7 @@ skep_library(sim_raft
 
 # The real code of payloads, on a disk, threads and a loop of the simulator's: payload_disk.h.
 set(payloads)
-foreach(name payload_fetch payload_io payload_keep payload_loads payload_shares payloads)
+foreach(name payload_fetch payload_io payload_keep payload_loads payload_serve payload_shares payloads)
   list(APPEND payloads ${CMAKE_SOURCE_DIR}/scheduler/payloads/${name}.c)
 endforeach()
 set(replaced uv_queue_work=sim_queue_work uv_async_init=sim_async_init uv_async_send=sim_async_send uv_close=sim_close)

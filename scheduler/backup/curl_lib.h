@@ -12,13 +12,11 @@
 
 #include <curl/curl.h>
 
-#define CURL_LIB_FUNCTIONS(X)                                                                      \
-    X(easy_cleanup)                                                                                \
-    X(easy_escape)                                                                                 \
-    X(easy_getinfo)                                                                                \
-    X(easy_init)                                                                                   \
-    X(easy_perform) X(easy_reset) X(easy_setopt) X(easy_strerror) X(free) X(global_init)           \
-        X(slist_append) X(slist_free_all)
+/* clang-format off */
+#define CURL_LIB_FUNCTIONS(X) \
+    X(easy_cleanup) X(easy_escape) X(easy_getinfo) X(easy_init) X(easy_perform) X(easy_reset) \
+    X(easy_setopt) X(easy_strerror) X(free) X(global_init) X(slist_append) X(slist_free_all)
+/* clang-format on */
 
 struct curl_lib {
 #define X(name) __typeof__(curl_##name) *name;

@@ -5,6 +5,7 @@ skep_library(scheduler_payloads
     payload_io.c
     payload_keep.c
     payload_loads.c
+    payload_serve.c
     payload_shares.c
     payloads.c
   LINK skep_store skep_proto skep_common PkgConfig::libuv)

@@ -124,4 +124,10 @@ void keep_lacking(struct payloads *p, const struct digest *digest);
 void keep_maintain(struct payloads *p);
 void keep_close(struct payloads *p);
 
+/* payload_serve.c */
+void have_send(struct payloads *p, uint64_t peer, uint64_t request, const struct digest *digest,
+               enum status_code code);
+void serve_put(struct payloads *p, uint64_t peer, const struct message *m);
+void serve_get(struct payloads *p, uint64_t peer, const struct message *m);
+
 #endif

@@ -24,6 +24,7 @@ skep_library(scheduler_state
     jobs.c
     jobs_apply.c
     jobs_retention.c
+    jobs_schedules.c
     jobs_snapshot.c
     jobs_tag.c
     jobs_usage.c

@@ -138,4 +138,10 @@ void access_joins_revoke(struct catalog *c, const char *what);
 struct status access_revoke_check(const struct catalog *c, const struct command *cmd,
                                   struct errmsg *msg);
 
+/* Apply COMMAND_API_TOKEN_PUT and COMMAND_API_TOKEN_END. */
+struct status access_token_apply_put(struct catalog *c, const struct command *cmd,
+                                     struct errmsg *msg);
+struct status access_token_apply_end(struct catalog *c, const struct command *cmd,
+                                     struct errmsg *msg);
+
 #endif

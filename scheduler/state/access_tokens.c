@@ -1,10 +1,12 @@
-/* The names of API tokens, and their ties to their creators.
+/* API tokens: their commands, their names, and their ties to their creators.
  *
  * A token's name is unique in its namespace. The token acts as a user, whose name appears in the
  * audit log and in the settings tenant.USER.*: token.NAME, or token.NAMESPACE.NAME if another
  * namespace has used token.NAME. A user name stays with its namespace after the token has ended. */
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/namespace_limits.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -192,4 +194,85 @@ void access_user_tokens_delegate(struct catalog *c, const char *name)
          k = k->hh.next) {
         k->delegated = k->delegated || strcmp(k->by, name) == 0;
     }
+}
+
+/* ---- Commands ---- */
+
+static struct status token_name_check(const char *name, struct errmsg *msg)
+{
+    struct name parsed;
+    const size_t max = NAME_BYTES_MAX - strlen(ACCESS_TOKEN_PREFIX);
+    TRY(name_parse("token name", name, strlen(name), &parsed, msg));
+    return strlen(name) <= max ? status_ok()
+                               : status_fail(msg, STATUS_LIMIT,
+                                             "token name %s is longer than %zu bytes", name, max);
+}
+
+static struct status tokens_make_room(struct catalog *c, struct errmsg *msg)
+{
+    struct access_token *k, *next;
+    if (HASH_COUNT(c->access.tokens) < ACCESS_TOKENS_MAX) {
+        return status_ok();
+    }
+    HASH_ITER(hh, c->access.tokens, k, next) {
+        if (k->until_ms <= c->time_ms) {
+            access_token_end(c, k);
+        }
+    }
+    return HASH_COUNT(c->access.tokens) < namespaces_total_max(c, STORED_API_TOKENS)
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "there are %d tokens, which is the limit; see skep token revoke",
+                             ACCESS_TOKENS_MAX);
+}
+
+struct status access_token_apply_put(struct catalog *c, const struct command *cmd,
+                                     struct errmsg *msg)
+{
+    const struct command_api_token_put *put = &cmd->command_api_token_put;
+    struct access_token like = {.hash = put->hash, .time_ms = c->time_ms};
+    struct access_gift g = {.for_ms = put->for_ms};
+    TRY(token_name_check(put->name, msg));
+    if (put->for_ms == 0 || digest_is_zero(&put->hash)) {
+        return status_fail(msg, STATUS_INVALID, "a token needs a hash and an expiry: --for 720h");
+    }
+    TRY(access_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
+    struct access_token *known = access_token_in(c, put->name, &g.scope);
+    if (known != NULL && known->until_ms > c->time_ms) {
+        return status_fail(
+            msg, STATUS_EXISTS,
+            "token %s already exists: choose another name, or first skep token revoke %s",
+            put->name, put->name);
+    }
+    if (access_token_shown(&c->access, &put->hash, 0) != NULL) {
+        return status_fail(msg, STATUS_EXISTS, "another token has that hash");
+    }
+    TRY(namespace_fits(c, STORED_API_TOKENS, access_scope_namespace(&g.scope).text, 1, msg));
+    if (known != NULL) {
+        access_token_end(c, known);
+    }
+    TRY(tokens_make_room(c, msg));
+    like.role = g.role;
+    like.scope = g.scope;
+    like.until_ms = g.until_ms;
+    (void)snprintf(like.by, sizeof like.by, "%s", access_actor(cmd));
+    (void)snprintf(like.name, sizeof like.name, "%s", put->name);
+    /* In mode enforce, only a break-glass user can create a token that outlasts its creator's
+     * binding, and does so on purpose. */
+    like.delegated = access_tracks_holders(c) &&
+                     (c->access.mode != ACCESS_ENFORCE || access_token_backed(&c->access, &like));
+    access_token_user_take(c, &like);
+    access_token_put(&c->access, &like);
+    return status_ok();
+}
+
+struct status access_token_apply_end(struct catalog *c, const struct command *cmd,
+                                     struct errmsg *msg)
+{
+    struct access_token *k = NULL;
+    TRY(token_name_check(cmd->command_api_token_end.name, msg));
+    TRY(access_token_named(c, cmd, &k, msg));
+    TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &k->scope, msg));
+    access_token_end(c, k);
+    return status_ok();
 }
