@@ -355,6 +355,9 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     if (m.type == MESSAGE_RESULT && m.result.code == STATUS_LIMIT) {
         world_fail(s->world, "%s has sent %s a call for a slot that is taken", s->name, peer->name);
     }
+    if (tamper_request(s, handle, &m)) {
+        return;
+    }
     if (peer->role != ROLE_USER || core_admit(s->core, scheduler_time(s), handle, &m)) {
         env_admitted(s, handle, &m);
     }

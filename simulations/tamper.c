@@ -86,6 +86,15 @@ static void answer_stale(struct scheduler *s, uint64_t peer, const struct messag
     arena_close(&a);
 }
 
+bool tamper_request(struct scheduler *s, uint64_t peer, const struct message *m)
+{
+    if (m->type != MESSAGE_OUTCOME_QUERY || !is(s, SIMULATION_BUG_STALE_READ)) {
+        return false;
+    }
+    answer_stale(s, peer, m);
+    return true;
+}
+
 static void misread_node(const struct scheduler *s, struct node_register *r)
 {
     if (is(s, SIMULATION_BUG_LARGE_NODE)) {
@@ -109,10 +118,6 @@ bool tamper_receive(struct scheduler *s, uint64_t *peer, struct message *m)
     }
     if (m->type == MESSAGE_RESULT && m->result.durable && is(s, SIMULATION_BUG_ANY_ATTEMPT)) {
         take_for_current(s, peer, &m->result);
-    }
-    if (m->type == MESSAGE_OUTCOME_QUERY && is(s, SIMULATION_BUG_STALE_READ)) {
-        answer_stale(s, *peer, m);
-        return true;
     }
     if (m->type == MESSAGE_ADMIN && strcmp(m->admin.action, "invocation.cancel") == 0 &&
         core_is_leader(s->core) && world_bug(s->world, SIMULATION_BUG_CANCEL_LOST, 3)) {

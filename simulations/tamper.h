@@ -12,6 +12,8 @@
 /* On the way out of the core. May change *m, or send and answer true: nothing more is to be
  * done. */
 bool tamper_send(struct scheduler *s, uint64_t peer, struct message *m);
+/* Before authorization, where a follower redirects. True: the request has been answered. */
+bool tamper_request(struct scheduler *s, uint64_t peer, const struct message *m);
 /* On the way into the core. May change *peer and *m, or answer true: it is not handed over. */
 bool tamper_receive(struct scheduler *s, uint64_t *peer, struct message *m);
 /* Before it goes into the log. May propose more. */
