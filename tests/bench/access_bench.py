@@ -33,6 +33,7 @@ def allow_both_modes(cluster: Cluster) -> None:
         cluster.skep("user", "emergency", name)
         wait_for(lambda: cluster.rows("whoami", env=environ)[0]["seen_ms"], f"{name} is seen")
     cluster.skep("access", "grant", "dev", "owner", "--in", "default")
+    cluster.skep("access", "emergency", "--reason", "the benchmark leaves enforce")
 
 
 def leader_ns(cluster: Cluster) -> int:
