@@ -38,8 +38,8 @@
  * failures for good. 4: shares of GPUs, the keys of placement beside require. 5: namespaces,
  * access, tokens, the audit log, retention, secrets. 6: the cluster ID, limits per namespace,
  * certificate holders, token names per namespace, scopes in audit records, releasing outputs, the
- * backup schedule. */
-enum { VERSION_LATEST = 6 };
+ * backup schedule. 7: which revisions have served, token rotation. */
+enum { VERSION_LATEST = 7 };
 
 struct version_range {
     uint32_t min, max;
