@@ -169,8 +169,8 @@
 #define FIELDS_isolation_result(F, L, M) F(STR, check) F(U32, verdict) F(STR, detail)
 
 /* One line of a function's schedules: cron (five fields) or @every; catch_up: how many missed times
- * are made up for after an outage, 0: none. timezone: what it is called, empty for UTC; zone_rule:
- * common/function/zone.h. overlap: skip or replace, or queue (or empty). */
+ * are made up for after an outage, 0: none. timezone: what it is called, empty for UTC; zone_rule
+ * and zone_exceptions: common/function/zone.h. overlap: skip or replace, or queue (or empty). */
 #define FIELDS_schedule_spec(F, L, M)                                                              \
     F(STR, name)                                                                                   \
     F(STR, cron)                                                                                   \
@@ -178,7 +178,8 @@
     F(U32, catch_up)                                                                               \
     F(STR, timezone)                                                                               \
     F(STR, zone_rule)                                                                              \
-    F(STR, overlap)
+    F(STR, overlap)                                                                                \
+    F(STR, zone_exceptions)
 
 /* A secret that a function names, of its own namespace. version 0: the newest. env: the variable
  * that holds it; empty: it is a file. */

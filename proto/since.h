@@ -147,6 +147,7 @@
     F(BYTES, command_expire, cut, 5, "retention.payloads")                                         \
     F(STR, schedule_spec, timezone, 3, "a schedule's timezone")                                    \
     F(STR, schedule_spec, zone_rule, 3, "a schedule's timezone")                                   \
+    F(STR, schedule_spec, zone_exceptions, 7, "a time zone with irregular clock changes")          \
     F(STR, schedule_spec, overlap, 3, "a schedule's overlap")
 
 /* Those alone that do harm when a leader overlooks them. */
