@@ -165,7 +165,12 @@ class GpuSnapshots(GpuCase):
         self.deploy("slow", SLOW)
         self.assertEqual(self.cluster.call("slow"), b'"answered"')
         self.wait_gone("slow")
-        wait_for(lambda: "GPUs assigned" in self.cluster.log("n1").rpartition("instance ended")[2], "its snapshot has the device", DEADLINE)
+
+        def snapshot_was_assigned():
+            """Each instance has ended, so one more assignment is the snapshot's, whichever the log has first."""
+            log = self.cluster.log("n1")
+            return log.count("GPUs assigned") > log.count("instance ended")
+        wait_for(snapshot_was_assigned, "its snapshot has the device", DEADLINE)
         self.assertEqual(self.cluster.call("slow"), b'"answered"')
         wait_for(lambda: "its GPU was needed for an instance" in self.why("slow"), "the reason is told")
 
