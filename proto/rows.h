@@ -85,7 +85,8 @@
 #define FIELDS_start_phase(F, L, M) F(STR, name) F(U64, us)
 /* gpus: the uuids of the devices that it holds. origin: how it was made, "cold", "restored" or
  * "standby" (restored before anybody asked), and origin_why, why not in a faster way; phases add up
- * to startup_us. gpu_share_millis: of its device, 0: it holds its devices whole. */
+ * to startup_us. gpu_share_millis: of its device, 0: it holds its devices whole. fetch_bytes: of
+ * the code and image that its start waits for, of which fetched_bytes have arrived; 0: none. */
 #define FIELDS_instance_report(F, L, M)                                                            \
     F(ID, instance)                                                                                \
     F(DIGEST, revision)                                                                            \
@@ -101,7 +102,9 @@
     F(STR, origin)                                                                                 \
     F(STR, origin_why)                                                                             \
     L(start_phase, phases)                                                                         \
-    F(U32, gpu_share_millis)
+    F(U32, gpu_share_millis)                                                                       \
+    F(U64, fetch_bytes)                                                                            \
+    F(U64, fetched_bytes)
 #define FIELDS_attempt_report(F, L, M)                                                             \
     F(ID, invocation)                                                                              \
     F(U32, attempt)                                                                                \
@@ -547,6 +550,10 @@
 #define FIELDS_command_function_delete(F, L, M) F(STR, name) F(U64, check_index)
 #define FIELDS_command_function_rollback(F, L, M)                                                  \
     F(STR, name) F(DIGEST, revision) F(U64, check_index)
+/* What the leader has seen of a revision (scheduler/state/revision_history.h). proof: enum
+ * revision_proof. finished_order: of the revision whose rollout finished last. */
+#define FIELDS_command_revision_record(F, L, M)                                                    \
+    F(STR, name) F(DIGEST, revision) F(U32, proof) F(U64, finished_order)
 #define FIELDS_command_node_admit(F, L, M) F(STR, name)
 #define FIELDS_command_node_set(F, L, M) F(STR, name) F(U32, mode) F(STR, reason)
 #define FIELDS_command_node_remove(F, L, M) F(STR, name)
@@ -680,9 +687,10 @@
 #define FIELDS_state_use(F, L, M) F(STR, user) F(STR, scope) F(STR, permission) F(U64, time_ms)
 #define FIELDS_state_image(F, L, M) M(image_spec, spec) F(U64, index) F(U64, time_ms)
 #define FIELDS_state_revision(F, L, M)                                                             \
-    F(DIGEST, revision) M(function_spec, spec) F(U64, index) F(U64, time_ms)
+    F(DIGEST, revision) M(function_spec, spec) F(U64, index) F(U64, time_ms) F(U32, proof)         \
+    F(U64, order) F(BOOL, rolled_back)
 #define FIELDS_state_function(F, L, M)                                                             \
-    F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions)
+    F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions) F(U64, finished_order)
 #define FIELDS_state_node(F, L, M) F(STR, name) F(U32, mode) F(U64, index) F(STR, reason)
 #define FIELDS_state_token(F, L, M)                                                                \
     F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by)             \
@@ -908,6 +916,7 @@
     X(command_secret_delete, CommandSecretDelete, COMMAND_SECRET_DELETE)                           \
     X(command_audit, CommandAudit, COMMAND_AUDIT)                                                  \
     X(command_release, CommandRelease, COMMAND_RELEASE)                                            \
-    X(command_backup_schedule, CommandBackupSchedule, COMMAND_BACKUP_SCHEDULE)
+    X(command_backup_schedule, CommandBackupSchedule, COMMAND_BACKUP_SCHEDULE)                     \
+    X(command_revision_record, CommandRevisionRecord, COMMAND_REVISION_RECORD)
 
 #endif

@@ -53,6 +53,7 @@
     A(command_deploy, 3)                                                                           \
     A(command_function_delete, 1)                                                                  \
     A(command_function_rollback, 2)                                                                \
+    N(command_revision_record, 4, 7, "the record of served revisions")                             \
     A(command_node_admit, 1)                                                                       \
     A(command_node_set, 3)                                                                         \
     A(command_node_remove, 1)                                                                      \
@@ -133,6 +134,10 @@
     F(STR, command_token_use, family, 3, "reusing a name")                                         \
     F(U64, command_function_delete, check_index, 5, "If-Match")                                    \
     F(U64, command_function_rollback, check_index, 5, "If-Match")                                  \
+    F(U32, state_revision, proof, 7, "the record of served revisions")                             \
+    F(U64, state_revision, order, 7, "the record of served revisions")                             \
+    F(BOOL, state_revision, rolled_back, 7, "the record of served revisions")                      \
+    F(U64, state_function, finished_order, 7, "the record of served revisions")                    \
     F(U64, function_spec, stop_grace_ms, 3, "stop_grace")                                          \
     F(BOOL, command_finish, final, 3, "a permanent failure")                                       \
     F(U32, function_spec, rate_rest, 3, "a limits.rate finer than thousandths a second")           \

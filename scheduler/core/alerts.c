@@ -44,6 +44,7 @@ static const struct {
     [ALERT_NODE_LOST] = {"node_lost", 0},
     [ALERT_NAMESPACE_FULL] = {"namespace_full", 0},
     [ALERT_START_FAILS] = {"start_fails", 0},
+    [ALERT_CRASH_LOOP] = {"crash_loop", 0},
     [ALERT_NEVER_FITS] = {"never_fits", 0},
     [ALERT_NO_ROOM] = {"no_room", 30},
     [ALERT_STARTS_REFUSED] = {"starts_refused", 30},

@@ -101,6 +101,7 @@ struct core {
     uint32_t changes_pending;
     uint64_t changes_pending_bytes; /* that they may add to the state */
     uint32_t functions_pending;     /* deploys, rollbacks and deletions among them */
+    uint32_t records_pending;       /* revision_records.c */
     struct pending_shares work_pending;
     struct pending_shares tenants_queuing; /* work_in_flight.c */
     struct work_load pending;              /* the sum over the namespaces */

@@ -201,6 +201,7 @@ ROW(command_function_delete, tell(t, "function.delete", m->name))
 ROW(command_function_rollback, tell(t, "function.rollback", m->name),
     with(t, "revision", digest(t, &m->revision)),
     t->redundant = is_current(c, m->name, &m->revision))
+ROW(command_revision_record, NO_RECORD) /* No user asks for it. */
 ROW(command_node_admit, tell(t, "node.admit", m->name))
 ROW(command_node_set, tell(t, node_action(m->mode), m->name), t->redundant = node_is(c, m))
 ROW(command_node_remove, tell(t, "node.remove", m->name))

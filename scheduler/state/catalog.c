@@ -5,6 +5,7 @@
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
 
 #include <inttypes.h>
@@ -140,21 +141,21 @@ void catalog_revision_put(struct catalog *c, struct catalog_function *f, const s
     const uint64_t bytes = function_spec_bytes(&r->spec);
     c->spec_bytes += bytes;
     f->spec_bytes += bytes;
-    DL_APPEND(f->revisions, r);
     int count;
     struct catalog_revision *each;
     DL_COUNT(f->revisions, each, count);
-    if (count > CATALOG_REVISIONS_MAX) {
-        revision_free(c, f, f->revisions);
+    if (count >= CATALOG_REVISIONS_MAX) {
+        revision_free(c, f, revision_history_expendable(c, f));
     }
+    DL_APPEND(f->revisions, r);
 }
 
 /* Makes a revision of f the one that calls go to. Schedules that come back with one of before begin
  * anew: what they did while they were gone, or were meant to do, is not made up for. */
-static void revision_use(struct catalog *c, struct catalog_function *f,
-                         const struct catalog_revision *r)
+static void revision_use(struct catalog *c, struct catalog_function *f, struct catalog_revision *r)
 {
     bool back = r->index != c->index && digest_compare(&f->current, &r->id) != 0;
+    revision_history_use(c, f, r);
     f->current = r->id;
     f->index = c->index;
     jobs_schedules_keep(&c->jobs, f->name, &r->spec);
@@ -208,7 +209,9 @@ static struct status revision_fits(const struct catalog *c, const struct catalog
     int count;
     DL_COUNT(oldest, each, count);
     const uint64_t bytes = function_spec_bytes(spec);
-    const uint64_t freed = count < CATALOG_REVISIONS_MAX ? 0 : function_spec_bytes(&oldest->spec);
+    const uint64_t freed = count < CATALOG_REVISIONS_MAX
+                               ? 0
+                               : function_spec_bytes(&revision_history_expendable(c, f)->spec);
     TRY(namespace_fits(c, STORED_FUNCTIONS, space, f == NULL, msg));
     return namespace_fits(c, STORED_SPEC_BYTES, space, bytes > freed ? bytes - freed : 0, msg);
 }
@@ -525,6 +528,7 @@ static struct status apply_cluster_version(struct catalog *c, const struct comma
                            catalog_cluster_version(c));
     }
     catalog_version_put(c, version);
+    revision_history_begin(c);
     return status_ok();
 }
 
@@ -614,6 +618,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_DEPLOY] = apply_deploy,
         [COMMAND_FUNCTION_DELETE] = apply_function_delete,
         [COMMAND_FUNCTION_ROLLBACK] = apply_function_rollback,
+        [COMMAND_REVISION_RECORD] = revision_history_apply,
         [COMMAND_NODE_ADMIT] = apply_node_admit,
         [COMMAND_NODE_SET] = apply_node_set,
         [COMMAND_NODE_REMOVE] = catalog_apply_node_remove,

@@ -51,6 +51,10 @@ struct catalog_revision {
     struct arena arena;
     uint64_t index;   /* of the command that made it */
     uint64_t time_ms; /* Unix */
+    /* The next three are zero in clusters before REVISION_HISTORY_VERSION (revision_history.h). */
+    uint32_t proof;   /* enum revision_proof */
+    uint64_t order;   /* higher for a revision that became current later */
+    bool rolled_back; /* a rollback went to an earlier revision since this one was current */
     struct catalog_revision *prev, *next;
 };
 
@@ -60,6 +64,9 @@ struct catalog_function {
     uint64_t index;                     /* of the last change */
     struct catalog_revision *revisions; /* oldest first */
     uint64_t spec_bytes;                /* of those; follows from them */
+    /* The order of the revision whose rollout finished last. Revisions of a lower order get no new
+     * invocations. */
+    uint64_t finished_order;
     UT_hash_handle hh;
 };
 

@@ -3,6 +3,7 @@
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/revision_history.h"
 #include "scheduler/state/state_hash.h"
 
 #include <string.h>
@@ -72,6 +73,10 @@ uint64_t catalog_digest(const struct catalog *c)
             h = state_hash(h, &r->index, sizeof r->index);
             h = state_hash(h, &r->time_ms, sizeof r->time_ms);
             h = digest_function_spec(h, &r->spec);
+            const uint64_t record[] = {r->proof, r->order, r->rolled_back, f->finished_order};
+            h = c->cluster_version < REVISION_HISTORY_VERSION
+                    ? h
+                    : state_hash(h, record, sizeof record);
         }
     }
     h = hash_count(h, HASH_COUNT(c->nodes));

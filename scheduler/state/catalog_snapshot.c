@@ -3,6 +3,7 @@
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/revision_history.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -20,6 +21,7 @@ static struct status export_function(const struct catalog_function *f, struct ar
     out->name = f->name;
     out->current = f->current;
     out->index = f->index;
+    out->finished_order = f->finished_order;
     struct catalog_revision *r;
     int count;
     DL_COUNT(f->revisions, r, count);
@@ -28,8 +30,14 @@ static struct status export_function(const struct catalog_function *f, struct ar
         return status_of(STATUS_NOMEM);
     }
     DL_FOREACH(f->revisions, r) {
-        out->revisions[out->revisions_count++] = (struct state_revision){
-            .revision = r->id, .spec = &r->spec, .index = r->index, .time_ms = r->time_ms};
+        out->revisions[out->revisions_count++] =
+            (struct state_revision){.revision = r->id,
+                                    .spec = &r->spec,
+                                    .index = r->index,
+                                    .time_ms = r->time_ms,
+                                    .proof = r->proof,
+                                    .order = r->order,
+                                    .rolled_back = r->rolled_back};
     }
     return status_ok();
 }
@@ -120,10 +128,18 @@ static struct status import_function(struct catalog *c, const struct state_funct
     memcpy(f->name, name.text, sizeof f->name);
     f->current = from->current;
     f->index = from->index;
+    f->finished_order = from->finished_order;
     HASH_ADD_STR(c->functions, name, f);
     for (size_t i = 0; i < from->revisions_count; i++) {
         const struct state_revision *r = &from->revisions[i];
         catalog_revision_put(c, f, &r->revision, r->spec, r->index, r->time_ms);
+        if (r->proof > PROOF_SERVED) {
+            return status_fail(msg, STATUS_CORRUPT, "function %s has an invalid history", f->name);
+        }
+        struct catalog_revision *kept = catalog_revision_find(f, &r->revision);
+        kept->proof = r->proof;
+        kept->order = r->order;
+        kept->rolled_back = r->rolled_back;
     }
     return catalog_revision_find(f, &f->current) != NULL
                ? status_ok()
@@ -258,6 +274,7 @@ void catalog_adopt(struct catalog *c, const struct state *s)
     for (size_t i = 0; i < s->functions_count; i++) {
         CHECK(status_is_ok(import_function(c, &s->functions[i], NULL)));
     }
+    revision_history_begin(c);
     for (size_t i = 0; i < s->settings_count; i++) {
         struct status put = catalog_setting_put(c, s->settings[i].key, s->settings[i].value, NULL);
         CHECK(status_is_ok(put) || put.code == STATUS_LIMIT);

@@ -1,0 +1,87 @@
+#include "scheduler/state/revision_history.h"
+
+static bool is_recorded(const struct catalog *c)
+{
+    return catalog_cluster_version(c) >= REVISION_HISTORY_VERSION;
+}
+
+/* The order follows the log's index, so that a late record of a deleted function does not apply to
+ * a new function of that name. A restored function has orders from another log. */
+static void become_current(const struct catalog *c, struct catalog_function *f,
+                           struct catalog_revision *current)
+{
+    uint64_t order = c->index;
+    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+        order = r->order >= order ? r->order + 1 : order;
+    }
+    current->order = order;
+    current->rolled_back = false;
+    for (struct catalog_revision *r = current->next; r != NULL; r = r->next) {
+        r->rolled_back = true;
+    }
+    if (f->revisions->next == NULL) {
+        f->finished_order = order; /* There is no revision to take over from. */
+    }
+}
+
+void revision_history_begin(struct catalog *c)
+{
+    for (struct catalog_function *f = c->functions; f != NULL && is_recorded(c); f = f->hh.next) {
+        if (catalog_current(f)->order == 0) {
+            become_current(c, f, catalog_current(f));
+        }
+    }
+}
+
+void revision_history_use(const struct catalog *c, struct catalog_function *f,
+                          struct catalog_revision *r)
+{
+    if (!is_recorded(c) || (r->order != 0 && digest_compare(&f->current, &r->id) == 0)) {
+        return;
+    }
+    if (r->index == c->index && r->order == 0) {
+        r->proof = PROOF_UNTRIED;
+    }
+    become_current(c, f, r);
+}
+
+struct catalog_revision *revision_history_expendable(const struct catalog *c,
+                                                     const struct catalog_function *f)
+{
+    const struct catalog_revision *needed = NULL;
+    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+        needed = !r->rolled_back && proof_may_have_served(r->proof) ? r : needed;
+    }
+    return is_recorded(c) && needed == f->revisions ? f->revisions->next : f->revisions;
+}
+
+const struct catalog_revision *revision_history_replaced(const struct catalog_function *f)
+{
+    const struct catalog_revision *found = NULL, *current = catalog_current(f);
+    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+        if (r != current && r->order > (found == NULL ? 0 : found->order)) {
+            found = r;
+        }
+    }
+    return found;
+}
+
+/* The function's index stays: it is what users pass to --check-index. */
+struct status revision_history_apply(struct catalog *c, const struct command *cmd,
+                                     struct errmsg *msg)
+{
+    const struct command_revision_record *m = &cmd->command_revision_record;
+    struct catalog_function *f = catalog_function_find(c, m->name);
+    struct catalog_revision *r = f == NULL ? NULL : catalog_revision_find(f, &m->revision);
+    if (r == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "function %.80s has no such revision", m->name);
+    }
+    if (m->proof > PROOF_SERVED || m->finished_order > catalog_current(f)->order) {
+        return status_fail(msg, STATUS_INVALID, "the record does not match function %s", f->name);
+    }
+    r->proof = m->proof > r->proof ? m->proof : r->proof;
+    if (m->finished_order > f->finished_order) {
+        f->finished_order = m->finished_order;
+    }
+    return status_ok();
+}
