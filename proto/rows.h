@@ -228,7 +228,8 @@
     F(U64, run_us)                                                                                 \
     F(U32, retry_after_ms)                                                                         \
     F(STR, origin)                                                                                 \
-    L(start_phase, phases)
+    L(start_phase, phases)                                                                         \
+    F(STR, function)
 #define FIELDS_chunk_query(F, L, M) F(BYTES, digests)
 #define FIELDS_chunk_missing(F, L, M) F(BYTES, digests)
 /* function: whose code it is; empty for an image, a backup restore, or from an older client. */
@@ -452,7 +453,8 @@
     F(BOOL, existing)                                                                              \
     F(U32, retry_after_ms)
 
-#define FIELDS_outcome_query(F, L, M) F(ID, invocation) F(U32, wait_ms)
+/* output_max: of a larger output, the outcome has only output_bytes; 0: no limit. */
+#define FIELDS_outcome_query(F, L, M) F(ID, invocation) F(U32, wait_ms) F(U32, output_max)
 
 /* What is known of a durable invocation; code is of the question, result_code of the work. held:
  * why it does not begin, and what ends that; empty: nothing holds it. */
@@ -665,6 +667,9 @@
     F(STR, name) F(DIGEST, hash) F(STR, role) F(STR, scope) F(U64, for_ms)
 /* scope: in the token's namespace; empty: the name alone must identify the token. */
 #define FIELDS_command_api_token_end(F, L, M) F(STR, name) F(STR, scope)
+/* name and scope: as in api_token_end. for_ms 0: the lifetime of the value before. */
+#define FIELDS_command_api_token_rotate(F, L, M)                                                   \
+    F(STR, name) F(STR, scope) F(DIGEST, hash) F(U64, for_ms) F(U64, overlap_ms)
 #define FIELDS_command_access_used(F, L, M) L(state_use, uses)
 
 /* ---- The state machine's snapshot ---- */
@@ -680,9 +685,10 @@
     F(STR, name) F(BOOL, emergency) F(BOOL, suspended) F(U64, seen_ms) F(U64, holder_ms)           \
     F(U64, since_ms) F(STR, family) F(STR, invited_by) F(U64, emergency_ms)                        \
     F(STR, emergency_reason)
+/* replaced: an older value of the token of that name, which is listed before it. */
 #define FIELDS_state_api_token(F, L, M)                                                            \
     F(STR, name) F(DIGEST, hash) F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by)            \
-    F(U64, time_ms) F(U64, used_ms) F(STR, short_name) F(BOOL, delegated)
+    F(U64, time_ms) F(U64, used_ms) F(STR, short_name) F(BOOL, delegated) F(BOOL, replaced)
 /* A user has made use of a permission. Without one: he was there. */
 #define FIELDS_state_use(F, L, M) F(STR, user) F(STR, scope) F(STR, permission) F(U64, time_ms)
 #define FIELDS_state_image(F, L, M) M(image_spec, spec) F(U64, index) F(U64, time_ms)
@@ -917,6 +923,7 @@
     X(command_audit, CommandAudit, COMMAND_AUDIT)                                                  \
     X(command_release, CommandRelease, COMMAND_RELEASE)                                            \
     X(command_backup_schedule, CommandBackupSchedule, COMMAND_BACKUP_SCHEDULE)                     \
-    X(command_revision_record, CommandRevisionRecord, COMMAND_REVISION_RECORD)
+    X(command_revision_record, CommandRevisionRecord, COMMAND_REVISION_RECORD)                     \
+    X(command_api_token_rotate, CommandApiTokenRotate, COMMAND_API_TOKEN_ROTATE)
 
 #endif

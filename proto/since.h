@@ -90,6 +90,7 @@
     N(command_access_emergency, 1, 5, "access control")                                            \
     N(command_api_token_put, 5, 5, "a token")                                                      \
     N(command_api_token_end, 1, 5, "a token")                                                      \
+    N(command_api_token_rotate, 5, 7, "rotating a token")                                          \
     N(command_access_used, 1, 5, "access control")                                                 \
     N(command_audit, 4, 5, "the audit log")                                                        \
     N(command_cluster_version, 1, 2, "a change of the cluster's version")
@@ -121,6 +122,7 @@
     F(STR, state_api_token, short_name, 6, "a token name per namespace")                           \
     L(state, token_users, 6, "a token name per namespace")                                         \
     F(BOOL, state_api_token, delegated, 6, "a token that ends with its creator")                   \
+    F(BOOL, state_api_token, replaced, 7, "rotating a token")                                      \
     F(BYTES, state, input_secret, 3, "a keyed comparison of inputs")                               \
     F(BYTES, command_spawn, input_secret, 3, "a keyed comparison of inputs")                       \
     F(BYTES, state_job, input_tag, 3, "a keyed comparison of inputs")                              \

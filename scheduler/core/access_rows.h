@@ -157,6 +157,7 @@
     A("user.remove", ACCESS_CHANGE, CLUSTER, APPLIED, CHECKED(names_check_user, make_user_remove)) \
     A("user.resume", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_user_resume))                   \
     A("api_token.create", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_create))        \
+    A("api_token.rotate", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_rotate))        \
     A("api_token.end", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_end))
 
 struct core;

@@ -140,6 +140,13 @@ struct status make_user_remove(const struct action *a, struct command *out)
     return user_change(a, USER_REMOVE, out);
 }
 
+static struct status hash_take(const struct action *a, struct digest *out)
+{
+    return status_is_ok(digest_parse(arg_find(a->admin, "hash"), out, NULL))
+               ? status_ok()
+               : status_fail(a->msg, STATUS_INVALID, "hash: not the 64 hex digits of a SHA-256");
+}
+
 struct status make_api_token_create(const struct action *a, struct command *out)
 {
     TRY(begin(a, COMMAND_API_TOKEN_PUT, out));
@@ -147,10 +154,19 @@ struct status make_api_token_create(const struct action *a, struct command *out)
     *token = (struct command_api_token_put){.name = a->admin->name,
                                             .role = arg_find(a->admin, "role"),
                                             .scope = arg_find(a->admin, "in")};
-    if (!status_is_ok(digest_parse(arg_find(a->admin, "hash"), &token->hash, NULL))) {
-        return status_fail(a->msg, STATUS_INVALID, "hash: not the 64 hex digits of a SHA-256");
-    }
+    TRY(hash_take(a, &token->hash));
     return number_take("for_ms", arg_find(a->admin, "for_ms"), &token->for_ms, a->msg);
+}
+
+struct status make_api_token_rotate(const struct action *a, struct command *out)
+{
+    TRY(begin(a, COMMAND_API_TOKEN_ROTATE, out));
+    struct command_api_token_rotate *r = &out->command_api_token_rotate;
+    *r = (struct command_api_token_rotate){.name = a->admin->name,
+                                           .scope = arg_find(a->admin, "in")};
+    TRY(hash_take(a, &r->hash));
+    TRY(number_take("for_ms", arg_find(a->admin, "for_ms"), &r->for_ms, a->msg));
+    return number_take("overlap_ms", arg_find(a->admin, "overlap_ms"), &r->overlap_ms, a->msg);
 }
 
 struct status make_api_token_end(const struct action *a, struct command *out)

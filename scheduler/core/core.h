@@ -42,6 +42,9 @@ struct core_env {
      * here until it has; durable ones find room when large calls have taken theirs. May be NULL:
      * always. */
     bool (*room)(void *data, uint64_t peer, uint64_t bytes, bool durable);
+    /* Whether so many answers of the function's namespace wait for the caller's connection that no
+     * further call of that caller should start. May be NULL: never. */
+    bool (*congested)(void *data, uint64_t peer, const char *function);
     /* Proposes a command; core_proposed answers the ticket, unless this call fails. */
     struct status (*propose)(void *data, uint64_t ticket, const struct command *c);
     uint64_t (*random)(void *data);

@@ -140,7 +140,8 @@ static struct access_scope holder_of(const struct command *cmd)
         (void)snprintf(s.text, sizeof s.text, "%s", cmd->command_binding_put.scope);
     } else if (cmd->type == COMMAND_API_TOKEN_PUT) {
         (void)snprintf(s.text, sizeof s.text, "%s", cmd->command_api_token_put.scope);
-    } else if (cmd->type == COMMAND_BINDING_END || cmd->type == COMMAND_API_TOKEN_END) {
+    } else if (cmd->type == COMMAND_BINDING_END || cmd->type == COMMAND_API_TOKEN_END ||
+               cmd->type == COMMAND_API_TOKEN_ROTATE) {
         s = access_cluster;
     }
     return access_scope_namespace(&s);

@@ -141,8 +141,29 @@ void access_token_put(struct access *a, const struct access_token *like)
     HASH_ADD(by_hash, a->tokens_by_hash, hash, sizeof k->hash, k);
 }
 
+void access_token_older_put(struct access *a, struct access_token *newer,
+                            const struct access_token *like)
+{
+    struct access_token *k = mem_must(mem_dup(like, sizeof *like));
+    k->older = newer->older;
+    newer->older = k;
+    HASH_ADD(by_hash, a->tokens_by_hash, hash, sizeof k->hash, k);
+}
+
+void access_token_older_free(struct access *a, struct access_token *newer)
+{
+    struct access_token *k = newer->older;
+    newer->older = k->older;
+    CHECK(a->tokens_by_hash != NULL);
+    HASH_DELETE(by_hash, a->tokens_by_hash, k);
+    mem_free(k);
+}
+
 void access_token_free(struct access *a, struct access_token *k)
 {
+    while (k->older != NULL) {
+        access_token_older_free(a, k);
+    }
     CHECK(a->tokens_by_hash != NULL);
     HASH_DELETE(by_hash, a->tokens_by_hash, k);
     HASH_DEL(a->tokens, k);
@@ -201,8 +222,9 @@ void access_close(struct access *a)
     for (struct access_user *u = a->users; u != NULL; u = u->hh.next) {
         TABLE_FREE(struct access_holding, u->holdings);
     }
-    HASH_CLEAR(by_hash, a->tokens_by_hash);
-    TABLE_FREE(struct access_token, a->tokens);
+    while (a->tokens != NULL) {
+        access_token_free(a, a->tokens);
+    }
     TABLE_FREE(struct access_token_user, a->token_users);
     TABLE_FREE(struct access_binding, a->bindings);
     TABLE_FREE(struct access_user, a->users);

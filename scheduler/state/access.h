@@ -75,6 +75,7 @@ enum {
     ACCESS_BINDINGS_MAX = 50000,
     ACCESS_USERS_MAX = 50000,
     ACCESS_TOKENS_MAX = 10000,
+    ACCESS_TOKEN_VALUES_MAX = 4, /* of one token, while rotations overlap */
     ACCESS_TOKEN_USERS_MAX = 10000,
     ACCESS_USES_MAX = 20000,
     ACCESS_REASON_BYTES = 128,
@@ -159,7 +160,10 @@ struct access_token {
     const struct access_role *role;
     struct access_scope scope;
     uint64_t until_ms, time_ms, used_ms;
-    char by[NAME_BYTES_MAX + 1];
+    char by[NAME_BYTES_MAX + 1]; /* who created this value */
+    /* The value that a rotation replaced, which is only in tokens_by_hash. It has the same user,
+     * role and scope, but its own creator and expiry. NULL: none. */
+    struct access_token *older;
     UT_hash_handle hh, by_hash;
 };
 
@@ -230,7 +234,7 @@ const struct access_role *access_role_built_in(size_t i);
 const struct access_role *access_role_find(const struct access *a, const char *name);
 struct access_user *access_user_find(const struct access *a, const char *name);
 struct access_token *access_token_find(const struct access *a, const char *user);
-/* NULL too for one whose time is over. */
+/* Finds the value of a token, current or older, that has the hash. NULL too if it has expired. */
 const struct access_token *access_token_shown(const struct access *a, const struct digest *hash,
                                               uint64_t now_ms);
 struct access_use_key access_use_key(const char *user, const struct access_scope *scope,

@@ -534,7 +534,9 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
         if (key.permission != PERMISSION_COUNT_) {
             access_use_put(&c->access, &key, use->time_ms);
         } else if (k != NULL && use->time_ms >= k->time_ms) {
-            k->used_ms = use->time_ms;
+            for (; k != NULL; k = k->older) {
+                k->used_ms = use->time_ms;
+            }
         } else if (access_tracks_holders(c)) {
             access_holder_seen(c, key.user, use->time_ms);
         } else if (u != NULL) {
@@ -561,6 +563,7 @@ struct status access_apply(struct catalog *c, const struct command *cmd, struct 
         [COMMAND_ACCESS_EMERGENCY] = apply_emergency,
         [COMMAND_API_TOKEN_PUT] = access_token_apply_put,
         [COMMAND_API_TOKEN_END] = access_token_apply_end,
+        [COMMAND_API_TOKEN_ROTATE] = access_token_apply_rotate,
         [COMMAND_ACCESS_USED] = apply_used,
     };
     CHECK(appliers[cmd->type] != NULL);

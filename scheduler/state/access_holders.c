@@ -88,11 +88,23 @@ void access_holder_seen(struct catalog *c, const char *name, uint64_t time_ms)
 
 /* ---- The end of a user ---- */
 
+static bool ends_with(const struct access_token *value, const char *name, bool independent_too)
+{
+    return strcmp(value->by, name) == 0 && (value->delegated || independent_too);
+}
+
 static void tokens_end(struct catalog *c, const char *name, bool independent_too)
 {
     struct access_token *k, *next;
     HASH_ITER(hh, c->access.tokens, k, next) {
-        if (strcmp(k->by, name) == 0 && (k->delegated || independent_too)) {
+        for (struct access_token *v = k; v->older != NULL;) {
+            if (ends_with(v->older, name, independent_too)) {
+                access_token_older_free(&c->access, v);
+            } else {
+                v = v->older;
+            }
+        }
+        if (ends_with(k, name, independent_too)) {
             access_token_end(c, k);
         }
     }

@@ -17,6 +17,10 @@ void access_binding_put(struct access *a, const struct access_binding *like);
 /* Its user stays until access_user_tidy. */
 void access_binding_free(struct access *a, struct access_binding *b);
 void access_token_put(struct access *a, const struct access_token *like);
+/* Adds or frees the value that follows `newer` in a token's list of values. */
+void access_token_older_put(struct access *a, struct access_token *newer,
+                            const struct access_token *like);
+void access_token_older_free(struct access *a, struct access_token *newer);
 void access_token_free(struct access *a, struct access_token *k);
 void access_namespace_put(struct access *a, const char *name, uint64_t time_ms);
 void access_role_put(struct access *a, const char *name, uint32_t rights);
@@ -138,7 +142,9 @@ void access_joins_revoke(struct catalog *c, const char *what);
 struct status access_revoke_check(const struct catalog *c, const struct command *cmd,
                                   struct errmsg *msg);
 
-/* Apply COMMAND_API_TOKEN_PUT and COMMAND_API_TOKEN_END. */
+/* Apply the commands of API tokens. */
+struct status access_token_apply_rotate(struct catalog *c, const struct command *cmd,
+                                        struct errmsg *msg);
 struct status access_token_apply_put(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg);
 struct status access_token_apply_end(struct catalog *c, const struct command *cmd,

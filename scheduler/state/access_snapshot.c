@@ -24,6 +24,33 @@ static struct status export_role(const struct access_role *r, struct arena *aren
     return status_of(out->may == NULL ? STATUS_NOMEM : STATUS_OK);
 }
 
+static struct status export_tokens(const struct access *a, struct arena *arena, struct state *out)
+{
+    out->api_tokens =
+        arena_zalloc(arena, HASH_CNT(by_hash, a->tokens_by_hash), sizeof out->api_tokens[0]);
+    if (out->api_tokens == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
+        bool plain = strcmp(k->name, k->user + strlen(ACCESS_TOKEN_PREFIX)) == 0;
+        for (const struct access_token *v = k; v != NULL; v = v->older) {
+            out->api_tokens[out->api_tokens_count++] =
+                (struct state_api_token){.name = v->user,
+                                         .hash = v->hash,
+                                         .role = v->role->name,
+                                         .scope = v->scope.text,
+                                         .until_ms = v->until_ms,
+                                         .by = v->by,
+                                         .time_ms = v->time_ms,
+                                         .used_ms = v->used_ms,
+                                         .short_name = plain ? "" : v->name,
+                                         .delegated = v->delegated,
+                                         .replaced = v != k};
+        }
+    }
+    return status_ok();
+}
+
 struct status access_export(const struct access *a, struct arena *arena, struct state *out)
 {
     out->access_mode = a->mode;
@@ -63,21 +90,7 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
                                                                       .reason = b->reason,
                                                                       .time_ms = b->time_ms};
     }
-    EXPORT_BEGIN(api_tokens, tokens)
-    for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
-        bool plain = strcmp(k->name, k->user + strlen(ACCESS_TOKEN_PREFIX)) == 0;
-        out->api_tokens[out->api_tokens_count++] =
-            (struct state_api_token){.name = k->user,
-                                     .hash = k->hash,
-                                     .role = k->role->name,
-                                     .scope = k->scope.text,
-                                     .until_ms = k->until_ms,
-                                     .by = k->by,
-                                     .time_ms = k->time_ms,
-                                     .used_ms = k->used_ms,
-                                     .short_name = plain ? "" : k->name,
-                                     .delegated = k->delegated};
-    }
+    TRY(export_tokens(a, arena, out));
     EXPORT_BEGIN(token_users, token_users)
     for (const struct access_token_user *r = a->token_users; r != NULL; r = r->hh.next) {
         out->token_users[out->token_users_count++] =
@@ -126,6 +139,22 @@ static struct status import_binding(struct access *a, const struct state_binding
     return status_ok();
 }
 
+static struct status import_older_value(struct access *a, const struct access_token *like,
+                                        struct errmsg *msg)
+{
+    struct access_token *last = access_token_find(a, like->user);
+    unsigned count = 1;
+    for (; last != NULL && last->older != NULL; last = last->older) {
+        count++;
+    }
+    if (last == NULL || count >= ACCESS_TOKEN_VALUES_MAX || last->role != like->role ||
+        strcmp(last->scope.text, like->scope.text) != 0) {
+        return status_fail(msg, STATUS_CORRUPT, "an older value of %s fits no token", like->user);
+    }
+    access_token_older_put(a, last, like);
+    return status_ok();
+}
+
 static struct status import_token(struct access *a, const struct state_api_token *from,
                                   struct errmsg *msg)
 {
@@ -135,7 +164,8 @@ static struct status import_token(struct access *a, const struct state_api_token
                              .time_ms = from->time_ms,
                              .used_ms = from->used_ms,
                              .delegated = from->delegated};
-    TRY(name_is_new("token", from->name, access_token_find(a, from->name) != NULL, msg));
+    TRY(name_is_new("token", from->name,
+                    !from->replaced && access_token_find(a, from->name) != NULL, msg));
     if (k.role == NULL ||
         strncmp(from->name, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) != 0) {
         return status_fail(msg, STATUS_CORRUPT, "%s is not a token, or lacks its role", from->name);
@@ -146,6 +176,9 @@ static struct status import_token(struct access *a, const struct state_api_token
     TRY(catalog_take_text("token's name", name, k.name, sizeof k.name, msg));
     TRY(access_scope_parse(from->scope, &k.scope, msg));
     TRY(catalog_take_text("token's creator", from->by, k.by, sizeof k.by, msg));
+    if (from->replaced) {
+        return import_older_value(a, &k, msg);
+    }
     access_token_put(a, &k);
     return status_ok();
 }
@@ -270,9 +303,12 @@ uint64_t access_digest(uint64_t h, const struct access *a)
         h = numbers(h, b->id, b->until_ms, b->time_ms);
     }
     for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
-        h = texts(texts(h, k->user, k->role->name, k->scope.text), k->by, k->name,
-                  k->delegated ? "delegated" : "");
-        h = numbers(state_hash(h, &k->hash, sizeof k->hash), k->until_ms, k->time_ms, k->used_ms);
+        for (const struct access_token *v = k; v != NULL; v = v->older) {
+            h = texts(texts(h, v->user, v->role->name, v->scope.text), v->by, v->name,
+                      v->delegated ? "delegated" : "");
+            h = numbers(state_hash(h, &v->hash, sizeof v->hash), v->until_ms, v->time_ms,
+                        v->used_ms);
+        }
     }
     h = numbers(h, a->lowered_ms, HASH_COUNT(a->token_users), 0);
     for (const struct access_token_user *r = a->token_users; r != NULL; r = r->hh.next) {

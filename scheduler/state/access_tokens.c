@@ -2,7 +2,11 @@
  *
  * A token's name is unique in its namespace. The token acts as a user, whose name appears in the
  * audit log and in the settings tenant.USER.*: token.NAME, or token.NAMESPACE.NAME if another
- * namespace has used token.NAME. A user name stays with its namespace after the token has ended. */
+ * namespace has used token.NAME. A user name stays with its namespace after the token has ended.
+ *
+ * A rotation gives the token a new value. Each value depends on the user who created it, because
+ * that user knows it: a rotation neither lifts a restriction of an older value, nor leaves the new
+ * value tied to somebody else. */
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
@@ -182,16 +186,16 @@ bool access_token_restricted(const struct access *a, const struct access_token *
 
 void access_tokens_delegate(struct catalog *c)
 {
-    for (struct access_token *k = c->access.tokens; k != NULL && access_tracks_holders(c);
-         k = k->hh.next) {
+    for (struct access_token *k = c->access.tokens_by_hash; k != NULL && access_tracks_holders(c);
+         k = k->by_hash.next) {
         k->delegated = k->delegated || access_token_backed(&c->access, k);
     }
 }
 
 void access_user_tokens_delegate(struct catalog *c, const char *name)
 {
-    for (struct access_token *k = c->access.tokens; k != NULL && access_tracks_holders(c);
-         k = k->hh.next) {
+    for (struct access_token *k = c->access.tokens_by_hash; k != NULL && access_tracks_holders(c);
+         k = k->by_hash.next) {
         k->delegated = k->delegated || strcmp(k->by, name) == 0;
     }
 }
@@ -226,6 +230,14 @@ static struct status tokens_make_room(struct catalog *c, struct errmsg *msg)
                              ACCESS_TOKENS_MAX);
 }
 
+/* In mode enforce, only a break-glass user can create a token that outlasts its creator's binding,
+ * and does so on purpose. */
+static bool begins_delegated(const struct catalog *c, const struct access_token *k)
+{
+    return access_tracks_holders(c) &&
+           (c->access.mode != ACCESS_ENFORCE || access_token_backed(&c->access, k));
+}
+
 struct status access_token_apply_put(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg)
 {
@@ -257,10 +269,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     like.until_ms = g.until_ms;
     (void)snprintf(like.by, sizeof like.by, "%s", access_actor(cmd));
     (void)snprintf(like.name, sizeof like.name, "%s", put->name);
-    /* In mode enforce, only a break-glass user can create a token that outlasts its creator's
-     * binding, and does so on purpose. */
-    like.delegated = access_tracks_holders(c) &&
-                     (c->access.mode != ACCESS_ENFORCE || access_token_backed(&c->access, &like));
+    like.delegated = begins_delegated(c, &like);
     access_token_user_take(c, &like);
     access_token_put(&c->access, &like);
     return status_ok();
@@ -274,5 +283,82 @@ struct status access_token_apply_end(struct catalog *c, const struct command *cm
     TRY(access_token_named(c, cmd, &k, msg));
     TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &k->scope, msg));
     access_token_end(c, k);
+    return status_ok();
+}
+
+/* ---- Rotation ---- */
+
+/* The actor needs what creating the token takes. The new value also reads the outputs of what the
+ * token has spawned, which only its creator could read so far without payload.read. */
+static struct status rotation_judge(const struct catalog *c, const char *actor,
+                                    const struct access_token *k, struct access_gift *g,
+                                    struct errmsg *msg)
+{
+    TRY(access_gift_judge(c, actor, k->role->name, k->scope.text, g, msg));
+    if (strcmp(k->by, actor) == 0 || (token_role_rights(k) & MAY(INVOCATION_SPAWN)) == 0) {
+        return status_ok();
+    }
+    return status_prefix(msg, access_has_all(c, actor, MAY(PAYLOAD_READ), &k->scope, msg),
+                         "the new value would read the outputs of another user's token");
+}
+
+static struct status overlap_check(const struct catalog *c, const struct access_token *k,
+                                   uint64_t overlap_ms, struct errmsg *msg)
+{
+    unsigned live = 0;
+    for (const struct access_token *v = k; v != NULL; v = v->older) {
+        live += v->until_ms > c->time_ms;
+    }
+    if (overlap_ms > ACCESS_FOR_MS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "--overlap: ten years at most");
+    }
+    return overlap_ms == 0 || live < ACCESS_TOKEN_VALUES_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "token %s has %u valid values, which is the limit: wait until an "
+                             "overlap ends, or end the older values with --overlap 0s",
+                             k->name, live);
+}
+
+/* No older value outlasts until_ms, and those that have expired are freed. */
+static void older_values_cut(struct catalog *c, struct access_token *k, uint64_t until_ms)
+{
+    for (struct access_token *v = k; v->older != NULL;) {
+        v->older->until_ms = v->older->until_ms < until_ms ? v->older->until_ms : until_ms;
+        if (v->older->until_ms <= c->time_ms) {
+            access_token_older_free(&c->access, v);
+        } else {
+            v = v->older;
+        }
+    }
+}
+
+struct status access_token_apply_rotate(struct catalog *c, const struct command *cmd,
+                                        struct errmsg *msg)
+{
+    const struct command_api_token_rotate *r = &cmd->command_api_token_rotate;
+    const struct command named = {.by = cmd->by,
+                                  .command_api_token_end = {.name = r->name, .scope = r->scope}};
+    struct access_token *k = NULL;
+    TRY(token_name_check(r->name, msg));
+    if (digest_is_zero(&r->hash)) {
+        return status_fail(msg, STATUS_INVALID, "a token needs a hash");
+    }
+    TRY(access_token_named(c, &named, &k, msg));
+    struct access_gift g = {.for_ms = r->for_ms != 0 ? r->for_ms : k->until_ms - k->time_ms};
+    TRY(rotation_judge(c, access_actor(cmd), k, &g, msg));
+    TRY(overlap_check(c, k, r->overlap_ms, msg));
+    if (access_token_shown(&c->access, &r->hash, 0) != NULL) {
+        return status_fail(msg, STATUS_EXISTS, "another token has that hash");
+    }
+    access_token_older_put(&c->access, k, k);
+    HASH_DELETE(by_hash, c->access.tokens_by_hash, k);
+    k->hash = r->hash;
+    HASH_ADD(by_hash, c->access.tokens_by_hash, hash, sizeof k->hash, k);
+    k->time_ms = c->time_ms;
+    k->until_ms = g.until_ms;
+    (void)snprintf(k->by, sizeof k->by, "%s", access_actor(cmd));
+    k->delegated = begins_delegated(c, k);
+    older_values_cut(c, k, c->time_ms + (r->overlap_ms < g.for_ms ? r->overlap_ms : g.for_ms));
     return status_ok();
 }

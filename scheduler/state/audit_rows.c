@@ -263,6 +263,9 @@ ROW(command_access_emergency, tell(t, "access.emergency", ""), with(t, "reason",
 ROW(command_api_token_put, tell(t, "api_token.create", m->name), with(t, "role", m->role),
     with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms))
 ROW(command_api_token_end, tell(t, "api_token.end", m->name), with_api_token(t, c, m))
+ROW(command_api_token_rotate, tell(t, "api_token.rotate", m->name),
+    with_api_token(t, c, &(struct command_api_token_end){.name = m->name, .scope = m->scope}),
+    with_number(t, "for_ms", m->for_ms), with_number(t, "overlap_ms", m->overlap_ms))
 ROW(command_access_used, NO_RECORD) /* The uses have records or counts of their own. */
 ROW(command_secret_put, tell(t, "secret.set", m->name))
 ROW(command_secret_delete, tell(t, "secret.delete", m->name))

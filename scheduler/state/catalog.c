@@ -656,6 +656,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_ACCESS_EMERGENCY] = access_apply,
         [COMMAND_API_TOKEN_PUT] = access_apply,
         [COMMAND_API_TOKEN_END] = access_apply,
+        [COMMAND_API_TOKEN_ROTATE] = access_apply,
         [COMMAND_ACCESS_USED] = access_apply,
     };
     CHECK(index > c->index);
