@@ -255,13 +255,23 @@
 #define FIELDS_records(F, L, M)                                                                    \
     F(U32, code) F(STR, message) F(STR, leader) L(record, rows) F(U32, pages)
 #define FIELDS_admin(F, L, M) F(STR, action) F(STR, name) L(pair, args)
-/* From a user: selector is a function's name or an instance's id. From a leader to an agent:
- * instance. */
+/* The offset in an instance's log up to which a reader has it. */
+#define FIELDS_log_position(F, L, M) F(ID, instance) F(U64, offset)
+/* From a user: selector names a function, an instance or an invocation; with positions, the request
+ * resumes an earlier one. From a leader to an agent: agent/instance/log_server.h. */
 #define FIELDS_logs(F, L, M)                                                                       \
-    F(STR, selector) F(ID, instance) F(BOOL, follow) F(U64, tail_bytes) F(BOOL, stop)
+    F(STR, selector) F(ID, instance) F(BOOL, follow) F(U64, tail_bytes) F(BOOL, stop) \
+    F(U64, since_ms) F(U32, tail_lines) F(ID, invocation) L(log_position, positions) \
+    F(BOOL, list) F(U64, offset) F(U32, max_bytes)
+/* The part of an instance's log that a request selects. lines: counted for tail_lines only.
+ * ended: the part no longer grows. doubts: bits of enum log_doubt. */
+#define FIELDS_log_extent(F, L, M) \
+    F(ID, instance) F(U64, start) F(U64, end) F(U32, lines) F(BOOL, ended) F(U32, doubts)
 /* The log's bytes from this offset on were written at that time, up to the next mark. */
 #define FIELDS_log_mark(F, L, M) F(U64, offset) F(U64, time_ms)
-/* function: whose log it is; empty when the agent does not know. */
+/* function: whose log it is; empty when the agent does not know. A message with the code OK is a
+ * note on what is left out. ended: nothing more of that instance follows. attempt: which attempt of
+ * the requested invocation wrote the data. extents, listed: an agent's answer to `list`. */
 #define FIELDS_log_data(F, L, M)                                                                   \
     F(U32, code)                                                                                   \
     F(STR, message)                                                                                \
@@ -272,8 +282,8 @@
     F(U64, missed)                                                                                 \
     F(BYTES, data)                                                                                 \
     F(BOOL, end)                                                                                   \
-    L(log_mark, marks)                                                                             \
-    F(STR, function)
+    L(log_mark, marks) \
+    F(STR, function) F(BOOL, ended) F(U32, attempt) L(log_extent, extents) F(BOOL, listed)
 #define FIELDS_metrics_query(F, L, M) F(STR, target)
 #define FIELDS_metrics_text(F, L, M) F(U32, code) F(STR, message) F(STR, leader) F(BYTES, text)
 /* From skep-web: an encoded message of a person, with the token that he has shown. The answers are
@@ -696,7 +706,7 @@
     F(DIGEST, revision) M(function_spec, spec) F(U64, index) F(U64, time_ms) F(U32, proof)         \
     F(U64, order) F(BOOL, rolled_back)
 #define FIELDS_state_function(F, L, M)                                                             \
-    F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions) F(U64, finished_order)
+    F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions) F(U64, finished_order) F(U64, created_ms)
 #define FIELDS_state_node(F, L, M) F(STR, name) F(U32, mode) F(U64, index) F(STR, reason)
 #define FIELDS_state_token(F, L, M)                                                                \
     F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by)             \
@@ -785,6 +795,8 @@
     P(gpu_inventory, GpuInventory)                                                                 \
     P(isolation_result, IsolationResult)                                                           \
     P(snapshot_piece, SnapshotPiece)                                                               \
+    P(log_position, LogPosition) \
+    P(log_extent, LogExtent) \
     P(log_mark, LogMark)                                                                           \
     P(agent_secret, AgentSecret)                                                                   \
     P(snapshot_report, SnapshotReport)                                                             \

@@ -127,6 +127,7 @@
     F(BYTES, command_spawn, input_secret, 3, "a keyed comparison of inputs")                       \
     F(BYTES, state_job, input_tag, 3, "a keyed comparison of inputs")                              \
     F(U64, state_job, gone_ms, 3, "a retention limit")                                             \
+    F(U64, state_function, created_ms, 7, "the creation time of a function")                       \
     F(U32, state_job, release, 6, "releasing an output")                                           \
     F(STR, command_restore, hold, 3, "a restore that holds the work")                              \
     L(state, given, 3, "reusing a name")                                                           \

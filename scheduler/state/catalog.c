@@ -250,6 +250,7 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
         TRY(qname_parse("function name", d->spec->name, strlen(d->spec->name), &name, msg));
         f = mem_must(mem_zalloc(1, sizeof *f));
         memcpy(f->name, name.text, sizeof f->name);
+        f->created_ms = catalog_cluster_version(c) >= CATALOG_VERSION_CREATED ? c->time_ms : 0;
         HASH_ADD_STR(c->functions, name, f);
     }
     catalog_revision_put(c, f, &d->revision, d->spec, c->index, c->time_ms);

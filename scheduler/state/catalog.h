@@ -43,6 +43,7 @@ enum {
     /* Holds in the place of CATALOG_NODES_MAX from that version of the cluster on. */
     CATALOG_NODES_MANY_MAX = 16000,
     CATALOG_VERSION_NODES_MANY = 4,
+    CATALOG_VERSION_CREATED = 7,
 };
 
 struct catalog_revision {
@@ -62,6 +63,7 @@ struct catalog_function {
     char name[NAME_BYTES_MAX + 1];
     struct digest current;
     uint64_t index;                     /* of the last change */
+    uint64_t created_ms;                /* 0: before CATALOG_VERSION_CREATED */
     struct catalog_revision *revisions; /* oldest first */
     uint64_t spec_bytes;                /* of those; follows from them */
     /* The order of the revision whose rollout finished last. Revisions of a lower order get no new

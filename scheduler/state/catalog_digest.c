@@ -67,6 +67,7 @@ uint64_t catalog_digest(const struct catalog *c)
         h = hash_text(h, f->name);
         h = state_hash(h, &f->current, sizeof f->current);
         h = state_hash(h, &f->index, sizeof f->index);
+        h = f->created_ms == 0 ? h : state_hash(h, &f->created_ms, sizeof f->created_ms);
         struct catalog_revision *r;
         DL_FOREACH(f->revisions, r) {
             h = state_hash(h, &r->id, sizeof r->id);

@@ -22,6 +22,7 @@ static struct status export_function(const struct catalog_function *f, struct ar
     out->current = f->current;
     out->index = f->index;
     out->finished_order = f->finished_order;
+    out->created_ms = f->created_ms;
     struct catalog_revision *r;
     int count;
     DL_COUNT(f->revisions, r, count);
@@ -129,6 +130,7 @@ static struct status import_function(struct catalog *c, const struct state_funct
     f->current = from->current;
     f->index = from->index;
     f->finished_order = from->finished_order;
+    f->created_ms = from->created_ms;
     HASH_ADD_STR(c->functions, name, f);
     for (size_t i = 0; i < from->revisions_count; i++) {
         const struct state_revision *r = &from->revisions[i];
