@@ -60,6 +60,12 @@ static struct status zone_rule_check(const char *text, struct errmsg *msg)
     return zone_parse(text, &zone, msg);
 }
 
+static struct status zone_exceptions_check(const char *text, struct errmsg *msg)
+{
+    struct zone zone;
+    return zone_parse_exceptions(text, &zone, msg);
+}
+
 static struct status egress_check(const char *text, struct errmsg *msg)
 {
     struct egress_rule rule;
@@ -272,6 +278,8 @@ static const struct manifest_key schedule_keys[] = {
      .flags = KEY_ZERO_IS_DEFAULT | KEY_STORED_LOOSE,
      .help = "Time zone, such as `Europe/Berlin`."},
     {TEXT("zone_rule", zone_rule), .flags = KEY_DERIVED, .check = zone_rule_check},
+    {TEXT("zone_exceptions", zone_exceptions), .flags = KEY_DERIVED,
+     .bytes_max = ZONE_EXCEPTIONS_BYTES_MAX, .check = zone_exceptions_check},
     {TEXT("overlap", overlap), WORDS("queue", "skip", "replace"), .default_text = "queue",
      .flags = KEY_ZERO_IS_DEFAULT,
      .help = "What happens if the previous invocation has not finished."},

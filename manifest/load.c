@@ -251,16 +251,18 @@ static struct status runtime_resolve(const struct loader *l, struct function_spe
     return status_ok();
 }
 
-/* Schedulers have no time zone database, so the spec carries each zone's rule. */
+/* Schedulers have no time zone database, so the spec carries each zone's rule and exceptions. */
 static struct status zones_resolve(const struct loader *l, struct function_spec *spec)
 {
     for (size_t i = 0; i < spec->schedules_count; i++) {
         struct schedule_spec *s = &spec->schedules[i];
-        char rule[ZONE_TEXT_BYTES_MAX + 1], path[MANIFEST_KEY_BYTES];
+        struct zone_texts zone;
+        char path[MANIFEST_KEY_BYTES];
         if (s->timezone[0] != '\0') {
             (void)snprintf(path, sizeof path, "schedules[%zu].timezone", i);
-            TRY(yamldoc_blame(l->doc, path, zone_find(s->timezone, rule, l->msg), l->msg));
-            TRY(text_copy(l->arena, rule, &s->zone_rule));
+            TRY(yamldoc_blame(l->doc, path, zone_find(s->timezone, &zone, l->msg), l->msg));
+            TRY(text_copy(l->arena, zone.rule, &s->zone_rule));
+            TRY(text_copy(l->arena, zone.exceptions, &s->zone_exceptions));
         }
     }
     return status_ok();

@@ -3,6 +3,8 @@
 #include "common/dates.h"
 #include "common/units.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 enum {
@@ -16,14 +18,22 @@ enum {
 
 /* ---- Reading ---- */
 
-static bool take_number(const char **at, uint32_t max, uint32_t *out)
+static bool take_wide(const char **at, uint64_t max, uint64_t *out)
 {
     const char *from = *at;
     *out = 0;
     for (; **at >= '0' && **at <= '9' && *out <= max; (*at)++) {
-        *out = *out * 10 + (uint32_t)(**at - '0');
+        *out = *out * 10 + (uint64_t)(**at - '0');
     }
     return *at > from && *out <= max;
+}
+
+static bool take_number(const char **at, uint32_t max, uint32_t *out)
+{
+    uint64_t wide;
+    bool taken = take_wide(at, max, &wide);
+    *out = (uint32_t)wide;
+    return taken;
 }
 
 static bool take_char(const char **at, char c)
@@ -119,6 +129,46 @@ struct status zone_parse(const char *text, struct zone *out, struct errmsg *msg)
     return status_ok();
 }
 
+static bool take_exception(const char **at, struct zone_exception *out)
+{
+    uint32_t offset_s;
+    if (!take_wide(at, ZONE_UNIX_S_MAX, &out->from_s) || !take_char(at, '/') ||
+        !take_wide(at, ZONE_UNIX_S_MAX, &out->to_s) || !take_char(at, '/')) {
+        return false;
+    }
+    bool minus = take_char(at, '-'), taken = take_number(at, ZONE_OFFSET_S_MAX, &offset_s);
+    out->ahead_s = minus ? -(int32_t)offset_s : (int32_t)offset_s;
+    return taken && out->from_s < out->to_s;
+}
+
+struct status zone_parse_exceptions(const char *text, struct zone *z, struct errmsg *msg)
+{
+    size_t count = 0;
+    z->exceptions_count = 0;
+    for (const char *at = text; *at != '\0'; count++) {
+        struct zone_exception *e = &z->exceptions[count];
+        if (count == ZONE_EXCEPTIONS_MAX || (count > 0 && !take_char(&at, ',')) ||
+            !take_exception(&at, e) || (count > 0 && e->from_s < e[-1].to_s)) {
+            return status_fail(msg, STATUS_INVALID, "time zone exception %zu is not valid",
+                               count + 1);
+        }
+    }
+    z->exceptions_count = count;
+    return status_ok();
+}
+
+void zone_format_exceptions(const struct zone *z, char out[ZONE_EXCEPTIONS_BYTES_MAX + 1])
+{
+    out[0] = '\0';
+    for (size_t i = 0; i < z->exceptions_count; i++) {
+        const struct zone_exception *e = &z->exceptions[i];
+        size_t used = strlen(out);
+        (void)snprintf(out + used, ZONE_EXCEPTIONS_BYTES_MAX + 1 - used,
+                       "%s%" PRIu64 "/%" PRIu64 "/%" PRId32, i > 0 ? "," : "", e->from_s, e->to_s,
+                       e->ahead_s);
+    }
+}
+
 /* ---- Changes of the clocks ---- */
 
 /* In seconds since 1970 as the clocks show them. */
@@ -152,8 +202,23 @@ static uint32_t year_of(const struct zone *z, uint64_t unix_s)
     return d.year;
 }
 
+/* The exception that applies at that time, or else the next; NULL: all have ended. */
+static const struct zone_exception *exception_from(const struct zone *z, uint64_t unix_s)
+{
+    for (size_t i = 0; i < z->exceptions_count; i++) {
+        if (unix_s < z->exceptions[i].to_s) {
+            return &z->exceptions[i];
+        }
+    }
+    return NULL;
+}
+
 int32_t zone_ahead_s(const struct zone *z, uint64_t unix_s)
 {
+    const struct zone_exception *e = exception_from(z, unix_s);
+    if (e != NULL && e->from_s <= unix_s) {
+        return e->ahead_s;
+    }
     if (!z->changes) {
         return z->standard_s;
     }
@@ -163,10 +228,13 @@ int32_t zone_ahead_s(const struct zone *z, uint64_t unix_s)
     return summer ? z->summer_s : z->standard_s;
 }
 
-/* The first change after that; UINT64_MAX: there is none. */
-static uint64_t change_after_s(const struct zone *z, uint64_t unix_s)
+uint64_t zone_change_after_s(const struct zone *z, uint64_t unix_s)
 {
-    uint64_t next = UINT64_MAX;
+    const struct zone_exception *e = exception_from(z, unix_s);
+    if (e != NULL && e->from_s <= unix_s) {
+        return e->to_s;
+    }
+    uint64_t next = e != NULL ? e->from_s : UINT64_MAX;
     uint32_t year = year_of(z, unix_s);
     for (uint32_t y = year > DATE_YEAR_MIN ? year - 1 : year;
          z->changes && y <= year + 1 && y <= DATE_YEAR_MAX; y++) {
@@ -192,20 +260,21 @@ static uint64_t shifted(uint64_t ms, int32_t ahead_s)
 /* When the clocks first show it; when they jump where they never do. */
 static uint64_t shown_at(const struct zone *z, uint64_t local_ms)
 {
-    int32_t more = z->summer_s > z->standard_s ? z->summer_s : z->standard_s;
-    int32_t less = z->summer_s > z->standard_s ? z->standard_s : z->summer_s;
-    uint64_t early = shifted(local_ms, -more), late = shifted(local_ms, -less);
-    if (zone_ahead_s(z, early / 1000) == more) {
-        return early;
+    for (uint64_t from_s = shifted(local_ms, -ZONE_OFFSET_S_MAX) / 1000;;) {
+        uint64_t at_ms = shifted(local_ms, -zone_ahead_s(z, from_s));
+        uint64_t change_s = zone_change_after_s(z, from_s);
+        if (at_ms / 1000 < change_s) {
+            return at_ms / 1000 < from_s ? from_s * 1000 : at_ms;
+        }
+        from_s = change_s;
     }
-    return zone_ahead_s(z, late / 1000) == less ? late : change_after_s(z, early / 1000) * 1000;
 }
 
 /* Hour by hour as they pass: a change of the clocks leaves none out and none undone. */
 static uint64_t next_of_every_hour(const struct cron *c, const struct zone *z, uint64_t after_ms)
 {
     int32_t ahead = zone_ahead_s(z, after_ms / 1000);
-    uint64_t change = change_after_s(z, after_ms / 1000);
+    uint64_t change = zone_change_after_s(z, after_ms / 1000);
     for (int i = 0; i < STEPS_MAX; i++) {
         uint64_t local = cron_next(c, shifted(after_ms, ahead));
         uint64_t next = shifted(local, -ahead);
@@ -214,7 +283,7 @@ static uint64_t next_of_every_hour(const struct cron *c, const struct zone *z, u
         }
         after_ms = change * 1000 - 1;
         ahead = zone_ahead_s(z, change);
-        change = change_after_s(z, change);
+        change = zone_change_after_s(z, change);
     }
     return 0;
 }

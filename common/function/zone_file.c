@@ -22,28 +22,115 @@ static bool is_name(const char *name)
            name[size - 1] != '/';
 }
 
-/* The rule stands on the last line (RFC 9636); tables of the first version have none. */
-static bool footer_find(const char *data, size_t size, char out[ZONE_TEXT_BYTES_MAX + 1])
+enum { HEADER_BYTES = 44, TYPE_BYTES = 6 };
+
+/* One data block of the file. */
+struct table {
+    struct bytes times;   /* of the transitions */
+    struct bytes indexes; /* a byte per transition: the type that applies from then on */
+    struct bytes types;   /* each begins with its offset */
+};
+
+static uint64_t big_endian(const uint8_t *from, size_t size)
 {
-    struct zone ignored;
-    if (size < 5 || memcmp(data, "TZif", 4) != 0 || data[4] < '2' || data[size - 1] != '\n') {
+    uint64_t value = 0;
+    for (size_t i = 0; i < size; i++) {
+        value = value << 8 | from[i];
+    }
+    return value;
+}
+
+static bool table_read(struct reader *r, size_t time_bytes, struct table *out)
+{
+    enum { UT_FLAGS, STANDARD_FLAGS, LEAPS, TIMES, TYPES, CHARACTERS, COUNTS };
+    const struct bytes header = reader_bytes(r, HEADER_BYTES);
+    if (r->failed || memcmp(header.data, "TZif", 4) != 0 || header.data[4] < '2') {
         return false;
     }
-    const char *from = memrchr(data, '\n', size - 1);
-    size_t line = from != NULL ? size - 2 - (size_t)(from - data) : 0;
-    if (line == 0 || line > ZONE_TEXT_BYTES_MAX) {
+    size_t count[COUNTS];
+    for (size_t i = 0; i < COUNTS; i++) {
+        count[i] = big_endian(header.data + HEADER_BYTES - 4 * (COUNTS - i), 4);
+    }
+    out->times = reader_bytes(r, count[TIMES] * time_bytes);
+    out->indexes = reader_bytes(r, count[TIMES]);
+    out->types = reader_bytes(r, count[TYPES] * TYPE_BYTES);
+    (void)reader_bytes(r, count[CHARACTERS] + count[LEAPS] * (time_bytes + 4) +
+                              count[STANDARD_FLAGS] + count[UT_FLAGS]);
+    return !r->failed;
+}
+
+/* The rule follows the tables, between two newlines. */
+static bool footer_read(struct bytes rest, char out[ZONE_TEXT_BYTES_MAX + 1])
+{
+    if (rest.size < 2 || rest.size - 2 > ZONE_TEXT_BYTES_MAX || rest.data[0] != '\n' ||
+        rest.data[rest.size - 1] != '\n') {
         return false;
     }
-    char text[ZONE_TEXT_BYTES_MAX + 1] = "";
-    memcpy(text, from + 1, line);
-    if (!status_is_ok(zone_parse(text, &ignored, NULL))) {
-        return false;
-    }
-    memcpy(out, text, sizeof text);
+    memcpy(out, rest.data + 1, rest.size - 2);
+    out[rest.size - 2] = '\0';
     return true;
 }
 
-struct status zone_find(const char *name, char out[ZONE_TEXT_BYTES_MAX + 1], struct errmsg *msg)
+/* The offset that applies until the transition with that number. */
+static bool offset_before(const struct table *t, size_t transition, int32_t *out)
+{
+    size_t at = transition == 0 ? 0 : (size_t)t->indexes.data[transition - 1] * TYPE_BYTES;
+    if (at >= t->types.size) {
+        return false;
+    }
+    *out = (int32_t)(uint32_t)big_endian(t->types.data + at, 4);
+    return *out >= -ZONE_OFFSET_S_MAX && *out <= ZONE_OFFSET_S_MAX;
+}
+
+/* Adds to z the parts of a period of the table in which the rule gives another offset. */
+static struct status period_compare(const struct zone *rule, struct zone_exception period,
+                                    struct zone *z, struct errmsg *msg)
+{
+    for (uint64_t from_s = period.from_s, to_s; from_s < period.to_s; from_s = to_s) {
+        to_s = zone_change_after_s(rule, from_s);
+        to_s = to_s < period.to_s ? to_s : period.to_s;
+        if (zone_ahead_s(rule, from_s) == period.ahead_s) {
+            continue;
+        }
+        if (z->exceptions_count == ZONE_EXCEPTIONS_MAX) {
+            return status_fail(msg, STATUS_LIMIT, "has more than %d irregular clock changes",
+                               ZONE_EXCEPTIONS_MAX);
+        }
+        z->exceptions[z->exceptions_count++] =
+            (struct zone_exception){.from_s = from_s, .to_s = to_s, .ahead_s = period.ahead_s};
+    }
+    return status_ok();
+}
+
+struct status zone_decode(struct bytes file, struct zone_texts *out, struct errmsg *msg)
+{
+    struct reader r = reader_of(file);
+    struct table t;
+    struct zone rule, z = {0};
+    char text[ZONE_TEXT_BYTES_MAX + 1] = "";
+    /* The first table repeats the second with 32-bit times. */
+    if (!table_read(&r, 4, &t) || !table_read(&r, 8, &t) || !footer_read(r.rest, text) ||
+        !status_is_ok(zone_parse(text, &rule, NULL))) {
+        return status_fail(msg, STATUS_INVALID, "contains no time zone rule");
+    }
+    struct zone_exception period = {.from_s = ZONE_FILE_SINCE_S};
+    for (size_t i = 0; i < t.indexes.size; i++) {
+        period.to_s = big_endian(t.times.data + 8 * i, 8);
+        if ((int64_t)period.to_s <= (int64_t)period.from_s) {
+            continue;
+        }
+        if (period.to_s > ZONE_UNIX_S_MAX || !offset_before(&t, i, &period.ahead_s)) {
+            return status_fail(msg, STATUS_INVALID, "transition %zu is not valid", i + 1);
+        }
+        TRY(period_compare(&rule, period, &z, msg));
+        period.from_s = period.to_s;
+    }
+    memcpy(out->rule, text, sizeof text);
+    zone_format_exceptions(&z, out->exceptions);
+    return status_ok();
+}
+
+struct status zone_find(const char *name, struct zone_texts *out, struct errmsg *msg)
 {
     char path[sizeof FOLDER + ZONE_TEXT_BYTES_MAX + 2], quoted[QUOTE_STRING_BYTES];
     text_quote(name, strlen(name), quoted);
@@ -73,7 +160,5 @@ struct status zone_find(const char *name, char out[ZONE_TEXT_BYTES_MAX + 1], str
         got = read(fd, data + size, FILE_BYTES_MAX - size);
         size += got > 0 ? (size_t)got : 0;
     } while (got > 0 || (got < 0 && errno == EINTR));
-    return footer_find(data, size, out)
-               ? status_ok()
-               : status_fail(msg, STATUS_INVALID, "%s: contains no time zone rule", path);
+    return status_prefix(msg, zone_decode(bytes_of(data, size), out, msg), "%s", path);
 }

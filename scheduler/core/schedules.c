@@ -87,7 +87,9 @@ static bool times_read(const struct schedule_spec *k, struct times *out)
 {
     out->local = k->zone_rule[0] != '\0';
     return status_is_ok(cron_parse(k->cron, &out->cron, NULL)) &&
-           (!out->local || status_is_ok(zone_parse(k->zone_rule, &out->zone, NULL)));
+           (!out->local ||
+            (status_is_ok(zone_parse(k->zone_rule, &out->zone, NULL)) &&
+             status_is_ok(zone_parse_exceptions(k->zone_exceptions, &out->zone, NULL))));
 }
 
 static uint64_t times_next(const struct times *t, uint64_t after_ms)
@@ -129,8 +131,8 @@ static bool was_moved(const struct catalog_function *f, const struct schedule_sp
         for (size_t i = 0; i < r->spec.schedules_count; i++) {
             const struct schedule_spec *other = &r->spec.schedules[i];
             if (strcmp(other->name, k->name) == 0 &&
-                (strcmp(other->cron, k->cron) != 0 ||
-                 strcmp(other->zone_rule, k->zone_rule) != 0)) {
+                (strcmp(other->cron, k->cron) != 0 || strcmp(other->zone_rule, k->zone_rule) != 0 ||
+                 strcmp(other->zone_exceptions, k->zone_exceptions) != 0)) {
                 return true;
             }
         }

@@ -103,8 +103,11 @@ static struct shape shape_of(struct tags *t, const struct function_spec *spec)
 static struct ask ask_of(struct tags *t, const struct function_spec *spec,
                          const struct digest *revision, const struct digest *image)
 {
+    /* Agents do not read schedules, so a schedule excludes no older agent. */
+    struct function_spec read = *spec;
+    read.schedules_count = 0;
     struct ask a = {.shape = shape_of(t, spec),
-                    .version = function_spec_need(spec).version,
+                    .version = function_spec_need(&read).version,
                     .revision = *revision};
     a.able = (spec->egress_count > 0 ? ABLE_EGRESS : 0) |
              (isolation_is_gvisor(spec) ? ABLE_GVISOR : 0) |

@@ -50,6 +50,25 @@ static void a_schedule_follows_its_zone(void **state)
     expect_records(w, "next_ms=1700035200000");
 }
 
+static void a_schedule_follows_the_exceptions_of_its_zone(void **state)
+{
+    struct world *w = *state;
+    /* By the rule, 22:14 has passed today; by the exception, it comes within a minute. */
+    struct schedule_spec late = {.name = "late",
+                                 .cron = "14 22 * * *",
+                                 .timezone = "Africa/Casablanca",
+                                 .zone_rule = "<+01>-1",
+                                 .zone_exceptions = "1699000000/1700050000/0"};
+    w->spec.schedules = &late;
+    w->spec.schedules_count = 1;
+    warm_with(w, 0);
+    world_run(w, 60000);
+    user_query(w, 9, "schedules", "f");
+    expect_records(w, "last_ms=1700000040000");
+    user_query(w, 10, "schedules", "f");
+    expect_records(w, "next_ms=1700082840000");
+}
+
 static void a_schedule_may_skip_while_the_last_one_runs(void **state)
 {
     struct world *w = *state;
@@ -171,6 +190,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LED(a_schedule_fires_each_time_once),
         LED(a_schedule_follows_its_zone),
+        LED(a_schedule_follows_the_exceptions_of_its_zone),
         LED(a_schedule_may_skip_while_the_last_one_runs),
         LED(a_schedule_may_replace_the_last_one),
         LED(a_schedule_that_is_left_out_is_forgotten),
