@@ -39,13 +39,18 @@ skep_library(skep_cli
     common/backup_source.c
     common/cells.c
     common/deploy_plan.c
+    common/deploy_warnings.c
+    common/deployment.c
     common/input.c
     common/lines.c
     common/output.c
+    common/payload_lines.c
     common/printed.c
     common/progress.c
     common/renewal.c
+    common/secret_text.c
     common/session.c
+    common/source_stamp.c
     common/standard_output.c
     common/start_wait.c
     common/web_file.c
@@ -58,6 +63,7 @@ skep_library(skep_cli
     dev/dev_users.c
     dev/dev_walls.c
     dev/dev_web.c
+    dev/run_cluster.c
     help.c
     manual.c
     parse.c

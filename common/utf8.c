@@ -1,5 +1,7 @@
 #include "common/utf8.h"
 
+#include <string.h>
+
 size_t utf8_size(const char *from)
 {
     const unsigned char *text = (const unsigned char *)from;
@@ -29,4 +31,21 @@ size_t utf8_size(const char *from)
         return forms[i].size;
     }
     return 0;
+}
+
+bool utf8_is_valid(const void *data, size_t size)
+{
+    const unsigned char *text = data;
+    for (size_t at = 0, step = 1; at < size; at += step) {
+        step = text[at] != 0;
+        if (text[at] >= 0x80) {
+            char character[5] = "";
+            memcpy(character, text + at, size - at < 4 ? size - at : 4);
+            step = utf8_size(character);
+        }
+        if (step == 0) {
+            return false;
+        }
+    }
+    return true;
 }

@@ -1,18 +1,16 @@
-/* skep run: deploys a folder into a cluster of the user's own and calls its function once.
+/* skep run: deploys a folder into a private cluster (cli/dev/run_cluster.h) and calls its function
+ * once.
  *
- * The cluster is one of skep dev, with contexts of its own, so that no other cluster of the user
- * sees any of it. It is started when it is missing. A process that stays behind, the keeper, stops
- * it once nobody has run anything for --idle.
- *
- *     STATE/skep/run/lock             locked by whoever starts or stops the cluster
- *     STATE/skep/run/users            locked by all who use it, together
- *     STATE/skep/run/keeper           locked by the keeper, and only there while it is
- *     STATE/skep/run/used             the last run's --idle in ms; written to at each use
- *     STATE/skep/run/contexts.yaml
- *     STATE/skep/run/dev/             what skep dev makes */
+ * Only the code of the directory may answer. So a function has a single revision in this cluster,
+ * and a run with other code deletes the function first: no older instance takes the call, and there
+ * is nothing to roll back to. That run waits for the calls of the runs before it. */
 #include "cli/common/cli.h"
+#include "cli/common/deploy_plan.h"
+#include "cli/common/deploy_warnings.h"
 #include "cli/common/printed.h"
-#include "cli/dev/dev_folder.h"
+#include "cli/common/source_stamp.h"
+#include "cli/common/start_wait.h"
+#include "cli/dev/run_cluster.h"
 
 #include "common/cleanup.h"
 #include "common/clock.h"
@@ -21,247 +19,131 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <fts.h>
 #include <inttypes.h>
 #include <poll.h>
-#include <signal.h>
-#include <spawn.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/pidfd.h>
-#include <sys/stat.h>
-#include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 enum {
-    IDLE_MS_DEFAULT = 10 * 60 * 1000,
-    LOOK_MS = 250,   /* at the folder, at the log, and at how long nobody has run anything */
+    LOOK_MS = 250,   /* at the folder, and at the log */
     LOOK_SHARE = 20, /* of the time at most one part is spent looking at the folder */
-    CALL_ARGS_MAX = 12,
 };
 
 struct run {
-    struct dev dev;                         /* its data folder and programs */
-    char home[CONFIG_PATH_BYTES_MAX - 256]; /* STATE/skep/run */
-    int users;
-    uint64_t idle_ms;
+    struct run_cluster cluster;
     struct cli *cli;
     const char *folder;
 };
-
-static void pause_ms(uint64_t ms)
-{
-    const struct timespec t = {.tv_sec = (time_t)(ms / 1000),
-                               .tv_nsec = (long)(ms % 1000) * 1000000L};
-    (void)nanosleep(&t, NULL);
-}
 
 static uint64_t now_ms(void)
 {
     return clock_now_ms(clock_real());
 }
 
-static void path_of(const struct run *r, const char *file, char out[CONFIG_PATH_BYTES_MAX + 1])
+/* ---- One revision at a time ---- */
+
+enum function_lock {
+    DEPLOYING, /* held by one run, from its look at the function until its deploy is committed */
+    CALLING,   /* shared by the runs that use the deployed revision */
+    FUNCTION_LOCKS,
+};
+
+/* type: F_RDLCK, F_WRLCK or F_UNLCK. Closing the descriptor releases the locks, too. */
+static bool function_lock(int locks, const char *function, enum function_lock which, short type,
+                          int *code)
 {
-    (void)snprintf(out, CONFIG_PATH_BYTES_MAX + 1, "%s/%s", r->home, file);
-}
-
-/* ---- Other verbs of this program ---- */
-
-enum { NOWHERE = -1 };
-
-/* Starts `skep ARGS` with these descriptors as its standard input, output and error. */
-static int skep_start(const struct run *r, const char *const *args, const int fds[3], pid_t *pid)
-{
-    extern char **environ;
-    char program[CONFIG_PATH_BYTES_MAX + 1];
-    char *argv[CALL_ARGS_MAX + 2] = {program};
-    (void)snprintf(program, sizeof program, "%s/skep", r->dev.bin);
-    for (size_t i = 0; args[i] != NULL && i < CALL_ARGS_MAX; i++) {
-        argv[i + 1] = (char *)(uintptr_t)args[i];
-    }
-    posix_spawn_file_actions_t files;
-    (void)posix_spawn_file_actions_init(&files);
-    for (int fd = 0; fd < 3; fd++) {
-        if (fds[fd] == NOWHERE) {
-            (void)posix_spawn_file_actions_addopen(&files, fd, "/dev/null", O_RDWR, 0);
-        } else if (fds[fd] != fd) {
-            (void)posix_spawn_file_actions_adddup2(&files, fds[fd], fd);
-        }
-    }
-    int error = posix_spawn(pid, program, &files, NULL, argv, environ);
-    (void)posix_spawn_file_actions_destroy(&files);
-    return error == 0 ? CLI_DONE : cli_fail(status_of(status_from_errno(error)), strerror(error));
-}
-
-static int exit_code_of(pid_t pid)
-{
-    int outcome = 0;
-    while (waitpid(pid, &outcome, 0) != pid) {
-        if (errno != EINTR) {
-            return CLI_UNKNOWN;
-        }
-    }
-    return WIFEXITED(outcome) ? WEXITSTATUS(outcome) : CLI_FAILED;
-}
-
-/* Runs `skep ARGS` without input and output. Returns the exit code. */
-static int run_skep(const struct run *r, const char *const *args, int errors)
-{
-    pid_t pid = 0;
-    int code = skep_start(r, args, (const int[]){NOWHERE, NOWHERE, errors}, &pid);
-    return code == CLI_DONE ? exit_code_of(pid) : code;
-}
-
-/* ---- The cluster ---- */
-
-static bool cluster_runs(const struct run *r)
-{
-    return run_skep(r, (const char *[]){"dev", "status", "--data", r->dev.data, NULL}, NOWHERE) ==
-           CLI_DONE;
-}
-
-static void cluster_stop(const struct run *r)
-{
-    (void)run_skep(r, (const char *[]){"dev", "stop", "--data", r->dev.data, NULL}, NOWHERE);
-}
-
-static struct status mark_used(const struct run *r, struct errmsg *msg)
-{
-    char path[CONFIG_PATH_BYTES_MAX + 1];
-    path_of(r, "used", path);
-    /* Of one width, so that it is whole at any moment. */
-    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    return fd >= 0 && dprintf(fd, "%020" PRIu64 "\n", r->idle_ms) > 0
-               ? status_ok()
-               : status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
-}
-
-/* Has nobody run anything for as long as the last one wanted the cluster to stay? */
-static bool is_idle(const struct run *r)
-{
-    char path[CONFIG_PATH_BYTES_MAX + 1], text[32] = "";
-    struct stat st;
-    path_of(r, "used", path);
-    AUTO_FILE FILE *f = fopen(path, "re");
-    if (f == NULL || fstat(fileno(f), &st) != 0) {
+    uint64_t place = (uint32_t)hash_fnv1a(HASH_FNV1A, function, strlen(function));
+    struct flock range = {.l_type = type,
+                          .l_whence = SEEK_SET,
+                          .l_start = (off_t)(place * FUNCTION_LOCKS + which),
+                          .l_len = 1};
+    if (fcntl(locks, F_OFD_SETLK, &range) == 0) {
         return true;
     }
-    uint64_t idle_ms =
-        fgets(text, sizeof text, f) == NULL ? IDLE_MS_DEFAULT : strtoull(text, NULL, 10);
-    int64_t used_ms = st.st_mtim.tv_sec * INT64_C(1000) + st.st_mtim.tv_nsec / 1000000;
-    int64_t age_ms = (int64_t)clock_unix_ms(clock_real()) - used_ms;
-    return age_ms < 0 || (uint64_t)age_ms >= idle_ms;
-}
-
-/* Opens a file of the folder and locks it. NULL message: the lock is tried only, and -1 means that
- * others have it. */
-static int lock_file(const struct run *r, const char *file, int how, struct errmsg *msg)
-{
-    char path[CONFIG_PATH_BYTES_MAX + 1];
-    struct stat ours, there;
-    path_of(r, file, path);
-    for (;;) {
-        int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-        if (fd < 0 && errno == ENOENT && msg != NULL) {
-            /* A keeper has removed the folder meanwhile. */
-            if (!status_is_ok(dev_make_folder(r->home, msg))) {
-                return -1;
-            }
-            continue;
-        }
-        if (fd < 0 || flock(fd, how | (msg == NULL ? LOCK_NB : 0)) != 0) {
-            (void)status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
-            if (fd >= 0) {
-                (void)close(fd);
-            }
-            return -1;
-        }
-        /* A keeper may have removed it while we waited for its lock. */
-        if (stat(path, &there) == 0 && fstat(fd, &ours) == 0 && there.st_ino == ours.st_ino) {
-            return fd;
-        }
-        (void)close(fd);
+    if (which == CALLING) {
+        (void)fprintf(stderr,
+                      "skep: waiting for another skep run, which calls other code named %s\n",
+                      function);
     }
-}
-
-/* Stops the cluster if nobody uses it. */
-static bool stop_idle(const struct run *r)
-{
-    static const char *const files[] = {"contexts.yaml", "used", "users", "keeper", "lock"};
-    if (access(r->home, F_OK) != 0) {
-        return true; /* Somebody has removed it. */
-    }
-    AUTO_CLOSE int lock = lock_file(r, "lock", LOCK_EX, NULL);
-    AUTO_CLOSE int users = lock < 0 || !is_idle(r) ? -1 : lock_file(r, "users", LOCK_EX, NULL);
-    if (users < 0) {
+    if (fcntl(locks, F_OFD_SETLKW, &range) != 0) {
+        struct errmsg msg;
+        *code = cli_fail(
+            status_fail(&msg, STATUS_IO, "cannot lock function %s: %s", function, strerror(errno)),
+            msg.text);
         return false;
     }
-    char path[CONFIG_PATH_BYTES_MAX + 1];
-    cluster_stop(r);
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
-        path_of(r, files[i], path);
-        (void)unlink(path);
-    }
-    (void)rmdir(r->home);
     return true;
 }
 
-/* Leaves a keeper behind if there is none. It holds nothing of the caller's: whoever reads our
- * output sees its end. */
-static struct status keeper_start(const struct run *r, struct errmsg *msg)
+/* Has the function a revision besides this one? A function that does not exist has none. */
+static struct status others_find(const struct deployment *d, const char *revision, bool *found,
+                                 struct errmsg *msg)
 {
-    AUTO_CLOSE int held = lock_file(r, "keeper", LOCK_EX, NULL);
-    pid_t pid = held < 0 ? 1 : fork();
-    if (pid < 0) {
-        return status_fail(msg, status_from_errno(errno),
-                           "cannot start the process that stops the idle cluster: %s",
-                           strerror(errno));
+    struct arena a = {0};
+    struct message answer;
+    const struct message m = {.type = MESSAGE_QUERY,
+                              .query = {.what = "history", .name = d->spec.name}};
+    struct status s = client_ask(d->client, &m, CLIENT_REQUEST_MS, &a, &answer, msg);
+    if (status_is_ok(s)) {
+        const char *text, *leader;
+        s = client_answer_status(&answer, &text, &leader);
+        s = status_is_ok(s) || s.code == STATUS_NOT_FOUND ? status_ok()
+                                                          : status_fail(msg, s.code, "%s", text);
     }
-    if (pid > 0) {
-        return status_ok();
+    *found = false;
+    for (size_t i = 0;
+         status_is_ok(s) && answer.type == MESSAGE_RECORDS && i < answer.records.rows_count; i++) {
+        *found = *found || strcmp(record_value(&answer.records.rows[i], "revision"), revision) != 0;
     }
-    held = dup2(held, STDERR_FILENO + 1);
-    (void)close_range((unsigned)held + 1, ~0U, 0);
-    int nothing = open("/dev/null", O_RDWR | O_CLOEXEC);
-    for (int fd = 0; fd <= STDERR_FILENO; fd++) {
-        (void)dup2(nothing, fd);
-    }
-    if (nothing > held) {
-        (void)close(nothing);
-    }
-    (void)setsid();
-    while (chdir("/") != 0 || !stop_idle(r)) {
-        pause_ms(LOOK_MS);
-    }
-    _exit(0);
+    arena_close(&a);
+    return s;
 }
 
-static struct status cluster_start(struct run *r, struct errmsg *msg)
+static bool others_delete(const struct deployment *d, int locks, int *code)
 {
-    AUTO_CLOSE int lock = lock_file(r, "lock", LOCK_EX, msg);
-    if (lock < 0) {
-        return status_of(STATUS_IO);
+    char revision[DIGEST_STRING_BYTES];
+    struct errmsg msg = {.text = "out of memory"};
+    bool found = false;
+    struct status s = deploy_plan_revision(d, revision);
+    s = status_is_ok(s) ? others_find(d, revision, &found, &msg) : s;
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+        return false;
     }
-    /* First, so that the cluster ends by itself even if we are killed while it starts. */
-    TRY(mark_used(r, msg));
-    TRY(keeper_start(r, msg));
-    if (!cluster_runs(r)) {
-        if (isatty(STDERR_FILENO) != 0) {
-            (void)fputs("skep: starting a cluster on this machine\n", stderr);
-        }
-        cluster_stop(r); /* What a machine that was switched off has left. */
-        const char *const start[] = {"dev", "--detach", "--no-web", "--data", r->dev.data, NULL};
-        if (run_skep(r, start, STDERR_FILENO) != CLI_DONE) {
-            return status_fail(msg, STATUS_UNAVAILABLE, "no cluster could be started here");
-        }
+    struct arena a = {0};
+    struct message answer;
+    const struct message m = {.type = MESSAGE_ADMIN,
+                              .admin = {.action = "function.delete", .name = d->spec.name}};
+    bool gone = !found || (function_lock(locks, d->spec.name, CALLING, F_WRLCK, code) &&
+                           cli_ask(d->cli, d->client, &m, CLIENT_REQUEST_MS, &a, &answer, code));
+    arena_close(&a);
+    return gone;
+}
+
+/* On success the revision stays the function's only one until `locks` is closed. */
+static bool deploy_alone(struct deployment *d, int locks, int *code)
+{
+    return function_lock(locks, d->spec.name, DEPLOYING, F_WRLCK, code) &&
+           others_delete(d, locks, code) && deployment_send(d, 0, code) &&
+           function_lock(locks, d->spec.name, CALLING, F_RDLCK, code) &&
+           function_lock(locks, d->spec.name, DEPLOYING, F_UNLCK, code);
+}
+
+/* skep deploy, given the contexts of this cluster, does not take the locks. */
+static int still_alone(const struct deployment *d)
+{
+    struct errmsg msg = {.text = ""};
+    bool found = false;
+    struct status s = others_find(d, d->revision, &found, &msg);
+    if (status_is_ok(s) && found) {
+        s = status_fail(&msg, STATUS_FAILED,
+                        "another revision of %s was deployed during the call and may have "
+                        "answered; run it again",
+                        d->spec.name);
     }
-    TRY(mark_used(r, msg));
-    r->users = lock_file(r, "users", LOCK_SH, msg);
-    return r->users >= 0 ? status_ok() : status_of(STATUS_IO);
+    return status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
 }
 
 /* ---- A run ---- */
@@ -292,141 +174,179 @@ static bool copy_out(int from, FILE *to, bool terminal)
     return size == 0;
 }
 
-/* The result or the error is held back, so that it stands behind all that the function printed. */
-static int call_with(const struct run *r, const char *const *args, struct printed *p)
+/* The standard streams of skep call. The payload is read before the function is locked, and the
+ * result is written afterwards: the other end of a pipe may be a run that needs the lock. The
+ * result then also stands behind all that the function printed. */
+struct call_files {
+    int input, output, errors;
+};
+
+static bool payload_is_streamed(const struct cli *cli)
 {
-    AUTO_CLOSE int output = memfd_create("output", MFD_CLOEXEC);
-    AUTO_CLOSE int errors = memfd_create("errors", MFD_CLOEXEC);
-    if (output < 0 || errors < 0) {
-        return cli_fail(status_of(status_from_errno(errno)), strerror(errno));
-    }
-    pid_t pid = 0;
-    uint64_t since_ms = now_ms();
-    int code = skep_start(r, args, (const int[]){STDIN_FILENO, output, errors}, &pid);
-    if (code != CLI_DONE) {
-        return code;
-    }
-    show_meanwhile(p, pid);
-    code = exit_code_of(pid);
-    uint64_t took_ms = now_ms() - since_ms;
-    printed_finish(p);
-    (void)copy_out(errors, stderr, false);
-    code = copy_out(output, stdout, isatty(STDOUT_FILENO) != 0) ? code : CLI_FAILED;
-    if (isatty(STDERR_FILENO) != 0) {
-        (void)fprintf(stderr, "%s after %" PRIu64 " ms\n", code == CLI_DONE ? "ok" : "failed",
-                      took_ms);
-    }
-    return code;
+    return cli->options.file != NULL || cli->argc > 1;
 }
 
-static int call(const struct run *r, struct printed *p)
+static struct status payload_keep(const struct cli *cli, int input, struct errmsg *msg)
+{
+    struct buffer payload = {0};
+    struct status s = payload_read(cli, &payload, msg);
+    if (status_is_ok(s) && payload.size > 0 &&
+        pwrite(input, payload.data, payload.size, 0) != (ssize_t)payload.size) {
+        s = status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    buffer_close(&payload);
+    return s;
+}
+
+static int call(const struct run *r, const struct call_files *files, struct printed *p)
 {
     const struct options *o = &r->cli->options;
-    const char *args[CALL_ARGS_MAX + 1] = {"call", p->function};
+    const char *args[RUN_CLUSTER_ARGS_MAX + 1] = {"call", p->function};
     size_t count = 2;
     const struct {
         const char *name, *value;
-    } passed[] = {{"--data", o->data}, {"--file", o->file}, {"--timeout", o->timeout}};
+    } passed[] = {{"--data", o->data},
+                  {"--file", payload_is_streamed(r->cli) ? "-" : NULL},
+                  {"--timeout", o->timeout}};
     for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++) {
         if (passed[i].value != NULL) {
             args[count++] = passed[i].name;
             args[count++] = passed[i].value;
         }
     }
-    if (r->cli->argc > 1) {
-        args[count++] = r->cli->args[1];
+    pid_t pid = 0;
+    int input = payload_is_streamed(r->cli) ? files->input : NOWHERE;
+    int code = run_cluster_spawn(&r->cluster, args,
+                                 (const int[]){input, files->output, files->errors}, &pid);
+    if (code != CLI_DONE) {
+        return code;
     }
-    return call_with(r, args, p);
+    show_meanwhile(p, pid);
+    return run_cluster_wait(pid);
 }
 
-static int deploy_and_call(const struct run *r)
+/* took_ms is written only if the call was made and its result is that of the deployed code. */
+static int call_locked(const struct run *r, struct deployment *d, const struct call_files *files,
+                       int64_t *took_ms)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
-    struct errmsg msg = {.text = ""};
-    struct arena arena = {0};
-    struct function_spec spec;
-    (void)snprintf(path, sizeof path, "%s/" MANIFEST_FILE, r->folder);
-    struct status s = manifest_load(path, &arena, &spec, &msg);
-    if (!status_is_ok(s)) {
-        arena_close(&arena);
-        return cli_fail(s, msg.text);
-    }
-    if (strchr(spec.name, '/') != NULL) {
-        /* It may be there already; where it is not, the deploy says so. */
-        struct name space;
-        qname_namespace(spec.name, &space);
-        (void)run_skep(r, (const char *[]){"namespace", "create", space.text, NULL}, NOWHERE);
+    int code = CLI_DONE;
+    run_cluster_path(&r->cluster, "functions", path);
+    AUTO_CLOSE int locks = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (locks < 0) {
+        struct errmsg msg;
+        return cli_fail(status_fail(&msg, STATUS_IO, "%s: %s", path, strerror(errno)), msg.text);
     }
     struct printed printed;
-    printed_init(&printed, r->cli, spec.name);
-    int code = run_skep(r, (const char *[]){"deploy", r->folder, NULL}, STDERR_FILENO);
-    code = code == CLI_DONE ? call(r, &printed) : code;
-    arena_close(&arena);
+    printed_init(&printed, r->cli, d->spec.name);
+    code = deploy_alone(d, locks, &code) ? start_wait(d->client, d->spec.name, d->revision) : code;
+    if (code != CLI_DONE) {
+        return code;
+    }
+    uint64_t since_ms = now_ms();
+    code = call(r, files, &printed);
+    int64_t call_ms = (int64_t)(now_ms() - since_ms);
+    printed_finish(&printed);
+    int alone = code == CLI_DONE ? still_alone(d) : CLI_DONE;
+    *took_ms = alone == CLI_DONE ? call_ms : *took_ms;
+    return alone == CLI_DONE ? code : alone;
+}
+
+static int deploy_and_call(const struct run *r, struct deployment *d)
+{
+    struct errmsg msg = {.text = ""};
+    AUTO_CLOSE int input = memfd_create("input", MFD_CLOEXEC);
+    AUTO_CLOSE int output = memfd_create("output", MFD_CLOEXEC);
+    AUTO_CLOSE int errors = memfd_create("errors", MFD_CLOEXEC);
+    struct status s = input < 0 || output < 0 || errors < 0
+                          ? status_fail(&msg, status_from_errno(errno), "%s", strerror(errno))
+                          : payload_keep(r->cli, input, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    int64_t took_ms = -1;
+    int code = call_locked(r, d, &(struct call_files){input, output, errors}, &took_ms);
+    if (took_ms < 0) {
+        return code;
+    }
+    (void)copy_out(errors, stderr, false);
+    code = copy_out(output, stdout, isatty(STDOUT_FILENO) != 0) ? code : CLI_FAILED;
+    if (isatty(STDERR_FILENO) != 0) {
+        (void)fprintf(stderr, "%s after %" PRId64 " ms\n", code == CLI_DONE ? "ok" : "failed",
+                      took_ms);
+    }
     return code;
 }
 
-/* What tells one state of a folder from another. */
-static uint64_t look_at(const char *folder)
+/* The leader's own advice would set the secret in the user's current cluster. */
+static int secrets_check(const struct run *r, const struct deployment *d)
 {
-    char path[CONFIG_PATH_BYTES_MAX + 1];
-    char *paths[] = {path, NULL};
-    uint64_t sum = 0;
-    (void)snprintf(path, sizeof path, "%s", folder);
-    FTS *walk = fts_open(paths, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
-    for (const FTSENT *e = walk == NULL ? NULL : fts_read(walk); e != NULL; e = fts_read(walk)) {
-        if (e->fts_info == FTS_F || e->fts_info == FTS_SL) {
-            const int64_t state[] = {e->fts_statp->st_mtim.tv_sec, e->fts_statp->st_mtim.tv_nsec,
-                                     e->fts_statp->st_size, (int64_t)e->fts_statp->st_ino};
-            sum += hash_fnv1a(hash_fnv1a(HASH_FNV1A, e->fts_path, e->fts_pathlen), state,
-                              sizeof state);
+    int code = CLI_DONE;
+    for (size_t i = 0; i < d->spec.secrets_count; i++) {
+        struct name name;
+        if (deployment_lacks_secret(d, &d->spec.secrets[i], &name)) {
+            (void)fprintf(stderr,
+                          "skep: the private cluster of skep run has no %ssecret %s; set it there: "
+                          "SKEP_CONTEXTS=%s/contexts.yaml skep secret set %s --file FILE\n",
+                          d->spec.secrets[i].version != 0 ? "such version of " : "", name.text,
+                          r->cluster.home, name.text);
+            code = CLI_FAILED;
         }
     }
-    if (walk != NULL) {
-        (void)fts_close(walk);
+    return code;
+}
+
+static int run_once(const struct run *r)
+{
+    struct deployment d;
+    int code = CLI_DONE;
+    if (!deployment_open(&d, r->cli, r->folder, &code)) {
+        return code;
     }
-    return sum;
+    deploy_warnings_print(stderr, &d.spec, &d.files);
+    d.spec.schedules_count = 0; /* They would fire until the cluster stops. */
+    if (strchr(d.spec.name, '/') != NULL) {
+        /* It may be there already; where it is not, the deploy says so. */
+        struct name space;
+        qname_namespace(d.spec.name, &space);
+        (void)run_cluster_command(
+            &r->cluster, (const char *[]){"namespace", "create", space.text, NULL}, NOWHERE);
+    }
+    if (deployment_connect(&d, &code)) {
+        code = secrets_check(r, &d);
+        code = code == CLI_DONE ? deploy_and_call(r, &d) : code;
+    }
+    deployment_close(&d);
+    return code;
 }
 
 /* Until somebody ends us. A folder is run once it has been the same twice: editors write files in
- * several steps. ran: what the folder looked like before it was run first. */
-static int watch(const struct run *r, uint64_t ran)
+ * several steps. */
+static int watch(const struct run *r)
 {
     struct errmsg msg = {.text = ""};
-    int code = deploy_and_call(r);
-    uint64_t before = ran;
+    uint64_t ran = source_stamp(r->folder, r->cli->options.file), before = ran;
+    int code = run_once(r);
     for (;;) {
         uint64_t since_ms = now_ms();
-        uint64_t found = look_at(r->folder);
+        uint64_t found = source_stamp(r->folder, r->cli->options.file);
         uint64_t took_ms = (now_ms() - since_ms) * LOOK_SHARE;
         if (found == before && found != ran) {
             ran = found;
-            code = deploy_and_call(r);
+            code = run_once(r);
         }
         before = found;
-        if (!status_is_ok(mark_used(r, &msg))) {
+        if (!status_is_ok(run_cluster_touch(&r->cluster, &msg))) {
             return code;
         }
-        pause_ms(took_ms > LOOK_MS ? took_ms : LOOK_MS);
+        run_cluster_pause(took_ms > LOOK_MS ? took_ms : LOOK_MS);
     }
-}
-
-static struct status prepare(struct run *r, struct errmsg *msg)
-{
-    char path[CONFIG_PATH_BYTES_MAX + 1];
-    TRY(duration_of("--idle", r->cli->options.idle, IDLE_MS_DEFAULT, &r->idle_ms, msg));
-    TRY(dev_find_run(&r->dev, msg));
-    TRY(dev_find_programs(&r->dev, msg));
-    (void)snprintf(r->home, sizeof r->home, "%s", r->dev.data);
-    *strrchr(r->home, '/') = '\0';
-    TRY(dev_make_folder(r->home, msg));
-    path_of(r, "contexts.yaml", path);
-    return setenv("SKEP_CONTEXTS", path, 1) == 0 ? status_ok() : status_of(STATUS_NOMEM);
 }
 
 int verb_run_folder(struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
-    struct run r = {.cli = cli, .folder = cli->args[0], .users = -1};
+    struct run r = {.cli = cli, .folder = cli->args[0]};
     char path[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(path, sizeof path, "%s/" MANIFEST_FILE, r.folder);
     if (cli->options.watch != 0 &&
@@ -437,17 +357,11 @@ int verb_run_folder(struct cli *cli)
         return cli_fail(
             status_fail(&msg, status_from_errno(errno), "%s: %s", path, strerror(errno)), msg.text);
     }
-    /* What our caller has open is not the cluster's, which lives longer. */
-    (void)close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_CLOEXEC);
-    struct status s = prepare(&r, &msg);
-    if (status_is_ok(s)) {
-        s = cluster_start(&r, &msg);
-    }
+    struct status s = run_cluster_open(&r.cluster, cli->options.idle, &msg);
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
-    int code = cli->options.watch != 0 ? watch(&r, look_at(r.folder)) : deploy_and_call(&r);
-    (void)mark_used(&r, &msg);
-    (void)close(r.users);
+    int code = cli->options.watch != 0 ? watch(&r) : run_once(&r);
+    run_cluster_close(&r.cluster);
     return code;
 }

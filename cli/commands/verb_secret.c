@@ -1,12 +1,11 @@
 /* skep secret set: the value goes to the leader once, and no command reads it back. */
 #include "cli/common/cli.h"
+#include "cli/common/secret_text.h"
 
 #include "common/function/manifest_limits.h"
 #include "common/mem.h"
 #include "proto/need.h"
 #include "scheduler/state/secrets.h"
-
-#include <string.h>
 
 /* A leader of an earlier build would close the connection over the message. Whatever it answers to
  * the question, its version is known then. */
@@ -45,15 +44,6 @@ static int put(struct cli *cli, struct client *c, struct bytes value)
     return code;
 }
 
-/* As `echo` and editors leave it; a program that reads the secret gets it, too. */
-static void tell_of_newline(struct bytes value)
-{
-    if (memchr(value.data, '\n', value.size) == value.data + value.size - 1) {
-        (void)fputs("the value ends with a newline, which is kept; printf %s writes none\n",
-                    stderr);
-    }
-}
-
 int verb_secret_set(struct cli *cli)
 {
     if (cli->options.file == NULL) {
@@ -78,7 +68,7 @@ int verb_secret_set(struct cli *cli)
         client_close(c);
     }
     if (c != NULL && code == CLI_DONE) {
-        tell_of_newline(value);
+        secret_text_warn(stderr, value);
     }
     if (read.data != NULL) {
         mem_wipe(read.data, read.size);

@@ -6,7 +6,7 @@
  * and ids are printed in the order of the lines. */
 #include "cli/common/durable.h"
 
-#include "cli/common/lines.h"
+#include "cli/common/payload_lines.h"
 #include "common/clock.h"
 #include "common/dates.h"
 #include "common/mem.h"
@@ -42,7 +42,7 @@ struct each {
     struct cli *cli;
     struct spawn form; /* what all lines share */
     const char *key;
-    struct lines lines;
+    struct payload_lines input;
     struct each_line window[EACH_OUTSTANDING];
     uint32_t line_of[EACH_OUTSTANDING]; /* by the client's place */
     uint64_t next, printed;             /* lines */
@@ -220,7 +220,7 @@ static enum client_fill each_fill(void *data, uint32_t place, struct message *m)
     }
     struct bytes text;
     struct status s = status_ok();
-    switch (lines_take(&e->lines, false, &text, &s, &e->why)) {
+    switch (payload_lines_take(&e->input, &text, &s, &e->why)) {
     case LINES_LINE:
         break;
     case LINES_LATER:
@@ -233,7 +233,7 @@ static enum client_fill each_fill(void *data, uint32_t place, struct message *m)
     }
     l->payload.size = 0;
     (void)mem_must(status_is_ok(buffer_append(&l->payload, text.data, text.size)) ? e : NULL);
-    l->number = e->lines.number;
+    l->number = e->input.lines.number;
     (void)snprintf(l->key, sizeof l->key, "%s-%" PRIu64, e->key, l->number);
     l->used = true;
     l->done = false;
@@ -292,8 +292,8 @@ static void each_print(struct each *e)
         line_print(e, l);
         e->printed++;
     }
-    progress_show(&e->progress, e->input_bytes != 0 ? e->lines.bytes : e->accepted, e->input_bytes,
-                  "accepted");
+    progress_show(&e->progress, e->input_bytes != 0 ? e->input.lines.bytes : e->accepted,
+                  e->input_bytes, "accepted");
 }
 
 static void each_done(void *data, uint32_t place, const struct message *answer, uint64_t took_us)
@@ -344,10 +344,13 @@ static int each_end(struct each *e, struct client *c)
     int code = e->refused == 0 ? CLI_DONE : CLI_FAILED;
     bool told = true;
     progress_end(&e->progress);
+    payload_lines_warn(&e->input, stderr);
     (void)fprintf(stderr, "skep: %" PRIu64 " accepted, %" PRIu64 " refused\n", e->accepted,
                   e->refused);
     if (!status_is_ok(e->failed)) {
         code = cli_fail(e->failed, e->why.text);
+    }
+    if (!status_is_ok(e->failed) && e->next > 0) {
         each_key_tell(e);
     }
     if (fflush(stdout) != 0 || ferror(stdout) != 0) {
@@ -370,7 +373,7 @@ static int spawn_each(struct cli *cli, struct client *c, const struct spawn *for
     e->cli = cli;
     e->form = *form;
     e->key = form->key;
-    e->lines = (struct lines){.fd = STDIN_FILENO, .line_bytes_max = PAYLOAD_BYTES_MAX};
+    e->input.lines = (struct lines){.fd = STDIN_FILENO, .line_bytes_max = PAYLOAD_BYTES_MAX};
     struct stat input;
     if (fstat(STDIN_FILENO, &input) == 0 && S_ISREG(input.st_mode)) {
         e->input_bytes = (uint64_t)input.st_size;
@@ -392,7 +395,7 @@ static int spawn_each(struct cli *cli, struct client *c, const struct spawn *for
     for (size_t i = 0; i < EACH_OUTSTANDING; i++) {
         buffer_close(&e->window[i].payload);
     }
-    lines_close(&e->lines);
+    lines_close(&e->input.lines);
     id_list_close(&e->ids);
     mem_free(e);
     return code;

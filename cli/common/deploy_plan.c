@@ -14,14 +14,13 @@
 #include <string.h>
 
 struct plan {
-    struct client *client;
+    const struct deployment *deployment;
     struct arena arena;
     struct function_spec spec;
     const struct record *current;
     char revision[DIGEST_STRING_BYTES];
     bool changed;
-    bool manifest_packed; /* skep.yaml is in the new package */
-    bool code_unknown;    /* skep.yaml may be all that differs between the packages */
+    bool code_unknown; /* skep.yaml may be all that differs between the packages */
     struct manifest_change *changes;
     struct errmsg unknown; /* why the changes are not known; empty: they are */
 };
@@ -32,7 +31,7 @@ static struct status ask(struct plan *p, struct query query, struct records *out
 {
     struct message answer;
     const struct message m = {.type = MESSAGE_QUERY, .query = query};
-    TRY(client_ask(p->client, &m, CLIENT_REQUEST_MS, &p->arena, &answer, msg));
+    TRY(client_ask(p->deployment->client, &m, CLIENT_REQUEST_MS, &p->arena, &answer, msg));
     if (answer.type != MESSAGE_RECORDS || answer.records.code != STATUS_OK ||
         answer.records.rows_count == 0) {
         return status_fail(msg, STATUS_UNAVAILABLE, "%s",
@@ -77,7 +76,7 @@ static bool code_is_unknown(const struct plan *p, const struct manifest_setting 
     for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
         key_changed = key_changed || !is_code(c->path);
     }
-    return key_changed && (was_packed || p->manifest_packed);
+    return key_changed && (was_packed || p->deployment->manifest_packed);
 }
 
 static struct status changes_find(struct plan *p)
@@ -109,7 +108,7 @@ static struct status changes_find(struct plan *p)
     return status_ok();
 }
 
-static struct status plan_make(struct plan *p)
+static struct status revision_find(struct plan *p)
 {
     struct digest revision;
     if (p->spec.image[0] != '\0') {
@@ -117,6 +116,12 @@ static struct status plan_make(struct plan *p)
     }
     TRY(manifest_revision(&p->spec, &revision));
     digest_format(&revision, p->revision);
+    return status_ok();
+}
+
+static struct status plan_make(struct plan *p)
+{
+    TRY(revision_find(p));
     p->changed =
         p->current == NULL || strcmp(p->revision, record_value(p->current, "revision")) != 0;
     return p->changed && p->current != NULL ? changes_find(p) : status_ok();
@@ -130,7 +135,46 @@ static const char *change_word(const struct plan *p, const struct manifest_chang
     return c->before == NULL ? "added" : c->after == NULL ? "removed" : "changed";
 }
 
-static int json_print(const struct plan *p)
+/* Warns of each secret that the deploy would be refused for, and returns their names. */
+static json_t *secrets_check(const struct deployment *d)
+{
+    json_t *missing = json_array();
+    for (size_t i = 0; i < d->spec.secrets_count; i++) {
+        const struct secret_use *use = &d->spec.secrets[i];
+        struct name name;
+        if (!deployment_lacks_secret(d, use, &name)) {
+            continue;
+        }
+        (void)json_array_append_new(missing, json_string(name.text));
+        if (use->version != 0) {
+            (void)fprintf(stderr,
+                          "warning: the deploy would fail: there is no version %" PRIu32
+                          " of secret %s; see skep secret list\n",
+                          use->version, name.text);
+        } else {
+            (void)fprintf(stderr,
+                          "warning: the deploy would fail: there is no secret %s; create it: skep "
+                          "secret set %s --file FILE\n",
+                          name.text, name.text);
+        }
+    }
+    return missing;
+}
+
+static json_t *files_json(const struct package_list *files)
+{
+    json_t *all = json_array();
+    for (size_t i = 0; i < files->count; i++) {
+        const struct package_entry *e = &files->entries[i];
+        if (!S_ISDIR(e->mode)) {
+            (void)json_array_append_new(all, json_pack("{s:s, s:I, s:s?}", "path", e->path, "bytes",
+                                                       (json_int_t)e->size, "link", e->target));
+        }
+    }
+    return all;
+}
+
+static int json_print(const struct plan *p, json_t *missing_secrets)
 {
     const struct function_spec *s = &p->spec;
     json_t *changes = p->unknown.text[0] == '\0' ? json_array() : json_null();
@@ -142,13 +186,14 @@ static int json_print(const struct plan *p)
     }
     bool exists = p->current != NULL;
     json_t *plan = json_pack(
-        "{s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:s, s:I, s:s, s:b, s:o}", "name", s->name, "action",
-        exists ? "change" : "create", "runtime", s->runtime, "cpu_millis",
+        "{s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:s, s:I, s:s, s:b, s:o, s:o, s:O}", "name", s->name,
+        "action", exists ? "change" : "create", "runtime", s->runtime, "cpu_millis",
         (json_int_t)s->cpu_millis, "memory_bytes", (json_int_t)s->memory_bytes, "package_bytes",
         (json_int_t)s->package_bytes, "chunks", (json_int_t)(s->chunks.size / DIGEST_BYTES),
         "current_revision", exists ? record_value(p->current, "revision") : "", "index",
         (json_int_t)(exists ? strtoll(record_value(p->current, "index"), NULL, 10) : 0), "revision",
-        p->revision, "changed", p->changed, "changes", changes);
+        p->revision, "changed", p->changed, "changes", changes, "files",
+        files_json(&p->deployment->files), "missing_secrets", missing_secrets);
     return output_json(stdout, plan, 0);
 }
 
@@ -160,9 +205,12 @@ static void change_print(const struct plan *p, const struct manifest_change *c)
         (void)fputs(": unknown (skep.yaml changed, and the uploaded files are compared as a whole)",
                     stdout);
     } else if (is_code(c->path)) {
-        (void)printf(
-            ": changed%s",
-            p->manifest_packed ? " (a source file, or a comment or the layout of skep.yaml)" : "");
+        (void)printf(": changed%s",
+                     p->deployment->manifest_packed
+                         ? " (a source file, or a comment or the layout of skep.yaml)"
+                         : "");
+    } else if (strstr(c->path, "].zone_exceptions") != NULL) {
+        (void)printf(": %s (the irregular clock changes of the time zone)", change_word(p, c));
     } else if (c->hidden) {
         (void)printf(": %s (value not shown)", change_word(p, c));
     } else {
@@ -202,20 +250,43 @@ static void text_print(const struct plan *p)
     }
 }
 
-int deploy_plan(struct cli *cli, struct client *c, const struct function_spec *spec,
-                const struct record *current, bool manifest_packed)
+static void files_print(const struct package_list *files)
 {
-    struct plan p = {
-        .client = c, .spec = *spec, .current = current, .manifest_packed = manifest_packed};
+    (void)puts("files:");
+    for (size_t i = 0; i < files->count; i++) {
+        const struct package_entry *e = &files->entries[i];
+        if (e->target != NULL) {
+            (void)printf("  %s -> %s\n", e->path, e->target);
+        } else if (!S_ISDIR(e->mode)) {
+            (void)printf("  %s (%" PRIu64 " bytes)\n", e->path, e->size);
+        }
+    }
+}
+
+struct status deploy_plan_revision(const struct deployment *d, char out[DIGEST_STRING_BYTES])
+{
+    struct plan p = {.deployment = d, .spec = d->spec};
+    struct status s = revision_find(&p);
+    memcpy(out, p.revision, sizeof p.revision);
+    arena_close(&p.arena);
+    return s;
+}
+
+int deploy_plan(const struct deployment *d, const struct record *current)
+{
+    struct plan p = {.deployment = d, .spec = d->spec, .current = current};
     struct status s = plan_make(&p);
+    json_t *missing_secrets = secrets_check(d);
     int code = CLI_DONE;
     if (!status_is_ok(s)) {
         code = cli_fail(s, status_text(s.code));
-    } else if (cli->json) {
-        code = json_print(&p);
+    } else if (d->cli->json) {
+        code = json_print(&p, missing_secrets);
     } else {
         text_print(&p);
+        files_print(&d->files);
     }
+    json_decref(missing_secrets);
     arena_close(&p.arena);
     return code;
 }

@@ -4,11 +4,13 @@
 #ifndef CLI_COMMON_DEPLOY_PLAN_H
 #define CLI_COMMON_DEPLOY_PLAN_H
 
-#include "cli/common/cli.h"
+#include "cli/common/deployment.h"
 
 /* Prints the plan and returns the exit code. current: the function's row of the query "functions",
- * or NULL for a new function. manifest_packed: the package contains skep.yaml. */
-int deploy_plan(struct cli *cli, struct client *c, const struct function_spec *spec,
-                const struct record *current, bool manifest_packed);
+ * or NULL for a new function. */
+int deploy_plan(const struct deployment *d, const struct record *current);
+/* The revision that deployment_send would create. NOMEM. */
+NODISCARD struct status deploy_plan_revision(const struct deployment *d,
+                                             char out[DIGEST_STRING_BYTES]);
 
 #endif

@@ -53,8 +53,10 @@ static bool lines_readable(const struct lines *l, bool wait)
 
 static struct status lines_read(struct lines *l, struct errmsg *msg)
 {
-    buffer_consume(&l->read, l->at);
-    l->at = 0;
+    if (!l->peeking) {
+        buffer_consume(&l->read, l->at);
+        l->at = 0;
+    }
     TRY(buffer_reserve(&l->read, READ_BYTES));
     ssize_t got = read(l->fd, l->read.data + l->read.size, READ_BYTES);
     if (got < 0 && errno != EINTR && errno != EAGAIN) {
@@ -97,4 +99,18 @@ enum lines_next lines_take(struct lines *l, bool wait, struct bytes *line, struc
         return LINES_FAILED;
     }
     return LINES_LINE;
+}
+
+enum lines_next lines_peek(struct lines *l, size_t skipped, struct bytes *line,
+                           struct status *failed, struct errmsg *msg)
+{
+    struct lines ahead = *l;
+    enum lines_next next = LINES_LINE;
+    ahead.peeking = true;
+    for (size_t i = 0; i <= skipped && next == LINES_LINE; i++) {
+        next = lines_take(&ahead, false, line, failed, msg);
+    }
+    l->read = ahead.read;
+    l->ended = ahead.ended;
+    return next;
 }

@@ -22,6 +22,7 @@ struct lines {
     size_t at;       /* in read: where the next line begins */
     size_t searched; /* no newline before it */
     bool ended;
+    bool peeking;    /* lines that were taken stay in read */
     uint64_t number; /* of the last line, from 1 */
     uint64_t bytes;  /* taken so far */
 };
@@ -31,6 +32,9 @@ struct lines {
  * FAILED: INVALID for a line that is too long, naming it, and for UTF-16, or what reading said. */
 enum lines_next lines_take(struct lines *l, bool wait, struct bytes *line, struct status *failed,
                            struct errmsg *msg);
+/* As lines_take without waiting, for the line after `skipped` others. No line is consumed. */
+enum lines_next lines_peek(struct lines *l, size_t skipped, struct bytes *line,
+                           struct status *failed, struct errmsg *msg);
 void lines_close(struct lines *l);
 
 #endif

@@ -13,6 +13,8 @@ skep_library(skep_function_files
   SOURCES
     ignore.c
     package.c
+    package_list.c
+    package_path.c
     package_unpack.c
     zone_file.c
   LINK skep_function skep_formats skep_common)

@@ -2,7 +2,9 @@
 
 #include "common/cleanup.h"
 #include "common/mem.h"
+#include "common/utf8.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -13,23 +15,72 @@
 
 /* History, environments of the machine where they were made, and what tools keep for themselves. */
 static const char always[] = ".git\n.hg\n.svn\n.venv/\n__pycache__/\n.pytest_cache/\n.mypy_cache/\n"
-                             ".ruff_cache/\n.tox/\n.nox/\n.DS_Store\n/" IGNORE_FILE "\n";
+                             ".ruff_cache/\n.tox/\n.nox/\n.DS_Store\n" IGNORE_FILE "\n";
 
 /* ---- Reading ---- */
 
-/* Blanks at the end do not count, unless a backslash is before them. */
-static size_t trimmed(const char *line, size_t size)
+/* The file that is being read. */
+struct source {
+    char name[PATH_MAX];
+    size_t base;  /* as in struct ignore_rule */
+    size_t first; /* the index of its first rule */
+    size_t line;
+};
+
+static struct source source_of(const struct ignore *i, const char *base)
 {
-    size -= size > 0 && line[size - 1] == '\r';
-    while (size > 0 && line[size - 1] == ' ' && (size < 2 || line[size - 2] != '\\')) {
-        size--;
-    }
-    return size;
+    struct source s = {.base = base[0] == '\0' ? 0 : strlen(base) + 1, .first = i->count};
+    (void)snprintf(s.name, sizeof s.name, "%s%s" IGNORE_FILE, base, s.base > 0 ? "/" : "");
+    return s;
 }
 
-static struct status line_take(struct ignore *i, const char *line, size_t size, struct errmsg *msg)
+/* Blanks at the end do not count, unless a backslash escapes them. */
+static size_t trimmed(const char *line, size_t size)
 {
-    struct ignore_rule r = {0};
+    size_t kept = 0;
+    size -= size > 0 && line[size - 1] == '\r';
+    for (size_t at = 0; at < size; at++) {
+        bool escape = line[at] == '\\' && at + 1 < size;
+        at += escape;
+        kept = escape || line[at] != ' ' ? at + 1 : kept;
+    }
+    return kept;
+}
+
+/* Git reads these patterns literally, so they match nothing that their author meant. */
+static const char *mistake_in(const char *pattern)
+{
+    size_t size = strlen(pattern);
+    for (const char *at = pattern; *at != '\0'; at += utf8_size(at)) {
+        if (utf8_size(at) == 0) {
+            return "is not UTF-8; save the file as UTF-8";
+        }
+        if (at[0] == '\\' && (isalnum((unsigned char)at[1]) || at[1] == '.' || at[1] == '\0')) {
+            return "has a backslash; separate directories with /";
+        }
+    }
+    if (isblank((unsigned char)pattern[0]) || pattern[size - 1] == '\t') {
+        return "starts with a blank or ends with a tab, which is part of the name";
+    }
+    if (strstr(pattern, "\xc2\xa0") != NULL || strstr(pattern, "\xef\xbb\xbf") != NULL ||
+        strstr(pattern, "\xe2\x80\x8b") != NULL) {
+        return "has a no-break space or an invisible character, which is part of the name";
+    }
+    if (strncmp(pattern, "./", 2) == 0) {
+        return "starts with ./ and matches nothing; start it with / instead";
+    }
+    if (size > 1 && strchr("\"'", pattern[0]) != NULL && pattern[size - 1] == pattern[0]) {
+        return "is in quotes, which are part of the name";
+    }
+    return strstr(pattern, " #") != NULL || strstr(pattern, "\t#") != NULL
+               ? "has a #, which starts a comment only at the start of a line"
+               : NULL;
+}
+
+static struct status line_take(struct ignore *i, const struct source *from, const char *line,
+                               size_t size, struct errmsg *msg)
+{
+    struct ignore_rule r = {.base = from->base};
     size = trimmed(line, size);
     if (size == 0 || line[0] == '#') {
         return status_ok();
@@ -52,11 +103,11 @@ static struct status line_take(struct ignore *i, const char *line, size_t size, 
         return status_ok();
     }
     if (size > IGNORE_RULE_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "%s: a rule has more than %d bytes", IGNORE_FILE,
+        return status_fail(msg, STATUS_LIMIT, "%s: a rule has more than %d bytes", from->name,
                            IGNORE_RULE_BYTES_MAX);
     }
-    if (i->count == IGNORE_RULES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "%s: has more than %d rules", IGNORE_FILE,
+    if (i->count - from->first == IGNORE_RULES_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "%s: has more than %d rules", from->name,
                            IGNORE_RULES_MAX);
     }
     struct ignore_rule *grown = mem_realloc(i->rules, (i->count + 1) * sizeof *grown);
@@ -71,60 +122,94 @@ static struct status line_take(struct ignore *i, const char *line, size_t size, 
     memcpy(r.pattern, line, size);
     r.pattern[size] = '\0';
     i->rules[i->count++] = r;
-    return status_ok();
+    const char *mistake = r.pattern[strspn(r.pattern, " \t")] == '#' ? NULL : mistake_in(r.pattern);
+    return mistake == NULL || status_is_ok(buffer_printf(&i->warnings, "%s:%zu: the rule %s\n",
+                                                         from->name, from->line, mistake))
+               ? status_ok()
+               : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
 
-static struct status lines_take(struct ignore *i, const char *text, size_t size, struct errmsg *msg)
+/* A line ends with LF, or with CR alone. A CR before "]" or LF stays in the line: the usual rules
+ * for the icon files of macOS are "Icon[\r]" and "Icon\r\r". */
+static size_t line_size(const char *text, size_t size)
+{
+    size_t at = 0;
+    while (at < size && text[at] != '\n') {
+        size_t next = at;
+        while (next < size && text[next] == '\r') {
+            next++;
+        }
+        if (next > at && (next == size || (text[next] != '\n' && text[next] != ']'))) {
+            break;
+        }
+        at = next > at ? next : at + 1;
+    }
+    return at;
+}
+
+static struct status lines_take(struct ignore *i, struct source *from, const char *text,
+                                size_t size, struct errmsg *msg)
 {
     if (size >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) {
         text += 3;
         size -= 3;
     }
     while (size > 0) {
-        const char *end = memchr(text, '\n', size);
-        size_t line = end != NULL ? (size_t)(end - text) : size;
+        size_t line = line_size(text, size);
         if (memchr(text, '\0', line) != NULL) {
-            return status_fail(msg, STATUS_INVALID, "%s: is not a text file; save it as UTF-8",
-                               IGNORE_FILE);
+            return status_fail(msg, STATUS_INVALID,
+                               "%s: is UTF-16 or not a text file; save it as UTF-8", from->name);
         }
-        TRY(line_take(i, text, line, msg));
-        line += end != NULL;
+        from->line++;
+        TRY(line_take(i, from, text, line, msg));
+        line += line < size;
         text += line;
         size -= line;
     }
     return status_ok();
 }
 
-struct status ignore_parse(struct ignore *out, struct bytes text, struct errmsg *msg)
+struct status ignore_parse(struct ignore *i, const char *base, struct bytes text,
+                           struct errmsg *msg)
 {
-    struct ignore i = {0};
+    struct source from = source_of(i, base);
     struct status s = text.size > IGNORE_BYTES_MAX
-                          ? status_fail(msg, STATUS_LIMIT, "%s: has more than %d bytes",
-                                        IGNORE_FILE, IGNORE_BYTES_MAX)
-                          : lines_take(&i, always, sizeof always - 1, msg);
-    if (status_is_ok(s)) {
-        s = lines_take(&i, (const char *)text.data, text.size, msg);
-    }
+                          ? status_fail(msg, STATUS_LIMIT, "%s: has more than %d bytes", from.name,
+                                        IGNORE_BYTES_MAX)
+                          : lines_take(i, &from, (const char *)text.data, text.size, msg);
     if (!status_is_ok(s)) {
-        ignore_close(&i);
-        return s;
+        ignore_drop(i, from.first);
     }
-    *out = i;
     return s;
 }
 
-struct status ignore_load(struct ignore *out, const char *folder, struct errmsg *msg)
+struct status ignore_open(struct ignore *out, struct errmsg *msg)
 {
-    char path[PATH_MAX];
-    int used = snprintf(path, sizeof path, "%s/%s", folder, IGNORE_FILE);
-    if (used < 0 || (size_t)used >= sizeof path) {
-        return status_fail(msg, STATUS_INVALID, "the path of the directory is too long");
+    struct ignore i = {0};
+    struct status s = ignore_parse(&i, "", bytes_of(always, sizeof always - 1), msg);
+    if (status_is_ok(s)) {
+        *out = i;
+    } else {
+        ignore_close(&i);
     }
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    return s;
+}
+
+static struct status read_failed(const struct ignore *i, const char *base, int error,
+                                 struct errmsg *msg)
+{
+    const struct source from = source_of(i, base);
+    return error == ENOENT || error == EISDIR
+               ? status_ok()
+               : status_fail(msg, status_from_errno(error), "%s: %s", from.name, strerror(error));
+}
+
+struct status ignore_load(struct ignore *i, const char *base, int directory, struct errmsg *msg)
+{
+    AUTO_CLOSE int fd =
+        openat(directory, IGNORE_FILE, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     if (fd < 0) {
-        return errno == ENOENT
-                   ? ignore_parse(out, bytes_of(NULL, 0), msg)
-                   : status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+        return read_failed(i, base, errno, msg);
     }
     AUTO_FREE uint8_t *text = mem_alloc(IGNORE_BYTES_MAX + 1);
     if (text == NULL) {
@@ -136,16 +221,22 @@ struct status ignore_load(struct ignore *out, const char *folder, struct errmsg 
         got = read(fd, text + size, IGNORE_BYTES_MAX + 1 - size);
         size += got > 0 ? (size_t)got : 0;
     } while (got > 0 || (got < 0 && errno == EINTR));
-    return got < 0 ? status_fail(msg, STATUS_IO, "%s: %s", path, strerror(errno))
-                   : ignore_parse(out, bytes_of(text, size), msg);
+    return got < 0 ? read_failed(i, base, errno, msg)
+                   : ignore_parse(i, base, bytes_of(text, size), msg);
+}
+
+void ignore_drop(struct ignore *i, size_t count)
+{
+    while (i->count > count) {
+        mem_free(i->rules[--i->count].pattern);
+    }
 }
 
 void ignore_close(struct ignore *i)
 {
-    for (size_t k = 0; k < i->count; k++) {
-        mem_free(i->rules[k].pattern);
-    }
+    ignore_drop(i, 0);
     mem_free(i->rules);
+    buffer_close(&i->warnings);
     *i = (struct ignore){0};
 }
 
@@ -162,7 +253,7 @@ static bool part_matches(const char *pattern, size_t pattern_size, const char *n
 
 static bool is_any(const char *part, size_t size)
 {
-    return size == 2 && part[0] == '*' && part[1] == '*';
+    return size >= 2 && strspn(part, "*") == size;
 }
 
 static const char *behind(const char *part, size_t size)
@@ -195,30 +286,29 @@ static bool path_matches(const char *pattern, const char *path)
     return *pattern == '\0';
 }
 
-bool ignore_has(const struct ignore *i, const char *path, bool folder)
+/* The last rule that matches; NULL: none does. */
+static const struct ignore_rule *rule_find(const struct ignore *i, const char *path, bool folder)
 {
     const char *slash = strrchr(path, '/');
     const char *name = slash != NULL ? slash + 1 : path;
     for (size_t k = i->count; k > 0; k--) {
         const struct ignore_rule *r = &i->rules[k - 1];
-        if (r->folders && !folder) {
-            continue;
-        }
-        if (r->whole ? path_matches(r->pattern, path) : fnmatch(r->pattern, name, 0) == 0) {
-            return !r->back;
+        if ((folder || !r->folders) && (r->whole ? path_matches(r->pattern, path + r->base)
+                                                 : fnmatch(r->pattern, name, 0) == 0)) {
+            return r;
         }
     }
-    return false;
+    return NULL;
 }
 
-bool ignore_has_file(const struct ignore *i, const char *path)
+bool ignore_has(const struct ignore *i, const char *path, bool folder)
 {
-    char parent[PATH_MAX];
-    for (const char *at = strchr(path, '/'); at != NULL; at = strchr(at + 1, '/')) {
-        int used = snprintf(parent, sizeof parent, "%.*s", (int)(at - path), path);
-        if (used > 0 && ignore_has(i, parent, true)) {
-            return true;
-        }
-    }
-    return ignore_has(i, path, false);
+    const struct ignore_rule *r = rule_find(i, path, folder);
+    return r != NULL && !r->back;
+}
+
+bool ignore_keeps(const struct ignore *i, const char *path)
+{
+    const struct ignore_rule *r = rule_find(i, path, false);
+    return r != NULL && r->back && strpbrk(r->pattern, "*?[") == NULL;
 }

@@ -1,6 +1,7 @@
 /* What a function's folder has that is not part of its code: the rules of .skepignore, written as
  * .gitignore's (gitignore(5)), behind those that always count. The last rule that matches decides;
- * "!" takes something back in, but nothing below a folder that is left out.
+ * "!" takes something back in, but nothing below a folder that is left out. A subdirectory's file
+ * applies below that directory, and its rules come after those of the directories above.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_FUNCTION_IGNORE_H
@@ -10,10 +11,12 @@
 #include "common/status.h"
 
 #define IGNORE_FILE ".skepignore"
+/* Of each file. */
 enum { IGNORE_BYTES_MAX = 64 << 10, IGNORE_RULES_MAX = 1000, IGNORE_RULE_BYTES_MAX = 4096 };
 
 struct ignore_rule {
     char *pattern; /* without "!" and the slashes at its ends */
+    size_t base;   /* length of the path of its file's directory, with the slash */
     bool back;     /* takes back in */
     bool folders;  /* only those */
     bool whole;    /* matches the path, not the name alone */
@@ -22,19 +25,28 @@ struct ignore_rule {
 struct ignore {
     struct ignore_rule *rules;
     size_t count;
+    struct buffer warnings; /* a line for each rule that probably does not do what was meant */
 };
 
-/* The rules that always count, and those of the text. LIMIT, NOMEM; *out is written only on
- * success. */
-NODISCARD struct status ignore_parse(struct ignore *out, struct bytes text, struct errmsg *msg);
-/* The same of the folder's .skepignore, which may be missing. DENIED, IO and INVALID, too. */
-NODISCARD struct status ignore_load(struct ignore *out, const char *folder, struct errmsg *msg);
+/* Starts with the rules that always count. NOMEM; *out is written only on success. */
+NODISCARD struct status ignore_open(struct ignore *out, struct errmsg *msg);
+/* Adds the rules of the file in the directory `base`, a relative path that is empty at the top.
+ * They apply to every path that is asked about until ignore_drop. INVALID, LIMIT, NOMEM; no rule is
+ * added then. */
+NODISCARD struct status ignore_parse(struct ignore *i, const char *base, struct bytes text,
+                                     struct errmsg *msg);
+/* The same for the .skepignore of that open directory, which may have none. DENIED and IO, too. */
+NODISCARD struct status ignore_load(struct ignore *i, const char *base, int directory,
+                                    struct errmsg *msg);
+/* Keeps only the first `count` rules. */
+void ignore_drop(struct ignore *i, size_t count);
 /* Safe on zeros and twice. */
 void ignore_close(struct ignore *i);
 
-/* Is this one left out? path: relative to the folder, whose parents are not left out. */
+/* Is this one left out? path: relative to the top, and below the base of every rule. Its
+ * parents are not left out. */
 bool ignore_has(const struct ignore *i, const char *path, bool folder);
-/* The same for a file of which that is not known. */
-bool ignore_has_file(const struct ignore *i, const char *path);
+/* Does a "!" rule without wildcards include this file? */
+bool ignore_keeps(const struct ignore *i, const char *path);
 
 #endif

@@ -5,25 +5,15 @@
  * modes 0644 or 0755. Only files, folders and symbolic links that stay inside travel. Unpacking
  * trusts nothing: an archive comes from a peer.
  *
- * A link's target is taken when it is relative, climbs with ".." only at its start, and not above
- * the folder. Since entries are made only below real folders, no chain of such links leads out.
- *
  * Thread: any, blocking; no shared state. */
 #ifndef COMMON_FUNCTION_PACKAGE_H
 #define COMMON_FUNCTION_PACKAGE_H
 
 #include "common/buffer.h"
-#include "common/function/ignore.h"
+#include "common/function/package_list.h"
 #include "common/status.h"
 
 #include <stdint.h>
-
-enum {
-    PACKAGE_FILES_MAX = 50000,     /* files, folders and links together */
-    PACKAGE_BYTES_MAX = 256 << 20, /* of the archive, and of what it unpacks to */
-    PACKAGE_PATH_BYTES_MAX = 1024,
-    PACKAGE_DEPTH_MAX = 64,
-};
 
 /* The archive, in an unnamed memory file. */
 struct package {
@@ -32,15 +22,12 @@ struct package {
     size_t entries_count;
 };
 
-/* Packs the folder. INVALID for what cannot travel (outward links, devices, sockets, fifos, names
- * that are not printable UTF-8), LIMIT, NOT_FOUND, DENIED, IO, NOMEM; the message names the path.
- * *out is written only on success. */
+/* Packs the listed files. CONFLICT for a file whose size has changed, LIMIT, NOT_FOUND, DENIED, IO,
+ * NOMEM; the message names the path. *out is written only on success. */
+NODISCARD struct status package_pack(struct package *out, const struct package_list *list,
+                                     struct errmsg *msg);
+/* Lists the folder and packs it. */
 NODISCARD struct status package_open(struct package *out, const char *folder, struct errmsg *msg);
-/* The same without one file: that name in the folder, and whatever else in there is the same file.
- * And without what is ignored. Both may be NULL. */
-NODISCARD struct status package_open_without(struct package *out, const char *folder,
-                                             const char *name, const struct ignore *ignored,
-                                             struct errmsg *msg);
 void package_close(struct package *p);
 
 /* Hands out the next piece of an archive; size 0 at its end. The bytes stay until the next call. */
@@ -59,11 +46,5 @@ NODISCARD struct status package_unpack_bytes(struct bytes archive, const char *f
 /* Removes a folder and all in it, read-only folders too. A folder that is not there is fine. Links
  * are not followed. */
 NODISCARD struct status package_remove(const char *folder, struct errmsg *msg);
-
-/* Is this the path of an entry: relative, clean (no empty, "." or ".." parts), of printable UTF-8,
- * within the limits? */
-bool package_path_ok(const char *path, size_t size);
-/* May a link at path point to target? */
-bool package_link_ok(const char *path, const char *target);
 
 #endif

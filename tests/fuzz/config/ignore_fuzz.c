@@ -19,13 +19,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     memcpy(path, data, used);
     path[used] = '\0';
-    if (!status_is_ok(ignore_parse(&rules, bytes_of(end + 1, size - used - 1), &msg))) {
+    CHECK(status_is_ok(ignore_open(&rules, &msg)));
+    if (!status_is_ok(ignore_parse(&rules, "", bytes_of(end + 1, size - used - 1), &msg))) {
         CHECK(msg.text[0] != '\0');
-        return 0;
     }
-    (void)ignore_has(&rules, path, false);
     (void)ignore_has(&rules, path, true);
-    (void)ignore_has_file(&rules, path);
+    CHECK(!ignore_has(&rules, path, false) || !ignore_keeps(&rules, path));
     ignore_close(&rules);
     return 0;
 }

@@ -1,5 +1,6 @@
 """The shipped examples on a cluster."""
 
+import concurrent.futures
 import fcntl
 import glob
 import json
@@ -135,6 +136,33 @@ class TriedOut(unittest.TestCase):
         finally:
             os.killpg(sleeper.pid, signal.SIGTERM)
             sleeper.wait()
+
+    def test_only_the_code_of_the_directory_answers(self) -> None:
+        manifest = "name: greet\nruntime: python\nhandler: greet.py:handle\nscaling: {idle: 100ms}\n"
+        self.write("skep.yaml", manifest + "schedules: [{name: poll, cron: '@every 1s'}]\n")
+        other = shutil.copytree(self.code, os.path.join(self.folder, "other"))
+        pathlib.Path(other, "greet.py").write_text("def handle(name):\n    return b'bye, ' + name\n", encoding="ascii")
+        home = f"{self.folder}/skep/run"
+        os.makedirs(home, 0o700)
+
+        def rows(*args):
+            return json.loads(run([os.path.join(BIN, "skep"), *args, "-o", "json"], env={**self.environ, "SKEP_CONTEXTS": f"{home}/contexts.yaml"}).stdout)
+
+        with open(f"{home}/users", "wb") as users:
+            fcntl.flock(users, fcntl.LOCK_SH)  # The cluster stays between the runs.
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                answers = list(pool.map(lambda code: self.skep_run(code, "--data", "bee"), [self.code, other] * 2))
+            self.assertEqual([a.stdout for a in answers], [b"hello, bee", b"bye, bee"] * 2, answers)
+            self.assertEqual(rows("schedule", "list"), [])
+            wait_for(lambda: not rows("ps"), "no instance is left", 60)
+            self.write("greet.py", "def handle(name:\n")
+            answer = self.skep_run(self.code, "--data", "bee")
+            self.assertEqual((answer.returncode, answer.stdout), (FAILED, b""))
+            self.assertIn(b"SyntaxError", answer.stderr)
+            self.write("skep.yaml", manifest + "secrets: [db]\n")
+            self.assertIn(f"SKEP_CONTEXTS={home}/contexts.yaml skep secret set db ", self.skep_run(self.code).stderr.decode())
+            plan = rows("deploy", self.code, "--plan")
+            self.assertEqual((plan["missing_secrets"], [f["path"] for f in plan["files"]]), (["db"], ["greet.py", "skep.yaml"]))
 
     def test_it_runs_again_when_a_file_changes(self):
         path = os.path.join(self.folder, "output")

@@ -12,7 +12,8 @@
 static struct ignore rules(const char *text)
 {
     struct ignore i;
-    assert_true(status_is_ok(ignore_parse(&i, bytes_of(text, strlen(text)), NULL)));
+    assert_true(status_is_ok(ignore_open(&i, NULL)));
+    assert_true(status_is_ok(ignore_parse(&i, "", bytes_of(text, strlen(text)), NULL)));
     return i;
 }
 
@@ -42,6 +43,8 @@ static const struct row git[] = {
     {"a/**/b", "a/x/y/b", true},
     {"a/**/b/**/c", "a/b/x/b/y/c", true},
     {"a/**/b", "a/x/bb", false},
+    {"a/***/b", "a/x/y/b", true},
+    {"a\\\\ ", "a\\", true},
     {"te?t", "test", true},
     {"te?t", "te/t", false},
     {"[a-c]x", "bx", true},
@@ -97,8 +100,7 @@ static void what_tools_leave_behind_is_out_unless_taken_back(void **state)
     assert_true(ignore_has(&r, ".skepignore", false));
     assert_false(ignore_has(&r, "node_modules", true));
     assert_false(ignore_has(&r, "main.py", false));
-    assert_true(ignore_has_file(&r, ".venv/bin/run"));
-    assert_false(ignore_has_file(&r, "bin/run"));
+    assert_true(ignore_has(&r, "keys/.skepignore", false));
     ignore_close(&r);
     r = rules("!.venv/");
     assert_false(ignore_has(&r, ".venv", true));
@@ -110,20 +112,60 @@ static void what_is_no_list_is_refused(void **state)
 {
     (void)state;
     static char text[IGNORE_BYTES_MAX + 1];
-    struct ignore r;
+    struct ignore r = rules("");
     struct errmsg msg = {.text = ""};
     memset(text, '\n', sizeof text);
-    assert_int_equal(ignore_parse(&r, bytes_of(text, sizeof text), &msg).code, STATUS_LIMIT);
+    assert_int_equal(ignore_parse(&r, "", bytes_of(text, sizeof text), &msg).code, STATUS_LIMIT);
     for (size_t i = 0; i < 2 * (IGNORE_RULES_MAX + 1); i += 2) {
         text[i] = 'a';
     }
-    assert_int_equal(ignore_parse(&r, bytes_of(text, sizeof text - 1), &msg).code, STATUS_LIMIT);
-    memset(text, 'a', sizeof text);
-    assert_int_equal(ignore_parse(&r, bytes_of(text, IGNORE_RULE_BYTES_MAX + 1), &msg).code,
+    assert_int_equal(ignore_parse(&r, "", bytes_of(text, sizeof text - 1), &msg).code,
                      STATUS_LIMIT);
-    assert_true(status_is_ok(ignore_parse(&r, bytes_of(text, IGNORE_RULE_BYTES_MAX), &msg)));
+    memset(text, 'a', sizeof text);
+    assert_int_equal(ignore_parse(&r, "", bytes_of(text, IGNORE_RULE_BYTES_MAX + 1), &msg).code,
+                     STATUS_LIMIT);
+    assert_true(status_is_ok(ignore_parse(&r, "", bytes_of(text, IGNORE_RULE_BYTES_MAX), &msg)));
+    size_t count = r.count;
+    assert_int_equal(ignore_parse(&r, "keys", bytes_of("a\nb\0c", 5), &msg).code, STATUS_INVALID);
+    assert_non_null(strstr(msg.text, "keys/.skepignore: "));
+    assert_int_equal(r.count, count);
     ignore_close(&r);
-    assert_int_equal(ignore_parse(&r, bytes_of("a\0b", 3), &msg).code, STATUS_INVALID);
+}
+
+static void a_line_may_end_with_cr_alone(void **state)
+{
+    (void)state;
+    struct ignore r = rules("# keys\r*.pem\r\r\rdata/\rIcon[\r]\nThumb\r\r\n");
+    assert_true(ignore_has(&r, "a.pem", false));
+    assert_true(ignore_has(&r, "data", true));
+    assert_true(ignore_has(&r, "Icon\r", false));
+    assert_true(ignore_has(&r, "Thumb\r", false));
+    assert_false(ignore_has(&r, "Thumb", false));
+    ignore_close(&r);
+}
+
+static void a_rule_that_cannot_work_gets_a_warning(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"ok\nkeys\\server.pem", ":2: the rule has a backslash"},
+        {"./keys", "starts with ./"},
+        {"  keys", "starts with a blank"},
+        {"keys\t", "ends with a tab"},
+        {"*.pem # keys", "has a #"},
+        {"caf\xe9", "is not UTF-8"},
+        {"keys\xc2\xa0", "no-break space"},
+        {"\"my keys\"", "is in quotes"},
+        {"# caf\xe9\n  # note\n\\#a\nmy\\ keys\n*.py[cod]\ncaf\xc3\xa9  \r\n", NULL},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct ignore r = rules(rows[i][0]);
+        const char *says = rows[i][1];
+        assert_int_equal(r.warnings.size > 0, says != NULL);
+        assert_true(says == NULL ||
+                    memmem(r.warnings.data, r.warnings.size, says, strlen(says)) != NULL);
+        ignore_close(&r);
+    }
 }
 
 int main(void)
@@ -132,6 +174,8 @@ int main(void)
         cmocka_unit_test(patterns_match_as_gits),
         cmocka_unit_test(what_tools_leave_behind_is_out_unless_taken_back),
         cmocka_unit_test(what_is_no_list_is_refused),
+        cmocka_unit_test(a_line_may_end_with_cr_alone),
+        cmocka_unit_test(a_rule_that_cannot_work_gets_a_warning),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -40,7 +40,10 @@ static void what_is_left_out_travels_by_no_name(void **state)
     link_put(&f, "skep.yaml", "lib/real.yaml");
     assert_int_equal(link(folder_path(&f, "lib/real.yaml", path), folder_path(&f, "copy", other)),
                      0);
-    assert_true(status_is_ok(package_open_without(&p, f.path, "skep.yaml", NULL, &msg)));
+    struct package_list list;
+    assert_true(status_is_ok(package_list_open(&list, f.path, "skep.yaml", &msg)));
+    assert_true(status_is_ok(package_pack(&p, &list, &msg)));
+    package_list_close(&list);
     assert_int_equal(p.entries_count, 3);
     char *text = mem_must(mem_zalloc(1, p.size));
     assert_int_equal(pread(p.fd, text, p.size, 0), (ssize_t)p.size);
@@ -48,9 +51,9 @@ static void what_is_left_out_travels_by_no_name(void **state)
     assert_null(memmem(text, p.size, "secret", 6));
     mem_free(text);
     package_close(&p);
-    assert_true(status_is_ok(package_open_without(&p, f.path, "missing", NULL, &msg)));
-    assert_int_equal(p.entries_count, 6);
-    package_close(&p);
+    assert_true(status_is_ok(package_list_open(&list, f.path, "missing", &msg)));
+    assert_int_equal(list.count, 6);
+    package_list_close(&list);
     folder_close(&f);
 }
 
@@ -275,6 +278,104 @@ static void outward_links_are_not_packed(void **state)
             "link: a symbolic link that points outside the directory; .skepignore can exclude it");
         folder_close(&f);
     }
+}
+
+static void links_inside_are_packed_in_every_spelling(void **state)
+{
+    /* The link, its target, and the target in the package. %s is the directory's name in /tmp. */
+    static const char *const rows[][3] = {
+        {"l", "models/v2/", "models/v2"},
+        {"l", "./models//v2/./m", "models/v2/m"},
+        {"l", "models/../models/v2", "models/v2"},
+        {"l", "./", "."},
+        {"l", "models/..", "."},
+        {"l", "./later", "later"},
+        {"l", "models/../later", "later"},
+        {"l", "current/../v2/m", "models/v2/m"},
+        {"l", "../%s/models", "models"},
+        {"l", "/tmp/%s/models/v2/", "models/v2"},
+        {"models/l", "./../current", "../current"},
+        {"models/l", "../", ".."},
+        {"models/l", "/tmp/%s", ".."},
+        {"models/l", "v2/..", "."},
+        {"models/v2/l", "/tmp/%s/models", ".."},
+        {"models/l", "/tmp/%s/models/v2/m", "v2/m"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct folder f, out;
+        struct errmsg msg = {""};
+        char target[PATH_BYTES], path[PATH_BYTES], got[PATH_BYTES] = "";
+        folder_open(&f);
+        folder_open(&out);
+        folder_put(&f, "models");
+        folder_put(&f, "models/v2");
+        text_put(&f, "models/v2/m", "x");
+        link_put(&f, "current", "models/v2");
+        int before = (int)strcspn(rows[i][1], "%");
+        bool named = rows[i][1][before] != '\0';
+        (void)snprintf(target, sizeof target, "%.*s%s%s", before, rows[i][1],
+                       named ? strrchr(f.path, '/') + 1 : "", named ? rows[i][1] + before + 2 : "");
+        link_put(&f, rows[i][0], target);
+        struct buffer archive = packed(&f);
+        assert_true(status_is_ok(unpack(&archive, &out, &msg)));
+        (void)snprintf(path, sizeof path, "%s/out/%s", out.path, rows[i][0]);
+        assert_true(readlink(path, got, sizeof got - 1) > 0);
+        assert_string_equal(got, rows[i][2]);
+        buffer_close(&archive);
+        folder_close(&out);
+        folder_close(&f);
+    }
+}
+
+static void a_link_that_leaves_through_another_link_is_refused(void **state)
+{
+    struct folder f;
+    (void)state;
+    folder_open(&f);
+    link_put(&f, "here", ".");
+    link_put(&f, "link", "here/../x");
+    pack_refused(
+        &f, STATUS_INVALID,
+        "link: a symbolic link that points outside the directory; .skepignore can exclude it");
+    folder_close(&f);
+}
+
+static void a_nested_skepignore_applies_below_its_directory(void **state)
+{
+    static const char *const files[] = {
+        "a.pem",        "top",         "x.log",      "keys/a.pem",
+        "keys/top",     "keys/x.log",  "keys/y.log", "keys/old/a.pem",
+        "keys/old/top", "keys2/a.pem", "gone/a"};
+    struct folder f;
+    struct package_list list;
+    struct buffer all = {0};
+    (void)state;
+    folder_open(&f);
+    folder_put(&f, "keys");
+    folder_put(&f, "keys/old");
+    folder_put(&f, "keys2");
+    folder_put(&f, "gone");
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        text_put(&f, files[i], "x");
+    }
+    link_put(&f, "via", "keys");
+    text_put(&f, ".skepignore", "*.log\ngone/\n");
+    text_put(&f, "keys/.skepignore", "*.pem\n/top\n!x.log\n");
+    text_put(&f, "gone/.skepignore", "!a\n");
+    assert_true(status_is_ok(package_list_open(&list, f.path, NULL, NULL)));
+    for (size_t i = 0; i < list.count; i++) {
+        assert_true(status_is_ok(buffer_printf(&all, "%s ", list.entries[i].path)));
+    }
+    assert_true(status_is_ok(buffer_append(&all, "", 1)));
+    assert_string_equal((char *)all.data,
+                        "a.pem keys keys/old keys/old/top keys/x.log keys2 keys2/a.pem top via ");
+    assert_true(package_list_omits(&list, "./via/a.pem"));
+    assert_false(package_list_omits(&list, "via/old/../x.log"));
+    assert_false(package_list_omits(&list, "missing"));
+    buffer_close(&all);
+    package_list_close(&list);
+    folder_close(&f);
 }
 
 static void fifos_and_sockets_are_not_packed(void **state)
@@ -683,6 +784,9 @@ int main(void)
         cmocka_unit_test(long_paths_travel),
         cmocka_unit_test(an_empty_folder_travels),
         cmocka_unit_test(outward_links_are_not_packed),
+        cmocka_unit_test(links_inside_are_packed_in_every_spelling),
+        cmocka_unit_test(a_link_that_leaves_through_another_link_is_refused),
+        cmocka_unit_test(a_nested_skepignore_applies_below_its_directory),
         cmocka_unit_test(fifos_and_sockets_are_not_packed),
         cmocka_unit_test(unprintable_names_are_not_packed),
         cmocka_unit_test(a_missing_folder_is_not_found),

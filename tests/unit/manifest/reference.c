@@ -67,7 +67,9 @@ static const char tail[] =
     "says `unknown`.\n"
     "Listing the keys requires the `function.deploy` permission. With `-o json`, `changed` says "
     "whether the revision differs, and\n"
-    "`changes` lists `key`, `change`, `old` and `new`. See also [Deploys and "
+    "`changes` lists `key`, `change`, `old` and `new`. `files` and `missing_secrets` are lists, "
+    "too.\n"
+    "See also [Deploys and "
     "rollbacks](../guides/deploys-and-rollbacks.md).\n";
 
 static void default_print(const struct manifest_key *k)

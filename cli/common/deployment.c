@@ -1,0 +1,335 @@
+#include "cli/common/deployment.h"
+
+#include "common/clock.h"
+#include "common/function/zone.h"
+#include "manifest/load.h"
+#include "proto/need.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { ZONE_EXCEPTIONS_VERSION = 7 }; /* of the cluster: proto/since.h */
+
+/* ---- The directory ---- */
+
+/* Code is stored unencrypted on schedulers and nodes, while the spec is encrypted there. So a
+ * manifest with values that may be secrets is left out of the package. */
+static bool has_secrets(const struct function_spec *m)
+{
+    bool found = m->env_count > 0;
+    for (size_t i = 0; i < m->schedules_count; i++) {
+        found = found || m->schedules[i].payload.size > 0;
+    }
+    return found;
+}
+
+static bool is_python(const struct function_spec *m)
+{
+    return strcmp(m->runtime, "python") == 0;
+}
+
+/* The file in the directory that is executed or imported, of *size bytes; NULL: it is elsewhere. */
+static const char *entry_name(const struct function_spec *m, int *size)
+{
+    const char *name = m->handler[0] != '\0' ? m->handler : m->command[0].text;
+    if (name[0] == '/' || (m->handler[0] == '\0' && strncmp(name, "./", 2) != 0)) {
+        return NULL;
+    }
+    /* FILE.py:FUNCTION */
+    const char *colon = !is_python(m) ? NULL : strrchr(name, ':');
+    *size = colon != NULL ? (int)(colon - name) : (int)strlen(name);
+    return name;
+}
+
+static struct status entry_is_packed(const struct function_spec *m,
+                                     const struct package_list *files, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    int size;
+    const char *name = entry_name(m, &size);
+    if (name == NULL) {
+        return status_ok();
+    }
+    (void)snprintf(path, sizeof path, "%.*s", size, name);
+    return !package_list_omits(files, path)
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "%s: %s: the rules of " IGNORE_FILE " leave %s out", MANIFEST_FILE,
+                             m->handler[0] != '\0' ? "handler" : "command", path);
+}
+
+/* What the first instance would execute or import must be there now: its absence would show at the
+ * first call only. Absolute paths lead into the image, other words of a command to its PATH. */
+static struct status entry_check(const struct function_spec *m, const char *folder,
+                                 struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    struct stat file;
+    const char *key = m->handler[0] != '\0' ? "handler" : "command";
+    bool program = !is_python(m);
+    int size;
+    const char *name = entry_name(m, &size);
+    if (name == NULL) {
+        return status_ok();
+    }
+    int used = snprintf(path, sizeof path, "%s/%.*s", folder, size, name);
+    if (used < 0 || (size_t)used >= sizeof path) {
+        return status_fail(msg, STATUS_INVALID, "the path of the %s is too long", key);
+    }
+    if (stat(path, &file) != 0 || !S_ISREG(file.st_mode)) {
+        return status_fail(msg, STATUS_INVALID, "%s: %s: no file %.*s in %s%s", MANIFEST_FILE, key,
+                           size, name, folder, program ? "; has it been built?" : "");
+    }
+    if (program && (file.st_mode & S_IXUSR) == 0) {
+        return status_fail(msg, STATUS_INVALID, "%s: %s: %s is not executable (chmod +x)",
+                           MANIFEST_FILE, key, path);
+    }
+    return status_ok();
+}
+
+/* --in gives a plain name its namespace. It does not override a namespace in the manifest. */
+static struct status name_move(struct deployment *d, const char *to, struct errmsg *msg)
+{
+    struct name space, own;
+    TRY(name_parse("--in: the namespace", to, strlen(to), &space, msg));
+    qname_namespace(d->spec.name, &own);
+    if (strcmp(own.text, space.text) == 0) {
+        return status_ok();
+    }
+    if (strchr(d->spec.name, '/') != NULL) {
+        return status_fail(msg, STATUS_INVALID, "--in %s: " MANIFEST_FILE " names the function %s",
+                           to, d->spec.name);
+    }
+    return status_is_ok(manifest_move(&d->spec, space.text, &d->arena, msg))
+               ? status_ok()
+               : status_prefix(msg, status_of(STATUS_INVALID), "--in");
+}
+
+static struct status prepare(struct deployment *d, const char *folder, struct errmsg *msg)
+{
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    int used = snprintf(path, sizeof path, "%s/%s", folder, MANIFEST_FILE);
+    if (used < 0 || (size_t)used >= sizeof path) {
+        return status_fail(msg, STATUS_INVALID, "the path of the directory is too long");
+    }
+    struct status s = manifest_load(path, &d->arena, &d->spec, msg);
+    if (!status_is_ok(s)) {
+        /* A value beyond its limits is as wrong as any other. */
+        return s.code == STATUS_LIMIT ? status_of(STATUS_INVALID) : s;
+    }
+    if (d->cli->options.in != NULL) {
+        TRY(name_move(d, d->cli->options.in, msg));
+    }
+    TRY(entry_check(&d->spec, folder, msg));
+    d->manifest_packed = !has_secrets(&d->spec);
+    TRY(package_list_open(&d->files, folder, d->manifest_packed ? NULL : MANIFEST_FILE, msg));
+    TRY(entry_is_packed(&d->spec, &d->files, msg));
+    TRY(package_pack(&d->package, &d->files, msg));
+    TRY(chunk_list_of_package(&d->package, &d->chunks, msg));
+    d->spec.chunks = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES);
+    d->spec.package_bytes = d->chunks.bytes;
+    return status_ok();
+}
+
+bool deployment_open(struct deployment *d, struct cli *cli, const char *folder, int *code)
+{
+    struct errmsg msg = {.text = ""};
+    *d = (struct deployment){.cli = cli};
+    struct status s = prepare(d, folder, &msg);
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+        *code = *code == CLI_DENIED ? CLI_FAILED : *code;
+        deployment_close(d);
+    }
+    return status_is_ok(s);
+}
+
+void deployment_close(struct deployment *d)
+{
+    client_close(d->client);
+    package_close(&d->package);
+    package_list_close(&d->files);
+    chunk_list_close(&d->chunks);
+    arena_close(&d->arena);
+    *d = (struct deployment){0};
+}
+
+/* ---- The cluster ---- */
+
+/* Without an answer, or with a refusal, there are no rows. */
+static struct records query(const struct deployment *d, const char *what, const char *name,
+                            struct arena *a)
+{
+    struct message answer;
+    struct errmsg msg = {.text = ""};
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = name}};
+    struct status s = client_ask(d->client, &m, CLIENT_REQUEST_MS, a, &answer, &msg);
+    return status_is_ok(s) && answer.type == MESSAGE_RECORDS
+               ? answer.records
+               : (struct records){.code = STATUS_UNAVAILABLE};
+}
+
+static bool cluster_is_older(const struct deployment *d, uint32_t version)
+{
+    if (client_leader_reads(d->client) < version) {
+        return true;
+    }
+    struct arena a = {0};
+    const struct records r = query(d, "cluster", "", &a);
+    const char *has = r.rows_count > 0 ? record_value(&r.rows[0], "cluster_version") : "";
+    bool older = has[0] != '\0' && strtoul(has, NULL, 10) < version;
+    arena_close(&a);
+    return older;
+}
+
+/* An older cluster cannot store a zone's exceptions, so its schedules follow the zone's rule
+ * alone. */
+static void zones_fit(struct deployment *d)
+{
+    for (size_t i = 0; i < d->spec.schedules_count; i++) {
+        struct schedule_spec *k = &d->spec.schedules[i];
+        struct zone z;
+        if (!status_is_ok(zone_parse_exceptions(k->zone_exceptions, &z, NULL)) ||
+            z.exceptions_count == 0 || !cluster_is_older(d, ZONE_EXCEPTIONS_VERSION)) {
+            continue;
+        }
+        k->zone_exceptions = "";
+        if (z.exceptions[z.exceptions_count - 1].to_s > clock_unix_ms(clock_real()) / 1000) {
+            (void)fprintf(stderr,
+                          "schedule %s ignores the irregular clock changes of %s until you deploy "
+                          "it again on cluster version %d\n",
+                          k->name, k->timezone, ZONE_EXCEPTIONS_VERSION);
+        }
+    }
+}
+
+/* A leader of an earlier build would skip the keys that it does not know, and deploy the rest. */
+static bool leader_knows(const struct deployment *d, int *code)
+{
+    const struct need need = function_spec_need(&d->spec);
+    uint32_t reads = client_leader_reads(d->client);
+    if (need.version <= reads) {
+        return true;
+    }
+    char text[256];
+    (void)snprintf(text, sizeof text,
+                   "%s needs cluster version %u, the leader reads version %u at most: upgrade the "
+                   "schedulers first",
+                   need.what, need.version, reads);
+    *code = cli_fail(status_of(STATUS_UNSUPPORTED), text);
+    return false;
+}
+
+bool deployment_connect(struct deployment *d, int *code)
+{
+    d->client = cli_connect(d->cli, code);
+    if (d->client == NULL || !cli_leader_find(d->client, CLIENT_REQUEST_MS, code)) {
+        return false;
+    }
+    zones_fit(d);
+    return leader_knows(d, code);
+}
+
+bool deployment_lacks_secret(const struct deployment *d, const struct secret_use *use,
+                             struct name *name)
+{
+    const char *slash = strchr(d->spec.name, '/');
+    (void)snprintf(name->text, sizeof name->text, "%.*s%s",
+                   slash != NULL ? (int)(slash + 1 - d->spec.name) : 0, d->spec.name, use->name);
+    struct arena a = {0};
+    const struct records r = query(d, "secrets", name->text, &a);
+    bool lacks = r.code == STATUS_NOT_FOUND || (r.code == STATUS_OK && use->version != 0);
+    for (size_t i = 0; i < r.rows_count; i++) {
+        lacks = lacks && strtoul(record_value(&r.rows[i], "version"), NULL, 10) != use->version;
+    }
+    arena_close(&a);
+    return lacks;
+}
+
+/* ---- Sending ---- */
+
+static void progress(size_t done, size_t all)
+{
+    if (isatty(STDERR_FILENO) != 0) {
+        (void)fprintf(stderr, "\rupload %zu/%zu chunks%s", done, all, done == all ? "\n" : "");
+    } else if (done == all) {
+        (void)fprintf(stderr, "uploaded %zu chunk%s\n", all, all == 1 ? "" : "s");
+    }
+}
+
+static size_t index_of(const struct deployment *d, const uint8_t *digest)
+{
+    for (size_t i = 0; i < d->chunks.count; i++) {
+        if (memcmp(d->chunks.digests[i].v, digest, DIGEST_BYTES) == 0) {
+            return i;
+        }
+    }
+    return d->chunks.count;
+}
+
+static bool put_chunk(struct deployment *d, const uint8_t *digest, int *code)
+{
+    struct errmsg msg = {.text = ""};
+    struct buffer data = {0};
+    struct arena a = {0};
+    struct message answer;
+    bool sent = false;
+    size_t at = index_of(d, digest);
+    if (at == d->chunks.count) {
+        *code = cli_fail(status_of(STATUS_INTERNAL),
+                         "the scheduler asked for a chunk that the package does not have");
+        return false;
+    }
+    struct status s = chunk_of_package(&d->package, at, &data, &msg);
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+    } else {
+        const struct message put = {.type = MESSAGE_CHUNK_PUT,
+                                    .chunk_put = {.digest = d->chunks.digests[at],
+                                                  .data = bytes_of(data.data, data.size),
+                                                  .function = d->spec.name}};
+        sent = cli_ask(d->cli, d->client, &put, CLIENT_REQUEST_MS, &a, &answer, code);
+    }
+    buffer_close(&data);
+    arena_close(&a);
+    return sent;
+}
+
+/* Chunks go to the leader: the connection has followed it there. */
+static bool upload(void *data, int *code)
+{
+    struct deployment *d = data;
+    struct arena a = {0};
+    struct message answer;
+    const struct message ask = {
+        .type = MESSAGE_CHUNK_QUERY,
+        .chunk_query = {.digests = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES)}};
+    bool ok = cli_ask(d->cli, d->client, &ask, CLIENT_REQUEST_MS, &a, &answer, code);
+    size_t missing = ok && answer.type == MESSAGE_CHUNK_MISSING
+                         ? answer.chunk_missing.digests.size / DIGEST_BYTES
+                         : 0;
+    for (size_t i = 0; i < missing && ok; i++) {
+        ok = put_chunk(d, answer.chunk_missing.digests.data + i * DIGEST_BYTES, code);
+        progress(i + 1, missing);
+    }
+    arena_close(&a);
+    return ok;
+}
+
+bool deployment_send(struct deployment *d, uint64_t check_index, int *code)
+{
+    struct arena a = {0};
+    struct message answer;
+    const struct message m = {.type = MESSAGE_DEPLOY,
+                              .deploy = {.spec = &d->spec, .check_index = check_index}};
+    bool sent = cli_upload(d->client, upload, d, &m, CLIENT_REQUEST_MS, &a, &answer, code);
+    if (sent && answer.type == MESSAGE_REPLY && answer.reply.detail.size == DIGEST_BYTES) {
+        struct digest revision;
+        memcpy(revision.v, answer.reply.detail.data, DIGEST_BYTES);
+        digest_format(&revision, d->revision);
+        d->index = answer.reply.index;
+    }
+    arena_close(&a);
+    return sent;
+}

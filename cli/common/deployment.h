@@ -1,0 +1,42 @@
+/* A function's directory on its way into a cluster. The directory becomes a deterministic package,
+ * and the package chunks. The chunks that the cluster lacks are sent, then the specification.
+ *
+ *     deployment_open -> deployment_connect -> deployment_send -> deployment_close
+ *
+ * A function that returns false has printed the reason and set *code to the exit code.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_COMMON_DEPLOYMENT_H
+#define CLI_COMMON_DEPLOYMENT_H
+
+#include "cli/common/cli.h"
+#include "common/function/package.h"
+#include "common/store/chunks.h"
+
+struct deployment {
+    struct cli *cli;
+    struct client *client;
+    struct function_spec spec; /* in the arena */
+    bool manifest_packed;      /* false: skep.yaml has sensitive values and is left out */
+    struct package_list files;
+    struct package package;
+    struct chunk_list chunks;
+    struct arena arena;
+    char revision[DIGEST_STRING_BYTES]; /* after deployment_send */
+    uint64_t index;
+};
+
+/* Reads and packs the directory. After a failure there is nothing to close. */
+bool deployment_open(struct deployment *d, struct cli *cli, const char *folder, int *code);
+/* Connects to the leader, and checks that the leader understands the specification. */
+bool deployment_connect(struct deployment *d, int *code);
+/* check_index: as in the message deploy. */
+bool deployment_send(struct deployment *d, uint64_t check_index, int *code);
+void deployment_close(struct deployment *d);
+
+/* True if the leader says that a secret of the function, or its version, does not exist. name gets
+ * the secret's name with its namespace. */
+bool deployment_lacks_secret(const struct deployment *d, const struct secret_use *use,
+                             struct name *name);
+
+#endif

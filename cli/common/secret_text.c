@@ -1,0 +1,102 @@
+#include "cli/common/secret_text.h"
+
+#include "common/utf8.h"
+
+#include <string.h>
+
+#define BOM "\xef\xbb\xbf"
+
+static bool strip_start(struct bytes *value, const char *text)
+{
+    size_t size = strlen(text);
+    bool found = value->size >= size && memcmp(value->data, text, size) == 0;
+    *value = found ? bytes_of(value->data + size, value->size - size) : *value;
+    return found;
+}
+
+static bool strip_end(struct bytes *value, const char *text)
+{
+    size_t size = strlen(text);
+    bool found = value->size >= size && memcmp(value->data + value->size - size, text, size) == 0;
+    value->size -= found ? size : 0;
+    return found;
+}
+
+static bool has(struct bytes value, const char *text)
+{
+    return value.size > 0 && memmem(value.data, value.size, text, strlen(text)) != NULL;
+}
+
+/* With a byte-order mark, or ASCII with a NUL beside every character. */
+static bool is_utf16(struct bytes value)
+{
+    size_t zeros[2] = {0, 0};
+    for (size_t i = 0; i < value.size; i++) {
+        zeros[i % 2] += value.data[i] == 0;
+    }
+    return value.size >= 4 && value.size % 2 == 0 &&
+           (strip_start(&value, "\xff\xfe") || strip_start(&value, "\xfe\xff") ||
+            (zeros[0] + zeros[1] == value.size / 2 && (zeros[0] == 0 || zeros[1] == 0)));
+}
+
+static bool is_binary(struct bytes value)
+{
+    for (size_t i = 0; i < value.size; i++) {
+        if (value.data[i] < ' ' && memchr("\t\n\r", value.data[i], 3) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void warn_of_ends(FILE *to, struct bytes value)
+{
+    size_t newlines = 0, returns = 0, blanks = 0;
+    for (size_t before = 0; before != value.size;) {
+        before = value.size;
+        newlines += strip_end(&value, "\n");
+        returns += strip_end(&value, "\r");
+        blanks += strip_end(&value, " ") || strip_end(&value, "\t");
+    }
+    if (newlines > 1) {
+        (void)fprintf(to, "the value ends with %zu newlines, which are kept\n", newlines);
+    } else if (newlines == 1 && !has(value, "\n")) { /* A file of several lines ends with one. */
+        (void)fputs("the value ends with a newline, which is kept; printf %s writes none\n", to);
+    }
+    if (returns > 0 || has(value, "\r\n")) {
+        (void)fputs("the value has a carriage return (a Windows line ending), which is kept\n", to);
+    }
+    if (blanks > 0) {
+        (void)fputs("the value ends with a space or a tab, which is kept\n", to);
+    }
+    if (value.size > 0 && memchr(" \t\r\n", value.data[0], 4) != NULL) {
+        (void)fputs("the value starts with a space, a tab or an empty line, which is kept\n", to);
+    }
+    if (value.size > 1 && memchr("\"'", value.data[0], 2) != NULL &&
+        value.data[value.size - 1] == value.data[0]) {
+        (void)fputs("the value is in quotes, which are kept\n", to);
+    }
+}
+
+void secret_text_warn(FILE *to, struct bytes value)
+{
+    if (is_utf16(value)) {
+        (void)fputs(
+            "the value looks like UTF-16, which is kept; iconv -f UTF-16 -t UTF-8 converts it\n",
+            to);
+        return;
+    }
+    if (strip_start(&value, BOM)) {
+        (void)fputs("the value starts with a byte-order mark (BOM), which is kept; save the file "
+                    "as UTF-8 without BOM\n",
+                    to);
+    }
+    if (has(value, "\xc2\xa0") || has(value, "\xe2\x80\x8b") || has(value, BOM)) {
+        (void)fputs("the value has a no-break space or an invisible character, which is kept\n",
+                    to);
+    }
+    if (!is_binary(value) && !utf8_is_valid(value.data, value.size)) {
+        (void)fputs("the value is not UTF-8; its bytes are kept\n", to);
+    }
+    warn_of_ends(to, value);
+}
