@@ -42,6 +42,11 @@ static enum payload_doubt doubt_of(struct bytes line)
         memmem(line.data, line.size, "\xef\xbb\xbf", 3) != NULL) {
         return DOUBT_INVISIBLE;
     }
+    if ((text.size >= 2 && memcmp(text.data, "# ", 2) == 0) ||
+        (text.size >= 3 &&
+         (memcmp(text.data, "// ", 3) == 0 || memcmp(text.data, "```", 3) == 0))) {
+        return DOUBT_COMMENT;
+    }
     return opens_json(text) ? DOUBT_FRAGMENT : PAYLOAD_DOUBTS;
 }
 
@@ -93,6 +98,7 @@ void payload_lines_warn(const struct payload_lines *p, FILE *to)
         [DOUBT_INVISIBLE] = "a carriage return, Ctrl-Z or byte-order mark is part of the payload",
         [DOUBT_FRAGMENT] =
             "looks like a part of a longer JSON value; jq -c writes one value per line",
+        [DOUBT_COMMENT] = "a comment or a Markdown fence is a payload, too",
     };
     for (size_t i = 0; i < PAYLOAD_DOUBTS; i++) {
         if (p->doubts[i].count == 0) {

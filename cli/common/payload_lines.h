@@ -9,7 +9,14 @@
 
 #include <stdio.h>
 
-enum payload_doubt { DOUBT_BLANK, DOUBT_ENCODING, DOUBT_INVISIBLE, DOUBT_FRAGMENT, PAYLOAD_DOUBTS };
+enum payload_doubt {
+    DOUBT_BLANK,
+    DOUBT_ENCODING,
+    DOUBT_INVISIBLE,
+    DOUBT_FRAGMENT,
+    DOUBT_COMMENT,
+    PAYLOAD_DOUBTS
+};
 
 /* All zeros but `lines` is a beginning. */
 struct payload_lines {

@@ -104,6 +104,7 @@ static void each_takes_one_payload_per_line_or_says_why_not(void **state)
         {"{\r\n\t\"a\": 1\r\n}", "", "JSON that spans several lines"},
         {"[{\"a\":1},\n{\"a\":2}]\n", "", "JSON that spans several lines"},
         {"[\n]\n", "[|]|", "line 1: looks like a part"},
+        {"```\n#fff\n# note\n", "```|#fff|# note|", "line 1 and 1 more: a comment"},
         {"a\rb\r", "", "CR alone"},
         {"a\ncaf\xe9\n", "a|caf\xe9|", "line 2: not UTF-8"},
         {"a\n\xef\xbb\xbfz\n", "a|\xef\xbb\xbfz|",
