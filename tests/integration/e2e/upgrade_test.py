@@ -557,3 +557,17 @@ class FilesOfVersionSix(FilesOfVersionFive):
         self.assertEqual(result.returncode, FAILED)
         self.assertIn(b"released", result.stderr)
         self.assertIn("its name was revoked", self.skep("ca", "list"))
+
+    def test_an_irregular_time_zone_deploys_before_the_switch_and_whole_after_it(self) -> None:
+        os.mkdir(os.path.join(self.folder, "zoned"))
+        self.write("zoned/skep.yaml", "name: zoned\ncommand: [cat]\nschedules: [{name: s, cron: '@yearly', timezone: Africa/Casablanca}]\n")
+        process = self.serve(BIN)
+        self.skep("deploy", "zoned", "--at-once")
+        self.assertIn("no changes", self.skep("deploy", "zoned", "--plan"))
+        self.skep("cluster", "finalize")
+        self.assertIn("schedules[0].zone_exceptions: added", self.skep("deploy", "zoned", "--plan"))
+        self.skep("deploy", "zoned", "--at-once")
+        self.end(process)
+        process = self.serve(BIN)
+        self.assertIn("no changes", self.skep("deploy", "zoned", "--plan"))
+        self.end(process)
