@@ -34,9 +34,9 @@ def handle(p):
 
 # Its import ends only where no snapshot is made of it.
 SLOW = """
-import os, threading
+import os, subprocess
 if "SKEP_SNAPSHOT" in os.environ:
-    threading.Event().wait()
+    subprocess.run(["snapshot-of-slow", "infinity"], executable="/bin/sleep")
 def handle(p):
     return "answered"
 """
@@ -165,12 +165,7 @@ class GpuSnapshots(GpuCase):
         self.deploy("slow", SLOW)
         self.assertEqual(self.cluster.call("slow"), b'"answered"')
         self.wait_gone("slow")
-
-        def snapshot_was_assigned():
-            """Each instance has ended, so one more assignment is the snapshot's, whichever the log has first."""
-            log = self.cluster.log("n1")
-            return log.count("GPUs assigned") > log.count("instance ended")
-        wait_for(snapshot_was_assigned, "its snapshot has the device", DEADLINE)
+        wait_for(lambda: any(cmdline(p).startswith("snapshot-of-slow") for p in descendants()), "its snapshot has the device", DEADLINE)
         self.assertEqual(self.cluster.call("slow"), b'"answered"')
         wait_for(lambda: "its GPU was needed for an instance" in self.why("slow"), "the reason is told")
 
