@@ -47,11 +47,20 @@ static void on_deadline(uv_timer_t *timer)
 
 bool dispatch_send(void *data, uint64_t peer, const struct message *m)
 {
+    /* Heartbeats share the queue: behind many outputs, on a slow line, they would come too late
+     * for the lease. */
+    enum { OUTPUTS_QUEUED_BYTES_MAX = 2 << 20 };
     struct agent *a = data;
-    if (m->type == MESSAGE_RESULT && m->result.run_us != 0) {
+    bool result = m->type == MESSAGE_RESULT;
+    if ((result && m->result.output.size > RESULT_SMALL_BYTES &&
+         uplink_queued(a->uplink, peer) > OUTPUTS_QUEUED_BYTES_MAX) ||
+        !uplink_send(a->uplink, peer, m)) {
+        return false;
+    }
+    if (result && m->result.run_us != 0) {
         agent_metrics_ran(a->metrics, m->result.run_us);
     }
-    return uplink_send(a->uplink, peer, m);
+    return true;
 }
 
 static struct status env_start(void *data, const struct start *s, struct errmsg *msg)

@@ -345,8 +345,7 @@ static void reply_take(struct agent_core *c, uint64_t now_us, uint64_t peer,
     }
     c->lease_seen_us = now_us;
     allegiance_confirm(&c->allegiance);
-    core_held_flush(c, now_us);
-    core_kept_flush(c, now_us, false);
+    core_results_flush(c, now_us);
 }
 
 void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
@@ -435,8 +434,7 @@ void agent_core_tick(struct agent_core *c, uint64_t now_us)
     registers_tick(c, now_us);
     core_due(c, core_attempts_tick(c, now_us));
     core_due(c, core_instances_tick(c, now_us));
-    core_held_flush(c, now_us);
-    core_kept_flush(c, now_us, false);
+    core_results_flush(c, now_us);
 }
 
 uint64_t agent_core_next_us(const struct agent_core *c)

@@ -31,8 +31,14 @@ enum {
     AGENT_INSTANCES_MAX = 4096,
     AGENT_ATTEMPTS_MAX = 65536,
     AGENT_CONCURRENCY_MAX = 1024,
-    RESULTS_HELD_MAX = 1024,
-    RESULTS_HELD_BYTES_MAX = 64 << 20,
+    /* Results of calls that wait for the leader's connection, at which no further call is accepted;
+     * and those at which the oldest are dropped. */
+    RESULTS_HELD_BUSY = 1024,
+    RESULTS_HELD_BUSY_BYTES = 32 << 20,
+    RESULTS_HELD_MAX = 16 * RESULTS_HELD_BUSY,
+    RESULTS_HELD_BYTES_MAX = 16 * RESULTS_HELD_BUSY_BYTES,
+    /* A result with a larger output waits while the leader's connection has a long queue. */
+    RESULT_SMALL_BYTES = 4096,
     /* Unacknowledged results of durable attempts, at which no further attempt is accepted. */
     RESULTS_KEPT_MAX = 10000,
     RESULTS_KEPT_BYTES_MAX = 64 << 20,

@@ -80,71 +80,6 @@ static void attempt_free(struct agent_core *c, struct core_attempt *a)
     mem_free(a);
 }
 
-void core_held_drop(struct agent_core *c, struct core_held *h)
-{
-    DL_DELETE(c->held, h);
-    c->stats.results_held--;
-    c->stats.results_held_bytes -= h->bytes;
-    mem_free(h);
-}
-
-/* Keeps a copy for the next leader. The oldest give way: their callers are the likeliest to have
- * given up. */
-static void held_put(struct agent_core *c, uint64_t now_us, const struct result *r)
-{
-    size_t text = strlen(r->message) + 1;
-    size_t bytes = sizeof(struct core_held) + text + r->output.size;
-    if (bytes > RESULTS_HELD_BYTES_MAX) {
-        c->stats.results_held_dropped++;
-        return;
-    }
-    while (c->stats.results_held >= RESULTS_HELD_MAX ||
-           c->stats.results_held_bytes + bytes > RESULTS_HELD_BYTES_MAX) {
-        core_held_drop(c, c->held);
-        c->stats.results_held_dropped++;
-    }
-    struct core_held *h = mem_alloc(bytes);
-    if (h == NULL) {
-        c->stats.results_held_dropped++;
-        return;
-    }
-    uint8_t *tail = (uint8_t *)(h + 1);
-    *h = (struct core_held){.r = *r, .put_us = now_us, .bytes = bytes};
-    memcpy(tail, r->message, text);
-    h->r.message = (const char *)tail;
-    if (r->output.size > 0) {
-        memcpy(tail + text, r->output.data, r->output.size);
-    }
-    h->r.output = bytes_of(tail + text, r->output.size);
-    DL_APPEND(c->held, h);
-    c->stats.results_held++;
-    c->stats.results_held_bytes += bytes;
-}
-
-static bool result_send(struct agent_core *c, uint64_t peer, const struct result *r)
-{
-    const struct message m = {.type = MESSAGE_RESULT, .result = *r};
-    return c->env.send(c->env.data, peer, &m);
-}
-
-/* How soon a result that the leader's connection could not take is tried again. */
-enum { HELD_RETRY_MS = 50 };
-
-void core_held_flush(struct agent_core *c, uint64_t now_us)
-{
-    if (!agent_core_has_lease(c, now_us)) {
-        return;
-    }
-    while (c->held != NULL) {
-        if (!result_send(c, c->leader, &c->held->r)) {
-            core_due(c, after_ms(now_us, HELD_RETRY_MS));
-            return;
-        }
-        core_held_drop(c, c->held);
-    }
-}
-
-/* Delivers to the leader, behind what is held, or holds. */
 static void result_deliver(struct agent_core *c, uint64_t now_us, const struct result *r,
                            const char *function)
 {
@@ -152,15 +87,8 @@ static void result_deliver(struct agent_core *c, uint64_t now_us, const struct r
     c->stats.results_failed += r->code != STATUS_OK;
     if (r->durable) {
         core_kept_put(c, now_us, r, function);
-        return;
-    }
-    bool lease = agent_core_has_lease(c, now_us);
-    if (lease && c->held == NULL && result_send(c, c->leader, r)) {
-        return;
-    }
-    held_put(c, now_us, r);
-    if (lease) {
-        core_due(c, after_ms(now_us, HELD_RETRY_MS));
+    } else {
+        core_held_put(c, now_us, r, function);
     }
 }
 
@@ -176,7 +104,7 @@ void core_invoke_refuse(struct agent_core *c, uint64_t peer, uint64_t term, cons
         .attempt_term = term,
         .durable = i->durable,
     };
-    (void)result_send(c, peer, &r);
+    (void)c->env.send(c->env.data, peer, &(struct message){.type = MESSAGE_RESULT, .result = r});
 }
 
 /* Is there a held result of this attempt? Then the invoke repeats one that is done. */
@@ -227,6 +155,12 @@ static bool invoke_admit(struct agent_core *c, uint64_t now_us, const struct inv
         c->stats.invokes_refused_busy++;
         core_invoke_refuse(c, c->leader, c->term, i, STATUS_LIMIT,
                            "the agent holds too many results that are not committed");
+        return false;
+    }
+    if (!i->durable && !core_held_admits(c, to->function.text)) {
+        c->stats.invokes_refused_busy++;
+        core_invoke_refuse(c, c->leader, c->term, i, STATUS_LIMIT,
+                           "too many results wait for the agent's connection to the leader");
         return false;
     }
     return true;

@@ -32,6 +32,7 @@ enum { INSTANCE_MESSAGE_BYTES = 256, VERDICT_BYTES = 96 };
 
 struct core_attempt;
 struct core_kept;
+struct core_result_share;
 
 struct core_instance {
     struct id128 id;
@@ -87,6 +88,7 @@ struct core_attempt {
 /* A result that waits for a leader; texts and output lie behind it. */
 struct core_held {
     struct result r;
+    struct core_result_share *share;
     uint64_t put_us;
     size_t bytes;
     struct core_held *prev, *next;
@@ -105,7 +107,8 @@ struct agent_core {
     struct core_held *held;       /* oldest first */
     struct core_kept *kept;       /* all, in their order */
     struct core_kept *kept_unsent, *kept_sent;
-    struct core_kept_share *kept_shares; /* by namespace */
+    struct core_result_share *held_shares, *kept_shares; /* by namespace */
+    bool kept_first; /* whose turn it is when the connection takes results again */
     struct allegiance allegiance;
     uint64_t term;           /* the highest announced in that cluster */
     uint64_t older_since_us; /* when a leader older than config.term_heard came first; 0: never */
@@ -185,12 +188,19 @@ void core_attempts_crash(struct agent_core *c, uint64_t now_us, struct core_inst
 bool core_attempts_go_on(const struct core_instance *i);
 /* Enforces timeouts; returns when the next is due. */
 uint64_t core_attempts_tick(struct agent_core *c, uint64_t now_us);
-/* Delivers held results while a leader takes them. */
-void core_held_flush(struct agent_core *c, uint64_t now_us);
-void core_held_drop(struct agent_core *c, struct core_held *h);
 void core_attempts_free(struct agent_core *c);
 
 /* core_results.c */
+/* Sends the result of a call, or holds it until a leader takes it. */
+void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r,
+                   const char *function);
+/* Whether the function's namespace may start another call, given the held results. */
+bool core_held_admits(const struct agent_core *c, const char *function);
+/* Delivers held results while a leader takes them. */
+void core_held_flush(struct agent_core *c, uint64_t now_us);
+void core_held_drop(struct agent_core *c, struct core_held *h);
+/* Flushes the held and the kept results, which take turns to be first. */
+void core_results_flush(struct agent_core *c, uint64_t now_us);
 /* Keeps the result of a durable attempt, and sends it while a leader takes it. */
 void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r,
                    const char *function);

@@ -1,12 +1,13 @@
-/* Results of durable attempts: each is kept until a leader says that its end is committed.
+/* Results on their way to the leader. That of a call is held until a leader's connection takes it.
+ * That of a durable attempt is kept until a leader says that its end is committed:
  *
  *     made -> unsent -> sent -> acknowledged (gone)
  *               ^        | no acknowledgement for RESULT_AGAIN_MS, another leader or connection
  *               +--------+
  *
  * A scheduler takes a result any number of times and commits the first; so sending again does no
- * harm. No result is dropped to make space, since its invocation would run again. Instead the agent
- * refuses new attempts at its bounds, which the results of running attempts can exceed. */
+ * harm. No kept result is dropped to make space, since its invocation would run again. Instead the
+ * agent refuses new attempts at its bounds, which the results of running attempts can exceed. */
 #include "agent/core/core_internal.h"
 
 #include "common/check.h"
@@ -15,12 +16,12 @@
 #include <string.h>
 
 /* How soon a result that the leader's connection could not take is tried again. */
-enum { KEPT_RETRY_MS = 50 };
+enum { RETRY_MS = 5 };
 /* A namespace that keeps less than this part of a bound is never refused. */
-enum { KEPT_FLOOR_PART = 16 };
+enum { FLOOR_PART = 16 };
 
-/* The kept results of one namespace. */
-struct core_kept_share {
+/* The held or the kept results of one namespace. */
+struct core_result_share {
     struct name space;
     uint64_t count, bytes;
     UT_hash_handle hh;
@@ -36,7 +37,7 @@ struct core_kept_key {
 struct core_kept {
     struct core_kept_key key;
     struct result r;
-    struct core_kept_share *share;
+    struct core_result_share *share;
     size_t bytes;
     uint64_t put_us;
     bool sent;
@@ -45,26 +46,27 @@ struct core_kept {
     UT_hash_handle hh;
 };
 
-static struct core_kept_share *share_find(const struct agent_core *c, const char *function)
+static struct core_result_share *share_find(struct core_result_share *all, const char *function)
 {
     struct name space;
-    struct core_kept_share *s;
+    struct core_result_share *s;
     qname_namespace(function, &space);
-    HASH_FIND_STR(c->kept_shares, space.text, s);
+    HASH_FIND_STR(all, space.text, s);
     return s;
 }
 
 /* Counts a result for the function's namespace. NULL: out of memory. */
-static struct core_kept_share *share_take(struct agent_core *c, const char *function, size_t bytes)
+static struct core_result_share *share_take(struct core_result_share **all, const char *function,
+                                            size_t bytes)
 {
-    struct core_kept_share *s = share_find(c, function);
+    struct core_result_share *s = share_find(*all, function);
     if (s == NULL) {
         s = mem_zalloc(1, sizeof *s);
         if (s == NULL) {
             return NULL;
         }
         qname_namespace(function, &s->space);
-        HASH_ADD_STR(c->kept_shares, space.text, s);
+        HASH_ADD_STR(*all, space.text, s);
         if (!HASH_IN(s)) {
             mem_free(s);
             return NULL;
@@ -75,11 +77,11 @@ static struct core_kept_share *share_take(struct agent_core *c, const char *func
     return s;
 }
 
-static void share_give(struct agent_core *c, struct core_kept_share *s, size_t bytes)
+static void share_give(struct core_result_share **all, struct core_result_share *s, size_t bytes)
 {
     s->bytes -= bytes;
     if (--s->count == 0) {
-        HASH_DEL(c->kept_shares, s);
+        HASH_DEL(*all, s);
         mem_free(s);
     }
 }
@@ -87,12 +89,125 @@ static void share_give(struct agent_core *c, struct core_kept_share *s, size_t b
 /* A lone namespace reaches the bound, the next one half of it, and so on. */
 static bool is_below(uint64_t own, uint64_t total, uint64_t max)
 {
-    return own < max / KEPT_FLOOR_PART || own + total < 2 * max;
+    return own < max / FLOOR_PART || own + total < 2 * max;
 }
+
+static bool result_send(struct agent_core *c, const struct result *r)
+{
+    const struct message m = {.type = MESSAGE_RESULT, .result = *r};
+    return c->env.send(c->env.data, c->leader, &m);
+}
+
+/* Copies the result's text and output to `tail`. */
+static struct result result_copy(const struct result *r, uint8_t *tail)
+{
+    size_t text = strlen(r->message) + 1;
+    struct result copy = *r;
+    memcpy(tail, r->message, text);
+    copy.message = (const char *)tail;
+    if (r->output.size > 0) {
+        memcpy(tail + text, r->output.data, r->output.size);
+    }
+    copy.output = bytes_of(tail + text, r->output.size);
+    return copy;
+}
+
+/* ---- Results of calls ---- */
+
+bool core_held_admits(const struct agent_core *c, const char *function)
+{
+    const struct core_result_share *s = share_find(c->held_shares, function);
+    return s == NULL || (is_below(s->count, c->stats.results_held, RESULTS_HELD_BUSY) &&
+                         is_below(s->bytes, c->stats.results_held_bytes, RESULTS_HELD_BUSY_BYTES));
+}
+
+void core_held_drop(struct agent_core *c, struct core_held *h)
+{
+    DL_DELETE(c->held, h);
+    share_give(&c->held_shares, h->share, h->bytes);
+    c->stats.results_held--;
+    c->stats.results_held_bytes -= h->bytes;
+    mem_free(h);
+}
+
+/* The oldest result of the namespace that holds the most: its caller is the likeliest to have given
+ * up. */
+static struct core_held *held_victim(const struct agent_core *c, bool by_bytes)
+{
+    const struct core_result_share *most = c->held_shares;
+    for (const struct core_result_share *s = most; s != NULL; s = s->hh.next) {
+        most = (by_bytes ? s->bytes > most->bytes : s->count > most->count) ? s : most;
+    }
+    struct core_held *h = c->held;
+    while (h->share != most) {
+        h = h->next;
+    }
+    return h;
+}
+
+static void held_add(struct agent_core *c, uint64_t now_us, const struct result *r,
+                     const char *function)
+{
+    size_t bytes = sizeof(struct core_held) + strlen(r->message) + 1 + r->output.size;
+    while (c->held != NULL && (c->stats.results_held >= RESULTS_HELD_MAX ||
+                               c->stats.results_held_bytes + bytes > RESULTS_HELD_BYTES_MAX)) {
+        core_held_drop(c, held_victim(c, c->stats.results_held < RESULTS_HELD_MAX));
+        c->stats.results_held_dropped++;
+    }
+    struct core_held *h = mem_alloc(bytes);
+    struct core_result_share *share =
+        h == NULL ? NULL : share_take(&c->held_shares, function, bytes);
+    if (share == NULL) {
+        mem_free(h);
+        c->stats.results_held_dropped++;
+        return;
+    }
+    *h = (struct core_held){
+        .r = result_copy(r, (uint8_t *)(h + 1)), .share = share, .put_us = now_us, .bytes = bytes};
+    DL_APPEND(c->held, h);
+    c->stats.results_held++;
+    c->stats.results_held_bytes += bytes;
+}
+
+/* A small result does not wait for the large ones that a slow connection holds up. */
+static bool held_passes(const struct agent_core *c, const struct result *r)
+{
+    return c->held == NULL ||
+           (r->output.size <= RESULT_SMALL_BYTES && c->held->r.output.size > RESULT_SMALL_BYTES);
+}
+
+void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r,
+                   const char *function)
+{
+    bool lease = agent_core_has_lease(c, now_us);
+    if (lease && held_passes(c, r) && result_send(c, r)) {
+        return;
+    }
+    held_add(c, now_us, r, function);
+    if (lease) {
+        core_due(c, after_ms(now_us, RETRY_MS));
+    }
+}
+
+void core_held_flush(struct agent_core *c, uint64_t now_us)
+{
+    if (!agent_core_has_lease(c, now_us)) {
+        return;
+    }
+    while (c->held != NULL) {
+        if (!result_send(c, &c->held->r)) {
+            core_due(c, after_ms(now_us, RETRY_MS));
+            return;
+        }
+        core_held_drop(c, c->held);
+    }
+}
+
+/* ---- Results of durable attempts ---- */
 
 bool core_kept_admits(const struct agent_core *c, const char *function)
 {
-    const struct core_kept_share *s = share_find(c, function);
+    const struct core_result_share *s = share_find(c->kept_shares, function);
     return s == NULL || (is_below(s->count, c->stats.results_kept, RESULTS_KEPT_MAX) &&
                          is_below(s->bytes, c->stats.results_kept_bytes, RESULTS_KEPT_BYTES_MAX));
 }
@@ -121,7 +236,7 @@ static void kept_drop(struct agent_core *c, struct core_kept *k)
         DL_DELETE(c->kept_unsent, k);
     }
     HASH_DEL(c->kept, k);
-    share_give(c, k->share, k->bytes);
+    share_give(&c->kept_shares, k->share, k->bytes);
     c->stats.results_kept--;
     c->stats.results_kept_bytes -= k->bytes;
     mem_free(k);
@@ -147,9 +262,8 @@ static void kept_send(struct agent_core *c, uint64_t now_us)
 {
     while (c->kept_unsent != NULL) {
         struct core_kept *k = c->kept_unsent;
-        const struct message m = {.type = MESSAGE_RESULT, .result = k->r};
-        if (!c->env.send(c->env.data, c->leader, &m)) {
-            core_due(c, after_ms(now_us, KEPT_RETRY_MS));
+        if (!result_send(c, &k->r)) {
+            core_due(c, after_ms(now_us, RETRY_MS));
             return;
         }
         DL_DELETE(c->kept_unsent, k);
@@ -194,30 +308,23 @@ void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r
     if (k != NULL) {
         return; /* The first answer stands. */
     }
-    size_t text = strlen(r->message) + 1;
-    size_t bytes = sizeof *k + text + r->output.size;
+    size_t bytes = sizeof *k + strlen(r->message) + 1 + r->output.size;
     k = mem_alloc(bytes);
-    struct core_kept_share *share = k == NULL ? NULL : share_take(c, function, bytes);
+    struct core_result_share *share =
+        k == NULL ? NULL : share_take(&c->kept_shares, function, bytes);
     if (share == NULL) {
         mem_free(k);
         c->stats.results_kept_dropped++;
         return;
     }
-    uint8_t *tail = (uint8_t *)(k + 1);
     *k = (struct core_kept){.key = {r->invocation, r->attempt, r->attempt_term},
-                            .r = *r,
+                            .r = result_copy(r, (uint8_t *)(k + 1)),
                             .share = share,
                             .bytes = bytes,
                             .put_us = now_us};
-    memcpy(tail, r->message, text);
-    k->r.message = (const char *)tail;
-    if (r->output.size > 0) {
-        memcpy(tail + text, r->output.data, r->output.size);
-    }
-    k->r.output = bytes_of(tail + text, r->output.size);
     HASH_ADD(hh, c->kept, key, sizeof k->key, k);
     if (!HASH_IN(k)) {
-        share_give(c, share, bytes);
+        share_give(&c->kept_shares, share, bytes);
         mem_free(k);
         c->stats.results_kept_dropped++;
         return;
@@ -234,6 +341,21 @@ void core_kept_ack(struct agent_core *c, const struct result_ack *a)
     if (k != NULL) {
         kept_drop(c, k);
         c->stats.results_acked++;
+    }
+}
+
+void core_results_flush(struct agent_core *c, uint64_t now_us)
+{
+    const struct core_kept *first = c->kept_unsent;
+    const uint64_t held = c->stats.results_held;
+    if (c->kept_first) {
+        core_kept_flush(c, now_us, false);
+        c->kept_first = first != NULL && c->kept_unsent == first;
+        core_held_flush(c, now_us);
+    } else {
+        core_held_flush(c, now_us);
+        core_kept_flush(c, now_us, false);
+        c->kept_first = c->stats.results_held < held && c->kept_unsent != NULL;
     }
 }
 

@@ -9,6 +9,7 @@
 #include "tests/unit/agent/recording.h"
 
 #include <stdio.h>
+#include <string.h>
 
 static void an_invocation_and_its_result(void **state)
 {
@@ -373,45 +374,81 @@ static void an_invoke_whose_result_is_held_is_not_run_again(void **state)
     recording_expect(r, "");
 }
 
+static void result_of_size(struct recording *r, unsigned invocation, size_t size)
+{
+    static uint8_t output[PAYLOAD_BYTES_MAX];
+    const struct result result = {.invocation = invocation_n(invocation),
+                                  .attempt = 1,
+                                  .message = "",
+                                  .output = bytes_of(output, size)};
+    agent_core_result(r->core, r->now_us, &result);
+}
+
+/* Runs so many calls at once, each on its own instance, whose results the connection does not take. */
+static void results_pile_up(struct recording *r, unsigned count, size_t size)
+{
+    for (unsigned n = 1; n <= count; n++) {
+        receive_start(r, 1, 5, n, 1, 1);
+        agent_core_instance_ready(r->core, r->now_us, instance_n(n), 1, 1234, NULL);
+        receive_invoke(r, 1, 5, n, n, 60000);
+        recording_clear(r);
+    }
+    r->send_fails = true;
+    for (unsigned n = 1; n <= count; n++) {
+        result_of_size(r, n, size);
+    }
+    r->send_fails = false;
+    recording_clear(r);
+}
+
+static void held_results_stop_new_calls_long_before_any_is_dropped(void **state)
+{
+    struct recording *r = *state;
+    results_pile_up(r, 32, PAYLOAD_BYTES_MAX);
+    assert_int_equal(agent_core_stats(r->core).results_held, 32);
+    receive_invoke(r, 1, 5, 33, 1, 60000);
+    assert_non_null(strstr(r->text, "v33.1 LIMIT too many results wait"));
+    tick_at(r, agent_core_next_us(r->core));
+    receive_invoke(r, 1, 5, 33, 1, 60000);
+    struct agent_core_stats s = agent_core_stats(r->core);
+    assert_int_equal(s.results_held + s.results_held_dropped, 0);
+    assert_int_equal(s.invokes, 33);
+}
+
+static void a_small_result_passes_large_held_results(void **state)
+{
+    struct recording *r = *state;
+    results_pile_up(r, 1, RESULT_SMALL_BYTES + 1);
+    receive_invoke(r, 1, 5, 2, 1, 60000);
+    recording_clear(r);
+    result_of(r, 2, STATUS_OK, "x");
+    recording_expect(r, "send 1 result v2.1 OK x\n");
+}
+
 static void held_results_have_a_limit(void **state)
 {
     struct recording *r = *state;
-    have_ready(r, 1, 1);
+    r->send_fails = true;
     for (unsigned n = 1; n <= RESULTS_HELD_MAX + 1; n++) {
-        r->send_fails = false;
-        receive_invoke(r, 1, 5, n, 1, 60000);
-        r->send_fails = true;
-        result_of(r, n, STATUS_OK, "x");
+        receive_cancel(r, 1, 5, n); /* Each is answered with a result. */
+        recording_clear(r);
     }
     struct agent_core_stats s = agent_core_stats(r->core);
     assert_int_equal(s.results_held, RESULTS_HELD_MAX);
     assert_int_equal(s.results_held_dropped, 1);
-    r->send_fails = false;
-    recording_clear(r);
-    tick_at(r, agent_core_next_us(r->core));
-    r->text[sizeof "send 1 result v2.1 OK x\n" - 1] = '\0';
-    assert_string_equal(r->text, "send 1 result v2.1 OK x\n"); /* the oldest gave way */
 }
 
 static void held_results_have_a_limit_in_bytes(void **state)
 {
     struct recording *r = *state;
-    have_ready(r, 1, 1);
-    static uint8_t output[PAYLOAD_BYTES_MAX];
     enum { COUNT = RESULTS_HELD_BYTES_MAX / PAYLOAD_BYTES_MAX };
-    for (unsigned n = 1; n <= COUNT; n++) {
-        r->send_fails = false;
-        receive_invoke(r, 1, 5, n, 1, 60000);
-        r->send_fails = true;
-        const struct result result = {.invocation = invocation_n(n),
-                                      .attempt = 1,
-                                      .message = "",
-                                      .output = bytes_of(output, sizeof output)};
-        agent_core_result(r->core, r->now_us, &result);
-    }
+    results_pile_up(r, COUNT, PAYLOAD_BYTES_MAX);
     struct agent_core_stats s = agent_core_stats(r->core);
     assert_int_equal(s.results_held, COUNT - 1);
     assert_true(s.results_held_bytes <= RESULTS_HELD_BYTES_MAX);
+    tick_at(r, agent_core_next_us(r->core));
+    /* The oldest was dropped. */
+    assert_memory_equal(r->text, "send 1 result v2.1 ", strlen("send 1 result v2.1 "));
 }
 
 static void running_attempts_are_registered_with_a_new_leader(void **state)
@@ -471,6 +508,8 @@ int main(void)
         LED(results_wait_while_the_lease_is_lost),
         LED(results_wait_while_the_connection_is_full),
         LED(an_invoke_whose_result_is_held_is_not_run_again),
+        LED(held_results_stop_new_calls_long_before_any_is_dropped),
+        LED(a_small_result_passes_large_held_results),
         LED(held_results_have_a_limit),
         LED(held_results_have_a_limit_in_bytes),
         LED(running_attempts_are_registered_with_a_new_leader),
