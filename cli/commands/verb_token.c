@@ -9,6 +9,7 @@
 #include <string.h>
 
 #define TOKEN_FOR_MS_DEFAULT (UINT64_C(720) * 3600 * 1000)
+#define TOKEN_OVERLAP_MS_DEFAULT (UINT64_C(3600) * 1000)
 
 /* Clients run in any folder, so the file holds a whole path. */
 static struct status ca_take(const char *given, struct web_file *f, struct errmsg *msg)
@@ -67,17 +68,14 @@ static int token_save(const struct cli *cli, const struct web_file *f)
     return output_done(cli, fields, 3, "token %s is in %s, for %s", cli->args[0], path, f->url);
 }
 
-int verb_token_create(struct cli *cli)
+static int token_issue(struct cli *cli, struct api_token_wish *wish, uint64_t for_ms_default)
 {
     const struct options *o = &cli->options;
-    struct api_token_wish wish = {.name = cli->args[0],
-                                  .role = o->role == NULL ? "invoker" : o->role,
-                                  .scope = o->in == NULL ? NAMESPACE_DEFAULT : o->in};
     struct errmsg msg = {.text = ""};
     if (o->save == 0 && (o->url != NULL || o->ca != NULL)) {
         return cli_usage("--url and --ca are for --save");
     }
-    struct status s = lasting_of(o->lasting, TOKEN_FOR_MS_DEFAULT, &wish.for_ms, &msg);
+    struct status s = lasting_of(o->lasting, for_ms_default, &wish->for_ms, &msg);
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
@@ -89,7 +87,7 @@ int verb_token_create(struct cli *cli)
     struct web_file f = {.url = ""};
     s = o->save != 0 ? web_file_plan(cli, &f, &msg) : status_ok();
     if (status_is_ok(s)) {
-        s = api_token_create(c, &wish, f.token, &msg);
+        s = api_token_create(c, wish, f.token, &msg);
     }
     code = !status_is_ok(s) ? cli_fail(s, msg.text)
            : o->save != 0   ? token_save(cli, &f)
@@ -97,4 +95,27 @@ int verb_token_create(struct cli *cli)
     mem_wipe(f.token, sizeof f.token);
     client_close(c);
     return code;
+}
+
+int verb_token_create(struct cli *cli)
+{
+    const struct options *o = &cli->options;
+    struct api_token_wish wish = {.name = cli->args[0],
+                                  .role = o->role == NULL ? "invoker" : o->role,
+                                  .scope = o->in == NULL ? NAMESPACE_DEFAULT : o->in};
+    return token_issue(cli, &wish, TOKEN_FOR_MS_DEFAULT);
+}
+
+int verb_token_rotate(struct cli *cli)
+{
+    const struct options *o = &cli->options;
+    struct api_token_wish wish = {
+        .name = cli->args[0], .scope = o->in == NULL ? "" : o->in, .rotate = true};
+    struct errmsg msg = {.text = ""};
+    struct status s =
+        duration_of("--overlap", o->overlap, TOKEN_OVERLAP_MS_DEFAULT, &wish.overlap_ms, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    return token_issue(cli, &wish, 0);
 }

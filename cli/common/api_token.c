@@ -35,17 +35,20 @@ static struct status token_make(char token[API_TOKEN_STRING_BYTES], char hash[DI
 static struct status token_commit(struct client *c, const struct api_token_wish *wish,
                                   const char *hash, struct errmsg *msg)
 {
-    char for_ms[24];
+    char for_ms[24], overlap_ms[24];
+    (void)snprintf(overlap_ms, sizeof overlap_ms, "%" PRIu64, wish->overlap_ms);
     (void)snprintf(for_ms, sizeof for_ms, "%" PRIu64, wish->for_ms);
-    struct pair args[] = {{.key = "role", .value = wish->role},
+    struct pair args[] = {{.key = wish->rotate ? "overlap_ms" : "role",
+                           .value = wish->rotate ? overlap_ms : wish->role},
                           {.key = "in", .value = wish->scope},
                           {.key = "for_ms", .value = for_ms},
                           {.key = "hash", .value = hash}};
-    const struct message m = {.type = MESSAGE_ADMIN,
-                              .admin = {.action = "api_token.create",
-                                        .name = wish->name,
-                                        .args = args,
-                                        .args_count = sizeof args / sizeof args[0]}};
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {.action = wish->rotate ? "api_token.rotate" : "api_token.create",
+                  .name = wish->name,
+                  .args = args,
+                  .args_count = sizeof args / sizeof args[0]}};
     struct arena a = {0};
     struct message answer;
     struct status s = client_ask(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg);

@@ -17,6 +17,10 @@ struct api_token_wish {
     const char *role;  /* what it may do */
     const char *scope; /* and where: cluster, NAMESPACE or NAMESPACE/FUNCTION */
     uint64_t for_ms;
+    /* The token exists, and gets a new value. role is not used then, scope may be "", and for_ms
+     * may be 0 for the lifetime that it had. */
+    bool rotate;
+    uint64_t overlap_ms;
 };
 
 /* Makes a token and has the leader commit it. The status is that of the exchange (client_ask) or of

@@ -32,7 +32,7 @@ struct options {
     int watch, times, all;
     char *sort, *since, *until, *user, *object, *action, *to;
     int no_browser, no_web;
-    char *in, *lasting, *grant, *url;
+    char *in, *lasting, *overlap, *grant, *url;
     int save, apply, days;
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;
     int no_payloads;
@@ -251,6 +251,7 @@ int verb_secret_set(struct cli *cli);
 int verb_snapshot_query(struct cli *cli);
 int verb_spawn(struct cli *cli);
 int verb_token_create(struct cli *cli);
+int verb_token_rotate(struct cli *cli);
 int verb_user_emergency(struct cli *cli);
 int verb_version(struct cli *cli);
 

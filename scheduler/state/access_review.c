@@ -35,9 +35,13 @@ void access_unchecked_each(const struct access *a, uint64_t at_ms,
         }
     }
     for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
-        if (at_ms < k->until_ms && k->time_ms >= a->lowered_ms &&
-            !could_grant(&checked, k->by, k->role, &k->scope, k->time_ms)) {
-            visit(data, &(struct access_unchecked){.token = k});
+        const struct access_token *v = k;
+        while (v != NULL && (at_ms >= v->until_ms || v->time_ms < a->lowered_ms ||
+                             could_grant(&checked, v->by, v->role, &v->scope, v->time_ms))) {
+            v = v->older;
+        }
+        if (v != NULL) {
+            visit(data, &(struct access_unchecked){.token = v});
         }
     }
     access_close(&checked);

@@ -108,7 +108,7 @@ struct status ask_whoami(const struct core *c, const struct query *q, struct tab
     (void)msg;
     bool token = c->gate.asker != NULL && c->gate.asker->by_token;
     user_row(c, t, asker_name(c),
-             token ? access_token_find(&c->catalog.access, asker_name(c)) : NULL);
+             token ? access_token_shown(&c->catalog.access, &c->gate.asker->token, 0) : NULL);
     put(t, "mode", VALUE_TEXT, access_mode_name(core_access_mode(c)));
     return status_ok();
 }
@@ -149,6 +149,16 @@ static const char *token_state(const struct access *a, const struct access_token
                                                    : "active";
 }
 
+/* Returns when the last of the token's older values expires; 0: none is valid. */
+static uint64_t overlap_until_ms(const struct access_token *k, uint64_t now_ms)
+{
+    uint64_t until_ms = 0;
+    for (const struct access_token *v = k->older; v != NULL; v = v->older) {
+        until_ms = v->until_ms > now_ms && v->until_ms > until_ms ? v->until_ms : until_ms;
+    }
+    return until_ms;
+}
+
 struct status ask_api_tokens(const struct core *c, const struct query *q, struct table *t,
                              struct errmsg *msg)
 {
@@ -167,6 +177,7 @@ struct status ask_api_tokens(const struct core *c, const struct query *q, struct
             put(t, "by", VALUE_TEXT, k->by);
             put_number(t, "created_ms", k->time_ms);
             put(t, "user", VALUE_TEXT, k->user);
+            put_number(t, "overlap_until_ms", overlap_until_ms(k, core_wall_ms(c, t->now)));
         }
     }
     return status_ok();

@@ -266,7 +266,10 @@ class FromTheVersionBefore(Rolling):
                             ("user", "remove", "leaver", "--yes"), ("setting", "set", "namespaces.queued", "100000"))
             for command in of_version_6:
                 self.refused(USAGE, *command, says="needs cluster version 6.*skep cluster (finalize|status)")
+            self.refused(USAGE, "token", "rotate", "turned", says="needs cluster version")
             self.assertEqual(json.loads(self.skep_of(BIN, "cluster", "finalize", "-o", "json")), [{"cluster_version": LATEST, "raised": True}])
+            self.skep_of(BIN, "token", "create", "turned")
+            self.skep_of(BIN, "token", "rotate", "turned")
             cluster.transfer(self.others()[1][0])
             self.assertEqual(wait_for(self.version, "the version"), (LATEST, LATEST))
             self.skep_of(BIN, "deploy", self.patient())
@@ -288,6 +291,7 @@ class FromTheVersionBefore(Rolling):
             self.assertEqual([row["name"] for row in json.loads(self.skep_of(BIN, "secret", "list", "-o", "json"))], ["db"])
             self.assertEqual(cluster.rows("backup", "schedule")[0]["to"], f"file:{cluster.folder}/backups")
             self.refused(FAILED, "result", released, says="released")
+            self.assertIn("turned", [row["token"] for row in cluster.rows("token", "list") if row["overlap_until_ms"]])
             self.assertNotIn("leaver", [row["user"] for row in cluster.rows("access", "list")])
             self.assertRegex(cluster.skep("setting", "list").stdout.decode(), r"namespaces\.queued +100000")
             self.assertEqual(self.skep_of(BIN, "cluster", "finalize"),

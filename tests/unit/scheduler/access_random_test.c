@@ -43,7 +43,9 @@ struct binding {
     unsigned user, role, scope;
 };
 
+/* One value of a token. */
 struct api_token {
+    const struct api_token *newer; /* the value that has replaced it; NULL: none has */
     uint64_t until_ms;
     unsigned creator, role, scope;
     const char *name;
@@ -415,6 +417,12 @@ static bool step_join(void)
     return true;
 }
 
+static bool is_independent(const struct api_token *k)
+{
+    return m.enforced && (role_rights(k->role, k->scope) & RIGHTS_OF_TOKENS &
+                          ~user_rights(k->creator, k->scope, k->until_ms - 1)) != 0;
+}
+
 static bool step_create_token(void)
 {
     struct api_token *k = &m.tokens[m.tokens_count];
@@ -427,13 +435,56 @@ static bool step_create_token(void)
         return false;
     }
     HOLDS(may_give(k->creator, k->role, k->scope, k->until_ms));
-    k->independent = m.enforced && (role_rights(k->role, k->scope) & RIGHTS_OF_TOKENS &
-                                    ~user_rights(k->creator, k->scope, k->until_ms - 1)) != 0;
+    k->independent = is_independent(k);
     m.tokens_count++;
     char key[TEXT_BYTES];
     (void)snprintf(key, sizeof key, "tenant.%s.running", token_find(k)->user);
     const struct setting *inherited = setting_find(key);
     HOLDS(inherited == NULL || !inherited->exists || inherited->space == space_of[k->scope]);
+    return true;
+}
+
+static const struct api_token *token_current(const struct api_token *k)
+{
+    while (k->newer != NULL) {
+        k = k->newer;
+    }
+    return k;
+}
+
+static bool step_rotate_token(void)
+{
+    const struct api_token *old =
+        m.tokens_count == 0 ? NULL : token_current(&m.tokens[draw_recent(m.tokens_count)]);
+    if (old == NULL || old->until_ms <= m.now_ms) {
+        return false;
+    }
+    char user[TEXT_BYTES];
+    (void)snprintf(user, sizeof user, "%s", token_find(old)->user);
+    struct api_token *k = &m.tokens[m.tokens_count];
+    *k = *old;
+    k->creator = draw_actor();
+    k->until_ms = m.now_ms + draw_duration();
+    const uint64_t overlap_ms = draw(4) == 0 ? 0 : draw_duration();
+    if (!AS(k->creator, API_TOKEN_ROTATE, api_token_rotate, .name = k->name, .hash = token_hash(k),
+            .scope = scopes[k->scope], .for_ms = k->until_ms - m.now_ms,
+            .overlap_ms = overlap_ms)) {
+        return false;
+    }
+    HOLDS(may_give(k->creator, k->role, k->scope, k->until_ms));
+    HOLDS(k->creator == old->creator ||
+          (role_rights(k->role, k->scope) & MAY(INVOCATION_SPAWN)) == 0 ||
+          may(k->creator, MAY(PAYLOAD_READ), k->scope));
+    HOLDS(strcmp(token_find(k)->user, user) == 0);
+    k->independent = is_independent(k);
+    const uint64_t end_ms =
+        m.now_ms + overlap_ms < k->until_ms ? m.now_ms + overlap_ms : k->until_ms;
+    m.tokens[old - m.tokens].newer = k;
+    EACH(api_token, v, tokens)
+    {
+        v->until_ms = token_current(v) == k && v->until_ms > end_ms ? end_ms : v->until_ms;
+    }
+    m.tokens_count++;
     return true;
 }
 
@@ -742,6 +793,12 @@ static void check(void)
     {
         t->until_ms = m.now_ms < t->until_ms && join_is_backed(t) ? t->until_ms : 0;
     }
+    /* Older values end with the current value. */
+    EACH(api_token, k, tokens)
+    {
+        k->until_ms = token_current(k)->until_ms == 0 ? 0 : k->until_ms;
+        HOLDS((token_find(k) != NULL) == (m.now_ms < k->until_ms));
+    }
     for (unsigned scope = 0; scope < SCOPES; scope++) {
         rights_check(scope);
     }
@@ -796,6 +853,7 @@ static void rights_and_contents_follow_the_model(void **state)
         {step_invite, 12},
         {step_join, 10},
         {step_create_token, 8},
+        {step_rotate_token, 8},
         {step_revoke_token, 1},
         {step_suspend_or_resume, 5},
         {step_mark_break_glass, 2},
