@@ -20,6 +20,7 @@
 enum {
     REFUSALS_MAX = 5,
     RETRY_AFTER_MS = 200,
+    PASSED_OVER_MAX = 1024, /* calls of congested callers at the head of a queue */
 };
 
 static void refuse(struct core *c, uint64_t peer, const struct message *m, enum status_code code,
@@ -99,6 +100,8 @@ static void call_end(struct core *c, struct core_time now, struct attempt *a,
         .type = MESSAGE_CALL_REPLY, .request = a->request, .call_reply = *reply};
     answer.call_reply.invocation = a->id;
     answer.call_reply.cold = a->cold;
+    /* The server queues outputs by namespace. */
+    answer.call_reply.function = reply->output.size > 0 ? a->function->name : "";
     uint64_t until = a->sent_us != 0 ? a->sent_us : now.mono_us;
     answer.call_reply.queue_us = until > a->arrived_us ? until - a->arrived_us : 0;
     c->env.send(c->env.data, a->peer, &answer);
@@ -119,10 +122,40 @@ static void run(struct core *c, struct core_time now, struct attempt *a, struct 
     attempt_run(c, now, a, i, &input);
 }
 
+static bool is_congested(const struct core *c, uint64_t peer, const struct function_state *f)
+{
+    return c->env.congested != NULL && c->env.congested(c->env.data, peer, f->name);
+}
+
+/* Finds the oldest call whose caller's connection can take another output. So that the search is
+ * bounded and finds the other callers, it refuses the calls beyond those that it may pass over. */
+static struct attempt *call_next(struct core *c, struct core_time now, struct function_state *f)
+{
+    uint64_t congested = 0;
+    uint32_t passed = 0;
+    for (struct attempt *a = f->queue, *next; a != NULL; a = next) {
+        next = a->next;
+        if (a->peer != congested && !is_congested(c, a->peer, f)) {
+            return a;
+        }
+        congested = a->peer;
+        if (++passed > PASSED_OVER_MAX + DISPATCH_ENDS_MAX) {
+            break;
+        }
+        if (passed > PASSED_OVER_MAX) {
+            leave_queue(a);
+            calls_fail(
+                c, now, a, STATUS_LIMIT,
+                "too many of your calls wait for a slow connection to the leader; try again");
+        }
+    }
+    return NULL;
+}
+
 bool calls_run(struct core *c, struct core_time now, struct function_state *f)
 {
-    struct attempt *a = f->queue;
-    struct instance *i = attempt_place(c, f, a->payload_size, false);
+    struct attempt *a = call_next(c, now, f);
+    struct instance *i = a == NULL ? NULL : attempt_place(c, f, a->payload_size, false);
     if (i == NULL) {
         return false;
     }
@@ -192,8 +225,9 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
         refuse_for_limit(c, now, peer, m, f, full.text);
         return;
     }
-    struct instance *at_once =
-        f->queue == NULL ? attempt_place(c, f, m->call.payload.size, false) : NULL;
+    struct instance *at_once = f->queue == NULL && !is_congested(c, peer, f)
+                                   ? attempt_place(c, f, m->call.payload.size, false)
+                                   : NULL;
     if (at_once == NULL && f->queued >= f->current->spec.queue_max) {
         char text[REASON_BYTES_MAX];
         (void)snprintf(text, sizeof text,
@@ -276,7 +310,11 @@ void calls_expire(struct core *c, struct core_time now, struct attempt *a)
                    f->pending_us != 0 ? ", which fits on no node" : "", f->name,
                    obstacle[0] == '\0' ? "" : " (", obstacle, obstacle[0] == '\0' ? "" : ")");
     leave_queue(a);
-    calls_fail(c, now, a, STATUS_TIMEOUT, text);
+    calls_fail(c, now, a, STATUS_TIMEOUT,
+               is_congested(c, a->peer, f)
+                   ? "the deadline passed before the call started: your earlier outputs still wait "
+                     "for a slow connection to the leader"
+                   : text);
 }
 
 void calls_fail_queue(struct core *c, struct core_time now, struct function_state *f,

@@ -1,6 +1,7 @@
 #include "scheduler/core/gate.h"
 
 #include "common/retention.h"
+#include "proto/token_refusal.h"
 #include "scheduler/core/access_notes.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/audit.h"
@@ -390,6 +391,17 @@ void gate_refuse(struct core *c, uint64_t peer, const struct message *m, enum st
     c->env.send(c->env.data, peer, &answer);
 }
 
+bool gate_refuse_ended_token(struct core *c, uint64_t peer, uint64_t request)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL || !p->by_token || asker_of(c, p).token != NULL) {
+        return false;
+    }
+    const struct message refusal = token_refusal(request);
+    c->env.send(c->env.data, peer, &refusal);
+    return true;
+}
+
 void gate_refuse_unknown(struct core *c, uint64_t peer, const struct message *m)
 {
     char text[REASON_BYTES_MAX];
@@ -461,13 +473,13 @@ static void would_refuse(struct core *c, struct peer *p, const struct asker *k,
     }
 }
 
-/* An invocation where the asker has no right at all is answered as one that is not there. Returns
- * true when the receiver does so. */
+/* Another user's invocation, where the asker has no right at all, is answered as one that is not
+ * there. Returns true when the receiver does so. */
 static bool refuse(struct core *c, const struct peer *p, const struct asker *k,
                    const struct message *m, const struct request *r)
 {
     const struct demand *d = demand_unmet(k, r);
-    bool hidden = r->job != NULL && !d->somewhere && rights_in(k, &d->scope) == 0;
+    bool hidden = r->job != NULL && !r->own && !d->somewhere && rights_in(k, &d->scope) == 0;
     struct errmsg msg = {.text = ""};
     c->stats.access_denied[__builtin_ctz(right_named(r, d))]++;
     audit_count(c, p->by, r->row->name, r->object, STATUS_DENIED);
@@ -578,7 +590,7 @@ bool core_admit(struct core *c, struct core_time now, uint64_t peer, const struc
 void gate_resume(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     c->gate.now = now;
-    if (judge(c, peer, m, true)) {
+    if (!gate_refuse_ended_token(c, peer, m->request) && judge(c, peer, m, true)) {
         c->env.admitted(c->env.data, peer, m);
     }
 }

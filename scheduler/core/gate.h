@@ -45,6 +45,9 @@ void gate_resume(struct core *c, struct core_time now, uint64_t peer, const stru
 /* Answers in the type that the message's answers have. */
 void gate_refuse(struct core *c, uint64_t peer, const struct message *m, enum status_code code,
                  const char *text);
+/* If the peer's token has expired or was revoked, answers as a new request with it is answered, and
+ * returns true. */
+bool gate_refuse_ended_token(struct core *c, uint64_t peer, uint64_t request);
 /* Answers INVALID to a request that has no row, or no handler in the core. */
 void gate_refuse_unknown(struct core *c, uint64_t peer, const struct message *m);
 

@@ -29,16 +29,42 @@ static void outcome_fail(struct core *c, uint64_t peer, uint64_t request, enum s
     c->env.send(c->env.data, peer, &m);
 }
 
-/* The right may have ended while the peer waited. */
-static void outcome_send(struct core *c, uint64_t peer, uint64_t request, const struct job *j)
+/* The right may have ended while the peer waited. That must not look as if the invocation were
+ * gone, or its caller would spawn it again. j may be NULL. */
+static bool outcome_refuse(struct core *c, const struct outcome_asker *to, const struct job *j)
 {
-    if (!gate_reads_outcome(c, peer, j)) {
-        outcome_fail(c, peer, request, STATUS_NOT_FOUND, unknown_text);
-        return;
+    if (gate_refuse_ended_token(c, to->peer, to->request)) {
+        return true;
+    }
+    if (j == NULL || !gate_reads_outcome(c, to->peer, j)) {
+        bool denied = j != NULL && to->admitted;
+        outcome_fail(c, to->peer, to->request, denied ? STATUS_DENIED : STATUS_NOT_FOUND,
+                     denied ? "your permission to read this outcome ended during the wait; see "
+                              "skep whoami"
+                            : unknown_text);
+        return true;
     }
     if (j->release == OUTPUT_DELETED) {
-        outcome_fail(c, peer, request, STATUS_NOT_FOUND,
+        outcome_fail(c, to->peer, to->request, STATUS_NOT_FOUND,
                      "the invocation is done, and its output was released");
+        return true;
+    }
+    return false;
+}
+
+/* Leaves out an output that is larger than the asker takes, and all that comes again with it. */
+static void outcome_shorten(struct outcome *o, uint32_t output_max)
+{
+    uint64_t bytes = o->output.size > o->output_bytes ? o->output.size : o->output_bytes;
+    if (output_max != 0 && bytes > output_max) {
+        *o = (struct outcome){.function = o->function, .state = o->state, .output_bytes = bytes};
+    }
+}
+
+/* j NULL: the invocation is not known. */
+static void outcome_send(struct core *c, const struct outcome_asker *to, const struct job *j)
+{
+    if (outcome_refuse(c, to, j)) {
         return;
     }
     struct arena a = {0};
@@ -49,33 +75,42 @@ static void outcome_send(struct core *c, uint64_t peer, uint64_t request, const 
     if (durable_is_held(c, j)) {
         durable_hold_text(c, held);
     }
-    const struct message m = {.type = MESSAGE_OUTCOME,
-                              .request = request,
-                              .outcome = {.code = STATUS_OK,
-                                          .invocation = j->id,
-                                          .function = s.function,
-                                          .tenant = s.tenant,
-                                          .state = j->state,
-                                          .result_code = s.code,
-                                          .result_message = s.message,
-                                          .output = s.output,
-                                          .output_ref = s.output_ref,
-                                          .output_bytes = s.output_bytes,
-                                          .attempts = s.attempts,
-                                          .crashes = s.crashes,
-                                          .priority = s.priority,
-                                          .key = s.key,
-                                          .created_ms = s.created_ms,
-                                          .not_before_ms = s.not_before_ms,
-                                          .deadline_at_ms = s.deadline_at_ms,
-                                          .ended_ms = s.ended_ms,
-                                          .expires_ms = s.expires_ms,
-                                          .run_us = s.run_us,
-                                          .node = s.node,
-                                          .held = held,
-                                          .blocked = blocked}};
-    c->env.send(c->env.data, peer, &m);
+    struct message m = {.type = MESSAGE_OUTCOME,
+                        .request = to->request,
+                        .outcome = {.code = STATUS_OK,
+                                    .invocation = j->id,
+                                    .function = s.function,
+                                    .tenant = s.tenant,
+                                    .state = j->state,
+                                    .result_code = s.code,
+                                    .result_message = s.message,
+                                    .output = s.output,
+                                    .output_ref = s.output_ref,
+                                    .output_bytes = s.output_bytes,
+                                    .attempts = s.attempts,
+                                    .crashes = s.crashes,
+                                    .priority = s.priority,
+                                    .key = s.key,
+                                    .created_ms = s.created_ms,
+                                    .not_before_ms = s.not_before_ms,
+                                    .deadline_at_ms = s.deadline_at_ms,
+                                    .ended_ms = s.ended_ms,
+                                    .expires_ms = s.expires_ms,
+                                    .run_us = s.run_us,
+                                    .node = s.node,
+                                    .held = held,
+                                    .blocked = blocked}};
+    outcome_shorten(&m.outcome, to->output_max);
+    c->env.send(c->env.data, to->peer, &m);
     arena_close(&a);
+}
+
+static struct outcome_asker waiter_asker(const struct waiter *w)
+{
+    return (struct outcome_asker){.peer = w->key.peer,
+                                  .request = w->key.request,
+                                  .output_max = w->output_max,
+                                  .admitted = true};
 }
 
 static void waiter_free(struct core *c, struct waiter *w)
@@ -113,12 +148,11 @@ static void barrier_done(void *data, struct status s, const char *message, uint6
         namespace_state_release(c, r->space);
         const struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
         if (!committed) {
-            outcome_fail(c, r->peer, r->request, limited ? STATUS_LIMIT : STATUS_NOT_LEADER,
+            outcome_fail(c, r->asker.peer, r->asker.request,
+                         limited ? STATUS_LIMIT : STATUS_NOT_LEADER,
                          limited ? message : "this scheduler is no longer the leader");
-        } else if (j == NULL) {
-            outcome_fail(c, r->peer, r->request, STATUS_NOT_FOUND, unknown_text);
         } else {
-            outcome_send(c, r->peer, r->request, j);
+            outcome_send(c, &r->asker, j);
         }
         mem_free(r);
     }
@@ -142,7 +176,7 @@ static void barrier_send(struct core *c, struct core_time now)
     core_submit_end(c, now, &cmd, barrier_done, c);
 }
 
-static void read_later(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
+static void read_later(struct core *c, struct core_time now, const struct outcome_asker *asker,
                        struct id128 invocation)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, invocation);
@@ -151,10 +185,11 @@ static void read_later(struct core *c, struct core_time now, uint64_t peer, uint
     struct reading *r = share_fits(use, READINGS_MAX) ? mem_zalloc(1, sizeof *r) : NULL;
     if (r == NULL) {
         namespace_state_release(c, n);
-        outcome_fail(c, peer, request, STATUS_LIMIT, "too many queries are in progress; try again");
+        outcome_fail(c, asker->peer, asker->request, STATUS_LIMIT,
+                     "too many queries are in progress; try again");
         return;
     }
-    *r = (struct reading){.invocation = invocation, .peer = peer, .request = request, .space = n};
+    *r = (struct reading){.invocation = invocation, .asker = *asker, .space = n};
     n->readings++;
     r->next = c->readings;
     c->readings = r;
@@ -177,13 +212,17 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
         return;
     }
     j = j != NULL && gate_reads_outcome(c, peer, j) ? j : NULL;
+    const struct outcome_asker asker = {.peer = peer,
+                                        .request = m->request,
+                                        .output_max = m->outcome_query.output_max,
+                                        .admitted = j != NULL};
     if (j != NULL && (j->state == INVOCATION_DONE || j->state == INVOCATION_CANCELED)) {
-        outcome_send(c, peer, m->request, j); /* An end that stays: true whoever leads. */
+        outcome_send(c, &asker, j); /* An end that stays: true whoever leads. */
         return;
     }
     if (j == NULL || j->state == INVOCATION_DEAD || m->outcome_query.wait_ms == 0 ||
         durable_is_held(c, j)) { /* Nobody waits for what nobody begins. */
-        read_later(c, now, peer, m->request, m->outcome_query.invocation);
+        read_later(c, now, &asker, m->outcome_query.invocation);
         return;
     }
     struct errmsg msg = {.text = "the scheduler is out of memory; try again"};
@@ -196,6 +235,7 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
     w->job = j;
     w->key.peer = peer;
     w->key.request = m->request;
+    w->output_max = asker.output_max;
     uint32_t wait_ms = m->outcome_query.wait_ms < CORE_TIMEOUT_MS_MAX ? m->outcome_query.wait_ms
                                                                       : CORE_TIMEOUT_MS_MAX;
     wheel_add(&c->waits, &w->deadline, now.mono_us + (uint64_t)wait_ms * 1000);
@@ -215,7 +255,8 @@ void outcomes_expire(struct core *c, struct core_time now)
             return;
         }
         struct waiter *w = WHEEL_OWNER(e, struct waiter, deadline);
-        read_later(c, now, w->key.peer, w->key.request, w->job->id);
+        const struct outcome_asker asker = waiter_asker(w);
+        read_later(c, now, &asker, w->job->id);
         waiter_free(c, w);
     }
 }
@@ -243,11 +284,8 @@ void outcomes_tell(struct core *c, struct job *j, enum job_change change)
 {
     while (j->waiters != NULL) {
         struct waiter *w = j->waiters;
-        if (change == JOB_ENDED) {
-            outcome_send(c, w->key.peer, w->key.request, j);
-        } else {
-            outcome_fail(c, w->key.peer, w->key.request, STATUS_NOT_FOUND, unknown_text);
-        }
+        const struct outcome_asker asker = waiter_asker(w);
+        outcome_send(c, &asker, change == JOB_ENDED ? j : NULL);
         waiter_free(c, w);
     }
 }

@@ -10,16 +10,23 @@ struct waiter {
     struct waiter_key {
         uint64_t peer, request;
     } key;
+    uint32_t output_max; /* of the query */
     struct wheel_entry deadline;
     struct waiter *prev, *next; /* of the job */
     struct waiter *peer_prev, *peer_next;
     UT_hash_handle hh; /* of the core: skep-web cancels waits by the hundred */
 };
 
+struct outcome_asker {
+    uint64_t peer, request;
+    uint32_t output_max; /* of the query */
+    bool admitted;       /* the peer was allowed to read the outcome when it asked */
+};
+
 /* A question that waits until a command which came after it is committed. */
 struct reading {
     struct id128 invocation;
-    uint64_t peer, request;
+    struct outcome_asker asker;
     struct namespace_state *space; /* of the invocation; unknown invocations share one state */
     struct reading *next;
 };

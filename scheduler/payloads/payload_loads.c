@@ -8,7 +8,8 @@
  *        |                    env.input_lost for an INVOKE when no scheduler has it
  *        +- canceled: RESULT for the INVOKE, which is never sent
  *
- * A payload is read when its receiver's queue has room, and sent when it still has. */
+ * A payload is read when its receiver's queue has room, and sent when it still has. An OUTCOME's
+ * time does not run while it waits for that. */
 #include "scheduler/payloads/payloads_internal.h"
 
 #include "common/log.h"
@@ -36,8 +37,13 @@ struct payload_load {
     struct id128 invocation, instance;
     uint32_t attempt;
     uint64_t term;
+    /* OUTCOME. */
+    struct load_request {
+        uint64_t peer, request;
+    } request;
+    char function[NAME_BYTES_MAX + 1];
     struct payload_load *prev, *next;
-    UT_hash_handle hh; /* by invocation; INVOKE only */
+    UT_hash_handle hh; /* an INVOKE by invocation, an OUTCOME by request */
 };
 
 /* One payload on its way from the disk. */
@@ -175,6 +181,8 @@ static void load_free(struct payloads *p, struct payload_load *l)
     DL_DELETE(p->loads, l);
     if (l->type == MESSAGE_INVOKE) {
         HASH_DEL(p->loads_by_invocation, l);
+    } else {
+        HASH_DEL(p->loads_by_request, l);
     }
     p->loads_count--;
     l->share->loads--;
@@ -231,10 +239,19 @@ bool peer_room(const struct payloads *p, uint64_t peer, uint64_t bytes)
     return queued == 0 || queued + bytes <= p->config.room_bytes;
 }
 
+static bool load_has_room(const struct payloads *p, const struct payload_load *l, uint64_t bytes)
+{
+    if (l->type != MESSAGE_OUTCOME || p->env.outcomes_queued == NULL) {
+        return peer_room(p, l->peer, bytes);
+    }
+    uint64_t queued = p->env.outcomes_queued(p->env.data, l->peer, l->function);
+    return queued == 0 || queued + bytes <= p->config.room_bytes;
+}
+
 /* True when it was sent. */
 static bool load_try(struct payloads *p, struct payload_load *l, const struct payload_blob *data)
 {
-    if (!peer_room(p, l->peer, data->buffer.size)) {
+    if (!load_has_room(p, l, data->buffer.size)) {
         l->state = LOAD_QUEUED;
         return false;
     }
@@ -337,11 +354,15 @@ static void load_step(struct payloads *p, struct payload_load *l, uint64_t now_u
         load_free(p, l); /* The core has heard of it. */
         return;
     }
+    bool waits = l->state == LOAD_QUEUED && !load_has_room(p, l, l->bytes);
+    if (waits && l->type == MESSAGE_OUTCOME) {
+        l->deadline_us = payloads_after(p, p->config.load_ms);
+    }
     if (now_us >= l->deadline_us) {
         load_fail(p, l, false);
         return;
     }
-    if (l->state != LOAD_QUEUED || now_us < l->retry_us || !peer_room(p, l->peer, l->bytes)) {
+    if (l->state != LOAD_QUEUED || now_us < l->retry_us || waits) {
         return;
     }
     struct payload_blob *cached = cache_find(p, &l->digest);
@@ -393,6 +414,8 @@ static struct status load_new(struct payloads *p, uint64_t peer, const struct me
     p->loads_count++;
     if (l->type == MESSAGE_INVOKE) {
         HASH_ADD(hh, p->loads_by_invocation, invocation, sizeof l->invocation, l);
+    } else {
+        HASH_ADD(hh, p->loads_by_request, request, sizeof l->request, l);
     }
     return status_ok();
 }
@@ -425,8 +448,10 @@ static void invoke_take(struct payloads *p, uint64_t peer, const struct message 
 
 static void outcome_take(struct payloads *p, uint64_t peer, const struct message *m)
 {
-    const struct payload_load like = {.digest = m->outcome.output_ref,
-                                      .bytes = m->outcome.output_bytes};
+    struct payload_load like = {.digest = m->outcome.output_ref,
+                                .bytes = m->outcome.output_bytes,
+                                .request = {peer, m->request}};
+    (void)snprintf(like.function, sizeof like.function, "%s", m->outcome.function);
     if (!status_is_ok(load_new(p, peer, m, &like))) {
         struct message busy = *m;
         busy.outcome.code = STATUS_LIMIT;
@@ -470,6 +495,16 @@ bool payloads_send(struct payloads *p, uint64_t peer, const struct message *m)
     /* Not from here: a whole round of the list for each message would be too much. */
     (void)uv_async_send(&p->kick);
     return true;
+}
+
+void payloads_cancel(struct payloads *p, uint64_t peer, uint64_t request)
+{
+    const struct load_request key = {peer, request};
+    struct payload_load *l;
+    HASH_FIND(hh, p->loads_by_request, &key, sizeof key, l);
+    if (l != NULL) {
+        load_free(p, l);
+    }
 }
 
 void loads_close(struct payloads *p)

@@ -71,6 +71,8 @@ struct payloads_env {
     size_t (*others)(void *data, struct payloads_other out[PAYLOADS_OTHERS_MAX]);
     bool (*peer_open)(void *data, uint64_t peer);
     uint64_t (*peer_queued)(void *data, uint64_t peer); /* bytes not sent yet */
+    /* Those of the peer's OUTCOMEs for the function's namespace. NULL: as peer_queued. */
+    uint64_t (*outcomes_queued)(void *data, uint64_t peer, const char *function);
     void (*send)(void *data, uint64_t peer, const struct message *m);
     /* To the core; never called from inside payloads_send, _dropped, _named or _restored. */
     void (*core)(void *data, uint64_t peer, const struct message *m);
@@ -136,6 +138,8 @@ void payloads_receive(struct payloads *p, uint64_t peer, const struct message *m
 /* Takes a message of the core. True: the message names a payload, and leaves with its bytes. False:
  * the caller sends it. */
 bool payloads_send(struct payloads *p, uint64_t peer, const struct message *m);
+/* The OUTCOME that answers this request is not sent, if it still waits for its payload. */
+void payloads_cancel(struct payloads *p, uint64_t peer, uint64_t request);
 /* Called when a command that names this payload was applied. */
 void payloads_named(struct payloads *p, const struct digest *payload);
 /* Called when the state has refused a command that would have named this payload. The payload is

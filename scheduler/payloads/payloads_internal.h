@@ -47,7 +47,7 @@ struct payloads {
     uint64_t postponed_us; /* when it is logged again */
     /* payload_loads.c: out */
     struct payload_load *loads; /* oldest first */
-    struct payload_load *loads_by_invocation;
+    struct payload_load *loads_by_invocation, *loads_by_request;
     size_t loads_count, reads_count;
     struct payload_read *reads;
     struct payload_feed *feeds;

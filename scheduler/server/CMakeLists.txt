@@ -1,6 +1,8 @@
 skep_library(scheduler_server
   SOURCES
     agent_sessions.c
+    answer_queue.c
+    answers.c
     audit_files.c
     audit_leader.c
     audit_owed.c

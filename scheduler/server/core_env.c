@@ -9,6 +9,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "scheduler/payloads/payloads.h"
+#include "scheduler/server/answers.h"
 #include "scheduler/server/backup_make.h"
 #include "scheduler/server/origins.h"
 #include "scheduler/server/payload_adapter.h"
@@ -95,6 +96,7 @@ const struct core_env *core_env_table(void)
 {
     static const struct core_env env = {.send = core_send,
                                         .room = core_room,
+                                        .congested = answers_congested,
                                         .propose = core_propose,
                                         .random = core_env_random,
                                         .payload_dropped = payload_adapter_dropped,

@@ -7,7 +7,9 @@
  * link carries other people. */
 #include "common/mem.h"
 #include "common/store/digest.h"
+#include "proto/token_refusal.h"
 #include "scheduler/core/audit.h"
+#include "scheduler/server/answers.h"
 #include "scheduler/server/roles.h"
 #include "scheduler/server/server_internal.h"
 
@@ -58,7 +60,6 @@ static void refusal_count(struct server *s, struct session *carrier, const struc
 
 void forwards_receive(struct server *s, struct session *from, const struct message *m)
 {
-    static const char detail[] = "credential";
     struct message inner;
     struct errmsg msg = {.text = ""};
     struct digest hash;
@@ -74,9 +75,8 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
                                                             core_wall_ms(s->core, server_now(s)));
     if (status_is_ok(status) && k == NULL) {
         refusal_count(s, from, &hash);
-        session_reply_detail(s, from->handle, m->request, status_of(STATUS_DENIED),
-                             "the token is unknown, expired or revoked; see skep token list", 0,
-                             bytes_of(detail, sizeof detail - 1));
+        const struct message refusal = token_refusal(m->request);
+        session_send(s, from, &refusal);
         return;
     }
     if (status_is_ok(status)) {
@@ -95,62 +95,6 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
     }
     inner.request = m->request;
     requests_receive(s, p, &inner);
-}
-
-/* ---- A link ends when its queue is full, and this one carries many people. So large answers
- * leave room for small ones, and one token leaves room for the others. ---- */
-
-enum {
-    TINY_BYTES = 128, /* what would stand in its place is no shorter */
-    SMALL_BYTES = 4096,
-};
-
-static bool crowds_others(const struct server *s, const struct session *to, uint64_t queued)
-{
-    uint64_t size = s->encode.size, eighth = s->config->send_queue_bytes / 8;
-    bool greedy = to->waiting_bytes + size > 5 * eighth;
-    if (queued == 0 || size <= TINY_BYTES) {
-        return false;
-    }
-    return size <= SMALL_BYTES ? greedy && queued + size > 6 * eighth
-                               : greedy || queued + size > 7 * eighth;
-}
-
-/* False: it must go as it is. */
-static bool stand_in_make(const struct message *m, struct message *out)
-{
-    if (m->type == MESSAGE_LOG_DATA) {
-        *out = *m;
-        out->log_data.missed += m->log_data.data.size;
-        out->log_data.offset += m->log_data.data.size;
-        out->log_data.data = bytes_of(NULL, 0);
-        out->log_data.marks_count = 0;
-        return true;
-    }
-    *out = (struct message){
-        .type = MESSAGE_REPLY,
-        .request = m->request,
-        .reply = {.code = m->type == MESSAGE_CALL_REPLY ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
-                  .message = "the response was dropped: too many are queued for skep-web"}};
-    return m->type == MESSAGE_CALL_REPLY || m->type == MESSAGE_OUTCOME ||
-           m->type == MESSAGE_RECORDS || m->type == MESSAGE_METRICS_TEXT;
-}
-
-struct status forwards_fit(struct server *s, struct session *to, const struct message *m)
-{
-    struct message instead;
-    uint64_t queued = link_queued_bytes(to->link);
-    uint64_t behind = to->carrier->answered_bytes - to->answered_bytes;
-    uint64_t ahead = queued > behind ? queued - behind : 0;
-    to->waiting_bytes = to->waiting_bytes < ahead ? to->waiting_bytes : ahead;
-    if (crowds_others(s, to, queued) && stand_in_make(m, &instead)) {
-        s->encode.size = 0;
-        TRY(message_encode(&instead, &s->encode));
-    }
-    to->waiting_bytes += s->encode.size;
-    to->carrier->answered_bytes += s->encode.size;
-    to->answered_bytes = to->carrier->answered_bytes;
-    return status_ok();
 }
 
 /* ---- Ends ---- */
@@ -177,7 +121,7 @@ void forwards_prune(struct server *s)
             access_token_shown(a, &p->token, core_wall_ms(s->core, now)) != NULL) {
             continue;
         }
-        if (p->ended && !core_peer_waits(s->core, p->handle)) {
+        if (p->ended && !core_peer_waits(s->core, p->handle) && !answers_wait(s, p)) {
             session_free(s, p);
         } else {
             p->ended = true;

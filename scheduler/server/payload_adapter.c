@@ -3,6 +3,7 @@
 #include "common/seal/payload_name.h"
 #include "common/seal/payload_seal.h"
 #include "scheduler/payloads/payloads.h"
+#include "scheduler/server/answers.h"
 #include "scheduler/server/backup_make.h"
 #include "scheduler/server/seals.h"
 #include "scheduler/server/server_internal.h"
@@ -236,6 +237,7 @@ struct status payload_adapter_open(struct server *s, struct errmsg *msg)
                                             .others = others,
                                             .peer_open = peer_open,
                                             .peer_queued = peer_queued,
+                                            .outcomes_queued = answers_outcome_bytes,
                                             .send = send_to,
                                             .core = to_core,
                                             .input_sent = input_sent,

@@ -2,6 +2,7 @@
  * files or other machines. */
 #include "common/log.h"
 #include "scheduler/core/access_rows.h"
+#include "scheduler/payloads/payloads.h"
 #include "scheduler/server/audit_files.h"
 #include "scheduler/server/backup_settings.h"
 #include "scheduler/server/backups.h"
@@ -138,6 +139,8 @@ static void on_reply(struct server *s, struct session *from, const struct messag
 static void on_cancel(struct server *s, struct session *from, const struct message *m)
 {
     relays_cancel(s, from->handle, m->call_cancel.call);
+    payloads_cancel(s->payloads, from->handle, m->call_cancel.call);
+    answer_queue_cancel(&s->answers, from->handle, m->call_cancel.call);
     to_core(s, from, m);
 }
 

@@ -7,6 +7,7 @@
 #include "common/pki/pki.h"
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/replica/folder.h"
+#include "scheduler/server/answers.h"
 #include "scheduler/server/audit_files.h"
 #include "scheduler/server/backups.h"
 #include "scheduler/server/image_chunks.h"
@@ -46,6 +47,10 @@ uint64_t member_id_of(const char *name)
 static void on_tick(uv_timer_t *timer)
 {
     struct server *s = timer->data;
+    answers_tick(s);
+    if (s->stopping) {
+        return;
+    }
     core_tick(s->core, server_now(s));
     payloads_tick(s->payloads);
 }
@@ -231,6 +236,7 @@ struct status server_open(struct server **out, uv_loop_t *loop,
         }
         return status;
     }
+    answers_init(s);
     CHECK(uv_timer_init(loop, &s->tick) == 0);
     CHECK(uv_timer_init(loop, &s->maintenance) == 0);
     s->tick.data = s;
@@ -305,6 +311,7 @@ static void close_now(struct server *s)
 {
     if (!s->closing) {
         s->closing = true;
+        (void)uv_timer_stop(&s->tick);
         link_hub_close(s->hub, on_hub_closed, s);
     }
 }
@@ -341,7 +348,6 @@ void server_stop(struct server *s)
         return;
     }
     s->stopping = true;
-    (void)uv_timer_stop(&s->tick);
     CHECK(uv_timer_start(&s->maintenance, on_flush_late, FLUSH_MS, 0) == 0);
     audit_files_flush(s, hand_over);
 }

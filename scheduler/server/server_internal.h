@@ -18,6 +18,7 @@
 #include "scheduler/core/pending_shares.h"
 #include "scheduler/replica/log_origin.h"
 #include "scheduler/replica/replica.h"
+#include "scheduler/server/answer_queue.h"
 #include "scheduler/server/server.h"
 #include "scheduler/state/catalog.h"
 
@@ -63,9 +64,6 @@ struct session {
     struct digest token;
     bool ended; /* its token was gone at the last look */
     UT_hash_handle by_token;
-    /* Of skep-web: the bytes of all answers to its tokens. Of a token: that number behind its last
-     * answer, and how many of its own may have waited in the link's queue then. */
-    uint64_t answered_bytes, waiting_bytes;
     struct outbound *outbound; /* when this scheduler dialled it */
     bool hello;
     struct version_range speaks;                /* the versions of its hello */
@@ -200,6 +198,8 @@ struct server {
     struct deploy_job *deploys;
     struct arena decode; /* reset for each message */
     struct buffer encode;
+    struct answer_queue answers; /* see answers.h */
+    uint64_t answers_dropped;
     uv_timer_t tick, maintenance;
     uint64_t renewed_check_us;
     uint64_t pulled_index, pulled_misses; /* when all chunks were there: see chunks_pull */
@@ -289,9 +289,6 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
 void forwards_close(struct server *s, struct session *carrier);
 /* Ends the sessions of tokens that are no more. */
 void forwards_prune(struct server *s);
-/* m is for a token, and lies in s->encode. Where it would crowd out others on skep-web's link, a
- * short answer that says so takes its place there. Errors of message_encode. */
-NODISCARD struct status forwards_fit(struct server *s, struct session *to, const struct message *m);
 
 /* deploys.c */
 void deploys_receive(struct server *s, struct session *from, const struct message *m);

@@ -7,6 +7,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "scheduler/server/agent_sessions.h"
+#include "scheduler/server/answers.h"
 #include "scheduler/server/backups.h"
 #include "scheduler/server/origins.h"
 #include "scheduler/server/roles.h"
@@ -28,10 +29,9 @@ void session_send(struct server *s, struct session *to, const struct message *m)
 {
     s->encode.size = 0;
     struct status encoded = message_encode(m, &s->encode);
-    if (status_is_ok(encoded) && to->carrier != NULL) {
-        encoded = forwards_fit(s, to, m);
-    }
-    if (status_is_ok(encoded)) {
+    if (status_is_ok(encoded) && to->who.role == ROLE_USER) {
+        encoded = answers_send(s, to, m);
+    } else if (status_is_ok(encoded)) {
         const struct bytes part = bytes_of(s->encode.data, s->encode.size);
         encoded = link_send(to->link, &part, 1);
     }
@@ -226,6 +226,7 @@ void session_free(struct server *s, struct session *p)
     } else if (p->who.role == ROLE_AGENT) {
         agent_sessions_closed(s, p);
     }
+    answers_session_closed(s, p);
     HASH_DEL(s->sessions, p);
     mem_free(p);
 }

@@ -5,8 +5,9 @@
 #include <string.h>
 
 enum {
-    GATHER_MS = 25,            /* from the first end, for others that end with it */
-    ANSWER_BYTES_MAX = 8 << 20 /* beyond them, outcomes stay pending */
+    GATHER_MS = 25,             /* from the first end, for others that end with it */
+    ANSWER_BYTES_MAX = 8 << 20, /* beyond them, outcomes stay pending */
+    SMALL_OUTPUT_BYTES = 1024,  /* such an output comes with the first answer */
 };
 
 /* An output that lies outside the log may be missing on a leader that is new. */
@@ -83,17 +84,23 @@ void serve_result(struct exchange *x)
     exchange_ask(x, &m, on_result);
 }
 
-/* ---- Many: a question for each. Those that are open at the answer are canceled. ---- */
+/* ---- Many: a question for each. Those that are open at the answer are canceled, and the client
+ * asks again. So the leader first tells only the size of an output, unless that is small. An output
+ * is fetched only if it fits the answer, and the answer waits for it. ---- */
 
 struct wanted {
     struct upstream_request upstream_request; /* its data is this */
     struct exchange *exchange;
     struct id128 id;
-    bool told;
+    uint64_t output_bytes; /* of an output that is still to be fetched; 0: none */
+    bool fetching, told;
 };
 
 struct gathering {
     size_t count, open, told;
+    size_t fetching;         /* of those that are open */
+    uint64_t fetching_bytes; /* that their outputs will take in the answer */
+    bool due;                /* the answer waits only for those */
     uint32_t wait_ms;
     uint64_t until_ms;
     struct json_out errors; /* members of that list; x->json has those of `items` */
@@ -129,7 +136,7 @@ static void gathering_go_on(struct exchange *x)
 {
     struct gathering *g = x->part;
     uint64_t now_ms = uv_now(x->front->loop);
-    if (g->open > 0) {
+    if (g->due ? g->fetching > 0 : g->open > 0) {
         return;
     }
     if (g->told == 0 && g->failure.code != STATUS_OK) {
@@ -158,23 +165,61 @@ static void error_write(struct json_out *o, struct id128 id, struct verdict v)
     json_out_end(o, '}');
 }
 
-static void on_wanted(struct upstream_request *e, const struct message *m)
+static void gathering_due(struct exchange *x)
 {
-    struct wanted *w = e->data;
-    struct exchange *x = w->exchange;
     struct gathering *g = x->part;
-    struct verdict v = outcome_verdict(m);
-    g->open--;
-    if (v.stranger) {
-        exchange_problem(x, &(struct problem){.verdict = v});
+    g->due = true;
+    gathering_go_on(x);
+}
+
+static void on_wanted(struct upstream_request *e, const struct message *m);
+
+static struct status wanted_ask(struct exchange *x, struct wanted *w, const struct message *m,
+                                struct errmsg *msg)
+{
+    w->exchange = x;
+    w->upstream_request = (struct upstream_request){
+        .credential = exchange_credential(x), .answered = on_wanted, .data = w};
+    return upstream_request_start(x->front->upstream, &w->upstream_request, m, msg);
+}
+
+static uint64_t base64_bytes(uint64_t bytes)
+{
+    return bytes / 3 * 4;
+}
+
+/* Fetches w's output, if the leader has left it out and the answer has space. */
+static void output_fetch(struct exchange *x, struct wanted *w)
+{
+    struct gathering *g = x->part;
+    if (w->output_bytes == 0 || w->fetching || g->due ||
+        x->json.text.size + g->fetching_bytes >= ANSWER_BYTES_MAX) {
         return;
     }
+    struct errmsg msg;
+    const struct message m = question_of(w->id, 0);
+    struct status s = wanted_ask(x, w, &m, &msg);
+    if (!status_is_ok(s)) {
+        failure_keep(x, (struct verdict){.code = s.code, .text = msg.text});
+        return;
+    }
+    w->fetching = true;
+    g->open++;
+    g->fetching++;
+    g->fetching_bytes += base64_bytes(w->output_bytes);
+}
+
+static void wanted_take(struct exchange *x, struct wanted *w, const struct message *m)
+{
+    struct gathering *g = x->part;
+    struct verdict v = outcome_verdict(m);
     if (v.code == STATUS_UNAVAILABLE || v.code == STATUS_LIMIT) {
         failure_keep(x, v);
     } else if (v.code != STATUS_OK) {
         error_write(&g->errors, w->id, v);
         w->told = true;
-    } else if (m->outcome.state != INVOCATION_QUEUED && x->json.text.size < ANSWER_BYTES_MAX) {
+    } else if (m->outcome.state != INVOCATION_QUEUED &&
+               (w->fetching || x->json.text.size < ANSWER_BYTES_MAX)) {
         outcome_write(&x->json, &m->outcome);
         w->told = true;
     } else if (g->blocked == NULL && m->outcome.blocked[0] != '\0') {
@@ -182,7 +227,42 @@ static void on_wanted(struct upstream_request *e, const struct message *m)
     }
     g->told += w->told;
     if (w->told && g->told == 1 && g->wait_ms > 0) {
-        exchange_after(x, GATHER_MS, gathering_answer);
+        exchange_after(x, GATHER_MS, gathering_due);
+    }
+}
+
+/* An output that cannot be read leaves its space to the others. */
+static void fetch_end(struct exchange *x, struct wanted *w)
+{
+    struct gathering *g = x->part;
+    g->fetching--;
+    g->fetching_bytes -= base64_bytes(w->output_bytes);
+    w->fetching = false;
+    w->output_bytes = 0;
+    for (size_t i = 0; i < g->count && !w->told; i++) {
+        output_fetch(x, &g->wanted[i]);
+    }
+}
+
+static void on_wanted(struct upstream_request *e, const struct message *m)
+{
+    struct wanted *w = e->data;
+    struct exchange *x = w->exchange;
+    struct gathering *g = x->part;
+    struct verdict v = verdict_of(m, MESSAGE_OUTCOME);
+    g->open--;
+    if (v.stranger) {
+        exchange_problem(x, &(struct problem){.verdict = v});
+        return;
+    }
+    if (w->fetching) {
+        wanted_take(x, w, m);
+        fetch_end(x, w);
+    } else if (v.code == STATUS_OK && m->outcome.output.size == 0 && m->outcome.output_bytes > 0) {
+        w->output_bytes = m->outcome.output_bytes;
+        output_fetch(x, w);
+    } else {
+        wanted_take(x, w, m);
     }
     gathering_go_on(x);
 }
@@ -235,11 +315,9 @@ static struct status questions_send(struct exchange *x, struct gathering *g, str
 {
     for (; g->open < g->count; g->open++) {
         struct wanted *w = &g->wanted[g->open];
-        const struct message m = question_of(w->id, g->wait_ms);
-        w->exchange = x;
-        w->upstream_request = (struct upstream_request){
-            .credential = exchange_credential(x), .answered = on_wanted, .data = w};
-        TRY(upstream_request_start(x->front->upstream, &w->upstream_request, &m, msg));
+        struct message m = question_of(w->id, g->wait_ms);
+        m.outcome_query.output_max = SMALL_OUTPUT_BYTES;
+        TRY(wanted_ask(x, w, &m, msg));
     }
     return status_ok();
 }

@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "common/net/link.h"
 #include "proto/codec.h"
+#include "proto/token_refusal.h"
 #include "proto/version.h"
 
 #include <stdio.h>
@@ -20,8 +21,6 @@ enum {
     RETRY_AFTER_MS_DEFAULT = 1000,
     VERSION_FORWARD = 5,
 };
-
-#define DETAIL_STRANGER "credential"
 
 struct upstream_scheduler {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
@@ -70,9 +69,9 @@ struct verdict verdict_of(const struct message *answer, enum message_type expect
     default:
         break;
     }
-    v.stranger =
-        answer->type == MESSAGE_REPLY && v.code == STATUS_DENIED &&
-        bytes_equal(answer->reply.detail, bytes_of(DETAIL_STRANGER, strlen(DETAIL_STRANGER)));
+    v.stranger = answer->type == MESSAGE_REPLY && v.code == STATUS_DENIED &&
+                 bytes_equal(answer->reply.detail,
+                             bytes_of(TOKEN_REFUSAL_DETAIL, strlen(TOKEN_REFUSAL_DETAIL)));
     if (v.code == STATUS_OK && answer->type != expected) {
         v.code = STATUS_INTERNAL;
         v.text = "unexpected response type";
@@ -330,7 +329,7 @@ static void lost_answer(struct upstream *u)
                                       .leader = ""}};
         if (r->why == u->expired && !r->maybe) {
             m.reply.code = STATUS_DENIED;
-            m.reply.detail = bytes_of(DETAIL_STRANGER, strlen(DETAIL_STRANGER));
+            m.reply.detail = bytes_of(TOKEN_REFUSAL_DETAIL, strlen(TOKEN_REFUSAL_DETAIL));
         }
         request_forget(r);
         r->answered(r, &m);

@@ -101,6 +101,7 @@ if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   bench_smoke(memory --count 10000)
   bench_smoke(start --runs 3)
   bench_smoke(access --turns 2 --bindings 10)
+  bench_smoke(outputs --mib 24 --items 300)
   bench_smoke(web --seconds 1 --only skep)
 endif()
 

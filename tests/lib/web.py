@@ -193,6 +193,7 @@ class Peer:
         host, _, port = address.rpartition(":")
         self.socket = context.wrap_socket(socket.create_connection((host, int(port)), COMMAND_SECONDS))
         self.file, self.sequence = self.socket.makefile("rb"), 0
+        self.early: dict[int, bytes] = {}  # answers that came while another was awaited
         self.send(envelope("hello", 0, 1, 5, "test"))
 
     def __enter__(self) -> Peer:
@@ -226,10 +227,11 @@ class Peer:
 
     def answer(self, request: int) -> dict[int, Any]:
         """The fields of the answer: 1 is its code, which is missing when it is OK, and 2 its message."""
-        while True:
+        while request not in self.early:
             size, kind, _, _, _ = self.HEADER.unpack(self.file.read(self.HEADER.size))
             payload = self.file.read(size)
-            if kind == self.DATA and (message := decode(payload)).get(2) == request:
-                return decode(message[max(message)])
+            if kind == self.DATA and (message := decode(payload)):
+                self.early.setdefault(message.get(2, 0), message[max(message)])
             if time.monotonic() - self.sent_at > self.BEAT_SECONDS:  # The leader's heartbeats may wait far behind large answers.
                 self.send(b"", self.HEARTBEAT)
+        return decode(self.early.pop(request))

@@ -764,6 +764,34 @@ static void an_outcome_gets_its_output(void **state)
     assert_string_equal(m->outcome.node, "n1");
 }
 
+static void an_outcome_waits_for_a_slow_reader_beyond_its_time(void **state)
+{
+    struct world *w = world_of(state);
+    struct node *n = &w->nodes[0];
+    struct digest d = node_put(n, BIG, 3);
+    n->queued = PAYLOAD_ROOM_BYTES;
+    assert_true(outcome(n, &d, BIG));
+    world_skip_ms(w, 2 * PAYLOAD_LOAD_MS);
+    world_rest(w);
+    assert_int_equal(n->clients_count, 0);
+    n->queued = 0;
+    world_until(w, client_told, n);
+    assert_int_equal(n->clients[0].m.outcome.output.size, BIG);
+}
+
+static void a_canceled_outcome_is_not_sent(void **state)
+{
+    struct world *w = world_of(state);
+    struct node *n = &w->nodes[0];
+    struct digest d = node_put(n, BIG, 3);
+    assert_true(outcome(n, &d, BIG));
+    payloads_cancel(n->payloads, AGENT, 8);
+    assert_int_equal(payloads_stats(n->payloads).loading, 1);
+    payloads_cancel(n->payloads, USER, 8);
+    world_until(w, nothing_on_its_way, n);
+    assert_int_equal(n->clients_count, 0);
+}
+
 static void an_output_that_nobody_has_is_said(void **state)
 {
     struct world *w = world_of(state);
@@ -846,6 +874,8 @@ int main(void)
         TEST(an_agent_that_reads_slowly_is_waited_for),
         TEST(an_agent_that_left_is_sent_nothing),
         TEST(an_outcome_gets_its_output),
+        TEST(an_outcome_waits_for_a_slow_reader_beyond_its_time),
+        TEST(a_canceled_outcome_is_not_sent),
         TEST(an_output_that_nobody_has_is_said),
         TEST(stopping_in_the_middle_of_everything_leaves_nothing),
     };

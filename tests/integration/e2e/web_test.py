@@ -363,6 +363,23 @@ class WebTest(WebCase):
         refusals = {(r["who"], r["code"]) for r in self.cluster.rows("audit", "list", "--action", "api_token.use")}
         self.assertTrue(refusals & {("user/token.ci", "DENIED"), ("unknown", "DENIED")}, refusals)
 
+    def test_a_rotated_token_keeps_its_results_and_keys(self):
+        def rotate(*options):
+            return self.cluster.skep("token", "rotate", "job", *options).stdout.decode().strip()
+
+        def spawn(token):
+            return self.api.ok("POST", "/functions/hello/spawn", b"x", token=token, Idempotency_Key="rotated")["invocation"]
+
+        first = self.token("job", "invoker", "default")
+        invocation = spawn(first)
+        second = rotate()
+        self.assertEqual([spawn(first), spawn(second)], [invocation] * 2)
+        self.assertTrue(next(row for row in self.cluster.rows("token", "list") if row["token"] == "job")["overlap_until_ms"])
+        third = rotate("--overlap", "0s")
+        self.assertEqual(self.api.ok("GET", f"/invocations/{invocation}/result?wait_ms=30000", token=third)["output"], "x")
+        for token in (first, second):
+            self.refused(401, "DENIED", "revoked", "GET", f"/invocations/{invocation}/result", token=token)
+
     def test_a_skep_web_that_lies_achieves_nothing(self):
         viewer = self.token("seen", "viewer", "default")
         self.cluster.kill("w1", signal.SIGTERM)  # It counts its requests from 1.
@@ -403,12 +420,13 @@ class WebTest(WebCase):
         self.assertEqual(self.printed("hold honest is canceled"), 0)
         honest.close()
 
-    def test_large_answers_that_pile_up_end_no_link(self):
+    def test_large_answers_that_pile_up_are_all_delivered(self):
         self.call(b"say " + b"z" * 500000 + b"\n")
         token, other = self.file["token"], self.token("beside", "invoker", "default")
         with Peer(self.cluster.address("s1"), os.path.join(self.cluster.data, "w1")) as peer:
-            for request, payload in enumerate([b"large"] * 24 + [b"say all piled up\n"], 1):
+            for request, payload in enumerate([b"large"] * 24, 1):
                 peer.send(envelope("forward", request, token, envelope("call", request, "hello", payload)))
+            peer.send(envelope("forward", 96, other, envelope("call", 96, "hello", b"say all piled up\n")))
 
             def piled(line):
                 with peer.deaf():
@@ -423,6 +441,7 @@ class WebTest(WebCase):
             self.assertEqual(peer.answer(97).get(1, 0), 0)
             peer.send(envelope("forward", 99, token, envelope("query", 99, "functions")))
             self.assertEqual(peer.answer(99).get(1, 0), 0)
+            self.assertEqual([len(peer.answer(request).get(4, b"")) for request in range(1, 25)], [4_000_000] * 24)
 
     # -- The page --
 

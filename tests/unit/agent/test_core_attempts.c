@@ -384,7 +384,7 @@ static void result_of_size(struct recording *r, unsigned invocation, size_t size
     agent_core_result(r->core, r->now_us, &result);
 }
 
-/* Runs so many calls at once, each on its own instance, whose results the connection does not take. */
+/* Runs so many calls at once, on an instance each. The connection takes none of their results. */
 static void results_pile_up(struct recording *r, unsigned count, size_t size)
 {
     for (unsigned n = 1; n <= count; n++) {

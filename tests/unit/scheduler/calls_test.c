@@ -328,6 +328,52 @@ static void calls_wait_while_there_is_no_room_towards_the_node(void **state)
     expect(w, "a1 invoke v2.1 i1 x\na1 start i2 f\n");
 }
 
+static void have_one_warm_instance_of_g(struct world *w, uint32_t queue_max)
+{
+    w->spec.scale_max = 1;
+    w->spec.queue_max = queue_max;
+    world_deploy(w, "g", 2);
+    user_call(w, 1, 1, "g", "a", 0);
+    agent_ready(w, 1, 1);
+    agent_result(w, 1, 1, 1, 1, STATUS_OK, "A");
+    forget_lines(w);
+}
+
+static void the_calls_of_a_congested_caller_wait_and_let_others_pass(void **state)
+{
+    struct world *w = *state;
+    have_one_warm_instance_of_g(w, 4);
+    w->congested = 1;
+    user_call(w, 1, 7, "g", "x", 0);
+    user_call(w, 1, 8, "g", "late", 120);
+    user_call(w, 2, 9, "g", "y", 0);
+    world_run(w, 100);
+    agent_result(w, 1, 2, 1, 1, STATUS_OK, "Y");
+    expect(w, "a1 invoke v2.1 i1 y\nu2 call_reply 9 OK Y\n");
+    world_run(w, 100);
+    expect(w, "u1 call_reply 8 TIMEOUT the deadline passed before the call started: your earlier "
+              "outputs still wait for a slow connection to the leader\n");
+    w->congested = 0;
+    world_run(w, 50);
+    assert_non_null(strstr(w->text, " i1 x\n"));
+}
+
+static void a_long_queue_of_a_congested_caller_hides_no_other_call(void **state)
+{
+    enum { PASSED_OVER = 1024 };
+    struct world *w = *state;
+    have_one_warm_instance_of_g(w, 2 * PASSED_OVER);
+    w->congested = 1;
+    for (unsigned n = 1; n <= PASSED_OVER + 1; n++) {
+        user_call(w, 1, n, "g", "x", 0);
+    }
+    user_call(w, 2, 9, "g", "y", 0);
+    world_run(w, 50);
+    assert_non_null(strstr(w->text, "u1 call_reply 1025 LIMIT too many of your calls wait"));
+    assert_non_null(strstr(w->text, " i1 y\n"));
+    assert_int_equal(core_stats(w->core).queued, PASSED_OVER);
+}
+
 static void another_instance_is_asked_for_when_no_room_comes(void **state)
 {
     struct world *w = *state;
@@ -674,6 +720,8 @@ int main(void)
         LED(a_crash_fails_its_calls_with_the_message),
         LED(an_instance_that_its_agent_ends_gets_no_more_calls),
         LED(a_crash_without_words_says_its_code),
+        LED(the_calls_of_a_congested_caller_wait_and_let_others_pass),
+        LED(a_long_queue_of_a_congested_caller_hides_no_other_call),
         LED(a_caller_that_goes_takes_its_calls_along),
         LED(a_caller_without_calls_goes_quietly),
         LED(lost_leadership_answers_queued_and_running_calls_apart),

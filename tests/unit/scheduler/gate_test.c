@@ -83,7 +83,8 @@ static bool read_outcome(struct world *w, uint64_t peer, unsigned invocation, ui
     return pass(w, peer,
                 &(struct message){.type = MESSAGE_OUTCOME_QUERY,
                                   .request = 7,
-                                  .outcome_query = {invocation_n(w, invocation), wait_ms}});
+                                  .outcome_query = {.invocation = invocation_n(w, invocation),
+                                                    .wait_ms = wait_ms}});
 }
 
 static bool read_log(struct world *w, uint64_t peer, const char *selector, struct id128 instance)
@@ -424,7 +425,7 @@ static void a_wait_does_not_outlive_its_right(void **state)
     assert_true(status_is_ok(core_may_follow(w->core, w->now, OLGA, "hidden/f", &msg)));
     ALICE_DOES(w, BINDING_END, binding_end, .id = binding);
     agent_durable_result(w, 1, 2, 1, 1, STATUS_OK, "hidden-output");
-    assert_non_null(strstr(w->text, "u2 outcome 7 NOT_FOUND"));
+    assert_non_null(strstr(w->text, "u2 outcome 7 DENIED"));
     assert_null(strstr(w->text, "hidden-output"));
     assert_int_equal(core_may_follow(w->core, w->now, OLGA, "hidden/f", &msg).code, STATUS_DENIED);
 }
@@ -480,6 +481,84 @@ static void a_token_is_held_to_its_role_in_every_mode_and_its_use_is_noted(void 
     assert_int_not_equal(core_catalog(w->core)->access.tokens->used_ms, 0);
     ALICE_DOES(w, API_TOKEN_END, api_token_end, .name = "hidden-token");
     assert_false(call(w, TOKEN, 9, "hidden/f"));
+}
+
+#define TOKEN_REFUSED "reply 7 DENIED the token is unknown, expired or revoked"
+
+/* The peer spawns v3 and waits for it. v2 has ended, so v3 runs. */
+static void wait_for_own(struct world *w, uint64_t peer, uint32_t wait_ms)
+{
+    const struct identity who = {.role = ROLE_USER, .name = {"token.hidden-token"}};
+    core_token_open(w->core, TOKEN, &who, &(struct digest){{9}});
+    user_spawn(w, peer, 3, &(struct spawn){.function = "hidden/f"});
+    agent_durable_result(w, 1, 2, 1, 1, STATUS_OK, "two");
+    assert_true(read_outcome(w, peer, 3, wait_ms));
+    expect(w, "");
+}
+
+static void a_wait_whose_token_was_revoked_is_refused_as_a_new_request(void **state)
+{
+    struct world *w = *state;
+    wait_for_own(w, TOKEN, 5000);
+    ALICE_DOES(w, API_TOKEN_END, api_token_end, .name = "hidden-token");
+    agent_durable_result(w, 1, 3, 1, 1, STATUS_OK, "three");
+    assert_non_null(strstr(w->text, TOKEN_REFUSED));
+    assert_null(strstr(w->text, "three"));
+}
+
+static void a_wait_that_outlasts_its_token_is_refused_as_a_new_request(void **state)
+{
+    struct world *w = *state;
+    ALICE_DOES(w, API_TOKEN_END, api_token_end, .name = "hidden-token");
+    ALICE_DOES(w, API_TOKEN_PUT, api_token_put, .name = "hidden-token", .hash = {{9}},
+               .role = "invoker", .scope = "hidden", .for_ms = 100);
+    wait_for_own(w, TOKEN, 200);
+    world_run(w, 300);
+    assert_non_null(strstr(w->text, TOKEN_REFUSED));
+}
+
+static void a_read_whose_token_ends_before_its_record_is_refused_as_a_new_request(void **state)
+{
+    struct world *w = *state;
+    ALICE_DOES(w, API_TOKEN_PUT, api_token_put, .name = "reader", .hash = {{8}}, .role = "owner",
+               .scope = "hidden", .for_ms = 100000);
+    const struct identity who = {.role = ROLE_USER, .name = {"token.reader"}};
+    core_token_open(w->core, TOKEN, &who, &(struct digest){{8}});
+    w->hold = true;
+    assert_false(read_outcome(w, TOKEN, 1, 0));
+    ALICE_DOES(w, API_TOKEN_END, api_token_end, .name = "reader");
+    world_commit(w);
+    assert_non_null(strstr(w->text, TOKEN_REFUSED));
+}
+
+static void an_own_invocation_does_not_look_gone_when_a_binding_ends(void **state)
+{
+    struct world *w = *state;
+    grant(w, "olga", "invoker", "hidden");
+    const uint64_t binding = w->index;
+    wait_for_own(w, OLGA, 5000);
+    ALICE_DOES(w, BINDING_END, binding_end, .id = binding);
+    agent_durable_result(w, 1, 3, 1, 1, STATUS_OK, "three");
+    assert_non_null(strstr(w->text, "u2 outcome 7 DENIED your permission"));
+    assert_false(read_outcome(w, OLGA, 3, 0));
+    assert_non_null(strstr(w->text, "u2 outcome 7 DENIED"));
+}
+
+static void an_output_above_the_askers_limit_is_left_out(void **state)
+{
+    struct world *w = *state;
+    struct message m = {
+        .type = MESSAGE_OUTCOME_QUERY,
+        .request = 7,
+        .outcome_query = {.invocation = invocation_n(w, 2), .wait_ms = 5000, .output_max = 2}};
+    assert_true(pass(w, ALICE, &m));
+    agent_durable_result(w, 1, 2, 1, 1, STATUS_OK, "two");
+    assert_non_null(strstr(w->text, "u1 outcome 7 done, 3 bytes left out\n"));
+    assert_true(pass(w, ALICE, &m));
+    expect(w, "u1 outcome 7 done, 3 bytes left out\n");
+    m.outcome_query.output_max = 3;
+    assert_true(pass(w, ALICE, &m));
+    expect(w, "u1 outcome 7 v2 done OK two\n");
 }
 
 static void report_tells_once_and_adopt_proposes_what_was_used(void **state)
@@ -817,6 +896,11 @@ int main(void)
         WITH(setup, a_log_of_a_deleted_namespace_is_not_its_successors),
         WITH(setup, who_has_a_permission_includes_narrower_scopes),
         WITH(setup, a_token_lets_nobody_join),
+        WITH(setup, a_wait_whose_token_was_revoked_is_refused_as_a_new_request),
+        WITH(setup, a_wait_that_outlasts_its_token_is_refused_as_a_new_request),
+        WITH(setup, a_read_whose_token_ends_before_its_record_is_refused_as_a_new_request),
+        WITH(setup, an_own_invocation_does_not_look_gone_when_a_binding_ends),
+        WITH(setup, an_output_above_the_askers_limit_is_left_out),
     };
     return cmocka_run_group_tests_name("gate", tests, NULL, NULL);
 }

@@ -105,6 +105,11 @@ static void note_outcome(struct world *w, const struct message *m)
         note(w, " %s %s\n", status_name((enum status_code)o->code), o->message);
         return;
     }
+    if (id_is_zero(o->invocation)) {
+        note(w, " %s, %llu bytes left out\n", states[o->state],
+             (unsigned long long)o->output_bytes);
+        return;
+    }
     note(w, " v%u %s %s %s%.*s\n", number_of(&w->invocations, o->invocation), states[o->state],
          status_name((enum status_code)o->result_code), o->result_message, (int)o->output.size,
          o->output.size > 0 ? (const char *)o->output.data : "");
@@ -236,6 +241,12 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     }
 }
 
+static bool on_congested(void *data, uint64_t peer, const char *function)
+{
+    (void)function;
+    return peer == ((const struct world *)data)->congested;
+}
+
 static bool on_room(void *data, uint64_t peer, uint64_t bytes, bool durable)
 {
     const struct world *w = data;
@@ -303,6 +314,7 @@ struct world *world_new(const struct core_config *config)
     const struct core_env env = {.data = w,
                                  .send = on_send,
                                  .room = on_room,
+                                 .congested = on_congested,
                                  .propose = on_propose,
                                  .random = on_random,
                                  .admitted = on_admitted,

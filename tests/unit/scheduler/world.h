@@ -65,6 +65,7 @@ struct world {
     enum status_code propose_code; /* what env.propose answers */
     bool final;                    /* of the results of durable attempts */
     bool no_room;                  /* for calls, towards any agent */
+    uint64_t congested;            /* the user whose answers pile up; 0: none */
     /* an invoke is the line "a1 invoke", for more than WORLD_IDS_MAX */
     bool unnamed;
     bool full; /* nor for durable attempts */

@@ -1,0 +1,174 @@
+#include "scheduler/server/answers.h"
+
+#include "common/memory_limit.h"
+
+enum {
+    SMALL_BYTES = 4096, /* such an answer does not wait for the turn of other lanes */
+    SEND_QUEUES = 8,    /* the answer queue's bound, in units of limits.send_queue */
+    MEMORY_PART = 8,
+};
+
+void answers_init(struct server *s)
+{
+    const uint64_t queue = s->config->send_queue_bytes, memory = memory_limit();
+    uint64_t max = SEND_QUEUES * queue;
+    if (memory / MEMORY_PART < max) {
+        max = memory / MEMORY_PART;
+    }
+    s->answers = (struct answer_queue){.bytes_max = max > queue ? max : queue};
+}
+
+static uint64_t connection_of(const struct session *p)
+{
+    return p->carrier != NULL ? p->carrier->handle : p->handle;
+}
+
+static struct answer_queue_lane lane_of(const struct session *p, enum message_type type,
+                                        const char *function)
+{
+    return (struct answer_queue_lane){.connection = connection_of(p),
+                                      .session = p->handle,
+                                      .type = type,
+                                      .function = function != NULL ? function : ""};
+}
+
+/* All else shares one lane, which keeps the messages of a stream in order. */
+static struct answer_queue_lane lane_for(const struct session *p, const struct message *m)
+{
+    return m->type == MESSAGE_CALL_REPLY ? lane_of(p, m->type, m->call_reply.function)
+           : m->type == MESSAGE_OUTCOME  ? lane_of(p, m->type, m->outcome.function)
+                                         : lane_of(p, MESSAGE_NONE, "");
+}
+
+static bool is_short(const struct server *s, const struct link *l)
+{
+    return link_queued_bytes(l) <= s->config->send_queue_bytes / 8;
+}
+
+static bool goes_at_once(const struct server *s, const struct session *to,
+                         const struct answer_queue_lane *lane)
+{
+    if (to->carrier == NULL && lane->type == MESSAGE_NONE) {
+        return true; /* The user has the rest of the link's queue for these. */
+    }
+    if (!answer_queue_waits(&s->answers, lane->connection, 0) && is_short(s, to->link)) {
+        return true;
+    }
+    return s->encode.size <= SMALL_BYTES && answer_queue_lane_bytes(&s->answers, lane) == 0 &&
+           link_queued_bytes(to->link) <= s->config->send_queue_bytes / 2;
+}
+
+static struct bytes encoded(const struct server *s)
+{
+    return bytes_of(s->encode.data, s->encode.size);
+}
+
+static struct status encode_again(struct server *s, const struct message *m)
+{
+    s->encode.size = 0;
+    return message_encode(m, &s->encode);
+}
+
+/* A log has no end, and nothing slows its writer: the reader is told how much it misses. */
+static struct status log_skip(struct server *s, const struct message *m)
+{
+    struct message skipped = *m;
+    skipped.log_data.missed += m->log_data.data.size;
+    skipped.log_data.offset += m->log_data.data.size;
+    skipped.log_data.data = bytes_of(NULL, 0);
+    skipped.log_data.marks_count = 0;
+    return encode_again(s, &skipped);
+}
+
+/* Puts a short error in place of an answer that the answer queue does not take. */
+static struct status answer_drop(struct server *s, const struct message *m)
+{
+    enum { TINY_BYTES = 128 }; /* the error is no shorter */
+    if (m->type == MESSAGE_LOG_DATA) {
+        return log_skip(s, m);
+    }
+    if (s->encode.size <= TINY_BYTES ||
+        (m->type != MESSAGE_CALL_REPLY && m->type != MESSAGE_OUTCOME &&
+         m->type != MESSAGE_RECORDS && m->type != MESSAGE_METRICS_TEXT)) {
+        return status_ok();
+    }
+    const struct message error = {
+        .type = MESSAGE_REPLY,
+        .request = m->request,
+        .reply = {.code = m->type == MESSAGE_CALL_REPLY ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
+                  .message = "the response was dropped: too many wait for a slow connection to "
+                             "the leader; see limits.send_queue"}};
+    s->answers_dropped++;
+    return encode_again(s, &error);
+}
+
+struct status answers_send(struct server *s, struct session *to, const struct message *m)
+{
+    const struct answer_queue_lane lane = lane_for(to, m);
+    if (!goes_at_once(s, to, &lane)) {
+        if (m->type == MESSAGE_LOG_DATA &&
+            answer_queue_lane_bytes(&s->answers, &lane) > s->config->send_queue_bytes / 2) {
+            TRY(log_skip(s, m));
+        }
+        if (status_is_ok(answer_queue_put(&s->answers, &lane, m->request, encoded(s)))) {
+            return status_ok();
+        }
+        TRY(answer_drop(s, m));
+    }
+    const struct bytes part = encoded(s);
+    return link_send(to->link, &part, 1);
+}
+
+static bool sink_ready(void *data, uint64_t connection)
+{
+    return is_short(data, session_find(data, connection)->link);
+}
+
+static bool sink_send(void *data, uint64_t connection, struct bytes answer)
+{
+    struct link *l = session_find(data, connection)->link;
+    const bool empty = link_queued_bytes(l) == 0;
+    const struct status sent = link_send(l, &answer, 1);
+    if (sent.code == STATUS_LIMIT && empty) {
+        link_close(l, false, "an answer is larger than a frame");
+    }
+    return status_is_ok(sent);
+}
+
+void answers_tick(struct server *s)
+{
+    const struct answer_queue_sink sink = {.data = s, .ready = sink_ready, .send = sink_send};
+    answer_queue_drain(&s->answers, &sink);
+}
+
+bool answers_wait(const struct server *s, const struct session *p)
+{
+    return answer_queue_waits(&s->answers, connection_of(p), p->handle);
+}
+
+void answers_session_closed(struct server *s, const struct session *p)
+{
+    answer_queue_forget(&s->answers, connection_of(p), p->handle);
+}
+
+bool answers_congested(void *server, uint64_t peer, const char *function)
+{
+    const struct server *s = server;
+    const struct session *p = s->answers.bytes == 0 ? NULL : session_find(s, peer);
+    if (p == NULL) {
+        return false;
+    }
+    const struct answer_queue_lane lane = lane_of(p, MESSAGE_CALL_REPLY, function);
+    return answer_queue_congested(&s->answers, &lane);
+}
+
+uint64_t answers_outcome_bytes(void *server, uint64_t peer, const char *function)
+{
+    const struct server *s = server;
+    const struct session *p = session_find(s, peer);
+    if (p == NULL) {
+        return 0;
+    }
+    const struct answer_queue_lane lane = lane_of(p, MESSAGE_OUTCOME, function);
+    return answer_queue_lane_bytes(&s->answers, &lane);
+}
