@@ -316,6 +316,7 @@ static struct status open_instances(struct agent *a, struct errmsg *msg)
         .prewarm = a->config->cells_prewarmed,
         .processors = uv_available_parallelism(),
         .turn = dispatch_turn,
+        .fetch = dispatch_fetch,
         .turn_data = a,
         .secrets_held = dispatch_secrets_held,
         .secrets_data = a,

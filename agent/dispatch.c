@@ -235,6 +235,13 @@ void dispatch_turn(void *data, struct id128 instance, bool come)
     dispatch_arm(a);
 }
 
+void dispatch_fetch(void *data, struct id128 instance, uint64_t done_bytes, uint64_t bytes)
+{
+    struct agent *a = data;
+    agent_core_instance_fetch(a->core, agent_now_us(), instance, done_bytes, bytes);
+    dispatch_arm(a);
+}
+
 void dispatch_secrets_held(void *data, const struct secrets_held *held)
 {
     struct agent *a = data;

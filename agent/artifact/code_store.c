@@ -552,6 +552,17 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
     return status_ok();
 }
 
+struct fetch_progress code_store_progress(const struct code_store *c, const struct digest *revision)
+{
+    const struct revision *r = revision_find(c, revision);
+    if (r == NULL) {
+        return (struct fetch_progress){0};
+    }
+    uint32_t open = r->asked + r->storing;
+    uint64_t done = r->state == REVISION_FETCHING && r->next > open ? r->next - open : 0;
+    return (struct fetch_progress){done * CHUNK_BYTES, (uint64_t)r->chunks_count * CHUNK_BYTES};
+}
+
 void code_store_forget(struct code_store *c, const struct digest *revision,
                        struct code_store_wait *wait)
 {

@@ -13,6 +13,7 @@
 #ifndef AGENT_ARTIFACT_CODE_STORE_H
 #define AGENT_ARTIFACT_CODE_STORE_H
 
+#include "agent/artifact/fetch_progress.h"
 #include "common/buffer.h"
 #include "common/ids.h"
 #include "common/status.h"
@@ -63,6 +64,9 @@ void code_store_folder(const struct code_store *c, const struct digest *revision
 NODISCARD struct status code_store_get(struct code_store *c, const struct digest *revision,
                                        struct bytes chunks, struct code_store_wait *wait,
                                        bool *here, struct errmsg *msg);
+/* The progress of a code_store_get whose `done` has not been called. */
+struct fetch_progress code_store_progress(const struct code_store *c,
+                                          const struct digest *revision);
 /* Cancels a code_store_get whose `done` has not been called: the code is not held. */
 void code_store_forget(struct code_store *c, const struct digest *revision,
                        struct code_store_wait *wait);

@@ -595,6 +595,18 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
     return status_ok();
 }
 
+struct fetch_progress image_store_progress(const struct image_store *s, const struct digest *image)
+{
+    const struct image *i = image_find(s, image);
+    if (i == NULL) {
+        return (struct fetch_progress){0};
+    }
+    uint32_t open = i->asked + i->works;
+    uint64_t count = image_chunks_count(i->bytes);
+    uint64_t done = i->checked ? count : i->next > open ? i->next - open : 0;
+    return (struct fetch_progress){done * IMAGE_CHUNK_BYTES, count * IMAGE_CHUNK_BYTES};
+}
+
 void image_store_forget(struct image_store *s, const struct digest *image, struct image_wait *wait)
 {
     struct image *i = image_find(s, image);

@@ -16,6 +16,7 @@
 #ifndef AGENT_ARTIFACT_IMAGE_STORE_H
 #define AGENT_ARTIFACT_IMAGE_STORE_H
 
+#include "agent/artifact/fetch_progress.h"
 #include "common/buffer.h"
 #include "common/function/image_ref.h"
 #include "common/ids.h"
@@ -79,6 +80,8 @@ const char *image_store_folder(const struct image_store *s);
  * there, and `done` is not called. INVALID, LIMIT (no room for it beside images in use), NOMEM. */
 NODISCARD struct status image_store_get(struct image_store *s, const struct image_wanted *wanted,
                                         struct image_wait *wait, bool *here, struct errmsg *msg);
+/* The progress of an image_store_get whose `done` has not been called. */
+struct fetch_progress image_store_progress(const struct image_store *s, const struct digest *image);
 /* Cancels an image_store_get whose `done` has not been called: the image is not held. */
 void image_store_forget(struct image_store *s, const struct digest *image, struct image_wait *wait);
 /* Holds an image that an adopted instance runs in. NOT_FOUND when it is not mounted. */

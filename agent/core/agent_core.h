@@ -49,6 +49,7 @@ enum {
     ATTEMPT_GRACE_MS = 1000, /* from giving an attempt up to the death of its instance */
     STARTUP_TIMEOUT_MS_DEFAULT = 60 * 1000,
     STARTUP_TIMEOUT_MS_MAX = 3600 * 1000,
+    FETCH_STALL_MS_MAX = 60 * 1000, /* without progress, of the code and image of a start */
     STOP_GRACE_MS = 10 * 1000, /* from a stop with nothing running until the instance is killed */
     TERM_HEARD_MS = 10 * 1000, /* how long term_heard counts against an older leader */
     HEARTBEATS_UNANSWERED_MAX = 64, /* answers to older heartbeats say nothing */
@@ -170,6 +171,12 @@ void agent_core_instance_ready(struct agent_core *c, uint64_t now_us, struct id1
  * to the leader with UNAVAILABLE. Instances that are not starting are ignored. */
 void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id128 instance,
                               bool come);
+/* The start of an instance waits for so many bytes of code and image, or (bytes 0) they have
+ * arrived: startup_timeout counts from then. A start whose fetch makes no progress for
+ * FETCH_STALL_MS_MAX is given back to the leader with UNAVAILABLE. Instances that are not starting
+ * are ignored. */
+void agent_core_instance_fetch(struct agent_core *c, uint64_t now_us, struct id128 instance,
+                               uint64_t done_bytes, uint64_t bytes);
 /* The instance's process is gone. What it ran is answered CRASHED with the message, which names
  * the limit that was hit. code and message go into the report, unless the core knows better why
  * it ended. */

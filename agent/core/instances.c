@@ -30,6 +30,8 @@ void core_instance_report(const struct core_instance *i, struct instance_report 
         .gpus = i->gpus,
         .gpus_count = i->gpus_count,
         .gpu_share_millis = i->gpu_share_millis,
+        .fetch_bytes = i->fetch_bytes,
+        .fetched_bytes = i->fetched_bytes,
     };
     if (i->start != NULL) {
         out->origin = i->start->origin;
@@ -370,6 +372,25 @@ void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id12
     instance_event(c, i, STATUS_OK); /* The leader has a clock of its own for starts. */
 }
 
+void agent_core_instance_fetch(struct agent_core *c, uint64_t now_us, struct id128 instance,
+                               uint64_t done_bytes, uint64_t bytes)
+{
+    struct core_instance *i = core_instance_find(c, instance);
+    if (i == NULL || i->state != INSTANCE_STARTING || (bytes == 0 && i->fetch_bytes == 0)) {
+        return;
+    }
+    if (bytes == 0) {
+        i->fetched_bytes = 0;
+        instance_startup_due(c, now_us, i, i->startup_ms);
+    } else if (i->fetch_bytes == 0 || done_bytes > i->fetched_bytes) {
+        i->fetched_bytes = done_bytes;
+        i->due_us = after_ms(now_us, FETCH_STALL_MS_MAX);
+        core_due(c, i->due_us);
+    }
+    i->fetch_bytes = bytes;
+    instance_event(c, i, STATUS_OK); /* Each report restarts the leader's clock for the start. */
+}
+
 void agent_core_instance_ready(struct agent_core *c, uint64_t now_us, struct id128 instance,
                                uint32_t concurrency, uint64_t startup_us,
                                const struct instance_report *how)
@@ -423,6 +444,8 @@ uint64_t core_instances_tick(struct agent_core *c, uint64_t now_us)
     HASH_ITER(hh, c->instances, i, tmp) {
         if (i->due_us > now_us) {
             next_us = i->due_us < next_us ? i->due_us : next_us;
+        } else if (i->state == INSTANCE_STARTING && i->fetch_bytes > 0) {
+            core_instance_kill(c, i, STATUS_UNAVAILABLE, "the fetch of its code and image stalled");
         } else if (i->state == INSTANCE_STARTING && i->waits) {
             core_instance_kill(c, i, STATUS_UNAVAILABLE,
                                "too many other instances are starting on the node");

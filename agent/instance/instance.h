@@ -49,9 +49,11 @@ struct instance {
     struct image_wait image_wait;
     bool image_waiting;
     bool image_held;
-    bool gvisor; /* the kind of its cell; false: adopted */
-    bool own;    /* of the agent itself: not adopted, in no list, no log kept */
-    bool park;   /* its runner is to say when it can be frozen */
+    struct fetch_progress code_fetch, image_fetch; /* at the last report */
+    uint64_t fetch_us;                             /* how long it waited for both */
+    bool gvisor;                                   /* the kind of its cell; false: adopted */
+    bool own;  /* of the agent itself: not adopted, in no list, no log kept */
+    bool park; /* its runner is to say when it can be frozen */
     /* its runner waits to be frozen, and skep-cell has not reported the process yet */
     bool parked;
     bool standby; /* restored, and not given to a start yet: its runner has not heard RESTORED */
@@ -137,8 +139,9 @@ struct instance_table {
     struct start_line line;
     uv_timer_t turns; /* lets the next of the line start */
     uint64_t turns_looked_us;
+    uv_timer_t fetches; /* reports their progress */
     bool closing;
-    bool soon_closed, turns_closed, prewarm_closed;
+    bool soon_closed, turns_closed, fetches_closed, prewarm_closed;
     void (*closed)(void *data);
     void *closed_data;
 };
@@ -181,6 +184,12 @@ void instance_parked_tell(struct instance *i, const char *why);
 void instance_warm_ask(struct instance *i);
 /* Tells a restored runner its instance's id; the runner's answer makes the instance ready. */
 void instance_take_up(struct instance *i);
+
+/* ---- instance_fetch.c ---- */
+
+/* Called when the instance has asked for its code and image, and when either has arrived. */
+void instance_fetch_begin(struct instance *i);
+void instance_fetch_came(struct instance *i);
 
 /* ---- instance_turn.c ---- */
 /* Starts the cell as instance_launch does, once few enough others start. */

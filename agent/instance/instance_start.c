@@ -89,12 +89,21 @@ static struct status uid_choose(struct instance_table *t, uint32_t *uid, struct 
                        t->config.uid_count);
 }
 
+/* A TIMEOUT would count against the revision, although the node or its link is at fault. */
+static void fetch_came(struct instance *i, struct status s, const char *message)
+{
+    if (status_is_ok(s)) {
+        instance_fetch_came(i);
+    }
+    part_came(i, s.code == STATUS_TIMEOUT ? status_of(STATUS_UNAVAILABLE) : s, message);
+}
+
 static void on_code(void *data, struct status s, const char *message)
 {
     struct instance *i = data;
     i->code_waiting = false;
     i->code_held = status_is_ok(s);
-    part_came(i, s, message);
+    fetch_came(i, s, message);
 }
 
 static void on_image(void *data, struct status s, const char *message)
@@ -102,7 +111,7 @@ static void on_image(void *data, struct status s, const char *message)
     struct instance *i = data;
     i->image_waiting = false;
     i->image_held = status_is_ok(s);
-    part_came(i, s, message);
+    fetch_came(i, s, message);
 }
 
 /* Refuses an isolation that this agent does not know, which would otherwise run as a native
@@ -313,6 +322,7 @@ static struct status parts_get(struct instance *i, const struct start *s, bool *
     i->code_waiting = !*here;
     i->code_held = *here;
     *here = *here && image_here;
+    instance_fetch_begin(i);
     return status_ok();
 }
 
@@ -430,7 +440,8 @@ uint64_t instance_restore_ms(const struct instance *i, uint64_t most_ms)
 static bool is_late(const struct instance *i)
 {
     uint64_t most_ms = instance_startup_ms(i);
-    return (instance_now_us() - i->begun_us - i->line_us) / 1000 >= most_ms - most_ms / 20;
+    return (instance_now_us() - i->begun_us - i->fetch_us - i->line_us) / 1000 >=
+           most_ms - most_ms / 20;
 }
 
 void instance_restore_failed(struct instance *i, const char *why)

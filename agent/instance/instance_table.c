@@ -67,7 +67,7 @@ void instance_end_soon(struct instance *i, enum status_code code, const char *me
 void instance_table_settle(struct instance_table *t)
 {
     if (!t->closing || t->all != NULL || t->works > 0 || !t->soon_closed || !t->turns_closed ||
-        !t->prewarm_closed) {
+        !t->fetches_closed || !t->prewarm_closed) {
         return;
     }
     packet_batch_close(&t->batch);
@@ -392,6 +392,8 @@ struct status instance_table_open(struct instance_table **out,
     CHECK(uv_timer_init(config->loop, &t->turns) == 0);
     t->soon.data = t;
     t->turns.data = t;
+    CHECK(uv_timer_init(config->loop, &t->fetches) == 0);
+    t->fetches.data = t;
     start_line_init(&t->line, config->processors);
     *out = t;
     return status_ok();
@@ -401,6 +403,13 @@ static void on_soon_closed(uv_handle_t *handle)
 {
     struct instance_table *t = handle->data;
     t->soon_closed = true;
+    instance_table_settle(t);
+}
+
+static void on_fetches_closed(uv_handle_t *handle)
+{
+    struct instance_table *t = handle->data;
+    t->fetches_closed = true;
     instance_table_settle(t);
 }
 
@@ -453,4 +462,5 @@ void instance_table_close(struct instance_table *t, void (*closed)(void *data), 
     prewarm_close(t->prewarm, on_prewarm_closed, t);
     uv_close((uv_handle_t *)&t->soon, on_soon_closed);
     uv_close((uv_handle_t *)&t->turns, on_turns_closed);
+    uv_close((uv_handle_t *)&t->fetches, on_fetches_closed);
 }

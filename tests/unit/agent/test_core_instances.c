@@ -276,6 +276,40 @@ static void a_start_whose_turn_does_not_come_is_given_back(void **state)
         r, "send 1 event i1 ENDED UNAVAILABLE too many other instances are starting on the node\n");
 }
 
+static void the_time_for_a_start_counts_from_the_end_of_its_fetch(void **state)
+{
+    struct recording *r = *state;
+    receive_start(r, 1, 5, 1, 100, 100);
+    recording_clear(r);
+    for (uint64_t done = 0; done < 3; done++) {
+        agent_core_instance_fetch(r->core, r->now_us, instance_n(1), done, 3);
+        tick_at(r, r->now_us + FETCH_STALL_MS_MAX * UINT64_C(1000) - 1);
+        recording_expect(r, "send 1 event i1 STARTING OK \n");
+    }
+    agent_core_instance_fetch(r->core, r->now_us, instance_n(1), 0, 0);
+    uint64_t due_us = r->now_us + 2 * SECOND_US;
+    tick_at(r, due_us - 1);
+    recording_expect(r, "send 1 event i1 STARTING OK \n");
+    tick_at(r, due_us);
+    recording_expect(r,
+                     "send 1 event i1 STOPPING OK not ready within the startup timeout\nkill i1\n");
+}
+
+static void a_start_whose_fetch_stalls_is_given_back(void **state)
+{
+    struct recording *r = *state;
+    receive_start(r, 1, 5, 1, 100, 100);
+    uint64_t due_us = r->now_us + FETCH_STALL_MS_MAX * UINT64_C(1000);
+    agent_core_instance_fetch(r->core, r->now_us, instance_n(1), 1, 3);
+    tick_at(r, due_us - 1);
+    agent_core_instance_fetch(r->core, r->now_us, instance_n(1), 1, 3);
+    tick_at(r, due_us);
+    recording_clear(r);
+    agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_OK, "stopped");
+    recording_expect(r,
+                     "send 1 event i1 ENDED UNAVAILABLE the fetch of its code and image stalled\n");
+}
+
 static void a_ready_instance_has_no_startup_timeout(void **state)
 {
     struct recording *r = *state;
@@ -411,6 +445,8 @@ int main(void)
         LED(an_instance_that_is_not_ready_in_time_is_killed),
         LED(the_time_for_a_start_counts_from_its_turn),
         LED(a_start_whose_turn_does_not_come_is_given_back),
+        LED(the_time_for_a_start_counts_from_the_end_of_its_fetch),
+        LED(a_start_whose_fetch_stalls_is_given_back),
         LED(a_ready_instance_has_no_startup_timeout),
         LED(a_crash_answers_what_ran_and_names_the_limit),
         LED(an_orderly_exit_that_nobody_asked_for_is_a_crash),

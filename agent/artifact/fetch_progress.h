@@ -1,0 +1,12 @@
+/* How far a fetch of code or of an image has come. */
+#ifndef AGENT_ARTIFACT_FETCH_PROGRESS_H
+#define AGENT_ARTIFACT_FETCH_PROGRESS_H
+
+#include <stdint.h>
+
+/* Both count whole chunks, so they may exceed the exact size by part of a chunk. */
+struct fetch_progress {
+    uint64_t done_bytes, bytes;
+};
+
+#endif

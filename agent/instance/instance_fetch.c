@@ -1,0 +1,59 @@
+/* Reports how far the code and image of waiting starts have arrived. The agent's core counts
+ * startup_timeout from the end of the fetch, and ends a start whose fetch has stalled. */
+#include "agent/instance/instance.h"
+
+enum { FETCH_REPORT_MS = 1000 };
+
+static void tell(const struct instance *i, struct fetch_progress progress)
+{
+    const struct instance_table_config *config = &i->table->config;
+    if (config->fetch != NULL) {
+        config->fetch(config->turn_data, i->id, progress.done_bytes, progress.bytes);
+    }
+}
+
+/* A part that has arrived counts in full, so that the progress never goes back. */
+static struct fetch_progress progress_of(struct instance *i)
+{
+    const struct instance_table_config *config = &i->table->config;
+    if (i->code_waiting) {
+        i->code_fetch = code_store_progress(config->code, &i->meta.revision);
+    }
+    if (i->image_waiting) {
+        i->image_fetch = image_store_progress(config->images, &i->meta.image);
+    }
+    return (struct fetch_progress){
+        .done_bytes = (i->code_waiting ? i->code_fetch.done_bytes : i->code_fetch.bytes) +
+                      (i->image_waiting ? i->image_fetch.done_bytes : i->image_fetch.bytes),
+        .bytes = i->code_fetch.bytes + i->image_fetch.bytes};
+}
+
+static void on_fetches(uv_timer_t *timer)
+{
+    struct instance_table *t = timer->data;
+    bool some = false;
+    for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
+        if (!i->own && (i->code_waiting || i->image_waiting)) {
+            tell(i, progress_of(i));
+            some = true;
+        }
+    }
+    if (some) {
+        (void)uv_timer_start(timer, on_fetches, FETCH_REPORT_MS, 0);
+    }
+}
+
+void instance_fetch_begin(struct instance *i)
+{
+    if (!i->table->closing && (i->code_waiting || i->image_waiting)) {
+        (void)uv_timer_start(&i->table->fetches, on_fetches, 0, 0);
+    }
+}
+
+void instance_fetch_came(struct instance *i)
+{
+    if (!i->own && !i->code_waiting && !i->image_waiting) {
+        i->fetch_us = instance_now_us() - i->begun_us;
+        tell(i, (struct fetch_progress){0});
+    }
+}
