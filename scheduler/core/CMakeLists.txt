@@ -17,6 +17,7 @@ skep_library(scheduler_core
     clock.c
     conflicts.c
     core.c
+    crash_loops.c
     decisions.c
     dispatch.c
     drain.c
@@ -62,6 +63,7 @@ skep_library(scheduler_core
     reports.c
     recovery_watch.c
     retention_watch.c
+    revision_records.c
     revision_rights.c
     rollout.c
     rounds.c

@@ -5,6 +5,7 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/function_names.h"
+#include "scheduler/core/functions.h"
 #include "scheduler/core/isolation.h"
 #include "scheduler/core/revision_rights.h"
 #include "scheduler/core/uploads.h"
@@ -17,6 +18,7 @@
 struct pending {
     struct core *core;
     uint64_t peer, request;
+    char success[REASON_BYTES_MAX]; /* the reply's text on success; empty: the command's own */
 };
 
 /* The argument if_index; 0 without it. */
@@ -38,7 +40,8 @@ struct status make_function_delete(const struct action *a, struct command *out)
     return if_index_take(a->admin, &out->command_function_delete.check_index, a->msg);
 }
 
-/* revision: a digest or a unique prefix of one; empty: the one before the current one. */
+/* revision: a digest or a unique prefix of one; empty: the one that served before. On success,
+ * a->msg holds the reply: "revision DIGEST is current", and "; WARNING" if it has never served. */
 struct status make_function_rollback(const struct action *a, struct command *out)
 {
     const struct catalog_function *f = catalog_function_find(&a->core->catalog, a->admin->name);
@@ -46,9 +49,15 @@ struct status make_function_rollback(const struct action *a, struct command *out
         return function_unknown(a->core, a->admin->name, "", a->msg);
     }
     const struct catalog_revision *found;
-    TRY(revision_choose(f, arg_find(a->admin, "revision"), &found, a->msg));
+    TRY(revision_choose(a->core, f, arg_find(a->admin, "revision"), &found, a->msg));
     const char *slash = strchr(out->by, '/'); /* ROLE/NAME */
     TRY(isolation_allow(&a->core->catalog, &found->spec, slash != NULL ? slash + 1 : "", a->msg));
+    char to[DIGEST_STRING_BYTES];
+    digest_format(&found->id, to);
+    bool served =
+        proof_may_have_served(revision_proof(function_state_find(a->core, f->name), found));
+    (void)snprintf(a->msg->text, sizeof a->msg->text, "revision %s is current%s", to,
+                   served ? "" : "; none of its instances has been ready yet");
     out->type = COMMAND_FUNCTION_ROLLBACK;
     out->command_function_rollback =
         (struct command_function_rollback){.name = a->admin->name, .revision = found->id};
@@ -146,7 +155,7 @@ static void on_done(void *data, struct status s, const char *message, uint64_t i
         .type = MESSAGE_REPLY,
         .request = p->request,
         .reply = {.code = s.code,
-                  .message = message,
+                  .message = status_is_ok(s) && p->success[0] != '\0' ? p->success : message,
                   .index = index,
                   .leader = s.code == STATUS_NOT_LEADER ? p->core->leader_address : ""}};
     p->core->env.send(p->core->env.data, p->peer, &answer);
@@ -155,7 +164,7 @@ static void on_done(void *data, struct status s, const char *message, uint64_t i
 
 static struct pending *pending_new(struct core *c, uint64_t peer, uint64_t request)
 {
-    return mem_must(mem_dup(&(struct pending){c, peer, request}, sizeof(struct pending)));
+    return mem_must(mem_dup(&(struct pending){c, peer, request, ""}, sizeof(struct pending)));
 }
 
 void admin_submit(struct core *c, struct core_time now, uint64_t peer, uint64_t request,
@@ -176,7 +185,12 @@ void admin_run(struct core *c, struct core_time now, uint64_t peer, const struct
     struct command cmd = {.by = p->by};
     struct status s = make(&(struct action){c, now, &m->admin, &arena, &msg}, &cmd);
     if (status_is_ok(s)) {
-        admin_submit(c, now, peer, m->request, &cmd);
+        struct pending *pending = pending_new(c, peer, m->request);
+        if (cmd.type == COMMAND_FUNCTION_ROLLBACK) {
+            (void)snprintf(pending->success, sizeof pending->success, "%.*s", REASON_BYTES_MAX - 1,
+                           msg.text);
+        }
+        core_submit(c, now, &cmd, on_done, pending);
     } else {
         audit_count(c, p->by, m->admin.action, m->admin.name, s.code);
         send_reply(c, peer, m->request, s.code, msg.text);

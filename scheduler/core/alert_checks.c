@@ -207,20 +207,29 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
 
 static void check_starts(struct core *c, struct core_time now, const struct function_state *f)
 {
-    if (f->trial.failed_count > 0 && trial_state(c, now, f) == TRIAL_FAILED) {
-        const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
-        bool first = k == NULL || k->revisions == f->current;
+    char text[REASON_BYTES_MAX];
+    if (trial_fails(c, now, f)) {
+        bool stays = !trial_suggests_rollback(c, f);
         struct trial_withheld w = {.why = ""};
         bool withheld = trial_withheld(c, f, &w);
         const struct alert_found fails = {.kind = ALERT_START_FAILS,
                                           .object = f->name,
                                           .count = f->trial.failed_count,
                                           .command = withheld ? w.command
-                                                     : first  ? "skep logs"
+                                                     : stays  ? "skep logs"
                                                               : "skep function rollback",
                                           .options = withheld ? NULL : ""};
-        alert_raise(c, now, &fails, "%s%sthe current revision does not start: %s", w.why,
-                    withheld ? "; " : "", f->trial.words);
+        trial_verdict(c, f, text);
+        alert_raise(c, now, &fails, "%s%s%s: %s", w.why, withheld ? "; " : "", text,
+                    f->trial.words);
+    }
+    if (crash_loop_explain(now, f, text)) {
+        const struct alert_found loop = {.kind = ALERT_CRASH_LOOP,
+                                         .object = f->name,
+                                         .count = f->side->crash_loop.crashes,
+                                         .command = "skep logs",
+                                         .options = ""};
+        alert_raise(c, now, &loop, "%s", text);
     }
     if (f->side->refused > 0 && now.mono_us < f->side->backoff_until_us + REFUSALS_OVER_US) {
         const struct alert_found refused = {.kind = ALERT_STARTS_REFUSED,

@@ -257,9 +257,9 @@ static struct status finish(struct core *c, struct core_time now, const char *ho
         tenants_limits(c);
         retention_watch_again(c);
         function_states_sync(c, now);
-        /* Nobody has deployed them here: as for a new leader, what was there before has served. */
+        /* Nobody has deployed them here: as for a new leader, only their records count. */
         for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
-            trial_begin(c, now, f);
+            trial_begin(c, f);
         }
     }
     return s;

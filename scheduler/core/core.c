@@ -346,6 +346,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     if (cmd->type == COMMAND_CLUSTER_VERSION && status_is_ok(s)) {
         decisions_add(c, now, "cluster", "the cluster has version %u, requested by %s",
                       catalog_cluster_version(&c->catalog), cmd->by);
+        revision_records_upgraded(c);
     }
     const struct job *j = durable_applied(c, cmd, s.code, &o->invocation);
     if (j != NULL) {
@@ -416,7 +417,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     core_retention_found(c, 0, "");
     function_states_sync(c, now);
     for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
-        trial_begin(c, now, f);
+        trial_begin(c, f);
     }
     nodes_begin(c, now);
     decisions_add(c, now, "cluster", "%s is the leader in term %llu", leader_name,

@@ -143,7 +143,7 @@ static void changed(struct core *c, struct function_state *f, const struct catal
     f->side = revision_state_get(f, known == NULL ? &(struct digest){{0}} : &known->current);
     if (f->side != before) {
         f->used_ms = c->catalog.time_ms;
-        rollout_begin(f, &before->id, before->ready);
+        rollout_begin(c, f, &before->id, before->ready);
         revision_state_release(f, before);
     }
     if (known == NULL) {
@@ -153,7 +153,8 @@ static void changed(struct core *c, struct function_state *f, const struct catal
     start_allowed(f); /* Another revision may start where the last one could not. */
     f->pending_us = 0;
     f->obstacles = (struct obstacles){.known = false};
-    trial_changed(f);
+    f->side->crash_loop = (struct crash_loop){0};
+    trial_changed(c, f);
     preemption_forget(c, f);
     struct instance *i;
     DL_FOREACH(f->instances, i) {

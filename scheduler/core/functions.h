@@ -5,10 +5,12 @@
 #ifndef SCHEDULER_CORE_FUNCTIONS_H
 #define SCHEDULER_CORE_FUNCTIONS_H
 
+#include "scheduler/core/crash_loops.h"
 #include "scheduler/core/namespace_states.h"
 #include "scheduler/core/obstacles.h"
 #include "scheduler/core/parts.h"
 #include "scheduler/core/preemption.h"
+#include "scheduler/core/revision_records.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/core/trials.h"
 
@@ -26,6 +28,7 @@ struct revision_state {
     uint64_t refused_us;
     uint64_t refused_changes; /* core.node_changes when the wait was set */
     char refused_why[REASON_BYTES_MAX];
+    struct crash_loop crash_loop;
     struct revision_state *prev, *next;
 };
 
@@ -67,6 +70,7 @@ struct function_state {
     struct function_state *awake_prev, *awake_next;
     struct handover handover;
     struct trial trial;
+    struct revision_records records;
     struct preemption_claim room;
     struct obstacles obstacles;
     struct usage *usage;   /* NULL: it was not used */

@@ -210,7 +210,7 @@ static void demand_rollback(const struct core *c, const struct admin *a, struct 
     const struct catalog_function *f = catalog_function_find(&c->catalog, a->name);
     const struct catalog_revision *to;
     demand_named(r, r->row->rights, a->name);
-    if (f != NULL && status_is_ok(revision_choose(f, arg_find(a, "revision"), &to, NULL))) {
+    if (f != NULL && status_is_ok(revision_choose(c, f, arg_find(a, "revision"), &to, NULL))) {
         demand_revision(r, &to->spec, &catalog_current(f)->spec);
     }
 }

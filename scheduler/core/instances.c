@@ -21,6 +21,11 @@
 #include "scheduler/core/start_phases.h"
 #include "scheduler/core/trials.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { FAILED_AVOID_US = 300000000 }; /* a node on which a start failed comes last for so long */
+
 struct instance *instance_find(const struct core *c, struct id128 id)
 {
     struct instance *i;
@@ -85,6 +90,23 @@ bool instance_runs_calls(const struct instance *i)
         }
     }
     return i->foreign > 0; /* Nobody knows what those are. */
+}
+
+void instance_fetch_note(struct instance *i, const struct instance_report *r)
+{
+    i->fetch_bytes = r->fetch_bytes;
+    i->fetched_bytes = r->fetched_bytes < r->fetch_bytes ? r->fetched_bytes : r->fetch_bytes;
+}
+
+bool instance_fetch_explain(const struct instance *i, char *out, size_t out_size)
+{
+    if (i->state != INSTANCE_STARTING || i->fetch_bytes == 0) {
+        return false;
+    }
+    (void)snprintf(out, out_size,
+                   "%s is fetching the code and image: %" PRIu64 " of %" PRIu64 " MiB",
+                   i->node->name, i->fetched_bytes >> 20, ((i->fetch_bytes - 1) >> 20) + 1);
+    return true;
 }
 
 /* ---- Lists ---- */
@@ -250,6 +272,7 @@ void instance_retire(struct core *c, struct core_time now, struct instance *i, c
     if (i->state == INSTANCE_STOPPING) {
         return;
     }
+    rollout_stops(i);
     i->state = INSTANCE_STOPPING;
     i->stop_sent_us = now.mono_us;
     c->stats.instances_stopped++;
@@ -295,12 +318,15 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     }
     struct function_state *heir = preemption_left(now, i);
     bool yielded = i->evicting && !current && heir == NULL; /* to its own next revision */
+    if (starting && began) {
+        start_avoid(c, i, now.mono_us + FAILED_AVOID_US);
+    }
     instance_remove(c, i);
     if (starting && current) {
         if (start_is_refused(code)) {
             start_refused(c, now, f, node, message);
         } else {
-            trial_failed(f, unheard ? STATUS_UNAVAILABLE : code, message, durable_wall_ms(c, now));
+            trial_failed(c, now, f, node, unheard ? STATUS_UNAVAILABLE : code, message);
             start_failed(c, now, f, code, message);
         }
     }
@@ -332,6 +358,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         if (i->state == INSTANCE_STARTING && start_is_refused(code)) {
             start_avoid(c, i, now.mono_us + REFUSED_AVOID_US);
         }
+        crash_loop_ended(now, i, code);
         instance_gone(c, now, i, code, r->message[0] != '\0' ? r->message : status_text(code));
         return;
     }
@@ -343,6 +370,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
     }
     if (r->state == INSTANCE_STARTING && i->state == INSTANCE_STARTING) {
         i->start_seen_us = now.mono_us;
+        instance_fetch_note(i, r);
     } else if (r->state == INSTANCE_READY && i->state == INSTANCE_STARTING) {
         i->state = INSTANCE_READY;
         if (r->concurrency > i->inflight + i->foreign && r->concurrency < i->concurrency) {
@@ -351,12 +379,13 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         start_avoid(c, i, 0);
         start_ready(c, now, i, r);
         i->used_us = now.mono_us;
-        trial_ready(i->function, &i->side->id);
+        i->ready_us = now.mono_us;
         if (instance_is_current(i)) {
             node_image_add(c, n, &i->function->current->spec);
             start_allowed(i->function);
-        } else {
-            (void)rollout_adopt(c, i->function, &i->side->id);
+        }
+        if (instance_is_current(i) || rollout_adopt(c, i->function, &i->side->id)) {
+            trial_ready(c, i);
         }
         instance_changed(c, i);
         rollout_update(c, now, i->function);

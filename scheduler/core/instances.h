@@ -51,8 +51,10 @@ struct instance {
     struct wheel_entry watch; /* when instance_watch.c looks at it */
     uint64_t created_us, used_us, stop_sent_us, startup_us;
     uint64_t withheld_us;   /* when the agent last refused a call for lack of room */
-    uint64_t start_seen_us; /* when the agent last said that it waits for its turn, or has it */
+    uint64_t start_seen_us; /* when the agent last said that it fetches, waits or starts */
     uint64_t place_us;      /* of its start: not the agent's part */
+    uint64_t ready_us;      /* when it became ready; 0: not under this leader */
+    uint64_t fetch_bytes, fetched_bytes; /* as in instance_report */
     struct foreign *foreigners;
     struct fleet_hold *hold;
     uint32_t cpu_millis;
@@ -90,6 +92,10 @@ void instances_unkeep(struct core *c, struct function_state *f);
 void instance_foreign_add(struct instance *i, struct id128 invocation, uint32_t attempt);
 bool instance_foreign_take(struct instance *i, struct id128 invocation, uint32_t attempt);
 void instance_foreign_clear(struct instance *i);
+/* Keeps the progress of the fetch that the instance's start waits for. */
+void instance_fetch_note(struct instance *i, const struct instance_report *r);
+/* Describes that progress. False: the instance waits for no fetch. */
+bool instance_fetch_explain(const struct instance *i, char *out, size_t out_size);
 /* Tells an agent to stop an instance, which the leader need not know. */
 void instance_send_stop(struct core *c, uint64_t peer, struct id128 id, bool kill,
                         const char *reason);

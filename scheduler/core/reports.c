@@ -86,11 +86,12 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     i->state = ending ? INSTANCE_READY : r->state;
     i->ending = ending;
     i->startup_us = r->startup_us;
+    instance_fetch_note(i, r);
     instance_start_keep(&i->start, r);
     secret_updates_adopt(c, i);
     instance_changed(c, i);
     if (r->state == INSTANCE_READY) {
-        trial_ready(f, &i->side->id);
+        trial_ready(c, i);
     }
     if (current && i->state == INSTANCE_READY) {
         node_image_add(c, n, &f->current->spec);

@@ -1,5 +1,6 @@
 #include "scheduler/core/revision_rights.h"
 
+#include "scheduler/core/functions.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
 
@@ -36,19 +37,14 @@ const char *revision_gain(const struct function_spec *to, const struct function_
     return isolation_is_gvisor(current) && !isolation_is_gvisor(to) ? "weaker isolation" : NULL;
 }
 
-struct status revision_choose(const struct catalog_function *f, const char *wanted,
-                              const struct catalog_revision **out, struct errmsg *msg)
+struct status revision_choose(const struct core *c, const struct catalog_function *f,
+                              const char *wanted, const struct catalog_revision **out,
+                              struct errmsg *msg)
 {
-    const struct catalog_revision *found = NULL;
-    struct catalog_revision *r;
-    DL_FOREACH(f->revisions, r) {
-        if (wanted[0] == '\0') {
-            if (digest_compare(&r->id, &f->current) == 0) {
-                break; /* found is the one before it */
-            }
-            found = r;
-            continue;
-        }
+    const struct catalog_revision *found =
+        wanted[0] == '\0' ? revision_previous(function_state_find(c, f->name), f) : NULL;
+    for (const struct catalog_revision *r = f->revisions; r != NULL && wanted[0] != '\0';
+         r = r->next) {
         char text[DIGEST_STRING_BYTES];
         digest_format(&r->id, text);
         if (strncmp(text, wanted, strlen(wanted)) == 0) {
@@ -58,6 +54,12 @@ struct status revision_choose(const struct catalog_function *f, const char *want
             }
             found = r;
         }
+    }
+    if (found == NULL && wanted[0] == '\0' && f->revisions != catalog_current(f)) {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "each earlier revision of %s failed to start or was rolled back; name a "
+                           "revision from skep function history %s",
+                           f->name, f->name);
     }
     if (found == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND,

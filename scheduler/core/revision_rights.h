@@ -3,7 +3,7 @@
 #ifndef SCHEDULER_CORE_REVISION_RIGHTS_H
 #define SCHEDULER_CORE_REVISION_RIGHTS_H
 
-#include "scheduler/state/catalog.h"
+#include "scheduler/core/parts.h"
 
 /* The permissions that the revision `to` needs besides function.deploy: placement.priority at the
  * function, and secret.write in its namespace. current: the revision that a rollback replaces,
@@ -15,9 +15,10 @@ uint32_t revision_rights(const struct function_spec *to, const struct function_s
 const char *revision_gain(const struct function_spec *to, const struct function_spec *current);
 
 /* The revision that a rollback means. wanted: a digest or a unique prefix; empty: the revision
- * before the current one. INVALID, NOT_FOUND. */
-NODISCARD struct status revision_choose(const struct catalog_function *f, const char *wanted,
-                                        const struct catalog_revision **out, struct errmsg *msg);
+ * that revision_previous finds. INVALID, NOT_FOUND. */
+NODISCARD struct status revision_choose(const struct core *c, const struct catalog_function *f,
+                                        const char *wanted, const struct catalog_revision **out,
+                                        struct errmsg *msg);
 
 /* Whether the invocation's function may have got other code since the invocation was spawned. */
 bool revision_changed_since(const struct catalog *c, const struct job *j);

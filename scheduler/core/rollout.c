@@ -8,6 +8,10 @@
  * node has room, and an old one gives way. A new leader learns from the agents which revision
  * serves.
  *
+ * A rollout finishes when enough new instances are ready, or when no old instance is left that
+ * could serve. That is replicated (revision_records.h) and final: an old instance that still runs a
+ * job, or whose node returns, gets no new work.
+ *
  * In the same way instances elsewhere take over from those on a draining node, as many as were busy
  * or scaling.min asks for; drain.c says when nobody waits for them any longer. So do new instances
  * from those with an old secret (secret_updates.c).
@@ -22,7 +26,12 @@
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/preemption.h"
 
-enum { SLOTS_LATELY_US = 60000000, BUSY_LATELY_US = 1000000, YIELD_BUSY_US = 30000000 };
+enum {
+    SLOTS_LATELY_US = 60000000,
+    BUSY_LATELY_US = 1000000,
+    YIELD_BUSY_US = 30000000,
+    WAITING_US = 2000000,
+};
 
 static bool is_old(const struct instance *i)
 {
@@ -80,26 +89,43 @@ static uint32_t enough_elsewhere(const struct function_state *f)
     return at_most(busy > spec->scale_min ? busy : spec->scale_min, spec->scale_max);
 }
 
-void rollout_begin(struct function_state *f, const struct digest *before, uint32_t ready)
+static bool is_recorded(const struct core *c, const struct function_state *f)
 {
-    if (ready > 0) {
+    const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
+    return k == NULL || k->revisions->next == NULL ||
+           (f->current->order != 0 && k->finished_order >= f->current->order);
+}
+
+void rollout_begin(const struct core *c, struct function_state *f, const struct digest *before,
+                   uint32_t ready)
+{
+    f->handover.finished = is_recorded(c, f);
+    if (ready > 0 && !f->handover.finished) {
         f->handover.revision = *before;
     }
 }
 
-/* Is a later than b in the function's history? */
-static bool is_later(const struct catalog_function *k, const struct digest *a,
-                     const struct digest *b)
+void rollout_resume(struct core *c, struct function_state *f)
 {
-    const struct catalog_revision *r;
-    bool passed = false;
-    DL_FOREACH(k->revisions, r) {
-        if (digest_compare(&r->id, a) == 0) {
-            return passed;
-        }
-        passed = passed || digest_compare(&r->id, b) == 0;
+    f->handover = (struct handover){.finished = is_recorded(c, f)};
+    function_wake(c, f);
+}
+
+uint64_t rollout_finished_order(const struct function_state *f)
+{
+    return f->handover.finished ? f->current->order : f->handover.finished_order;
+}
+
+/* Did r become current after `than`? Without a record, the history's order decides. */
+static bool is_later(const struct catalog_revision *r, const struct catalog_revision *than)
+{
+    if (than == NULL || r->order != than->order) {
+        return than == NULL || r->order > than->order;
     }
-    return false;
+    while (than != NULL && than->next != r) {
+        than = than->next;
+    }
+    return than != NULL;
 }
 
 /* Others may serve now. */
@@ -119,12 +145,12 @@ bool rollout_adopt(struct core *c, struct function_state *f, const struct digest
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
     /* Before all nodes have reported, nobody knows what there is. */
     bool settled = c->round_us >= c->settle_until_us;
-    if (k == NULL || f->current == NULL || catalog_revision_find(k, revision) == NULL ||
+    const struct catalog_revision *r = k == NULL ? NULL : catalog_revision_find(k, revision);
+    if (r == NULL || h->finished || r->order < k->finished_order || r->order < h->finished_order ||
         (settled && f->side->ready >= enough_new(f))) {
         return false;
     }
-    bool same = digest_compare(revision, &h->revision) == 0;
-    if (digest_is_zero(&h->revision) || (!same && is_later(k, revision, &h->revision))) {
+    if (is_later(r, catalog_revision_find(k, &h->revision))) {
         h->revision = *revision;
         function_wake(c, f);
         refile(c, f);
@@ -166,10 +192,50 @@ static bool count(struct core_time now, struct function_state *f)
     return left || h->leaving > 0;
 }
 
+void rollout_stops(const struct instance *i)
+{
+    struct handover *h = &i->function->handover;
+    h->old -= h->old > 0 && is_old(i) && could_serve(i);
+}
+
+/* An instance on a disconnected node, or one that is being evicted, may serve again. */
+static bool old_remains(const struct function_state *f)
+{
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (is_old(i) && i->state == INSTANCE_READY) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void finish(struct core *c, struct function_state *f)
+{
+    struct handover *h = &f->handover;
+    h->finished = true;
+    h->finished_order = f->current->order;
+    h->revision = (struct digest){{0}};
+    h->old = 0;
+    revision_records_due(c, f);
+}
+
+const char *rollout_state(const struct core *c, struct core_time now,
+                          const struct function_state *f)
+{
+    const struct handover *h = &f->handover;
+    if (h->finished) {
+        return f->current->order == 0 || is_recorded(c, f) ? "finished" : "running";
+    }
+    bool no_room = f->pending_us != 0 && now.mono_us - f->pending_us > WAITING_US;
+    bool fails = f->side->failures >= TRIAL_FAILURES_MAX;
+    bool unwanted = !h->old_serves && f->side->starting == 0 && core_settled(c, now);
+    return no_room || fails || unwanted ? "waiting" : "running";
+}
+
 bool rollout_is_on(const struct function_state *f)
 {
     const struct handover *h = &f->handover;
-    return !digest_is_zero(&h->revision) || f->draining > 0 || f->outdated > 0 || h->leaving_serves;
+    return !h->finished || f->draining > 0 || f->outdated > 0 || h->leaving_serves;
 }
 
 void rollout_update(struct core *c, struct core_time now, struct function_state *f)
@@ -180,6 +246,10 @@ void rollout_update(struct core *c, struct core_time now, struct function_state 
         return;
     }
     bool some = count(now, f) && f->current != NULL, settled = core_settled(c, now);
+    if (c->leader && settled && !h->finished && f->current != NULL &&
+        (h->ready >= enough_new(f) || !old_remains(f))) {
+        finish(c, f);
+    }
     bool old_serves = some && h->old > 0 && settled && h->ready < enough_new(f);
     bool leaving_serves = some && h->leaving > 0 && (!settled || h->ready < enough_elsewhere(f));
     if (old_serves != h->old_serves || leaving_serves != h->leaving_serves) {

@@ -16,16 +16,29 @@ struct handover {
     uint32_t slots;    /* the most that was in use at once lately, of all instances */
     uint64_t slots_us; /* when that was */
     bool old_serves, leaving_serves;
+    bool finished; /* the current revision has taken over, and no other revision serves again */
+    uint64_t finished_order; /* as in catalog_function, for a rollout that this leader finished */
 };
 
 /* Notes that the revision that calls go to was `before`, with so many instances ready. */
-void rollout_begin(struct function_state *f, const struct digest *before, uint32_t ready);
+void rollout_begin(const struct core *c, struct function_state *f, const struct digest *before,
+                   uint32_t ready);
+/* Takes the rollout's state from the catalog, for a new leader or after a backup restore. */
+void rollout_resume(struct core *c, struct function_state *f);
+/* The finished_order that the function's record should have. */
+uint64_t rollout_finished_order(const struct function_state *f);
+/* "finished" once no other revision can get a new invocation, under any leader; "waiting" while a
+ * lack of capacity or a failed start holds the rollout up; otherwise "running". */
+const char *rollout_state(const struct core *c, struct core_time now,
+                          const struct function_state *f);
+/* Called before the instance begins to stop, so that the count follows each stop. */
+void rollout_stops(const struct instance *i);
 /* Notes that an instance of that revision, which is not the current one, runs under a new leader.
  * False: nobody needs it. */
 bool rollout_adopt(struct core *c, struct function_state *f, const struct digest *revision);
 /* Notes how many slots the function uses. */
 void rollout_slots(struct core_time now, struct function_state *f);
-/* Whether the function has instances that others take over from, or had at the last count. */
+/* Whether its rollout is unfinished, or it had instances to take over from at the last count. */
 bool rollout_is_on(const struct function_state *f);
 /* Counts the function's instances anew, and decides which of them take calls. */
 void rollout_update(struct core *c, struct core_time now, struct function_state *f);

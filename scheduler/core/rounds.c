@@ -28,7 +28,8 @@ enum {
 bool rounds_may_rest(const struct function_state *f)
 {
     if (f->current == NULL || f->queue != NULL || f->jobs->waiting > 0 || f->pending_us != 0 ||
-        rollout_is_on(f) || preemption_is_claimed(f) || f->trial.failures >= TRIAL_FAILURES_MAX) {
+        rollout_is_on(f) || preemption_is_claimed(f) || f->records.due ||
+        f->trial.failures >= TRIAL_FAILURES_MAX) {
         return false;
     }
     return f->side->ready + f->side->starting >= f->current->spec.scale_min;
@@ -131,6 +132,7 @@ void rounds_tick(struct core *c, struct core_time now)
     for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
         rollout_update(c, now, f);
         trial_tick(c, now, f);
+        revision_records_tick(c, now, f);
     }
     instance_watch_round(c, now);
     c->room.wanted = false;

@@ -18,6 +18,7 @@
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/rollout.h"
+#include "scheduler/core/start_failures.h"
 
 #include <stdio.h>
 
@@ -77,12 +78,32 @@ void secret_updates_begin(struct core *c, const char *secret)
     for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
         bool current = f->current != NULL && follows(&f->current->spec, s);
         bool others = f->instances_count > f->side->instances;
+        if (current) {
+            start_allowed(f); /* The new value may be the repair. */
+        }
         for (struct instance *i = current || others ? f->instances : NULL; i != NULL; i = i->next) {
             if (follows(secret_updates_spec(c, i), s)) {
                 i->rotation.wanted_index = c->catalog.index;
                 i->rotation.again_us = 0;
                 instance_watch_set(c, i);
             }
+        }
+    }
+}
+
+void secret_updates_since(const struct core *c, const struct function_spec *spec, uint64_t since_ms,
+                          char *out, size_t out_size)
+{
+    size_t used = 0;
+    out[0] = '\0';
+    for (size_t k = 0; k < spec->secrets_count && used < out_size; k++) {
+        const struct secret_use *use = &spec->secrets[k];
+        const struct secret *s = secrets_find_for(&c->catalog.secrets, spec->name, use->name);
+        const struct secret_version *v = s == NULL ? NULL : secret_version_find(s, 0);
+        if (use->version == 0 && v != NULL && v->number > 1 && v->time_ms > since_ms) {
+            used +=
+                (size_t)snprintf(out + used, out_size - used, " %s secret %s changed to version %u",
+                                 used == 0 ? "since" : "and", use->name, v->number);
         }
     }
 }

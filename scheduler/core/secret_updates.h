@@ -19,6 +19,10 @@ void secret_updates_put(struct core *c, struct core_time now, uint64_t peer,
                         const struct message *m);
 /* Called after a command has made a version of that secret. */
 void secret_updates_begin(struct core *c, const char *secret);
+/* Writes " since secret NAME changed to version N" for the revision's secrets that changed after
+ * that time; empty without such secrets. */
+void secret_updates_since(const struct core *c, const struct function_spec *spec, uint64_t since_ms,
+                          char *out, size_t out_size);
 
 /* Whether the queue to the node has room for the values of a start: many starts at once would
  * overflow it, which ends the connection. */

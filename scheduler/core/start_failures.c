@@ -2,7 +2,8 @@
  *
  *     refused by the agent (no room, a full disk, no lease): another node at once; when all nodes
  *     have refused, a little later each time
- *     failed: later each time; with nobody else to serve, those who wait are told why */
+ *     failed: later each time, and on another node first; with nobody else to serve, those who
+ *     wait are told why */
 #include "scheduler/core/start_failures.h"
 
 #include "scheduler/core/calls.h"
@@ -51,7 +52,7 @@ bool start_backs_off(const struct core *c, struct core_time now, const struct fu
 {
     /* What refused the last start was another node, or has changed. */
     bool changed = f->side->refused > 0 && f->side->refused_changes != c->node_changes;
-    return now.mono_us < f->side->backoff_until_us && !changed;
+    return (now.mono_us < f->side->backoff_until_us && !changed) || crash_loop_backs_off(c, now, f);
 }
 
 void start_refused(const struct core *c, struct core_time now, struct function_state *f,

@@ -7,8 +7,9 @@
  *         |
  *         +-> TRIAL_FAILURES_MAX starts failed -> (nothing serves) -> rollback -> the one before
  *
- * What a leader has seen is not replicated. Its successor goes back to what was there before its
- * time, and does not undo what was the current revision for a while. */
+ * The starts must fail on TRIAL_NODES_MAX different nodes, or on all nodes that can take one.
+ * revision_records.h knows what has served. A revision without a record may have served, so it is
+ * not on trial. */
 #include "scheduler/core/trials.h"
 
 #include "scheduler/core/attempts.h"
@@ -17,6 +18,7 @@
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/instances.h"
 #include "scheduler/core/revision_rights.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/state/isolation_policy.h"
@@ -26,41 +28,31 @@
 
 enum {
     SHOWN = 12,                  /* digits of a revision in texts */
-    PROVEN_MS = 10 * 60 * 1000,  /* current for so long: it has served */
+    TRYING_US = 10000000,        /* after a start was allowed: no more starts are wanted */
     QUEUE_PATIENCE_US = 1000000, /* work that waits longer finds too few instances */
     WAITING_SHOWN_US = 2000000,  /* for room; shorter is part of a start */
 };
 
-static bool has_served(const struct trial *t, const struct digest *revision)
+static void failures_forget(struct trial *t)
 {
-    for (size_t k = 0; k < TRIAL_SERVED_MAX; k++) {
-        if (digest_compare(&t->served[k], revision) == 0) {
-            return true;
-        }
-    }
-    return false;
+    t->failures = 0;
+    t->nodes_count = 0;
+    t->elsewhere = false;
 }
 
-static void served_add(struct trial *t, const struct digest *revision)
+void trial_begin(struct core *c, struct function_state *f)
 {
-    size_t at = 0;
-    while (at < TRIAL_SERVED_MAX - 1 && digest_compare(&t->served[at], revision) != 0) {
-        at++;
+    const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
+    const struct catalog_revision *replaced = k == NULL ? NULL : revision_history_replaced(k);
+    f->trial = (struct trial){.latest = f->side->id};
+    if (replaced != NULL) {
+        f->trial.replaced = replaced->id;
     }
-    memmove(&t->served[1], &t->served[0], at * sizeof t->served[0]);
-    t->served[0] = *revision;
+    revision_records_begin(c, f);
+    rollout_resume(c, f);
 }
 
-void trial_begin(const struct core *c, struct core_time now, struct function_state *f)
-{
-    struct trial *t = &f->trial;
-    *t = (struct trial){.inherited = f->side->id, .latest = f->side->id};
-    if (f->current != NULL && f->current->time_ms + PROVEN_MS <= durable_wall_ms(c, now)) {
-        served_add(t, &f->current->id);
-    }
-}
-
-void trial_changed(struct function_state *f)
+void trial_changed(struct core *c, struct function_state *f)
 {
     struct trial *t = &f->trial;
     if (f->current == NULL) {
@@ -69,24 +61,33 @@ void trial_changed(struct function_state *f)
     if (digest_compare(&t->latest, &f->side->id) != 0) {
         t->replaced = t->latest;
         t->latest = f->side->id;
+        t->started_ms = 0;
     }
-    t->seen = true;
-    t->failures = 0;
+    revision_records_changed(c, f);
+    failures_forget(t);
     t->undoing = false;
     t->stays = false;
     if (f->current != NULL && digest_compare(&t->failed, &f->current->id) == 0) {
         t->failed_count = 0;
     }
+    /* An instance that became ready while its revision was not current serves from now on. */
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (instance_is_current(i) && i->state == INSTANCE_READY) {
+            trial_ready(c, i);
+        }
+    }
 }
 
-void trial_ready(struct function_state *f, const struct digest *revision)
+void trial_ready(struct core *c, const struct instance *i)
 {
-    struct trial *t = &f->trial;
-    served_add(t, revision);
-    if (f->current != NULL && digest_compare(&f->current->id, revision) == 0) {
-        t->failures = 0;
+    struct trial *t = &i->function->trial;
+    revision_records_prove(c, i->function, &i->side->id, PROOF_SERVED);
+    if (instance_is_current(i)) {
+        uint64_t started_ms = i->id.high >> 16; /* An ID begins with its time. */
+        t->started_ms = started_ms > t->started_ms ? started_ms : t->started_ms;
+        failures_forget(t);
     }
-    if (digest_compare(&t->failed, revision) == 0) {
+    if (digest_compare(&t->failed, &i->side->id) == 0) {
         t->failed_count = 0;
     }
 }
@@ -108,24 +109,6 @@ static bool own_fault(enum status_code code)
     }
 }
 
-/* The revision before the current one, as far as the state tells: the last one that stayed for a
- * while; without such a one the last one, if that will do. */
-static const struct catalog_revision *predecessor(const struct catalog_function *k,
-                                                  const struct catalog_revision *current, bool any)
-{
-    const struct catalog_revision *r, *last = NULL, *stayed = NULL;
-    DL_FOREACH(k->revisions, r) {
-        if (last != NULL && last->time_ms + PROVEN_MS <= r->time_ms) {
-            stayed = last;
-        }
-        if (r == current) {
-            break;
-        }
-        last = r;
-    }
-    return stayed != NULL || !any ? stayed : last;
-}
-
 /* No user authorizes the automatic rollback. So it may undo the last change, but it goes further
  * back only to a revision that gains nothing: a failing deploy must not bring back a priority or a
  * secret that was taken away. Returns what the revision has against it; NULL: nothing. */
@@ -140,31 +123,27 @@ static const char *objection(const struct core *c, const struct function_state *
     return undoes ? NULL : revision_gain(&r->spec, &f->current->spec);
 }
 
-/* The revision that served before; NULL: none did. */
-static const struct catalog_revision *before(const struct core *c, const struct function_state *f)
+static bool is_on_trial(const struct function_state *f)
 {
-    const struct trial *t = &f->trial;
-    const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
-    const struct catalog_revision *r = NULL;
-    for (size_t n = 0; k != NULL && r == NULL && n < TRIAL_SERVED_MAX; n++) {
-        r = catalog_revision_find(k, &t->served[n]);
-        r = r == f->current ? NULL : r;
-    }
-    if (k != NULL && r == NULL) {
-        r = predecessor(k, f->current, !t->seen);
-    }
-    if (k != NULL && r == NULL) {
-        r = catalog_revision_find(k, &t->inherited);
-    }
-    return r == f->current ? NULL : r;
+    return f->current != NULL && !proof_may_have_served(revision_proof(f, f->current));
 }
 
-/* As before, while the current revision is on trial; otherwise NULL. */
+static const struct catalog_revision *if_served(const struct function_state *f,
+                                                const struct catalog_revision *r)
+{
+    return r != NULL && proof_may_have_served(revision_proof(f, r)) ? r : NULL;
+}
+
+/* Where an automatic rollback would go; NULL: nowhere. After a user's rollback to a revision that
+ * does not start, the revision that the user left may be the only one that has served. */
 static const struct catalog_revision *fallback(const struct core *c, const struct function_state *f)
 {
-    bool on_trial =
-        f->current != NULL && !f->trial.stays && !has_served(&f->trial, &f->current->id);
-    return on_trial ? before(c, f) : NULL;
+    if (!is_on_trial(f) || f->trial.stays) {
+        return NULL;
+    }
+    const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
+    const struct catalog_revision *r = if_served(f, revision_previous(f, k));
+    return r != NULL ? r : if_served(f, catalog_revision_find(k, &f->trial.replaced));
 }
 
 static bool can_go_back(const struct core *c, const struct function_state *f)
@@ -173,22 +152,45 @@ static bool can_go_back(const struct core *c, const struct function_state *f)
     return r != NULL && objection(c, f, r) == NULL;
 }
 
-void trial_failed(struct function_state *f, enum status_code code, const char *message,
-                  uint64_t time_ms)
+static void node_note(struct trial *t, const char *node)
+{
+    for (uint32_t n = 0; n < t->nodes_count; n++) {
+        if (strcmp(t->nodes[n].text, node) == 0) {
+            return;
+        }
+    }
+    if (t->nodes_count < TRIAL_NODES_MAX) {
+        (void)snprintf(t->nodes[t->nodes_count++].text, sizeof t->nodes[0].text, "%s", node);
+    }
+}
+
+void trial_failed(struct core *c, struct core_time now, struct function_state *f, const char *node,
+                  enum status_code code, const char *message)
 {
     struct trial *t = &f->trial;
     bool same = digest_compare(&t->failed, &f->current->id) == 0;
     t->failed = f->current->id;
     t->failed_count = same ? t->failed_count + 1 : 1;
     (void)snprintf(t->words, sizeof t->words, "%s", message);
-    t->words_ms = time_ms;
+    t->words_ms = durable_wall_ms(c, now);
     t->own = own_fault(code);
     t->failures += t->own;
+    node_note(t, node);
+    struct fleet_choice next;
+    t->elsewhere = t->nodes_count < TRIAL_NODES_MAX &&
+                   fleet_choose(c->fleet, f->group, now.mono_us, &next) && !next.avoided;
+    if (t->elsewhere) {
+        decisions_of(c, now, ABOUT(.function = f->name),
+                     "a start failed on %s, so the next start goes to another node", node);
+    }
+    if (t->own && is_on_trial(f)) {
+        revision_records_prove(c, f, &f->current->id, PROOF_FAILED);
+    }
 }
 
 bool trial_goes_on(const struct core *c, const struct function_state *f)
 {
-    return f->trial.own && can_go_back(c, f);
+    return f->trial.elsewhere || (f->trial.own && can_go_back(c, f));
 }
 
 /* ---- The way back ---- */
@@ -234,16 +236,15 @@ void trial_tick(struct core *c, struct core_time now, struct function_state *f)
 {
     struct trial *t = &f->trial;
     /* A deploy that is on its way into the log must not be undone by what was decided before. */
-    if (t->failures < TRIAL_FAILURES_MAX || t->undoing || c->functions_pending > 0 ||
-        !nothing_serves(now, f) || !can_go_back(c, f)) {
+    if (t->failures < TRIAL_FAILURES_MAX || t->elsewhere || t->undoing ||
+        c->functions_pending > 0 || !nothing_serves(now, f) || !can_go_back(c, f)) {
         return;
     }
-    const struct catalog_revision *to = before(c, f);
+    const struct catalog_revision *to = fallback(c, f);
     struct way_back *w = mem_must(mem_zalloc(1, sizeof *w));
     *w = (struct way_back){.core = c, .from = f->current->id, .to = to->id};
     memcpy(w->function, f->name, sizeof w->function);
     t->undoing = true;
-    served_add(t, &to->id);
     const struct command cmd = {
         .type = COMMAND_FUNCTION_ROLLBACK,
         .by = "scheduler",
@@ -287,6 +288,11 @@ void trial_obstacle(const struct core *c, const struct function_state *f, char *
     const struct trial *t = &f->trial;
     bool failed = f->side->ready == 0 && t->failed_count > 0 && f->current != NULL &&
                   digest_compare(&t->failed, &f->current->id) == 0;
+    for (const struct instance *i = f->instances; i != NULL && f->side->starting > 0; i = i->next) {
+        if (f->pending_us == 0 && instance_fetch_explain(i, out, out_size)) {
+            return;
+        }
+    }
     if (f->pending_us != 0) {
         (void)snprintf(out, out_size, "%s", f->pending_why);
     } else if (f->side->refused > 0) {
@@ -306,7 +312,7 @@ enum trial_state trial_state(const struct core *c, struct core_time now,
     }
     bool wanted = f->side->starting > 0 || f->current->spec.scale_min > 0 ||
                   f->queued + durable_demand(c, f) > 0 || rollout_wanted(f) > 0;
-    if (t->failed_count >= (wanted ? TRIAL_FAILURES_MAX : 1) &&
+    if (t->failed_count >= (wanted ? TRIAL_FAILURES_MAX : 1) && !(wanted && t->elsewhere) &&
         digest_compare(&t->failed, &f->current->id) == 0) {
         return TRIAL_FAILED;
     }
@@ -315,4 +321,28 @@ enum trial_state trial_state(const struct core *c, struct core_time now,
                                                  : 0;
     bool waits = since_us != 0 && now.mono_us - since_us > WAITING_SHOWN_US;
     return !wanted ? TRIAL_IDLE : waits ? TRIAL_WAITING : TRIAL_STARTING;
+}
+
+bool trial_fails(const struct core *c, struct core_time now, const struct function_state *f)
+{
+    const struct trial *t = &f->trial;
+    if (t->failed_count == 0 || f->side->ready == 0) {
+        return t->failed_count > 0 && trial_state(c, now, f) == TRIAL_FAILED;
+    }
+    bool trying = f->side->starting > 0 || now.mono_us < f->side->backoff_until_us + TRYING_US;
+    return t->failed_count >= TRIAL_FAILURES_MAX && !t->elsewhere && trying &&
+           digest_compare(&t->failed, &f->side->id) == 0;
+}
+
+void trial_verdict(const struct core *c, const struct function_state *f, char out[REASON_BYTES_MAX])
+{
+    uint64_t since_ms = f->trial.started_ms != 0 ? f->trial.started_ms : f->current->time_ms;
+    size_t used = (size_t)snprintf(out, REASON_BYTES_MAX, "the current revision does not start");
+    secret_updates_since(c, &f->current->spec, since_ms, out + used, REASON_BYTES_MAX - used);
+}
+
+bool trial_suggests_rollback(const struct core *c, const struct function_state *f)
+{
+    const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
+    return revision_proof(f, f->current) != PROOF_SERVED && revision_previous(f, k) != NULL;
 }

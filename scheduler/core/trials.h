@@ -4,15 +4,17 @@
 
 #include "scheduler/core/parts.h"
 
-enum { TRIAL_SERVED_MAX = 4, TRIAL_FAILURES_MAX = 3 };
+enum { TRIAL_FAILURES_MAX = 3, TRIAL_NODES_MAX = 3 };
 
-/* Whether the current revision has proved itself. */
+/* Whether the current revision starts. */
 struct trial {
-    struct digest served[TRIAL_SERVED_MAX]; /* were ready under this leader, the last one first */
-    struct digest inherited;        /* the current revision when this scheduler began to lead */
     struct digest latest, replaced; /* the current revision, and the one before; zero: unknown */
-    bool seen;                      /* this leader has seen how the current revision became that */
-    bool own;                       /* the last failure was the revision's own fault */
+    uint64_t started_ms; /* when the newest instance of it that became ready was started */
+    /* the nodes on which its starts failed since an instance was ready */
+    struct name nodes[TRIAL_NODES_MAX];
+    uint32_t nodes_count;
+    bool elsewhere;    /* those are too few to judge it, and another node can take the next start */
+    bool own;          /* the last failure was the revision's own fault */
     uint32_t failures; /* its starts that failed by its own fault, since it became current */
     bool undoing;      /* the way back is on its way into the log */
     bool stays;        /* the way back was refused for good */
@@ -24,14 +26,15 @@ struct trial {
 };
 
 /* Called for each function when this scheduler begins to lead, or has restored a backup. */
-void trial_begin(const struct core *c, struct core_time now, struct function_state *f);
-/* The function has another current revision than before. */
-void trial_changed(struct function_state *f);
-/* An instance of that revision is ready. */
-void trial_ready(struct function_state *f, const struct digest *revision);
-/* A start of the current revision failed; UNAVAILABLE: for a reason that is not known. */
-void trial_failed(struct function_state *f, enum status_code code, const char *message,
-                  uint64_t time_ms);
+void trial_begin(struct core *c, struct function_state *f);
+/* The function was deployed, rolled back or deleted. */
+void trial_changed(struct core *c, struct function_state *f);
+/* The instance is ready, and its revision serves. */
+void trial_ready(struct core *c, const struct instance *i);
+/* A start of the current revision failed on that node, which is avoided already. UNAVAILABLE: for a
+ * reason that is not known. */
+void trial_failed(struct core *c, struct core_time now, struct function_state *f, const char *node,
+                  enum status_code code, const char *message);
 /* Whether those who waited for that start may go on waiting, for another try or for the revision
  * before. */
 bool trial_goes_on(const struct core *c, const struct function_state *f);
@@ -53,5 +56,12 @@ bool trial_withheld(const struct core *c, const struct function_state *f,
 const char *trial_words(const struct core *c, const struct function_state *f);
 enum trial_state trial_state(const struct core *c, struct core_time now,
                              const struct function_state *f);
+/* Whether starts of the current revision keep failing, even if earlier instances of it serve. */
+bool trial_fails(const struct core *c, struct core_time now, const struct function_state *f);
+/* Writes "the current revision does not start", and which secrets changed since it last did. */
+void trial_verdict(const struct core *c, const struct function_state *f,
+                   char out[REASON_BYTES_MAX]);
+/* Whether the current revision is not known to have started, and a rollback has a target. */
+bool trial_suggests_rollback(const struct core *c, const struct function_state *f);
 
 #endif

@@ -42,6 +42,7 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     char obstacle[REASON_BYTES_MAX];
     trial_obstacle(c, f, obstacle, sizeof obstacle);
     put(t, "start_why", VALUE_TEXT, obstacle);
+    put(t, "rollout", VALUE_TEXT, rollout_state(c, t->now, f));
     if (k->failed_count > 0) {
         put_digest(t, "failed_revision", &k->failed);
         put_number(t, "failed_starts", k->failed_count);
@@ -146,13 +147,21 @@ struct status ask_history(const struct core *c, const struct query *q, struct ta
 {
     const struct catalog_function *f;
     TRY(find_function(c, q->name, &f, msg));
-    struct catalog_revision *r;
+    static const char *const proofs[] = {[PROOF_UNKNOWN] = "unknown",
+                                         [PROOF_UNTRIED] = "untried",
+                                         [PROOF_FAILED] = "failed",
+                                         [PROOF_SERVED] = "served"};
+    const struct function_state *soft = function_state_find(c, f->name);
+    const struct catalog_revision *r, *previous = revision_previous(soft, f);
     DL_FOREACH(f->revisions, r) {
         row_begin(t);
         put_digest(t, "revision", &r->id);
         put_number(t, "index", r->index);
         put_number(t, "time_ms", r->time_ms);
         put_bool(t, "current", digest_compare(&r->id, &f->current) == 0);
+        put(t, "state", VALUE_TEXT, proofs[revision_proof(soft, r)]);
+        put_bool(t, "rolled_back", revision_is_rolled_back(soft, r));
+        put_bool(t, "rollback_target", r == previous);
     }
     return status_ok();
 }

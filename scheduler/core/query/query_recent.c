@@ -155,7 +155,7 @@ struct status ask_recent_functions(const struct core *c, const struct query *q, 
 {
     (void)msg;
     for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
-        bool fails = f->trial.failed_count > 0 && trial_state(c, t->now, f) == TRIAL_FAILED;
+        bool fails = trial_fails(c, t->now, f);
         bool told = f->current != NULL && (steps_of(f) != NULL || fails || f->pending_us != 0);
         if (!told || (q->name[0] != '\0' && strcmp(q->name, f->name) != 0) ||
             !gate_sees(c, f->name)) {

@@ -157,20 +157,38 @@ static const struct function_state *function_waiting(const struct core *c, const
     return j != NULL && j->lane != NULL ? j->function->state : function_state_find(c, name);
 }
 
-/* f may be NULL. */
-static void why_withheld(const struct core *c, const struct function_state *f, const char *name,
-                         struct table *t)
+static void row_now(struct table *t, const char *name, const char *text)
 {
+    row_begin(t);
+    put_number(t, "time_ms", t->now.unix_ms);
+    put(t, "subject", VALUE_TEXT, name);
+    put(t, "decision", VALUE_TEXT, text);
+}
+
+/* What holds up the function's starts. f may be NULL. */
+static void why_starts(const struct core *c, const struct function_state *f, const char *name,
+                       struct table *t)
+{
+    if (f == NULL || f->current == NULL) {
+        return;
+    }
     struct trial_withheld w;
-    char text[2 * sizeof w];
-    if (f != NULL && trial_withheld(c, f, &w)) {
-        (void)snprintf(text, sizeof text,
-                       "the current revision does not start, and %s; deploy a fix, or run %s",
-                       w.why, w.command);
-        row_begin(t);
-        put_number(t, "time_ms", t->now.unix_ms);
-        put(t, "subject", VALUE_TEXT, name);
-        put(t, "decision", VALUE_TEXT, text);
+    char verdict[REASON_BYTES_MAX], text[3 * REASON_BYTES_MAX];
+    trial_verdict(c, f, verdict);
+    if (trial_withheld(c, f, &w)) {
+        (void)snprintf(text, sizeof text, "%s, and %s; deploy a fix, or run %s", verdict, w.why,
+                       w.command);
+        row_now(t, name, text);
+    } else if (trial_fails(c, t->now, f)) {
+        row_now(t, name, verdict);
+    }
+    if (crash_loop_explain(t->now, f, text)) {
+        row_now(t, name, text);
+    }
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (instance_fetch_explain(i, text, sizeof text)) {
+            row_now(t, name, text);
+        }
     }
 }
 
@@ -304,7 +322,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         alerts_explain(c, q->name, t);
     }
     const struct function_state *waiting = shows ? function_waiting(c, q->name) : NULL;
-    why_withheld(c, waiting, q->name, t);
+    why_starts(c, waiting, q->name, t);
     why_limits(c, waiting, q->name, t);
     why_no_place(c, waiting, q->name, t);
     return t->count > 0 || q->name[0] == '\0' || subject_is_known(c, q->name)

@@ -94,12 +94,18 @@ static void a_rollback_goes_to_the_revision_before_or_to_a_prefix(void **state)
     world_deploy(w, "f", 2);
     world_deploy(w, "f", 3);
     user_admin(w, 7, "function.rollback", "f", NULL, NULL);
-    expect(w, "u1 reply 7 OK\n");
+    expect(
+        w,
+        "u1 reply 7 OK revision 02ab000000000000000000000000000000000000000000000000000000000000 "
+        "is current; none of its instances has been ready yet\n");
     const struct catalog_function *f = catalog_function_find(core_catalog(w->core), "f");
     struct digest expected = world_revision(2);
     assert_int_equal(digest_compare(&f->current, &expected), 0);
     user_admin(w, 8, "function.rollback", "f", "revision", "01ab");
-    expect(w, "u1 reply 8 OK\n");
+    expect(
+        w,
+        "u1 reply 8 OK revision 01ab000000000000000000000000000000000000000000000000000000000000 "
+        "is current; none of its instances has been ready yet\n");
     expected = world_revision(1);
     assert_int_equal(digest_compare(&f->current, &expected), 0);
 }
@@ -260,8 +266,9 @@ static void a_history_lists_revisions_oldest_first(void **state)
     world_deploy(w, "f", 2);
     user_query(w, 7, "history", "f");
     expect(w, "u1 records 7 OK rows=2\n");
-    expect_records(w, "current=false\nrevision=02ab");
-    expect_records(w, "current=true\n");
+    expect_records(
+        w, "current=false state=untried rolled_back=false rollback_target=true\nrevision=02ab");
+    expect_records(w, "current=true state=untried rolled_back=false rollback_target=false\n");
     user_query(w, 8, "history", "none");
     expect(w, "u1 records 8 NOT_FOUND rows=0 no function is named none\n");
 }

@@ -110,6 +110,7 @@ static void an_adopted_attempt_that_was_counted_as_lost_is_retried(void **state)
     agent_open(w, 1);
     forget_lines(w);
     struct instance_report i = report_n(w, 1, INSTANCE_READY);
+    i.revision = catalog_function_find(core_catalog(w->core), "f")->current;
     i.inflight = 1;
     struct attempt_report a = {.invocation = invocation_n(w, 2),
                                .attempt = 1,

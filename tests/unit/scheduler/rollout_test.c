@@ -521,40 +521,6 @@ static void a_deploy_on_its_way_is_not_undone(void **state)
     expect_function(w, " revision=01ab");
 }
 
-/* ---- What a successor knows ---- */
-
-static void lead_anew(struct world *w)
-{
-    world_follow(w, "");
-    world_lead(w, WORLD_TERM);
-    agent_register_empty(w, 1);
-    forget_lines(w);
-}
-
-static void a_new_leader_undoes_only_what_is_new(void **state)
-{
-    struct world *w = *state;
-    world_run(w, 700000);
-    world_deploy(w, "f", 2); /* Revision 1 was the current one for some time. */
-    lead_anew(w);
-    user_call(w, 1, 2, "f", "a", 60000);
-    for (unsigned n = 1; n <= 3; n++) {
-        fail_next(w, n, STATUS_FAILED);
-    }
-    world_run(w, 50);
-    expect_function(w, " revision=01ab");
-    world_deploy(w, "f", 3);
-    world_run(w, 700000);
-    lead_anew(w);
-    for (unsigned n = 5; n <= 8; n++) { /* i4 was of revision 1. */
-        user_call(w, 1, n, "f", "a", 60000);
-        world_run(w, 4100);
-        agent_ended(w, 1, n, STATUS_FAILED, "no database");
-    }
-    world_run(w, 50);
-    expect_function(w, " revision=03ab");
-}
-
 #define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -585,7 +551,6 @@ int main(void)
         LED(a_deploy_is_not_undone_while_old_instances_serve),
         LED(a_deploy_is_undone_when_the_old_instances_are_too_few),
         LED(a_deploy_on_its_way_is_not_undone),
-        LED(a_new_leader_undoes_only_what_is_new),
     };
     return cmocka_run_group_tests_name("handover", tests, NULL, NULL);
 }
