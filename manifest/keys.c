@@ -371,7 +371,7 @@ const struct manifest_key manifest_keys[] = {
              "together."},
     {NUMBER("startup_timeout", startup_timeout_ms, DURATION, 100, HOUR), .stored = {1, DAY},
      .default_number = 60 * SECOND,
-     .help = "Time limit for an instance to become ready."},
+     .help = "Time limit for an instance to become ready, excluding downloads."},
     {NUMBER("stop_grace", stop_grace_ms, DURATION, 100, MANIFEST_STOP_GRACE_MS_MAX),
      .stored = {0, MANIFEST_STOP_GRACE_MS_MAX}, .default_number = MANIFEST_STOP_GRACE_MS_DEFAULT,
      .flags = KEY_ZERO_IS_DEFAULT,

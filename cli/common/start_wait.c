@@ -12,6 +12,7 @@ enum { START_WAIT_MS = 60000, ASK_EVERY_MS = 50, ASK_EVERY_MS_MAX = 500, REVISIO
 struct waited {
     const char *function;
     char revision[DIGEST_STRING_BYTES]; /* empty: not known yet */
+    bool started;                       /* an instance is ready, and the rollout goes on */
 };
 
 static uint64_t now_ms(void)
@@ -56,7 +57,8 @@ static int did_not_start(const struct waited *w, const struct record *f)
 /* True: it is over, with that exit code. */
 static bool is_over(struct waited *w, const struct record *f, int *code)
 {
-    const char *start = record_value(f, "start");
+    /* Both are empty if the scheduler is too old to report them. */
+    const char *start = record_value(f, "start"), *rollout = record_value(f, "rollout");
     if (w->revision[0] == '\0') {
         (void)snprintf(w->revision, sizeof w->revision, "%s", record_value(f, "revision"));
     }
@@ -71,8 +73,14 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     } else if (strcmp(start, "waiting") == 0) {
         tell(w, "it is committed; an instance starts when a node has capacity: %s",
              record_value(f, "start_why"));
-    } else {
-        return strcmp(start, "starting") != 0; /* ready, idle, or a scheduler that does not say */
+    } else if (strcmp(start, "starting") == 0 || strcmp(rollout, "running") == 0) {
+        w->started = strcmp(start, "ready") == 0;
+        return false;
+    } else if (strcmp(rollout, "waiting") == 0) {
+        tell(w,
+             "the rollout is not finished, so the previous revision may still answer; see skep why "
+             "%s",
+             w->function);
     }
     return true;
 }
@@ -111,6 +119,7 @@ int start_wait(struct client *client, const char *function, const char *revision
         client_pause(client, pause_ms);
         pause_ms = 2 * pause_ms < ASK_EVERY_MS_MAX ? 2 * pause_ms : ASK_EVERY_MS_MAX;
     }
-    tell(&w, "it is committed, and no instance of it is ready yet; see skep why %s", function);
+    tell(&w, "it is committed, and %s yet; see skep why %s",
+         w.started ? "its rollout is not finished" : "no instance of it is ready", function);
     return CLI_DONE;
 }

@@ -1,5 +1,5 @@
 /* Waits until a revision that was committed serves: asks the leader until an instance of it is
- * ready, or none will be.
+ * ready and its rollout has finished, or until that cannot be expected.
  *
  * Thread: one, blocking. */
 #ifndef CLI_COMMON_START_WAIT_H

@@ -12,7 +12,7 @@
 const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_PROBLEM] = {.name = "Problem",
         TEXTS = "title code detail invocation? key?", NUMBERS = "status retry_after_ms?"},
-    [SHAPE_CHANGE] = {.name = "Change", NUMBERS = "index"},
+    [SHAPE_CHANGE] = {.name = "Change", NUMBERS = "index", TEXTS = "revision? warning?"},
     [SHAPE_HEALTH] = {.name = "Health", TEXTS = "code"},
     [SHAPE_DOCUMENT] = {.name = "Document", TEXTS = "openapi",
         .fields[SHAPE_IS_OBJECT] = "info paths components",
@@ -23,10 +23,11 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "index instances ready starting queued durable_queued durable_running dead "
                   "serving"},
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
-        TEXTS = "start? start_why? failed_revision? failed_why? serving_revision?",
+        TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout?",
         NUMBERS = "failed_starts? package_bytes", .manifest_keys = true},
     [SHAPE_REVISION] = {.name = "Revision",
-        TEXTS = "revision", NUMBERS = "index time_ms", BOOLS = "current"},
+        TEXTS = "revision state?", NUMBERS = "index time_ms",
+        BOOLS = "current rolled_back? rollback_target?"},
     [SHAPE_INSTANCE] = {.name = "Instance",
         TEXTS = "instance function node state revision origin origin_why",
         NUMBERS = "running concurrency startup_us memory_bytes memory_peak_bytes cpu_us gpus"},

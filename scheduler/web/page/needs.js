@@ -30,6 +30,7 @@ const KINDS = new Map(Object.entries({
   node_lost: ["bad", "node", "is lost"],
   namespace_full: ["warn", "other", "the namespace has reached a limit"],
   start_fails: ["bad", "function", "does not start"],
+  crash_loop: ["bad", "function", "keeps crashing"],
   never_fits: ["bad", "function", "fits on no node"],
   no_room: ["warn", "function", "waits for capacity"],
   starts_refused: ["warn", "function", "is refused by nodes"],
@@ -95,7 +96,7 @@ function explainFailures(need) {
   const steps = recent(need.object).data?.items ?? [];
   const revisions = live.asked(route.functionApi(need.object, "revisions"), { everyMs: 10000 }).data?.items ?? [];
   const current = revisions.find((revision) => revision.current);
-  if (revisions.length < 2 || revisions.some((revision) => revision.time_ms > current.time_ms)) return {};
+  if (!revisions.some((revision) => revision.rollback_target) || revisions.some((revision) => revision.time_ms > current.time_ms)) return {};
   const share = (some) => format.sum(some, "failures") / format.sum(some, "calls"); // NaN without calls
   const before = share(steps.filter((step) => step.time_ms + step.span_ms <= current.time_ms));
   const since = share(steps.filter((step) => step.time_ms + step.span_ms > current.time_ms));

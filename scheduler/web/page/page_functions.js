@@ -66,6 +66,7 @@ function revisionsCard(name) {
   return parts.card("Revisions", null, !answer.data ? parts.missing(answer, "function.read") : parts.table("Revisions", [
     { title: "Revision", cell: (r) => h("span.mono", { title: r.revision }, format.short(r.revision)) },
     { title: "Deployed", cell: (r) => h("time", { title: format.date(r.time_ms) }, `${format.age(r.time_ms)} ago`) },
+    { title: "Outcome", cell: (r) => (r.rolled_back ? "rolled back" : r.state) },
     { title: "State", class: "number", cell: (r) => (r.current ? parts.badge("good", "current") : parts.command(back(r), "roll back")) },
   ], answer.data.items.toSorted((a, b) => b.index - a.index), (r) => r.revision));
 }
