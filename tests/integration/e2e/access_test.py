@@ -271,7 +271,7 @@ class Team(ClusterCase):
             wait_for(lambda: self.cluster.skep("whoami", "--context", former, check=False).returncode == DENIED, f"{former} is refused")
 
     def test_a_token_is_shown_once(self) -> None:
-        create, listing, end = commands("token create")
+        create, listing, end, rotate = commands("token create")
         token = self.by("dev", *create).strip()
         self.assertRegex(token, r"^skep_[0-9a-f]{64}$")
         self.assertRegex(self.by("dev", *listing), r"\nci +invoker +shop +active ")
@@ -281,6 +281,8 @@ class Team(ClusterCase):
         self.fails(FAILED, *create, says="token ci already exists")
         self.fails(USAGE, "token", "create", "ever", "--for", "0s", says="--for")
         self.denied("dana", "token", "create", "hers", "--in", "shop")
+        self.assertRegex(self.by("dev", *rotate), rf"^(?!{token})skep_[0-9a-f]{{64}}\n$")
+        self.denied("dana", *rotate)
         self.by("dev", *end)
         self.assertNotIn("token.ci", self.by("dana", "access", "who", "function.call", "shop"))
 
