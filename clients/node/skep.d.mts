@@ -41,7 +41,7 @@ export class Unreachable extends SkepError {}
 export class Unknown extends SkepError {}
 
 export interface OutputOptions {
-  /** "auto" gives the value of JSON, null for nothing, and else a Buffer. */
+  /** "auto" gives the value of JSON, null for nothing, and else a Buffer. An integer that a number would change is a BigInt. */
   output?: "auto" | "bytes" | "text" | "json";
 }
 
@@ -79,7 +79,7 @@ export interface MapOptions extends SpawnOptions {
   errors?: "throw" | "return";
   /** How many may be spawned and not yet read; 1000. */
   window?: number;
-  /** false: large outputs that were read stay for their ttl, even when the cluster needs their space. */
+  /** Whether the cluster may reuse the space of large outputs that were read; by default only for a map without `key`. */
   release?: boolean;
   /** true: a line on standard error. */
   progress?: boolean | ((progress: Progress) => void);
@@ -122,23 +122,27 @@ export interface Outputs<Out> extends AsyncIterable<Out> {
   cancel(options?: CancelOptions): Promise<number>;
 }
 
-/** A payload is bytes as they are, null or undefined for nothing, and anything else as JSON. */
+/** A payload is bytes as they are, null or undefined for nothing, and anything else as JSON. A value that JSON would change is Invalid. */
 export interface SkepFunction<In = unknown, Out = unknown> {
   readonly name: string;
-  call(payload?: In, options?: CallOptions): Promise<Out>;
+  call(payload?: In | PromiseLike<In>, options?: CallOptions): Promise<Out>;
   /** Resolves once the cluster has promised to run it. */
-  spawn(payload?: In, options?: SpawnOptions): Promise<Invocation<Out>>;
+  spawn(payload?: In | PromiseLike<In>, options?: SpawnOptions): Promise<Invocation<Out>>;
   /** One durable invocation an input. */
-  map(inputs: Iterable<In> | AsyncIterable<In>, options?: MapOptions & { errors?: "throw" }): Outputs<Out>;
-  map(inputs: Iterable<In> | AsyncIterable<In>, options: MapOptions): Outputs<Out | SkepError>;
+  map(inputs: Iterable<In | PromiseLike<In>> | AsyncIterable<In>, options?: MapOptions & { errors?: "throw" }): Outputs<Out>;
+  map(inputs: Iterable<In | PromiseLike<In>> | AsyncIterable<In>, options: MapOptions): Outputs<Out | SkepError>;
 }
 
-/** What is not given comes from SKEP_URL, SKEP_TOKEN and SKEP_CA, or from web.json. */
+/** What is not given comes from SKEP_URL, SKEP_TOKEN, SKEP_TOKEN_FILE, SKEP_CA and HTTPS_PROXY, or from web.json. */
 export interface ClientOptions {
   url?: string;
   token?: string;
+  /** A file with the token. It is read again when the cluster refuses the token, and so are the environment and web.json. */
+  tokenFile?: string;
   /** A PEM file with the authority of the server's certificate; without one Node's authorities count. */
   ca?: string;
+  /** http://USER:PASSWORD@HOST:PORT, or false to connect directly. */
+  proxy?: string | false;
   /** For how long a request that may be repeated is repeated; one minute. */
   patience?: Duration;
 }

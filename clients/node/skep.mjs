@@ -7,12 +7,15 @@
 //     for await (const small of f.map(pictures, { progress: true })) ...
 
 import { randomBytes } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import http from "node:http";
-import https from "node:https";
+import net from "node:net";
 import { homedir } from "node:os";
-import { dirname, join } from "node:path";
-import { setImmediate as turn, setTimeout as delay } from "node:timers/promises";
+import { dirname, join, resolve as resolvePath } from "node:path";
+import { unescape } from "node:querystring";
+import { setImmediate as turn } from "node:timers/promises";
+import tls from "node:tls";
+import { types } from "node:util";
 
 export const version = "0.1.0";
 
@@ -24,11 +27,18 @@ const KEY_BYTES_MAX = 128;
 const INLINE_BYTES_MAX = 16 << 10; // a larger output takes space in the payload stores
 // What an answer may have.
 const BODY_BYTES_MAX = 256 << 20;
+// Connections of the whole process.
+const CONNECTIONS_MAX = 4096;
+const HANDSHAKES_MAX = 64;
 const IDLE_CONNECTIONS_MAX = 64;
 const IDLE_MS = 30_000; // skep-web closes a connection after 75 s, many proxies after 60
 const CONNECT_MS = 10_000;
 const ANSWER_MS = 30_000; // beyond the time that a request asks the server to wait
+const GRACE_MS = 1000; // the silence that ends a request once the caller's timeout has passed
+const RECONNECT_MS = 10_000; // for a server that restarts, where `patience` does not apply
 const LONG_WAIT_MS = 20_000;
+const SHARED_WAIT_MS = 1000; // on a connection that other waits may need
+const WRITE_BYTES_MAX = 64 << 10; // of a body at once, so that a slow upload shows progress
 const SHORT_WAIT_MS = 50;
 const MAP_WAIT_MS = 3000; // a map learns at the end of a wait that it is blocked
 const BLOCKED_MS = 12_000; // long enough for released outputs to be evicted, and for agents to send theirs again
@@ -88,6 +98,10 @@ const OF_REQUEST = new Map([
   ...["INVALID", "EXISTS", "CONFLICT", "UNSUPPORTED"].map((code) => [code, Invalid]),
 ]);
 
+// What the client notes on an error for its own use: the HTTP status, that no connection was made, and that the caller's timeout passed without an answer.
+const [STATUS, UNSENT, EXPIRED] = [Symbol("status"), Symbol("unsent"), Symbol("expired")];
+const marked = (error, mark, value = true) => Object.defineProperty(error, mark, { value, configurable: true });
+
 // Of a problem, an item of a batch, or an outcome.
 function errorOf(Kind, fields) {
   const error = new Kind(fields.detail || fields.message || fields.code);
@@ -144,7 +158,8 @@ function spawnOptions({ priority, at, delay, deadline, ttl, timeout, ...others }
   for (const [name, value] of Object.entries({ delay, deadline, ttl, timeout })) {
     if (value !== undefined) options[`${name}_ms`] = wholeMs(name, value);
   }
-  if (at !== undefined) options.at_ms = wholeMs("at", at instanceof Date ? at.getTime() : NaN);
+  if (at !== undefined && !(types.isDate(at) && at.getTime() >= 0)) throw new Invalid(`at: ${String(at)} is not a valid Date`);
+  if (at !== undefined) options.at_ms = wholeMs("at", at.getTime());
   return options;
 }
 
@@ -156,20 +171,96 @@ function keyOf(key, room = 0) {
   return key;
 }
 
-function encode(payload) {
-  let data;
-  if (payload === undefined || payload === null) data = Buffer.alloc(0);
-  else if (ArrayBuffer.isView(payload)) data = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
-  else if (payload instanceof ArrayBuffer) data = Buffer.from(payload);
-  else {
-    try {
-      data = Buffer.from(JSON.stringify(payload));
-    } catch (error) {
-      throw new Invalid(`the payload is neither bytes nor JSON: ${error.message}`);
-    }
+// JSON.stringify and JSON.parse know no integers beyond 2^53, so these pass through them as strings with this prefix.
+const NUMBER_MARK = randomBytes(16).toString("hex");
+const MARKED_NUMBER = new RegExp(`"${NUMBER_MARK}(-?\\d+)"`, "g");
+
+const isPromise = (value) => typeof value?.then === "function";
+const isBlob = (value) => typeof value?.arrayBuffer === "function" && typeof value.size === "number";
+const isBytes = (value) => ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value);
+
+// Why JSON.stringify would lose or change this value, whose toJSON has been applied.
+function jsonFault(value) {
+  if (typeof value === "number" && !Number.isFinite(value)) return `${value}, which JSON cannot hold`;
+  if (["function", "symbol", "undefined"].includes(typeof value)) return `${value === undefined ? "" : "a "}${typeof value}, which JSON cannot hold`;
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
+  if (isPromise(value)) return "a promise: await it first";
+  if (Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null) return undefined; // a plain object, of any realm
+  if (types.isMap(value)) return "a Map: convert it with Object.fromEntries";
+  if (types.isSet(value)) return "a Set: convert it to an array";
+  if (isBytes(value) || isBlob(value)) return "binary data: pass it as the whole payload, or convert it to base64 or an array";
+  if (typeof value.pipe === "function" || value[Symbol.asyncIterator]) return "a stream: read it first, for example with buffer() of node:stream/consumers";
+  if (value instanceof Error || types.isNativeError(value) || Object.keys(value).length === 0) {
+    return `an instance of ${value.constructor?.name || "a class"}, whose content JSON would lose: convert it, or give it a toJSON method`;
   }
-  if (data.length > PAYLOAD_BYTES_MAX) throw new Invalid(`the payload has ${data.length} bytes, at most ${PAYLOAD_BYTES_MAX} are allowed`);
+  return undefined;
+}
+
+function toJson(payload) {
+  const places = new Map(); // the holder and key of each object
+  const pathOf = (holder, key) => {
+    if (!places.has(holder)) return "payload";
+    const step = Array.isArray(holder) ? `[${key}]` : /^[A-Za-z_$][\w$]*$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
+    return pathOf(...places.get(holder)) + step;
+  };
+  function check(key, given) {
+    const value = typeof given === "object" && types.isBoxedPrimitive(given) ? given.valueOf() : given;
+    if (typeof value === "bigint") return `${NUMBER_MARK}${value}`;
+    if (Object.is(value, -0)) return `${NUMBER_MARK}-0`;
+    if (value === undefined && places.has(this) && !Array.isArray(this)) return value; // a property that is not set
+    const fault = value === null && types.isDate(this[key]) ? "an invalid Date" : jsonFault(value);
+    if (fault) throw new Invalid(`${pathOf(this, key)} is ${fault}`);
+    if (typeof value === "object" && value !== null && !places.has(value)) places.set(value, [this, key]);
+    return value;
+  }
+  try {
+    return JSON.stringify(payload, check).replace(MARKED_NUMBER, "$1");
+  } catch (error) {
+    throw error instanceof Invalid ? error : new Invalid(`the payload is neither bytes nor JSON: ${error?.message}`, { cause: error });
+  }
+}
+
+function checkSize(bytes) {
+  if (bytes > PAYLOAD_BYTES_MAX) throw new Invalid(`the payload has ${bytes} bytes, at most ${PAYLOAD_BYTES_MAX} are allowed`);
+}
+
+// A Buffer, or for a promise or a Blob a promise of it. Bytes are copied: the caller may reuse them while the request is queued.
+function encode(payload) {
+  if (payload === undefined || payload === null) return Buffer.alloc(0);
+  if (isBlob(payload)) checkSize(payload.size);
+  if (isPromise(payload) || isBlob(payload)) {
+    return Promise.resolve(isBlob(payload) ? payload.arrayBuffer() : payload).then(encode, (cause) => {
+      throw new Invalid(`the payload could not be read: ${cause?.message ?? cause}`, { cause });
+    });
+  }
+  if (isBytes(payload)) {
+    checkSize(payload.byteLength);
+    return Buffer.from(ArrayBuffer.isView(payload) ? new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength) : new Uint8Array(payload));
+  }
+  const data = Buffer.from(toJson(payload));
+  checkSize(data.length);
   return data;
+}
+
+// An integer becomes a BigInt unless a number both holds and prints it exactly.
+function fromJson(text) {
+  const value = JSON.parse(text);
+  if (!/\d{16}|\d[eE]\+?\d{3}/.test(text)) return value;
+  let quoted = false, large = false;
+  const exact = text.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
+    if (token === '"') quoted = !quoted;
+    const number = Number(token);
+    if (quoted || token === '"' || Math.abs(number) <= Number.MAX_SAFE_INTEGER) return token;
+    if (/[.eE]/.test(token)) {
+      if (Number.isFinite(number)) return token;
+      throw new RangeError(`${token.slice(0, 40)} is not a finite number`);
+    }
+    if (String(number) === token && BigInt(number) === BigInt(token)) return token;
+    large = true;
+    return `"${NUMBER_MARK}${token}"`;
+  });
+  const revive = (_, member) => (typeof member === "string" && member.startsWith(NUMBER_MARK) ? BigInt(member.slice(NUMBER_MARK.length)) : member);
+  return large ? JSON.parse(exact, revive) : value;
 }
 
 const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -179,7 +270,7 @@ function decode(data, output, invocation) {
   try {
     const text = UTF8.decode(data);
     if (output === "text") return text;
-    return text === "" ? null : JSON.parse(text);
+    return text === "" ? null : fromJson(text);
   } catch (error) {
     if (output === "auto") return data;
     throw errorOf(Failed, { message: `the output is not valid ${output}: ${error.message}`, invocation });
@@ -204,8 +295,49 @@ function pathPart(what, text) {
   return text;
 }
 
-async function sleep(ms, signal) {
-  await delay(ms, undefined, { signal }).catch(() => signal.throwIfAborted());
+// ---- Waiting ----
+
+// One listener serves all the requests that share a signal: Node warns of more than ten, and scans them on each change.
+const abortActions = new WeakMap();
+
+// Returns a function that removes the action.
+function onAbort(signal, action) {
+  if (!signal) return () => {};
+  if (!abortActions.has(signal)) {
+    abortActions.set(signal, new Set());
+    signal.addEventListener("abort", () => abortActions.get(signal).forEach((each) => each()), { once: true });
+  }
+  abortActions.get(signal).add(action);
+  return () => abortActions.get(signal).delete(action);
+}
+
+const NOT_YET = Symbol("not yet");
+
+// What `start` passes to its argument, or NOT_YET after the time.
+async function within(ms, signal, start) {
+  signal?.throwIfAborted();
+  let timer, forget;
+  try {
+    return await new Promise((resolve, reject) => {
+      forget = onAbort(signal, () => reject(signal.reason));
+      if (ms <= TIMER_MS_MAX) timer = setTimeout(resolve, Math.max(0, Math.ceil(ms)), NOT_YET);
+      start(resolve, reject);
+    });
+  } finally {
+    clearTimeout(timer);
+    forget();
+  }
+}
+
+const sleep = (ms, signal) => within(ms, signal, () => {});
+
+// The payload's bytes, within the caller's time.
+async function bodyOf(payload, until, signal) {
+  signal?.throwIfAborted();
+  const data = encode(payload);
+  const body = isPromise(data) ? await within(until - now(), signal, (resolve, reject) => data.then(resolve, reject)) : data;
+  if (body === NOT_YET) throw new Timeout("the timeout passed while the payload was awaited; nothing was sent");
+  return body;
 }
 
 // ---- Settings ----
@@ -215,43 +347,423 @@ function webFile() {
   return join(SKEP_CONTEXTS ? dirname(SKEP_CONTEXTS) : join(XDG_CONFIG_HOME || join(homedir(), ".config"), "skep"), "web.json");
 }
 
-function savedIn(path) {
-  let saved;
+const expandHome = (path) => (typeof path === "string" ? path.replace(/^~(?=$|[/\\])/, homedir) : path);
+
+// Accepts what editors and PowerShell write: UTF-8 or UTF-16, with or without a byte order mark.
+function readText(path, name = path) {
+  let data;
   try {
-    saved = JSON.parse(readFileSync(path, "utf8"));
+    data = readFileSync(path);
+  } catch (cause) {
+    throw new Invalid(`${name}: ${cause.message.split(",")[0]}`, { cause });
+  }
+  const [little, big] = [(data[0] === 0xff && data[1] === 0xfe) || data[1] === 0, (data[0] === 0xfe && data[1] === 0xff) || data[0] === 0];
+  try {
+    return new TextDecoder(little || big ? "utf-16le" : "utf-8", { fatal: true }).decode(big ? data.swap16() : data);
+  } catch {
+    throw new Invalid(`${name}: the file is neither UTF-8 nor UTF-16`);
+  }
+}
+
+// The parser's message without its quotation from the file, which may show the token.
+function syntaxFault(text, { message }) {
+  if (text.trim() === "") return "the file is empty";
+  const reason = message.replace(/(, \.*".*| in JSON.*| at position.*)/s, "").replace(/^".*/s, "Unexpected token");
+  const lines = text.slice(0, /at position (\d+)/.exec(message)?.[1]).split("\n");
+  return /at position/.test(message) ? `${reason}: line ${lines.length} column ${lines.at(-1).length + 1}` : reason;
+}
+
+function savedIn(path) {
+  let text, saved;
+  try {
+    text = readText(path);
+    saved = JSON.parse(text);
   } catch (error) {
-    if (error.code === "ENOENT") return {};
-    // The parser's own words would quote the file, and so the token.
-    throw new Invalid(`${path}: ${error.code ?? "not JSON"}`);
+    if (error.cause?.code === "ENOENT") return {};
+    throw error instanceof Invalid ? error : new Invalid(`${path}: not valid JSON: ${syntaxFault(text, error)}`);
   }
-  if (saved?.constructor !== Object || ["url", "token", "ca"].some((name) => typeof (saved[name] ?? "") !== "string")) {
-    throw new Invalid(`${path}: not an object with the strings url, token and ca`);
-  }
-  return saved;
+  if (saved?.constructor !== Object) throw new Invalid(`${path}: not an object with the strings url, token and ca`);
+  const wrong = ["url", "token", "ca"].find((name) => typeof (saved[name] ?? "") !== "string");
+  if (wrong) throw new Invalid(`${path}: ${wrong} is not a string`);
+  return { url: saved.url?.trim(), token: saved.token?.trim(), ca: saved.ca?.trim() };
+}
+
+// A relative path starts at web.json's directory, or else at the working directory.
+function savedCa(path, ca) {
+  const beside = resolvePath(dirname(path), expandHome(ca));
+  return existsSync(ca) && !existsSync(beside) ? ca : beside;
+}
+
+function tokenIn(path) {
+  const token = path && readText(expandHome(path)).trim();
+  if (path && !token) throw new Invalid(`${path}: the token file is empty`);
+  return token;
 }
 
 const bare = (url = "") => url?.replace(/\/+$/, "");
+const unbracketed = (host) => host.replace(/^\[(.*)\]$/, "$1");
 
 // Arguments come first, then the environment, then web.json.
-function settings({ url, token, ca }) {
+function settings({ url, token, tokenFile, ca, proxy }) {
   url ||= process.env.SKEP_URL;
-  token ||= process.env.SKEP_TOKEN;
+  token ||= tokenIn(tokenFile) || process.env.SKEP_TOKEN || tokenIn(process.env.SKEP_TOKEN_FILE);
   ca ||= process.env.SKEP_CA;
   const path = webFile();
-  let saved = {};
+  let saved = {}, caSource = "ca";
   try {
     saved = savedIn(path);
   } catch (error) {
     if (!(url && token)) throw error;
   }
   // Another address may be another cluster: it does not get the file's token, and the file's authority says nothing of it.
-  if (!url || bare(url) === bare(saved.url)) [url, token, ca] = [url || saved.url, token || saved.token, ca || saved.ca];
-  else if (!token && saved.token) throw new Invalid(`SKEP_TOKEN is not set, and the token in ${path} is not for ${url}`);
+  if (!url || bare(url) === bare(saved.url)) {
+    [url, token] = [url || saved.url, token || saved.token];
+    if (!ca && saved.ca) [ca, caSource] = [savedCa(path, saved.ca), `${path}: ca`];
+  } else if (!token && saved.token) throw new Invalid(`SKEP_TOKEN is not set, and the token in ${path} is not for ${url}`);
   if (!url || !token) {
     throw new Invalid(`${url ? "SKEP_TOKEN" : "SKEP_URL"} is not set, and ${path} does not have it: \`skep dev\` and \`skep token create --save\` write that file`);
   }
-  return { url, token: token.trim(), ca: ca || undefined };
+  if (!/^[!-~]+$/.test(token.trim())) throw new Invalid("the token has spaces or characters that are not ASCII");
+  return { url, token: token.trim(), ca: expandHome(ca || undefined), caSource, proxy: (proxy ?? environmentProxy(url)) || undefined };
 }
+
+function parseUrl(text) {
+  try {
+    return new URL(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function addressOf(url) {
+  const parts = parseUrl(url);
+  if (!["https:", "http:"].includes(parts?.protocol) || /[?#@\s]/.test(url)) {
+    throw new Invalid(`url: ${JSON.stringify(url)} is not an address such as https://HOST:PORT`);
+  }
+  const secure = parts.protocol === "https:";
+  if (!secure && !/^(localhost|127(\.\d+){3}|\[::1\])$/.test(parts.hostname)) {
+    throw new Invalid(`url: ${url} would send the token in the clear: http is allowed only for loopback`);
+  }
+  return { parts, secure, host: unbracketed(parts.hostname), port: Number(parts.port || (secure ? 443 : 80)) };
+}
+
+// Whether an entry of NO_PROXY covers the server: *, a domain, an IP address or a CIDR range, with an optional port.
+function bypasses(entry, host, port) {
+  const [, name, only] = /^(\[.*\]|[^:]*):(\d+)$/.exec(entry) ?? [];
+  if (only !== undefined) return Number(only) === port && bypasses(name, host, port);
+  if (entry === "*") return true;
+  if (!net.isIP(host)) return `.${host.replace(/\.+$/, "")}`.endsWith(`.${entry.replace(/^[*.]+|\.+$/g, "")}`);
+  const family = net.isIP(host), longest = family === 4 ? 32 : 128;
+  const [, base, bits = longest] = /^(.*?)(?:\/(\d+))?$/.exec(unbracketed(entry));
+  if (net.isIP(base) !== family || bits > longest) return false;
+  const range = new net.BlockList();
+  range.addSubnet(base, Number(bits), `ipv${family}`);
+  return range.check(host, `ipv${family}`);
+}
+
+let warnedOfProxy = false;
+
+function environmentProxy(url) {
+  const { secure, host, port } = addressOf(url);
+  const proxy = (process.env.https_proxy || process.env.HTTPS_PROXY || "").trim();
+  const entries = (process.env.no_proxy || process.env.NO_PROXY || "").toLowerCase().match(/[^,\s]+/g) ?? [];
+  if (!proxy || !secure || entries.some((entry) => bypasses(entry, host, port))) return undefined;
+  if (parseProxy(proxy)) return proxy;
+  if (!warnedOfProxy) process.emitWarning("HTTPS_PROXY is not an address such as http://HOST:PORT, so skep connects directly");
+  warnedOfProxy = true;
+  return undefined;
+}
+
+// Its name has no password.
+function parseProxy(url) {
+  const parts = typeof url === "string" ? parseUrl(url.includes("://") ? url : `http://${url}`) : undefined;
+  if (parts?.protocol !== "http:" || `${parts.pathname}${parts.search}${parts.hash}`.includes("@")) return undefined;
+  const credentials = Buffer.from(unescape(`${parts.username}:${parts.password}`)).toString("base64");
+  const headers = parts.username || parts.password ? { "proxy-authorization": `Basic ${credentials}` } : {};
+  return { name: parts.host, host: unbracketed(parts.hostname), port: Number(parts.port || 80), headers };
+}
+
+function secureContextOf({ ca, caSource }) {
+  const text = ca && readText(ca, `${caSource}: ${ca}`);
+  if (ca && !/-----BEGIN [\w ]*CERTIFICATE-----/.test(text)) throw new Invalid(`${caSource}: ${ca}: the file has no certificate in PEM form`);
+  return tls.createSecureContext({ ca: text });
+}
+
+// ---- HTTP/1.1 ----
+
+// Calls `fail` once the server has been silent for `limit` beyond the time when its answer is due, but for only GRACE_MS beyond the caller's time, `until`.
+// Each sign of life restarts it, so a slow transfer is not cut off.
+class Watchdog {
+  #timer;
+  #stopped = false;
+
+  constructor(limit, until, fail) {
+    Object.assign(this, { limit, until, fail });
+    this.restart();
+  }
+
+  restart(dueInMs = 0) {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    const ms = dueInMs + Math.min(this.limit, Math.max(0, this.until - now() - dueInMs) + GRACE_MS);
+    if (this.#stopped || !(ms <= TIMER_MS_MAX)) return;
+    // Timers run before the loop polls, and the answer may have come while the program was busy.
+    const timer = (this.#timer = setTimeout(() => setImmediate(() => this.#timer === timer && this.#bark()), ms));
+  }
+
+  #bark() {
+    this.fail(marked(new Error("no answer in time"), EXPIRED, now() >= this.until));
+  }
+
+  stop() {
+    this.#stopped = true;
+    this.restart();
+  }
+}
+
+// A socket with an agent of its own, through which node:http keeps it open between requests.
+class Connection {
+  idleSince; // undefined: it cannot be used again
+  #socket;
+  #agent = new http.Agent({ keepAlive: true, keepAliveMsecs: IDLE_MS, maxSockets: 1 });
+
+  constructor(link) {
+    this.link = link;
+    this.#agent.createConnection = () => this.#socket;
+  }
+
+  close() {
+    this.idleSince = undefined;
+    this.#socket?.destroy();
+  }
+
+  // The end of a connection is seen only when the loop has polled, which it has not while the program was busy. Two turns have one poll between them.
+  // They also let the socket become free, whose answer may have come before Node noted that the request was sent.
+  async usable() {
+    await turn();
+    await turn();
+    return this.#socket.readable && this.#socket.writable && Object.keys(this.#agent.freeSockets).length > 0 && now() - this.idleSince <= IDLE_MS;
+  }
+
+  // Runs `start(resolve, reject, watchdog)`. Any failure closes the connection, which is also what cancels a call.
+  async #step(limit, { until, signal }, start) {
+    let watchdog;
+    try {
+      return await within(Infinity, signal, (resolve, reject) => start(resolve, reject, (watchdog = new Watchdog(limit, until, reject))));
+    } catch (error) {
+      this.close();
+      throw error;
+    } finally {
+      watchdog?.stop();
+    }
+  }
+
+  async open(request) {
+    const { url, address, proxy, secureContext } = this.link;
+    const { host, port } = proxy ?? address;
+    await this.#step(CONNECT_MS, request, (resolve, reject) => {
+      this.#socket = net.connect({ host, port, noDelay: true }, resolve).on("error", reject);
+    });
+    this.#socket.setKeepAlive(true, IDLE_MS); // a call may be silent for hours
+    if (proxy) await this.#tunnel(request, proxy, `${address.parts.hostname}:${address.port}`);
+    if (!secureContext) return;
+    await this.#step(CONNECT_MS, request, (resolve, reject) => {
+      const options = { socket: this.#socket, secureContext, host: address.host, servername: net.isIP(address.host) ? "" : address.host };
+      this.#socket = tls.connect(options, resolve).on("error", (error) => {
+        const untrusted = `${url}: its certificate is not trusted: ${error.message}; set SKEP_CA to the CA certificate file`;
+        reject(this.#socket.authorizationError ? new Invalid(untrusted) : error);
+      });
+    });
+  }
+
+  #tunnel(request, proxy, authority) {
+    return this.#step(CONNECT_MS, request, (resolve, reject) => {
+      const headers = { host: authority, connection: "keep-alive", ...proxy.headers };
+      const asked = http.request({ method: "CONNECT", path: authority, headers, createConnection: () => this.#socket });
+      asked.on("error", reject).on("connect", ({ statusCode: status }, _, unread) => {
+        const hint = status === 407 ? "check the user and password in its URL" : "to connect directly, add the host to NO_PROXY";
+        if (status >= 300 && status < 500 && status !== 408 && status !== 429) {
+          reject(new Invalid(`the proxy ${proxy.name} refuses to connect to ${authority} (status ${status}); ${hint}`));
+        } else if (status >= 300 || unread.length > 0) reject(new Error(`no tunnel (status ${status})`));
+        else resolve();
+      });
+      asked.end();
+    });
+  }
+
+  exchange(request, path, headers) {
+    const { method, body = Buffer.alloc(0), waits = 0 } = request;
+    this.idleSince = undefined;
+    return this.#step(ANSWER_MS, request, (resolve, reject, watchdog) => {
+      const asked = http.request({ method, path, headers: { ...headers, "content-length": body.length }, agent: this.#agent }).on("error", reject);
+      let answered = false;
+      const write = (from) => {
+        const to = from + WRITE_BYTES_MAX;
+        watchdog.restart();
+        if (to >= body.length) asked.end(body.subarray(from), () => answered || watchdog.restart(waits));
+        else asked.write(body.subarray(from, to), (error) => error || answered || write(to));
+      };
+      asked.on("response", (response) => {
+        const chunks = [];
+        let size = 0;
+        answered = true;
+        watchdog.restart();
+        if (response.headers["content-length"] === undefined && response.headers["transfer-encoding"] === undefined) {
+          reject(new Error("the answer has no length, so it may be incomplete"));
+        }
+        response.on("error", reject).on("data", (chunk) => {
+          watchdog.restart();
+          size += chunk.length;
+          if (size > BODY_BYTES_MAX) reject(new Error(`a body of over ${BODY_BYTES_MAX} bytes`));
+          else chunks.push(chunk);
+        });
+        response.on("end", () => {
+          if (asked.writableEnded) this.idleSince = now();
+          resolve({ status: response.statusCode, headers: response.headers, body: Buffer.concat(chunks) });
+        });
+      });
+      write(0);
+    });
+  }
+}
+
+// ---- The connection pool ----
+
+// Each kind of request has a lane with its own queue, so that slow kinds cannot hold up the others. These are the most connections of a lane.
+// A "wait" for outcomes moves to the lane "long" if that has room; otherwise it lasts only SHARED_WAIT_MS.
+const LANES = { cancel: 16, poll: 32, spawn: 64, wait: 16, call: CONNECTIONS_MAX };
+const LONG_WAITS_MAX = 64;
+const LANE_RESERVE = 4; // connections that a lane gets however busy the others are
+
+// What the limit on open files allows, less some descriptors for the rest of the program.
+function connectionsMax() {
+  try {
+    const files = Number(/^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "latin1"))[1]);
+    return Math.min(CONNECTIONS_MAX, files - Math.max(32, Math.floor(files / 16)));
+  } catch {
+    return CONNECTIONS_MAX; // The pool shrinks if descriptors run out.
+  }
+}
+
+// Bounds the connections of all clients, since they share the process's descriptors. A ticket is a request's place in it:
+//
+//     queued -> admitted -> left
+//     queued <-> riding -> left     an admitted wait asks for this ticket's outcome along with its own
+//
+// A ticket has `link`, `lane`, `queuedAt`, `wake`, and `awaited`: the id of an invocation, if the ticket may ride or take riders.
+class Pool {
+  #most = connectionsMax();
+  #limit;
+  #queues = new Map(Object.keys(LANES).map((lane) => [lane, new Set()]));
+  #held = Object.fromEntries([...Object.keys(LANES), "long"].map((lane) => [lane, 0]));
+  #admitted = 0;
+  #connecting = 0;
+  #idle = new Set(); // oldest first
+
+  enter(ticket) {
+    if (this.#admitted === 0) this.#limit = this.#most;
+    this.#enqueue(ticket);
+    this.#dispatch();
+  }
+
+  connected(ticket) {
+    if (ticket.connecting) this.#connecting--;
+    ticket.connecting = false;
+    this.#dispatch();
+  }
+
+  // For a ticket in any state. Its riders get their outcomes, or queue again.
+  leave(ticket, outcomes) {
+    if (ticket.state === "queued") this.#queues.get(ticket.lane).delete(ticket);
+    if (ticket.state === "admitted") this.#count(ticket, -1);
+    ticket.state = "left";
+    for (const rider of ticket.riders.filter((each) => each.state === "riding")) {
+      rider.outcome = outcomes?.get(rider.awaited);
+      if (rider.outcome) rider.wake();
+      else this.#enqueue(rider);
+    }
+    if (ticket.connection?.idleSince === undefined) ticket.connection?.close();
+    else this.#idle.add(ticket.connection);
+    this.connected(ticket);
+  }
+
+  // For a process that is out of descriptors. Returns whether another request will give one back.
+  shrink() {
+    this.#limit = Math.min(this.#limit, this.#admitted - 1);
+    return this.#admitted > 1 || this.#idle.size > 0;
+  }
+
+  closeIdle(link) {
+    for (const connection of this.#idle) if (connection.link === link) this.#drop(connection);
+  }
+
+  #drop(connection) {
+    this.#idle.delete(connection);
+    connection.close();
+  }
+
+  #enqueue(ticket) {
+    ticket.state = "queued";
+    this.#queues.get(ticket.lane).add(ticket);
+  }
+
+  #count(ticket, change) {
+    this.#admitted += change;
+    this.#held[ticket.lane] += change;
+  }
+
+  #idleFor(ticket) {
+    return [...this.#idle].findLast((connection) => connection.link === ticket.link);
+  }
+
+  #reserve() {
+    return Math.min(LANE_RESERVE, this.#limit >> 4);
+  }
+
+  #hasSpare() {
+    return this.#admitted < this.#limit - (this.#queues.size - 1) * this.#reserve();
+  }
+
+  #mayWaitLong(ticket) {
+    return ticket.lane === "wait" && this.#hasSpare() && this.#held.long < Math.min(LONG_WAITS_MAX, this.#limit >> 3);
+  }
+
+  #mayAdmit(ticket) {
+    const held = this.#held[ticket.lane];
+    const hasRoom = this.#mayWaitLong(ticket) || held < this.#reserve() || (held < LANES[ticket.lane] && this.#hasSpare());
+    return held === 0 || (hasRoom && (this.#connecting < HANDSHAKES_MAX || this.#idleFor(ticket) !== undefined));
+  }
+
+  #admit(ticket) {
+    const queue = this.#queues.get(ticket.lane);
+    queue.delete(ticket);
+    let left = BATCH_ITEMS_MAX - 1;
+    for (const rider of ticket.awaited ? queue : []) {
+      if (left-- === 0) break;
+      if (!rider.awaited || rider.link !== ticket.link) continue;
+      queue.delete(rider);
+      rider.state = "riding";
+      ticket.riders.push(rider);
+    }
+    if (this.#mayWaitLong(ticket)) ticket.lane = "long";
+    Object.assign(ticket, { state: "admitted", connection: this.#idleFor(ticket) });
+    this.#count(ticket, 1);
+    ticket.connecting = !this.#idle.delete(ticket.connection);
+    if (ticket.connecting) this.#connecting++;
+    ticket.wake();
+  }
+
+  #dispatch() {
+    for (;;) {
+      const heads = [...this.#queues.values()].map(([head]) => head).filter((head) => head && this.#mayAdmit(head));
+      if (heads.length === 0) break;
+      this.#admit(heads.reduce((oldest, head) => (head.queuedAt < oldest.queuedAt ? head : oldest)));
+    }
+    for (const connection of this.#idle) if (this.#idle.size > Math.min(IDLE_CONNECTIONS_MAX, this.#limit - this.#admitted)) this.#drop(connection);
+  }
+}
+
+const pool = new Pool();
 
 // ---- Requests ----
 
@@ -264,151 +776,179 @@ function fieldsOf(answer, needed) {
     fields = null;
   }
   if (needed.every((name) => fields?.[name] !== undefined)) return fields;
+  if (answer.status === 413) throw new Invalid("the request body is too large for a proxy in front of Skep (status 413)");
   const Kind = answer.status >= 300 && answer.status < 500 ? Invalid : Unknown;
   throw new Kind(`the answer is not from Skep: status ${answer.status}, ${JSON.stringify(answer.body.toString("utf8", 0, 200))}`);
 }
 
-// The connections to one server. A request has method, path, parameters, body, key and signal; `waits`, how long the server may think; `needs`, the keys
-// of its answer where that is JSON; `NotFound`; and `reads`, if it changes nothing.
+const INVOCATION_ID = /^v-[0-7][0-9A-HJKMNP-TV-Z]{25}$/; // A malformed id would fail a whole batch.
+
+// What to send now: the server gets the time that is left, and the ids of the riders.
+function fitted(request, ticket) {
+  const waits = Math.ceil(Math.max(0, Math.min(request.waits ?? 0, request.until - now(), ticket.lane === "wait" ? SHARED_WAIT_MS : Infinity)));
+  if (request.method === "GET" && ticket.riders.length === 0) return { ...request, waits, parameters: { wait_ms: waits } };
+  if (request.ids) {
+    const body = Buffer.from(JSON.stringify({ ids: [...new Set([...request.ids, ...ticket.riders.map((rider) => rider.awaited)])], wait_ms: waits }));
+    return { ...request, method: "POST", path: "/outcomes", body, waits, needs: ["items", "errors"], NotFound: Invalid };
+  }
+  const shortened = request.delayed && request.lane === "call" && request.until < Infinity;
+  return shortened ? { ...request, waits, parameters: { timeout_ms: Math.max(1, waits) } } : request;
+}
+
+// The requests to one server. A request has method, path, lane, parameters, body, key, signal and NotFound, and:
+//
+//     waits       how long the server may think
+//     until       the end of the caller's timeout
+//     needs       the keys of its answer, where that is JSON
+//     ids         the invocations whose outcomes it reads; such a request changes nothing
+//     repeatable  false unless twice is harmless
+//     delayed     it has spent some of its timeout in the queue or on earlier tries
 class Link {
+  #given;
   #token;
-  #idleSince = new WeakMap();
-  #reached = false;
+  #reachedAt = -Infinity; // when the server last answered
+  #failure = { at: -Infinity }; // the last attempt to connect that failed
 
-  constructor({ url, token, ca }, patience) {
-    try {
-      this.address = new URL(url);
-    } catch {
-      this.address = undefined;
-    }
-    if (!["https:", "http:"].includes(this.address?.protocol) || /[?#@\s]/.test(url)) {
-      throw new Invalid(`url: ${JSON.stringify(url)} is not an address such as https://HOST:PORT`);
-    }
-    this.secure = this.address.protocol === "https:";
-    if (!this.secure && !/^(localhost|127(\.\d+){3}|\[::1\])$/.test(this.address.hostname)) {
-      throw new Invalid(`url: ${url} would send the token in the clear: http is allowed only for loopback`);
-    }
-    if (!/^[!-~]+$/.test(token)) throw new Invalid("the token has spaces or characters that are not ASCII");
-    const options = { keepAlive: true, keepAliveMsecs: IDLE_MS, maxFreeSockets: IDLE_CONNECTIONS_MAX };
-    try {
-      if (this.secure && ca) options.ca = readFileSync(ca);
-    } catch (error) {
-      throw new Invalid(`ca: ${error.message}`);
-    }
-    this.agent = new (this.secure ? https : http).Agent(options);
-    this.url = url;
+  constructor(given, patience) {
+    const found = settings(given);
+    this.address = addressOf(found.url);
+    this.secureContext = this.address.secure ? secureContextOf(found) : undefined;
+    this.proxy = found.proxy && parseProxy(found.proxy);
+    if (found.proxy && !this.proxy) throw new Invalid("proxy: not an address such as http://USER:PASSWORD@HOST:PORT");
+    if (this.proxy && !this.address.secure) throw new Invalid(`proxy: ${found.url} would show the token to the proxy: use https`);
+    this.url = found.url;
     this.patience = patience;
-    this.#token = token;
+    this.#given = given;
+    this.#token = found.token;
   }
 
-  idle() {
-    return Object.values(this.agent.freeSockets).flat();
-  }
-
-  // The end of a connection is seen only when the loop has polled, which it has not while the program was busy. Two turns have one poll between them.
-  // They also let the connection of the request before become idle, whose answer may have come before Node noted that it was sent.
-  async dropStale() {
-    await turn();
-    await turn();
-    for (const socket of this.idle()) {
-      if (!socket.readable || !socket.writable || now() - this.#idleSince.get(socket) > IDLE_MS) socket.destroy();
+  // Returns false if the process is out of descriptors, and the request should queue again.
+  async #connect(ticket, request) {
+    if (await ticket.connection?.usable()) return true;
+    ticket.connection?.close();
+    // Requests that queued behind a failed attempt share its failure, or each would wait for its own timeout in turn.
+    if (this.#reachedAt < ticket.queuedAt && ticket.queuedAt < this.#failure.at) throw marked(new Unreachable(this.#failure.message), UNSENT);
+    ticket.connection = new Connection(this);
+    try {
+      await ticket.connection.open(request);
+    } catch (error) {
+      request.signal?.throwIfAborted();
+      if (error instanceof SkepError) throw error;
+      if ([error, ...(error.errors ?? [])].some(({ code }) => code === "EMFILE" || code === "ENFILE") && pool.shrink()) return false;
+      const message = `${this.url}${this.proxy ? ` through the proxy ${this.proxy.name}` : ""}: ${error.message || error.code}`;
+      const unsent = error.syscall !== "getaddrinfo", expired = Boolean(error[EXPIRED]);
+      if (unsent && !expired) this.#failure = { at: now(), message };
+      throw marked(marked(new Unreachable(message), UNSENT, unsent), EXPIRED, expired);
     }
+    pool.connected(ticket);
+    return true;
   }
 
-  exchange({ method, path, parameters = {}, body = Buffer.alloc(0), key, waits = 0, signal }) {
-    // Not relative to the address: a path that begins with two slashes would name another host.
-    const target = new URL(`${this.address.origin}${bare(this.address.pathname)}/api/v1${path}`);
-    target.search = new URLSearchParams(parameters);
-    const headers = { authorization: `Bearer ${this.#token}`, "user-agent": `skep.mjs/${version}`, "content-length": body.length };
-    if (key) headers["idempotency-key"] = Buffer.from(key).toString("latin1");
-    return new Promise((resolve, reject) => {
-      const request = (this.secure ? https : http).request(target, { method, headers, agent: this.agent });
-      let socket, timer, sent = false, settled = false;
-      const settle = (how, value) => {
-        settled = true;
-        clearTimeout(timer);
-        signal?.removeEventListener("abort", abort);
-        how(value);
-      };
-      // Closing is also what cancels a call.
-      const giveUp = (reason) => {
-        if (settled) return;
-        settle(reject, reason);
-        request.destroy();
-      };
-      const abort = () => giveUp(signal.reason);
-      const broken = (error) => {
-        const why = error.message || error.code;
-        if (socket?.authorizationError) giveUp(new Invalid(`${this.url}: its certificate is not trusted: ${why}; set SKEP_CA to the CA certificate file`));
-        else giveUp(new (sent ? Unknown : Unreachable)(`${this.url}: ${why}`));
-      };
-      const within = (ms) => {
-        clearTimeout(timer);
-        if (!settled && ms <= TIMER_MS_MAX) timer = setTimeout(broken, ms, new Error("no answer in time"));
-      };
-      const connected = () => {
-        sent = true;
-        socket.setKeepAlive(true, IDLE_MS); // a call may be silent for hours
-        within(waits + ANSWER_MS);
-      };
-      signal?.addEventListener("abort", abort);
-      within(CONNECT_MS);
-      request.on("error", broken);
-      request.on("socket", (given) => {
-        socket = given;
-        if (request.reusedSocket) connected();
-        else socket.once(this.secure ? "secureConnect" : "connect", connected);
-      });
-      request.on("response", (response) => {
-        const chunks = [];
-        let size = 0;
-        if (response.headers["content-length"] === undefined && response.headers["transfer-encoding"] === undefined) {
-          broken(new Error("the answer has no length, so it may be incomplete"));
-        }
-        response.on("error", broken);
-        response.on("data", (chunk) => {
-          size += chunk.length;
-          if (size > BODY_BYTES_MAX) broken(new Error(`a body of over ${BODY_BYTES_MAX} bytes`));
-          else chunks.push(chunk);
-        });
-        response.on("end", () => {
-          this.#idleSince.set(socket, now());
-          settle(resolve, { status: response.statusCode, headers: response.headers, body: Buffer.concat(chunks) });
-        });
-      });
-      request.end(body);
-    });
-  }
-
-  async once(request) {
-    await this.dropStale();
-    request.signal?.throwIfAborted();
-    const answer = await this.exchange(request);
-    this.#reached = true;
-    if (answer.status >= 300) throw refusal(fieldsOf(answer, ["code"]), request.NotFound);
+  async #exchange(connection, request, token) {
+    const query = String(new URLSearchParams(request.parameters));
+    const headers = { host: this.address.parts.host, authorization: `Bearer ${token}`, "user-agent": `skep.mjs/${version}` };
+    if (request.key) headers["idempotency-key"] = Buffer.from(request.key).toString("latin1");
+    let answer;
+    try {
+      answer = await connection.exchange(request, `${bare(this.address.parts.pathname)}/api/v1${request.path}${query && "?"}${query}`, headers);
+    } catch (error) {
+      request.signal?.throwIfAborted();
+      throw marked(new Unknown(`${this.url}: ${error.message || error.code}`), EXPIRED, Boolean(error[EXPIRED]));
+    }
+    this.#reachedAt = now();
+    try {
+      if (answer.status >= 300) throw refusal(fieldsOf(answer, ["code"]), request.NotFound);
+    } catch (error) {
+      throw marked(error, STATUS, answer.status);
+    }
     return request.needs ? { ...answer, fields: fieldsOf(answer, request.needs) } : answer;
   }
 
-  // For a request that is harmless twice. A server that was never reached is taken for a wrong address, and is not waited for.
-  async repeat(request, until = Infinity) {
-    let doubted = false, giveUp;
+  // Queues for a connection and sends the request. Returns undefined if nothing was sent, and it should queue again.
+  async #once(request, token) {
+    const awaited = request.lane === "wait" && request.method === "GET" && INVOCATION_ID.test(request.ids[0]) ? request.ids[0] : undefined;
+    const ticket = { link: this, lane: request.lane, awaited, queuedAt: now(), riders: [] };
+    let outcomes;
+    try {
+      // A poll has no time of its own, but is still worth its turn.
+      await within(request.until - now() + (request.lane === "poll" ? ANSWER_MS : 0), request.signal, (wake) => {
+        pool.enter(Object.assign(ticket, { wake }));
+        request.delayed ||= ticket.state !== "admitted";
+      });
+      if (ticket.state === "admitted") {
+        if (!(await this.#connect(ticket, request))) return undefined;
+        const answer = await this.#exchange(ticket.connection, fitted(request, ticket), token);
+        if (ticket.riders.length === 0) return answer;
+        outcomes = new Map([...answer.fields.items, ...answer.fields.errors].map((each) => [each.invocation, each]));
+        ticket.outcome = outcomes.get(awaited) ?? { state: "queued" };
+      }
+    } finally {
+      pool.leave(ticket, outcomes);
+    }
+    if (!ticket.outcome) throw marked(marked(new Timeout("the timeout passed while the request waited for a connection; it was not sent"), UNSENT), EXPIRED);
+    if (ticket.outcome.state === undefined) throw refusal(ticket.outcome, Gone);
+    return { fields: ticket.outcome };
+  }
+
+  // Reads the token again from its source. Returns whether there is another token to try.
+  #renewToken(refused) {
+    try {
+      const fresh = settings(this.#given);
+      if (bare(fresh.url) === bare(this.url)) this.#token = fresh.token;
+    } catch (error) {
+      if (!(error instanceof Invalid)) throw error;
+    }
+    return this.#token !== refused;
+  }
+
+  // For how long after its first failure a request is tried again. A server that was never reached may be a wrong address.
+  #retryMs(request, error, doubted) {
+    if (!passes(error)) return 0;
+    if (request.repeatable && (doubted || this.#reachedAt > -Infinity)) return this.patience;
+    return error[UNSENT] ? Math.min(this.patience, RECONNECT_MS) : 0;
+  }
+
+  // Sends the request, and again while that is safe and may help.
+  async send(given) {
+    const request = { until: Infinity, repeatable: true, ...given };
+    let doubted = false, renewed = false, failedAt;
     for (let pause = 20; ; pause = Math.min(2 * pause, 2000)) {
-      // For a result; each try waits for what is left of the time.
-      if (request.method === "GET") request.parameters = { wait_ms: Math.ceil(Math.max(0, Math.min(request.waits, until - now()))) };
+      const token = this.#token;
+      let ms = pause * (0.5 + Math.random() / 2);
       try {
-        return { ...(await this.once(request)), doubted };
+        const answer = await this.#once(request, token);
+        if (answer) return { ...answer, doubted };
       } catch (error) {
         if (!(error instanceof SkepError)) throw error;
+        if (error[STATUS] === 401 && !error.invocation && !renewed && this.#renewToken(token)) {
+          renewed = request.delayed = true;
+          continue;
+        }
         doubted ||= error instanceof Unknown;
-        giveUp ??= Math.min(until, now() + this.patience);
-        const left = giveUp - now();
-        if (left <= 0 || !passes(error) || !(this.#reached || doubted)) {
-          if (request.reads) throw error instanceof Unknown ? new Unreachable(error.message) : error;
+        const at = now();
+        failedAt ??= at;
+        const left = Math.min(request.until, failedAt + this.#retryMs(request, error, doubted)) - at;
+        ms = Math.min(left, error.retryAfter ?? ms);
+        if (left <= 0 || (request.lane === "call" && ms >= request.until - at)) {
+          if (request.ids) throw error instanceof Unknown && !error[EXPIRED] ? new Unreachable(error.message) : error;
           throw doubted ? inDoubt(error) : error;
         }
-        await sleep(Math.min(left, error.retryAfter ?? pause * (0.5 + Math.random() / 2)), request.signal);
       }
+      request.delayed = true;
+      await sleep(ms, request.signal);
     }
+  }
+}
+
+// The outcome of an invocation, after a "wait" for its end or at once for a "poll".
+async function outcomeOf(link, id, lane, { until = Infinity, signal }) {
+  const request = { method: "GET", path: `/invocations/${id}/result`, lane, waits: lane === "wait" ? LONG_WAIT_MS : 0, needs: ["state"], ids: [id] };
+  try {
+    return (await link.send({ ...request, until, signal, NotFound: Gone })).fields;
+  } catch (error) {
+    // Older schedulers answer NOT_FOUND when the token ends during a wait. A wait that got no turn may have missed the outcome.
+    if (lane === "wait" && (error instanceof Gone || (error instanceof Timeout && error[UNSENT]))) return outcomeOf(link, id, "poll", { until, signal });
+    throw noted(error, { invocation: id });
   }
 }
 
@@ -417,9 +957,9 @@ class Link {
 export class Client {
   #link;
 
-  constructor({ url, token, ca, patience = 60_000, ...others } = {}) {
+  constructor({ url, token, tokenFile, ca, proxy, patience = 60_000, ...others } = {}) {
     noOthers(others);
-    this.#link = new Link(settings({ url, token, ca }), milliseconds("patience", patience));
+    this.#link = new Link({ url, token, tokenFile, ca, proxy }, milliseconds("patience", patience));
     this.url = this.#link.url;
   }
 
@@ -432,7 +972,7 @@ export class Client {
   }
 
   close() {
-    for (const socket of this.#link.idle()) socket.destroy();
+    pool.closeIdle(this.#link);
   }
 }
 
@@ -458,23 +998,22 @@ class Invocation {
     this.id = pathPart("invocation id", id);
   }
 
-  async #ask(request, until) {
+  async #delete(path, parameters, signal) {
     try {
-      return (await this.#link.repeat({ ...request, NotFound: Gone }, until)).fields;
+      await this.#link.send({ method: "DELETE", path: `/invocations/${this.id}${path}`, lane: "cancel", parameters, signal, NotFound: Gone });
     } catch (error) {
       throw noted(error, { invocation: this.id });
     }
   }
 
-  #outcome(waits, until, signal) {
-    return this.#ask({ method: "GET", path: `/invocations/${this.id}/result`, waits, needs: ["state"], reads: true, signal }, until);
-  }
-
   async result({ timeout, signal, ...others } = {}) {
     noOthers(others);
-    const until = timeout === undefined ? Infinity : now() + milliseconds("timeout", timeout);
+    const ms = timeout === undefined ? Infinity : milliseconds("timeout", timeout);
+    const until = now() + ms;
     for (;;) {
-      const outcome = await this.#outcome(LONG_WAIT_MS, until, signal);
+      const outcome = await outcomeOf(this.#link, this.id, ms > 0 ? "wait" : "poll", { until, signal }).catch((error) => {
+        throw error?.[EXPIRED] ? errorOf(NotEnded, { message: `the state of ${this.id} is not known: ${error.message}`, invocation: this.id }) : error;
+      });
       if (outcome.state !== "queued") return valueOf(outcome, this.#output);
       if (now() >= until) throw errorOf(NotEnded, { message: `${this.id} has not finished yet`, invocation: this.id });
     }
@@ -482,18 +1021,18 @@ class Invocation {
 
   async release({ signal, ...others } = {}) {
     noOthers(others);
-    await this.#ask({ method: "DELETE", path: `/invocations/${this.id}/result`, signal });
+    await this.#delete("/result", {}, signal);
   }
 
   async cancel({ reason, signal, ...others } = {}) {
     noOthers(others);
     try {
-      await this.#ask({ method: "DELETE", path: `/invocations/${this.id}`, parameters: reason ? { reason } : {}, signal });
+      await this.#delete("", reason ? { reason } : {}, signal);
       return true;
     } catch (error) {
       if (!(error instanceof Invalid && error.code === "CONFLICT")) throw error;
       // It has ended, perhaps by a try of this very request whose answer was lost.
-      return (await this.#outcome(0, Infinity, signal)).state === "canceled";
+      return (await outcomeOf(this.#link, this.id, "poll", { signal })).state === "canceled";
     }
   }
 }
@@ -515,16 +1054,18 @@ class SkepFunction {
     noOthers(others);
     const waits = timeout === undefined ? Infinity : wholeMs("timeout", timeout);
     const parameters = timeout === undefined ? {} : { timeout_ms: waits };
-    const request = { method: "POST", path: `${this.#path}/call`, parameters, body: encode(payload), waits, signal };
-    const answer = await (again ? this.#link.repeat(request, now() + waits) : this.#link.once(request));
+    const until = now() + waits;
+    const body = await bodyOf(payload, until, signal);
+    const answer = await this.#link.send({ method: "POST", path: `${this.#path}/call`, lane: "call", parameters, body, waits, until, repeatable: again, signal });
     return decode(answer.body, this.#output, answer.headers["skep-invocation"]);
   }
 
   async spawn(payload, { key, signal, ...options } = {}) {
     key = keyOf(key);
-    const request = { method: "POST", path: `${this.#path}/spawn`, parameters: spawnOptions(options), body: encode(payload), key, signal };
+    const request = { method: "POST", path: `${this.#path}/spawn`, lane: "spawn", parameters: spawnOptions(options), key, signal };
+    const body = await bodyOf(payload, Infinity, signal);
     try {
-      const { fields } = await this.#link.repeat({ ...request, needs: ["invocation"] });
+      const { fields } = await this.#link.send({ ...request, body, needs: ["invocation"] });
       return Object.assign(new Invocation(this.#link, fields.invocation, this.#output), { key, existing: Boolean(fields.existing) });
     } catch (error) {
       throw noted(error, { key });
@@ -557,7 +1098,17 @@ function warnOfUnread() {
   unread.clear();
 }
 
-const NOT_YET = Symbol("not yet");
+// What an iterator's result stands for: { done }, or { data } with the payload's bytes or with the error that takes its place. A promise if either is.
+function encoded(next) {
+  if (isPromise(next)) return Promise.resolve(next).then(encoded);
+  if (next.done) return next;
+  try {
+    const data = encode(next.value);
+    return isPromise(data) ? data.catch((error) => error).then((found) => ({ data: found })) : { data };
+  } catch (error) {
+    return { data: error };
+  }
+}
 
 // The next input stays awaited between two takes, so that results come while it does not.
 class Inputs {
@@ -571,27 +1122,17 @@ class Inputs {
     this.total = inputs.length ?? inputs.size ?? null;
   }
 
-  // The iterator's result, or NOT_YET.
+  // The next input as `encoded` gives it, or NOT_YET.
   async take(ms, signal) {
     if (!this.#coming) {
-      const next = this.#iterator.next();
-      if (typeof next.then !== "function") return next;
+      const next = encoded(this.#iterator.next());
+      if (!isPromise(next)) return next;
       const coming = (this.#coming = {});
       // One reaction for all takes: each race would leave its own on a promise that is slow.
       next.then((result) => (coming.result = result), (error) => (coming.failure = { error })).then(() => coming.wake?.());
     }
     const coming = this.#coming;
-    if (!coming.result && !coming.failure && !signal?.aborted) {
-      let timer;
-      await new Promise((wake) => {
-        coming.wake = wake;
-        signal?.addEventListener("abort", wake);
-        if (ms < Infinity) timer = setTimeout(wake, ms);
-      });
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", coming.wake);
-    }
-    signal?.throwIfAborted();
+    if (!coming.result && !coming.failure) await within(ms, signal, (wake) => (coming.wake = wake));
     if (coming.failure) throw coming.failure.error;
     if (coming.result) this.#coming = undefined;
     return coming.result ?? NOT_YET;
@@ -615,7 +1156,7 @@ class Outputs {
   #ended = new Map(); // values and errors, by index
   #large = new Map(); // ids of the ended with a large output, by index
   #unreleased = []; // ids of large outputs that are to be released
-  #releases; // also false once the server has refused to release
+  #keeps; // why outputs are not released, if they are not
   #blockedSince;
   #taken = 0;
   #given = 0;
@@ -623,18 +1164,20 @@ class Outputs {
   #failed = 0;
   #exhausted = false;
   #batch = 1; // grows while inputs come at once: one that was taken does not wait long for the next ones
+  #bodyBytesMax = Infinity; // of a batch, once a proxy has refused one as too large
   #sendAt = 0;
   #stuckSince;
   #reported;
   #reader;
 
-  constructor(of, inputs, { ordered = true, errors = "throw", window = 1000, key, progress = false, release = true, signal, ...options }) {
+  constructor(of, inputs, { ordered = true, errors = "throw", window = 1000, key, progress = false, release, signal, ...options }) {
     if (!["throw", "return"].includes(errors)) throw new Invalid(`errors: ${errors} is neither throw nor return`);
     if (!Number.isInteger(window) || window < 1) throw new Invalid(`window: ${window} is not a positive integer`);
     this.key = keyOf(key, 16);
     this.#plan = { ordered, errors, window, signal, options: spawnOptions(options), report: progress === true ? progressLine(of.name) : progress };
     this.#of = of;
-    this.#releases = release;
+    if (release === undefined && key !== undefined) this.#keeps = "a map with a key keeps its outputs unless you pass release: true";
+    else if (release !== undefined && !release) this.#keeps = "this map keeps its outputs because of release: false";
     this.#inputs = new Inputs(inputs);
     this.#reader = this.#read();
     if (!process.listeners("beforeExit").includes(warnOfUnread)) process.on("beforeExit", warnOfUnread);
@@ -671,12 +1214,11 @@ class Outputs {
         return false;
       }
       const index = this.#taken++;
-      try {
-        this.#unsent.set(index, encode(next.value).toString("base64"));
+      if (Buffer.isBuffer(next.data)) {
+        this.#unsent.set(index, next.data.toString("base64"));
         size += this.#unsent.get(index).length;
-      } catch (error) {
-        this.#end(index, error);
-      }
+      } else if (next.data instanceof SkepError) this.#end(index, next.data);
+      else throw next.data;
       if (now() > until) {
         this.#batch = 1;
         return false;
@@ -686,11 +1228,31 @@ class Outputs {
     return false;
   }
 
+  // The indexes of the unsent inputs that fit into a body, at least one, and that body.
+  #nextBatch() {
+    const items = new Map();
+    let size = 0;
+    for (const [index, payload] of this.#unsent) {
+      const item = JSON.stringify({ ...this.#plan.options, payload_base64: payload, key: `${this.key}-${index + 1}` });
+      size += item.length + 1;
+      if (items.size > 0 && size > this.#bodyBytesMax) break;
+      items.set(index, item);
+    }
+    return [[...items.keys()], Buffer.from(`{"items":[${[...items.values()].join()}]}`)];
+  }
+
   async #send() {
-    const indexes = [...this.#unsent.keys()];
-    const items = indexes.map((index) => ({ ...this.#plan.options, payload_base64: this.#unsent.get(index), key: `${this.key}-${index + 1}` }));
-    const request = { method: "POST", path: `${this.#of.path}/spawns`, body: Buffer.from(JSON.stringify({ items })), needs: ["items"] };
-    const { fields, doubted } = await this.#of.link.repeat({ ...request, signal: this.#plan.signal });
+    const [indexes, body] = this.#nextBatch();
+    let fields, doubted;
+    try {
+      const request = { method: "POST", path: `${this.#of.path}/spawns`, lane: "spawn", body, needs: ["items"], signal: this.#plan.signal };
+      ({ fields, doubted } = await this.#of.link.send(request));
+    } catch (error) {
+      if (error?.[STATUS] !== 413) throw error;
+      if (indexes.length > 1) this.#bodyBytesMax = body.length / 2;
+      else if (this.#unsent.delete(indexes[0])) this.#end(indexes[0], error);
+      return;
+    }
     if (fields.items.length !== indexes.length) throw new Unknown(`${indexes.length} spawns got ${fields.items.length} answers`);
     // A queue that is full of this map's own work empties.
     if (this.#stuckSince === undefined || this.#pending.size > 0 || fields.items.some((item) => item.code === "OK")) this.#stuckSince = now();
@@ -719,22 +1281,34 @@ class Outputs {
     if (this.#plan.ordered) all.sort((a, b) => a[1] - b[1]);
     else if (all.length > BATCH_ITEMS_MAX) waits = Math.min(waits, TURN_MS);
     const asked = new Map(all.slice(0, BATCH_ITEMS_MAX));
-    const body = Buffer.from(JSON.stringify({ ids: [...asked.keys()], wait_ms: Math.ceil(waits) }));
-    const request = { method: "POST", path: "/outcomes", body, waits, needs: ["items", "errors"], reads: true, signal: this.#plan.signal };
-    const { fields } = await this.#of.link.repeat(request);
+    const request = { method: "POST", path: "/outcomes", lane: waits > 0 ? "wait" : "poll", ids: [...asked.keys()], waits, signal: this.#plan.signal };
+    const { fields } = await this.#of.link.send(request);
     const end = (id, value) => this.#pending.delete(id) && this.#end(asked.get(id), value);
     for (const outcome of fields.items) {
-      if (this.#releases && outcome.output_bytes > INLINE_BYTES_MAX) this.#large.set(asked.get(outcome.invocation), outcome.invocation);
+      if (!this.#keeps && outcome.output_bytes > INLINE_BYTES_MAX) this.#large.set(asked.get(outcome.invocation), outcome.invocation);
       try {
         end(outcome.invocation, valueOf(outcome, this.#of.output));
       } catch (error) {
         end(outcome.invocation, error);
       }
     }
-    for (const item of fields.errors) end(item.invocation, refusal(item, Gone));
+    if (fields.errors.length > 0 && (waits === 0 || (await this.#isRefused(fields.errors[0].invocation)))) {
+      for (const item of fields.errors) end(item.invocation, refusal(item, Gone));
+    }
     // To the back: the others have their turn.
     for (const [id, index] of asked) if (this.#pending.delete(id)) this.#pending.set(id, index);
     this.#noteBlocked(fields.blocked, fields.items.length + fields.errors.length > 0);
+  }
+
+  // Confirms the error of a wait: older schedulers answer NOT_FOUND when the token ends meanwhile.
+  async #isRefused(id) {
+    try {
+      await outcomeOf(this.#of.link, id, "poll", { signal: this.#plan.signal });
+      return false;
+    } catch (error) {
+      if (!(error instanceof SkepError) || error[STATUS] === 401 || passes(error)) throw error;
+      return true;
+    }
   }
 
   // why: the reason why outputs cannot be stored.
@@ -746,20 +1320,22 @@ class Outputs {
     }
     if (!why || progressed) this.#blockedSince = undefined;
     else if (this.#blockedSince === undefined) this.#blockedSince = now();
-    else if (now() - this.#blockedSince >= Math.min(BLOCKED_MS, this.#of.link.patience)) throw new Busy(why);
+    else if (now() - this.#blockedSince >= Math.min(BLOCKED_MS, this.#of.link.patience)) throw new Busy(this.#keeps ? `${why}; ${this.#keeps}` : why);
   }
 
   // Lets the cluster evict what was read. The map does not depend on it, so no failure is thrown.
   async #release() {
-    while (this.#unreleased.length > 0 && this.#releases) {
+    while (this.#unreleased.length > 0 && !this.#keeps) {
       const ids = this.#unreleased.slice(0, BATCH_ITEMS_MAX);
       const body = Buffer.from(JSON.stringify({ ids }));
       try {
-        await this.#of.link.once({ method: "POST", path: "/releases", parameters: { lazy: "true" }, body, signal: this.#plan.signal });
+        const request = { method: "POST", path: "/releases", lane: "cancel", parameters: { lazy: "true" }, body, needs: ["errors"], repeatable: false };
+        const denied = (await this.#of.link.send({ ...request, signal: this.#plan.signal })).fields.errors.find((item) => item.code === "DENIED");
+        if (denied) throw refusal(denied);
       } catch (error) {
         if (!(error instanceof SkepError)) throw error;
         if ([Unreachable, Unknown, Busy].some((kind) => error instanceof kind)) return;
-        this.#releases = false;
+        this.#keeps = `this map cannot release its outputs: ${error.message}`;
       }
       this.#unreleased.splice(0, ids.length);
     }

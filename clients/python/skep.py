@@ -18,6 +18,8 @@ import collections
 import contextlib
 import dataclasses
 import datetime
+import errno
+import functools
 import ipaddress
 import itertools
 import json
@@ -29,12 +31,13 @@ import selectors
 import socket
 import ssl
 import sys
+import threading
 import time
 import urllib.parse
 import warnings
 import weakref
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Coroutine, Iterable, Iterator, Sequence, Sized
-from typing import TYPE_CHECKING, Any, Literal, TypedDict, TypeVar, Union
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict, TypeVar, Union
 
 if TYPE_CHECKING:
     import asyncio  # else where it is used: it takes longer to load than all the rest
@@ -58,15 +61,23 @@ _INLINE_BYTES_MAX = 16 << 10  # a larger output takes space in the payload store
 # What an answer may have.
 _HEAD_BYTES_MAX = 64 << 10
 _BODY_BYTES_MAX = 256 << 20
+_INTERIM_ANSWERS_MAX = 100
+# Connections of the whole process.
+_CONNECTIONS_MAX = 4096
+_HANDSHAKES_MAX = 64
 _IDLE_CONNECTIONS_MAX = 64
 _IDLE_S = 30.0  # skep-web closes a connection after 75 s, many proxies after 60
 _CONNECT_S = 10.0
 _ANSWER_S = 30.0  # beyond the time that a request asks the server to wait
+_GRACE_S = 1.0  # the silence that ends a request once the caller's timeout has passed
+_RECONNECT_S = 10.0  # for a server that restarts, where `patience` does not apply
 _LONG_WAIT_S = 20.0
+_SHARED_WAIT_S = 1.0  # on a connection that other waits may need
 _SHORT_WAIT_S = 0.05
 _MAP_WAIT_S = 3.0  # a map learns at the end of a wait that it is blocked
 _BLOCKED_S = 12.0  # long enough for released outputs to be evicted, and for agents to send theirs again
 _TURN_S = 0.25  # for the ends of some invocations, while others are not asked for
+_TIMER_S_MAX = 2_000_000  # poll() takes 31 bits of milliseconds
 
 
 # ---- Errors ----
@@ -80,6 +91,9 @@ class Error(Exception):
     key: str | None = None  # with which a spawn can be made again without being done twice
     index: int | None = None  # of a map's input, from 0
     retry_after: float | None = None  # seconds
+    _status = 0  # of the HTTP answer
+    _unsent = False  # no connection was made
+    _expired = False  # the caller's timeout passed without an answer
 
 
 class Failed(Error):
@@ -228,6 +242,8 @@ def _spawn_options(given: _Options) -> dict[str, Any]:
     times = {"delay": given["delay"], "deadline": given["deadline"], "ttl": given["ttl"], "timeout": given["timeout"]}
     options = {f"{name}_ms": _milliseconds(name, value) for name, value in times.items() if value is not None}
     if given["at"] is not None:
+        if not isinstance(given["at"], datetime.datetime):
+            raise Invalid(f"at: {given['at']!r} is not a datetime")
         options["at_ms"] = round(given["at"].timestamp() * 1000)
     if given["priority"] is not None:
         options["priority"] = given["priority"]
@@ -242,6 +258,32 @@ def _key(key: str | None, room: int = 0) -> str:
     return key
 
 
+_SURROGATE_PAIR = re.compile("[\ud800-\udbff][\udc00-\udfff]")
+
+
+def _json_fault(value: object) -> str | None:
+    """The path to the first member that JSON would change or cannot hold, and the reason."""
+    if isinstance(value, str):
+        return None if value.isascii() or not _SURROGATE_PAIR.search(value) else " has two surrogates that JSON would join into one character"
+    if isinstance(value, float):
+        return None if math.isfinite(value) else f" is {value}, which JSON cannot hold"
+    if value is None or isinstance(value, int):
+        return None
+    if isinstance(value, dict):
+        for key, member in value.items():
+            if not isinstance(key, str):
+                return f" has the key {key!r}, but JSON keys are strings: convert it with str()"
+            if fault := _json_fault(key) or _json_fault(member):
+                return f"[{key!r}]{fault}"
+        return None
+    if isinstance(value, (list, tuple)):
+        for index, member in enumerate(value):
+            if fault := _json_fault(member):
+                return f"[{index}]{fault}"
+        return None
+    return f" has the type {type(value).__name__}, which JSON cannot hold: convert it, or pass bytes as the whole payload"
+
+
 def _encode(payload: object) -> bytes:
     if payload is None:
         return b""
@@ -249,16 +291,23 @@ def _encode(payload: object) -> bytes:
         data = bytes(payload)
     else:
         try:
-            data = json.dumps(payload, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
-        except (TypeError, ValueError, RecursionError) as error:
+            if fault := _json_fault(payload):
+                raise Invalid(f"payload{fault}")
+            # Python's escape for a lone surrogate is also JSON's.
+            data = json.dumps(payload, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode(errors="backslashreplace")
+        except RecursionError:
+            raise Invalid("the payload contains itself, or is nested too deeply") from None
+        except ValueError as error:
             raise Invalid(f"the payload is neither bytes nor JSON: {error}") from None
     if len(data) > _PAYLOAD_BYTES_MAX:
         raise Invalid(f"the payload has {len(data)} bytes, at most {_PAYLOAD_BYTES_MAX} are allowed")
     return data
 
 
-def _no_constant(word: str) -> None:
-    raise ValueError(f"{word} is not valid JSON")
+def _finite(text: str) -> float:
+    if not math.isfinite(number := float(text)):
+        raise ValueError(f"{text[:40]} is not a finite float")
+    return number
 
 
 def _decode(data: bytes, output: Output, invocation_id: str | None) -> Any:
@@ -268,7 +317,7 @@ def _decode(data: bytes, output: Output, invocation_id: str | None) -> Any:
         text = data.decode()
         if output == "text":
             return text
-        return json.loads(text, parse_constant=_no_constant) if text else None
+        return json.loads(text, parse_constant=_finite, parse_float=_finite) if text else None
     except (ValueError, RecursionError) as error:
         if output == "auto":
             return data
@@ -289,10 +338,23 @@ def _value(outcome: dict[str, Any], output: Output) -> Any:
 class _Waiter:
     """Blocks the thread."""
 
+    def loop(self) -> object:
+        """The event loop that has to run for this waiter's requests to advance."""
+        return None
+
+    def alarm(self) -> tuple[Callable[[], None], Callable[[float | None], Coroutine[Any, Any, None]]]:
+        """A function that any thread may call, and a wait that this call ends."""
+        event = threading.Event()
+
+        async def wait(seconds: float | None) -> None:
+            event.wait(seconds)
+
+        return event.set, wait
+
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
 
-    async def resolve(self, host: str, port: int) -> Sequence[tuple[Any, ...]]:
+    async def resolve(self, host: str, port: int, seconds: float) -> Sequence[tuple[Any, ...]]:
         return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
 
     async def ready(self, sock: socket.socket, write: bool, seconds: float | None) -> bool:
@@ -305,15 +367,40 @@ class _Waiter:
 class _LoopWaiter(_Waiter):
     """Lets the event loop go on."""
 
+    def loop(self) -> asyncio.AbstractEventLoop:
+        import asyncio
+
+        return asyncio.get_running_loop()
+
+    def alarm(self) -> tuple[Callable[[], None], Callable[[float | None], Coroutine[Any, Any, None]]]:
+        import asyncio
+
+        loop = self.loop()
+        rung: asyncio.Future[None] = loop.create_future()
+
+        def ring() -> None:
+            with contextlib.suppress(RuntimeError):  # The loop is closed.
+                loop.call_soon_threadsafe(rung.set_result, None)
+
+        async def wait(seconds: float | None) -> None:
+            await asyncio.wait([rung], timeout=seconds)
+
+        return ring, wait
+
     async def sleep(self, seconds: float) -> None:
         import asyncio
 
         await asyncio.sleep(seconds)
 
-    async def resolve(self, host: str, port: int) -> Sequence[tuple[Any, ...]]:
+    async def resolve(self, host: str, port: int, seconds: float) -> Sequence[tuple[Any, ...]]:
         import asyncio
 
-        return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        with contextlib.suppress(socket.gaierror):  # An IP address needs no thread.
+            return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+        try:
+            return await asyncio.wait_for(self.loop().getaddrinfo(host, port, type=socket.SOCK_STREAM), seconds)
+        except asyncio.TimeoutError:
+            raise TimeoutError(f"no address for {host} in time") from None
 
     async def ready(self, sock: socket.socket, write: bool, seconds: float | None) -> bool:
         import asyncio
@@ -357,6 +444,7 @@ class _Answer:
     headers: dict[str, str]
     body: bytes
     doubted: bool = False  # the answer to an earlier try was lost
+    json: dict[str, Any] = dataclasses.field(default_factory=dict)  # the body, if the request needs JSON
 
     def fields(self, *needed: str) -> dict[str, Any]:
         """The body as a JSON object with these keys. What else a proxy or another server says tells nothing of what was done."""
@@ -364,24 +452,32 @@ class _Answer:
             found = json.loads(self.body)
             if isinstance(found, dict) and all(name in found for name in needed):
                 return found
+        if self.status == 413:
+            raise Invalid("the request body is too large for a proxy in front of Skep (status 413)")
         kind = Invalid if 300 <= self.status < 500 else Unknown
         raise kind(f"the answer is not from Skep: status {self.status}, {self.body[:200]!r}")
 
 
-class _Connection:
-    """Raises OSError when it breaks or the deadline passes, and ValueError over an answer that is no HTTP."""
+def _silence_s(limit: float, until: float, due: float = 0.0) -> float:
+    """How long the server may stay silent: `limit` beyond the time when its answer is due, but only _GRACE_S beyond the caller's time, `until`."""
+    now = time.monotonic()
+    return math.inf if due == math.inf else max(0.0, due - now) + min(limit, max(0.0, until - max(now, due)) + _GRACE_S)
 
-    def __init__(self, sock: socket.socket) -> None:
-        self.sock = sock
+
+class _Connection:
+    """Raises OSError when it breaks or stays silent too long, and ValueError over an answer that is no HTTP. A slow transfer is not cut off."""
+
+    def __init__(self, sock: socket.socket, owner: object) -> None:
+        self.sock, self.owner = sock, owner
         self.waiter = _BLOCKING
-        self.deadline: float | None = None
+        self.limit, self.until, self.due = _CONNECT_S, math.inf, 0.0  # for _silence_s
         self.unread = bytearray()
         self.pid = os.getpid()
         self.idle_since: float | None = None  # None: it cannot be used again
 
     async def wait(self, write: bool) -> None:
-        left = None if self.deadline is None else max(0.0, self.deadline - time.monotonic())
-        if not await self.waiter.ready(self.sock, write, left):
+        left = _silence_s(self.limit, self.until, self.due)
+        if not await self.waiter.ready(self.sock, write, left if left < _TIMER_S_MAX else None):
             raise TimeoutError("no answer in time")
 
     async def step(self, action: Callable[[], _T], write: bool = False) -> _T:
@@ -396,7 +492,7 @@ class _Connection:
                 wants_write = write
             await self.wait(wants_write)
 
-    async def connect(self, address: Any, tls: ssl.SSLContext | None, host: str) -> None:
+    async def connect(self, address: Any) -> None:
         self.sock.setblocking(False)
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # A call may be silent for hours. These notice within a minute that the server's machine has gone.
@@ -410,9 +506,19 @@ class _Connection:
         number = self.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
         if number:
             raise OSError(number, os.strerror(number))
-        if tls is not None:
-            self.sock = secured = tls.wrap_socket(self.sock, server_hostname=host, do_handshake_on_connect=False)
-            await self.step(secured.do_handshake)
+
+    async def tunnel(self, proxy: _Proxy, authority: str) -> None:
+        await self.send(f"CONNECT {authority} HTTP/1.1\r\nHost: {authority}\r\n{proxy.header}\r\n".encode())
+        _, status, _ = await self.head()
+        if 300 <= status < 500 and status not in (408, 429):
+            hint = "check the user and password in its URL" if status == 407 else "to connect directly, add the host to NO_PROXY"
+            raise Invalid(f"the proxy {proxy.name} refuses to connect to {authority} (status {status}); {hint}")
+        if status >= 300 or self.unread:
+            raise ConnectionError(f"no tunnel (status {status})")
+
+    async def secure(self, tls: ssl.SSLContext, host: str) -> None:
+        self.sock = secured = tls.wrap_socket(self.sock, server_hostname=host, do_handshake_on_connect=False)
+        await self.step(secured.do_handshake)
 
     def usable(self) -> bool:
         """A server that has closed the connection, or is about to, has sent something."""
@@ -439,7 +545,7 @@ class _Connection:
         del self.unread[:size]
         return data
 
-    async def until(self, end: bytes) -> str:
+    async def line(self, end: bytes) -> str:
         while (at := self.unread.find(end)) < 0:
             if len(self.unread) > _HEAD_BYTES_MAX:
                 raise ValueError(f"headers of over {_HEAD_BYTES_MAX} bytes")
@@ -449,51 +555,264 @@ class _Connection:
 
     async def chunks(self) -> bytes:
         body = bytearray()
-        while size := int((await self.until(b"\r\n")).partition(";")[0], 16):
+        while size := int((await self.line(b"\r\n")).partition(";")[0], 16):
             body += await self.take(size)
-            if await self.until(b"\r\n") or len(body) > _BODY_BYTES_MAX:
+            if await self.line(b"\r\n") or len(body) > _BODY_BYTES_MAX:
                 raise ValueError("a chunk that is too long")
-        while await self.until(b"\r\n"):
+        while await self.line(b"\r\n"):
             pass
         return bytes(body)
 
+    async def head(self) -> tuple[str, int, dict[str, str]]:
+        """The HTTP version, status and headers of the final answer."""
+        for _ in range(_INTERIM_ANSWERS_MAX + 1):
+            first, *lines = (await self.line(b"\r\n\r\n")).split("\r\n")
+            found = re.match(r"HTTP/(1\.[01]) ([1-5]\d\d)\b", first)
+            if not found:
+                raise ValueError(f"not an HTTP answer: {first[:80]!r}")
+            if int(found[2]) >= 200:
+                return found[1], int(found[2]), {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+        raise ValueError(f"over {_INTERIM_ANSWERS_MAX} interim answers")
+
     async def answer(self) -> _Answer:
-        first, *lines = (await self.until(b"\r\n\r\n")).split("\r\n")
-        status = re.match(r"HTTP/1\.[01] ([2-5]\d\d)\b", first)
-        if not status:
-            raise ValueError(f"not an HTTP answer: {first[:80]!r}")
-        headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+        version, status, headers = await self.head()
+        self.due = 0.0
         if headers.get("transfer-encoding", "").lower() == "chunked":
             body = await self.chunks()
         elif "content-length" in headers:
             body = await self.take(int(headers["content-length"]))
         else:
             raise ValueError("the answer has no length, so it may be incomplete")
-        if first.startswith("HTTP/1.1") and "close" not in headers.get("connection", "").lower() and not self.unread:
+        if version == "1.1" and "close" not in headers.get("connection", "").lower() and not self.unread:
             self.idle_since = time.monotonic()
-        return _Answer(int(status[1]), headers, body)
+        return _Answer(status, headers, body)
 
-    async def exchange(self, request: bytes) -> _Answer:
-        self.idle_since = None
-        rest = memoryview(request)
-        try:
+    async def send(self, data: bytes) -> bool:
+        """Returns whether the peer took all of it. A server that refuses a request before its end has said why."""
+        rest = memoryview(data)
+        with contextlib.suppress(ConnectionError, ssl.SSLError):
             while rest:
                 rest = rest[await self.step(lambda: self.sock.send(rest), write=True):]
-        except (ConnectionError, ssl.SSLError):
-            pass  # A server that refuses a request before its end has said why.
+        return not rest
+
+    async def exchange(self, request: bytes, waits: float) -> _Answer:
+        self.idle_since, self.limit = None, _ANSWER_S
+        whole = await self.send(request)
+        self.due = time.monotonic() + waits
         answer = await self.answer()
-        if rest:
+        if not whole:
             self.idle_since = None
         return answer
 
 
-def _close_all(connections: collections.deque[_Connection]) -> None:
-    with contextlib.suppress(IndexError):
-        while True:
-            connections.pop().sock.close()
+# ---- The connection pool ----
+
+# Each kind of request has a lane with its own queue, so that slow kinds cannot hold up the others. These are the most connections of a lane.
+# A "wait" for outcomes moves to the lane "long" if that has room; otherwise it lasts only _SHARED_WAIT_S.
+_LANES = {"cancel": 16, "poll": 32, "spawn": 64, "wait": 16, "call": _CONNECTIONS_MAX}
+_LONG_WAITS_MAX = 64
+_LANE_RESERVE = 4  # connections that a lane gets however busy the others are
+
+
+def _connections_max() -> int:
+    """What the limit on open files allows, less some descriptors for the rest of the program."""
+    try:
+        files = os.sysconf("SC_OPEN_MAX")
+    except (AttributeError, ValueError, OSError):
+        files = 512
+    return _CONNECTIONS_MAX if files < 0 else min(_CONNECTIONS_MAX, files - max(32, files // 16))
+
+
+class _Ticket:
+    """A request's place in the pool.
+
+        queued -> admitted -> left
+        queued <-> riding -> left     an admitted wait asks for this ticket's outcome along with its own
+    """
+
+    def __init__(self, owner: object, lane: str, waiter: _Waiter, awaited: str | None) -> None:
+        self.owner, self.lane, self.loop = owner, lane, waiter.loop()
+        self.ring, self.wait = waiter.alarm()
+        self.awaited = awaited  # the id of an invocation, if the ticket may ride or take riders
+        self.state = "queued"
+        self.queued_at = time.monotonic()
+        self.connection: _Connection | None = None
+        self.connecting = False
+        self.riders: list[_Ticket] = []
+        self.outcome: dict[str, Any] | None = None  # of a rider
+
+
+class _Pool:
+    """Bounds the connections of all clients, threads and event loops, since they share the process's descriptors."""
+
+    def __init__(self) -> None:
+        self.lock = threading.RLock()  # Finalizers and signal handlers may enter it again.
+        self.limit = _connections_max()
+        self.queues: dict[tuple[str, object], collections.OrderedDict[_Ticket, None]] = {}  # by lane and event loop; none is empty
+        self.held: collections.Counter[object] = collections.Counter()  # admitted tickets by lane, and by lane and event loop
+        self.admitted = self.connecting = 0
+        self.idle: dict[_Connection, None] = {}  # oldest first
+
+    def enter(self, ticket: _Ticket) -> None:
+        with self.lock:
+            if not self.admitted and not self.queues:
+                self.limit = _connections_max()
+            self.enqueue(ticket)
+            self.dispatch()
+
+    def connected(self, ticket: _Ticket) -> None:
+        with self.lock:
+            self.connecting -= ticket.connecting
+            ticket.connecting = False
+            self.dispatch()
+
+    def leave(self, ticket: _Ticket, outcomes: dict[str, dict[str, Any]]) -> None:
+        """For a ticket in any state. Its riders get their outcomes, or queue again."""
+        with self.lock:
+            if ticket.state == "queued":
+                self.dequeue(ticket)
+            if ticket.state == "admitted":
+                self.count(ticket, -1)
+            ticket.state = "left"
+            for rider in (each for each in ticket.riders if each.state == "riding"):
+                rider.outcome = outcomes.get(rider.awaited or "")
+                if rider.outcome is None:
+                    self.enqueue(rider)
+                else:
+                    rider.ring()
+            # Closing is also what cancels the call of a caller who is interrupted.
+            if ticket.connection is not None and ticket.connection.idle_since is None:
+                ticket.connection.sock.close()
+            elif ticket.connection is not None:
+                self.idle[ticket.connection] = None
+            self.connected(ticket)
+
+    def shrink(self) -> bool:
+        """For a process that is out of descriptors. Returns whether another request will give one back."""
+        with self.lock:
+            self.limit = min(self.limit, self.admitted - 1)
+            return self.admitted > 1 or bool(self.idle)
+
+    def close_idle(self, owner: object) -> None:
+        with self.lock:
+            for connection in list(self.idle):
+                if connection.owner is owner:
+                    self.drop(connection)
+
+    # The caller of the following methods holds the lock.
+
+    def drop(self, connection: _Connection) -> None:
+        self.idle.pop(connection, None)
+        connection.sock.close()
+
+    def enqueue(self, ticket: _Ticket) -> None:
+        ticket.state = "queued"
+        self.queues.setdefault((ticket.lane, ticket.loop), collections.OrderedDict())[ticket] = None
+
+    def dequeue(self, ticket: _Ticket) -> None:
+        queue = self.queues.get((ticket.lane, ticket.loop), collections.OrderedDict())
+        queue.pop(ticket, None)
+        if not queue:
+            self.queues.pop((ticket.lane, ticket.loop), None)
+
+    def count(self, ticket: _Ticket, change: int) -> None:
+        self.admitted += change
+        for key in (ticket.lane, (ticket.lane, ticket.loop)):
+            self.held[key] += change
+            if not self.held[key]:
+                del self.held[key]
+
+    def idle_for(self, ticket: _Ticket) -> _Connection | None:
+        return next((each for each in reversed(list(self.idle)) if each.owner is ticket.owner), None)
+
+    def reserve(self) -> int:
+        return min(_LANE_RESERVE, self.limit // 16)
+
+    def has_spare(self) -> bool:
+        return self.admitted < self.limit - (len(_LANES) - 1) * self.reserve()
+
+    def may_wait_long(self, ticket: _Ticket) -> bool:
+        return ticket.lane == "wait" and self.has_spare() and self.held["long"] < min(_LONG_WAITS_MAX, self.limit // 8)
+
+    def may_admit(self, ticket: _Ticket) -> bool:
+        # The lane's connections may all belong to an event loop that is stopped, or that is blocked by this very request.
+        if not self.held[ticket.lane, ticket.loop]:
+            return True
+        held = self.held[ticket.lane]
+        has_room = self.may_wait_long(ticket) or held < self.reserve() or (held < _LANES[ticket.lane] and self.has_spare())
+        return has_room and (self.connecting < _HANDSHAKES_MAX or self.idle_for(ticket) is not None)
+
+    def admit(self, ticket: _Ticket) -> None:
+        self.dequeue(ticket)
+        if ticket.awaited:
+            behind = list(itertools.islice(self.queues.get((ticket.lane, ticket.loop), ()), _BATCH_ITEMS_MAX - 1))
+            ticket.riders = [each for each in behind if each.awaited and each.owner is ticket.owner]
+        for rider in ticket.riders:
+            self.dequeue(rider)
+            rider.state = "riding"
+        if self.may_wait_long(ticket):
+            ticket.lane = "long"
+        ticket.state, ticket.connection = "admitted", self.idle_for(ticket)
+        self.count(ticket, 1)
+        if ticket.connection is None:
+            ticket.connecting = True
+            self.connecting += 1
+        else:
+            self.idle.pop(ticket.connection, None)
+        ticket.ring()
+
+    def dispatch(self) -> None:
+        while heads := [head for queue in list(self.queues.values()) if queue and self.may_admit(head := next(iter(queue)))]:
+            self.admit(min(heads, key=lambda ticket: ticket.queued_at))
+        while self.idle and len(self.idle) > min(_IDLE_CONNECTIONS_MAX, self.limit - self.admitted):
+            self.drop(next(iter(self.idle)))
+
+
+_pool = _Pool()
+
+
+def _close_idle(owner: object) -> None:
+    _pool.close_idle(owner)
+
+
+def _reset_pool() -> None:
+    """A forked child has neither the parent's threads nor its turn on the connections."""
+    global _pool
+    inherited, _pool = _pool, _Pool()
+    for connection in inherited.idle:
+        connection.sock.close()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_reset_pool)
 
 
 # ---- Settings ----
+
+
+class _Settings(NamedTuple):
+    url: str
+    token: str
+    ca: str | None
+    ca_source: str  # for messages
+    proxy: str | None
+
+
+class _Given(NamedTuple):
+    """The arguments of a Client."""
+
+    url: str | None = None
+    token: str | None = None
+    token_file: str | None = None
+    ca: str | None = None
+    proxy: str | Literal[False] | None = None
+
+
+class _Proxy(NamedTuple):
+    name: str  # without the password
+    host: str
+    port: int
+    header: str
 
 
 def _web_file() -> str:
@@ -502,22 +821,54 @@ def _web_file() -> str:
     return os.path.join(folder, "web.json")
 
 
-def _saved(path: str) -> dict[str, Any]:
+def _read_text(path: str) -> str:
+    """Accepts what editors and PowerShell write: UTF-8 or UTF-16, with or without a byte order mark."""
     try:
-        with open(path, encoding="utf-8") as f:
-            saved = json.load(f)
-    except FileNotFoundError:
-        return {}
-    except (OSError, ValueError) as error:
-        raise Invalid(f"{path}: {error}") from None
-    if not isinstance(saved, dict) or not all(isinstance(saved.get(name) or "", str) for name in ("url", "token", "ca")):
+        with open(path, "rb") as f:
+            data = f.read()
+        encoding = "utf-16-le" if data[:2] == b"\xff\xfe" or data[1:2] == b"\0" else "utf-16-be" if data[:2] == b"\xfe\xff" or data[:1] == b"\0" else "utf-8"
+        return data.decode(encoding).removeprefix("\ufeff")
+    except OSError as error:
+        raise Invalid(f"{path}: {error.strerror}") from error
+    except UnicodeError:
+        raise Invalid(f"{path}: the file is neither UTF-8 nor UTF-16") from None
+
+
+def _saved(path: str) -> dict[str, str]:
+    try:
+        text = _read_text(path)
+        saved = json.loads(text)
+    except Invalid as error:
+        if isinstance(error.__cause__, FileNotFoundError):
+            return {}
+        raise
+    except (ValueError, RecursionError) as error:
+        raise Invalid(f"{path}: not valid JSON: {error if text.strip() else 'the file is empty'}") from None
+    if not isinstance(saved, dict):
         raise Invalid(f"{path}: not an object with the strings url, token and ca")
-    return saved
+    for name in ("url", "token", "ca"):
+        if not isinstance(saved.get(name) or "", str):
+            raise Invalid(f"{path}: {name} is not a string")
+    return {name: (saved.get(name) or "").strip() for name in ("url", "token", "ca")}
 
 
-def _settings(url: str | None, token: str | None, ca: str | None) -> tuple[str, str, str | None]:
+def _saved_ca(path: str, ca: str) -> str:
+    """A relative path starts at web.json's directory, or else at the working directory."""
+    ca = os.path.expanduser(ca)
+    beside = os.path.join(os.path.dirname(path), ca)
+    return ca if os.path.exists(ca) and not os.path.exists(beside) else beside
+
+
+def _token_in(path: str | None) -> str | None:
+    if path and not (token := _read_text(os.path.expanduser(path)).strip()):
+        raise Invalid(f"{path}: the token file is empty")
+    return token if path else None
+
+
+def _settings(given: _Given) -> _Settings:
     """Arguments come first, then the environment, then web.json."""
-    url, token, ca = url or os.environ.get("SKEP_URL"), token or os.environ.get("SKEP_TOKEN"), ca or os.environ.get("SKEP_CA")
+    url, ca, ca_source = given.url or os.environ.get("SKEP_URL"), given.ca or os.environ.get("SKEP_CA"), "ca"
+    token = given.token or _token_in(given.token_file) or os.environ.get("SKEP_TOKEN") or _token_in(os.environ.get("SKEP_TOKEN_FILE"))
     path = _web_file()
     try:
         saved = _saved(path)
@@ -526,13 +877,32 @@ def _settings(url: str | None, token: str | None, ca: str | None) -> tuple[str, 
             raise
         saved = {}
     # Another address may be another cluster: it does not get the file's token, and the file's authority says nothing of it.
-    if not url or url.rstrip("/") == (saved.get("url") or "").rstrip("/"):
-        url, token, ca = url or saved.get("url"), token or saved.get("token"), ca or saved.get("ca")
+    if not url or url.rstrip("/") == saved.get("url", "").rstrip("/"):
+        url, token = url or saved.get("url"), token or saved.get("token")
+        if not ca and saved.get("ca"):
+            ca, ca_source = _saved_ca(path, saved["ca"]), f"{path}: ca"
     elif not token and saved.get("token"):
         raise Invalid(f"SKEP_TOKEN is not set, and the token in {path} is not for {url}")
     if not url or not token:
         raise Invalid(f"{'SKEP_TOKEN' if url else 'SKEP_URL'} is not set, and {path} does not have it: `skep dev` and `skep token create --save` write that file")
-    return url, token.strip(), ca or None
+    if not re.fullmatch(r"[!-~]+", token.strip()):
+        raise Invalid("the token has spaces or characters that are not ASCII")
+    proxy = _environment_proxy(url) if given.proxy is None else given.proxy
+    return _Settings(url, token.strip(), os.path.abspath(os.path.expanduser(ca)) if ca else None, ca_source, proxy or None)
+
+
+def _address(url: str) -> tuple[urllib.parse.SplitResult, str, int]:
+    """The URL's parts, host and port."""
+    try:
+        parts = urllib.parse.urlsplit(url)
+        host, port = parts.hostname or "", parts.port or (443 if parts.scheme == "https" else 80)
+    except ValueError as error:
+        raise Invalid(f"url: {url!r}: {error}") from None
+    if parts.scheme not in ("https", "http") or not host or not re.fullmatch(r"[!-~]+", url) or re.search("[?#@]", url):
+        raise Invalid(f"url: {url!r} is not an address such as https://HOST:PORT")
+    if parts.scheme == "http" and not _is_loopback(host):
+        raise Invalid(f"url: {url} would send the token in the clear: http is allowed only for loopback")
+    return parts, host, port
 
 
 def _is_loopback(host: str) -> bool:
@@ -540,6 +910,44 @@ def _is_loopback(host: str) -> bool:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:
         return host == "localhost"
+
+
+def _bypasses(entry: str, host: str, port: int) -> bool:
+    """Whether an entry of NO_PROXY covers the server: *, a domain, an IP address or a CIDR range, with an optional port."""
+    if found := re.fullmatch(r"(\[.*\]|[^:]*):([0-9]+)", entry):
+        return int(found[2]) == port and _bypasses(found[1], host, port)
+    try:
+        address = ipaddress.ip_address(host)
+    except ValueError:
+        return entry == "*" or f".{host.rstrip('.')}".endswith(f".{entry.lstrip('*.').rstrip('.')}")
+    try:
+        return entry == "*" or address in ipaddress.ip_network(entry.strip("[]"), strict=False)
+    except ValueError:
+        return False
+
+
+def _environment_proxy(url: str) -> str | None:
+    parts, host, port = _address(url)
+    proxy = (os.environ.get("https_proxy") or os.environ.get("HTTPS_PROXY") or "").strip()
+    entries = (os.environ.get("no_proxy") or os.environ.get("NO_PROXY") or "").lower().replace(",", " ").split()
+    if not proxy or parts.scheme != "https" or any(_bypasses(entry, host, port) for entry in entries):
+        return None
+    try:
+        _parse_proxy(proxy)
+    except Invalid:
+        warnings.warn("HTTPS_PROXY is not an address such as http://HOST:PORT, so skep connects directly", RuntimeWarning)
+        return None
+    return proxy
+
+
+def _parse_proxy(url: str) -> _Proxy:
+    with contextlib.suppress(ValueError, TypeError):
+        parts = urllib.parse.urlsplit(url if "://" in url else f"http://{url}")
+        if parts.scheme == "http" and parts.hostname and "@" not in parts.path + parts.query + parts.fragment:
+            credentials = base64.b64encode(urllib.parse.unquote_to_bytes(f"{parts.username}:{parts.password or ''}")).decode()
+            header = "" if parts.username is None else f"Proxy-Authorization: Basic {credentials}\r\n"
+            return _Proxy(parts.netloc.rpartition("@")[2], parts.hostname, parts.port or 80, header)
+    raise Invalid("proxy: not an address such as http://USER:PASSWORD@HOST:PORT")
 
 
 def _path_part(what: str, text: str) -> str:
@@ -551,49 +959,73 @@ def _path_part(what: str, text: str) -> str:
 # ---- The client ----
 
 
+_INVOCATION_ID = re.compile(r"v-[0-7][0-9A-HJKMNP-TV-Z]{25}")  # A malformed id would fail a whole batch.
+
+
 @dataclasses.dataclass
 class _Request:
     method: str
     path: str
+    lane: str
     parameters: dict[str, Any] = dataclasses.field(default_factory=dict)
     body: bytes = b""
     key: str | None = None
-    waits: float | None = 0.0  # how long the server may think; None: for ever
+    waits: float = 0.0  # how long the server may think
+    until: float = math.inf  # the end of the caller's timeout
     needs: tuple[str, ...] = ()  # keys of the answer, where that is JSON
     not_found: type[Error] = Invalid
-    changes: bool = True
+    ids: list[str] = dataclasses.field(default_factory=list)  # the invocations whose outcomes it reads; such a request changes nothing
+    repeatable: bool = True  # twice is harmless
+    delayed: bool = False  # it has spent some of its timeout in the queue or on earlier tries
+
+    def fitted(self, ticket: _Ticket) -> _Request:
+        """What to send now: the server gets the time that is left, and the ids of the riders."""
+        waits = max(0.0, min(self.waits, self.until - time.monotonic(), _SHARED_WAIT_S if ticket.lane == "wait" else math.inf))
+        if self.method == "GET" and not ticket.riders:
+            return dataclasses.replace(self, waits=waits, parameters={"wait_ms": math.ceil(waits * 1000)})
+        if self.ids:
+            ids = list(dict.fromkeys([*self.ids, *(rider.awaited for rider in ticket.riders)]))
+            body = json.dumps({"ids": ids, "wait_ms": math.ceil(waits * 1000)}).encode()
+            return _Request("POST", "/outcomes", self.lane, body=body, waits=waits, until=self.until, needs=("items", "errors"))
+        if self.delayed and "timeout_ms" in self.parameters and self.lane == "call":
+            return dataclasses.replace(self, waits=waits, parameters={"timeout_ms": _milliseconds("timeout", waits)})
+        return self
 
 
 class Client:
-    """A cluster's API, and the connections to it. What is not given comes from SKEP_URL, SKEP_TOKEN and SKEP_CA, or from web.json.
+    """A cluster's API. What is not given comes from SKEP_URL, SKEP_TOKEN, SKEP_TOKEN_FILE, SKEP_CA and HTTPS_PROXY, or from web.json.
 
+    token_file: a file with the token. It is read again when the cluster refuses the token, and so are the environment and web.json.
     ca: a PEM file with the authority of the server's certificate; without one the system's authorities count.
+    proxy: http://USER:PASSWORD@HOST:PORT, or False to connect directly.
     patience: for how long a request that may be repeated is repeated.
     """
 
-    def __init__(self, url: str | None = None, token: str | None = None, *, ca: str | os.PathLike[str] | None = None, patience: Duration = 60) -> None:
-        self._settings = self.url, token, ca = _settings(url, token, os.fspath(ca) if ca else None)
-        self._patience = _seconds("patience", patience)
+    def __init__(self, url: str | None = None, token: str | None = None, *, token_file: str | os.PathLike[str] | None = None,
+                 ca: str | os.PathLike[str] | None = None, proxy: str | Literal[False] | None = None, patience: Duration = 60) -> None:
+        given = _Given(url, token, os.fspath(token_file) if token_file else None, os.fspath(ca) if ca else None, proxy)
+        self._open(given, _settings(given), _seconds("patience", patience))
+
+    def _open(self, given: _Given, settings: _Settings, patience: float) -> None:
+        self._given, self._settings, self._patience, self.url = given, settings, patience, settings.url
+        parts, self._host, self._port = _address(self.url)
         try:
-            parts = urllib.parse.urlsplit(self.url)
-            self._host, self._port = parts.hostname or "", parts.port or (443 if parts.scheme == "https" else 80)
-        except ValueError as error:
-            raise Invalid(f"url: {self.url!r}: {error}") from None
-        if parts.scheme not in ("https", "http") or not self._host or not re.fullmatch(r"[!-~]+", self.url) or re.search("[?#@]", self.url):
-            raise Invalid(f"url: {self.url!r} is not an address such as https://HOST:PORT")
-        if parts.scheme == "http" and not _is_loopback(self._host):
-            raise Invalid(f"url: {self.url} would send the token in the clear: http is allowed only for loopback")
-        if not re.fullmatch(r"[!-~]+", token):
-            raise Invalid("the token has spaces or characters that are not ASCII")
-        try:
-            self._tls = ssl.create_default_context(cafile=ca) if parts.scheme == "https" else None
+            self._tls = ssl.create_default_context(cafile=settings.ca) if parts.scheme == "https" else None
         except OSError as error:
-            raise Invalid(f"ca: {ca}: {error}") from None
+            reason = "the file has no certificate in PEM form" if isinstance(error, ssl.SSLError) else error.strerror
+            raise Invalid(f"{settings.ca_source}: {settings.ca}: {reason}") from None
+        self._proxy = _parse_proxy(settings.proxy) if settings.proxy else None
+        if self._proxy and not self._tls:
+            raise Invalid(f"proxy: {self.url} would show the token to the proxy: use https")
         self._base = parts.path.rstrip("/") + "/api/v1"
-        self._headers = f"Host: {parts.netloc}\r\nAuthorization: Bearer {token}\r\nUser-Agent: skep.py/{__version__}\r\n"
-        self._idle: collections.deque[_Connection] = collections.deque()
-        self._reached = False
-        weakref.finalize(self, _close_all, self._idle)
+        self._headers = f"Host: {parts.netloc}\r\nUser-Agent: skep.py/{__version__}\r\n"
+        self._owner = object()  # marks this client's connections in the pool, which must not keep the client alive
+        self._reached_at = -math.inf  # when the server last answered
+        self._failed_at, self._failure = -math.inf, ""  # the last attempt to connect that failed
+        weakref.finalize(self, _close_idle, self._owner)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return _restore_client, (self._given, self._settings, self._patience)
 
     def function(self, name: str, *, output: Output = "auto") -> Function:
         """NAME or NS/NAME. Nothing is asked yet. output: "auto" gives the value of JSON, None for nothing, and else bytes."""
@@ -605,7 +1037,7 @@ class Client:
 
     def close(self) -> None:
         """Closes the idle connections. The client can still be used."""
-        _close_all(self._idle)
+        _close_idle(self._owner)
 
     def __enter__(self) -> Client:
         return self
@@ -616,19 +1048,20 @@ class Client:
     def __repr__(self) -> str:
         return f"<skep.Client {self.url}>"
 
-    async def _connect(self, waiter: _Waiter) -> _Connection:
-        with contextlib.suppress(IndexError):
-            while not (connection := self._idle.pop()).usable():
-                connection.sock.close()
-            return connection
+    async def _dial(self, waiter: _Waiter, until: float) -> _Connection:
+        host, port = (self._proxy.host, self._proxy.port) if self._proxy else (self._host, self._port)
         failure = OSError("no address")
-        for family, kind, protocol, _, address in await waiter.resolve(self._host, self._port):
+        for family, kind, protocol, _, address in await waiter.resolve(host, port, _silence_s(_CONNECT_S, until)):
             with contextlib.ExitStack() as undo:
                 try:
-                    connection = _Connection(socket.socket(family, kind, protocol))
+                    connection = _Connection(socket.socket(family, kind, protocol), self._owner)
                     undo.callback(lambda: connection.sock.close())
-                    connection.waiter, connection.deadline = waiter, time.monotonic() + _CONNECT_S
-                    await connection.connect(address, self._tls, self._host)
+                    connection.waiter, connection.until = waiter, until
+                    await connection.connect(address)
+                    if self._proxy:
+                        await connection.tunnel(self._proxy, f"[{self._host}]:{self._port}" if ":" in self._host else f"{self._host}:{self._port}")
+                    if self._tls:
+                        await connection.secure(self._tls, self._host)
                 except ssl.SSLCertVerificationError as error:
                     raise Invalid(f"{self.url}: its certificate is not trusted: {error.verify_message}; set SKEP_CA to the CA certificate file") from None
                 except OSError as error:
@@ -638,52 +1071,135 @@ class Client:
                 return connection
         raise failure
 
-    async def _once(self, waiter: _Waiter, request: _Request) -> _Answer:
+    async def _connect(self, waiter: _Waiter, pool: _Pool, ticket: _Ticket, until: float) -> _Connection | None:
+        """None: the process is out of descriptors, and the request should queue again."""
+        if ticket.connection is not None:
+            if ticket.connection.usable():
+                return ticket.connection
+            ticket.connection.sock.close()
+            ticket.connection = None
+        # Requests that queued behind a failed attempt share its failure, or each would wait for its own timeout in turn.
+        failure = Unreachable(self._failure)
+        failure._unsent = True
+        if self._reached_at < ticket.queued_at < self._failed_at:
+            raise failure
+        try:
+            ticket.connection = await self._dial(waiter, until)
+        except (OSError, ValueError) as error:
+            if getattr(error, "errno", None) in (errno.EMFILE, errno.ENFILE) and pool.shrink():
+                return None
+            failure.args = (f"{self.url}{f' through the proxy {self._proxy.name}' if self._proxy else ''}: {error}",)
+            failure._unsent = not isinstance(error, (socket.gaierror, ValueError))
+            failure._expired = isinstance(error, TimeoutError) and time.monotonic() >= until
+            if failure._unsent and not failure._expired:
+                self._failed_at, self._failure = time.monotonic(), str(failure)
+            raise failure from None
+        pool.connected(ticket)
+        return ticket.connection
+
+    async def _exchange(self, waiter: _Waiter, connection: _Connection, request: _Request, token: str) -> _Answer:
         query = "?" + urllib.parse.urlencode(request.parameters) if request.parameters else ""
         key = f"Idempotency-Key: {request.key}\r\n" if request.key else ""
-        head = f"{request.method} {self._base}{request.path}{query} HTTP/1.1\r\n{self._headers}{key}Content-Length: {len(request.body)}\r\n\r\n"
+        head = (f"{request.method} {self._base}{request.path}{query} HTTP/1.1\r\n{self._headers}Authorization: Bearer {token}\r\n{key}"
+                f"Content-Length: {len(request.body)}\r\n\r\n")
+        connection.waiter, connection.until = waiter, request.until
         try:
-            connection = await self._connect(waiter)
-        except (OSError, UnicodeError) as error:
-            raise Unreachable(f"{self.url}: {error}") from None
-        connection.waiter = waiter
-        connection.deadline = None if request.waits is None else time.monotonic() + request.waits + _ANSWER_S
-        try:
-            answer = await connection.exchange(head.encode() + request.body)
+            answer = await connection.exchange(head.encode() + request.body, request.waits)
         except (OSError, ValueError) as error:
-            raise Unknown(f"{self.url}: {error}") from None
-        finally:
-            # Closing is also what cancels the call of a caller who is interrupted.
-            if connection.idle_since is not None and len(self._idle) < _IDLE_CONNECTIONS_MAX:
-                self._idle.append(connection)
-            else:
-                connection.sock.close()
-        self._reached = True
-        if answer.status >= 300:
-            raise _refusal(answer.fields("code"), request.not_found)
+            lost = Unknown(f"{self.url}: {error}")
+            lost._expired = isinstance(error, TimeoutError) and time.monotonic() >= request.until
+            raise lost from None
+        self._reached_at = time.monotonic()
+        try:
+            if answer.status >= 300:
+                raise _refusal(answer.fields("code"), request.not_found)
+        except Error as error:
+            error._status = answer.status
+            raise
+        if request.needs:
+            answer.json = answer.fields(*request.needs)
         return answer
 
-    async def _repeat(self, waiter: _Waiter, request: _Request, until: float = math.inf) -> tuple[_Answer, dict[str, Any]]:
-        """For a request that is harmless twice. A server that was never reached is taken for a wrong address, and is not waited for."""
-        doubt, pause, give_up = False, 0.02, None
+    async def _once(self, waiter: _Waiter, request: _Request, token: str) -> _Answer | None:
+        """Queues for a connection and sends the request. None: nothing was sent, and it should queue again."""
+        awaited = request.ids[0] if request.lane == "wait" and request.method == "GET" and _INVOCATION_ID.fullmatch(request.ids[0]) else None
+        pool, ticket = _pool, _Ticket(self._owner, request.lane, waiter, awaited)
+        outcomes: dict[str, dict[str, Any]] = {}
+        try:
+            pool.enter(ticket)
+            if ticket.state != "admitted":
+                request.delayed = True
+                # A poll has no time of its own, but is still worth its turn.
+                left = request.until - time.monotonic() + (_ANSWER_S if request.lane == "poll" else 0)
+                await ticket.wait(max(0.0, left) if left < _TIMER_S_MAX else None)
+            if ticket.state == "admitted":
+                connection = await self._connect(waiter, pool, ticket, request.until)
+                if connection is None:
+                    return None
+                answer = await self._exchange(waiter, connection, request.fitted(ticket), token)
+                if not ticket.riders:
+                    return answer
+                outcomes = {each["invocation"]: each for each in answer.json["items"] + answer.json["errors"]}
+                ticket.outcome = outcomes.get(request.ids[0], {"state": "queued"})
+        finally:
+            pool.leave(ticket, outcomes)
+        if ticket.outcome is None:
+            late = Timeout("the timeout passed while the request waited for a connection; it was not sent")
+            late._unsent = late._expired = True
+            raise late
+        if "state" not in ticket.outcome:
+            raise _refusal(ticket.outcome, Gone)
+        return _Answer(200, {}, b"", json=ticket.outcome)
+
+    def _renew_token(self, refused: str) -> bool:
+        """Reads the token again from its source. Returns whether there is another token to try."""
+        with contextlib.suppress(Invalid):
+            fresh = _settings(self._given)
+            if fresh.url.rstrip("/") == self.url.rstrip("/"):
+                self._settings = self._settings._replace(token=fresh.token)
+        return self._settings.token != refused
+
+    def _retry_s(self, request: _Request, error: Error, doubt: bool) -> float:
+        """For how long after its first failure a request is tried again. A server that was never reached may be a wrong address."""
+        if not _passes(error):
+            return 0.0
+        if request.repeatable and (doubt or self._reached_at > -math.inf):
+            return self._patience
+        return min(self._patience, _RECONNECT_S) if error._unsent else 0.0
+
+    async def _request(self, waiter: _Waiter, request: _Request) -> _Answer:
+        """Sends the request, and again while that is safe and may help."""
+        doubt, renewed, pause, failed_at = False, False, 0.02, None
         while True:
-            if request.method == "GET":  # for a result; each try waits for what is left of the time
-                request.parameters["wait_ms"] = math.ceil(max(0.0, min(request.waits or 0.0, until - time.monotonic())) * 1000)
+            token, seconds = self._settings.token, pause * random.uniform(0.5, 1)
             try:
-                answer = await self._once(waiter, request)
-                answer.doubted = doubt
-                return answer, answer.fields(*request.needs) if request.needs else {}
+                if answer := await self._once(waiter, request, token):
+                    answer.doubted = doubt
+                    return answer
             except Error as error:
+                if error._status == 401 and not error.invocation and not renewed and self._renew_token(token):
+                    renewed = request.delayed = True
+                    continue
                 doubt = doubt or isinstance(error, Unknown)
-                give_up = give_up or min(until, time.monotonic() + self._patience)
-                left = give_up - time.monotonic()
-                if left <= 0 or not _passes(error) or not (self._reached or doubt):
-                    if request.changes:
-                        raise _in_doubt(error) if doubt else error
-                    raise Unreachable(str(error)) if isinstance(error, Unknown) else error
-                seconds = min(left, error.retry_after or pause * random.uniform(0.5, 1))
+                now = time.monotonic()
+                failed_at = failed_at or now
+                left = min(request.until, failed_at + self._retry_s(request, error, doubt)) - now
+                seconds = min(left, error.retry_after or seconds)
+                if left <= 0 or (request.lane == "call" and seconds >= request.until - now):
+                    if request.ids:
+                        raise Unreachable(str(error)) if isinstance(error, Unknown) and not error._expired else error
+                    raise _in_doubt(error) if doubt else error
+            request.delayed = True
             await waiter.sleep(seconds)
             pause = min(2 * pause, 2.0)
+
+
+@functools.lru_cache(maxsize=16)
+def _restore_client(given: _Given, settings: _Settings, patience: float) -> Client:
+    """Unpickles a client. The tasks that a pool's worker receives share one, and so its connections."""
+    client = Client.__new__(Client)
+    client._open(given, settings, patience)
+    return client
 
 
 _shared: Client | None = None
@@ -691,7 +1207,7 @@ _shared: Client | None = None
 
 def _shared_client() -> Client:
     global _shared
-    if _shared is None or _shared._settings != _settings(None, None, None):
+    if _shared is None or _shared._settings != _settings(_Given()):
         _shared = Client()
     return _shared
 
@@ -746,34 +1262,47 @@ class Invocation:
         await self._release(_LOOP)
 
     async def _release(self, waiter: _Waiter) -> None:
-        await self._ask(waiter, _Request("DELETE", f"/invocations/{self.id}/result", not_found=Gone))
+        await self._ask(waiter, _Request("DELETE", f"/invocations/{self.id}/result", "cancel", not_found=Gone))
 
-    async def _ask(self, waiter: _Waiter, request: _Request, until: float = math.inf) -> dict[str, Any]:
+    async def _ask(self, waiter: _Waiter, request: _Request) -> dict[str, Any]:
         try:
-            return (await self._client._repeat(waiter, request, until))[1]
+            return (await self._client._request(waiter, request)).json
         except Error as error:
             error.invocation = self.id
             raise
 
-    async def _outcome(self, waiter: _Waiter, wait: float, until: float) -> dict[str, Any]:
-        request = _Request("GET", f"/invocations/{self.id}/result", waits=wait, needs=("state",), not_found=Gone, changes=False)
-        return await self._ask(waiter, request, until)
+    async def _outcome(self, waiter: _Waiter, lane: str, until: float = math.inf) -> dict[str, Any]:
+        request = _Request("GET", f"/invocations/{self.id}/result", lane, waits=_LONG_WAIT_S if lane == "wait" else 0.0, until=until, needs=("state",),
+                           not_found=Gone, ids=[self.id])
+        try:
+            return await self._ask(waiter, request)
+        except Error as error:
+            # Older schedulers answer NOT_FOUND when the token ends during a wait. A wait that got no turn may have missed the outcome.
+            if lane != "wait" or not (isinstance(error, Gone) or (isinstance(error, Timeout) and error._unsent)):
+                raise
+        return await self._outcome(waiter, "poll", until)
 
     async def _result(self, waiter: _Waiter, timeout: Duration | None) -> Any:
-        until = math.inf if timeout is None else time.monotonic() + _seconds("timeout", timeout)
-        while (outcome := await self._outcome(waiter, _LONG_WAIT_S, until))["state"] == "queued":
-            if time.monotonic() >= until:
-                raise _error(NotEnded, {"message": f"{self.id} has not finished yet", "invocation": self.id})
+        seconds = math.inf if timeout is None else _seconds("timeout", timeout)
+        until = time.monotonic() + seconds
+        try:
+            while (outcome := await self._outcome(waiter, "wait" if seconds else "poll", until))["state"] == "queued":
+                if time.monotonic() >= until:
+                    raise _error(NotEnded, {"message": f"{self.id} has not finished yet", "invocation": self.id})
+        except Error as error:
+            if error._expired:
+                raise _error(NotEnded, {"message": f"the state of {self.id} is not known: {error}", "invocation": self.id}) from None
+            raise
         return _value(outcome, self._output)
 
     async def _cancel(self, waiter: _Waiter, reason: str) -> bool:
         try:
-            await self._ask(waiter, _Request("DELETE", f"/invocations/{self.id}", {"reason": reason} if reason else {}, not_found=Gone))
+            await self._ask(waiter, _Request("DELETE", f"/invocations/{self.id}", "cancel", {"reason": reason} if reason else {}, not_found=Gone))
         except Invalid as error:
             if error.code != "CONFLICT":
                 raise
             # It has ended, perhaps by a try of this very request whose answer was lost.
-            return bool((await self._outcome(waiter, 0, math.inf))["state"] == "canceled")
+            return bool((await self._outcome(waiter, "poll"))["state"] == "canceled")
         return True
 
 
@@ -808,37 +1337,35 @@ class Function:
 
     def map(self, inputs: Iterable[object], *, ordered: bool = True, errors: Literal["raise", "return"] = "raise", window: int = 1000,
             key: str | None = None, progress: bool | Callable[[Progress], object] = False, priority: int | None = None,
-            deadline: Duration | None = None, ttl: Duration | None = None, timeout: Duration | None = None, release: bool = True) -> Map:
+            deadline: Duration | None = None, ttl: Duration | None = None, timeout: Duration | None = None, release: bool | None = None) -> Map:
         """One durable invocation an input, and an iterator over their outputs. At most `window` are spawned and not yet read.
 
-        Input N, from 1, has the key KEY-N, so a map with the same key and inputs goes on where an earlier one stopped. Large outputs that
-        were read are released lazily: if the cluster has needed their space since, such a map gets Gone for them. release=False keeps them
-        for their ttl.
+        Input N, from 1, has the key KEY-N, so a map with the same key and inputs goes on where an earlier one stopped. A map without a key
+        releases the large outputs that were read, so that the cluster can reuse their space; a map with a key keeps them. `release` overrides that.
         """
         options = _Options(priority=priority, delay=None, at=None, deadline=deadline, ttl=ttl, timeout=timeout)
         return Map(_Mapper(self, _BLOCKING, _Inputs(inputs), _Plan(ordered, errors, window, key, progress, release, options)))
 
     def amap(self, inputs: Iterable[object] | AsyncIterable[object], *, ordered: bool = True, errors: Literal["raise", "return"] = "raise",
              window: int = 1000, key: str | None = None, progress: bool | Callable[[Progress], object] = False, priority: int | None = None,
-             deadline: Duration | None = None, ttl: Duration | None = None, timeout: Duration | None = None, release: bool = True) -> AsyncMap:
+             deadline: Duration | None = None, ttl: Duration | None = None, timeout: Duration | None = None, release: bool | None = None) -> AsyncMap:
         options = _Options(priority=priority, delay=None, at=None, deadline=deadline, ttl=ttl, timeout=timeout)
         source: _Inputs | _AsyncInputs = _AsyncInputs(inputs) if isinstance(inputs, AsyncIterable) else _Inputs(inputs)
         return AsyncMap(_Mapper(self, _LOOP, source, _Plan(ordered, errors, window, key, progress, release, options)))
 
     async def _call(self, waiter: _Waiter, payload: object, timeout: Duration | None, again: bool) -> Any:
-        request = _Request("POST", self._path + "/call", body=_encode(payload), waits=None)
-        until = math.inf
+        request = _Request("POST", self._path + "/call", "call", body=_encode(payload), waits=math.inf, repeatable=again)
         if timeout is not None:
             request.parameters["timeout_ms"] = _milliseconds("timeout", timeout)
             request.waits = _seconds("timeout", timeout)
-            until = time.monotonic() + request.waits
-        answer = (await self._client._repeat(waiter, request, until))[0] if again else await self._client._once(waiter, request)
+            request.until = time.monotonic() + request.waits
+        answer = await self._client._request(waiter, request)
         return _decode(answer.body, self._output, answer.headers.get("skep-invocation"))
 
     async def _spawn(self, waiter: _Waiter, payload: object, key: str | None, options: _Options) -> Invocation:
-        request = _Request("POST", self._path + "/spawn", _spawn_options(options), _encode(payload), _key(key), needs=("invocation",))
+        request = _Request("POST", self._path + "/spawn", "spawn", _spawn_options(options), _encode(payload), _key(key), needs=("invocation",))
         try:
-            _, fields = await self._client._repeat(waiter, request)
+            fields = (await self._client._request(waiter, request)).json
         except Error as error:
             error.key = request.key
             raise
@@ -879,7 +1406,7 @@ _END, _NOT_YET = object(), object()
 
 class _Inputs:
     def __init__(self, inputs: Iterable[object]) -> None:
-        if isinstance(inputs, (str, bytes)):
+        if isinstance(inputs, (str, bytes, bytearray, memoryview)):
             raise Invalid("inputs: map takes an iterable of payloads, not a single payload")
         self.total = len(inputs) if isinstance(inputs, Sized) else None
         self.iterator = iter(inputs)
@@ -928,7 +1455,7 @@ class _Plan:
     window: int
     key: str | None
     progress: bool | Callable[[Progress], object]
-    release: bool
+    release: bool | None
     options: _Options
 
 
@@ -952,12 +1479,17 @@ class _Mapper:
         self.ended: dict[int, Any] = {}  # values and errors
         self.large: dict[int, str] = {}  # ids of the ended with a large output, by index
         self.read: list[str] = []  # ids of large outputs that are to be released
-        self.releases = plan.release  # also False once the server has refused to release
+        self.keeps = ""  # why outputs are not released, if they are not
+        if plan.release is None and plan.key is not None:
+            self.keeps = "a map with a key keeps its outputs unless you pass release=True"
+        elif plan.release is not None and not plan.release:
+            self.keeps = "this map keeps its outputs because of release=False"
         self.blocked_since: float | None = None
         self.taken = self.given = self.spawned = self.failed = 0
         self.total: int | None = inputs.total
         self.begun = self.exhausted = False
         self.batch = 1  # grows while inputs come at once: one that was taken does not wait long for the next ones
+        self.body_bytes_max = math.inf  # of a batch, once a proxy has refused one as too large
         self.send_at = 0.0
         self.stuck_since: float | None = None
 
@@ -999,11 +1531,32 @@ class _Mapper:
             self.batch = min(4 * self.batch, _BATCH_ITEMS_MAX)
         return False
 
+    def next_batch(self) -> tuple[list[int], bytes]:
+        """The indexes of the unsent inputs that fit into a body, at least one, and that body."""
+        items: dict[int, str] = {}
+        size = 0
+        for index, payload in self.unsent.items():
+            item = json.dumps({**self.options, "payload_base64": payload, "key": f"{self.key}-{index + 1}"})
+            size += len(item) + 1
+            if items and size > self.body_bytes_max:
+                break
+            items[index] = item
+        return list(items), f'{{"items":[{",".join(items.values())}]}}'.encode()
+
     async def send(self) -> None:
-        indexes = list(self.unsent)
-        items = [{**self.options, "payload_base64": self.unsent[index], "key": f"{self.key}-{index + 1}"} for index in indexes]
-        request = _Request("POST", self.function._path + "/spawns", body=json.dumps({"items": items}).encode(), needs=("items",))
-        answer, fields = await self.client._repeat(self.waiter, request)
+        indexes, body = self.next_batch()
+        try:
+            answer = await self.client._request(self.waiter, _Request("POST", self.function._path + "/spawns", "spawn", body=body, needs=("items",)))
+        except Invalid as refused:
+            if refused._status != 413:
+                raise
+            if len(indexes) > 1:
+                self.body_bytes_max = len(body) // 2
+            else:
+                del self.unsent[indexes[0]]
+                self.end(indexes[0], refused)
+            return
+        fields = answer.json
         if len(fields["items"]) != len(indexes):
             raise Unknown(f"{len(indexes)} spawns got {len(fields['items'])} answers")
         now = time.monotonic()
@@ -1034,9 +1587,8 @@ class _Mapper:
             ids = list(itertools.islice(self.pending, _BATCH_ITEMS_MAX))
             if len(self.pending) > len(ids):
                 wait = min(wait, _TURN_S)
-        body = json.dumps({"ids": ids, "wait_ms": math.ceil(wait * 1000)}).encode()
-        request = _Request("POST", "/outcomes", body=body, waits=wait, needs=("items", "errors"), changes=False)
-        _, fields = await self.client._repeat(self.waiter, request)
+        request = _Request("POST", "/outcomes", "wait" if wait else "poll", waits=wait, ids=ids)
+        fields = (await self.client._request(self.waiter, request)).json
         for outcome in fields["items"]:
             try:
                 value = _value(outcome, self.function._output)
@@ -1044,14 +1596,25 @@ class _Mapper:
                 value = error
             index = self.pending.pop(outcome["invocation"])
             self.end(index, value)
-            if self.releases and outcome.get("output_bytes", 0) > _INLINE_BYTES_MAX:
+            if not self.keeps and outcome.get("output_bytes", 0) > _INLINE_BYTES_MAX:
                 self.large[index] = outcome["invocation"]
-        for item in fields["errors"]:
-            self.end(self.pending.pop(item["invocation"]), _refusal(item, Gone))
+        if fields["errors"] and (not wait or await self.is_refused(fields["errors"][0]["invocation"])):
+            for item in fields["errors"]:
+                self.end(self.pending.pop(item["invocation"]), _refusal(item, Gone))
         for asked in ids:
             if asked in self.pending:  # to the back: the others have their turn
                 self.pending[asked] = self.pending.pop(asked)
         self.note_blocked(fields.get("blocked"), bool(fields["items"] or fields["errors"]))
+
+    async def is_refused(self, invocation_id: str) -> bool:
+        """Confirms the error of a wait: older schedulers answer NOT_FOUND when the token ends meanwhile."""
+        try:
+            await Invocation(self.client, invocation_id)._outcome(self.waiter, "poll")
+        except Error as error:
+            if error._status == 401 or _passes(error):
+                raise
+            return True
+        return False
 
     def note_blocked(self, why: str | None, progressed: bool) -> None:
         """why: the reason why outputs cannot be stored."""
@@ -1065,18 +1628,21 @@ class _Mapper:
             self.blocked_since = now
         elif now - self.blocked_since >= min(_BLOCKED_S, self.client._patience):
             self.blocked_since = None
-            raise Busy(why)
+            raise Busy(f"{why}; {self.keeps}" if self.keeps else why)
 
     async def release(self) -> None:
         """Lets the cluster evict what was read. The map does not depend on it, so no failure is raised."""
-        while self.read and self.releases:
+        while self.read and not self.keeps:
             ids = self.read[:_BATCH_ITEMS_MAX]
+            request = _Request("POST", "/releases", "cancel", {"lazy": "true"}, json.dumps({"ids": ids}).encode(), needs=("errors",), repeatable=False)
             try:
-                await self.client._once(self.waiter, _Request("POST", "/releases", {"lazy": "true"}, json.dumps({"ids": ids}).encode()))
+                for item in (await self.client._request(self.waiter, request)).json["errors"]:
+                    if item["code"] == "DENIED":
+                        raise _refusal(item)
             except (Unreachable, Unknown, Busy):
                 return
-            except Error:
-                self.releases = False
+            except Error as error:
+                self.keeps = f"this map cannot release its outputs: {error}"
             del self.read[:len(ids)]
 
     async def advance(self) -> None:

@@ -1,6 +1,7 @@
 """The build backend (PEP 517) of the Python client, so that pip installs it from a checkout without fetching a build tool.
 
-The wheel has skep.py as skep/__init__.py: type checkers look for py.typed in packages alone.
+The wheel has skep.py as skep/__init__.py: type checkers look for py.typed in packages alone. The distribution is skep-client, because an unrelated
+project is published under the name skep.
 """
 
 from __future__ import annotations
@@ -16,9 +17,9 @@ import zipfile
 HERE = pathlib.Path(__file__).resolve().parent
 SOURCE = (HERE / "skep.py").read_bytes()
 VERSION = re.findall(r'^__version__ = "(.+)"$', SOURCE.decode(), re.M)[0]
-NAME = f"skep-{VERSION}"
+NAME = f"skep_client-{VERSION}"
 METADATA = f"""Metadata-Version: 2.1
-Name: skep
+Name: skep-client
 Version: {VERSION}
 Summary: The client of Skep, a cluster scheduler for function invocations
 License: Apache-2.0

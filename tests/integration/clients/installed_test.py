@@ -88,6 +88,7 @@ class Installed(ClusterCase):
     @classmethod
     def succeeds(cls, args: list[str], folder: pathlib.Path, **more: str) -> str:
         environ = {name: value for name, value in cls.cluster.environ.items() if not name.startswith(("GIT_", "SKEP_URL", "SKEP_TOKEN", "SKEP_CA"))}
+        environ["no_proxy"] = "*"
         done = run(args, timeout=INSTALL_SECONDS, cwd=folder, env={**environ, **more})
         assert done.returncode == 0, f"{args[:4]}: {done.stdout.decode()}{done.stderr.decode()}"
         return done.stdout.decode()
@@ -102,7 +103,8 @@ class Installed(ClusterCase):
         site = folder / "site"
         self.succeeds([sys.executable, "-m", "pip", "install", "--no-index", "--no-cache-dir", "--disable-pip-version-check", "--target", str(site),
                        f"git+file://{self.checkout}"], folder)
-        self.assertEqual(sorted(os.listdir(site)), ["skep", f"skep-{self.version}.dist-info"])
+        self.assertEqual(sorted(os.listdir(site)), ["skep", f"skep_client-{self.version}.dist-info"])
+        self.assertIn("\nName: skep-client\n", (site / f"skep_client-{self.version}.dist-info/METADATA").read_text())
         self.assertTrue((site / "skep/py.typed").exists())
         said = self.succeeds([sys.executable, "-c", "import skep; print(skep.function('hello').call('x'))"], folder, PYTHONPATH=str(site))
         self.assertEqual(said, "b'hello, x\\n'\n")

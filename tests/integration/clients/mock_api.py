@@ -9,10 +9,13 @@ A function echoes its payload. Its name, up to the first dot, says what goes wro
     old        as cramped, on a server that cannot release
     hang       a call waits until its caller has gone
     problem    a call is answered with the problem that is its payload
+    narrow     a proxy refuses bodies above 64 KiB                  sealed     as cramped, for a token that may not release
+    mute       a request for a result gets no answer                expiring   the token ends during a wait, which is answered NOT_FOUND
     raw        a call is answered with its payload, in place of HTTP
 
 A spawned payload that is one of the JSON strings in ENDS ends that way; "held" waits for a release, and "gone" is forgotten. The function `control`
 takes [VERB, NAME]: `facts` tells what was seen of NAME, `release` ends what it holds, `close` closes the connections that served it last.
+It also takes ["await", "NAME FACT COUNT"], and ["admit", TOKEN] and ["end", TOKEN] for further tokens. `Proxy` is a CONNECT proxy to a mock.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ import dataclasses
 import http.server
 import json
 import os
+import select
 import socket
 import ssl
 import subprocess
@@ -38,6 +42,9 @@ QUEUE_MAX = 50
 STORE_MAX = 3
 ITEMS_MAX = 256
 JSON_BYTES_MAX = 8 << 20
+NARROW_BYTES_MAX = 64 << 10
+PROXY_USER = "ann:p%40ss"
+NO_PROXIES = dict.fromkeys(("https_proxy", "HTTPS_PROXY", "no_proxy", "NO_PROXY", "SKEP_TOKEN_FILE"), "")
 
 
 @dataclasses.dataclass
@@ -46,6 +53,7 @@ class Job:
     payload: bytes
     state: str = "queued"
     told: bool = False
+    awaited: bool = False
 
 
 class Lost(Exception):
@@ -69,6 +77,7 @@ class Mock(http.server.ThreadingHTTPServer):
         self.keys: dict[tuple[str, str], str] = {}
         self.facts: dict[str, dict[str, Any]] = collections.defaultdict(lambda: collections.defaultdict(int))
         self.served: dict[socket.socket, str] = {}
+        self.tokens = {TOKEN}
         self.tls, self.ca = None, ""
         if folder:
             self.ca, key = os.path.join(folder, "mock.crt"), os.path.join(folder, "mock.key")
@@ -98,7 +107,10 @@ class Mock(http.server.ThreadingHTTPServer):
                 with contextlib.suppress(OSError):
                     socket.socket.shutdown(connection, socket.SHUT_RDWR)
         if verb == "await":
-            self.changed.wait_for(lambda: self.facts[name.split()[0]][name.split()[1]], 60)
+            function, fact, count = [*name.split(), "1"][:3]
+            self.changed.wait_for(lambda: self.facts[function][fact] >= int(count), 60)
+        if verb in ("admit", "end"):
+            (self.tokens.add if verb == "admit" else self.tokens.remove)(name)
         return self.facts[name.split()[0]]
 
     def spawn(self, name: str, payload: bytes, key: str, options: dict[str, Any]) -> dict[str, Any]:
@@ -116,7 +128,7 @@ class Mock(http.server.ThreadingHTTPServer):
         return {"code": "UNKNOWN", "message": "the leader was lost"} if name.startswith("shaky") else {"code": "OK", "invocation": made, "existing": False}
 
     def is_cramped(self, job: Job) -> bool:
-        return job.function.startswith(("cramped", "old"))
+        return job.function.startswith(("cramped", "old", "sealed"))
 
     def can_end(self, job: Job) -> bool:
         if self.is_cramped(job) and job.state == "queued":
@@ -138,6 +150,10 @@ class Mock(http.server.ThreadingHTTPServer):
             return {**fields, "output": None, "output_base64": base64.b64encode(job.payload).decode()}
 
     def wait(self, ids: list[str], wait_ms: int) -> None:
+        for job in (self.jobs[each] for each in ids):
+            self.facts[job.function]["awaited"] += not job.awaited
+            job.awaited = True
+        self.changed.notify_all()
         if not self.changed.wait_for(lambda: any(self.can_end(self.jobs[each]) for each in ids), wait_ms / 1000):
             facts = self.facts[self.jobs[ids[0]].function]
             facts["longest_wait_in_vain"] = max(facts["longest_wait_in_vain"], wait_ms)
@@ -186,7 +202,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if parts[0] == "namespaces":
             parts = ["functions", f"{parts[1]}/{parts[3]}", *parts[4:]]
         try:
-            if self.headers["Authorization"] != f"Bearer {TOKEN}":
+            if parts[-1] == "spawns" and parts[1].startswith("narrow") and len(body) > NARROW_BYTES_MAX:
+                self.answer(413, b"<html>")
+                return
+            if self.token() not in self.server.tokens:
                 raise Problem(401, "DENIED")
             if len(body) > JSON_BYTES_MAX:
                 raise Problem(413, "INVALID")
@@ -196,6 +215,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             with self.server.changed:
                 name, fields = self.durable(parts, query, body)
                 self.server.perhaps_lose(name)
+            if name.startswith("mute") and self.command == "GET":
+                self.hang(name)
             self.answer(200, json.dumps(fields).encode())
         except Problem as problem:
             self.answer(problem.fields["status"], json.dumps(problem.fields).encode())
@@ -203,6 +224,21 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.close_connection = True
 
     do_GET = do_DELETE = do_POST
+
+    def token(self) -> str:
+        return self.headers["Authorization"].removeprefix("Bearer ")
+
+    def hang(self, name: str) -> None:
+        with contextlib.suppress(OSError):
+            self.rfile.read(1)
+        self.note(name, "left")
+        raise Lost
+
+    def expires(self, made: str, wait_ms: int) -> bool:
+        ends = self.server.jobs[made].function.startswith("expiring") and wait_ms > 0 and self.token() != TOKEN
+        if ends:
+            self.server.tokens.discard(self.token())
+        return ends
 
     def answer(self, status: int, body: bytes) -> None:
         self.wfile.write(b"HTTP/1.1 %d Mock\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))
@@ -223,10 +259,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.note(name, "calls")
             mock.perhaps_lose(name)
         if name.startswith("hang"):
-            with contextlib.suppress(OSError):
-                self.rfile.read(1)
-            self.note(name, "left")
-            raise Lost
+            self.hang(name)
         if name.startswith("raw"):
             self.wfile.write(body)
             raise Lost
@@ -248,6 +281,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return parts[1], {"items": [mock.spawn(parts[1], base64.b64decode(item.pop("payload_base64")), item.pop("key"), item) for item in items]}
         if parts == ["outcomes"]:
             asked = json.loads(body)
+            if self.expires(asked["ids"][0], asked["wait_ms"]):
+                return "", {"items": [], "errors": [{"invocation": each, "code": "NOT_FOUND"} for each in asked["ids"]]}
             answer = mock.outcomes(asked["ids"], asked["wait_ms"])
             return mock.jobs[asked["ids"][0]].function, answer
         if parts == ["releases"]:
@@ -256,6 +291,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             mock.facts[name]["releases"] += 1
             if name.startswith("old") or query != {"lazy": "true"}:
                 raise Problem(404, "NOT_FOUND")
+            if name.startswith("sealed"):
+                return name, {"errors": [{"invocation": each, "code": "DENIED", "message": "no permission"} for each in ids]}
             mock.facts[name]["evictable"] += len(ids)
             return name, {"errors": []}
         job = mock.jobs.get(parts[1])
@@ -270,5 +307,36 @@ class Handler(http.server.BaseHTTPRequestHandler):
             job.state = "canceled"
             self.note(job.function, "canceled")
             return job.function, {"index": 1}
+        if self.expires(parts[1], int(query["wait_ms"])):
+            raise Problem(404, "NOT_FOUND")
         mock.wait([parts[1]], int(query["wait_ms"]))
         return job.function, mock.outcome(parts[1])
+
+
+class Proxy(http.server.ThreadingHTTPServer):
+    """Connects PROXY_USER to the mock, whatever the target: with a closed port as the target, only a client that uses the proxy gets an answer."""
+
+    def __init__(self, mock: Mock) -> None:
+        super().__init__(("127.0.0.1", 0), Tunnel)
+        self.mock, self.address = mock, f"127.0.0.1:{self.server_address[1]}"
+        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+
+    def stop(self) -> None:
+        self.shutdown()
+        self.server_close()
+
+
+class Tunnel(http.server.BaseHTTPRequestHandler):
+    server: Proxy
+
+    def do_CONNECT(self) -> None:
+        if self.headers["Proxy-Authorization"] != "Basic " + base64.b64encode(urllib.parse.unquote_to_bytes(PROXY_USER)).decode():
+            self.wfile.write(b"HTTP/1.1 407 Who\r\nContent-Length: 0\r\n\r\n")
+            return
+        with contextlib.suppress(OSError), socket.create_connection(self.server.mock.server_address) as api:
+            with self.server.mock.changed:
+                self.server.mock.facts["proxy"].update(target=self.path, token=self.headers["Authorization"])
+            self.wfile.write(b"HTTP/1.0 200 Connected\r\n\r\n")
+            other = {api: self.connection, self.connection: api}
+            while data := (ready := select.select(list(other), [], [])[0][0]).recv(1 << 16):
+                other[ready].sendall(data)

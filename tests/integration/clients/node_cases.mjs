@@ -1,8 +1,12 @@
 // The Node client against mock_api.py; node_test.py starts both.
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import http from "node:http";
+import net from "node:net";
 import { dirname, join } from "node:path";
+import { Readable } from "node:stream";
 import test from "node:test";
 import * as skep from "../../../clients/node/skep.mjs";
 
@@ -102,7 +106,7 @@ test("a signal ends a call, and the server sees it", async () => {
 
 test("bad arguments are named and nothing is sent", async () => {
   const f = own();
-  for (const [word, action] of [["payload", () => f.call(1n)], ["payload", () => f.call(Buffer.alloc((4 << 20) + 1))], ["timout", () => f.call(1, { timout: 1 })],
+  for (const [word, action] of [["payload", () => f.call(Symbol())], ["payload", () => f.call(Buffer.alloc((4 << 20) + 1))], ["timout", () => f.call(1, { timout: 1 })],
     ["delay", () => f.spawn(1, { delay: "soon" })], ["key", () => f.spawn(1, { key: "a\r\nX: 1" })], ["window", () => f.map([], { window: 0 })],
     ["inputs", () => f.map("abc")], ["function", () => skep.fn("a b")], ["namespace", () => skep.fn("../a")], ["invocation", () => skep.invocation("v/../x")],
     ["in the clear", () => new skep.Client({ url: "http://skep.invalid" })], ["token", () => new skep.Client({ token: "a\r\nb" })]]) {
@@ -133,13 +137,15 @@ test("the file gives what the environment does not, but nothing about another cl
 
 test("the path of an address names no other host", async () => {
   const url = `${process.env.CLOSED_URL}//${new URL(process.env.SKEP_URL).host}`;
-  await thrown(skep.Unreachable, () => own("echo", { url }).call(1));
+  await thrown(skep.Unreachable, () => own("echo", { url, patience: 0 }).call(1));
 });
 
-test("a server that was never reached is not waited for", async () => {
+test("a server that was never reached is not waited for long", async (t) => {
+  const now = performance.now.bind(performance), start = now();
+  performance.now = () => start + 100 * (now() - start);
+  t.after(() => delete performance.now);
   const f = own("echo", { url: process.env.CLOSED_URL, patience: "1d" });
-  await thrown(skep.Unreachable, () => f.call(1));
-  await thrown(skep.Unreachable, () => f.spawn(1));
+  await Promise.all([thrown(skep.Unreachable, () => f.call(1)), thrown(skep.Unreachable, () => f.spawn(1))]);
 });
 
 test("a spawn has its options, and is done once when its answer is lost", async () => {
@@ -178,7 +184,7 @@ test("3000 inputs with 10 lost answers are in order and none doubled", async () 
 
 test("errors end no map, and it asks nothing after the last result", async () => {
   const [f, seen] = [own(), []];
-  const outputs = await f.map([1, "fail", "late", "gone", 1n, "crash", 2], { errors: "return", progress: (now) => seen.push(now) }).toArray();
+  const outputs = await f.map([1, "fail", "late", "gone", NaN, "crash", 2], { errors: "return", progress: (now) => seen.push(now) }).toArray();
   assert.deepEqual(outputs.map((each) => each.constructor), [Number, skep.Failed, skep.Timeout, skep.Gone, skep.Invalid, skep.Crashed, Number]);
   assert.deepEqual(seen.at(-1), { spawned: 6, ended: 7, failed: 5, total: 7 });
   const facts = await f.facts();
@@ -260,4 +266,199 @@ test("a map that nobody reads says so, and one that is read tells how far it is"
   const { stderr } = spawnSync(process.execPath, script(`skep.fn("lazy").map([1]); await skep.fn("echo").map([1, 2], { progress: true }).toArray()`));
   assert.match(String(stderr), /echo: 2 of 2 ended, 0 failed\n.*a map of lazy was never read/);
   assert.doesNotMatch(String(stderr), /a map of echo/);
+});
+
+// Runs the code in a process that may open only so many files.
+function withFiles(files, code) {
+  const prelude = 'import assert from "node:assert/strict"; const range = (count) => [...Array(count).keys()];';
+  const done = spawnSync("sh", ["-c", `ulimit -n ${files}; exec "$@"`, "sh", process.execPath, ...script(prelude + code)], { encoding: "utf8" });
+  assert.deepEqual([done.status, done.stderr], [0, ""]);
+}
+
+test("5000 spawns at once and their results need few descriptors", async () => {
+  withFiles(256, `const { signal } = new AbortController();
+    const jobs = await Promise.all(range(5000).map((i) => skep.fn("echo.crowd").spawn(i, { signal })));
+    assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), range(5000));`);
+  assert.equal((await control("facts", "echo.crowd")).jobs, 5000);
+});
+
+test("calls of many clients wait when the program has taken most descriptors", () => {
+  withFiles(128, `const { openSync } = await import("node:fs");
+    range(90).forEach(() => openSync("/dev/null"));
+    assert.deepEqual(await Promise.all(range(200).map((i) => new skep.Client().fn("echo").call(i))), range(200));`);
+});
+
+test("slow calls and long waits hold up no other request, and a queued call ends at its timeout", () => {
+  withFiles(128, `const [f, hang, stop] = [skep.fn("echo.waits"), skep.fn("hang.waits"), new AbortController()];
+    const jobs = await Promise.all(range(600).map(() => f.spawn("held")));
+    const results = jobs.map((job) => job.result().catch((error) => error.name));
+    await skep.fn("control").call(["await", "echo.waits awaited 600"]);
+    const calls = range(200).map(() => hang.call(1, { signal: stop.signal }).catch((error) => error.name));
+    await assert.rejects(hang.call(1, { timeout: 50 }), (error) => error instanceof skep.Timeout && /not sent/.test(error.message));
+    assert.equal(await (await f.spawn(7)).result(), 7);
+    await assert.rejects((await f.spawn("gone")).result(), skep.Gone);
+    assert.deepEqual([await jobs[599].cancel(), await results[599]], [true, "Canceled"]);
+    stop.abort();
+    assert.deepEqual([...new Set(await Promise.all(calls))], ["AbortError"]);
+    await skep.fn("control").call(["release", "echo.waits"]);
+    assert.deepEqual(await Promise.all(results.slice(0, 599)), Array(599).fill("held"));`);
+});
+
+test("hundreds of slow calls run at once where descriptors allow it", () => {
+  withFiles(512, `const stop = new AbortController();
+    const calls = range(300).map(() => skep.fn("hang.many").call(1, { signal: stop.signal }).catch(() => {}));
+    assert.equal((await skep.fn("control").call(["await", "hang.many calls 300"])).calls, 300);
+    stop.abort();
+    await Promise.all(calls);`);
+});
+
+test("a payload is sent as meant", async () => {
+  class Point {
+    x = 1;
+  }
+  const f = skep.fn("echo", { output: "text" });
+  const rows = [[new Blob(["picture"]), "picture"], [Promise.resolve(new Blob(["late"])), "late"], [Promise.resolve({ a: 1 }), '{"a":1}'],
+    [new TextEncoder().encode("raw").buffer, "raw"], [{ id: 2n ** 64n, low: [-1n], zero: -0 }, '{"id":18446744073709551616,"low":[-1],"zero":-0}'],
+    [{ unset: undefined, at: new Date(0), p: new Point(), n: new Number(1) }, '{"at":"1970-01-01T00:00:00.000Z","p":{"x":1},"n":1}'],
+    [{ b: Buffer.from([1]), o: Object.create(null), e: {} }, '{"b":{"type":"Buffer","data":[1]},"o":{},"e":{}}'], ["\ud800", '"\\ud800"']];
+  for (const [payload, text] of rows) assert.equal(await f.call(payload), text);
+  assert.deepEqual(await f.map(rows.map(([payload]) => payload)).toArray(), rows.map(([, text]) => text));
+  const reused = Buffer.from("a");
+  const first = f.spawn(reused);
+  reused.write("b");
+  assert.equal(await (await first).result(), "a");
+});
+
+test("a payload that JSON would change is refused with its place", async () => {
+  class Hidden {
+    #secret = 1;
+    get secret() {
+      return this.#secret;
+    }
+  }
+  const f = own(), cycle = {};
+  cycle.self = cycle;
+  const anywhere = [NaN, -Infinity, new Number(NaN), new Map([["a", 1]]), new Set([1]), new Date(NaN), new Hidden(), /a/, new URLSearchParams("a=1"), () => 1,
+    Object.assign(new Error("why"), { code: 1 }), Readable.from(["a"]), new Blob(["a"]).stream(), range(1).values()];
+  for (const value of anywhere) assert.match((await thrown(skep.Invalid, () => f.call(value))).message, /^payload is /);
+  for (const value of [...anywhere, undefined, new Blob(["a"]), Promise.resolve(1), new Float32Array(1), new ArrayBuffer(1)]) {
+    assert.match((await thrown(skep.Invalid, () => f.spawn({ a: { "b c": [1, value] } }))).message, /^payload\.a\["b c"\]\[1\] is /);
+  }
+  await thrown(skep.Invalid, () => f.call(cycle));
+  await thrown(skep.Invalid, () => f.call(new Blob([Buffer.alloc((4 << 20) + 1)])));
+  await thrown(skep.Timeout, () => f.call(new Promise(() => {}), { timeout: 1 }));
+  assert.equal((await f.facts()).answers, undefined);
+  const [failed] = await f.map([Promise.reject(new RangeError("no file"))], { errors: "return" }).toArray();
+  assert.deepEqual([failed.constructor, failed.index, failed.cause.message], [skep.Invalid, 0, "no file"]);
+});
+
+test("large integers in an output stay exact", async () => {
+  const f = own();
+  const value = { id: 2305843009213706297n, more: [-9007199254740993n, 2n ** 60n, 10n ** 400n, 9007199254740991, 1e20, 1e300], '"1\\': '\\"2305843009213706297' };
+  assert.deepEqual(await f.call(value), value);
+  assert.deepEqual(await (await f.spawn(value)).result(), value);
+  assert.deepEqual(await f.call(Buffer.from("[1e999]")), Buffer.from("[1e999]"));
+});
+
+test("interim answers are skipped", async () => {
+  const answer = "HTTP/1.1 103 Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 1\r\n\r\n7";
+  assert.equal(await own("raw").call(Buffer.from(answer)), 7);
+});
+
+test("a call is sent when a refused connection comes to succeed", async (t) => {
+  const server = http.createServer((_, response) => response.end("7")).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  t.after(() => server.close().closeAllConnections());
+  const { connect } = net;
+  t.after(() => (net.connect = connect));
+  net.connect = (options, connected) => {
+    net.connect = connect;
+    return connect({ ...options, port: Number(new URL(process.env.CLOSED_URL).port) }, connected);
+  };
+  assert.equal(await own("echo", { url: `http://127.0.0.1:${server.address().port}` }).call(), 7);
+  assert.equal(net.connect, connect);
+});
+
+test("a silent server is left at the caller's time", async () => {
+  const job = await own("mute").spawn(1);
+  assert.match((await thrown(skep.NotEnded, () => job.result({ timeout: 50 }))).message, /is not known/);
+  const hang = own("hang");
+  await hang.spawn(); // The connection is open before the timeout starts.
+  await thrown(skep.Unknown, () => hang.call(1, { timeout: 50 }));
+});
+
+test("a proxy comes from the environment or an option", async () => {
+  const { PROXY_URL: proxy, CLOSED_URL: url } = process.env;
+  const call = (options) => own("echo", { url, patience: 0, ...options }).call(1);
+  assert.equal(await call({ proxy }), 1);
+  assert.deepEqual(await control("facts", "proxy"), { target: new URL(url).host, token: null });
+  const { message } = await thrown(skep.Invalid, () => call({ proxy: proxy.replace("ann:", "ann:wrong") }));
+  assert.ok(/407/.test(message) && !/wrong/.test(message), message);
+  await thrown(skep.Invalid, () => call({ proxy: "socks5://127.0.0.1:1" }));
+  assert.match((await thrown(skep.Invalid, () => call({ proxy, url: url.replace("127.0.0.1", "localhost") }))).message, /not trusted/);
+  await withEnvironment({ HTTPS_PROXY: proxy }, async () => {
+    await thrown(skep.Unreachable, () => call({ proxy: false }));
+    for (process.env.NO_PROXY of ["", "0.0.1, 127.0.0.1:1, 10.0.0.0/8, ::1"]) assert.equal(await call(), 1);
+    for (process.env.NO_PROXY of ["*", "a, 127.0.0.1", "127.0.0.0/8", new URL(url).host]) await thrown(skep.Unreachable, call);
+    const named = () => call({ url: url.replace("127.0.0.1", "localhost") });
+    for (process.env.NO_PROXY of ["LocalHost", ".localhost"]) await thrown(skep.Unreachable, named);
+    process.env.NO_PROXY = "host";
+    await thrown(skep.Invalid, named);
+  });
+});
+
+test("web.json is read as people save it, or its fault is named", async (t) => {
+  const { SKEP_URL: url, SKEP_TOKEN: token, SKEP_CA, SKEP_CONTEXTS } = process.env;
+  const folder = dirname(SKEP_CONTEXTS), path = join(folder, "web.json");
+  t.after(() => rmSync(path));
+  copyFileSync(SKEP_CA, join(folder, "beside.crt"));
+  const text = (ca) => JSON.stringify({ url, token, ca });
+  await withEnvironment({ SKEP_URL: "", SKEP_TOKEN: "", SKEP_CA: "", HOME: folder }, async () => {
+    const wide = (start) => Buffer.from(start + text("~/beside.crt"), "utf16le");
+    for (const data of [`\ufeff${text("beside.crt")}\r\n`, wide("\ufeff"), wide("\ufeff").swap16(), wide("")]) {
+      writeFileSync(path, data);
+      assert.equal(await own().call(1), 1);
+    }
+    for (const [data, cause] of [["", /empty/], [`{"token": "${token}",\n}`, /line 2 column 1/], [`{"token": ${token}}`, /Unexpected token/], ['{"ca": 1}', /ca is not/],
+      [Buffer.from([123, 255]), /UTF-8/], [text("none.crt"), /ca: .*none\.crt: .*no such file/], [text("web.json"), /no certificate/]]) {
+      writeFileSync(path, data);
+      const { message } = await thrown(skep.Invalid, own);
+      assert.ok(message.startsWith(path) && cause.test(message) && !message.includes("skep_a"), message);
+    }
+  });
+});
+
+test("a refused token is read again, also when it ends during a wait", async () => {
+  const tokenFile = join(dirname(process.env.SKEP_CONTEXTS), "token");
+  const holding = async (kind, rotated) => {
+    await control("admit", "old");
+    writeFileSync(tokenFile, "old\n");
+    const f = own(kind, { tokenFile });
+    if (rotated) writeFileSync(tokenFile, process.env.SKEP_TOKEN);
+    return f;
+  };
+  const f = await holding("echo", true);
+  await control("end", "old");
+  assert.deepEqual(await Promise.all([f.call(1), f.call(2)]), [1, 2]);
+  assert.equal(await (await (await holding("expiring", true)).spawn(1)).result(), 1);
+  assert.deepEqual(await (await holding("expiring", true)).map([1], { window: 1 }).toArray(), [1]);
+  await thrown(skep.Denied, async () => (await (await holding("expiring", false)).spawn(1)).result());
+  await thrown(skep.Denied, async () => (await holding("expiring", false)).map([1], { window: 1 }).toArray());
+});
+
+test("a map halves a batch that a proxy refuses", async () => {
+  const f = own("narrow");
+  const inputs = range(60).map((n) => Buffer.alloc(n === 30 ? 70_000 : 10_000, 128 + n));
+  const outputs = await f.map(inputs, { errors: "return" }).toArray();
+  assert.match(outputs.splice(30, 1, inputs[30])[0].message, /too large for a proxy/);
+  assert.deepEqual(outputs, inputs);
+  assert.equal((await f.facts()).jobs, 59);
+});
+
+test("a map with a key or without the permission keeps its outputs, and says so when it is blocked", async () => {
+  const [keyed, inputs] = [own("cramped", { patience: 0 }), range(20).map(() => Buffer.alloc(20_000))];
+  assert.match((await thrown(skep.Busy, () => keyed.map(inputs, { key: "k" }).toArray())).message, /with a key keeps/);
+  assert.equal((await keyed.facts()).releases, undefined);
+  assert.equal((await own("cramped").map(inputs, { key: "k", release: true }).toArray()).length, 20);
+  assert.match((await thrown(skep.Busy, () => own("sealed", { patience: 0 }).map(inputs).toArray())).message, /cannot release.*no permission/);
 });

@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import datetime
 import io
 import itertools
 import json
 import os
 import pickle
+import shutil
 import socket
+import subprocess
+import sys
 import tempfile
+import textwrap
 import threading
 import unittest
 from collections.abc import AsyncIterator, Iterator
@@ -19,7 +24,7 @@ from typing import Any
 from unittest.mock import patch
 
 import skep
-from mock_api import LOST_ANSWERS, TOKEN, Mock
+from mock_api import LOST_ANSWERS, NO_PROXIES, PROXY_USER, TOKEN, Mock, Proxy
 
 mock: Mock
 folder: str
@@ -32,7 +37,7 @@ def setUpModule() -> None:
     folder = temporary.name
     mock = Mock(folder)
     unittest.addModuleCleanup(mock.stop)
-    os.environ.update(SKEP_URL=mock.url, SKEP_TOKEN=TOKEN, SKEP_CA=mock.ca, SKEP_CONTEXTS=os.path.join(folder, "contexts.yaml"))
+    os.environ.update(SKEP_URL=mock.url, SKEP_TOKEN=TOKEN, SKEP_CA=mock.ca, SKEP_CONTEXTS=os.path.join(folder, "contexts.yaml"), **NO_PROXIES)
 
 
 def control(verb: str, name: str) -> Any:
@@ -117,8 +122,38 @@ class Calls(Case):
         self.assertEqual(self.facts["calls"], 2)
 
     def test_a_server_that_is_silent_beyond_the_timeout_is_left(self) -> None:
-        with patch("skep._ANSWER_S", 0):
-            self.raised(skep.Unknown, self.function("hang").call, timeout=0.05)
+        hang = self.function("hang")
+        hang.spawn()  # The connection is open before the timeout starts.
+        job = self.function("mute").spawn(1)
+        with patch("skep._ANSWER_S", 3600), patch("skep._GRACE_S", 0):
+            self.raised(skep.Unknown, hang.call, timeout=0.05)
+            for timeout in (0, 0.05):
+                self.assertIn("is not known", str(self.raised(skep.NotEnded, job.result, timeout)))
+
+    def test_interim_answers_are_skipped_up_to_a_bound(self) -> None:
+        f = self.function("raw")
+        interim, final = b"HTTP/1.1 103 Hints\r\nLink: </a>\r\n\r\n", b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 1\r\n\r\n7"
+        self.assertEqual(f.call(interim * 100 + final), 7)
+        self.raised(skep.Unknown, f.call, interim * 101 + final)
+
+    def test_a_value_that_json_would_change_is_refused_with_its_place(self) -> None:
+        f = self.function()
+        for value in ({1: "a"}, {None: 1}, float("nan"), float("-inf"), {1}, b"a", datetime.date.min, iter([]), chr(0xD83D) + chr(0xDE00)):
+            self.assertRegex(str(self.raised(skep.Invalid, f.call, {"a": (1, value)})), r"^payload\['a'\]\[1\] ")
+        cycle: list[object] = []
+        cycle.append(cycle)
+        self.raised(skep.Invalid, f.call, cycle)
+        self.assertIn("at:", str(self.raised(skep.Invalid, f.spawn, at="2027-01-01")))
+        self.assertEqual(self.facts["answers"], 0)
+        for value in (2**70 + 1, {"\ud800": "\\\udfff"}, b"[1e999]"):
+            self.assertEqual(f.call(value), value)
+
+    def test_functions_and_invocations_are_pickled_with_their_settings(self) -> None:
+        f = skep.function("echo", output="text")
+        pickled = pickle.dumps((f.call, f.spawn(1, key="pickled")))
+        with patch.dict(os.environ, SKEP_URL="", SKEP_TOKEN="", SKEP_CA=""):
+            call, job = pickle.loads(pickled)
+            self.assertEqual((call(2), job.result(), job.key, copy.deepcopy(f).call(3)), ("2", "1", "pickled", "3"))
 
     def test_threads_and_a_forked_child_share_a_client(self) -> None:
         f, wrong = self.function(), []
@@ -145,11 +180,84 @@ class Calls(Case):
 
 
 class Settings(Case):
-    def save(self, text: str) -> None:
-        path = os.path.join(folder, "web.json")
-        with open(path, "w", encoding="utf-8") as f:
+    def save(self, text: str, encoding: str = "utf-8", name: str = "web.json") -> str:
+        path = os.path.join(folder, name)
+        if not os.path.exists(path):
+            self.addCleanup(os.remove, path)
+        with open(path, "w", encoding=encoding) as f:
             f.write(text)
-        self.addCleanup(os.remove, path)
+        return path
+
+    def closed_port(self) -> int:
+        closed = self.enterContext(socket.socket())
+        closed.bind(("127.0.0.1", 0))
+        return int(closed.getsockname()[1])
+
+    def test_the_file_is_read_as_people_save_it_or_its_fault_is_named(self) -> None:
+        def text(ca: str) -> str:
+            return json.dumps({"url": mock.url, "token": TOKEN, "ca": ca})
+
+        shutil.copy(mock.ca, os.path.join(folder, "beside.crt"))
+        with patch.dict(os.environ, SKEP_URL="", SKEP_TOKEN="", SKEP_CA="", HOME=folder):
+            for encoding, ca in [("utf-8-sig", "beside.crt"), ("utf-16", "~/beside.crt"), ("utf-16-be", mock.ca), ("utf-16-le", "./beside.crt")]:
+                self.save(text(ca), encoding)
+                self.assertEqual(self.function().call(1), 1)
+            for content, cause in [("", "empty"), ('{"a":\nb}', "line 2 column 1"), ('{"ca": 1}', "ca is not"), ("{\xff", "UTF-8"),
+                                   (text("none.crt"), "none.crt: No such file"), (text("web.json"), "no certificate")]:
+                path = self.save(content, "latin-1")
+                self.assertRegex(str(self.raised(skep.Invalid, skep.Client)), f"^{path}: .*{cause}")
+
+    def test_a_refused_token_is_read_again_also_when_it_ends_during_a_wait(self) -> None:
+        def holding(kind: str, then: str) -> skep.Function:
+            control("admit", "old")
+            f = self.function(kind, token_file=self.save("old\n", name="token"))
+            self.save(then, name="token")
+            return f
+
+        f = holding("echo", TOKEN)
+        control("end", "old")
+        self.assertEqual(f.call(1), 1)
+        self.assertEqual(holding("expiring", TOKEN).spawn(1).result(), 1)
+        self.assertEqual(list(holding("expiring", TOKEN).map([1], window=1)), [1])
+        self.raised(skep.Denied, holding("expiring", "old").spawn(1).result)
+        self.raised(skep.Denied, list, holding("expiring", "old").map([1], window=1))
+
+    def test_a_new_token_in_the_file_counts_only_for_the_same_cluster(self) -> None:
+        with patch.dict(os.environ, SKEP_URL="", SKEP_TOKEN=""):
+            self.save(json.dumps({"url": mock.url, "token": "ended"}))
+            f = self.function()
+            self.save(json.dumps({"url": "https://127.0.0.1:1", "token": TOKEN}))
+            self.raised(skep.Denied, f.call, 1)
+            self.save(json.dumps({"url": mock.url, "token": TOKEN}))
+            self.assertEqual(f.call(1), 1)
+
+    def test_a_proxy_comes_from_the_environment_or_an_option(self) -> None:
+        server, port = Proxy(mock), self.closed_port()
+        self.addCleanup(server.stop)
+        proxy = f"http://{PROXY_USER}@{server.address}"
+
+        def call(host: str = "127.0.0.1", **options: Any) -> Any:
+            with skep.Client(f"https://{host}:{port}", patience=0, **options) as client:
+                return client.function("echo").call(1)
+
+        self.assertEqual((call(proxy=proxy), control("facts", "proxy")), (1, {"target": f"127.0.0.1:{port}", "token": None}))
+        self.assertRegex(str(self.raised(skep.Invalid, call, proxy=proxy.replace("ann:", "ann:wrong"))), f"^the proxy {server.address} .*407")
+        self.raised(skep.Invalid, call, proxy="socks5://127.0.0.1:1")
+        with patch.dict(os.environ, HTTPS_PROXY=proxy):
+            self.raised(skep.Unreachable, call, proxy=False)
+            for os.environ["NO_PROXY"] in ("", "0.0.1, 127.0.0.1:1, 10.0.0.0/8, ::1"):
+                self.assertEqual(call(), 1)
+            for os.environ["NO_PROXY"] in ("*", "a, 127.0.0.1", "127.0.0.0/8", f"127.0.0.1:{port}"):
+                self.raised(skep.Unreachable, call)
+            for os.environ["NO_PROXY"] in ("LocalHost", ".localhost"):
+                self.raised(skep.Unreachable, call, "localhost")
+            os.environ["NO_PROXY"] = "host"
+            self.assertIn("not trusted", str(self.raised(skep.Invalid, call, "localhost")))
+
+    def test_a_call_is_sent_when_a_refused_connection_comes_to_succeed(self) -> None:
+        addresses = [socket.getaddrinfo("127.0.0.1", port, type=socket.SOCK_STREAM) for port in (self.closed_port(), mock.server_address[1])]
+        with patch("socket.getaddrinfo", side_effect=addresses):
+            self.assertEqual((self.function().call(1), self.facts["calls"]), (1, 1))
 
     def test_the_file_gives_what_the_environment_does_not(self) -> None:
         self.save(json.dumps({"url": mock.url, "token": TOKEN, "ca": mock.ca}))
@@ -180,10 +288,9 @@ class Settings(Case):
                               ("ca", {"ca": os.path.join(folder, "none")})]:
             self.assertIn(word, str(self.raised(skep.Invalid, skep.Client, **options)))
 
-    def test_a_server_that_was_never_reached_is_not_waited_for(self) -> None:
-        with socket.socket() as closed:
-            closed.bind(("127.0.0.1", 0))
-            f = self.function(url=f"https://127.0.0.1:{closed.getsockname()[1]}", patience="1d")
+    def test_a_server_that_was_never_reached_is_not_waited_for_long(self) -> None:
+        f = self.function(url=f"https://127.0.0.1:{self.closed_port()}", patience="1d")
+        with patch("skep._RECONNECT_S", 0.05):
             self.raised(skep.Unreachable, f.call)
             self.raised(skep.Unreachable, f.spawn)
 
@@ -309,6 +416,21 @@ class Maps(Case):
             list(self.function("old", patience=0).map([b"x" * 20000] * 20))
         self.assertEqual(self.facts["releases"], 1)
 
+    def test_a_map_with_a_key_or_without_the_permission_keeps_its_outputs(self) -> None:
+        inputs = [b"x" * 20000] * 20
+        f = self.function("cramped", patience=0)
+        self.assertIn("with a key keeps", str(self.raised(skep.Busy, list, f.map(inputs, key="k"))))
+        self.assertEqual(self.facts["releases"], 0)
+        self.assertEqual(len(list(self.function("cramped.again").map(inputs, key="k", release=True))), 20)
+        self.assertRegex(str(self.raised(skep.Busy, list, self.function("sealed", patience=0).map(inputs))), "cannot release.*no permission")
+
+    def test_a_batch_that_a_proxy_refuses_is_halved(self) -> None:
+        inputs = [bytes([128 + n]) * (70000 if n == 30 else 10000) for n in range(60)]
+        outputs = list(self.function("narrow").map(inputs, errors="return"))
+        self.assertIn("too large for a proxy", str(outputs.pop(30)))
+        self.assertTrue(outputs == inputs[:30] + inputs[31:])
+        self.assertEqual(self.facts["jobs"], 59)
+
     def test_a_released_output_is_gone(self) -> None:
         job = self.function().spawn(1)
         self.assertEqual(job.result(), 1)
@@ -369,3 +491,57 @@ class Asyncio(Case, unittest.IsolatedAsyncioTestCase):
             self.assertEqual(output, index)
             read.put_nowait(output)
         self.assertEqual(self.facts["jobs"], 4)
+
+
+class Pool(Case):
+    def run_with_files(self, files: int, body: str) -> None:
+        """Runs the body of a coroutine in a process that may open only so many files."""
+        code = ("import asyncio, concurrent.futures, os, resource, skep\n"
+                f"resource.setrlimit(resource.RLIMIT_NOFILE, ({files}, {files}))\n"
+                f"async def main():\n{textwrap.indent(textwrap.dedent(body), '    ')}\nasyncio.run(main())")
+        done = subprocess.run([sys.executable, "-B", "-c", code], capture_output=True, text=True, timeout=200, check=False)
+        self.assertEqual((done.returncode, done.stderr), (0, ""))
+
+    def test_5000_spawns_at_once_and_their_results_need_few_descriptors(self) -> None:
+        self.run_with_files(256, """
+            f = skep.function("echo.crowd")
+            jobs = await asyncio.gather(*map(f.aspawn, range(5000)))
+            assert await asyncio.gather(*(job.aresult() for job in jobs)) == list(range(5000))""")
+        self.assertEqual(control("facts", "echo.crowd")["jobs"], 5000)
+
+    def test_threads_of_many_clients_wait_when_the_program_has_taken_most_descriptors(self) -> None:
+        self.run_with_files(128, """
+            functions = [skep.Client().function("echo") for _ in range(200)]
+            with concurrent.futures.ThreadPoolExecutor(200) as threads:
+                for _ in range(110):
+                    os.open(os.devnull, os.O_RDONLY)
+                assert list(threads.map(lambda f, i: f.spawn(i).result(), functions, range(200))) == list(range(200))""")
+
+    def test_slow_calls_and_long_waits_hold_up_no_other_request(self) -> None:
+        self.run_with_files(128, """
+            f, hang, control = map(skep.function, ("echo.waits", "hang.waits", "control"))
+            jobs = await asyncio.gather(*(f.aspawn("held") for _ in range(600)))
+            results = [asyncio.ensure_future(job.aresult()) for job in jobs]
+            await control.acall(["await", "echo.waits awaited 600"])
+            calls = [asyncio.ensure_future(hang.acall()) for _ in range(200)]
+            late, gone = await asyncio.gather(hang.acall(timeout=0.05), f.spawn("gone").aresult(), return_exceptions=True)
+            assert (type(late), type(gone)) == (skep.Timeout, skep.Gone) and "not sent" in str(late)
+            assert await (await f.aspawn(7)).aresult() == 7
+            assert await jobs[599].acancel()
+            assert type((await asyncio.gather(results.pop(), return_exceptions=True))[0]) is skep.Canceled
+            control.call(["release", "echo.waits"])  # This blocks the loop whose calls have all connections.
+            assert await asyncio.gather(*results) == ["held"] * 599
+            assert not any(call.done() for call in calls)""")
+
+    def test_hundreds_of_slow_calls_run_at_once_where_descriptors_allow_it(self) -> None:
+        self.run_with_files(512, """
+            calls = [asyncio.ensure_future(skep.function("hang.many").acall()) for _ in range(300)]
+            assert (await skep.function("control").acall(["await", "hang.many calls 300"]))["calls"] == len(calls)""")
+
+    def test_a_forked_child_starts_with_an_empty_pool(self) -> None:
+        self.run_with_files(64, """
+            calls = [asyncio.ensure_future(skep.function("hang.fork").acall()) for _ in range(100)]
+            await asyncio.sleep(0)
+            if os.fork() == 0:
+                os._exit(skep._pool.admitted + len(skep._pool.queues))
+            assert os.wait()[1] == 0 and skep._pool.queues and calls""")
