@@ -151,9 +151,10 @@ class Mock(http.server.ThreadingHTTPServer):
 
     def wait(self, ids: list[str], wait_ms: int) -> None:
         for job in (self.jobs[each] for each in ids):
-            self.facts[job.function]["awaited"] += not job.awaited
-            job.awaited = True
-        self.changed.notify_all()
+            if not job.awaited and not self.can_end(job):
+                job.awaited = True
+                self.facts[job.function]["awaited"] += 1
+                self.changed.notify_all()
         if not self.changed.wait_for(lambda: any(self.can_end(self.jobs[each]) for each in ids), wait_ms / 1000):
             facts = self.facts[self.jobs[ids[0]].function]
             facts["longest_wait_in_vain"] = max(facts["longest_wait_in_vain"], wait_ms)

@@ -142,7 +142,7 @@ test("the path of an address names no other host", async () => {
 
 test("a server that was never reached is not waited for long", async (t) => {
   const now = performance.now.bind(performance), start = now();
-  performance.now = () => start + 100 * (now() - start);
+  Object.defineProperty(performance, "now", { value: () => start + 100 * (now() - start), configurable: true });
   t.after(() => delete performance.now);
   const f = own("echo", { url: process.env.CLOSED_URL, patience: "1d" });
   await Promise.all([thrown(skep.Unreachable, () => f.call(1)), thrown(skep.Unreachable, () => f.spawn(1))]);
@@ -368,7 +368,7 @@ test("interim answers are skipped", async () => {
 test("a call is sent when a refused connection comes to succeed", async (t) => {
   const server = http.createServer((_, response) => response.end("7")).listen(0, "127.0.0.1");
   await once(server, "listening");
-  t.after(() => server.close().closeAllConnections());
+  t.after(() => [server.close(), server.closeAllConnections()]);
   const { connect } = net;
   t.after(() => (net.connect = connect));
   net.connect = (options, connected) => {

@@ -189,7 +189,8 @@ class Settings(Case):
         return path
 
     def closed_port(self) -> int:
-        closed = self.enterContext(socket.socket())
+        closed = socket.socket()
+        self.addCleanup(closed.close)
         closed.bind(("127.0.0.1", 0))
         return int(closed.getsockname()[1])
 
