@@ -41,6 +41,7 @@ static const struct option_field fields[] = {
     NUMBER("gpus", 0, gpus, 0, INT_MAX), NUMBER("payload", 0, payload, 0, INT_MAX),
     NUMBER("port", 0, port, 0, UINT16_MAX), NUMBER("schedulers", 0, schedulers, 1, INT_MAX),
     NUMBER("priority", 'p', priority, 1, SPAWN_PRIORITY_MAX), NUMBER("tail", 0, tail, 1, INT_MAX),
+    NUMBER("lines", 0, lines, 1, LOG_TAIL_LINES_MAX),
 };
 
 #define OPTIONS(...) .options = (const struct verb_option[]){__VA_ARGS__, {.name = NULL}}
@@ -140,12 +141,14 @@ static const struct verb_row verbs[] = {
  .run = verb_result, .details = IDS,
  OPTIONS(OPT("wait", NULL, "Wait until the invocation has finished"),
          OPT("timeout", "TIME", "Time limit of --wait"))},
-{"logs", NULL, "NAME|INSTANCE", ASKS | QUALIFIED, "Print the logs of a function or an instance",
+{"logs", NULL, "NAME|ID", ASKS | QUALIFIED, "Print the logs of a function, instance or invocation",
  "greet --since 10m --follow", .run = verb_logs,
- .details = "-o json prints one object per line. If no instance is running, prints the last log "
-            "lines of the latest instance and exits with code 1.",
- OPTIONS(OPT("follow", NULL, "Keep printing new lines"),
-         OPT("tail", "BYTES", "Bytes to print per instance (default 64 KiB; all with --since)"),
+ .details = "Merges running and exited instances by time, and says on stderr what it leaves out. "
+            "-o json prints one object per line. Without --follow, exits with code 1 if the "
+            "function has no running instance.",
+ OPTIONS(OPT("follow", NULL, "Keep printing new lines, also of new instances"),
+         OPT("lines", "N", "Print only the last N lines"),
+         OPT("tail", "BYTES", "Bytes per instance (default 64 KiB; all with --since or --lines)"),
          OPT("since", "WHEN", "Only lines since a date, or a time ago such as 10m"),
          OPT("times", NULL, "Prefix each line with its timestamp"))},
 {"ps", NULL, "[NAME]", LISTS | QUALIFIED, "List running instances", "greet --sort -memory",

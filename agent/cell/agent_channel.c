@@ -105,6 +105,15 @@ static void send_mask(const struct agent_channel *c)
     }
 }
 
+static void send_gauge(struct agent_channel *c)
+{
+    const uint8_t packet = CELL_LOG;
+    const int fds[] = {c->log_fd == NULL ? -1 : *c->log_fd, loggauge_share(&c->gauge)};
+    if (fds[0] >= 0 && fds[1] >= 0) {
+        (void)fd_packet_send(c->agent_fd, bytes_of(&packet, sizeof packet), fds, 2);
+    }
+}
+
 void agent_channel_receive(struct agent_channel *c, bool *stop, bool *kill)
 {
     for (int i = 0; i < PACKETS_PER_TURN_MAX && c->agent_fd >= 0; i++) {
@@ -124,6 +133,8 @@ void agent_channel_receive(struct agent_channel *c, bool *stop, bool *kill)
             agent_channel_tell(c, &answer);
         } else if (size == 1 && packet[0] == CELL_MASK && c->mask != NULL) {
             send_mask(c);
+        } else if (size == 1 && packet[0] == CELL_LOG) {
+            send_gauge(c);
         } else {
             agent_drop(c); /* The end, or not one of ours. */
         }
@@ -159,6 +170,7 @@ void agent_channel_close(struct agent_channel *c)
 {
     cleanup_close(&c->listen_fd);
     cleanup_close(&c->channel_fd);
+    loggauge_close(&c->gauge);
     agent_drop(c);
     c->listen_fd = -1;
     c->channel_fd = -1;

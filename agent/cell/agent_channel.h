@@ -7,6 +7,7 @@
 #define AGENT_CELL_AGENT_CHANNEL_H
 
 #include "agent/cell/common/cell.h"
+#include "agent/cell/common/loggauge.h"
 #include "agent/cell/common/logmask.h"
 
 struct agent_channel {
@@ -20,6 +21,8 @@ struct agent_channel {
     struct cell_event (*secrets)(void *data, int fd);
     void *secrets_data;
     const struct logmask *mask; /* for CELL_MASK. NULL: no such packet is taken. */
+    struct loggauge gauge;      /* for CELL_LOG */
+    const int *log_fd;          /* likewise: the pipe of the cell's output, or -1. May be NULL. */
 };
 
 /* Serves agent_fd (or -1), a connection that exists already; channel_fd is the agent's end of the

@@ -147,7 +147,7 @@ static void log_put(void *log, struct bytes data)
 static bool log_pump(struct supervisor *s)
 {
     static uint8_t chunk[LOG_CHUNK_BYTES];
-    ssize_t size = read(s->cell.log_fd, chunk, sizeof chunk);
+    ssize_t size = loggauge_read(&s->agent->gauge, s->cell.log_fd, chunk, sizeof chunk);
     if (size < 0) {
         return errno == EINTR;
     }
@@ -157,6 +157,7 @@ static bool log_pump(struct supervisor *s)
         return false;
     }
     size_t work = logmask_write(s->mask, bytes_of(chunk, (size_t)size), log_put, s->log);
+    loggauge_set(&s->agent->gauge, s->log->end + s->mask->size);
     s->log_budget -= (int64_t)work;
     return true;
 }
@@ -445,6 +446,7 @@ void supervisor_run(struct supervisor *s)
     s->log_filled_us = now_us;
     s->oom_look_until_us = now_us + 1; /* The watch began after process 1 did. */
     s->event.pid = (uint32_t)s->cell.pid;
+    s->agent->log_fd = &s->cell.log_fd;
     while (s->state != SUPERVISOR_ENDED) {
         struct pollfd polls[POLLS];
         polls_set(s, polls);
@@ -457,6 +459,7 @@ void supervisor_run(struct supervisor *s)
         }
         deadlines_check(s, now_us);
     }
+    s->agent->log_fd = NULL;
     sentry_end(s);
     cleanup_close(&s->cell.pidfd);
     cleanup_close(&s->cell.log_fd);

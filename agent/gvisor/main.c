@@ -131,11 +131,14 @@ static struct status instance_run(struct instance *i, struct instance_folder_pac
     (void)close(fd_steal(&runner_fd));
     cleanup_close(&i->image_fd);
     logpump_init(&w.log, &i->log, &i->secrets.mask, w.sandbox.log_fd, watch_clock_us());
+    w.log.gauge = &i->agent.gauge;
+    i->agent.log_fd = &w.log.fd;
     struct status watched = cgroup_watch_oom(&i->cgroup, &w.oom_fd, &w.oom_events, msg);
     if (!status_is_ok(watched)) {
         (void)kill(w.sandbox.pid, SIGKILL); /* Not yet reaped: the number is its own. */
     }
     watch_run(&w);
+    i->agent.log_fd = NULL;
     i->event = w.event;
     return watched;
 }

@@ -13,14 +13,18 @@ skep_library(agent_instance
     instance_gpus.c
     instance_runner.c
     instance_secrets.c
+    instance_spans.c
     instance_standby.c
     instance_start.c
     instance_table.c
     instance_turn.c
     instance_usages.c
     log_ages.c
+    log_index.c
     log_keys.c
+    log_select.c
     log_server.c
+    log_spans.c
     packet_batch.c
     prewarm.c
     runner_channel.c

@@ -1,5 +1,5 @@
-/* The files beside the log of an instance that has ended: its times, and the name of its function,
- * by which the leader authorizes readers.
+/* The files beside the log of an instance that has ended: its times, its spans, and the name of its
+ * function, by which the leader authorizes readers.
  *
  * Thread: any; no shared state. */
 #ifndef AGENT_INSTANCE_ENDED_LOG_H

@@ -134,6 +134,7 @@ static void hello_take(struct instance *i, int fd)
         return;
     }
     struct errmsg msg = {{0}};
+    instance_spans_open(i);
     if (!status_is_ok(instance_channel_open(i, fd, &msg))) {
         (void)close(fd);
         LOG_WARN("cannot use the runner's channel", LOG_STR("why", msg.text));
@@ -165,6 +166,9 @@ bool instance_cell_read(struct instance *i)
             break;
         case CELL_MESSAGE_MASK:
             instance_secrets_adopted(i, m.mask_fd);
+            break;
+        case CELL_MESSAGE_LOG:
+            (void)!status_is_ok(loggauge_open(&i->gauge, m.pipe_fd, m.gauge_fd));
             break;
         case CELL_MESSAGE_EVENT:
             if (m.event.kind == CELL_EVENT_STARTED) {

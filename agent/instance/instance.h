@@ -7,12 +7,14 @@
 
 #include "agent/cell/common/cell_client.h"
 #include "agent/cell/common/cgroup.h"
+#include "agent/cell/common/loggauge.h"
 #include "agent/cell/common/logmask.h"
 #include "agent/gpu/parked.h"
 #include "agent/instance/attempt_file.h"
 #include "agent/instance/instance_files.h"
 #include "agent/instance/instance_table.h"
 #include "agent/instance/log_keys.h"
+#include "agent/instance/log_spans.h"
 #include "agent/instance/prewarm.h"
 #include "agent/instance/runner_channel.h"
 #include "agent/instance/start_line.h"
@@ -103,6 +105,8 @@ struct instance {
     bool client_polled, process_polled, timer_open, channel_open;
     unsigned handles; /* of libuv that are open or closing */
     struct attempt_file attempts;
+    struct log_spans spans;
+    struct loggauge gauge;
     uint64_t begun_us;
     uint64_t took_up_us; /* how long its restored runner took to take up */
     bool exit_known;
@@ -129,6 +133,11 @@ struct instance_table {
     uint64_t logs_looked_us; /* at the age of logs */
     uint32_t logs_new;       /* since then */
     bool logs_looking;
+    struct {
+        struct id128 instance;
+        struct name function;
+    } logs_ended[ENDED_LOGS_RECENT_MAX]; /* a ring */
+    uint64_t logs_ended_count;
     unsigned works;    /* of instance_folders.c that are under way */
     uint32_t uid_last; /* the user given out last, from 0 */
     struct prewarm *prewarm;
@@ -190,6 +199,13 @@ void instance_take_up(struct instance *i);
 /* Called when the instance has asked for its code and image, and when either has arrived. */
 void instance_fetch_begin(struct instance *i);
 void instance_fetch_came(struct instance *i);
+
+/* ---- instance_spans.c ---- */
+/* Called with the cell's HELLO. */
+void instance_spans_open(struct instance *i);
+/* Called once the attempt has its slot and before the runner gets it, and with its result. */
+void instance_span_begin(struct instance *i, struct id128 invocation, uint32_t attempt);
+void instance_span_end(struct instance *i, struct id128 invocation, uint32_t attempt);
 
 /* ---- instance_turn.c ---- */
 /* Starts the cell as instance_launch does, once few enough others start. */

@@ -70,6 +70,7 @@ static bool ends_with(const char *name, const char *suffix)
 static int is_log(const struct dirent *d)
 {
     return d->d_name[0] != '.' && !ends_with(d->d_name, LOGRING_TIMES_SUFFIX) &&
+           !ends_with(d->d_name, LOG_SPANS_SUFFIX) &&
            !ends_with(d->d_name, ENDED_LOG_FUNCTION_SUFFIX);
 }
 
@@ -152,6 +153,15 @@ static bool work_start(struct instance_table *t, const char *folder)
     return true;
 }
 
+/* A log may not have the file. */
+static void beside_move(const char *from, const char *to, const char *suffix)
+{
+    char old[INSTANCE_PATH_BYTES_MAX + 16], new[INSTANCE_PATH_BYTES_MAX + 16];
+    (void)snprintf(old, sizeof old, "%s%s", from, suffix);
+    (void)snprintf(new, sizeof new, "%s%s", to, suffix);
+    (void)rename(old, new);
+}
+
 void instance_folder_remove(struct instance_table *t, struct id128 id, const char *folder,
                             const char *function)
 {
@@ -163,12 +173,15 @@ void instance_folder_remove(struct instance_table *t, struct id128 id, const cha
     ended_log_of(t, text, to, sizeof to);
     if (function != NULL && rename(from, to) == 0) {
         ended_log_label(to, function);
-        char times_from[sizeof from + 8], times_to[sizeof to + 8];
-        (void)snprintf(times_from, sizeof times_from, "%s" LOGRING_TIMES_SUFFIX, from);
-        (void)snprintf(times_to, sizeof times_to, "%s" LOGRING_TIMES_SUFFIX, to);
-        (void)rename(times_from, times_to);                       /* A log may have none. */
+        beside_move(from, to, LOGRING_TIMES_SUFFIX);
+        beside_move(from, to, LOG_SPANS_SUFFIX);
         (void)utimensat(AT_FDCWD, to, NULL, AT_SYMLINK_NOFOLLOW); /* Its age counts from now. */
         t->logs_new++;
+    }
+    if (function != NULL) {
+        size_t at = t->logs_ended_count++ % ENDED_LOGS_RECENT_MAX;
+        t->logs_ended[at].instance = id;
+        (void)snprintf(t->logs_ended[at].function.text, sizeof(struct name), "%s", function);
     }
     if (!work_start(t, folder)) {
         folder_remove(folder);
@@ -215,23 +228,62 @@ struct name instance_table_log_function(const struct instance_table *t, struct i
     return ended_log_function(path);
 }
 
-struct id128 instance_table_log_last(const struct instance_table *t, const char *function)
+typedef void (*log_visitor)(void *arg, struct id128 instance, const char *function, bool running);
+
+/* The oldest first. */
+static void kept_logs_visit(const struct instance_table *t, log_visitor fn, void *arg)
 {
-    struct id128 last = {0};
     struct dirent **names;
     int count = scandir(t->ended_folder, &names, is_log, alphasort);
-    for (int k = count - 1; k >= 0; k--) {
+    for (int k = 0; k < count; k++) {
         char text[ID_STRING_BYTES];
         struct id128 id;
         (void)snprintf(text, sizeof text, "%.*s", ID_STRING_BYTES - 1, names[k]->d_name);
-        if (id_is_zero(last) && status_is_ok(id_parse(text, INSTANCE_PREFIX, &id, NULL)) &&
-            strcmp(instance_table_log_function(t, id).text, function) == 0) {
-            last = id;
+        if (status_is_ok(id_parse(text, INSTANCE_PREFIX, &id, NULL))) {
+            const struct name function = instance_table_log_function(t, id);
+            fn(arg, id, function.text, false);
         }
         free(names[k]);
     }
     if (count >= 0) {
         free(names);
     }
-    return last;
+}
+
+void instance_table_logs(const struct instance_table *t, bool all, uint64_t *ends, log_visitor fn,
+                         void *arg)
+{
+    if (all || t->logs_ended_count - *ends > ENDED_LOGS_RECENT_MAX) {
+        kept_logs_visit(t, fn, arg);
+        *ends = t->logs_ended_count;
+    }
+    for (; *ends < t->logs_ended_count; ++*ends) {
+        size_t at = *ends % ENDED_LOGS_RECENT_MAX;
+        fn(arg, t->logs_ended[at].instance, t->logs_ended[at].function.text, false);
+    }
+    for (const struct instance *i = t->all; i != NULL; i = i->hh.next) {
+        if (!i->own) {
+            fn(arg, i->id, i->meta.function.text, true);
+        }
+    }
+}
+
+struct last_log {
+    const char *function;
+    struct id128 instance;
+};
+
+static void last_note(void *arg, struct id128 instance, const char *function, bool running)
+{
+    struct last_log *last = arg;
+    if (!running && strcmp(function, last->function) == 0) {
+        last->instance = instance;
+    }
+}
+
+struct id128 instance_table_log_last(const struct instance_table *t, const char *function)
+{
+    struct last_log last = {.function = function};
+    kept_logs_visit(t, last_note, &last);
+    return last.instance;
 }

@@ -46,6 +46,7 @@ static void result_tell(struct instance *i, uint64_t token, enum status_code cod
         .output = output,
         .final = final,
     };
+    instance_span_end(i, r.invocation, r.attempt);
     attempt_file_remove(&i->attempts, token);
     i->table->events.result(i->table->events.data, &r);
 }

@@ -135,6 +135,8 @@ void instance_free(struct instance *i)
         egress_remove(t->config.egress, i->id);
     }
     attempt_file_close(&i->attempts);
+    log_spans_close(&i->spans);
+    loggauge_close(&i->gauge);
     instance_files_close(i);
     instance_spec_close(i);
     instance_secrets_close(i);
@@ -254,11 +256,13 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
     if (attempt_file_version(&i->attempts) > 0) {
         frame.invocation = v->invocation;
     }
+    instance_span_begin(i, v->invocation, v->attempt);
     bool queued = false;
     bool bundles = attempt_file_version(&i->attempts) >= RUNNER_VERSION_BUNDLES;
     struct status s = bundles ? runner_channel_gather(&i->channel, &frame, &queued)
                               : runner_channel_send(&i->channel, &frame, &queued);
     if (!status_is_ok(s)) {
+        instance_span_end(i, v->invocation, v->attempt);
         attempt_file_remove(&i->attempts, token);
         return status_fail(msg, s.code,
                            s.code == STATUS_LIMIT ? "the runner is not reading its input"

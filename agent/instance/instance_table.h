@@ -29,6 +29,7 @@
 enum {
     ENDED_LOGS_LOOK_MS = 10 * 1000, /* between two looks at the age of ended logs */
     ENDED_LOGS_NEW_MAX = 32,        /* after so many the look comes earlier */
+    ENDED_LOGS_RECENT_MAX = 256,    /* that instance_table_logs finds without reading the disk */
     /* sealed ones are kept for no longer, whatever the configuration says */
     SEALED_LOGS_KEEP_MS_MAX = 7 * 24 * 60 * 60 * 1000,
     INSTANCE_MESSAGE_BYTES_MAX = 384,
@@ -190,6 +191,12 @@ void instance_table_cancel(struct instance_table *t, struct id128 instance, stru
 /* The path of the log of an instance that lives or ended lately. NOT_FOUND. *alive says which. */
 NODISCARD struct status instance_table_log(const struct instance_table *t, struct id128 instance,
                                            char *path, size_t size, bool *alive);
+/* Calls fn for each running instance, and for those that have ended since the last call with that
+ * *ends; with `all`, for every log that is kept. */
+void instance_table_logs(const struct instance_table *t, bool all, uint64_t *ends,
+                         void (*fn)(void *arg, struct id128 instance, const char *function,
+                                    bool running),
+                         void *arg);
 /* The function of that log; empty: not known. */
 struct name instance_table_log_function(const struct instance_table *t, struct id128 instance);
 /* The newest ended instance of the function whose log is kept; zero: there is none. */

@@ -1,6 +1,7 @@
 #include "agent/instance/log_server.h"
 
 #include "agent/cell/common/logring.h"
+#include "agent/instance/log_index.h"
 #include "common/check.h"
 #include "common/mem.h"
 
@@ -26,6 +27,7 @@ struct log_server {
     const struct instance_table *instances;
     const char *node;
     struct log_server_env env;
+    struct log_index *index;
     struct follower *followers;
     size_t followers_count;
     struct buffer scratch;
@@ -33,17 +35,12 @@ struct log_server {
     struct log_mark sent[LOGS_MARKS_MAX];
 };
 
-static void on_tick(uv_timer_t *timer);
-
 static void follower_free(struct log_server *l, struct follower *f)
 {
     DL_DELETE(l->followers, f);
     l->followers_count--;
     logring_close(&f->ring);
     mem_free(f);
-    if (l->followers == NULL) {
-        (void)uv_timer_stop(&l->tick);
-    }
 }
 
 static bool log_send(struct log_server *l, uint64_t peer, uint64_t request,
@@ -178,6 +175,9 @@ static void on_tick(uv_timer_t *timer)
     DL_FOREACH_SAFE(l->followers, f, tmp) {
         follower_step(l, f);
     }
+    if (!log_index_tick(l->index) && l->followers == NULL) {
+        (void)uv_timer_stop(&l->tick);
+    }
 }
 
 static void logs_stop(struct log_server *l, uint64_t peer, uint64_t request)
@@ -195,6 +195,14 @@ void log_server_receive(struct log_server *l, uint64_t peer, const struct messag
 {
     if (m->logs.stop) {
         logs_stop(l, peer, m->request);
+        log_index_stop(l->index, peer, m->request);
+        return;
+    }
+    if (!uv_is_active((uv_handle_t *)&l->tick)) {
+        (void)uv_timer_start(&l->tick, on_tick, LOGS_TICK_MS, LOGS_TICK_MS);
+    }
+    if (m->logs.list || m->logs.max_bytes != 0) {
+        log_index_receive(l->index, peer, m);
         return;
     }
     char path[INSTANCE_MESSAGE_BYTES_MAX + 4096];
@@ -222,9 +230,6 @@ void log_server_receive(struct log_server *l, uint64_t peer, const struct messag
                            .function = instance_table_log_function(l->instances, instance),
                            .follow = m->logs.follow,
                            .tail_bytes = m->logs.tail_bytes};
-    if (l->followers == NULL) {
-        (void)uv_timer_start(&l->tick, on_tick, LOGS_TICK_MS, LOGS_TICK_MS);
-    }
     DL_APPEND(l->followers, f);
     l->followers_count++;
     follower_step(l, f);
@@ -232,6 +237,7 @@ void log_server_receive(struct log_server *l, uint64_t peer, const struct messag
 
 void log_server_peer_close(struct log_server *l, uint64_t peer)
 {
+    log_index_stop(l->index, peer, 0);
     struct follower *f;
     struct follower *tmp;
     DL_FOREACH_SAFE(l->followers, f, tmp) {
@@ -250,6 +256,11 @@ struct status log_server_open(struct log_server **out, uv_loop_t *loop,
         return status_of(STATUS_NOMEM);
     }
     *l = (struct log_server){.instances = instances, .node = node, .env = *env};
+    l->index = log_index_new(instances, &l->env);
+    if (l->index == NULL) {
+        mem_free(l);
+        return status_of(STATUS_NOMEM);
+    }
     CHECK(uv_timer_init(loop, &l->tick) == 0);
     l->tick.data = l;
     *out = l;
@@ -269,6 +280,7 @@ void log_server_close(struct log_server *l)
     while (l->followers != NULL) {
         follower_free(l, l->followers);
     }
+    log_index_free(l->index);
     buffer_close(&l->scratch);
     uv_close((uv_handle_t *)&l->tick, on_closed);
 }

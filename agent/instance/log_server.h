@@ -1,4 +1,5 @@
-/* Serves the logs of instances: the kept text, and new text while somebody follows.
+/* Serves the logs of instances. A leader lists and reads them (log_index.h). A leader before
+ * LOG_LIST_VERSION has one log sent: the kept text, and new text while it follows.
  *
  *     logs message -> log_data (at most LOGS_CHUNK_BYTES each) ... -> log_data with end
  *

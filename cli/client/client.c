@@ -132,6 +132,10 @@ uint32_t client_leader_reads(const struct client *c)
 static bool send_ask(struct client *c, struct ask *a)
 {
     struct server_slot *to = client_ready_slot(c);
+    if (to != NULL && c->cursor != NULL &&
+        !status_is_ok(log_cursor_resume(c->cursor, &a->message.logs))) {
+        return false;
+    }
     if (to == NULL || !status_is_ok(client_send_to(c, to, &a->message))) {
         return false;
     }
@@ -719,6 +723,17 @@ struct status client_follow(struct client *c, const struct message *m, client_ea
     c->each_data = data;
     struct status s = exchange(c, m, UINT64_C(365) * 24 * 3600 * 1000, msg);
     c->each = NULL;
+    return s;
+}
+
+struct status client_follow_logs(struct client *c, const struct logs *request,
+                                 struct log_cursor *cursor, client_each fn, void *data,
+                                 struct errmsg *msg)
+{
+    c->cursor = cursor;
+    const struct message m = {.type = MESSAGE_LOGS, .logs = *request};
+    struct status s = client_follow(c, &m, fn, data, msg);
+    c->cursor = NULL;
     return s;
 }
 

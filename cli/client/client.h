@@ -15,6 +15,7 @@
 #include "common/arena.h"
 #include "common/config/config.h"
 #include "common/status.h"
+#include "proto/log_cursor.h"
 #include "proto/message.h"
 
 struct client;
@@ -65,6 +66,11 @@ uint64_t client_answer_us(const struct client *c);
 typedef bool (*client_each)(void *data, const struct message *answer);
 NODISCARD struct status client_follow(struct client *c, const struct message *m, client_each fn,
                                       void *data, struct errmsg *msg);
+/* The same for logs. Each time that the request is sent, it resumes at the cursor, which fn
+ * moves. */
+NODISCARD struct status client_follow_logs(struct client *c, const struct logs *request,
+                                           struct log_cursor *cursor, client_each fn, void *data,
+                                           struct errmsg *msg);
 
 /* The address of the scheduler that gave the last answer of client_ask; lives as long as the
  * client. */

@@ -66,6 +66,7 @@ struct client {
     char refusal[ERRMSG_BYTES_MAX]; /* the text of the last passing answer */
     struct arena *answer_arena;
     struct message *answer;
+    struct log_cursor *cursor; /* of a request for logs */
     client_each each;
     void *each_data;
     const struct client_load *load;

@@ -12,42 +12,20 @@
 #include <unistd.h>
 
 enum {
-    INSTANCES_MAX = 16,
     TAIL_BYTES_DEFAULT = 64 << 10,
     LINE_BYTES_MAX = 64 << 10, /* of a record; the rest of a longer line is the next record */
 };
 
-/* Where an instance's text stands, so that a prefix goes in front of lines and not of pieces. */
-struct source {
-    struct id128 instance;
-    bool in_line, left_out;
-    uint64_t time_ms;   /* of the line's beginning; 0: not known */
-    struct buffer line; /* for JSON, until it is whole */
-    char node[NAME_BYTES_MAX + 1];
-};
-
 struct log_view {
     const struct cli *cli;
-    struct source sources[INSTANCES_MAX];
-    size_t count;
-    bool terminal; /* standard output is one: nothing an instance writes may rule it */
+    struct log_cursor cursor;
+    struct id128 open_line; /* the instance whose line is printed in part */
+    bool terminal;          /* standard output is one: nothing an instance writes may rule it */
     uint64_t since_ms;
-    bool untimed; /* lines were left out because nobody knows how old they are */
+    bool untimed;      /* lines were left out because nobody knows how old they are */
+    bool default_tail; /* applies, and the user has not been told of a cut */
     int code;
 };
-
-static struct source *source_of(struct log_view *l, struct id128 id)
-{
-    for (size_t i = 0; i < l->count; i++) {
-        if (id_compare(l->sources[i].instance, id) == 0) {
-            return &l->sources[i];
-        }
-    }
-    size_t at = l->count < INSTANCES_MAX ? l->count++ : INSTANCES_MAX - 1;
-    buffer_close(&l->sources[at].line);
-    l->sources[at] = (struct source){.instance = id};
-    return &l->sources[at];
-}
 
 /* 2027-01-31T08:30:00.123Z, or "-". */
 static void format_time(uint64_t time_ms, char out[DATE_STRING_BYTES + 4])
@@ -77,7 +55,7 @@ static json_t *json_text(const struct buffer *line)
     return text == NULL ? json_string("") : text;
 }
 
-static void record_end(struct source *s)
+static void record_end(struct log_place *s)
 {
     char id[ID_STRING_BYTES], time[DATE_STRING_BYTES + 4];
     id_format(s->instance, INSTANCE_PREFIX, id);
@@ -85,13 +63,16 @@ static void record_end(struct source *s)
     (void)mem_must(status_is_ok(buffer_append(&s->line, "", 1)) ? s : NULL);
     json_t *o =
         json_pack("{s:o, s:s, s:s, s:o}", "time", s->time_ms == 0 ? json_null() : json_string(time),
-                  "instance", id, "node", s->node, "text", json_text(&s->line));
+                  "instance", id, "node", s->node.text, "text", json_text(&s->line));
+    if (s->attempt != 0) {
+        (void)json_object_set_new(o, "attempt", json_integer(s->attempt));
+    }
     (void)output_json(stdout, o, JSON_COMPACT);
     s->line.size = 0;
 }
 
 /* NULs would end the text; a record has them as the replacement character, too. */
-static void record_add(struct source *s, struct bytes piece, bool ends)
+static void record_add(struct log_place *s, struct bytes piece, bool ends)
 {
     for (size_t i = 0; i < piece.size - ends; i++) {
         const uint8_t c = piece.data[i] == 0 ? 0xFF : piece.data[i];
@@ -107,14 +88,28 @@ static void record_add(struct source *s, struct bytes piece, bool ends)
 
 /* ---- Lines as text ---- */
 
-static void text_add(const struct log_view *l, const struct source *s, struct bytes piece)
+static void text_break(struct log_view *l)
 {
-    if (!s->in_line && l->cli->options.times != 0) {
+    if (!id_is_zero(l->open_line)) {
+        (void)putchar('\n');
+    }
+    l->open_line = (struct id128){0};
+}
+
+/* A line that another instance interrupts goes on in a line of its own. */
+static void text_add(struct log_view *l, const struct log_place *s, struct bytes piece)
+{
+    bool begins = !s->in_line || id_compare(l->open_line, s->instance) != 0;
+    if (begins) {
+        text_break(l);
+    }
+    l->open_line = piece.data[piece.size - 1] == '\n' ? (struct id128){0} : s->instance;
+    if (begins && l->cli->options.times != 0) {
         char time[DATE_STRING_BYTES + 4];
         format_time(s->time_ms, time);
         (void)printf("%s ", time);
     }
-    if (!s->in_line) {
+    if (begins) {
         char name[ID_STRING_BYTES];
         id_format(s->instance, INSTANCE_PREFIX, name);
         (void)printf("%s ", name);
@@ -128,26 +123,27 @@ static void text_add(const struct log_view *l, const struct source *s, struct by
 
 /* ---- What comes ---- */
 
-/* Marks are sorted. */
-static uint64_t time_of(const struct log_data *d, uint64_t offset)
+static void line_break(struct log_place *s)
 {
-    uint64_t time_ms = 0;
-    for (size_t i = 0; i < d->marks_count && d->marks[i].offset <= offset; i++) {
-        time_ms = d->marks[i].time_ms;
+    if (s->line.size > 0) {
+        record_end(s);
     }
-    return time_ms;
+    buffer_close(&s->line);
+    s->in_line = false;
 }
 
-static void print_data(struct log_view *l, const struct log_data *d)
+static void print_data(struct log_view *l, struct log_place *s, const struct log_data *d)
 {
-    struct source *s = source_of(l, d->instance);
-    (void)snprintf(s->node, sizeof s->node, "%s", d->node);
+    if (d->missed > 0 || (d->data.size > 0 && d->attempt != s->attempt)) {
+        line_break(s);
+        s->attempt = d->attempt;
+    }
     for (size_t at = 0; at < d->data.size;) {
         const uint8_t *end = memchr(d->data.data + at, '\n', d->data.size - at);
         size_t size = end == NULL ? d->data.size - at : (size_t)(end - (d->data.data + at)) + 1;
         struct bytes piece = bytes_of(d->data.data + at, size);
         if (!s->in_line) {
-            s->time_ms = time_of(d, d->offset + at);
+            s->time_ms = log_data_time(d, d->offset + at);
             s->left_out = s->time_ms < l->since_ms;
             l->untimed = l->untimed || (s->left_out && s->time_ms == 0);
         }
@@ -159,7 +155,38 @@ static void print_data(struct log_view *l, const struct log_data *d)
         s->in_line = end == NULL;
         at += size;
     }
+    if (d->ended || !s->in_line) {
+        line_break(s);
+    }
     (void)fflush(stdout);
+}
+
+static void note(const char *text)
+{
+    (void)fputs("skep: ", stderr);
+    output_safe(stderr, bytes_of(text, strlen(text)));
+    (void)fputc('\n', stderr);
+}
+
+static void data_take(struct log_view *l, struct log_data d)
+{
+    struct log_place *s;
+    HASH_FIND(hh, l->cursor.places, &d.instance, sizeof d.instance, s);
+    if (s == NULL && l->default_tail && d.offset > d.missed) {
+        note("only the last 64 KiB of each instance are shown; see more with --since or --lines");
+        l->default_tail = false;
+    }
+    s = log_cursor_take(&l->cursor, &d);
+    if (s == NULL) {
+        return;
+    }
+    if (d.missed > 0) {
+        char id[ID_STRING_BYTES];
+        id_format(d.instance, INSTANCE_PREFIX, id);
+        (void)fprintf(stderr, "skep: %llu bytes of the log are no longer available (instance %s)\n",
+                      (unsigned long long)d.missed, id);
+    }
+    print_data(l, s, &d);
 }
 
 static bool on_data(void *data, const struct message *m)
@@ -173,24 +200,20 @@ static bool on_data(void *data, const struct message *m)
     }
     if (m->log_data.code != STATUS_OK) {
         l->code = cli_fail(status_of(status_from_wire(m->log_data.code)), m->log_data.message);
+    } else if (m->log_data.message[0] != '\0') {
+        note(m->log_data.message);
     }
-    if (m->log_data.missed > 0) {
-        (void)fprintf(stderr, "skep: %llu bytes of the log are no longer available\n",
-                      (unsigned long long)m->log_data.missed);
-    }
-    print_data(l, &m->log_data);
+    data_take(l, m->log_data);
     return !m->log_data.end && ferror(stdout) == 0;
 }
 
 /* Lines that nobody has ended. */
 static void view_end(struct log_view *l)
 {
-    for (size_t i = 0; i < l->count; i++) {
-        if (l->sources[i].line.size > 0) {
-            record_end(&l->sources[i]);
-        }
-        buffer_close(&l->sources[i].line);
+    for (struct log_place *s = l->cursor.places; s != NULL; s = s->hh.next) {
+        line_break(s);
     }
+    log_cursor_close(&l->cursor);
     if (l->untimed) {
         (void)fputs("skep: lines whose time is not known are left out; see them without --since\n",
                     stderr);
@@ -210,14 +233,21 @@ int verb_logs(struct cli *cli)
     if (c == NULL) {
         return l.code;
     }
-    /* 0: all that is held */
-    uint64_t tail_bytes = cli->options.since != NULL ? 0 : TAIL_BYTES_DEFAULT;
-    const struct message m = {
-        .type = MESSAGE_LOGS,
-        .logs = {.selector = cli->args[0],
-                 .follow = cli->options.follow != 0,
-                 .tail_bytes = cli->options.tail > 0 ? (uint64_t)cli->options.tail : tail_bytes}};
-    s = client_follow(c, &m, on_data, &l, &msg);
+    const struct options *o = &cli->options;
+    struct id128 invocation;
+    l.default_tail = o->tail == 0 && o->since == NULL && o->lines == 0 &&
+                     !status_is_ok(id_parse(cli->args[0], INVOCATION_PREFIX, &invocation, NULL));
+    const struct logs request = {.selector = cli->args[0],
+                                 .follow = o->follow != 0,
+                                 .since_ms = l.since_ms,
+                                 .tail_lines = (uint32_t)o->lines,
+                                 .tail_bytes =
+                                     l.default_tail ? TAIL_BYTES_DEFAULT : (uint64_t)o->tail};
+    s = client_follow_logs(c, &request, &l.cursor, on_data, &l, &msg);
+    if (status_is_ok(s) && client_leader_reads(c) < LOG_LIST_VERSION) {
+        note("the leader is an older version: it leaves out exited instances and all beyond 16, "
+             "and ignores --lines");
+    }
     if (!status_is_ok(s)) {
         l.code = cli_fail(s, msg.text);
     }

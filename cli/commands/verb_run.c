@@ -241,12 +241,14 @@ static int call_locked(const struct run *r, struct deployment *d, const struct c
     printed_init(&printed, r->cli, d->spec.name);
     code = deploy_alone(d, locks, &code) ? start_wait(d->client, d->spec.name, d->revision) : code;
     if (code != CLI_DONE) {
+        printed_close(&printed);
         return code;
     }
     uint64_t since_ms = now_ms();
     code = call(r, files, &printed);
     int64_t call_ms = (int64_t)(now_ms() - since_ms);
     printed_finish(&printed);
+    printed_close(&printed);
     int alone = code == CLI_DONE ? still_alone(d) : CLI_DONE;
     *took_ms = alone == CLI_DONE ? call_ms : *took_ms;
     return alone == CLI_DONE ? code : alone;

@@ -29,7 +29,7 @@ struct options {
     int each, wait, priority, stale, time, hold, no_hold, at_once, now;
     char *config, *idle;
     long long check_index; /* -1: not given */
-    int watch, times, all;
+    int watch, times, all, lines;
     char *sort, *since, *until, *user, *object, *action, *to;
     int no_browser, no_web;
     char *in, *lasting, *overlap, *grant, *url;

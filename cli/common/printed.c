@@ -4,28 +4,13 @@
 
 enum { LAST_LOOKS_MAX = 8 }; /* an instance may go on printing for ever */
 
-static struct printed_log *log_of(struct printed *p, struct id128 instance)
+static void write_new(struct printed *p, const struct log_data *d)
 {
-    for (size_t i = 0; i < p->count; i++) {
-        if (id_compare(p->logs[i].instance, instance) == 0) {
-            return &p->logs[i];
-        }
-    }
-    if (p->count == PRINTED_INSTANCES_MAX) {
-        return NULL;
-    }
-    p->logs[p->count] = (struct printed_log){.instance = instance};
-    return &p->logs[p->count++];
-}
-
-static void write_new(struct printed *p, const struct log_data *d, uint64_t from)
-{
-    if (d->offset > from) {
+    if (d->missed > 0) {
         (void)fprintf(stderr, "%sskep: %llu bytes of the log are no longer available\n",
-                      p->in_line ? "\n" : "", (unsigned long long)(d->offset - from));
+                      p->in_line ? "\n" : "", (unsigned long long)d->missed);
     }
-    size_t old = from > d->offset ? (size_t)(from - d->offset) : 0;
-    const struct bytes text = bytes_of(d->data.data + old, d->data.size - old);
+    const struct bytes text = d->data;
     if (isatty(STDERR_FILENO) != 0) {
         output_safe(stderr, text);
     } else {
@@ -41,15 +26,11 @@ static bool on_data(void *data, const struct message *m)
     if (m->type != MESSAGE_LOG_DATA) {
         return false;
     }
-    const struct log_data *d = &m->log_data;
-    struct printed_log *log = d->data.size == 0 ? NULL : log_of(p, d->instance);
-    if (log != NULL && d->offset + d->data.size > log->offset) {
-        if (!p->skips) {
-            write_new(p, d, log->offset);
-        }
-        log->offset = d->offset + d->data.size;
+    struct log_data d = m->log_data;
+    if (log_cursor_take(&p->cursor, &d) != NULL && d.data.size > 0 && !p->skips) {
+        write_new(p, &d);
     }
-    return !d->end;
+    return !d.end;
 }
 
 bool printed_show(struct printed *p)
@@ -61,10 +42,9 @@ bool printed_show(struct printed *p)
         return false;
     }
     /* The last byte tells where a log ends; 0 asks for all that is held. */
-    const struct message m = {.type = MESSAGE_LOGS,
-                              .logs = {.selector = p->function, .tail_bytes = p->skips ? 1 : 0}};
+    const struct logs request = {.selector = p->function, .tail_bytes = p->skips ? 1 : 0};
     p->grew = false;
-    struct status s = client_follow(c, &m, on_data, p, &msg);
+    struct status s = client_follow_logs(c, &request, &p->cursor, on_data, p, &msg);
     client_close(c);
     return status_is_ok(s) && p->grew;
 }
@@ -84,4 +64,9 @@ void printed_finish(struct printed *p)
         (void)fputc('\n', stderr);
     }
     p->in_line = false;
+}
+
+void printed_close(struct printed *p)
+{
+    log_cursor_close(&p->cursor);
 }

@@ -7,16 +7,10 @@
 
 #include "cli/common/cli.h"
 
-enum { PRINTED_INSTANCES_MAX = 64 }; /* further ones are not shown */
-
 struct printed {
     struct cli *cli;
     const char *function; /* borrowed */
-    struct printed_log {
-        struct id128 instance;
-        uint64_t offset; /* of the first byte that is still to be shown */
-    } logs[PRINTED_INSTANCES_MAX];
-    size_t count;
+    struct log_cursor cursor;
     bool skips, grew, in_line;
 };
 
@@ -26,5 +20,6 @@ void printed_init(struct printed *p, struct cli *cli, const char *function);
 bool printed_show(struct printed *p);
 /* Shows the rest, and ends its last line. */
 void printed_finish(struct printed *p);
+void printed_close(struct printed *p);
 
 #endif

@@ -288,6 +288,12 @@ void http_stream_write(struct http_request *r, struct bytes piece)
     s->shared->wake(s);
 }
 
+size_t http_stream_queued(struct http_request *r)
+{
+    const struct http_exchange *x = exchange_of(r);
+    return x->ended ? 0 : x->session->protocol->queued(x);
+}
+
 void http_stream_end(struct http_request *r)
 {
     struct http_exchange *x = exchange_of(r);

@@ -103,6 +103,8 @@ void http_respond(struct http_request *r, const struct http_answer *answer);
 void http_stream_begin(struct http_request *r, const struct http_answer *answer,
                        size_t queue_bytes_max);
 void http_stream_write(struct http_request *r, struct bytes piece);
+/* How many bytes of the stream the client has not taken yet. */
+size_t http_stream_queued(struct http_request *r);
 /* What is queued is still sent. The request is not the owner's any more. */
 void http_stream_end(struct http_request *r);
 

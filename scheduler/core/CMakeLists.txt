@@ -33,6 +33,7 @@ skep_library(scheduler_core
     invariants.c
     isolation.c
     log_owners.c
+    log_stream.c
     memory_room.c
     namespace_states.c
     namespace_deletions.c

@@ -279,10 +279,12 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
 {
     const struct log_subject s = log_subject_of(c, m);
     const struct access_scope scope = access_scope_of(s.function.text);
-    bool by_id = !id_is_zero(s.instance);
-    bool hidden = s.function.text[0] == '\0' ||
-                  (by_id && ((k->held && rights_in(k, &scope) == 0) ||
-                             log_predates_namespace(c, s.function.text, s.instance)));
+    bool by_instance = !id_is_zero(s.instance), by_id = by_instance || !id_is_zero(s.invocation);
+    bool former =
+        (by_instance || s.unconfirmed) &&
+        log_predates_namespace(c, s.function.text, by_instance ? s.instance : s.invocation);
+    bool hidden =
+        s.function.text[0] == '\0' || former || (by_id && k->held && rights_in(k, &scope) == 0);
     r->named = s.function;
     r->object = s.function.text[0] == '\0' ? m->selector : r->named.text;
     r->lookup = s.unknown && (!k->held || has_somewhere(k, r->row->rights));

@@ -8,21 +8,27 @@
 
 /* What a request for logs is about. */
 struct log_subject {
-    struct id128 instance; /* zero: the function's instances */
-    struct name function;  /* empty: not known */
-    bool unknown;          /* the agents must be asked for the function first */
-    bool unconfirmed;      /* only the request names the instance's function */
+    struct id128 instance;   /* zero: the function's instances */
+    struct id128 invocation; /* not zero: only its lines, in any instance */
+    struct name function;    /* empty: not known */
+    bool unknown;            /* the agents must be asked for the function first */
+    bool unconfirmed;        /* only the request names the function */
 };
 
-/* A request names a function or an instance in `selector`. After the agents were asked, it names
- * the instance in `instance`, and in `selector` the function that they named, if any. */
+/* A request names a function, an instance or an invocation in `selector`. After the agents were
+ * asked, it has the ID in `instance` or `invocation`, and in `selector` the function that they
+ * named, if any. */
 struct log_subject log_subject_of(const struct core *c, const struct logs *request);
 
 /* Whether the instance was started before the function's namespace was created, and so belongs to
  * a deleted namespace of the same name. */
 bool log_predates_namespace(const struct core *c, const char *function, struct id128 instance);
 
-/* The time for the ID of a new instance: the clock's, unless log_predates_namespace would then be
+/* Instances that were started before this time belong to a deleted function or namespace of the
+ * same name, and are no part of the subject. */
+uint64_t log_floor_ms(const struct core *c, const struct log_subject *subject);
+
+/* The time for the ID of a new instance: the clock's, unless the two functions above would then be
  * wrong because the clock differs from the cluster's time. */
 uint64_t log_start_ms(const struct core *c, struct core_time now, const char *function);
 

@@ -69,7 +69,7 @@ static struct status encode_again(struct server *s, const struct message *m)
     return message_encode(m, &s->encode);
 }
 
-/* A log has no end, and nothing slows its writer: the reader is told how much it misses. */
+/* Nothing slows a log that an old agent sends: the reader is told how much it misses. */
 static struct status log_skip(struct server *s, const struct message *m)
 {
     struct message skipped = *m;
@@ -144,6 +144,13 @@ void answers_tick(struct server *s)
 bool answers_wait(const struct server *s, const struct session *p)
 {
     return answer_queue_waits(&s->answers, connection_of(p), p->handle);
+}
+
+uint64_t answers_stream_bytes(const struct server *s, const struct session *p)
+{
+    const struct answer_queue_lane lane = lane_of(p, MESSAGE_NONE, "");
+    return p->carrier == NULL ? link_queued_bytes(p->link)
+                              : answer_queue_lane_bytes(&s->answers, &lane);
 }
 
 void answers_session_closed(struct server *s, const struct session *p)

@@ -22,6 +22,8 @@ NODISCARD struct status answers_send(struct server *s, struct session *to, const
 void answers_tick(struct server *s);
 /* Whether the answer queue has an answer for the session. */
 bool answers_wait(const struct server *s, const struct session *p);
+/* How many bytes wait ahead of the next message of a stream to the session. */
+uint64_t answers_stream_bytes(const struct server *s, const struct session *p);
 void answers_session_closed(struct server *s, const struct session *p);
 
 /* For core_env.congested and payloads_env.outcomes_queued. */

@@ -1,30 +1,51 @@
-/* Requests for logs: the leader relays them to the agents that run, or ran, the instances, and
- * merges their answers into one stream for the client.
+/* Requests for logs. Each is one relay, whose stream (scheduler/core/log_stream.h) reads from the
+ * agents.
  *
- * A leader does not know the instances that ended before its time. It then first asks all agents,
- * and passes on nothing of their answers:
+ * A leader does not know the function of an instance that ended before its time, or of a call. It
+ * then first asks all agents, and passes on nothing of their answers:
  *
- *     an instance: which function? -> the request again, with that name -> the gate -> the log
- *     a function: which instance ended last? -> the log */
-#include "common/mem.h"
+ *     which function? -> the request again, with that name -> the gate -> the log */
 #include "scheduler/core/log_owners.h"
+#include "scheduler/core/log_stream.h"
+#include "scheduler/server/answers.h"
 #include "scheduler/server/server_internal.h"
+#include "scheduler/state/share.h"
 
 #include <stdio.h>
 #include <string.h>
 
-/* What the agents have answered so far. It is freed with its last relay. */
-struct log_lookup {
-    size_t relays;
-    bool by_instance;
-    uint64_t tail_bytes;
-    struct id128 instance; /* that was asked for, or the newest that was found */
-    struct name function;  /* that was asked for, or that an agent named */
-    bool found;
+enum {
+    /* What all streams divide among themselves. */
+    STREAMS_BYTES_MAX = 256 << 20,
+    STREAMS_LOGS_MAX = 1 << 19,
+    STREAMS_NODES_MAX = 1 << 20,
+    QUEUE_BYTES_MAX = 4 << 20, /* towards a reader */
+    OFFLINE_LOOKS_MAX = 64,
+    POSITIONS_MAX = 8, /* of a lookup: an instance or a call has few logs */
 };
 
-static void log_failure(struct server *s, struct session *to, uint64_t request,
-                        enum status_code code, const char *text)
+struct log_relay {
+    struct server *server;
+    struct relay *relay;
+    struct log_stream *stream;
+    struct logs request; /* without its selector; with positions only in a lookup */
+    struct log_position positions[POSITIONS_MAX];
+    bool lookup, old_agents;
+    bool over; /* no new log is expected */
+};
+
+static uint64_t now_ms(const struct server *s)
+{
+    return server_now(s).mono_us / 1000;
+}
+
+static bool is_of_function(const struct logs *request)
+{
+    return id_is_zero(request->instance) && id_is_zero(request->invocation);
+}
+
+static void log_end(struct server *s, struct session *to, uint64_t request, enum status_code code,
+                    const char *text)
 {
     const struct message m = {
         .type = MESSAGE_LOG_DATA,
@@ -33,296 +54,345 @@ static void log_failure(struct server *s, struct session *to, uint64_t request,
                      .message = text,
                      .end = true,
                      .leader = code == STATUS_NOT_LEADER ? members_leader_address(s) : ""}};
-    session_send(s, to, &m);
+    if (to != NULL) {
+        session_send(s, to, &m);
+    }
+}
+
+/* ---- The stream's environment ---- */
+
+static void on_ask(void *data, uint64_t peer, const struct logs *request)
+{
+    const struct log_relay *l = data;
+    struct session *agent = session_find(l->server, peer);
+    if (agent != NULL) {
+        const struct message m = {.type = MESSAGE_LOGS, .request = l->relay->id, .logs = *request};
+        session_send(l->server, agent, &m);
+    }
+}
+
+static void on_tell(void *data, const struct log_data *d)
+{
+    const struct log_relay *l = data;
+    struct session *client = session_find(l->server, l->relay->client);
+    if (client != NULL) {
+        const struct message m = {
+            .type = MESSAGE_LOG_DATA, .request = l->relay->request, .log_data = *d};
+        session_send(l->server, client, &m);
+    }
+}
+
+static bool on_congested(void *data)
+{
+    const struct log_relay *l = data;
+    const struct session *client = session_find(l->server, l->relay->client);
+    uint64_t max = l->server->config->send_queue_bytes / 4;
+    return client == NULL || answers_stream_bytes(l->server, client) >
+                                 (max < QUEUE_BYTES_MAX ? max : QUEUE_BYTES_MAX);
+}
+
+/* ---- Agents ---- */
+
+static bool is_agent(const struct session *p)
+{
+    return p != NULL && p->hello && p->who.role == ROLE_AGENT && !link_dialled(p->link) &&
+           !p->agent.standby;
+}
+
+static struct log_node node_of(const struct session *agent)
+{
+    return (struct log_node){.peer = agent->handle,
+                             .name = agent->who.name.text,
+                             .old = agent->speaks.max < LOG_LIST_VERSION};
+}
+
+/* Old agents do not report new instances. */
+static void old_agents_ask(struct server *s, const struct log_relay *l)
+{
+    struct id128 ids[LOG_INSTANCES_MAX];
+    size_t count =
+        core_function_instances(s->core, l->relay->function.text, ids, LOG_INSTANCES_MAX);
+    while (count-- > 0) {
+        const char *name;
+        const struct session *p = session_find(s, core_instance_peer(s->core, ids[count], &name));
+        if (is_agent(p) && node_of(p).old) {
+            const struct log_node node = node_of(p);
+            log_stream_ask_old(l->stream, &node, ids[count], now_ms(s));
+        }
+    }
+}
+
+static void agent_add(struct server *s, struct log_relay *l, const struct session *agent)
+{
+    const struct log_node node = node_of(agent);
+    if (!node.old) {
+        log_stream_node_add(l->stream, &node, now_ms(s));
+        return;
+    }
+    if (!l->old_agents && !l->lookup && id_is_zero(l->request.instance)) {
+        char text[ERRMSG_BYTES_MAX];
+        (void)snprintf(text, sizeof text, "older agents, such as on node %s, %s: upgrade them",
+                       node.name,
+                       is_of_function(&l->request)
+                           ? "show only their last exited instance, and do not sort lines by time"
+                           : "cannot find an invocation's lines");
+        on_tell(l, &(struct log_data){.message = text});
+    }
+    l->old_agents = true;
+    if (id_is_zero(l->request.invocation)) {
+        log_stream_ask_old(l->stream, &node, l->request.instance, now_ms(s));
+    }
+}
+
+static bool is_connected(const struct server *s, const char *node)
+{
+    const struct session *p = s->sessions;
+    while (p != NULL && !(is_agent(p) && strcmp(p->who.name.text, node) == 0)) {
+        p = p->hh.next;
+    }
+    return p != NULL;
+}
+
+/* connected: so many of the catalog's nodes were asked. */
+static void offline_tell(struct server *s, struct log_relay *l, size_t connected)
+{
+    const struct catalog_node *n = core_catalog(s->core)->nodes;
+    size_t all = HASH_COUNT(n), looks = 0;
+    if (connected >= all || l->lookup) {
+        return;
+    }
+    while (n != NULL && (core_node_peer(s->core, n->name) != 0 || ++looks > OFFLINE_LOOKS_MAX ||
+                         is_connected(s, n->name))) {
+        n = n->hh.next;
+    }
+    char text[ERRMSG_BYTES_MAX];
+    (void)snprintf(text, sizeof text,
+                   "logs on nodes that are not connected are left out: %zu of %zu%s%s",
+                   all - connected, all, n == NULL ? "" : ", including ", n == NULL ? "" : n->name);
+    on_tell(l, &(struct log_data){.message = text});
+}
+
+static void agents_add(struct server *s, struct log_relay *l)
+{
+    const char *name;
+    const struct session *host =
+        session_find(s, core_instance_peer(s->core, l->request.instance, &name));
+    if (is_agent(host)) {
+        agent_add(s, l, host);
+        return;
+    }
+    size_t connected = 0;
+    for (const struct session *p = s->sessions; p != NULL; p = p->hh.next) {
+        if (is_agent(p)) {
+            agent_add(s, l, p);
+            connected += catalog_node_find(core_catalog(s->core), p->who.name.text) != NULL;
+        }
+    }
+    offline_tell(s, l, connected);
+    if (l->old_agents && is_of_function(&l->request)) {
+        old_agents_ask(s, l);
+    }
+}
+
+/* ---- Ends ---- */
+
+void relay_logs_stop(struct server *s, struct relay *r)
+{
+    struct log_relay *l = r->logs;
+    if (l == NULL) {
+        return;
+    }
+    for (const struct session *p = l->request.follow || l->old_agents ? s->sessions : NULL;
+         p != NULL; p = p->hh.next) {
+        if (is_agent(p)) {
+            on_ask(l, p->handle, &(struct logs){.stop = true});
+        }
+    }
+    log_stream_free(l->stream);
+    mem_free(l);
+    r->logs = NULL;
+}
+
+static void relay_end(struct server *s, struct relay *r, enum status_code code, const char *text)
+{
+    log_end(s, session_find(s, r->client), r->request, code, text);
+    relay_logs_stop(s, r);
+    relay_free(s, r);
+}
+
+static const char *absence_text(const struct logs *request)
+{
+    return id_is_zero(request->invocation)
+               ? "no node has the log of that instance"
+               : "no node has lines of that invocation: it has not started, it printed nothing, or "
+                 "its lines are no longer kept";
+}
+
+/* A user who may not read every log gets the gate's refusal also for a log that does not exist, and
+ * so learns nothing about other namespaces. */
+static void lookup_end(struct server *s, struct relay *r, const struct log_outcome *o)
+{
+    struct errmsg ignored = {.text = ""};
+    struct session *client = session_find(s, r->client);
+    if (client == NULL || (!o->found && status_is_ok(core_may_follow(s->core, server_now(s),
+                                                                     r->client, "", &ignored)))) {
+        relay_end(s, r, STATUS_NOT_FOUND, absence_text(&r->logs->request));
+        return;
+    }
+    char id[ID_STRING_BYTES];
+    struct log_position positions[POSITIONS_MAX];
+    struct message m = {.type = MESSAGE_LOGS, .request = r->request, .logs = r->logs->request};
+    bool by_instance = id_is_zero(m.logs.invocation);
+    id_format(by_instance ? m.logs.instance : m.logs.invocation,
+              by_instance ? INSTANCE_PREFIX : INVOCATION_PREFIX, id);
+    m.logs.selector = o->function.text[0] != '\0' ? o->function.text : id;
+    m.logs.positions = memcpy(positions, r->logs->positions, sizeof positions);
+    relay_logs_stop(s, r);
+    relay_free(s, r);
+    requests_receive(s, client, &m);
+}
+
+static void relay_settle(struct server *s, struct relay *r)
+{
+    const struct logs *request = &r->logs->request;
+    struct log_outcome o;
+    struct id128 any;
+    if (!log_stream_is_done(r->logs->stream, &o)) {
+        return;
+    }
+    if (r->logs->lookup) {
+        lookup_end(s, r, &o);
+    } else if (o.cut) {
+        relay_end(s, r, STATUS_UNAVAILABLE, "the log is incomplete: a node was lost");
+    } else if (!is_of_function(request)) {
+        relay_end(s, r, o.found ? STATUS_OK : STATUS_NOT_FOUND,
+                  o.found ? "" : absence_text(request));
+    } else if (request->follow || core_function_instances(s->core, r->function.text, &any, 1) > 0) {
+        relay_end(s, r, STATUS_OK, "");
+    } else {
+        relay_end(s, r, STATUS_NOT_FOUND,
+                  o.found ? "end of the log: no instance is running; skep why lists exited "
+                            "instances. This is normal for an idle function: its next call starts "
+                            "an instance"
+                          : "no instance is running, and no node has a log of this function");
+    }
 }
 
 /* ---- Requests ---- */
 
-static const char none_runs[] = "no instance is running; skep why lists exited instances, and skep "
-                                "logs ID shows their last log lines";
-
-static const char none_has[] = "no node has the log of that instance";
-
-static bool follow_instance(struct server *s, struct session *from, const struct message *m,
-                            const struct name *function, struct id128 instance)
+/* Whether more logs may appear for a request that follows. */
+static bool goes_on(const struct server *s, const struct relay *r)
 {
-    const char *node = "";
-    uint64_t target = core_instance_peer(s->core, instance, &node);
-    struct session *agent = target == 0 ? NULL : session_find(s, target);
-    struct relay *r = agent == NULL ? NULL : relay_new(s, from, m->request, target, function);
+    const struct catalog *c = core_catalog(s->core);
+    const struct job *j = jobs_find(&c->jobs, r->logs->request.invocation);
+    return is_of_function(&r->logs->request) ? catalog_function_find(c, r->function.text) != NULL
+                                             : j != NULL && j->state == INVOCATION_QUEUED;
+}
+
+static size_t share_of(size_t all, size_t streams, size_t max)
+{
+    return all / streams < max ? all / streams : max;
+}
+
+/* NULL: there are too many, or no memory. */
+static struct relay *relay_open(struct server *s, struct session *from, const struct message *m,
+                                const struct log_subject *subject)
+{
+    struct relay *r = relay_new(s, from, m->request, 0, &subject->function);
     if (r == NULL) {
-        return false;
+        return NULL;
     }
-    const struct message ask = {
-        .type = MESSAGE_LOGS,
-        .request = r->id,
-        .logs = {.instance = instance, .follow = m->logs.follow, .tail_bytes = m->logs.tail_bytes}};
-    session_send(s, agent, &ask);
-    return true;
-}
-
-/* Sends the question to every agent, each by a relay like that one. Returns how many. */
-static size_t agents_ask(struct server *s, struct session *from, const struct relay *like,
-                         const struct logs *question)
-{
-    size_t asked = 0;
-    for (struct session *p = s->sessions; p != NULL; p = p->hh.next) {
-        if (!p->hello || link_dialled(p->link) || link_peer(p->link)->role != ROLE_AGENT) {
-            continue;
-        }
-        struct relay *r = relay_new(s, from, like->request, p->handle, &like->function);
-        if (r == NULL) {
-            break;
-        }
-        r->search = true;
-        r->last = like->last;
-        r->unconfirmed = like->unconfirmed;
-        r->lookup = like->lookup;
-        session_send(s, p,
-                     &(struct message){.type = MESSAGE_LOGS, .request = r->id, .logs = *question});
-        asked++;
+    size_t streams = HASH_COUNT(s->relays), nodes = HASH_COUNT(core_catalog(s->core)->nodes);
+    struct log_relay *l = share_fits(relay_share(s, r), STREAMS_NODES_MAX / (nodes + 1))
+                              ? mem_zalloc(1, sizeof *l)
+                              : NULL;
+    struct logs request = m->logs;
+    request.selector = subject->function.text;
+    request.instance = subject->instance;
+    request.invocation = subject->invocation;
+    if (request.tail_lines > LOG_TAIL_LINES_MAX) {
+        request.tail_lines = LOG_TAIL_LINES_MAX;
     }
-    return asked;
-}
-
-/* Agents keep the logs of instances that ended lately; which of them has this one is not known.
- * last: somebody asked for the logs of its function. */
-static size_t search_ended(struct server *s, struct session *from, const struct message *m,
-                           const struct log_subject *subject, bool last)
-{
-    const struct relay like = {.request = m->request,
-                               .function = subject->function,
-                               .last = last,
-                               .unconfirmed = subject->unconfirmed};
-    const struct logs question = {.instance = subject->instance, .tail_bytes = m->logs.tail_bytes};
-    return agents_ask(s, from, &like, &question);
-}
-
-/* Asks for the last byte of the log, since every answer names the instance and the function. */
-static size_t lookup_start(struct server *s, struct session *from, const struct message *m,
-                           const struct log_subject *subject)
-{
-    struct log_lookup *l = mem_zalloc(1, sizeof *l);
-    if (l == NULL) {
-        return 0;
-    }
-    *l = (struct log_lookup){.by_instance = subject->unknown,
-                             .tail_bytes = m->logs.tail_bytes,
-                             .instance = subject->instance,
-                             .function = subject->function};
-    const struct logs question = {
-        .selector = l->function.text, .instance = l->instance, .tail_bytes = 1};
-    size_t asked =
-        agents_ask(s, from, &(struct relay){.request = m->request, .lookup = l}, &question);
-    l->relays = asked;
-    if (asked == 0) {
+    const struct log_stream_config config = {
+        .request = &request,
+        .lookup = subject->unknown,
+        .unconfirmed = subject->unconfirmed,
+        .floor_ms = log_floor_ms(s->core, subject),
+        .unix_ms = server_now(s).unix_ms,
+        .bytes_max = share_of(STREAMS_BYTES_MAX, streams, LOG_STREAM_BYTES_MAX),
+        .logs_max = share_of(STREAMS_LOGS_MAX, streams, LOG_INSTANCES_MAX)};
+    const struct log_stream_env env = {l, on_ask, on_tell, on_congested};
+    struct log_stream *stream = l == NULL ? NULL : log_stream_new(&config, &env);
+    if (stream == NULL) {
         mem_free(l);
+        relay_free(s, r);
+        return NULL;
     }
-    return asked;
-}
-
-/* Returns how many relays serve the request. */
-static size_t function_follow(struct server *s, struct session *from, const struct message *m,
-                              struct log_subject subject)
-{
-    const char *name = subject.function.text;
-    struct id128 ids[RELAY_INSTANCES_MAX];
-    size_t count = core_function_instances(s->core, name, ids, RELAY_INSTANCES_MAX), followed = 0;
-    for (size_t i = 0; i < count; i++) {
-        followed += !log_predates_namespace(s->core, name, ids[i]) &&
-                    follow_instance(s, from, m, &subject.function, ids[i]);
+    *l = (struct log_relay){
+        .server = s, .relay = r, .stream = stream, .request = request, .lookup = config.lookup};
+    l->request.selector = NULL;
+    l->request.positions = l->positions;
+    l->request.positions_count = 0;
+    for (size_t i = 0; l->lookup && i < request.positions_count && i < POSITIONS_MAX; i++) {
+        l->positions[l->request.positions_count++] = request.positions[i];
     }
-    if (followed > 0) {
-        return followed;
-    }
-    struct id128 ended;
-    if (!core_function_ended(s->core, name, &ended) ||
-        log_predates_namespace(s->core, name, ended)) {
-        return lookup_start(s, from, m, &subject);
-    }
-    subject.instance = ended;
-    return search_ended(s, from, m, &subject, true);
+    r->logs = l;
+    return r;
 }
 
 void logs_receive(struct server *s, struct session *from, const struct message *m)
 {
     if (!core_is_leader(s->core)) {
-        log_failure(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
+        log_end(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
         return;
     }
     const struct log_subject subject = log_subject_of(s->core, &m->logs);
-    size_t followed;
-    if (subject.unknown) {
-        followed = lookup_start(s, from, m, &subject);
-    } else if (!id_is_zero(subject.instance)) {
-        followed = follow_instance(s, from, m, &subject.function, subject.instance)
-                       ? 1
-                       : search_ended(s, from, m, &subject, false);
-    } else if (catalog_function_find(core_catalog(s->core), m->logs.selector) != NULL) {
-        followed = function_follow(s, from, m, subject);
-    } else {
+    if (id_is_zero(subject.instance) && id_is_zero(subject.invocation) &&
+        catalog_function_find(core_catalog(s->core), m->logs.selector) == NULL) {
         char text[ERRMSG_BYTES_MAX];
-        (void)snprintf(text, sizeof text, "no function or instance is named %.80s",
-                       m->logs.selector);
-        log_failure(s, from, m->request, STATUS_NOT_FOUND, text);
+        (void)snprintf(
+            text, sizeof text, "no function or instance is named %.80s%s", m->logs.selector,
+            strncmp(m->logs.selector, "v-", 2) == 0 ? "; give an invocation's whole ID" : "");
+        log_end(s, from, m->request, STATUS_NOT_FOUND, text);
         return;
     }
-    if (followed == 0) {
-        log_failure(s, from, m->request, STATUS_NOT_FOUND, none_runs);
+    struct relay *r = relay_open(s, from, m, &subject);
+    if (r == NULL) {
+        log_end(s, from, m->request, STATUS_LIMIT, "too many requests for logs are open");
+        return;
     }
+    r->logs->over = !goes_on(s, r);
+    if (r->logs->over) {
+        log_stream_finish(r->logs->stream);
+    }
+    agents_add(s, r->logs);
+    log_stream_start(r->logs->stream, now_ms(s));
+    relay_settle(s, r);
 }
 
-/* ---- Lookups ---- */
-
-/* A user who may not read every log gets the gate's refusal also for a log that does not exist, and
- * so learns nothing about other namespaces. */
-static void lookup_end(struct server *s, struct session *client, uint64_t request,
-                       const struct log_lookup *l)
-{
-    char id[ID_STRING_BYTES];
-    id_format(l->instance, INSTANCE_PREFIX, id);
-    const struct message m = {
-        .type = MESSAGE_LOGS,
-        .request = request,
-        .logs = {.selector = l->function.text[0] != '\0' ? l->function.text : id,
-                 .instance = l->instance,
-                 .tail_bytes = l->tail_bytes}};
-    const struct log_subject last = {.instance = l->instance, .function = l->function};
-    struct errmsg ignored = {.text = ""};
-    if (!l->by_instance) {
-        if (!l->found || search_ended(s, client, &m, &last, true) == 0) {
-            log_failure(s, client, request, STATUS_NOT_FOUND, none_runs);
-        }
-    } else if (!l->found && status_is_ok(core_may_follow(s->core, server_now(s), client->handle, "",
-                                                         &ignored))) {
-        log_failure(s, client, request, STATUS_NOT_FOUND, none_has);
-    } else {
-        requests_receive(s, client, &m);
-    }
-}
-
-/* An agent's first answer is all that a lookup needs. */
-static void lookup_answer(struct server *s, struct relay *r, const struct log_data *d)
-{
-    struct log_lookup *l = r->lookup;
-    const char *function = d->function == NULL ? "" : d->function;
-    struct name name = {.text = ""};
-    bool named = status_is_ok(qname_parse("function", function, strlen(function), &name, NULL));
-    if (l->by_instance && (named || d->code != STATUS_NOT_FOUND)) {
-        l->found = true;
-        l->function = named ? name : l->function;
-    } else if (!l->by_instance && strcmp(function, l->function.text) == 0 &&
-               id_compare(d->instance, l->instance) > 0 &&
-               !log_predates_namespace(s->core, function, d->instance)) {
-        l->found = true;
-        l->instance = d->instance;
-    }
-    const struct log_lookup result = *l;
-    struct session *client = session_find(s, r->client);
-    uint64_t request = r->request;
-    relay_free(s, r);
-    if (result.relays == 1 && client != NULL) {
-        lookup_end(s, client, request, &result);
-    }
-}
-
-void log_lookup_release(struct log_lookup *l)
-{
-    if (l != NULL && --l->relays == 0) {
-        mem_free(l);
-    }
-}
-
-/* ---- Answers and ends ---- */
-
-static bool same_request(const struct relay *r, const struct relay *other)
-{
-    return other != NULL && other->client == r->client && other->request == r->request;
-}
-
-/* A request that follows several instances ends with the last of them. Its relays were made at
- * once, so they are neighbours in the table. */
-static bool is_last(const struct relay *r)
-{
-    return !same_request(r, r->hh.prev) && !same_request(r, r->hh.next);
-}
-
-/* Behind the last instance's words stands that none runs. */
-static void last_end(const struct relay *r, struct log_data *d)
-{
-    if (r->last && d->end) {
-        d->code = STATUS_NOT_FOUND;
-        d->message = "end of the log: no instance is running; skep why lists exited instances. "
-                     "This is normal for an idle function: its next call starts an instance";
-    }
-}
-
-/* Those who do not have the log are not worth an answer while others may. */
-static bool swallow(struct server *s, struct relay *r, const struct message *m)
-{
-    if (!r->search) {
-        return false;
-    }
-    if (m->log_data.code == STATUS_OK) {
-        for (struct relay *other = r->found ? NULL : s->relays; other != NULL;
-             other = other->hh.next) {
-            other->found = other->found || same_request(r, other);
-        }
-        return false;
-    }
-    if (is_last(r) && r->found) {
-        struct session *client = session_find(s, r->client);
-        struct message end = {
-            .type = MESSAGE_LOG_DATA, .request = r->request, .log_data = {.end = true}};
-        last_end(r, &end.log_data);
-        if (client != NULL) {
-            session_send(s, client, &end);
-        }
-        return true;
-    }
-    return !is_last(r);
-}
+/* ---- Events ---- */
 
 void relay_logs_answer(struct server *s, struct relay *r, struct session *from,
                        const struct message *m)
 {
-    static const struct message absent = {
-        .type = MESSAGE_LOG_DATA,
-        .log_data = {.code = STATUS_NOT_FOUND, .message = none_has, .end = true}};
-    if (r->lookup != NULL) {
-        lookup_answer(s, r, &m->log_data);
-        return;
-    }
-    const char *named = m->log_data.function == NULL ? "" : m->log_data.function;
-    if (r->unconfirmed && (m->log_data.code == STATUS_OK || named[0] != '\0') &&
-        strcmp(named, r->function.text) != 0) {
-        relay_logs_stop(s, r);
-        m = &absent;
-    }
-    if (swallow(s, r, m)) {
-        relay_free(s, r);
-        return;
-    }
-    struct session *client = session_find(s, r->client);
-    if (client != NULL) {
-        struct message answer = *m;
-        answer.request = r->request;
-        answer.log_data.end = m->log_data.end && is_last(r);
-        last_end(r, &answer.log_data);
-        answer.log_data.node = link_peer(from->link)->name.text;
-        session_send(s, client, &answer);
-    }
-    if (m->log_data.end) {
-        relay_free(s, r);
+    if (m->type == MESSAGE_LOG_DATA && is_agent(from)) {
+        const struct log_node node = node_of(from);
+        log_stream_answer(r->logs->stream, &node, &m->log_data, now_ms(s));
+        relay_settle(s, r);
     }
 }
 
-void relay_logs_stop(struct server *s, const struct relay *r)
+void relay_logs_agent_lost(struct server *s, struct relay *r, uint64_t agent)
 {
-    struct session *agent = r->logs ? session_find(s, r->target) : NULL;
-    if (agent != NULL) {
-        const struct message m = {.type = MESSAGE_LOGS, .request = r->id, .logs = {.stop = true}};
-        session_send(s, agent, &m);
+    log_stream_node_lost(r->logs->stream, agent, now_ms(s));
+}
+
+void relays_agent_registered(struct server *s, const struct session *agent)
+{
+    for (struct relay *r = s->relays; r != NULL && is_agent(agent); r = r->hh.next) {
+        if (r->logs != NULL && r->logs->request.follow && !r->logs->lookup) {
+            agent_add(s, r->logs, agent);
+        }
     }
 }
 
@@ -330,28 +400,54 @@ void relays_cancel(struct server *s, uint64_t client, uint64_t request)
 {
     struct relay *r, *next;
     HASH_ITER(hh, s->relays, r, next) {
-        if (r->logs && r->client == client && r->request == request) {
+        if (r->logs != NULL && r->client == client && r->request == request) {
             relay_logs_stop(s, r);
             relay_free(s, r);
         }
     }
 }
 
+/* Agents may not have reported the last lines yet. */
+static void last_lists_ask(struct server *s, struct log_relay *l)
+{
+    l->over = true;
+    log_stream_finish(l->stream);
+    for (const struct session *p = s->sessions; p != NULL; p = p->hh.next) {
+        if (is_agent(p) && !node_of(p).old) {
+            agent_add(s, l, p);
+        }
+    }
+}
+
+static void relay_tick(struct server *s, struct relay *r)
+{
+    struct log_relay *l = r->logs;
+    struct errmsg msg = {.text = ""};
+    if (!core_is_leader(s->core)) {
+        relay_end(s, r, STATUS_NOT_LEADER, "the leader has changed");
+        return;
+    }
+    if (!l->lookup &&
+        !status_is_ok(core_may_follow(s->core, server_now(s), r->client, r->function.text, &msg))) {
+        relay_end(s, r, STATUS_DENIED, msg.text);
+        return;
+    }
+    if (l->request.follow && !l->over && !goes_on(s, r)) {
+        last_lists_ask(s, l);
+    }
+    if (l->old_agents && l->request.follow && is_of_function(&l->request)) {
+        old_agents_ask(s, l);
+    }
+    log_stream_tick(l->stream, now_ms(s));
+    relay_settle(s, r);
+}
+
 void relays_tick(struct server *s)
 {
     struct relay *r, *next;
     HASH_ITER(hh, s->relays, r, next) {
-        struct errmsg msg = {.text = ""};
-        if (!r->logs || r->lookup != NULL ||
-            status_is_ok(
-                core_may_follow(s->core, server_now(s), r->client, r->function.text, &msg))) {
-            continue;
+        if (r->logs != NULL) {
+            relay_tick(s, r);
         }
-        struct session *client = is_last(r) ? session_find(s, r->client) : NULL;
-        if (client != NULL) {
-            log_failure(s, client, r->request, STATUS_DENIED, msg.text);
-        }
-        relay_logs_stop(s, r);
-        relay_free(s, r);
     }
 }

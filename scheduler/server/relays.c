@@ -1,6 +1,6 @@
 /* Answers that come from somebody else: logs (relay_logs.c) and metrics (relay_metrics.c).
- * A request becomes one or more relays; each answer finds its relay by number and goes on to the
- * client under the client's own number. */
+ * A request becomes a relay; each answer finds its relay by number and goes on to the client under
+ * the client's own number. */
 #include "common/mem.h"
 #include "scheduler/server/server_internal.h"
 #include "scheduler/state/share.h"
@@ -25,18 +25,26 @@ struct relay *relay_new(struct server *s, struct session *client, uint64_t reque
                         .client = client->handle,
                         .request = request,
                         .target = target,
-                        .logs = log_of != NULL,
                         .function = log_of != NULL ? *log_of : (struct name){.text = ""},
                         .share = pending_shares_add(&s->relays_by_namespace, space.text, 0)};
     HASH_ADD(hh, s->relays, id, sizeof r->id, r);
     return r;
 }
 
+struct share_use relay_share(const struct server *s, const struct relay *r)
+{
+    struct name space = {.text = ""};
+    if (r->function.text[0] != '\0') {
+        qname_namespace(r->function.text, &space);
+    }
+    return (struct share_use){pending_shares_count(&s->relays_by_namespace, space.text),
+                              HASH_COUNT(s->relays)};
+}
+
 void relay_free(struct server *s, struct relay *r)
 {
     HASH_DEL(s->relays, r);
     pending_shares_give(&s->relays_by_namespace, r->share, 0);
-    log_lookup_release(r->lookup);
     mem_free(r);
 }
 
@@ -44,12 +52,12 @@ bool relays_answer(struct server *s, struct session *from, const struct message 
 {
     struct relay *r;
     HASH_FIND(hh, s->relays, &m->request, sizeof m->request, r);
-    if (r == NULL || r->target != from->handle) {
-        return metrics_gather_answer(s, from, m);
-    }
-    if (m->type == MESSAGE_LOG_DATA) {
+    if (r != NULL && r->logs != NULL) {
         relay_logs_answer(s, r, from, m);
         return true;
+    }
+    if (r == NULL || r->target != from->handle) {
+        return metrics_gather_answer(s, from, m);
     }
     struct session *client = session_find(s, r->client);
     if (client != NULL) {
@@ -64,16 +72,10 @@ bool relays_answer(struct server *s, struct session *from, const struct message 
 /* In place of the answer that does not come any more. */
 static void target_lost(struct server *s, const struct relay *r)
 {
-    struct message m = {
+    const struct message m = {
         .type = MESSAGE_METRICS_TEXT,
         .request = r->id,
         .metrics_text = {.code = STATUS_UNAVAILABLE, .message = "the connection to it was lost"}};
-    if (r->logs) {
-        m.type = MESSAGE_LOG_DATA;
-        m.log_data = (struct log_data){.code = STATUS_UNAVAILABLE,
-                                       .message = "the connection to the node was lost",
-                                       .end = true};
-    }
     (void)relays_answer(s, session_find(s, r->target), &m);
 }
 
@@ -84,6 +86,8 @@ void relays_session_closed(struct server *s, uint64_t handle)
         if (r->client == handle) {
             relay_logs_stop(s, r);
             relay_free(s, r);
+        } else if (r->logs != NULL) {
+            relay_logs_agent_lost(s, r, handle);
         } else if (r->target == handle) {
             target_lost(s, r);
         }

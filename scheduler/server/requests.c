@@ -24,6 +24,7 @@ static void on_register(struct server *s, struct session *from, const struct mes
 {
     seals_tell_agent(s, from);
     to_core(s, from, m);
+    relays_agent_registered(s, from);
 }
 
 /* Without a cluster key the value would lie in the log as it is. */

@@ -21,13 +21,13 @@
 #include "scheduler/server/answer_queue.h"
 #include "scheduler/server/server.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/share.h"
 
 #include <uv.h>
 
 enum {
     OUTBOUND_MAX = REPLICA_MEMBERS_MAX,
-    RELAYS_MAX = 4096 + 2 * CATALOG_NODES_MANY_MAX, /* a search for a log asks every node */
-    RELAY_INSTANCES_MAX = 16,  /* of a function, whose logs one request follows */
+    RELAYS_MAX = 4096,
     DEPLOYS_MAX = 64,          /* divided between namespaces as state/share.h says */
     DEPLOY_TIMEOUT_MS = 30000, /* without any progress */
     DEPLOY_ASK_MS = 2000,      /* until a question to another scheduler is put again */
@@ -106,15 +106,10 @@ struct heard {
 struct relay {
     uint64_t id; /* the request number towards the target */
     uint64_t client, request;
-    uint64_t target;
-    bool logs;
-    bool search;                 /* for an ended instance: many agents are asked */
-    bool found;                  /* an agent had it */
-    bool last;                   /* of a function of which no instance runs: its last one */
+    uint64_t target;             /* 0 for logs */
+    struct log_relay *logs;      /* NULL: a request for metrics */
     struct name function;        /* whose log it is; empty: not known */
     struct pending_share *share; /* of the function's namespace */
-    struct log_lookup *lookup;   /* only asks whose log it is; shared by the request's relays */
-    bool unconfirmed;            /* only the request says whose log it is: the agent must agree */
     UT_hash_handle hh;
 };
 
@@ -332,6 +327,8 @@ void own_certificate_renew(struct server *s);
  * relay_new returns NULL when the namespace has its share of RELAYS_MAX, or without memory. */
 struct relay *relay_new(struct server *s, struct session *client, uint64_t request, uint64_t target,
                         const struct name *log_of);
+/* How many relays the relay's namespace has, and all. */
+struct share_use relay_share(const struct server *s, const struct relay *r);
 void relay_free(struct server *s, struct relay *r);
 /* Hands an answer on to the client who asked. False when no relay waits for it. */
 bool relays_answer(struct server *s, struct session *from, const struct message *m);
@@ -339,16 +336,17 @@ void relays_session_closed(struct server *s, uint64_t handle);
 
 /* relay_logs.c */
 void logs_receive(struct server *s, struct session *from, const struct message *m);
-/* Passes an agent's log_data on, and frees the relay after the last one. */
+/* Takes an agent's log_data. May free the relay. */
 void relay_logs_answer(struct server *s, struct relay *r, struct session *from,
                        const struct message *m);
-/* Tells the agent to stop sending the log. Does nothing for a relay of metrics. */
-void relay_logs_stop(struct server *s, const struct relay *r);
-/* Frees the lookup with its last relay. l may be NULL. */
-void log_lookup_release(struct log_lookup *l);
+void relay_logs_agent_lost(struct server *s, struct relay *r, uint64_t agent);
+/* Frees the stream, and tells the agents to stop. Does nothing for a relay of metrics. */
+void relay_logs_stop(struct server *s, struct relay *r);
+/* Adds the agent to the requests that follow logs. */
+void relays_agent_registered(struct server *s, const struct session *agent);
 /* Stops following logs for that request of the client. */
 void relays_cancel(struct server *s, uint64_t client, uint64_t request);
-/* Ends the logs whose readers have lost the right to them. */
+/* Goes on with the logs, and ends those whose readers have lost the permission. */
 void relays_tick(struct server *s);
 
 /* relay_metrics.c */

@@ -259,8 +259,10 @@ void exchange_stream_begin(struct exchange *x, size_t queue_bytes_max)
 {
     /* nginx gathers what it passes on, unless it is told not to. */
     static const struct http_header header = {"x-accel-buffering", "no"};
-    const struct http_answer answer = {
-        .status = 200, .type = "text/event-stream", .headers = &header, .headers_count = 1};
+    const struct http_answer answer = {.status = 200,
+                                       .type = "text/event-stream; charset=utf-8",
+                                       .headers = &header,
+                                       .headers_count = 1};
     http_stream_begin(x->http, &answer, queue_bytes_max);
 }
 

@@ -1,6 +1,7 @@
 #include "scheduler/web/params.h"
 
 #include "common/units.h"
+#include "proto/log_cursor.h"
 #include "proto/message.h"
 
 #include <ctype.h>
@@ -36,11 +37,14 @@ const struct param_row param_rows[PARAMS_COUNT] = {
     [PARAM_REASON] = {"reason", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "A human-readable reason.", NULL},
     [PARAM_LAZY] = {"lazy", PARAM_IS_BOOL, 0, 1, "Keep the output until its space is needed.",
                     NULL},
-    [PARAM_FOLLOW] = {"follow", PARAM_IS_BOOL, 0, 1, "Keep streaming until the instances exit.",
-                      NULL},
+    [PARAM_FOLLOW] = {"follow", PARAM_IS_BOOL, 0, 1, "Keep streaming new lines.", NULL},
     [PARAM_TAIL_BYTES] = {"tail_bytes", PARAM_IS_NUMBER, 0, EXACT_MAX,
                           "Bytes to read from the end of each log; 0 reads all. Default: 65536.",
                           NULL},
+    [PARAM_TAIL_LINES] = {"tail_lines", PARAM_IS_NUMBER, 1, LOG_TAIL_LINES_MAX,
+                          "Only the last so many lines; tail_bytes then defaults to 0.", NULL},
+    [PARAM_SINCE_MS] = {"since_ms", PARAM_IS_NUMBER, 1, EXACT_MAX,
+                        "Only lines since this Unix time; tail_bytes then defaults to 0.", NULL},
     [PARAM_WAIT_MS] = {"wait_ms", PARAM_IS_NUMBER, 0, WAIT_MS_MAX,
                        "How long to wait for the outcome.", NULL},
     [PARAM_TIMEOUT_MS] =

@@ -6,7 +6,8 @@
 #define FUNCTION ROUTE_FUNCTIONS "/{function}"
 #define INVOCATION ROUTE_ROOT "/invocations/{invocation}"
 #define PAGED (PARAM_BIT(LIMIT) | PARAM_BIT(AFTER))
-#define OF_LOGS (PARAM_BIT(FOLLOW) | PARAM_BIT(TAIL_BYTES))
+#define OF_LOGS                                                                                    \
+    (PARAM_BIT(FOLLOW) | PARAM_BIT(TAIL_BYTES) | PARAM_BIT(TAIL_LINES) | PARAM_BIT(SINCE_MS))
 
 /* clang-format off */
 #define ROUTE(method_, path_, id_, summary_, serve_, ...)                                          \
@@ -62,6 +63,8 @@ const struct route routes[] = {
           serve_result, .params = PARAM_BIT(WAIT_MS), ONE(OUTCOME)),
     ROUTE("DELETE", INVOCATION "/result", "release", "Release an output",
           serve_action, .what = "invocation.release", .params = PARAM_BIT(LAZY), ONE(CHANGE)),
+    ROUTE("GET", INVOCATION "/logs", "getInvocationLog", "Read the log lines of an invocation",
+          serve_logs, .params = OF_LOGS, EVENTS(LINE)),
     ROUTE("POST", INVOCATION "/redrive", "redrive", "Queue a dead letter again",
           serve_action, .what = "dead.redrive", ONE(CHANGE)),
 

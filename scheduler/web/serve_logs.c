@@ -1,17 +1,25 @@
 /* Logs as server-sent events, a line each. The stream begins with the first answer that is no
  * refusal, so that a refusal has its own status; an instance that is silent sends none, and the
- * stream begins when no refusal has come for a while. */
+ * stream begins when no refusal has come for a while.
+ *
+ * The request to the leader is sent again with the cursor's positions after a leader change, and
+ * after a pause for a client that reads slowly. */
 #include "scheduler/web/serve.h"
 
 #include "common/dates.h"
+#include "proto/log_cursor.h"
+#include "scheduler/web/log_event_id.h"
 
 #include <stdio.h>
 #include <string.h>
 
 enum {
-    SOURCES_MAX = 16,          /* as many instances as the leader follows for one request */
     LINE_BYTES_MAX = 64 << 10, /* the rest of a longer line is the next event */
     QUEUE_BYTES_MAX = 16 << 20,
+    PAUSE_BYTES = 8 << 20, /* queued for the client */
+    RESUME_BYTES = 1 << 20,
+    PARTIAL_BYTES_MAX = 1 << 20, /* of all unfinished lines; beyond that they are sent in parts */
+    PAUSE_MS = 100,
     SILENCE_MS = 1000,
     /* An event has some hundred bytes beside its text. So a stream earns its lines, by the log's
      * bytes and by time, and what it has not earned is `missed`. */
@@ -20,37 +28,41 @@ enum {
     LINES_A_MS = 10,
 };
 
-/* The line that an instance has begun. */
-struct source {
-    struct id128 instance;
-    struct name node;
-    uint64_t time_ms; /* of its first byte; 0: not known */
-    struct buffer line;
-};
-
 struct tail {
-    struct source sources[SOURCES_MAX];
-    size_t count;
+    struct logs request;
+    struct log_cursor cursor;
+    struct log_event_id id;
+    size_t partial_bytes;
     bool begun;
+    bool answered; /* since the request was last sent */
     uint64_t lines_left, earned_ms;
     struct buffer events;
     enum status_code code; /* of the last instance that failed */
     struct errmsg why;
 };
 
-static void event_add(struct exchange *x, const char *name)
+static void event_add(struct exchange *x, const char *id, const char *name)
 {
     struct tail *t = x->part;
     if (x->json.failed ||
-        !status_is_ok(http_event_format(&t->events, NULL, name, json_out_bytes(&x->json)))) {
+        !status_is_ok(http_event_format(&t->events, id, name, json_out_bytes(&x->json)))) {
         t->code = status_fail(&t->why, STATUS_NOMEM, "log lines were dropped: out of memory").code;
     }
     json_out_reset(&x->json);
 }
 
-static void line_end(struct exchange *x, struct source *s)
+/* end: the offset behind the line. */
+static void line_end(struct exchange *x, struct log_place *s, uint64_t end)
 {
-    char date[DATE_STRING_BYTES], time[DATE_STRING_BYTES + 4];
+    struct tail *t = x->part;
+    char date[DATE_STRING_BYTES], time[DATE_STRING_BYTES + 4], id[LOG_EVENT_ID_BYTES];
+    t->partial_bytes -= s->line.size;
+    if (s->time_ms != 0 && s->time_ms < params_number(&x->params, PARAM_SINCE_MS, 0)) {
+        buffer_close(&s->line); /* Old agents do not select by time. */
+        return;
+    }
+    log_event_id_advance(&t->id, (struct log_position){s->instance, end}, s->time_ms);
+    log_event_id_format(&t->id, id);
     json_out_begin(&x->json, NULL, '{');
     if (s->time_ms == 0) {
         json_out_null(&x->json, "time");
@@ -62,35 +74,33 @@ static void line_end(struct exchange *x, struct source *s)
     json_out_id(&x->json, "instance", s->instance, INSTANCE_PREFIX);
     json_out_text(&x->json, "node", s->node.text);
     json_out_string(&x->json, "text", bytes_of(s->line.data, s->line.size));
+    if (s->attempt != 0) {
+        json_out_number(&x->json, "attempt", s->attempt);
+    }
     json_out_end(&x->json, '}');
-    event_add(x, "line");
-    s->line.size = 0;
+    event_add(x, id, "line");
+    buffer_close(&s->line);
 }
 
-static void missed_add(struct exchange *x, struct id128 instance, uint64_t bytes)
+static void partial_end(struct exchange *x, struct log_place *s, uint64_t end)
+{
+    if (s->line.size > 0) {
+        line_end(x, s, end);
+    }
+}
+
+/* A note of the leader has a message instead of an instance. */
+static void missed_add(struct exchange *x, struct id128 instance, uint64_t bytes, const char *note)
 {
     json_out_begin(&x->json, NULL, '{');
-    json_out_id(&x->json, "instance", instance, INSTANCE_PREFIX);
+    if (note != NULL) {
+        json_out_text(&x->json, "message", note);
+    } else {
+        json_out_id(&x->json, "instance", instance, INSTANCE_PREFIX);
+    }
     json_out_number(&x->json, "bytes", bytes);
     json_out_end(&x->json, '}');
-    event_add(x, "missed");
-}
-
-static struct source *source_of(struct exchange *x, const struct log_data *d)
-{
-    struct tail *t = x->part;
-    for (size_t i = 0; i < t->count; i++) {
-        if (id_compare(t->sources[i].instance, d->instance) == 0) {
-            return &t->sources[i];
-        }
-    }
-    struct source *s = &t->sources[t->count < SOURCES_MAX ? t->count++ : SOURCES_MAX - 1];
-    if (s->line.size > 0) {
-        line_end(x, s);
-    }
-    s->instance = d->instance;
-    (void)snprintf(s->node.text, sizeof s->node.text, "%s", d->node);
-    return s;
+    event_add(x, NULL, "missed");
 }
 
 static void lines_earn(struct tail *t, size_t bytes, uint64_t now_ms)
@@ -100,33 +110,30 @@ static void lines_earn(struct tail *t, size_t bytes, uint64_t now_ms)
     t->earned_ms = now_ms;
 }
 
-static void lines_add(struct exchange *x, const struct log_data *d)
+static void lines_add(struct exchange *x, struct log_place *s, const struct log_data *d)
 {
     struct tail *t = x->part;
-    struct source *s = source_of(x, d);
-    size_t mark = 0;
     lines_earn(t, d->data.size, uv_now(x->front->loop));
     for (size_t at = 0; at < d->data.size;) {
         const uint8_t *from = d->data.data + at, *end = memchr(from, '\n', d->data.size - at);
         if (end != NULL && t->lines_left == 0) {
             const uint8_t *last = memrchr(from, '\n', d->data.size - at);
-            missed_add(x, d->instance, (size_t)(last + 1 - from));
+            missed_add(x, d->instance, (size_t)(last + 1 - from), NULL);
             at += (size_t)(last + 1 - from);
             continue;
         }
         size_t size = end == NULL ? d->data.size - at : (size_t)(end - from);
         size_t room = LINE_BYTES_MAX - s->line.size, taken = size < room ? size : room;
-        while (mark < d->marks_count && d->marks[mark].offset <= d->offset + at) {
-            mark++;
-        }
         if (s->line.size == 0) {
-            s->time_ms = mark > 0 ? d->marks[mark - 1].time_ms : 0;
+            s->time_ms = log_data_time(d, d->offset + at);
         }
-        x->json.failed = x->json.failed || !status_is_ok(buffer_append(&s->line, from, taken));
+        bool appended = status_is_ok(buffer_append(&s->line, from, taken));
+        x->json.failed = x->json.failed || !appended;
+        t->partial_bytes += appended ? taken : 0;
         at += taken + (taken == size && end != NULL);
         if (taken < size || end != NULL) {
             t->lines_left -= taken == size;
-            line_end(x, s);
+            line_end(x, s, d->offset + at);
         }
     }
 }
@@ -149,17 +156,71 @@ static void on_silence(struct exchange *x)
     }
 }
 
-static void data_add(struct exchange *x, const struct log_data *d)
+static void data_add(struct exchange *x, struct log_data d)
 {
-    if (d->missed > 0) {
-        struct source *s = source_of(x, d);
-        if (s->line.size > 0) { /* Its rest is not what comes next. */
-            line_end(x, s);
-        }
-        missed_add(x, d->instance, d->missed);
+    struct tail *t = x->part;
+    struct log_place *oldest = t->cursor.places;
+    if (HASH_COUNT(oldest) == LOG_INSTANCES_MAX) { /* The cursor may forget it. */
+        partial_end(x, oldest, oldest->offset);
     }
-    if (d->data.size > 0) {
-        lines_add(x, d);
+    struct log_place *s = log_cursor_take(&t->cursor, &d);
+    if (s == NULL) {
+        return;
+    }
+    if (d.missed > 0 || (d.data.size > 0 && d.attempt != s->attempt)) {
+        partial_end(x, s, d.offset - d.missed); /* Its rest is not what comes next. */
+        s->attempt = d.attempt;
+    }
+    if (d.missed > 0) {
+        missed_add(x, d.instance, d.missed, NULL);
+    }
+    if (d.data.size > 0) {
+        lines_add(x, s, &d);
+    }
+    if (d.ended || t->partial_bytes > PARTIAL_BYTES_MAX) {
+        partial_end(x, s, s->offset);
+    }
+}
+
+static void events_write(struct exchange *x)
+{
+    struct tail *t = x->part;
+    if (t->events.size > 0) {
+        tail_begin(x);
+        http_stream_write(x->http, bytes_of(t->events.data, t->events.size));
+        buffer_close(&t->events);
+    }
+}
+
+static void tail_end(struct exchange *x)
+{
+    struct tail *t = x->part;
+    for (struct log_place *s = t->cursor.places; s != NULL; s = s->hh.next) {
+        partial_end(x, s, s->offset);
+    }
+    tail_begin(x);
+    events_write(x);
+    exchange_stream_end(x, t->code, t->why.text);
+}
+
+static void resume(struct exchange *x)
+{
+    struct tail *t = x->part;
+    struct message m = {.type = MESSAGE_LOGS, .logs = t->request};
+    if (t->begun && http_stream_queued(x->http) > RESUME_BYTES) {
+        exchange_after(x, PAUSE_MS, resume);
+        return;
+    }
+    t->answered = false;
+    struct status s = log_cursor_resume(&t->cursor, &m.logs);
+    if (status_is_ok(s)) {
+        s = upstream_request_start(x->front->upstream, &x->upstream_request, &m, &t->why);
+    }
+    if (!status_is_ok(s)) {
+        t->code = s.code;
+        tail_end(x);
+    } else if (!t->begun && m.logs.follow) {
+        exchange_after(x, SILENCE_MS, on_silence);
     }
 }
 
@@ -167,53 +228,83 @@ static void on_log(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     struct tail *t = x->part;
-    bool last = m->type != MESSAGE_LOG_DATA || m->log_data.end;
-    if (last && !t->begun && !exchange_expect(x, m, MESSAGE_LOG_DATA)) {
+    const struct verdict v = verdict_of(m, MESSAGE_LOG_DATA);
+    bool data = m->type == MESSAGE_LOG_DATA, last = !data || m->log_data.end;
+    bool leader_gone = v.code == STATUS_NOT_LEADER || (!data && v.code == STATUS_UNAVAILABLE);
+    if (last && leader_gone && t->answered && !x->front->stopping) {
+        resume(x);
         return;
     }
-    struct verdict v = verdict_of(m, MESSAGE_LOG_DATA);
+    if (last && !t->begun && t->partial_bytes == 0 && !exchange_expect(x, m, MESSAGE_LOG_DATA)) {
+        return;
+    }
+    t->answered = true;
     if (v.code != STATUS_OK) {
         t->code = status_fail(&t->why, v.code, "%s", v.text).code;
     }
-    tail_begin(x);
-    if (m->type == MESSAGE_LOG_DATA) {
-        data_add(x, &m->log_data);
+    if (!last && v.text[0] != '\0') {
+        missed_add(x, (struct id128){0}, 0, v.text);
     }
-    for (size_t i = 0; i < t->count && last; i++) {
-        if (t->sources[i].line.size > 0) {
-            line_end(x, &t->sources[i]);
-        }
+    if (data) {
+        data_add(x, m->log_data);
     }
-    if (t->events.size > 0) {
-        http_stream_write(x->http, bytes_of(t->events.data, t->events.size));
-        buffer_close(&t->events);
-    }
+    events_write(x);
     if (last) {
-        exchange_stream_end(x, t->code, t->why.text);
+        tail_end(x);
+    } else if (t->begun && http_stream_queued(x->http) > PAUSE_BYTES) {
+        upstream_request_cancel(e);
+        exchange_after(x, PAUSE_MS, resume);
     }
 }
 
 static void tail_close(struct exchange *x)
 {
     struct tail *t = x->part;
-    for (size_t i = 0; i < t->count; i++) {
-        buffer_close(&t->sources[i].line);
-    }
+    log_cursor_close(&t->cursor);
     buffer_close(&t->events);
+}
+
+/* Moves the cursor and the request behind the line of Last-Event-ID. */
+static struct status last_event_take(struct tail *t, const char *header, struct errmsg *msg)
+{
+    TRY(log_event_id_parse(header, &t->id, msg));
+    for (size_t i = 0; i < t->id.count; i++) {
+        struct log_data d = {.instance = t->id.positions[i].instance,
+                             .offset = t->id.positions[i].offset};
+        (void)log_cursor_take(&t->cursor, &d);
+    }
+    t->request.since_ms =
+        t->id.since_ms > t->request.since_ms ? t->id.since_ms : t->request.since_ms;
+    return log_cursor_resume(&t->cursor, &t->request);
 }
 
 void serve_logs(struct exchange *x)
 {
-    const struct message m = {.type = MESSAGE_LOGS,
-                              .logs = {.selector = x->name.text,
-                                       .follow = params_number(&x->params, PARAM_FOLLOW, 0) != 0,
-                                       .tail_bytes = params_number(&x->params, PARAM_TAIL_BYTES,
-                                                                   PARAM_TAIL_BYTES_DEFAULT)}};
-    if (exchange_part(x, sizeof(struct tail), tail_close) == NULL) {
+    struct tail *t = exchange_part(x, sizeof *t, tail_close);
+    if (t == NULL) {
         return;
     }
-    if (m.logs.follow) {
+    struct id128 invocation;
+    t->request =
+        (struct logs){.selector = x->name.text,
+                      .follow = params_number(&x->params, PARAM_FOLLOW, 0) != 0,
+                      .since_ms = params_number(&x->params, PARAM_SINCE_MS, 0),
+                      .tail_lines = (uint32_t)params_number(&x->params, PARAM_TAIL_LINES, 0)};
+    bool whole = t->request.since_ms != 0 || t->request.tail_lines != 0 ||
+                 status_is_ok(id_parse(x->name.text, INVOCATION_PREFIX, &invocation, NULL));
+    t->request.tail_bytes =
+        params_number(&x->params, PARAM_TAIL_BYTES, whole ? 0 : PARAM_TAIL_BYTES_DEFAULT);
+    struct errmsg msg = {.text = ""};
+    const char *last_event = http_header_find(x->http, "last-event-id");
+    struct status s = last_event == NULL || last_event[0] == '\0'
+                          ? status_ok()
+                          : last_event_take(t, last_event, &msg);
+    if (!status_is_ok(s)) {
+        exchange_fail(x, s, msg.text);
+        return;
+    }
+    if (t->request.follow) {
         exchange_after(x, SILENCE_MS, on_silence);
     }
-    exchange_ask(x, &m, on_log);
+    exchange_ask(x, &(struct message){.type = MESSAGE_LOGS, .logs = t->request}, on_log);
 }

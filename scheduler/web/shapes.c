@@ -105,7 +105,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_WHOAMI] = {.name = "Whoami", TEXTS = "user kind state roles mode", NUMBERS = "seen_ms"},
 
     [SHAPE_LINE] = {.name = "Line",
-        TEXTS = "instance node text", .fields[SHAPE_IS_TEXT_OR_NULL] = "time"},
+        TEXTS = "instance node text", NUMBERS = "attempt?",
+        .fields[SHAPE_IS_TEXT_OR_NULL] = "time"},
     [SHAPE_EVENT] = {.name = "Event", TEXTS = "code", BOOLS = "reset more",
         .fields[SHAPE_IS_OBJECTS] = "put", .fields[SHAPE_IS_TEXTS] = "gone"},
 };

@@ -9,6 +9,7 @@ skep_library(cell_parts
     fd_packet.c
     landlock.c
     line_set.c
+    loggauge.c
     logmask.c
     logring.c
     secret_set.c

@@ -27,6 +27,7 @@
  *                connection replaces the old one
  *     log        the bounded log ring (logring.h), written by skep-cell from the cell's stdout and
  *                stderr; sealed where the specification has a seal
+ *     log.spans  the agent's: which attempt printed which part of the log
  *     exit.json  written once, atomically, when the cell has ended: what ended it and which limit,
  *                if one
  *
@@ -45,6 +46,9 @@
  *
  * CELL_MASK asks for the values that the log hides. The answer is CELL_MASK with a memory file
  * (secret_mask_memory). An older skep-cell closes the connection instead.
+ *
+ * CELL_LOG is answered by CELL_LOG with the pipe of the cell's output and a memory file
+ * (loggauge.h). An older skep-cell closes the connection instead.
  *
  * Packets cell -> agent: struct cell_event, fixed size. CELL_EVENT_STARTED {pid, startup_us}, sent
  * on every connection once process 1 runs; CELL_EVENT_EXITED {see exit.json's fields}, sent after
@@ -179,6 +183,7 @@ enum cell_packet {
     CELL_BLANK = 5,
     CELL_SECRETS = 6,
     CELL_MASK = 7,
+    CELL_LOG = 8,
 };
 enum { CELL_PACKET_BYTES_MAX = 64 << 10 };
 /* SECRETS: detail is 0 when the cell has all values now, else a status; message says why. */

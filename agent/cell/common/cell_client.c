@@ -300,6 +300,12 @@ struct status cell_client_next(struct cell_client *client, struct cell_message *
         out->mask_fd = with.fds[0];
         return status_ok();
     }
+    if (size == 1 && data.packet == CELL_LOG && with.fds_count == 2) {
+        out->kind = CELL_MESSAGE_LOG;
+        out->pipe_fd = with.fds[0];
+        out->gauge_fd = with.fds[1];
+        return status_ok();
+    }
     if (size == (ssize_t)sizeof data.event && with.fds_count == 0 && event_is_valid(&data.event)) {
         out->kind = CELL_MESSAGE_EVENT;
         out->event = data.event;
@@ -313,7 +319,7 @@ struct status cell_client_send(struct cell_client *client, enum cell_packet pack
                                struct errmsg *msg)
 {
     CHECK(client->open);
-    CHECK(packet == CELL_STOP || packet == CELL_KILL || packet == CELL_MASK);
+    CHECK(packet == CELL_STOP || packet == CELL_KILL || packet == CELL_MASK || packet == CELL_LOG);
     uint8_t byte = (uint8_t)packet;
     ssize_t sent = 0;
     do {

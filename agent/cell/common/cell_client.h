@@ -24,13 +24,14 @@ enum cell_message_kind {
     CELL_MESSAGE_NONE,   /* no packet is waiting */
     CELL_MESSAGE_HELLO,  /* channel_fd is the runner channel: CLOEXEC, the caller owns it */
     CELL_MESSAGE_MASK,   /* mask_fd is the answer to CELL_MASK: CLOEXEC, the caller owns it */
+    CELL_MESSAGE_LOG,    /* pipe_fd and gauge_fd answer CELL_LOG: CLOEXEC, the caller owns them */
     CELL_MESSAGE_EVENT,  /* event is set */
     CELL_MESSAGE_CLOSED, /* skep-cell has ended, or serves another agent */
 };
 
 struct cell_message {
     enum cell_message_kind kind;
-    int channel_fd, mask_fd;
+    int channel_fd, mask_fd, pipe_fd, gauge_fd;
     struct cell_event event;
 };
 
@@ -85,7 +86,7 @@ NODISCARD struct status cell_client_connect(const char *folder, struct cell_clie
 NODISCARD struct status cell_client_next(struct cell_client *client, struct cell_message *out,
                                          struct errmsg *msg);
 
-/* Sends CELL_STOP, CELL_KILL or CELL_MASK. UNAVAILABLE when the connection has ended. */
+/* Sends CELL_STOP, CELL_KILL, CELL_MASK or CELL_LOG. UNAVAILABLE when the connection has ended. */
 NODISCARD struct status cell_client_send(struct cell_client *client, enum cell_packet packet,
                                          struct errmsg *msg);
 

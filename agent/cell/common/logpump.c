@@ -46,7 +46,8 @@ static void log_put(void *log, struct bytes data)
 bool logpump_move(struct logpump *p)
 {
     static uint8_t chunk[CHUNK_BYTES];
-    ssize_t size = read(p->fd, chunk, sizeof chunk);
+    struct loggauge none = {0}, *gauge = p->gauge != NULL ? p->gauge : &none;
+    ssize_t size = loggauge_read(gauge, p->fd, chunk, sizeof chunk);
     if (size < 0) {
         return errno == EINTR;
     }
@@ -56,6 +57,7 @@ bool logpump_move(struct logpump *p)
         return false;
     }
     p->budget -= (int64_t)logmask_write(p->mask, bytes_of(chunk, (size_t)size), log_put, p->log);
+    loggauge_set(gauge, p->log->end + p->mask->size);
     return true;
 }
 

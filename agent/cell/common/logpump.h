@@ -4,6 +4,7 @@
 #ifndef AGENT_CELL_COMMON_LOGPUMP_H
 #define AGENT_CELL_COMMON_LOGPUMP_H
 
+#include "agent/cell/common/loggauge.h"
 #include "agent/cell/common/logmask.h"
 #include "agent/cell/common/logring.h"
 
@@ -15,9 +16,10 @@ enum {
 };
 
 struct logpump {
-    struct logring *log;  /* borrowed */
-    struct logmask *mask; /* borrowed; what comes to the log passes it */
-    int fd;               /* non-blocking, ours; -1 once the cell has closed its output */
+    struct logring *log;    /* borrowed */
+    struct logmask *mask;   /* borrowed; what comes to the log passes it */
+    struct loggauge *gauge; /* borrowed; set it after logpump_init, or leave it NULL */
+    int fd;                 /* non-blocking, ours; -1 once the cell has closed its output */
     int64_t budget;
     uint64_t filled_us;
 };

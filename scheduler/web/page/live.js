@@ -2,13 +2,13 @@
 //
 //   topic(name)   rows that the one event stream keeps current
 //   asked(path)   an answer that is asked for again every few seconds
-//   log(...)      a function's log, followed
+//   log(...)      a log, followed
 //
 // The last two go on for as long as each drawing of the page uses them. Nothing goes on while the
 // tab is hidden; while it is paused, only what was never loaded is fetched.
 
 import * as api from "./api.js";
-import { api as path, functionApi } from "./route.js";
+import { api as path } from "./route.js";
 
 const KEYS = {
   functions: (row) => row.name,
@@ -22,7 +22,7 @@ const ASK_MS = 3000;
 const ASK_LARGE_MS = 10000;
 const RETRY_MS_MAX = 10000;
 const LOG_LINES_MAX = 500;
-const LOG_TAIL_BYTES = 16384;
+const LOG_NOTES_MAX = 5;
 
 // problem: why the stream does not run. refusal: why the last token was not taken.
 export const state = { paused: false, connected: false, problem: "", refusal: "" };
@@ -142,15 +142,21 @@ async function ask(address, answer) {
 
 // ---- A log ----
 
-// {lines, problem, open}. A stream follows the instances that ran when it began, so it begins anew
-// whenever `instances`, any text, is another.
-export function log(name, instances) {
+// {lines, notes, problem, open}. address(parameters) returns the path of the log. A stream that has
+// ended begins anew when `version`, any text, changes.
+export function log(address, version) {
+  const name = address({});
   if (followed?.name !== name) {
     followed?.stop.abort();
-    followed = { name, lines: [], stop: new AbortController(), count: 0, due: 0 };
+    followed = { name, address, lines: [], notes: [], stop: new AbortController(), count: 0, due: 0 };
   }
-  if (followed.instances !== instances) followed.due = 0;
-  return Object.assign(followed, { drawing, instances });
+  if (!followed.open && followed.begunAt !== version) followed.due = 0;
+  return Object.assign(followed, { drawing, version });
+}
+
+function takeNote(own, { message, instance }) {
+  const note = message ?? `Some lines of instance ${instance} are no longer available.`;
+  own.notes = [...own.notes.filter((old) => old !== note), note].slice(-LOG_NOTES_MAX);
 }
 
 function takeLine(own, seen, line) {
@@ -166,12 +172,13 @@ async function follow(own) {
   own.stop.abort();
   const stop = (own.stop = new AbortController());
   const seen = new Set();
-  const address = functionApi(own.name, "logs", { follow: running(), tail_bytes: LOG_TAIL_BYTES });
-  Object.assign(own, { due: Infinity, open: running(), begun: true, problem: undefined });
+  const address = own.address({ follow: running(), tail_lines: LOG_LINES_MAX });
+  Object.assign(own, { due: Infinity, open: running(), begun: true, begunAt: own.version, notes: [], problem: undefined });
   let lost = true;
   try {
     await api.stream(address, stop.signal, (name, data) => {
       if (name === "line") takeLine(own, seen, data);
+      if (name === "missed") takeNote(own, data);
       if (name === "end") lost = !["OK", "NOT_FOUND"].includes(data.code);
       changed();
     });

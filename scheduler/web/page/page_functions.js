@@ -4,6 +4,7 @@ import { meter } from "./charts.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
+import { logCard } from "./log_card.js";
 import { needList } from "./needs.js";
 import * as parts from "./parts.js";
 import * as route from "./route.js";
@@ -34,18 +35,6 @@ export function functionList({ filters, functions }) {
 }
 
 // ---- One ----
-
-function logCard(name, instances) {
-  // An instance has a log once its node has begun to start it.
-  const log = instances && live.log(name, instances.map((i) => `${i.instance} ${i.state === "starting"}`).join());
-  const empty = log?.problem && log.problem.status !== 404 ? parts.missing(log, "log.read") : parts.quiet("No log lines yet.");
-  const line = ({ number, time, instance, node, text }) => h("div", { key: number },
-    h("time", time ? format.clock(Date.parse(time)) : "--:--:--"), " ",
-    h("span.info.toned", { title: `${instance} on ${node}` }, instance.slice(-4)), " ",
-    h("span", { class: /error|exception|traceback|fatal|panic/i.test(text) && "bad toned" }, text));
-  return parts.card("Log", log?.open && parts.badge("good", "live"),
-    log?.lines.length > 0 ? h("div.log", { tabindex: 0, role: "group", "aria-label": "Lines" }, h("div", log.lines.map(line))) : empty);
-}
 
 function startsCard(instances = []) {
   const medians = ORIGINS.map(([origin, text]) => {
@@ -123,7 +112,7 @@ export function oneFunction({ name, needs }) {
     h("div.columns",
       h("div.stack",
         steps && h("div.card", usage.callsChart(steps), usage.durationChart(steps)),
-        logCard(f.name, instances),
+        logCard((parameters) => route.functionApi(f.name, "logs", parameters), f.revision),
         steps && h("div.card", usage.queueChart(steps)),
         parts.card("Instances", null, instances && instanceTable(instances, { title: "Node", cell: (i) => parts.nodeLink(i.node) }))),
       h("div.stack", parts.whyCard(f.name), startsCard(instances), revisionsCard(f.name), settingsCard(f))),

@@ -4,6 +4,7 @@ import { meter } from "./charts.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
+import { logCard } from "./log_card.js";
 import * as parts from "./parts.js";
 import * as route from "./route.js";
 
@@ -91,5 +92,6 @@ export function oneInvocation({ name }) {
         ["Kept until", when(v.expires_ms)],
       ])),
       parts.whyCard(v.invocation)),
+    logCard((parameters) => route.api(`invocations/${v.invocation}/logs`, "", parameters), v.state),
   ];
 }

@@ -3,10 +3,23 @@
 #include "common/check.h"
 #include "scheduler/web/json_in.h"
 #include "scheduler/web/json_out.h"
+#include "scheduler/web/log_event_id.h"
 #include "scheduler/web/params.h"
 
 #include <jansson.h>
 #include <string.h>
+
+static void event_id_read(const char *text)
+{
+    struct log_event_id id, again;
+    char written[LOG_EVENT_ID_BYTES];
+    if (status_is_ok(log_event_id_parse(text, &id, NULL))) {
+        log_event_id_format(&id, written);
+        CHECK(status_is_ok(log_event_id_parse(written, &again, NULL)));
+        CHECK(again.since_ms == id.since_ms && again.count == id.count &&
+              memcmp(again.positions, id.positions, id.count * sizeof id.positions[0]) == 0);
+    }
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -80,6 +93,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     body_read(text, &a);
     text_write(text, &a);
     query_read(ended, &a);
+    event_id_read(ended);
     arena_close(&a);
     return 0;
 }

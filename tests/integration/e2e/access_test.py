@@ -138,6 +138,8 @@ class Team(ClusterCase):
             self.assertEqual(self.fails(FAILED, *args, "--context", "dana").replace(args[-1], other),
                              self.fails(FAILED, *args[:-1], other, "--context", "dana"))
         self.denied("dana", "logs", instance)
+        call = self.cluster.call_json("lab/hidden")["invocation"]
+        self.assertEqual(len({self.denied("dana", "logs", v) for v in (invocation, call, "v-01M86CCB7FXB2906H009VXA3PB")}), 1)
         self.by("dev", "function", "delete", "lab/hidden", "--yes")
         wait_for(lambda: instance not in self.by("dev", "ps"), "the instance has ended")
         self.assertIn("heard", wait_for(lambda: self.cluster.skep("logs", instance, check=False).stdout.decode(), "its log is kept"))

@@ -6,6 +6,7 @@ import datetime
 import glob
 import json
 import os
+import re
 import subprocess
 import time
 
@@ -100,7 +101,7 @@ class Logs(ClusterCase):
         """Yields skep logs --follow, and what tells whether it has printed a text by now."""
         follower = self.cluster.start_skep("logs", name, "--follow", stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         os.set_blocking(follower.stdout.fileno(), False)
-        seen = bytearray()
+        seen = follower.seen = bytearray()
 
         def shows(text):
             seen.extend(follower.stdout.read() or b"")
@@ -140,6 +141,49 @@ class Logs(ClusterCase):
             wait_for(lambda: shows(b"line of there"), "a line from the other node")
         cluster.restart(leaves)
         wait_for(lambda: cluster.nodes()[leaves]["state"] == "cordoned", f"{leaves} is back")
+
+    def test_a_function_is_followed_across_deploys_and_restarts(self):
+        cluster = self.cluster
+        cluster.deploy_python("whole", WRITER)
+        cluster.call("whole", '"of the deleted function"')
+        cluster.skep("function", "delete", "whole", "--yes")
+        cluster.deploy_python("whole", WRITER + "# anew", scaling="{idle: 200ms}")
+        with self.follow("whole") as (follower, shows):
+            def call(n):
+                answer = cluster.call_json("whole", str(n))
+                wait_for(lambda: shows(f"err {n}".encode()), f"the lines of call {n}")
+                return answer
+
+            first = call(1)
+            wait_for(lambda: not cluster.ps("whole"), "no instance runs")
+            cluster.deploy_python("whole", WRITER + "# again")
+            node = call(2)["node"]
+            for n, daemon in ((3, "s1"), (4, node)):
+                cluster.kill(daemon)
+                cluster.restart(daemon)
+                cluster.elected()
+                wait_for(lambda: {row["state"] for row in cluster.nodes().values()} == {"ready"}, "the nodes are back")
+                call(n)
+            written = [f"{stream} {n}" for n in range(1, 5) for stream in ("out", "err")]
+            self.assertEqual(re.findall(r"i-\w+ ((?:out|err) .*)", follower.seen.decode()), written)
+        self.assertEqual([line.split(" ", 1)[1] for line in self.lines("whole") if "loaded" not in line], written)
+        self.assertEqual([line.split(" ", 1)[1] for line in self.lines("whole", "--lines", "3")], written[-3:])
+        self.assertEqual(self.lines(first["invocation"]), [f"{first['instance']} {text}" for text in written[:2]])
+
+    def test_an_invocation_shows_its_attempts_or_says_that_it_cannot(self):
+        cluster = self.cluster
+        cluster.deploy_python("retried", "def handle(p):\n    print('try', p)\n    assert p\n", scaling="{max: 1}", retries="{max: 1}")
+        failing, other = cluster.skep("spawn", "retried", "--each", input=b"0\n1\n").stdout.decode().split()
+        records = [json.loads(line) for line in cluster.skep("logs", failing, "--follow", "-o", "json").stdout.splitlines()]
+        self.assertEqual([(r["attempt"], r["text"]) for r in records if r["text"].startswith("try")], [(1, "try 0"), (2, "try 0")])
+        self.assertEqual([line.split(" ", 1)[1] for line in self.lines(other, "--follow")], ["try 1"])
+
+        cluster.deploy_python("mixed", HELD, scaling="{max: 1, concurrency: 2}")
+        ids = cluster.skep("spawn", "mixed", "--each", input=b"0\n1\n").stdout.decode().split()
+        wait_for(lambda: cluster.holding("mixed", "call") == 2, "both run")
+        cluster.release("mixed", "call")
+        for invocation in ids:
+            self.assertIn(b"cannot be told apart", cluster.skep("logs", invocation, "--follow").stderr)
 
     def test_an_ended_instance_is_still_heard(self):
         cluster = self.cluster

@@ -267,6 +267,17 @@ class WebTest(WebCase):
             self.cluster.skep("token", "end", "reader")
             self.assertEqual([data["code"] for name, data in lines if name == "end"], ["DENIED"])
 
+    def test_an_invocations_log_resumes_behind_the_last_event(self):
+        invocation = self.cluster.call_json("hello", "say one\nGrüße\nthree\n")["invocation"]
+        with self.api.events(f"/invocations/{invocation}/logs?follow=true") as lines:
+            self.assertEqual([data["text"] for name, data in lines if name == "line"], ["one", "Grüße", "three"])
+        path = f"/api/v1/invocations/{invocation}/logs"
+        whole = self.api.ask("GET", path)
+        self.assertEqual(whole.headers.get_content_charset(), "utf-8")
+        first = re.findall(r"^id: (.*)", whole.body.decode(), re.MULTILINE)[0]
+        self.assertEqual(re.findall('"text":"(.*?)"', self.api.ask("GET", path, Last_Event_ID=first).body.decode()), ["Grüße", "three"])
+        self.assertEqual(self.api.ask("GET", path, Last_Event_ID="7").status, 400)
+
     def test_events_tell_each_token_what_it_may_see(self):
         token = self.token("watcher", "viewer", "team")
         with self.api.events("/events?topics=functions") as ours, self.api.events("/events?topics=functions") as twin, \

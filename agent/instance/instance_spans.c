@@ -1,0 +1,56 @@
+/* Records where in its log each attempt of an instance begins and ends. */
+#include "agent/instance/instance.h"
+
+#include <stdio.h>
+
+static void log_path(const struct instance *i, char out[INSTANCE_PATH_BYTES_MAX + 8])
+{
+    (void)snprintf(out, INSTANCE_PATH_BYTES_MAX + 8, "%s/log", i->folder);
+}
+
+/* An adopted instance without the file has a supervisor that does not know CELL_LOG. */
+void instance_spans_open(struct instance *i)
+{
+    char log[INSTANCE_PATH_BYTES_MAX + 8];
+    log_path(i, log);
+    loggauge_close(&i->gauge);
+    if (log_spans_open(&i->spans, log, i->program != NULL)) {
+        (void)!status_is_ok(cell_client_send(&i->client, CELL_LOG, NULL));
+    }
+}
+
+/* Returns the offset of the next byte that the instance prints. */
+static uint64_t edge_find(const struct instance *i, uint32_t *flags)
+{
+    if (i->gauge.word != NULL) {
+        const struct loggauge_reading r = loggauge_look(&i->gauge);
+        *flags |= (r.certain ? 0 : LOG_SPAN_UNCERTAIN) | (i->mask.count > 0 ? LOG_SPAN_MASKED : 0);
+        return r.offset;
+    }
+    char log[INSTANCE_PATH_BYTES_MAX + 8];
+    struct logring ring = {0};
+    log_path(i, log);
+    uint64_t end = status_is_ok(logring_open(&ring, log, NULL)) ? logring_end(&ring) : 0;
+    logring_close(&ring);
+    *flags |= LOG_SPAN_UNCERTAIN;
+    return end;
+}
+
+void instance_span_begin(struct instance *i, struct id128 invocation, uint32_t attempt)
+{
+    if (i->spans.file != NULL) {
+        bool alone = attempt_file_slots(&i->attempts) - i->attempts.free_count == 1;
+        uint32_t flags = alone ? 0 : LOG_SPAN_SHARED;
+        uint64_t offset = edge_find(i, &flags);
+        log_spans_begin(&i->spans, invocation, attempt, offset, flags);
+    }
+}
+
+void instance_span_end(struct instance *i, struct id128 invocation, uint32_t attempt)
+{
+    if (i->spans.file != NULL) {
+        uint32_t flags = 0;
+        uint64_t offset = edge_find(i, &flags);
+        log_spans_end(&i->spans, invocation, attempt, offset, flags);
+    }
+}

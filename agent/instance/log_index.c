@@ -1,0 +1,287 @@
+#include "agent/instance/log_index.h"
+
+#include "agent/instance/ended_log_shares.h"
+#include "agent/instance/log_select.h"
+#include "common/hash.h"
+#include "common/mem.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { SPANS_LOOKS = 16 }; /* what a search for an invocation's spans counts as */
+
+/* A running instance, as it was last reported. */
+struct watched {
+    struct log_extent extent;
+    uint64_t log_end;
+    bool reported;
+    UT_hash_handle hh;
+};
+
+struct watch {
+    struct log_index *index;
+    uint64_t peer, request;
+    struct logs wanted;
+    struct name function; /* that was asked for, or else that of a log that was found */
+    bool any_function;
+    uint64_t ends;         /* instance_table_logs has reported so many ended instances */
+    size_t kept, kept_own; /* logs of ended instances: all, and those of the namespace */
+    uint64_t oldest_ms;    /* of the namespace's */
+    struct watched *watched;
+    struct watch *prev, *next;
+};
+
+struct log_index {
+    const struct instance_table *instances;
+    const struct log_server_env *env;
+    struct watch *watches; /* the longest waiting first */
+    size_t count, looks;
+    struct buffer extents; /* of the next message */
+    bool failed;           /* an extent is missing there */
+    struct log_select select;
+};
+
+static void watched_free(struct watch *w, struct watched *k)
+{
+    if (k != NULL) {
+        HASH_DEL(w->watched, k);
+        mem_free(k);
+    }
+}
+
+static void watch_free(struct log_index *x, struct watch *w)
+{
+    while (w->watched != NULL) {
+        watched_free(w, w->watched);
+    }
+    DL_DELETE(x->watches, w);
+    x->count--;
+    mem_free(w);
+}
+
+/* Fills the extent. False: there is nothing to report. A log that cannot be unlocked is listed, so
+ * that reading it gives the reason. */
+static bool extent_find(struct watch *w, struct watched *k, bool running)
+{
+    struct log_index *x = w->index;
+    char path[PATH_MAX];
+    struct logring ring = {0};
+    bool alive, whole = id_is_zero(w->wanted.invocation);
+    struct log_extent e = {.instance = k->extent.instance};
+    x->looks++;
+    if (!status_is_ok(instance_table_log(x->instances, e.instance, path, sizeof path, &alive)) ||
+        !status_is_ok(logring_open(&ring, path, NULL))) {
+        k->extent.ended = !running; /* The cell has not made its log yet, or never will. */
+        return k->reported ? !running : whole;
+    }
+    uint64_t end = logring_end(&ring);
+    bool waits = !whole && k->reported && !k->extent.ended, found = false;
+    if (!running || end != k->log_end || waits) {
+        x->looks += whole ? 0 : SPANS_LOOKS;
+        (void)!status_is_ok(instance_table_unlock(x->instances, &ring, NULL));
+        found = log_select_extent(&x->select, &ring, path, &w->wanted, &e);
+    }
+    logring_close(&ring);
+    k->log_end = end;
+    if (!found && !waits) {
+        return false;
+    }
+    if (!found) { /* Newer spans have displaced the invocation's. */
+        e = k->extent;
+        e.ended = true;
+    }
+    e.ended = e.ended || !running;
+    bool changed = !k->reported || e.end != k->extent.end || e.ended != k->extent.ended;
+    e.start = k->reported ? k->extent.start : e.start;
+    k->extent = e;
+    return changed;
+}
+
+static void kept_count(struct watch *w, struct id128 instance, const char *function)
+{
+    struct name space, own;
+    qname_namespace(function, &space);
+    qname_namespace(w->function.text, &own);
+    w->kept++;
+    if (strcmp(space.text, own.text) == 0) {
+        uint64_t ms = instance.high >> 16;
+        w->oldest_ms = w->kept_own++ == 0 || ms < w->oldest_ms ? ms : w->oldest_ms;
+    }
+}
+
+/* Before which time the node may have deleted logs of the function's namespace; 0: it has space. */
+static uint64_t deleted_before_ms(const struct watch *w)
+{
+    bool full = w->kept_own >= ENDED_LOGS_NAMESPACE_MAX || w->kept >= ENDED_LOGS_TOTAL_MAX;
+    return full && !w->any_function && id_is_zero(w->wanted.invocation) ? w->oldest_ms : 0;
+}
+
+static void on_log(void *data, struct id128 instance, const char *function, bool running)
+{
+    struct watch *w = data;
+    if (!running) {
+        kept_count(w, instance, function);
+    }
+    if (!w->any_function && strcmp(function, w->function.text) != 0) {
+        return;
+    }
+    struct watched once = {.extent.instance = instance, .log_end = UINT64_MAX}, *k;
+    HASH_FIND(hh, w->watched, &instance, sizeof instance, k);
+    if (k == NULL && running && w->wanted.follow && (k = mem_alloc(sizeof *k)) != NULL) {
+        *k = once;
+        HASH_ADD(hh, w->watched, extent.instance, sizeof instance, k);
+    }
+    struct watched *now = k != NULL ? k : &once;
+    if (extent_find(w, now, running)) {
+        now->reported = true;
+        (void)snprintf(w->function.text, sizeof w->function.text, "%s", function);
+        w->index->failed |=
+            !status_is_ok(buffer_append(&w->index->extents, &now->extent, sizeof now->extent));
+    }
+    if (!running) {
+        watched_free(w, k);
+    }
+}
+
+static void list_send(struct log_index *x, uint64_t peer, uint64_t request, struct log_data d)
+{
+    d.listed = true;
+    (void)x->env->send(
+        x->env->data, peer,
+        &(struct message){.type = MESSAGE_LOG_DATA, .request = request, .log_data = d});
+}
+
+static void watch_look(struct log_index *x, struct watch *w, bool first)
+{
+    x->extents.size = 0;
+    x->failed = false;
+    x->looks++;
+    if (id_is_zero(w->wanted.instance)) {
+        instance_table_logs(x->instances, first, &w->ends, on_log, w);
+    } else if (first || w->watched != NULL) {
+        char path[PATH_MAX];
+        bool alive;
+        const struct id128 id = w->wanted.instance;
+        if (!first ||
+            status_is_ok(instance_table_log(x->instances, id, path, sizeof path, &alive))) {
+            const struct name function =
+                first ? instance_table_log_function(x->instances, id) : w->function;
+            on_log(w, id, function.text, instance_table_has(x->instances, id));
+        }
+    }
+    if (first || x->extents.size > 0 || x->failed) {
+        list_send(x, w->peer, w->request,
+                  (struct log_data){.code = x->failed ? STATUS_NOMEM : STATUS_OK,
+                                    .message = x->failed ? "a node is out of memory" : "",
+                                    .function = w->function.text,
+                                    .offset = first ? deleted_before_ms(w) : 0,
+                                    .extents = (struct log_extent *)(void *)x->extents.data,
+                                    .extents_count = x->extents.size / sizeof(struct log_extent)});
+    }
+}
+
+static void list_receive(struct log_index *x, uint64_t peer, const struct message *m)
+{
+    const struct logs *r = &m->logs;
+    log_index_stop(x, peer, m->request);
+    struct watch *w = r->follow && x->count >= LOG_WATCHES_MAX ? NULL : mem_alloc(sizeof *w);
+    if (w == NULL) {
+        list_send(x, peer, m->request,
+                  (struct log_data){.code = STATUS_LIMIT,
+                                    .message = "too many clients are following logs on a node"});
+        return;
+    }
+    *w = (struct watch){.index = x, .peer = peer, .request = m->request, .wanted = *r};
+    w->wanted.selector = NULL;
+    w->wanted.positions = NULL;
+    w->any_function =
+        !id_is_zero(r->instance) || (r->selector[0] == '\0' && !id_is_zero(r->invocation));
+    (void)snprintf(w->function.text, sizeof w->function.text, "%s",
+                   w->any_function ? "" : r->selector);
+    DL_APPEND(x->watches, w);
+    x->count++;
+    watch_look(x, w, true);
+    w->wanted.since_ms = w->wanted.tail_bytes = w->wanted.tail_lines = 0; /* The rest is new. */
+    if (!r->follow || (!id_is_zero(r->instance) && w->watched == NULL)) {
+        watch_free(x, w);
+    }
+}
+
+static struct status chunk_read(struct log_index *x, struct logring *ring, const struct logs *r,
+                                struct log_data *out, struct errmsg *msg)
+{
+    char path[PATH_MAX];
+    bool alive;
+    if (!status_is_ok(instance_table_log(x->instances, r->instance, path, sizeof path, &alive))) {
+        return status_fail(msg, STATUS_NOT_FOUND, "a log was deleted while it was being read");
+    }
+    struct status s = logring_open(ring, path, NULL);
+    if (status_is_ok(s)) {
+        TRY(instance_table_unlock(x->instances, ring, msg));
+        s = log_select_read(&x->select, ring, path, r, out);
+    }
+    return status_is_ok(s) ? s : status_fail(msg, STATUS_IO, "the log cannot be read");
+}
+
+void log_index_receive(struct log_index *x, uint64_t peer, const struct message *m)
+{
+    if (m->logs.list) {
+        list_receive(x, peer, m);
+        return;
+    }
+    struct logring ring = {0};
+    struct errmsg msg = {.text = ""};
+    struct message answer = {.type = MESSAGE_LOG_DATA, .request = m->request};
+    struct status s = chunk_read(x, &ring, &m->logs, &answer.log_data, &msg);
+    logring_close(&ring);
+    answer.log_data.code = s.code;
+    answer.log_data.message = msg.text;
+    answer.log_data.instance = m->logs.instance;
+    (void)x->env->send(x->env->data, peer, &answer);
+}
+
+void log_index_stop(struct log_index *x, uint64_t peer, uint64_t request)
+{
+    struct watch *w, *next;
+    DL_FOREACH_SAFE(x->watches, w, next) {
+        if (w->peer == peer && (request == 0 || w->request == request)) {
+            watch_free(x, w);
+        }
+    }
+}
+
+bool log_index_tick(struct log_index *x)
+{
+    x->looks = 0;
+    for (size_t n = 0; n < x->count && x->looks < LOG_LOOKS_TICK_MAX; n++) {
+        struct watch *w = x->watches;
+        DL_DELETE(x->watches, w);
+        DL_APPEND(x->watches, w);
+        if (x->env->queued(x->env->data, w->peer) <= LOGS_QUEUE_BYTES_MAX) {
+            watch_look(x, w, false);
+        }
+    }
+    return x->count > 0;
+}
+
+struct log_index *log_index_new(const struct instance_table *instances,
+                                const struct log_server_env *env)
+{
+    struct log_index *x = mem_zalloc(1, sizeof *x);
+    if (x != NULL) {
+        x->instances = instances;
+        x->env = env;
+    }
+    return x;
+}
+
+void log_index_free(struct log_index *x)
+{
+    while (x->watches != NULL) {
+        watch_free(x, x->watches);
+    }
+    buffer_close(&x->extents);
+    log_select_close(&x->select);
+    mem_free(x);
+}
