@@ -527,13 +527,3 @@ size_t core_function_instances(const struct core *c, const char *function, struc
     }
     return count;
 }
-
-bool core_function_ended(const struct core *c, const char *function, struct id128 *out)
-{
-    const struct function_state *f = function_state_find(c, function);
-    if (f == NULL || id_is_zero(f->ended)) {
-        return false;
-    }
-    *out = f->ended;
-    return true;
-}

@@ -297,9 +297,6 @@ uint64_t core_instance_peer(const struct core *c, struct id128 instance, const c
 size_t core_function_instances(const struct core *c, const char *function, struct id128 *out,
                                size_t max);
 
-/* Finds the function's instance that ended last. False: none did under this leader. */
-bool core_function_ended(const struct core *c, const char *function, struct id128 *out);
-
 /* Checks all invariants of the soft state; aborts when one is broken. For simulations and debug
  * builds. */
 void core_check(const struct core *c);

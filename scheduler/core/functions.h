@@ -56,7 +56,6 @@ struct function_state {
     uint32_t draining; /* instances on draining nodes */
     uint32_t outdated; /* instances that cannot have a secret as it is now */
     struct holdings holds;
-    struct id128 ended; /* the instance that ended last under this leader; zero: none */
     struct instance *free;
     struct instance *kept;  /* idle instances that scaling.min keeps */
     struct call_load calls; /* queued and running */

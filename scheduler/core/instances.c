@@ -313,9 +313,6 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     struct instance_past *past = &c->pasts[c->pasts_count++ % INSTANCE_PASTS_MAX];
     past->id = i->id;
     memcpy(past->function, f->name, sizeof past->function);
-    if (began) {
-        f->ended = i->id; /* One that was refused has said nothing. */
-    }
     struct function_state *heir = preemption_left(now, i);
     bool yielded = i->evicting && !current && heir == NULL; /* to its own next revision */
     if (starting && began) {
