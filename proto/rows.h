@@ -706,7 +706,8 @@
     F(DIGEST, revision) M(function_spec, spec) F(U64, index) F(U64, time_ms) F(U32, proof)         \
     F(U64, order) F(BOOL, rolled_back)
 #define FIELDS_state_function(F, L, M)                                                             \
-    F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions) F(U64, finished_order) F(U64, created_ms)
+    F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions)                     \
+    F(U64, finished_order) F(U64, created_ms)
 #define FIELDS_state_node(F, L, M) F(STR, name) F(U32, mode) F(U64, index) F(STR, reason)
 #define FIELDS_state_token(F, L, M)                                                                \
     F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by)             \
