@@ -53,6 +53,8 @@ skep_library(simulation
     world.c
   LINK sim_raft scheduler_core agent_core skep_store skep_proto skep_common PkgConfig::libuv)
 
+add_subdirectory(replay)
+
 skep_program(skep-sim
   SOURCES main.c
-  LINK simulation PkgConfig::popt)
+  LINK simulation replay PkgConfig::popt)

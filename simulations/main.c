@@ -1,7 +1,9 @@
-/* skep-sim: runs seeds of a scenario. Exit code 0: all held; 1: a check failed; 2: wrong usage. */
+/* skep-sim: runs seeds of a scenario. Exit code 0: all held; 1: a check failed; 2: wrong usage.
+ * `skep-sim replay` is in replay/. */
 #include "simulations/simulation.h"
 
 #include "common/log.h"
+#include "simulations/replay/replay_command.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -212,12 +214,17 @@ int main(int argc, const char **argv)
         POPT_AUTOHELP POPT_TABLEEND};
     /* The parts' own logs say nothing that the checks do not. */
     log_open("skep-sim", LOG_LEVEL_ERROR, LOG_FORMAT_KV, open("/dev/null", O_WRONLY | O_CLOEXEC));
+    if (argc > 1 && strcmp(argv[1], "replay") == 0) {
+        argv[1] = "skep-sim replay";
+        return replay_command(argc - 1, argv + 1);
+    }
     poptContext context = poptGetContext("skep-sim", argc, argv, options, 0);
+    poptSetOtherOptionHelp(context, "[OPTION...]\n   or: skep-sim replay FILE... [OPTION...]");
     int parsed = poptGetNextOpt(context);
     int result = EXIT_USAGE;
     if (parsed != -1 || poptPeekArg(context) != NULL) {
         (void)fprintf(stderr, "skep-sim: %s\n",
-                      parsed < -1 ? poptStrerror(parsed) : "takes options only; see --help");
+                      parsed < -1 ? poptStrerror(parsed) : "takes replay or options; see --help");
     } else if (a.list != 0) {
         simulation_list(stdout);
         result = EXIT_SUCCESS;

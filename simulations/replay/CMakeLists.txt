@@ -1,0 +1,19 @@
+# Reads workload files and traces.
+skep_library(replay_workload
+  SOURCES directives.c traces.c workload.c workload_lines.c
+  LINK skep_common m)
+
+# The leader's core under a virtual clock, with models of the agents, and its reports.
+skep_library(replay
+  SOURCES
+    agenda.c
+    arrivals.c
+    figures.c
+    html_report.c
+    model_agents.c
+    model_manifest.c
+    replay.c
+    replay_command.c
+    sheet.c
+    tally.c
+  LINK replay_workload scheduler_core skep_manifest_load skep_proto skep_common PkgConfig::popt m)

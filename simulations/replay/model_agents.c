@@ -1,0 +1,417 @@
+#include "simulations/replay/model_agents.h"
+
+#include "simulations/replay/model_manifest.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { STOP_US = 20000, HEARTBEAT_US = 1000000, GPU_NAME_BYTES = 24 };
+
+struct model_node {
+    struct model_agents *agents;
+    size_t index;
+    const struct node_keys *keys;
+    struct agenda_alarm alarm; /* the registration, then each heartbeat */
+    bool registered;
+    uint32_t starting;
+    struct model_instance *line; /* starts that wait for their turn */
+    struct gpu_inventory inventory;
+    char (*gpu_names)[GPU_NAME_BYTES];
+};
+
+/*     IN_LINE -> STARTING -> READY -> STOPPING -> freed
+ *
+ * A stop may come in any state. A broken revision goes from STARTING to freed. */
+enum model_state { MODEL_IN_LINE, MODEL_STARTING, MODEL_READY, MODEL_STOPPING };
+
+struct model_instance {
+    struct id128 id;
+    struct model_node *node;
+    const struct workload_function *function;
+    struct tally *tally;
+    enum model_state state;
+    bool broken, kill;
+    struct instance_report report; /* owns report.gpus */
+    int64_t ordered_us;
+    struct agenda_alarm alarm; /* the end of the start, or of the stop */
+    struct model_attempt *attempts;
+    struct model_instance *prev, *next;
+    UT_hash_handle hh;
+};
+
+struct model_attempt {
+    struct model_node *node;
+    struct model_instance *instance; /* NULL: the attempt was refused */
+    struct result result;
+    int64_t asked_us, begun_us;
+    struct agenda_alarm alarm;
+    struct model_attempt *prev, *next;
+};
+
+struct model_agents {
+    struct model_agents_env env;
+    struct model_node *nodes;
+    size_t nodes_count;
+    struct model_instance *instances;
+    struct model_attempt *refused;
+};
+
+static int64_t now_us(const struct model_node *n)
+{
+    return n->agents->env.agenda->now_us;
+}
+
+static void alarm_in(const struct model_node *n, struct agenda_alarm *alarm, int64_t us)
+{
+    agenda_set(n->agents->env.agenda, alarm, now_us(n) + us);
+}
+
+static void report(const struct model_node *n, const struct message *m)
+{
+    n->agents->env.report(n->agents->env.data, n->index, m);
+}
+
+static void count(const struct model_instance *i, enum tally_gauge gauge, int64_t by)
+{
+    tally_change(i->tally, now_us(i->node), gauge, by);
+}
+
+static struct model_instance *instance_find(const struct model_node *n, struct id128 id)
+{
+    struct model_instance *i;
+    HASH_FIND(hh, n->agents->instances, &id, sizeof id, i);
+    return i;
+}
+
+/* ---- Attempts ---- */
+
+static void attempt_count(const struct model_attempt *a)
+{
+    struct tally *t = a->instance->tally;
+    double ran_s = (double)(now_us(a->node) - a->begun_us) / 1e6;
+    t->work_s += a->result.code == STATUS_OK ? ran_s : 0;
+    t->killed_s += a->result.code == STATUS_UNKNOWN ? ran_s : 0;
+    count(a->instance, TALLY_RUNNING, -1);
+    if (a->result.durable && a->result.code == STATUS_OK) {
+        t->jobs.done++;
+        tally_wait(t, a->begun_us - a->asked_us);
+        count(a->instance, TALLY_OPEN, -1);
+    }
+}
+
+static void attempt_end(void *data)
+{
+    struct model_attempt *a = data;
+    struct model_instance *i = a->instance;
+    agenda_cancel(a->node->agents->env.agenda, &a->alarm);
+    if (i == NULL) {
+        DL_DELETE(a->node->agents->refused, a);
+    } else {
+        attempt_count(a);
+        DL_DELETE(i->attempts, a);
+        if (--i->report.inflight == 0) {
+            count(i, TALLY_BUSY, -1);
+        }
+        if (i->report.inflight == 0 && i->state == MODEL_STOPPING && !i->kill) {
+            alarm_in(i->node, &i->alarm, STOP_US);
+        }
+    }
+    a->result.run_us = (uint64_t)(now_us(a->node) - a->begun_us);
+    report(a->node, &(struct message){.type = MESSAGE_RESULT, .result = a->result});
+    mem_free(a);
+}
+
+static void on_invoke(struct model_node *n, const struct message *m)
+{
+    struct arrival input;
+    CHECK(m->invoke.payload.size == sizeof input);
+    memcpy(&input, m->invoke.payload.data, sizeof input);
+    struct model_instance *i = instance_find(n, m->invoke.instance);
+    struct model_attempt *a = mem_must(mem_alloc(sizeof *a));
+    *a = (struct model_attempt){.node = n,
+                                .result = {.invocation = m->invoke.invocation,
+                                           .attempt = m->invoke.attempt,
+                                           .instance = m->invoke.instance,
+                                           .message = "",
+                                           .attempt_term = m->term,
+                                           .durable = m->invoke.durable},
+                                .asked_us = input.at_us,
+                                .begun_us = now_us(n),
+                                .alarm = {.ring = attempt_end, .data = a}};
+    if (i == NULL || i->state != MODEL_READY) {
+        a->result.code = i == NULL ? STATUS_NOT_FOUND : STATUS_CONFLICT;
+        DL_APPEND(n->agents->refused, a);
+        alarm_in(n, &a->alarm, 0);
+        return;
+    }
+    a->instance = i;
+    DL_APPEND(i->attempts, a);
+    count(i, TALLY_RUNNING, 1);
+    if (i->report.inflight++ == 0) {
+        count(i, TALLY_BUSY, 1);
+    }
+    int64_t limit_us = (int64_t)m->invoke.timeout_ms * 1000;
+    a->result.code = input.length_us > limit_us ? STATUS_TIMEOUT : STATUS_OK;
+    alarm_in(n, &a->alarm, input.length_us > limit_us ? limit_us : input.length_us);
+}
+
+static void on_cancel(const struct model_node *n, const struct cancel *m)
+{
+    const struct model_instance *i = instance_find(n, m->instance);
+    for (struct model_attempt *a = i == NULL ? NULL : i->attempts; a != NULL; a = a->next) {
+        if (a->result.attempt == m->attempt &&
+            id_compare(a->result.invocation, m->invocation) == 0) {
+            a->result.code = STATUS_CANCELED;
+            alarm_in(n, &a->alarm, 0);
+        }
+    }
+}
+
+/* ---- Instances ---- */
+
+static void instance_tell(struct model_instance *i, uint32_t state, enum status_code code)
+{
+    struct instance_report said = i->report;
+    said.state = state;
+    report(i->node, &(struct message){.type = MESSAGE_INSTANCE_EVENT,
+                                      .instance_event = {.report = &said, .code = code}});
+}
+
+static void line_advance(struct model_node *n)
+{
+    while (n->line != NULL && (n->keys->starts == 0 || n->starting < n->keys->starts)) {
+        struct model_instance *i = n->line;
+        DL_DELETE(n->line, i);
+        n->starting++;
+        i->state = MODEL_STARTING;
+        alarm_in(n, &i->alarm, (int64_t)(i->function->keys.start * 1000));
+    }
+}
+
+/* Ends the instance's start, if that is under way, and moves it to READY or STOPPING. */
+static void instance_enter(struct model_instance *i, enum model_state state)
+{
+    if (i->state == MODEL_IN_LINE) {
+        DL_DELETE(i->node->line, i);
+    }
+    i->node->starting -= i->state == MODEL_STARTING;
+    i->state = state;
+    line_advance(i->node);
+}
+
+static void instance_end(struct model_instance *i, enum status_code code)
+{
+    struct model_node *n = i->node;
+    instance_enter(i, MODEL_STOPPING);
+    i->kill = true;
+    if (i->attempts != NULL) {
+        instance_tell(i, INSTANCE_STOPPING, STATUS_OK);
+    }
+    while (i->attempts != NULL) {
+        i->attempts->result.code = i->attempts->result.durable ? STATUS_UNKNOWN : STATUS_CRASHED;
+        attempt_end(i->attempts);
+    }
+    HASH_DEL(n->agents->instances, i);
+    agenda_cancel(n->agents->env.agenda, &i->alarm);
+    count(i, TALLY_INSTANCES, -1);
+    instance_tell(i, INSTANCE_ENDED, code);
+    if (i->report.gpus_count > 0) {
+        alarm_in(n, &n->alarm, 0); /* The next inventory tells the leader that they are clean. */
+    }
+    mem_free(i->report.gpus);
+    mem_free(i);
+}
+
+static void instance_ring(void *data)
+{
+    struct model_instance *i = data;
+    if (i->state == MODEL_STOPPING) {
+        instance_end(i, STATUS_OK);
+    } else if (i->broken) {
+        instance_end(i, STATUS_CRASHED);
+    } else {
+        instance_enter(i, MODEL_READY);
+        i->report.startup_us = (uint64_t)(now_us(i->node) - i->ordered_us);
+        instance_tell(i, INSTANCE_READY, STATUS_OK);
+    }
+}
+
+/* Returns the node's own copies of the GPUs' names. */
+static struct text *gpus_copy(const struct model_node *n, const struct start *m)
+{
+    struct text *gpus = mem_must(mem_zalloc(m->gpus_count, sizeof *gpus));
+    for (size_t k = 0; k < m->gpus_count; k++) {
+        for (size_t own = 0; own < n->inventory.gpus_count; own++) {
+            if (strcmp(n->gpu_names[own], m->gpus[k].text) == 0) {
+                gpus[k].text = n->gpu_names[own];
+            }
+        }
+        CHECK(gpus[k].text != NULL);
+    }
+    return gpus;
+}
+
+static void on_start(struct model_node *n, const struct start *m)
+{
+    const struct workload_function *f =
+        workload_function_find(n->agents->env.workload, m->spec->name);
+    CHECK(f != NULL);
+    if (instance_find(n, m->instance) != NULL) {
+        return;
+    }
+    struct model_instance *i = mem_must(mem_alloc(sizeof *i));
+    *i = (struct model_instance){.id = m->instance,
+                                 .node = n,
+                                 .function = f,
+                                 .tally = &n->agents->env.tallies[f->index],
+                                 .broken = strcmp(m->spec->handler, MODEL_HANDLER_BROKEN) == 0,
+                                 .report = {.instance = m->instance,
+                                            .revision = m->revision,
+                                            .function = f->name.text,
+                                            .concurrency = m->spec->concurrency,
+                                            .cpu_millis = m->spec->cpu_millis,
+                                            .memory_bytes = m->spec->memory_bytes,
+                                            .message = "",
+                                            .origin = "",
+                                            .origin_why = "",
+                                            .gpus = gpus_copy(n, m),
+                                            .gpus_count = m->gpus_count,
+                                            .gpu_share_millis = m->spec->gpu_share_millis},
+                                 .ordered_us = now_us(n),
+                                 .alarm = {.ring = instance_ring, .data = i}};
+    HASH_ADD(hh, n->agents->instances, id, sizeof i->id, i);
+    i->tally->starts++;
+    count(i, TALLY_INSTANCES, 1);
+    DL_APPEND(n->line, i);
+    line_advance(n);
+}
+
+static void on_stop(struct model_node *n, const struct stop *m)
+{
+    struct model_instance *i = instance_find(n, m->instance);
+    if (i == NULL) {
+        return;
+    }
+    bool ends = i->state == MODEL_STOPPING && (i->kill || i->attempts == NULL);
+    instance_enter(i, MODEL_STOPPING);
+    i->kill = i->kill || m->kill;
+    if (!ends && (i->kill || i->attempts == NULL)) {
+        alarm_in(n, &i->alarm, STOP_US);
+    }
+}
+
+/* ---- Nodes ---- */
+
+static void node_ring(void *data)
+{
+    struct model_node *n = data;
+    size_t inventories = n->inventory.gpus_count > 0;
+    alarm_in(n, &n->alarm, HEARTBEAT_US);
+    if (n->registered) {
+        report(n, &(struct message){.type = MESSAGE_HEARTBEAT,
+                                    .heartbeat = {.gpu = &n->inventory,
+                                                  .gpu_count = inventories,
+                                                  .gvisor = "",
+                                                  .gvisor_why = "",
+                                                  .results_kept = 1,
+                                                  .leased = true,
+                                                  .refusal = ""}});
+        return;
+    }
+    n->registered = true;
+    report(n, &(struct message){.type = MESSAGE_NODE_REGISTER,
+                                .node_register = {.boot = 1,
+                                                  .cpu_millis = (uint32_t)n->keys->cpu,
+                                                  .memory_bytes = (uint64_t)n->keys->memory << 20,
+                                                  .gpu = &n->inventory,
+                                                  .gpu_count = inventories,
+                                                  .gvisor = "",
+                                                  .gvisor_why = "",
+                                                  .no_images = "",
+                                                  .address = ""}});
+}
+
+void model_agents_add(struct model_agents *agents, size_t node, const struct node_keys *keys)
+{
+    struct model_node *n = &agents->nodes[node];
+    size_t gpus = (size_t)keys->gpus;
+    *n = (struct model_node){.agents = agents,
+                             .index = node,
+                             .keys = keys,
+                             .alarm = {.ring = node_ring, .data = n},
+                             .inventory = {.state = GPU_STATE_SIMULATED,
+                                           .why = "",
+                                           .driver = "",
+                                           .cuda = "",
+                                           .shared = true,
+                                           .gpus_count = gpus},
+                             .gpu_names = mem_must(mem_zalloc(gpus, GPU_NAME_BYTES))};
+    n->inventory.gpus = mem_must(mem_zalloc(gpus, sizeof *n->inventory.gpus));
+    for (uint32_t k = 0; k < gpus; k++) {
+        (void)snprintf(n->gpu_names[k], GPU_NAME_BYTES, "GPU-%zu-%u", node + 1, k);
+        n->inventory.gpus[k] = (struct gpu_report){.index = k,
+                                                   .uuid = n->gpu_names[k],
+                                                   .model = "model",
+                                                   .pci = "",
+                                                   .parent = "",
+                                                   .profile = "",
+                                                   .memory_bytes = UINT64_C(80) << 30,
+                                                   .why = "",
+                                                   .dirty = ""};
+    }
+}
+
+void model_agents_receive(struct model_agents *agents, size_t node, const struct message *m)
+{
+    struct model_node *n = &agents->nodes[node];
+    if (m->type == MESSAGE_INVOKE) {
+        on_invoke(n, m);
+    } else if (m->type == MESSAGE_START) {
+        on_start(n, &m->start);
+    } else if (m->type == MESSAGE_STOP) {
+        on_stop(n, &m->stop);
+    } else if (m->type == MESSAGE_CANCEL) {
+        on_cancel(n, &m->cancel);
+    } else if (m->type == MESSAGE_LEAD && !n->registered) {
+        alarm_in(n, &n->alarm, 0);
+    }
+}
+
+struct model_agents *model_agents_new(const struct model_agents_env *env, size_t nodes_count)
+{
+    struct model_agents *agents = mem_must(mem_zalloc(1, sizeof *agents));
+    agents->env = *env;
+    agents->nodes = mem_must(mem_zalloc(nodes_count, sizeof *agents->nodes));
+    agents->nodes_count = nodes_count;
+    return agents;
+}
+
+static void attempts_free(struct model_attempt *attempts)
+{
+    struct model_attempt *a, *next;
+    DL_FOREACH_SAFE(attempts, a, next) {
+        if (a->instance != NULL) {
+            a->instance->tally->work_s += (double)(now_us(a->node) - a->begun_us) / 1e6;
+        }
+        mem_free(a);
+    }
+}
+
+void model_agents_free(struct model_agents *agents)
+{
+    struct model_instance *i = agents->instances, *next;
+    HASH_CLEAR(hh, agents->instances);
+    for (; i != NULL; i = next) {
+        next = i->hh.next;
+        attempts_free(i->attempts);
+        mem_free(i->report.gpus);
+        mem_free(i);
+    }
+    attempts_free(agents->refused);
+    for (size_t k = 0; k < agents->nodes_count; k++) {
+        mem_free(agents->nodes[k].inventory.gpus);
+        mem_free(agents->nodes[k].gpu_names);
+    }
+    mem_free(agents->nodes);
+    mem_free(agents);
+}

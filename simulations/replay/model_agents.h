@@ -1,0 +1,33 @@
+/* Models of agents. They obey the leader at once and never fail. A start takes its function's
+ * start= time, a stop 20 ms, and an attempt the time that its input names. Instances do not slow
+ * each other down, except that a node runs at most starts= starts at once.
+ *
+ * Thread: the owner's. Reports are sent from alarms, never from inside model_agents_receive. */
+#ifndef SIMULATIONS_REPLAY_MODEL_AGENTS_H
+#define SIMULATIONS_REPLAY_MODEL_AGENTS_H
+
+#include "proto/message.h"
+#include "simulations/replay/agenda.h"
+#include "simulations/replay/arrivals.h"
+#include "simulations/replay/tally.h"
+
+struct model_agents;
+
+struct model_agents_env {
+    const struct workload *workload;
+    struct agenda *agenda;
+    struct tally *tallies; /* by the functions' index */
+    void *data;
+    /* Passes a message of the node to the leader. */
+    void (*report)(void *data, size_t node, const struct message *m);
+};
+
+struct model_agents *model_agents_new(const struct model_agents_env *env, size_t nodes_count);
+/* Counts the work of the attempts that still run. */
+void model_agents_free(struct model_agents *agents);
+/* Creates a node, which registers when the leader announces itself. keys is borrowed. */
+void model_agents_add(struct model_agents *agents, size_t node, const struct node_keys *keys);
+/* Takes a message of the leader. The input of an invocation is a struct arrival. */
+void model_agents_receive(struct model_agents *agents, size_t node, const struct message *m);
+
+#endif
