@@ -45,6 +45,13 @@ static void message_is(enum message_type type, const char *hex)
     struct message m = value_message(&a, type), back;
     if (type == MESSAGE_NODE_REGISTER) {
         m.node_register.finished_count = 0; /* A list that is empty adds no bytes. */
+        for (size_t i = 0; i < m.node_register.instances_count; i++) {
+            m.node_register.instances[i].fetch_bytes = 0; /* Nor does a zero. */
+            m.node_register.instances[i].fetched_bytes = 0;
+        }
+    }
+    if (type == MESSAGE_CALL_REPLY) {
+        m.call_reply.function = "";
     }
     assert_int_equal(message_encode(&m, &made).code, STATUS_OK);
     expect_bytes(&made, hex);

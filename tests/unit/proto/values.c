@@ -76,7 +76,8 @@ static unsigned later_values(const char *type)
     static const struct {
         const char *of, *kind;
     } rows[] = {SINCE_FIELDS(LATER_F, LATER_L)};
-    unsigned count = 0;
+    /* since.h does not list the fields of messages. */
+    unsigned count = strcmp(type, "instance_report") == 0 ? 2 : 0; /* of the fetch */
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         count += strcmp(rows[i].of, type) == 0 && strcmp(rows[i].kind, "BOOL") != 0;
     }
@@ -297,7 +298,9 @@ struct state value_state_first(struct arena *a)
     for (size_t i = 0; i < s.functions_count; i++) {
         for (size_t k = 0; k < s.functions[i].revisions_count; k++) {
             clear_spec(s.functions[i].revisions[k].spec);
+            clear_later(&s.functions[i].revisions[k], PART_state_revision);
         }
+        clear_later(&s.functions[i], PART_state_function);
     }
     for (size_t i = 0; i < s.tokens_count; i++) {
         clear_later(&s.tokens[i], PART_state_token);
