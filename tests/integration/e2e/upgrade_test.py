@@ -562,6 +562,20 @@ class FilesOfVersionSix(FilesOfVersionFive):
         self.assertIn(b"released", result.stderr)
         self.assertIn("its name was revoked", self.skep("ca", "list"))
 
+    def test_a_rollback_reaches_a_revision_from_before_the_switch(self) -> None:
+        os.mkdir(os.path.join(self.folder, "next"))
+        process = self.serve(BIN)
+        stored = self.rows("function", "show", "greet")[0]["revision"]
+        self.skep("cluster", "finalize")
+        for command in ("cat", "tac"):
+            self.write("next/skep.yaml", f"name: greet\ncommand: [{command}]\n")
+            self.skep("deploy", "next", "--at-once")
+        self.end(process)
+        process = self.serve(BIN)
+        self.assertEqual([row["state"] for row in self.rows("function", "history", "greet")][-3:], ["unknown", "untried", "untried"])
+        self.assertIn(stored, self.skep("function", "rollback", "greet"))
+        self.end(process)
+
     def test_an_irregular_time_zone_deploys_before_the_switch_and_whole_after_it(self) -> None:
         os.mkdir(os.path.join(self.folder, "zoned"))
         self.write("zoned/skep.yaml", "name: zoned\ncommand: [cat]\nschedules: [{name: s, cron: '@yearly', timezone: Africa/Casablanca}]\n")

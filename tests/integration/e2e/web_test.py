@@ -119,7 +119,9 @@ class WebTest(WebCase):
         self.assertEqual(api.ok("GET", f"{path}/revisions")["items"], self.cluster.rows("function", "history", name))
 
         before, tag = api.ok("GET", path)["revision"], api.ask("GET", f"/api/v1{path}").headers["ETag"]
-        index = api.ok("POST", f"{path}/rollback", If_Match=tag)["index"]
+        change = api.ok("POST", f"{path}/rollback", If_Match=tag)
+        index = change["index"]
+        self.assertEqual(api.ok("GET", path)["revision"], change["revision"])
         self.assertNotEqual(api.ok("GET", path)["revision"], before)
         self.refused(412, "CONFLICT", f"changed at index {index}", "POST", f"{path}/rollback?revision={before}", If_Match=tag)
         self.refused(412, "CONFLICT", f"changed at index {index}", "DELETE", path, If_Match=tag)
