@@ -36,11 +36,28 @@ static bool repeats(const struct text *list, size_t at)
     return false;
 }
 
-bool manifest_is_identifier(const char *text)
+/* Returns the end of the identifier that the text begins with; NULL: there is none. */
+static const char *identifier_end(const char *text)
 {
     static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789";
-    return text[0] != '\0' && (text[0] < '0' || text[0] > '9') &&
-           text[strspn(text, allowed)] == '\0';
+    size_t size = strspn(text, allowed);
+    return size > 0 && (text[0] < '0' || text[0] > '9') ? text + size : NULL;
+}
+
+bool manifest_is_identifier(const char *text)
+{
+    const char *end = identifier_end(text);
+    return end != NULL && *end == '\0';
+}
+
+/* One identifier, or several with dots between them. */
+static bool is_dotted_name(const char *text)
+{
+    const char *end = identifier_end(text);
+    while (end != NULL && *end == '.') {
+        end = identifier_end(end + 1);
+    }
+    return end != NULL && *end == '\0';
 }
 
 struct status manifest_runtime_check(const char *text, struct errmsg *msg)
@@ -214,7 +231,7 @@ static struct status handler_rules(const struct manifest_checker *c, const struc
     const char *colon = strrchr(handler, ':');
     size_t file = colon != NULL ? (size_t)(colon - handler) : 0;
     if (file <= 3 || memcmp(colon - 3, ".py", 3) != 0 || !relative_path(handler, file) ||
-        !printable(handler) || !manifest_is_identifier(colon + 1)) {
+        !printable(handler) || !is_dotted_name(colon + 1)) {
         return REFUSE(c, "handler", "\"%s\" is not of the form FILE.py:FUNCTION", quoted);
     }
     return status_ok();

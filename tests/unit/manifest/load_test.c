@@ -47,6 +47,13 @@ static struct function_spec parsed(const char *text)
     return m;
 }
 
+static void a_handler_may_have_dots(void **state)
+{
+    (void)state;
+    struct function_spec m = parsed("name: f\nruntime: python\nhandler: f.py:Model.predict\n");
+    assert_string_equal(m.handler, "f.py:Model.predict");
+}
+
 static void every_key_is_read(void **state)
 {
     (void)state;
@@ -719,6 +726,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_key_is_read),
+        cmocka_unit_test(a_handler_may_have_dots),
         cmocka_unit_test(pairs_are_sorted_by_key),
         cmocka_unit_test(defaults_fill_a_short_manifest),
         cmocka_unit_test(durable_work_has_its_keys),
