@@ -12,8 +12,9 @@ The payload is the input decoded from JSON (None when it is empty), in UTF-8, wi
 or without, or in UTF-16; or the input's bytes when it is not JSON; always bytes when the parameter is
 annotated with `bytes`. A second parameter without a default, or any parameter called `context`, gets
 the Context. bytes, bytearray and memoryview results are the output as they are; everything else is
-encoded as JSON. An exception makes the invocation fail with its type, its message and the lines of the
-function's own code; the whole traceback goes to the log. After a skep.Final no further attempt is made:
+encoded as JSON (the parts "signature" and "result" have the rules). An exception makes the invocation fail
+with its type, its message and the lines of the function's own code; the whole traceback goes to the log. After
+a skep.Final no further attempt is made:
 
     import skep
     def resize(payload):
@@ -25,8 +26,8 @@ The handler's module may define hooks around a memory snapshot, plain functions 
     def after_restore(): ...     # in each instance made from it, before its first invocation
 
 When before_snapshot fails, no snapshot is made; an instance whose after_restore fails is given up.
-Before after_restore SKEP_INSTANCE and SKEP_NODE are the new instance's, and random, ssl, numpy.random's global state
-and tempfile's names are their own again, also in processes that the function has forked. Where the
+Before after_restore SKEP_INSTANCE and SKEP_NODE are the new instance's, after-fork hooks have run, and the
+generators of the part "reseed" are its own, also in processes that the function has forked. Where the
 module has skep_restored(entropy: bytes, unix_us: int), that comes first and reseeds its own generators.
 
 SIGTERM comes when the instance is to end, in a handler that has not returned though its invocation is
@@ -40,6 +41,7 @@ when it is `async def`, all on one event loop.
 
 import json
 import os
+import re
 import signal
 import socket
 import struct
@@ -69,8 +71,8 @@ EXIT_STOPPED, EXIT_CHANNEL, EXIT_USAGE, EXIT_LOAD = 0, 1, 2, 3
 RUNNER_FILES = __file__.removesuffix(".py")  # This one and its parts.
 BASE32 = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford's, as common/ids.c has it
 
-CO_VARARGS = 0x04
-CO_COROUTINE = 0x80
+CO_VARARGS, CO_VARKEYWORDS, CO_COROUTINE = 0x04, 0x08, 0x80
+BY_POSITION = ""  # in place of a parameter's name
 
 
 def log(text):
@@ -246,39 +248,31 @@ class Context:
         return self._canceled
 
 
+def is_bytes(annotation: object) -> bool:
+    return annotation is bytes or (isinstance(annotation, str) and annotation == "bytes")
+
+
 class Handler:
     """The user's function and how to call it."""
 
-    def __init__(self, function, folder, module):
+    def __init__(self, function, folder, module, name):
         self.function = function
         self.folder = folder
         self.module = module
-        self.restored = getattr(sys.modules.get(function.__module__), "skep_restored", None)
-        plain = function
-        while hasattr(plain, "__wrapped__"):
-            plain = plain.__wrapped__
-        if not hasattr(plain, "__code__") and not isinstance(plain, type):
-            plain = getattr(type(plain), "__call__", plain)  # an object that can be called
-        plain = getattr(plain, "__func__", plain)
-        code = getattr(plain, "__code__", None)
-        self.is_async = bool(code and code.co_flags & CO_COROUTINE)
-        self.takes_payload, self.takes_context, self.context_by_name = True, False, False
-        self.wants_bytes = False
-        if code is not None:
-            self._read_parameters(plain, code)
-
-    def _read_parameters(self, plain, code):
-        names = list(code.co_varnames[: code.co_argcount])
-        if names and (hasattr(self.function, "__self__") or names[0] == "self"):
-            names.pop(0)
-        required = len(names) - len(plain.__defaults__ or ())
-        keywords = code.co_varnames[code.co_argcount : code.co_argcount + code.co_kwonlyargcount]
-        self.takes_payload = bool(names) or bool(code.co_flags & CO_VARARGS)
-        self.context_by_name = "context" in names[1:] or "context" in keywords
-        self.takes_context = self.context_by_name or (len(names) >= 2 and required >= 2)
-        if names:
-            annotation = getattr(plain, "__annotations__", {}).get(names[0])
-            self.wants_bytes = annotation is bytes or annotation == "bytes"
+        home = sys.modules.get(getattr(function, "__module__", None))
+        self.restored = getattr(home, "skep_restored", None) or getattr(module, "skep_restored", None)
+        self.warning = ""  # about its signature; added to each error
+        code = function.__code__ if type(function) is type(load) and not function.__dict__ else None
+        names = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount] if code else ()
+        if not code or code.co_kwonlyargcount or code.co_flags & CO_VARARGS or names[1:] not in ((), ("context",), ("ctx",)):
+            part("signature").read(self, name)
+            return
+        # How each argument is passed: BY_POSITION, by a keyword, or None for not at all.
+        self.payload_as, self.context_as = BY_POSITION if names else None, None
+        if names[1:] == ("context",) or (names[1:] and not function.__defaults__):
+            self.context_as = BY_POSITION
+        self.is_async = bool(code.co_flags & CO_COROUTINE)
+        self.wants_bytes = bool(names) and is_bytes(function.__annotations__.get(names[0]))
 
     def hook(self, name):
         """Calls the module's function of that name, if it has one."""
@@ -300,14 +294,16 @@ class Handler:
 
     def call(self, data, context):
         """What the function returns: a coroutine when it is async."""
-        if not self.takes_payload:
-            return self.function(context=context) if self.takes_context else self.function()
-        payload = self.decode(data)
-        if self.context_by_name:
-            return self.function(payload, context=context)
-        if self.takes_context:
-            return self.function(payload, context)
-        return self.function(payload)
+        args, keywords = [], {}
+        if self.payload_as == BY_POSITION:
+            args.append(self.decode(data))
+        elif self.payload_as is not None:
+            keywords[self.payload_as] = self.decode(data)
+        if self.context_as == BY_POSITION:
+            args.append(context)
+        elif self.context_as is not None:
+            keywords[self.context_as] = context
+        return self.function(*args, **keywords)
 
     def describe(self, error, more=""):
         """The error text: type and message, the innermost lines of the function's own code, and more."""
@@ -322,7 +318,7 @@ class Handler:
             f"  {f.filename.removeprefix(self.folder + '/')}:{f.lineno} in {f.name}: {f.line or ''}"
             for f in own[-ERROR_LINES_MAX:]
         ]
-        return cut("\n".join([text, *lines]) + more)
+        return cut("\n".join([text, *lines]) + more + self.warning)
 
 
 def cut(text):
@@ -333,16 +329,32 @@ def cut(text):
     return data[: ERROR_BYTES_MAX - 3].decode("utf-8", "ignore").encode() + b"..."
 
 
+def json_text(value: object) -> str:
+    """Raises for what only the part "result" can encode or explain."""
+    text = ENCODER.encode(value)
+    if CONVERTED_KEY.search(text):
+        part("result").check_keys(text)
+    return text
+
+
+ENCODER = json.JSONEncoder(
+    ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=lambda value: part("result").convert(value)
+)
+CONVERTED_KEY = re.compile(r'"(?:[-0-9][-+.0-9e]*|true|false|null)":')  # may equal a key that was a string
+
+
 def encode(value):
     """The output's bytes, or an error (status, text)."""
     if isinstance(value, memoryview):
         value = value.tobytes()
     if not isinstance(value, (bytes, bytearray)):
         try:
-            text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-            value = text.encode("utf-8")
-        except (TypeError, ValueError, RecursionError) as error:
-            return FAILED, cut(f"the result is neither bytes nor JSON: {error}")
+            value = json_text(value).encode("utf-8")
+        except Exception:
+            try:
+                value = part("result").encode(value)
+            except Exception as error:
+                return FAILED, cut(f"the result is neither bytes nor JSON: {error}")
     if len(value) > FRAME_BYTES_MAX:
         text = f"the output of {len(value)} bytes is over the limit of {FRAME_BYTES_MAX} bytes"
         return LIMIT, cut(text)
@@ -472,7 +484,9 @@ class Runner:
 
     @staticmethod
     async def _await(value):
-        return await value
+        while hasattr(value, "__await__"):
+            value = await value
+        return value
 
     def on_invoke(self, ident, name, left_ms, data, attempt):
         context = self.begin(ident, name, left_ms, attempt)
@@ -485,15 +499,13 @@ class Runner:
                 self.handling = False
             return
         if self.pool is None:
-            from concurrent.futures import ThreadPoolExecutor
-
-            self.pool = ThreadPoolExecutor(self.concurrency, "invocation")
+            self.pool = part("threads").Pool(self)
         if len(self.running) > self.concurrency:
             with self.lock:
                 del self.running[ident]
             self.result(ident, LIMIT, b"more concurrent invocations than the runner offered")
             return
-        self.pool.submit(self.run_sync, ident, context, data)
+        self.pool.submit(ident, context, data)
 
     def on_cancel(self, ident):
         if self.channel.frames.drop(INVOKE, ident):
@@ -528,7 +540,7 @@ class Runner:
             if frame is None or not self.dispatch(frame):
                 break
         if self.pool is not None:
-            self.pool.shutdown(wait=True)
+            self.pool.executor.shutdown(wait=True)
 
 
 PARTS = {}  # name -> its source, and once it is needed the module
@@ -601,7 +613,8 @@ class LoggingFinder:
         if name != "logging":
             return None
         sys.meta_path.remove(cls)
-        return part("logging").find_spec(name)
+        imports = part("imports")
+        return imports.find_spec(name, imports.show_info)
 
 
 class SkepModule:
@@ -649,12 +662,10 @@ def load(folder, spec):
         module_spec.loader.exec_module(module)
     else:
         module = importlib.import_module(module_name)
-    function = module
-    for part in name.split("."):
-        function = getattr(function, part, None)
+    function = part("signature").find(module, name) if "." in name else getattr(module, name, None)
     if not callable(function):
         raise AttributeError(f"{path} has no function {name}")
-    return Handler(function, folder, module)
+    return Handler(function, folder, module, name)
 
 
 def open_log():
@@ -715,7 +726,7 @@ def main(argv):
     PARTS.update(read_parts(), channel=channel, handlers=handlers)
     expect_children()
     if os.environ.get("SKEP_SNAPSHOT") == "memory":
-        part("snapshot").Family.expect()
+        part("snapshot").expect()
     sys.meta_path.insert(0, LoggingFinder)
     sys.meta_path.append(SkepModule)
     try:
@@ -757,5 +768,5 @@ elif __name__ == "__mp_main__":
     sys.meta_path.append(SkepModule)
     if os.environ.get("SKEP_SNAPSHOT") == "memory":
         PARTS.update(read_parts())
-        part("snapshot").Family.expect()
+        part("snapshot").expect()
         part("snapshot").Family.listen()

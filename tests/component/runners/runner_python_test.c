@@ -117,7 +117,7 @@ static const struct call_case call_cases[] = {
     {"functions.py:leaves", "1", STATUS_FAILED,
      "SystemExit: 3\n  functions.py:56 in leaves: sys.exit(3)"},
     {"functions.py:unfit", "1", STATUS_FAILED,
-     "the result is neither bytes nor JSON: Object of type object is not JSON serializable"},
+     "the result is neither bytes nor JSON: result has the type object"},
     {"functions.py:too_much", "1", STATUS_LIMIT,
      "the output of 4194305 bytes is over the limit of 4194304 bytes"},
 };
