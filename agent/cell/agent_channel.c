@@ -142,16 +142,18 @@ void agent_channel_receive(struct agent_channel *c, bool *stop, bool *kill)
     }
 }
 
-struct status agent_channel_await_secrets(struct agent_channel *c, int *fd, struct errmsg *msg)
+struct status agent_channel_await_secrets(struct agent_channel *c, int *fd, int *watch_fd,
+                                          struct errmsg *msg)
 {
     uint8_t packet = 0;
     struct fd_packet with;
     ssize_t size = fd_packet_receive(c->agent_fd, &packet, sizeof packet, 0, &with);
-    if (size != 1 || packet != CELL_SECRETS || with.fds_count != 1) {
+    if (size != 1 || packet != CELL_SECRETS || with.fds_count < 1 || with.fds_count > 2) {
         fd_packet_close(&with);
         return status_fail(msg, STATUS_CANCELED, "the agent sent no secrets");
     }
     *fd = with.fds[0];
+    *watch_fd = with.fds_count == 2 ? with.fds[1] : -1;
     return status_ok();
 }
 

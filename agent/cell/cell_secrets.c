@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/fsuid.h>
+#include <sys/inotify.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -118,6 +119,15 @@ static struct status set_put(struct cell_secrets *s, const struct secret_set *se
     return files_put_as_cell(s, set, msg);
 }
 
+static struct status files_watch(const struct cell_secrets *s, int watch_fd, struct errmsg *msg)
+{
+    char path[32];
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", s->folder_fd);
+    return inotify_add_watch(watch_fd, path, IN_OPEN | IN_ACCESS) >= 0
+               ? status_ok()
+               : status_fail(msg, STATUS_IO, "watch " CELL_SECRETS_FOLDER ": %s", strerror(errno));
+}
+
 /* ---- Variables ---- */
 
 /* In place of one of that name, which an image or a default has set. */
@@ -156,15 +166,16 @@ static bool variable_has(const struct cell_secrets *s, const struct secret_entry
 
 /* ---- Both ---- */
 
-struct status cell_secrets_begin(struct cell_secrets *s, int fd, struct cell_spec *spec,
-                                 struct errmsg *msg)
+struct status cell_secrets_begin(struct cell_secrets *s, int fd, int watch_fd,
+                                 struct cell_spec *spec, struct errmsg *msg)
 {
     TRY(secret_set_read(fd, &s->first_text, &s->first, msg));
     for (size_t i = 0; i < s->first.count; i++) {
         const struct secret_entry *e = &s->first.entries[i];
         TRY(e->variable[0] == '\0' ? status_ok() : variable_put(spec, e));
     }
-    return set_put(s, &s->first, msg);
+    TRY(set_put(s, &s->first, msg));
+    return spec->secrets_watched != 0 ? files_watch(s, watch_fd, msg) : status_ok();
 }
 
 static struct status update(struct cell_secrets *s, const struct secret_set *set,

@@ -33,9 +33,10 @@ NODISCARD struct status cell_secrets_folder(struct cell_secrets *s, int folder_f
 NODISCARD struct status cell_secrets_keep_user(const struct cell_secrets *s, struct errmsg *msg);
 
 /* Puts the first values, which the memory file holds, in place: the variables come into spec's env.
- * Errors of secret_set_read; the cell must not run then. */
-NODISCARD struct status cell_secrets_begin(struct cell_secrets *s, int fd, struct cell_spec *spec,
-                                           struct errmsg *msg);
+ * With spec's secrets_watched, adds the folder to the inotify instance watch_fd. IO, and errors of
+ * secret_set_read; the cell must not run then. */
+NODISCARD struct status cell_secrets_begin(struct cell_secrets *s, int fd, int watch_fd,
+                                           struct cell_spec *spec, struct errmsg *msg);
 
 /* Replaces each file whose value has changed, at once. Returns the event that answers the agent. As
  * `secrets` of struct agent_channel; data: a struct cell_secrets. */

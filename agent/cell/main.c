@@ -164,8 +164,9 @@ static struct status secrets_begin(struct cell *c, struct errmsg *msg)
         return status_ok();
     }
     AUTO_CLOSE int fd = -1;
-    struct status s = agent_channel_await_secrets(&c->agent, &fd, msg);
-    s = status_is_ok(s) ? cell_secrets_begin(&c->secrets, fd, &c->spec, msg) : s;
+    AUTO_CLOSE int watch_fd = -1;
+    struct status s = agent_channel_await_secrets(&c->agent, &fd, &watch_fd, msg);
+    s = status_is_ok(s) ? cell_secrets_begin(&c->secrets, fd, watch_fd, &c->spec, msg) : s;
     return status_prefix(msg, s, "step secrets");
 }
 

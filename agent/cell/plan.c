@@ -343,7 +343,8 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
     add_limits(b, spec);
     add(b, (struct step){.kind = STEP_FILTER,
                          .flags = (spec->gpu != 0 ? (uint32_t)STEP_GPU : 0) |
-                                  (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0),
+                                  (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0) |
+                                  (spec->secrets_watched != 0 ? (uint32_t)STEP_SECRETS_WATCHED : 0),
                          .value = spec->memory_bytes,
                          .cpu_millis = spec->cpu_millis});
     b->plan.args = words(b, spec->args, spec->args_count);

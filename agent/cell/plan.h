@@ -93,6 +93,7 @@ enum step_flags {
     STEP_TARGET_FILE = 8,  /* ATTACH: the mount point is a file, not a folder */
     STEP_GPU = 16,         /* FILTER: for a cell with GPUs */
     STEP_RESTORED = 32,    /* FILTER: for a restored process */
+    STEP_SECRETS_WATCHED = 64, /* FILTER: as in cell_spec */
 };
 
 /* One name in the cell's root, as the scan of the image (or of the machine) found it. */

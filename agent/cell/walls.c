@@ -460,6 +460,7 @@ static int do_FILTER(struct builder *b, const struct step *s)
     }
     struct sentry_cell cell = {
         .kind = f->restored ? SENTRY_RESTORED : SENTRY_PLAIN,
+        .secrets_watched = (s->flags & STEP_SECRETS_WATCHED) != 0,
         .cpu_millis = s->cpu_millis,
         .memory_bytes = s->value,
     };

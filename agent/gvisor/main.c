@@ -97,8 +97,9 @@ static struct status secrets_begin(struct instance *i, struct errmsg *msg)
     if (i->spec.secrets_follow == 0) {
         return status_ok();
     }
-    TRY(agent_channel_await_secrets(&i->agent, &fd, msg));
-    return cell_secrets_begin(&i->secrets, fd, &i->spec, msg);
+    AUTO_CLOSE int watch_fd = -1;
+    TRY(agent_channel_await_secrets(&i->agent, &fd, &watch_fd, msg));
+    return cell_secrets_begin(&i->secrets, fd, watch_fd, &i->spec, msg);
 }
 
 static struct status instance_run(struct instance *i, struct instance_folder_packet *begin,

@@ -325,7 +325,9 @@ static struct status cell_get(struct instance *i, struct cell_process *process, 
     const struct cell_order order = {.folder = i->folder,
                                      .spec_fd = i->spec_fd,
                                      .restore = i->restoring ? &i->files : NULL,
-                                     .secrets_fd = i->secrets_fd >= 0 ? &i->secrets_fd : NULL};
+                                     .secrets_fd = i->secrets_fd >= 0 ? &i->secrets_fd : NULL,
+                                     .watch_fd =
+                                         i->secrets_watch_fd >= 0 ? &i->secrets_watch_fd : NULL};
     if (blank->process.pid != 0) {
         if (status_is_ok(cell_become(&blank->client, &order, msg))) {
             *process = blank->process;

@@ -64,6 +64,7 @@ struct instance {
     bool restoring;
     int spec_fd;          /* what its cell is made of, until the cell has it; -1: none */
     int secrets_fd;       /* its first secrets, likewise */
+    int secrets_watch_fd; /* with `park`: inotify of its secrets' placeholders; -1: none */
     bool secrets_waiting; /* a standby was sent them: its runner hears RESTORED after the answer */
     struct logmask mask;  /* for the error messages of its runner */
     bool mask_awaited;    /* it was adopted, and its cell has not sent the values yet */
@@ -258,6 +259,8 @@ uint64_t instance_restore_ms(const struct instance *i, uint64_t most_ms);
 /* Gives the restore up. A cold start of the same instance follows, unless the instance is the
  * agent's own trial or is being stopped. */
 void instance_restore_failed(struct instance *i, const char *why);
+/* The same after the function's restore hook has failed: the snapshot may stay in use. */
+void instance_hook_failed(struct instance *i, const char *why);
 /* Starts the instance cold, once the restored cell is gone and all handles are closed. */
 void instance_cold_start(struct instance *i);
 /* Describes a native cell without devices for pre-warming (prewarm.h), as

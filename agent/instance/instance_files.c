@@ -476,6 +476,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     spec->cpu_millis = f->cpu_millis;
     spec->cpu_later = place->cpu_later;
     spec->pids_max = f->processes_max != 0 ? f->processes_max : MANIFEST_PROCESSES_DEFAULT;
+    spec->pids_max += f->concurrency > 1 ? f->concurrency : 0; /* The runner's threads. */
     /* For a stop in order. The agent kills earlier what it ends by force. */
     uint64_t stop_ms = f->stop_grace_ms + CELL_STOP_MARGIN_MS;
     spec->stop_ms = stop_ms > CELL_STOP_MS_LEAST ? (uint32_t)stop_ms : CELL_STOP_MS_LEAST;
@@ -506,6 +507,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     p->spec.io_bps = place->io_bps;
     p->spec.secret_files = spec_has_secret_files(s->spec);
     p->spec.secrets_follow = place->secrets_follow;
+    p->spec.secrets_watched = place->secrets_watched;
     if (place->log_seal != NULL) {
         logring_seal_format(place->log_seal, p->spec.log_seal);
     }

@@ -59,6 +59,7 @@ struct instance_place {
     bool cpu_later;                      /* as in cell_spec */
     bool restore;                        /* process 1 is made from a snapshot */
     bool secrets_follow;                 /* as in cell_spec */
+    bool secrets_watched;                /* likewise */
     const struct logring_seal *log_seal; /* NULL: its log is plain */
 };
 

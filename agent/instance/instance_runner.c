@@ -203,8 +203,15 @@ static void restored_take(struct instance *i, const struct runner_frame *f)
         instance_secrets_hide(i, f->data, text);
         (void)snprintf(why, sizeof why, "its runner could not resume%s%s",
                        text[0] != '\0' ? ": " : "", text);
-        instance_restore_failed(i, why);
+        if (status_from_wire(f->status) == STATUS_FAILED) {
+            instance_hook_failed(i, why);
+        } else {
+            instance_restore_failed(i, why);
+        }
         return;
+    }
+    if (!i->own) {
+        snapshots_resumed(i->table->config.snapshots, &i->start.revision);
     }
     i->restoring = false;
     (void)uv_timer_stop(&i->end_timer);

@@ -5,7 +5,8 @@
  *     a standby:  when a start takes it; its runner hears RESTORED once they are in place
  *     an update:  at any time; the supervisor's answer goes to the leader
  *
- * The instance that a snapshot is made of gets none.
+ * The instance that a snapshot is made of gets none. Its files are empty placeholders, which the
+ * agent watches: what code concludes from a missing secret must not get into a snapshot.
  *
  * The supervisor hides the values in the log. Error messages do not pass through the supervisor, so
  * the agent has the same mask, in memory only. The next agent gets the values from the
@@ -14,6 +15,7 @@
 
 #include "agent/cell/common/logmask.h"
 #include "agent/cell/common/secret_set.h"
+#include "common/check.h"
 #include "common/cleanup.h"
 #include "common/log.h"
 
@@ -21,6 +23,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <unistd.h>
 
 /* An empty file in the instance's folder: the instance has secrets, and its supervisor answers
@@ -60,6 +63,51 @@ static struct status start_write(struct instance *i, const struct start *s, stru
     return values_write(i, s->secrets, s->secrets_count, 0, &i->secrets_fd, msg);
 }
 
+static struct status placeholders_write(struct instance *i, const struct function_spec *spec,
+                                        struct errmsg *msg)
+{
+    struct secret_set set = {.index = 0};
+    const struct bytes none = bytes_of_text("");
+    for (size_t k = 0; k < spec->secrets_count; k++) {
+        TRY(secret_set_add(&set, bytes_of_text(spec->secrets[k].name), none, none, msg));
+    }
+    CHECK(i->secrets_watch_fd < 0);
+    i->secrets_watch_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    if (i->secrets_watch_fd < 0) {
+        return status_fail(msg, status_from_errno(errno), "inotify_init1: %s", strerror(errno));
+    }
+    return secret_set_memory(&set, &i->secrets_fd, msg);
+}
+
+/* A sandbox's own setup opens the directory, so only a listing of the directory counts. */
+static bool is_lookup(const struct inotify_event *e)
+{
+    return e->len > 0 || (e->mask & (IN_ACCESS | IN_Q_OVERFLOW)) != 0;
+}
+
+bool instance_table_secret_wanted(struct instance_table *t, struct id128 instance,
+                                  char path[SNAPSHOT_TEXT_BYTES])
+{
+    const struct instance *i = instance_find(t, instance);
+    char events[4096];
+    ssize_t size;
+    if (i == NULL || i->secrets_watch_fd < 0) {
+        return false;
+    }
+    while ((size = read(i->secrets_watch_fd, events, sizeof events)) > 0) {
+        struct inotify_event e;
+        for (size_t at = 0; at < (size_t)size; at += sizeof e + e.len) {
+            memcpy(&e, events + at, sizeof e);
+            if (is_lookup(&e)) {
+                (void)snprintf(path, SNAPSHOT_TEXT_BYTES, CELL_SECRETS_FOLDER "/%.*s", (int)e.len,
+                               events + at + sizeof e);
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 void instance_secrets_close(struct instance *i)
 {
     cleanup_close(&i->secrets_fd);
@@ -77,8 +125,11 @@ static int masked_open(const struct instance *i, int flags)
 struct status instance_secrets_write(struct instance *i, const struct start *s, struct errmsg *msg)
 {
     instance_secrets_close(i);
-    if (s->spec->secrets_count == 0 || i->park) {
+    if (s->spec->secrets_count == 0) {
         return status_ok();
+    }
+    if (i->park) {
+        return placeholders_write(i, s->spec, msg);
     }
     AUTO_CLOSE int fd = masked_open(i, O_WRONLY | O_CREAT);
     if (fd < 0) {

@@ -271,6 +271,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
         .cpu_later = !i->own,
         .restore = i->restoring,
         .secrets_follow = i->secrets_fd >= 0,
+        .secrets_watched = i->secrets_watch_fd >= 0,
         .log_seal = sealed ? &seal : NULL,
     };
     i->meta.restored = i->restoring;
@@ -381,6 +382,7 @@ static struct status snapshot_begin(struct instance *i, const struct start *s, s
     if (!status_is_ok(start_copy(&i->arena, s, &i->start))) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
+    snapshots_check_rotation(i->table->config.snapshots, s);
     snapshot_ask(i);
     return status_ok();
 }
@@ -444,8 +446,10 @@ static bool is_late(const struct instance *i)
            most_ms - most_ms / 20;
 }
 
-void instance_restore_failed(struct instance *i, const char *why)
+/* hook: the function's own code has failed, which need not be the snapshot's fault. */
+static void restore_give_up(struct instance *i, bool hook, const char *why)
 {
+    struct snapshots *all = i->table->config.snapshots;
     if (!i->restoring) {
         return;
     }
@@ -455,7 +459,7 @@ void instance_restore_failed(struct instance *i, const char *why)
     instance_gpus_forget(i);
     if (i->own || i->stop_asked) {
         if (!i->own && is_late(i)) {
-            snapshots_failed(i->table->config.snapshots, &i->start.revision,
+            snapshots_failed(all, &i->start.revision,
                              "an instance was not restored within startup_timeout");
         }
         instance_end_soon(i, i->own ? STATUS_CRASHED : STATUS_OK, why);
@@ -463,9 +467,23 @@ void instance_restore_failed(struct instance *i, const char *why)
         i->again = true;
         i->origin = "cold";
         (void)snprintf(i->origin_why, sizeof i->origin_why, "its snapshot failed: %s", why);
-        snapshots_failed(i->table->config.snapshots, &i->start.revision, why);
+        if (hook) {
+            snapshots_hook_failed(all, &i->start, i->begun_us, why);
+        } else {
+            snapshots_failed(all, &i->start.revision, why);
+        }
     }
     instance_signal(i, true);
+}
+
+void instance_restore_failed(struct instance *i, const char *why)
+{
+    restore_give_up(i, false, why);
+}
+
+void instance_hook_failed(struct instance *i, const char *why)
+{
+    restore_give_up(i, true, why);
 }
 
 /* The cold one waits for another network: runsc has taken the addresses off the link of this one

@@ -35,6 +35,7 @@ struct instance *instance_new(struct instance_table *t, struct id128 id)
     i->files = (struct cell_restore){-1, -1};
     i->spec_fd = -1;
     i->secrets_fd = -1;
+    i->secrets_watch_fd = -1;
     i->origin = "cold";
     instance_folder(t, id, i->folder);
     HASH_ADD(hh, t->all, id, sizeof i->id, i);
@@ -140,6 +141,7 @@ void instance_free(struct instance *i)
     instance_files_close(i);
     instance_spec_close(i);
     instance_secrets_close(i);
+    cleanup_close(&i->secrets_watch_fd);
     logmask_close(&i->mask);
     arena_close(&i->arena);
     HASH_DEL(t->all, i);

@@ -168,6 +168,10 @@ NODISCARD struct status instance_table_start_own(struct instance_table *t, const
 NODISCARD struct status instance_table_start_trial(struct instance_table *t, const struct start *s,
                                                    const struct cell_restore *files,
                                                    struct errmsg *msg);
+/* Whether an instance that is to be frozen has looked for a secret since the last call; path is the
+ * file or the directory then. May be called until events.ended has returned. */
+bool instance_table_secret_wanted(struct instance_table *t, struct id128 instance,
+                                  char path[SNAPSHOT_TEXT_BYTES]);
 /* Starts a restored instance that waits for the next start of the revision (standbys.h). It is in
  * no list, and its end is not reported. */
 NODISCARD struct status instance_table_start_standby(struct instance_table *t,

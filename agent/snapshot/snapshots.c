@@ -27,7 +27,7 @@ static uint64_t now_ms(void)
     return clock_unix_ms(clock_real());
 }
 
-static struct entry *find(const struct snapshots *t, const struct digest *revision)
+struct entry *snapshots_find(const struct snapshots *t, const struct digest *revision)
 {
     struct entry *e;
     HASH_FIND(hh, t->entries, revision, sizeof *revision, e);
@@ -347,7 +347,7 @@ enum snapshot_answer snapshots_get(struct snapshots *t, const struct digest *rev
                                    struct snapshot_wait *wait, struct cell_restore *files,
                                    char why[SNAPSHOT_TEXT_BYTES])
 {
-    struct entry *e = find(t, revision);
+    struct entry *e = snapshots_find(t, revision);
     if (e == NULL || e->state != SNAPSHOT_OFFERED) {
         (void)snprintf(why, SNAPSHOT_TEXT_BYTES, "%s",
                        e == NULL ? "there is no snapshot yet"
@@ -387,14 +387,14 @@ enum snapshot_answer snapshots_get(struct snapshots *t, const struct digest *rev
 void snapshots_forget(struct snapshots *t, const struct digest *revision,
                       struct snapshot_wait *wait)
 {
-    struct entry *e = find(t, revision);
+    struct entry *e = snapshots_find(t, revision);
     CHECK(e != NULL);
     DL_DELETE(e->waits, wait);
 }
 
 bool snapshots_share(struct snapshots *t, const struct digest *revision, struct cell_restore *files)
 {
-    struct entry *e = find(t, revision);
+    struct entry *e = snapshots_find(t, revision);
     if (e == NULL || e->state != SNAPSHOT_OFFERED || !t->known) {
         return false;
     }
@@ -409,7 +409,7 @@ bool snapshots_share(struct snapshots *t, const struct digest *revision, struct 
 
 void snapshots_used(struct snapshots *t, const struct digest *revision)
 {
-    struct entry *e = find(t, revision);
+    struct entry *e = snapshots_find(t, revision);
     if (e != NULL && e->state == SNAPSHOT_OFFERED) {
         used(e);
     }
@@ -417,7 +417,7 @@ void snapshots_used(struct snapshots *t, const struct digest *revision)
 
 void snapshots_served(struct snapshots *t, const struct digest *revision, int pid, uint64_t age_ms)
 {
-    struct entry *e = find(t, revision);
+    struct entry *e = snapshots_find(t, revision);
     char path[32];
     /* One that is still being written to the disk: the next instance will tell. */
     bool stored = t->store == NULL || (e != NULL && !digest_is_zero(&e->name));
@@ -442,13 +442,13 @@ void snapshots_served(struct snapshots *t, const struct digest *revision, int pi
 
 const char *snapshots_gpus(const struct snapshots *t, const struct digest *revision)
 {
-    const struct entry *e = find(t, revision);
+    const struct entry *e = snapshots_find(t, revision);
     return e != NULL && e->state == SNAPSHOT_OFFERED ? e->key.gpu_driver : NULL;
 }
 
 void snapshots_stale(struct snapshots *t, const struct digest *revision, const char *why)
 {
-    struct entry *e = find(t, revision);
+    struct entry *e = snapshots_find(t, revision);
     if (e != NULL && e->state == SNAPSHOT_OFFERED) {
         files_close(e);
         state_set(e, SNAPSHOT_STALE, why);
@@ -477,7 +477,7 @@ void snapshots_all_fit(struct snapshots *t)
 
 void snapshots_failed(struct snapshots *t, const struct digest *revision, const char *reason)
 {
-    struct entry *e = find(t, revision);
+    struct entry *e = snapshots_find(t, revision);
     if (e == NULL || e->state != SNAPSHOT_OFFERED) {
         return;
     }
@@ -503,7 +503,7 @@ void snapshots_failed(struct snapshots *t, const struct digest *revision, const 
 
 bool snapshots_wanted(const struct snapshots *t, const struct digest *revision)
 {
-    const struct entry *e = find(t, revision);
+    const struct entry *e = snapshots_find(t, revision);
     if (e == NULL) {
         return true;
     }
@@ -531,7 +531,7 @@ static void table_trim(struct snapshots *t)
 
 struct status snapshots_making(struct snapshots *t, const struct start *s, const char *how)
 {
-    struct entry *e = find(t, &s->revision);
+    struct entry *e = snapshots_find(t, &s->revision);
     if (e == NULL) {
         table_trim(t);
         e = entry_new(t, &s->revision);
@@ -542,6 +542,8 @@ struct status snapshots_making(struct snapshots *t, const struct start *s, const
     (void)snprintf(e->function.text, sizeof e->function.text, "%s", s->spec->name);
     e->making = true;
     e->node = t->node_key;
+    e->secrets = snapshots_secrets_digest(s);
+    e->hook_failures = 0;
     e->renew = false;
     if (e->state != SNAPSHOT_OFFERED) {
         state_set(e, SNAPSHOT_MAKING, how);
@@ -552,7 +554,7 @@ struct status snapshots_making(struct snapshots *t, const struct start *s, const
 void snapshots_not_made(struct snapshots *t, const struct digest *revision, bool refused,
                         const char *why)
 {
-    struct entry *e = find(t, revision);
+    struct entry *e = snapshots_find(t, revision);
     if (e == NULL) {
         return;
     }
@@ -599,7 +601,7 @@ static void disk_put(struct entry *e)
 struct status snapshots_put(struct snapshots *t, const struct start *s, const char *gpus,
                             struct cell_restore *files, struct errmsg *msg)
 {
-    struct entry *e = find(t, &s->revision);
+    struct entry *e = snapshots_find(t, &s->revision);
     struct stat st;
     CHECK(e != NULL && e->making);
     if (fstat(files->memory_fd, &st) != 0) {
@@ -657,7 +659,7 @@ struct status snapshots_name(const struct snapshots *t, const struct start *s, s
 
 bool snapshots_missing(const struct snapshots *t, const struct digest *revision)
 {
-    const struct entry *e = find(t, revision);
+    const struct entry *e = snapshots_find(t, revision);
     return t->known && t->store != NULL && strcmp(t->sealed_by, NODE_SECRET) != 0 &&
            (e == NULL ||
             (!e->making && !e->renew && e->tries == 0 && e->state != SNAPSHOT_OFFERED));
@@ -678,7 +680,7 @@ static void info_take(struct entry *e, const struct snapshot_info *info)
 bool snapshots_fetched(struct snapshots *t, const struct digest *revision,
                        const struct digest *name)
 {
-    struct entry *e = find(t, revision);
+    struct entry *e = snapshots_find(t, revision);
     struct snapshot_info info;
     if (e == NULL || !status_is_ok(snapshot_store_find(t->store, name, &info))) {
         snapshots_not_fetched(t, revision, "it was evicted from the disk");
@@ -699,7 +701,7 @@ bool snapshots_fetched(struct snapshots *t, const struct digest *revision,
 
 void snapshots_not_fetched(struct snapshots *t, const struct digest *revision, const char *why)
 {
-    struct entry *e = find(t, revision);
+    struct entry *e = snapshots_find(t, revision);
     if (e != NULL) {
         e->making = false;
         state_set(e, 0, why);
@@ -725,7 +727,7 @@ static struct status delete_one(struct entry *e)
 void snapshots_order(struct snapshots *t, const struct snapshot_order *order,
                      void (*done)(void *data, struct status s, const char *message), void *data)
 {
-    struct entry *e = find(t, &order->revision);
+    struct entry *e = snapshots_find(t, &order->revision);
     if (e == NULL || (e->state == 0 && strcmp(order->action, "renew") != 0)) {
         done(data, status_of(STATUS_NOT_FOUND), "this node has no snapshot of the function");
     } else if (strcmp(order->action, "delete") == 0) {
@@ -760,7 +762,7 @@ static void entry_adopt(struct snapshots *t, const struct snapshot_info *info)
 {
     struct digest revision;
     if (!status_is_ok(digest_parse(info->key.code, &revision, NULL)) ||
-        find(t, &revision) != NULL) {
+        snapshots_find(t, &revision) != NULL) {
         return;
     }
     struct entry *e = entry_new(t, &revision);

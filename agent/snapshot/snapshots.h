@@ -23,6 +23,8 @@ enum {
     /* from a failure for lack of memory to the next try to open the snapshot */
     SNAPSHOT_REFUSED_MS = 5000,
     SNAPSHOT_AGAIN_MS = 10 * 60 * 1000, /* from a failure to the next try, doubled each time */
+    /* failures of the function's restore hook in a row that put a snapshot into quarantine */
+    SNAPSHOT_HOOK_FAILURES_MAX = 3,
     /* since all clones share the layout of their addresses */
     SNAPSHOT_RENEW_MS = 24 * 60 * 60 * 1000,
     /* from one check of the node to the next: docs/guides/cold-starts.md promises a minute */
@@ -130,6 +132,15 @@ void snapshots_stale(struct snapshots *t, const struct digest *revision, const c
 /* Puts the snapshot into quarantine with that reason, after a restore has failed: no start gets
  * it. */
 void snapshots_failed(struct snapshots *t, const struct digest *revision, const char *reason);
+/* Counts a failure of the function's restore hook in an instance that began at begun_us (of
+ * uv_hrtime). Instances that started together count once: they have met the same outage. */
+void snapshots_hook_failed(struct snapshots *t, const struct start *s, uint64_t begun_us,
+                           const char *reason);
+/* Notes that a restore hook has succeeded: failures are counted from zero again. */
+void snapshots_resumed(struct snapshots *t, const struct digest *revision);
+/* Called for each start. If its secrets differ from those of the last failure, ends the quarantine:
+ * a new snapshot is wanted at once. */
+void snapshots_check_rotation(struct snapshots *t, const struct start *s);
 
 /* ---- Making them ---- */
 

@@ -1,4 +1,4 @@
-/* The table of snapshots: private to snapshots.c, snapshots_look.c and snapshots_report.c. */
+/* The table of snapshots: private to snapshots.c and the files snapshots_*.c. */
 #ifndef AGENT_SNAPSHOT_SNAPSHOTS_INTERNAL_H
 #define AGENT_SNAPSHOT_SNAPSHOTS_INTERNAL_H
 
@@ -26,6 +26,9 @@ struct entry {
     bool renew;      /* asked for by an order */
     uint32_t tries;  /* failed ones */
     uint64_t again_ms;
+    uint32_t hook_failures;  /* in a row */
+    uint64_t hook_failed_us; /* the last that was counted, of uv_hrtime */
+    struct digest secrets;   /* of the last start that made the snapshot or whose hook failed */
     struct snapshot_key key;
     struct snapshot_key node; /* as it was when the making began */
     struct digest name;       /* in the store; zero: not there */
@@ -65,11 +68,17 @@ struct snapshots {
 };
 
 /* ---- snapshots.c ---- */
+/* NULL: there is no entry. */
+struct entry *snapshots_find(const struct snapshots *t, const struct digest *revision);
 /* Marks those as stale that would be others if they were made now. */
 void snapshots_all_fit(struct snapshots *t);
 /* Lets those ask again that wait for this snapshot. */
 void snapshots_tell_waits(struct entry *e);
 void snapshots_free(struct snapshots *t);
+
+/* ---- snapshots_hooks.c ---- */
+/* Returns a digest of the values of the start's secrets. */
+struct digest snapshots_secrets_digest(const struct start *s);
 
 /* ---- snapshots_look.c ---- */
 /* The node is still being looked at, for the first time and not for long: worth waiting for. */

@@ -55,7 +55,8 @@ struct snapshot_maker {
     uint64_t begun_us;
     uint64_t gpus_after_ms; /* no GPUs are taken before */
     bool written, good, refused;
-    bool yielded; /* its GPUs went to an instance: it has its turn again */
+    bool wanted_secret; /* the code has looked for a secret before the snapshot */
+    bool yielded;       /* its GPUs went to an instance: it has its turn again */
     char why[SNAPSHOT_TEXT_BYTES];
     bool quotes;      /* why ends with the function's own text, which is not logged */
     unsigned handles; /* that are open */
@@ -426,7 +427,7 @@ static void next_begin(struct snapshot_maker *m)
         job_choose(m)) {
         const struct start *s = &m->jobs->start;
         struct errmsg msg = {{0}};
-        m->good = m->refused = m->written = m->yielded = false;
+        m->good = m->refused = m->written = m->yielded = m->wanted_secret = false;
         m->begun_us = uv_hrtime() / 1000;
         phase_begin(m, MAKER_STARTS, s->spec->startup_timeout_ms);
         if (!m->config.room(m->config.data, s->spec)) {
@@ -482,12 +483,30 @@ static void give_up_quoting(struct snapshot_maker *m, const char *what, const ch
     give_up(m, text);
 }
 
+/* Refuses the snapshot of code that has looked for a secret. That reason replaces any other, since
+ * the missing secret may have caused the other failure. */
+static void secrets_check(struct snapshot_maker *m)
+{
+    char path[SNAPSHOT_TEXT_BYTES];
+    if (!instance_table_secret_wanted(m->config.instances, m->instance, path) || m->wanted_secret) {
+        return;
+    }
+    give_up(m, "");
+    (void)snprintf(m->why, sizeof m->why,
+                   "the code looks for %.100s while it loads, and a snapshot is taken without "
+                   "secrets; read secrets in the handler or in after_restore",
+                   path);
+    m->wanted_secret = m->refused = true;
+    m->quotes = false;
+}
+
 bool snapshot_maker_parked(struct snapshot_maker *m, struct id128 instance, int pid,
                            const char *why)
 {
     if (!is_ours(m, instance)) {
         return false;
     }
+    secrets_check(m);
     if (m->phase == MAKER_STARTS && pid > 0) {
         checkpoint_begin(m, pid);
     } else if (m->phase == MAKER_STARTS) {
@@ -501,6 +520,7 @@ bool snapshot_maker_ended(struct snapshot_maker *m, struct id128 instance, const
     if (!is_ours(m, instance)) {
         return false;
     }
+    secrets_check(m); /* Also a thread's lookup until the freeze. */
     m->instance_alive = false;
     if (m->phase == MAKER_WRITES) {
         maybe_try(m);

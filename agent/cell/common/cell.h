@@ -42,7 +42,8 @@
  *
  * CELL_SECRETS comes with a memory file (secret_set.h). Where the specification says
  * secrets_follow it is the next packet after CELL_BEGIN; any later one is answered by
- * CELL_EVENT_SECRETS.
+ * CELL_EVENT_SECRETS. With secrets_watched the first one also brings an inotify instance, to which
+ * the supervisor adds CELL_SECRETS_FOLDER before process 1 runs.
  *
  * CELL_MASK asks for the values that the log hides. The answer is CELL_MASK with a memory file
  * (secret_mask_memory). An older skep-cell closes the connection instead.
@@ -121,9 +122,10 @@ struct cell_spec {
     /* 1: process 1 becomes the process of a snapshot; it has two descriptors more (struct
      * cell_restore) and the filter for restored cells. */
     uint32_t restore;
-    uint32_t secret_files;   /* 1: the cell has CELL_SECRETS_FOLDER */
-    uint32_t secrets_follow; /* 1: process 1 begins with the values of the next packet */
-    char **args;             /* argv of process 1; args[0] is a path inside the cell */
+    uint32_t secret_files;    /* 1: the cell has CELL_SECRETS_FOLDER */
+    uint32_t secrets_follow;  /* 1: process 1 begins with the values of the next packet */
+    uint32_t secrets_watched; /* 1: the files are empty, and the agent learns of each lookup */
+    char **args;              /* argv of process 1; args[0] is a path inside the cell */
     size_t args_count;
     char **env; /* KEY=VALUE; nothing else is inherited */
     size_t env_count;

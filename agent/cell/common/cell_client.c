@@ -152,6 +152,19 @@ struct status cell_spec_memory(const struct cell_spec *spec, int *fd, struct err
     return s;
 }
 
+/* watch_fd may be NULL. */
+static struct status secrets_send(struct cell_client *client, int fd, const int *watch_fd,
+                                  struct errmsg *msg)
+{
+    const uint8_t packet = CELL_SECRETS;
+    const int fds[] = {fd, watch_fd != NULL ? *watch_fd : -1};
+    int error =
+        fd_packet_send(client->fd, bytes_of(&packet, sizeof packet), fds, watch_fd != NULL ? 2 : 1);
+    return error == 0 ? status_ok()
+                      : status_fail(msg, STATUS_UNAVAILABLE, "send secrets to skep-cell: %s",
+                                    strerror(error));
+}
+
 struct status cell_become(struct cell_client *client, const struct cell_order *order,
                           struct errmsg *msg)
 {
@@ -177,8 +190,9 @@ struct status cell_become(struct cell_client *client, const struct cell_order *o
     if (error != 0) {
         return status_fail(msg, STATUS_UNAVAILABLE, "begin %s: %s", folder, strerror(error));
     }
-    return order->secrets_fd == NULL ? status_ok()
-                                     : cell_client_send_secrets(client, *order->secrets_fd, msg);
+    return order->secrets_fd == NULL
+               ? status_ok()
+               : secrets_send(client, *order->secrets_fd, order->watch_fd, msg);
 }
 
 struct status cell_start(const char *program, const struct cell_order *order, int log_fd,
@@ -334,11 +348,7 @@ struct status cell_client_send(struct cell_client *client, enum cell_packet pack
 struct status cell_client_send_secrets(struct cell_client *client, int fd, struct errmsg *msg)
 {
     CHECK(client->open);
-    const uint8_t packet = CELL_SECRETS;
-    int error = fd_packet_send(client->fd, bytes_of(&packet, sizeof packet), &fd, 1);
-    return error == 0 ? status_ok()
-                      : status_fail(msg, STATUS_UNAVAILABLE, "send secrets to skep-cell: %s",
-                                    strerror(error));
+    return secrets_send(client, fd, NULL, msg);
 }
 
 void cell_client_close(struct cell_client *client)

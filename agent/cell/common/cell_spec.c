@@ -58,6 +58,7 @@ static const struct field fields[] = {
     NUMBER_FIELD(restore, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(secret_files, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(secrets_follow, FIELD_U32, false, 1, 1),
+    NUMBER_FIELD(secrets_watched, FIELD_U32, false, 1, 1),
     LIST_FIELD(args, FIELD_ARGS, true, CELL_ARGS_MAX),
     LIST_FIELD(env, FIELD_ENV, false, CELL_ENV_MAX),
     TEXT_FIELD(workdir, false),

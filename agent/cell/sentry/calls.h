@@ -71,9 +71,10 @@ struct sentry {
     int listener;
     int proc_fd;
     int log_fd;
-    char kind;           /* SENTRY_PLAIN or SENTRY_RESTORED */
-    dev_t proc_device;   /* the cell's own /proc */
-    dev_t memory_device; /* of memory files (memfd_create(2)); restored cells only */
+    char kind;            /* SENTRY_PLAIN or SENTRY_RESTORED */
+    bool secrets_watched; /* as in cell_spec */
+    dev_t proc_device;    /* the cell's own /proc */
+    dev_t memory_device;  /* of memory files (memfd_create(2)); restored cells only */
     struct made made;
     struct wait waits[SENTRY_WAITS_MAX];
     size_t waits_count;

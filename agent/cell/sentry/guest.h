@@ -20,9 +20,10 @@ enum { GUEST_PATH_BYTES = 4096, GUEST_MAGIC_BYTES = 64 };
 struct made;
 
 struct guest {
-    int proc_fd;       /* the machine's /proc */
-    pid_t tid;         /* the thread that made the call */
-    struct made *made; /* what the cell is to know of itself (made.h) */
+    int proc_fd;          /* the machine's /proc */
+    pid_t tid;            /* the thread that made the call */
+    struct made *made;    /* what the cell is to know of itself (made.h) */
+    bool secrets_watched; /* as in cell_spec */
 };
 
 /* Copies size bytes; -EFAULT unless all are there. */

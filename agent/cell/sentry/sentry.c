@@ -347,7 +347,10 @@ static void serve(struct sentry *s)
         }
         const struct call c = {
             .id = in.notice.id,
-            .guest = {.proc_fd = s->proc_fd, .tid = (pid_t)in.notice.pid, .made = &s->made},
+            .guest = {.proc_fd = s->proc_fd,
+                      .tid = (pid_t)in.notice.pid,
+                      .made = &s->made,
+                      .secrets_watched = s->secrets_watched},
             .number = in.notice.data.nr,
             .a = arguments,
             .at = in.notice.data.instruction_pointer,
@@ -471,6 +474,7 @@ static void listener_await(struct sentry *s, struct bytes shared)
         _exit(0); /* Process 1 has ended. */
     }
     s->kind = cell.kind;
+    s->secrets_watched = cell.secrets_watched;
     s->made.restored = cell.kind == SENTRY_RESTORED;
     memcpy(s->made.host, cell.host, sizeof cell.host);
     made_limit(&s->made, cell.memory_bytes, cell.cpu_millis);

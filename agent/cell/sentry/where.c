@@ -1,5 +1,6 @@
 #include "agent/cell/sentry/where.h"
 
+#include "agent/cell/common/cell.h"
 #include "agent/cell/sentry/made.h"
 #include "agent/cell/sentry/origin.h"
 
@@ -9,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -296,7 +298,7 @@ static int begin(const struct guest *g, uint64_t address, struct where *w)
     return size < 0 ? size : 0;
 }
 
-int where_find(const struct guest *g, int dirfd, uint64_t address, struct where *w)
+static int find(const struct guest *g, int dirfd, uint64_t address, struct where *w)
 {
     char start[16];
     int error = begin(g, address, w);
@@ -317,6 +319,30 @@ int where_find(const struct guest *g, int dirfd, uint64_t address, struct where 
         }
     }
     return start_open(g, dirfd, start, w);
+}
+
+/* The placeholder of a secret does not exist for the cell. The agent's inotify watch has no event
+ * for stat(2) or access(2), so the sentry opens the placeholder for every kind of lookup. */
+static int placeholder_report(const struct where *w)
+{
+    struct stat file;
+    struct stat folder;
+    if (fstatat(w->dirfd, w->path, &file, 0) != 0 || !S_ISREG(file.st_mode) ||
+        fstatat(AT_FDCWD, CELL_SECRETS_FOLDER, &folder, 0) != 0 || file.st_dev != folder.st_dev) {
+        return 0;
+    }
+    int fd = where_open(w, O_RDONLY | O_NONBLOCK, 0, 0);
+    if (fd < 0) {
+        return fd;
+    }
+    (void)close(fd);
+    return -ENOENT;
+}
+
+int where_find(const struct guest *g, int dirfd, uint64_t address, struct where *w)
+{
+    int error = find(g, dirfd, address, w);
+    return error == 0 && g->secrets_watched ? placeholder_report(w) : error;
 }
 
 int where_find_below(const struct guest *g, int dirfd, uint64_t address, struct where *w)

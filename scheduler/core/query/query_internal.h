@@ -24,5 +24,7 @@ void why_no_place(const struct core *c, const struct function_state *f, const ch
  * subject names; none for NULL. */
 void why_limits(const struct core *c, const struct function_state *f, const char *subject,
                 struct table *t);
+/* Adds a row if nodes have refused or quarantined the snapshot of that function. */
+void why_no_snapshot(const struct core *c, const char *function, struct table *t);
 
 #endif

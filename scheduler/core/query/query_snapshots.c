@@ -156,6 +156,31 @@ static void explain_cold(const struct node *n, const struct catalog_revision *r,
     }
 }
 
+void why_no_snapshot(const struct core *c, const char *function, struct table *t)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, function);
+    const struct catalog_revision *r = f != NULL ? catalog_current(f) : NULL;
+    const struct node *first = NULL;
+    size_t count = 0;
+    for (const struct node *n = c->nodes; r != NULL && n != NULL; n = n->hh.next) {
+        if (node_ready(n) && quotes(node_snapshot_find(n, &r->id))) {
+            first = count++ == 0 ? n : first;
+        }
+    }
+    if (first == NULL) {
+        return;
+    }
+    char why[2 * SNAPSHOT_TEXT_BYTES], text[3 * SNAPSHOT_TEXT_BYTES];
+    explain_cold(first, r, why, sizeof why);
+    gate_cut_words(c, function, why);
+    (void)snprintf(text, sizeof text, "instances start cold on %zu node%s; on %s, %s", count,
+                   count == 1 ? "" : "s", first->name, why);
+    row_begin(t);
+    put_number(t, "time_ms", t->now.unix_ms);
+    put(t, "subject", VALUE_TEXT, function);
+    put(t, "decision", VALUE_TEXT, text);
+}
+
 /* What an instance of the current revision would start from, on each node. */
 struct status ask_snapshot_why(const struct core *c, const struct query *q, struct table *t,
                                struct errmsg *msg)

@@ -318,6 +318,9 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_draining(c, q->name, t);
     }
     why_decided(c, q, t);
+    if (shows) {
+        why_no_snapshot(c, q->name, t);
+    }
     if (all && strcmp(q->name, "cluster") == 0) {
         alerts_explain(c, q->name, t);
     }

@@ -239,8 +239,10 @@ class Gvisor(ClusterCase):
         code = os.path.join(self.cluster.data, "n1", "data", "code", self.snapshot("spoiled")["revision"])
         with open(os.path.join(code, "spoil"), "w", encoding="utf-8"):
             pass
-        answer = self.cluster.call_json("spoiled")
-        self.assertEqual((answer["origin"], answer["output"]), ("cold", '"answered"'))
+        for _ in range(3):  # failures of the hook in a row
+            self.wait_gone("spoiled")
+            answer = self.cluster.call_json("spoiled")
+            self.assertEqual((answer["origin"], answer["output"]), ("cold", '"answered"'))
         wait_for(lambda: self.snapshot("spoiled")["state"] == "quarantined", "the scheduler has heard of it", DEADLINE)
         self.assertIn("RuntimeError: spoiled", self.cluster.skep("snapshot", "why", "spoiled").stdout.decode())
 

@@ -21,7 +21,9 @@ KEPT = {**SMALL, "scaling": "{idle: 10m}"}
 
 READS = """
 import base64, json, os, sys, time
-AT_LOAD = sorted(os.listdir("/run/secrets")) if os.path.isdir("/run/secrets") else None
+AT_LOAD = None
+if os.path.isdir("/run/secrets"):  # A listing would prevent a snapshot.
+    AT_LOAD = [] if os.environ["SKEP_FUNCTION"] == "memory" else sorted(os.listdir("/run/secrets"))
 AT_RESTORE = None
 SEEN = set()
 
@@ -152,7 +154,7 @@ class Secrets(ClusterCase):
                 return call["origin"] in origin and answer
 
             answer = wait_for(started, f"an instance of {origin}", DEADLINE)
-            self.assertEqual((answer["at_load"], answer["at_restore"]), ([], {"warm": value(number)}))
+            self.assertEqual(answer["at_restore"], {"warm": value(number)})
         # Why a hook failed goes into reports, but not into the agent's log.
         hook = "def after_restore():\n    raise ValueError('no way to ' + open('/run/secrets/warm').read())\ndef handle(p):\n    return 1\n"
         cluster.deploy_python("hook", hook, secrets="[warm]", snapshot="memory", resources="{cpu: 1, memory: 96Mi}")
@@ -162,6 +164,25 @@ class Secrets(ClusterCase):
         self.assertIn("no way to ***", why[0])
         self.assertNotIn("no way", cluster.log("n1"))
         self.assertEqual(holding(cluster), [])
+
+    def test_code_that_looks_for_them_while_it_loads_gets_no_snapshot(self) -> None:
+        cluster = self.cluster
+        set_secret(cluster, "early", value(8))
+        looks = [("cell", "os.path.exists('/run/secrets/early')", "early"), ("cell", "open('/run/secrets/early').read()", "early"),
+                 ("cell", "os.system('ls /run/secrets')", "")]
+        if os.path.exists(RUNSC):
+            wait_for(lambda: cluster.rows("node", "show", "n1")[0]["gvisor"] != "none", "gVisor", DEADLINE)
+            looks.append(("gvisor", *looks[0][1:]))
+        for number, (isolation, look, file) in enumerate(looks):
+            with self.subTest(isolation=isolation, look=look):
+                name = f"early{number}"
+                cluster.deploy_python(name, f"import os\n{look}\ndef handle(p):\n    return 1\n", secrets="[early]", snapshot="memory",
+                                      isolation=isolation, resources="{cpu: 1, memory: 96Mi}")
+                self.ask(name)
+                wait_for(lambda: any(row["state"] == "refused" for row in cluster.rows("snapshot", "list", name)), "the refusal", DEADLINE)
+                for command in (("snapshot", "why"), ("why",)):
+                    self.assertIn(f"looks for /run/secrets/{file} while it loads", cluster.skep(*command, name).stdout.decode())
+                cluster.skep("function", "delete", name, "--yes")
 
     @unittest.skipIf(not os.path.exists(RUNSC), "no runsc")
     def test_under_gvisor(self) -> None:

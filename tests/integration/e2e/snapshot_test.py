@@ -234,9 +234,16 @@ class Snapshots(ClusterCase):
     def test_a_snapshot_that_fails_goes_to_quarantine_and_the_call_is_answered(self):
         self.made("spoiled", SPOILED)
         self.spoil("spoiled")
-        wait_for(lambda: self.cluster.call_json("spoiled")["origin"] == "cold" or self.wait_gone("spoiled"),
-                 "a restored instance refused to take up", DEADLINE)
-        self.wait_state("spoiled", "quarantined")
+        states = []
+
+        def fail_again():
+            if self.cluster.call_json("spoiled")["origin"] == "cold":
+                states.append(self.snapshot("spoiled")["state"])
+            self.wait_gone("spoiled")
+            return "quarantined" in states
+
+        wait_for(fail_again, "several restored instances refused to take up", DEADLINE)
+        self.assertEqual(states[:2], ["offered", "offered"])
         why = self.cluster.skep("snapshot", "why", "spoiled").stdout.decode()
         self.assertIn("RuntimeError: spoiled", why)
 

@@ -7,6 +7,7 @@
 
 #include "agent/cell/common/cell.h"
 #include "agent/instance/instance_files.h"
+#include "common/function/manifest_limits.h"
 #include "common/function/package.h"
 #include "common/mem.h"
 
@@ -114,7 +115,7 @@ static void a_function_becomes_a_cell(void **state)
     assert_string_equal(cell.mounts[0].target, "/app");
     assert_string_equal(cell.args[cell.args_count - 1], "thumb.py:resize");
     assert_int_equal(cell.memory_bytes, 64 << 20);
-    assert_true(cell.pids_max > 0);
+    assert_int_equal(cell.pids_max, MANIFEST_PROCESSES_DEFAULT + 4); /* with the runner's threads */
     assert_true(has_env(&cell, "COLOUR=red"));
     assert_true(has_env(&cell, "HOME=/app"));
     assert_false(has_env(&cell, "HOME=/tmp"));

@@ -279,6 +279,8 @@ static void each_node_says_why_a_start_would_be_cold(void **state)
     tell_one(w, 2, "g", 2, SNAPSHOT_REFUSED, "a TCP connection (descriptor 7)");
     user_query(w, 3, "snapshot_why", "g");
     expect_records(w, "the snapshot is refused: a TCP connection (descriptor 7)");
+    user_query(w, 3, "why", "g");
+    expect_records(w, "instances start cold on 1 node; on n2, the snapshot is refused: a TCP");
     agent_close(w, 2);
     user_query(w, 3, "snapshot_why", "g");
     expect_records(w, "node=n2 start=none sandbox=cell why=the node accepts no instances now");

@@ -1,0 +1,53 @@
+/* Failures of a function's restore hook. The hook usually connects to something, so the cause may
+ * be an outage or a wrong password instead of the snapshot. */
+#include "agent/snapshot/snapshots_internal.h"
+
+#include "common/function/manifest_limits.h"
+#include "common/store/digest.h"
+
+struct digest snapshots_secrets_digest(const struct start *s)
+{
+    struct bytes values[MANIFEST_SECRETS_MAX];
+    struct digest sum;
+    size_t count = 0;
+    for (; count < s->secrets_count && count < MANIFEST_SECRETS_MAX; count++) {
+        values[count] = s->secrets[count].value;
+    }
+    return count > 0 && status_is_ok(digest_of(values, count, &sum)) ? sum : (struct digest){{0}};
+}
+
+void snapshots_hook_failed(struct snapshots *t, const struct start *s, uint64_t begun_us,
+                           const char *reason)
+{
+    struct entry *e = snapshots_find(t, &s->revision);
+    if (e == NULL || e->state != SNAPSHOT_OFFERED || begun_us < e->hook_failed_us) {
+        return;
+    }
+    e->secrets = snapshots_secrets_digest(s);
+    e->hook_failed_us = uv_hrtime() / 1000;
+    if (++e->hook_failures >= SNAPSHOT_HOOK_FAILURES_MAX) {
+        snapshots_failed(t, &s->revision, reason);
+    }
+}
+
+void snapshots_resumed(struct snapshots *t, const struct digest *revision)
+{
+    struct entry *e = snapshots_find(t, revision);
+    if (e != NULL) {
+        e->hook_failures = 0;
+    }
+}
+
+void snapshots_check_rotation(struct snapshots *t, const struct start *s)
+{
+    struct entry *e = snapshots_find(t, &s->revision);
+    if (e == NULL || e->making || (e->hook_failures == 0 && e->again_ms == 0)) {
+        return;
+    }
+    struct digest now = snapshots_secrets_digest(s);
+    if (digest_compare(&now, &e->secrets) != 0) {
+        e->secrets = now;
+        e->hook_failures = 0;
+        e->again_ms = 0;
+    }
+}

@@ -1,0 +1,99 @@
+/* What failures of a function's restore hook do to its snapshot. */
+#include "tests/component/snapshot/nodes.h"
+
+struct fixture {
+    struct nodes all;
+    struct node n;
+    struct secret_value secret;
+    int memory_fd;
+};
+
+static int setup(void **state)
+{
+    static struct fixture t;
+    t = (struct fixture){.secret = {.name = "db", .env = "", .value = bytes_of("wrong", 5)}};
+    t.memory_fd = kit_memory(KIT_MIB);
+    nodes_open(&t.all);
+    t.all.start.secrets = &t.secret;
+    t.all.start.secrets_count = 1;
+    node_open(&t.all, &t.n, "n", 1);
+    node_make(&t.n, t.memory_fd);
+    *state = &t;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct fixture *t = *state;
+    node_close(&t->n);
+    nodes_close(&t->all);
+    (void)close(t->memory_fd);
+    return 0;
+}
+
+/* Of instances that start one after the other. */
+static void hooks_fail(struct fixture *t, unsigned count)
+{
+    for (unsigned k = 0; k < count; k++) {
+        snapshots_check_rotation(t->n.snapshots, &t->all.start);
+        snapshots_hook_failed(t->n.snapshots, &t->all.start, uv_hrtime() / 1000, "no database");
+    }
+}
+
+static bool is_wanted_by_a_start(struct fixture *t)
+{
+    snapshots_check_rotation(t->n.snapshots, &t->all.start);
+    return snapshots_wanted(t->n.snapshots, &t->all.start.revision);
+}
+
+static void only_failures_in_a_row_quarantine(void **state)
+{
+    struct fixture *t = *state;
+    hooks_fail(t, SNAPSHOT_HOOK_FAILURES_MAX - 1);
+    snapshots_resumed(t->n.snapshots, &t->all.start.revision);
+    hooks_fail(t, SNAPSHOT_HOOK_FAILURES_MAX - 1);
+    node_expect(&t->n, t->memory_fd, "");
+    hooks_fail(t, 1);
+    node_expect(&t->n, -1, "no database");
+}
+
+static void instances_that_started_together_count_once(void **state)
+{
+    struct fixture *t = *state;
+    for (unsigned k = 0; k < SNAPSHOT_HOOK_FAILURES_MAX; k++) {
+        snapshots_hook_failed(t->n.snapshots, &t->all.start, 1, "no database");
+    }
+    node_expect(&t->n, t->memory_fd, "");
+}
+
+static void a_rotation_ends_the_quarantine(void **state)
+{
+    struct fixture *t = *state;
+    hooks_fail(t, SNAPSHOT_HOOK_FAILURES_MAX);
+    assert_false(is_wanted_by_a_start(t));
+    t->secret.value = bytes_of("right", 5);
+    assert_true(is_wanted_by_a_start(t));
+}
+
+static void a_rotation_during_a_failing_trial_counts(void **state)
+{
+    struct fixture *t = *state;
+    assert_true(status_is_ok(snapshots_making(t->n.snapshots, &t->all.start, "")));
+    snapshots_failed(t->n.snapshots, &t->all.start.revision, "damaged");
+    t->secret.value = bytes_of("right", 5);
+    assert_false(is_wanted_by_a_start(t));
+    snapshots_not_made(t->n.snapshots, &t->all.start.revision, false, "no database");
+    assert_true(is_wanted_by_a_start(t));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(only_failures_in_a_row_quarantine, setup, teardown),
+        cmocka_unit_test_setup_teardown(instances_that_started_together_count_once, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_rotation_ends_the_quarantine, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_rotation_during_a_failing_trial_counts, setup, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
