@@ -14,6 +14,10 @@ skep_library(replay
     model_manifest.c
     replay.c
     replay_command.c
+    round_checks.c
     sheet.c
     tally.c
   LINK replay_workload scheduler_core skep_manifest_load skep_proto skep_common PkgConfig::popt m)
+if(NOT CMAKE_BUILD_TYPE STREQUAL "Release")
+  target_link_options(replay INTERFACE LINKER:--wrap=core_check,--undefined=__wrap_core_check)
+endif()

@@ -6,6 +6,7 @@
 #include "scheduler/state/settings.h"
 #include "simulations/replay/model_agents.h"
 #include "simulations/replay/model_manifest.h"
+#include "simulations/replay/round_checks.h"
 
 #include <math.h>
 #include <string.h>
@@ -19,7 +20,7 @@ enum {
     FIRST_NODE_PEER = 2,
     MONOTONIC_US = 60000000, /* the monotonic clock at time 0 */
     BOOT_US = -5000000,      /* so that the leader has settled at time 0 */
-    DEPLOY_US = -1000,       /* so that a schedule fires at time 0 */
+    DEPLOY_US = -100000,     /* so that scaling.min is placed before the first invocation */
     TICK_US = CORE_TICK_MS * 1000,
     /* While no invocation is open, a tick for each of the leader's rounds is enough. */
     QUIET_TICK_US = 50000,
@@ -371,7 +372,7 @@ static void tick_ring(void *data)
         for (size_t i = 0; i < r->backlogs_count; i++) {
             backlog_fill(r, r->workload->functions[r->backlogs[i]]);
         }
-        core_tick(r->core, now(r));
+        round_checks_tick_unchecked(r->core, now(r));
         commit(r);
     }
     agenda_set(&r->agenda, &r->tick, r->agenda.now_us + TICK_US);
