@@ -187,6 +187,15 @@ static uint64_t rate_milli_show(const struct function_spec *spec)
     return nano > 0 && milli == 0 ? 1 : milli;
 }
 
+static struct status idle_show(const struct function_spec *spec, struct buffer *out)
+{
+    char text[UNIT_STRING_BYTES] = "auto";
+    if (!spec->idle_auto) {
+        unit_format(UNIT_DURATION, spec->idle_ms, text);
+    }
+    return buffer_printf(out, "%s", text);
+}
+
 /* Quotes the word as for a shell, to show where it ends. */
 static struct status word_append(struct buffer *out, const char *word)
 {
@@ -360,8 +369,13 @@ const struct manifest_key manifest_keys[] = {
      .default_number = 1,
      .help = "Invocations that an instance serves concurrently."},
     {NUMBER("scaling.idle", idle_ms, DURATION, 100, DAY), .stored = {100, 30 * DAY},
-     .default_number = 60 * SECOND,
-     .help = "Idle time after which an instance may stop."},
+     .default_number = 60 * SECOND, .default_text = "auto", .flags = KEY_TEXT_OPTIONAL,
+     .text_field = "idle", .show_text = idle_show,
+     .help = "Idle time after which an instance may stop. `auto` learns the time from the "
+             "function's load."},
+    {TEXT("scaling.warm", warm), WORDS("low", "normal", "high"), .default_text = "normal",
+     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+     .help = "How much memory `idle: auto` spends to avoid cold starts."},
     {NUMBER("scaling.queue", queue_max, COUNT, 1, MANIFEST_QUEUE_MAX), .default_number = 1000,
      .help = "Calls that may wait for an instance. Further calls are rejected."},
     {.path = "scaling.buffer", .kind = MANIFEST_OBSOLETE, .default_text = "0"},

@@ -33,9 +33,11 @@ enum manifest_flag {
     KEY_DERIVED = 1 << 7,       /* the loader fills the field; the file cannot */
     KEY_STORED_LOOSE = 1 << 8,  /* stored revisions may hold any text here: see check.h */
     KEY_FIELD_OPTIONAL = 1 << 9, /* older schedulers leave it out of `function show` */
+    KEY_TEXT_OPTIONAL = 1 << 10, /* the same, of its text_field alone */
 };
 
 enum { MANIFEST_REWRITE_BYTES = 512 };
+enum { IDLE_AUTO_VERSION = 7 }; /* of the cluster; before it, auto means 60 s */
 
 struct manifest_range {
     uint64_t min, max;

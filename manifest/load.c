@@ -251,6 +251,16 @@ static struct status runtime_resolve(const struct loader *l, struct function_spe
     return status_ok();
 }
 
+static struct status idle_resolve(const struct loader *l, struct function_spec *spec)
+{
+    const struct yamlnode *n = node_at(l->doc->root, "scaling.idle", strlen("scaling.idle"));
+    spec->idle_auto = n == NULL || strcmp(n->text, "auto") == 0;
+    return spec->idle_auto || spec->warm[0] == '\0'
+               ? status_ok()
+               : yamldoc_fail(l->doc, "scaling.warm", STATUS_INVALID, l->msg,
+                              "has no effect with a fixed scaling.idle; remove one of the keys");
+}
+
 /* Schedulers have no time zone database, so the spec carries each zone's rule and exceptions. */
 static struct status zones_resolve(const struct loader *l, struct function_spec *spec)
 {
@@ -333,6 +343,7 @@ static struct status spec_load(const struct loader *l, struct function_spec *spe
     TRY(yamldoc_need_values(l->doc, protections, l->msg));
     TRY(record_load(l, manifest_keys, l->doc->root, spec));
     TRY(runtime_resolve(l, spec));
+    TRY(idle_resolve(l, spec));
     TRY(zones_resolve(l, spec));
     TRY(names_resolve(l, spec));
     return yamldoc_blame(l->doc, key, manifest_check(spec, MANIFEST_NEW, key, l->msg), l->msg);

@@ -6,7 +6,10 @@
 struct status manifest_revision(const struct function_spec *spec, struct digest *out)
 {
     struct buffer encoded = {0};
-    TRY(function_spec_encode(spec, &encoded));
+    /* A manifest without scaling.idle has the same revision in every cluster version. */
+    struct function_spec named = *spec;
+    named.idle_auto = false;
+    TRY(function_spec_encode(&named, &encoded));
     const struct bytes whole = bytes_of(encoded.data, encoded.size);
     struct status s = digest_of(&whole, 1, out);
     buffer_close(&encoded);

@@ -7,6 +7,7 @@
 /* Deep copies, made from the rows like the structs themselves. */
 #define ROW_COPY_U32(name) to->name = from->name;
 #define ROW_COPY_U64(name) to->name = from->name;
+#define ROW_COPY_BOOL(name) to->name = from->name;
 #define ROW_COPY_STR(name)                                                                         \
     to->name = from->name == NULL ? "" : arena_text(a, from->name, strlen(from->name));            \
     if (to->name == NULL) {                                                                        \

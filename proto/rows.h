@@ -21,7 +21,8 @@
  * gpu_memory_bytes: of each, at least. snapshot: memory, or none (or empty). rate_rest: billionths
  * a second beside the thousandths of rate_milli. gpu_share_millis: of its one device, 0: devices
  * are held whole. spread: a label's key or "node", empty: none. anti_affinity: names of functions.
- * priority 0: the default. */
+ * priority 0: the default. idle_auto: scaling.idle is auto, and idle_ms is its minimum; this field
+ * is not part of the revision's digest. warm: low, high, or normal (or empty). */
 #define FIELDS_function_spec(F, L, M)                                                              \
     F(STR, name)                                                                                   \
     F(STR, runtime)                                                                                \
@@ -68,7 +69,9 @@
     F(STR, spread)                                                                                 \
     L(text, anti_affinity)                                                                         \
     F(U32, priority)                                                                               \
-    L(secret_use, secrets)
+    L(secret_use, secrets)                                                                         \
+    F(BOOL, idle_auto)                                                                             \
+    F(STR, warm)
 #define FIELDS_text(F, L, M) F(STR, text)
 /* A root file system for cells: an erofs image, its SHA-256 and size. lists: SHA-256 digests of
  * chunks that hold, one behind the other, the digests of the image's chunks. env (KEY=VALUE),

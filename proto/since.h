@@ -150,6 +150,8 @@
     L(function_spec, anti_affinity, 4, "placement.anti_affinity")                                  \
     F(U32, function_spec, priority, 4, "placement.priority")                                       \
     L(function_spec, secrets, 5, "secrets")                                                        \
+    F(BOOL, function_spec, idle_auto, 7, "scaling.idle: auto")                                     \
+    F(STR, function_spec, warm, 7, "scaling.warm")                                                 \
     L(state, secrets, 5, "secrets")                                                                \
     F(BOOL, command_image_gc, chunks_only, 6, "automatic removal of unused code")                  \
     F(BYTES, command_expire, cut, 5, "retention.payloads")                                         \

@@ -76,7 +76,8 @@ static bool code_is_unknown(const struct plan *p, const struct manifest_setting 
     for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
         key_changed = key_changed || !is_code(c->path);
     }
-    return key_changed && (was_packed || p->deployment->manifest_packed);
+    bool same_revision = strcmp(p->revision, record_value(p->current, "revision")) == 0;
+    return key_changed && !same_revision && (was_packed || p->deployment->manifest_packed);
 }
 
 static struct status changes_find(struct plan *p)
@@ -119,11 +120,22 @@ static struct status revision_find(struct plan *p)
     return status_ok();
 }
 
+/* Whether the deploy turns scaling.idle: auto on or off, which does not change the revision. */
+static bool idle_changes(struct plan *p)
+{
+    bool was_auto = strcmp(record_value(p->current, "idle"), "auto") == 0;
+    if (p->spec.idle_auto && !was_auto &&
+        deployment_cluster_is_older(p->deployment, IDLE_AUTO_VERSION)) {
+        p->spec.idle_auto = false;
+    }
+    return p->spec.idle_auto != was_auto;
+}
+
 static struct status plan_make(struct plan *p)
 {
     TRY(revision_find(p));
-    p->changed =
-        p->current == NULL || strcmp(p->revision, record_value(p->current, "revision")) != 0;
+    p->changed = p->current == NULL || idle_changes(p) ||
+                 strcmp(p->revision, record_value(p->current, "revision")) != 0;
     return p->changed && p->current != NULL ? changes_find(p) : status_ok();
 }
 

@@ -2,6 +2,7 @@
 
 #include "common/clock.h"
 #include "common/function/zone.h"
+#include "manifest/keys.h"
 #include "manifest/load.h"
 #include "proto/need.h"
 
@@ -170,7 +171,7 @@ static struct records query(const struct deployment *d, const char *what, const 
                : (struct records){.code = STATUS_UNAVAILABLE};
 }
 
-static bool cluster_is_older(const struct deployment *d, uint32_t version)
+bool deployment_cluster_is_older(const struct deployment *d, uint32_t version)
 {
     if (client_leader_reads(d->client) < version) {
         return true;
@@ -191,7 +192,7 @@ static void zones_fit(struct deployment *d)
         struct schedule_spec *k = &d->spec.schedules[i];
         struct zone z;
         if (!status_is_ok(zone_parse_exceptions(k->zone_exceptions, &z, NULL)) ||
-            z.exceptions_count == 0 || !cluster_is_older(d, ZONE_EXCEPTIONS_VERSION)) {
+            z.exceptions_count == 0 || !deployment_cluster_is_older(d, ZONE_EXCEPTIONS_VERSION)) {
             continue;
         }
         k->zone_exceptions = "";
@@ -228,6 +229,7 @@ bool deployment_connect(struct deployment *d, int *code)
         return false;
     }
     zones_fit(d);
+    d->spec.idle_auto = d->spec.idle_auto && client_leader_reads(d->client) >= IDLE_AUTO_VERSION;
     return leader_knows(d, code);
 }
 

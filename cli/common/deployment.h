@@ -34,6 +34,7 @@ bool deployment_connect(struct deployment *d, int *code);
 bool deployment_send(struct deployment *d, uint64_t check_index, int *code);
 void deployment_close(struct deployment *d);
 
+bool deployment_cluster_is_older(const struct deployment *d, uint32_t version);
 /* True if the leader says that a secret of the function, or its version, does not exist. name gets
  * the secret's name with its namespace. */
 bool deployment_lacks_secret(const struct deployment *d, const struct secret_use *use,

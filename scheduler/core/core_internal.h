@@ -82,6 +82,7 @@ struct core {
     struct instance *instances;
     struct instance *idle; /* of SHELF_IDLE */
     struct wheel watches;
+    struct wheel prewarms;                          /* keep_warm.c */
     struct instance_past pasts[INSTANCE_PASTS_MAX]; /* a ring of those that ended last */
     uint64_t pasts_count;
     struct namespace_state *namespaces;

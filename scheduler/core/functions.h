@@ -69,6 +69,7 @@ struct function_state {
     struct function_state *awake_prev, *awake_next;
     struct handover handover;
     struct trial trial;
+    struct keep_warm *warm; /* NULL unless scaling.idle is auto */
     struct revision_records records;
     struct preemption_claim room;
     struct obstacles obstacles;

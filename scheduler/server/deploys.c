@@ -4,6 +4,7 @@
  * revision: a committed revision's code survives what the commit survives. Schedulers that were
  * away pull the chunks later (chunk_service.c). */
 #include "common/mem.h"
+#include "manifest/keys.h"
 #include "manifest/revision.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/uploads.h"
@@ -246,6 +247,9 @@ static struct status deploy_fill(struct server *s, const struct session *from,
     TRY(function_spec_copy(&job->arena, deploy->spec, &job->spec));
     if (core_cluster_version(s->core) < RATE_REST_VERSION && job->spec.rate_milli > 0) {
         job->spec.rate_rest = 0; /* Its schedulers count in thousandths of a second's work. */
+    }
+    if (core_cluster_version(s->core) < IDLE_AUTO_VERSION) {
+        job->spec.idle_auto = false;
     }
     if (job->spec.image[0] != '\0') {
         /* A name means what it means now; the revision is bound to that version. */

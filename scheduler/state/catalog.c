@@ -130,6 +130,7 @@ void catalog_revision_put(struct catalog *c, struct catalog_function *f, const s
     if (r != NULL) {
         DL_DELETE(f->revisions, r); /* Deployed again: it becomes the newest. */
         DL_APPEND(f->revisions, r);
+        r->spec.idle_auto = spec->idle_auto; /* It is not part of the digest. */
         return;
     }
     r = mem_must(mem_zalloc(1, sizeof *r));

@@ -16,6 +16,7 @@ static uint64_t hash_text(uint64_t h, const char *text)
 /* A specification, made from its rows like the codec, so that no field can be left out. */
 #define ROW_DIGEST_U32(name) h = state_hash(h, &m->name, sizeof m->name);
 #define ROW_DIGEST_U64(name) h = state_hash(h, &m->name, sizeof m->name);
+#define ROW_DIGEST_BOOL(name) h = state_hash(h, &m->name, sizeof m->name);
 #define ROW_DIGEST_STR(name) h = hash_text(h, m->name == NULL ? "" : m->name);
 #define ROW_DIGEST_BYTES(name)                                                                     \
     h = state_hash(state_hash(h, &m->name.size, sizeof m->name.size), m->name.data, m->name.size);

@@ -42,6 +42,7 @@ bool spec_is_sensitive(const struct function_spec *spec)
 
 #define ROW_BYTES_U32(name)
 #define ROW_BYTES_U64(name)
+#define ROW_BYTES_BOOL(name)
 #define ROW_BYTES_STR(name) n += m->name == NULL ? 0 : strlen(m->name);
 #define ROW_BYTES_BYTES(name) n += m->name.size;
 #define ROW_BYTES_F(kind, name) ROW_BYTES_##kind(name)

@@ -66,7 +66,7 @@ static const char tail[] =
     "If a changed `skep.yaml` is among them, the plan cannot tell whether other files changed, and "
     "says `unknown`.\n"
     "Listing the keys requires the `function.deploy` permission. With `-o json`, `changed` says "
-    "whether the revision differs, and\n"
+    "whether the function would change, and\n"
     "`changes` lists `key`, `change`, `old` and `new`. `files` and `missing_secrets` are lists, "
     "too.\n"
     "See also [Deploys and "

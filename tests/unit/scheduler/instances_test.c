@@ -536,6 +536,7 @@ static void no_number_of_a_revision_stops_the_scheduler(void **state)
     use_revision(&spec);
 #define TRY_U32(field) TRY_NUMBER(field)
 #define TRY_U64(field) TRY_NUMBER(field)
+#define TRY_BOOL(field)
 #define TRY_STR(field)
 #define TRY_BYTES(field)
 #define TRY_F(kind, field) TRY_##kind(field)
