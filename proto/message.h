@@ -82,6 +82,13 @@ enum instance_state {
     INSTANCE_ENDED = 4,
 };
 
+/* Where a starting instance is in its node's line of starts, in instance_report.turn. */
+enum instance_turn {
+    TURN_RUNS = 0,     /* or it has not reached the line; older agents always say this */
+    TURN_WAITS = 1,    /* until fewer instances start */
+    TURN_RETURNED = 2, /* it goes on starting, but sleeps or takes long, and others may start */
+};
+
 /* States of a durable invocation, in outcome.state and state_job.state: QUEUED (waiting, delayed or
  * running) -> DONE, DEAD or CANCELED; DEAD -> QUEUED by redrive. */
 enum invocation_state {

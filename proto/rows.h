@@ -89,7 +89,8 @@
 /* gpus: the uuids of the devices that it holds. origin: how it was made, "cold", "restored" or
  * "standby" (restored before anybody asked), and origin_why, why not in a faster way; phases add up
  * to startup_us. gpu_share_millis: of its device, 0: it holds its devices whole. fetch_bytes: of
- * the code and image that its start waits for, of which fetched_bytes have arrived; 0: none. */
+ * the code and image that its start waits for, of which fetched_bytes have arrived; 0: none.
+ * turn: enum instance_turn. */
 #define FIELDS_instance_report(F, L, M)                                                            \
     F(ID, instance)                                                                                \
     F(DIGEST, revision)                                                                            \
@@ -107,7 +108,8 @@
     L(start_phase, phases)                                                                         \
     F(U32, gpu_share_millis)                                                                       \
     F(U64, fetch_bytes)                                                                            \
-    F(U64, fetched_bytes)
+    F(U64, fetched_bytes)                                                                          \
+    F(U32, turn)
 #define FIELDS_attempt_report(F, L, M)                                                             \
     F(ID, invocation)                                                                              \
     F(U32, attempt)                                                                                \
@@ -374,13 +376,15 @@
  * empty, and then gvisor_why; both empty: an agent of before gVisor. probe: the agent takes
  * isolation_check. no_images: why the node cannot mount images; empty when it can, and of agents of
  * before, who do not say. address: where other agents get memory snapshots from this one; empty:
- * nowhere. */
+ * nowhere. processors: how many the machine has, whatever capacity.cpu says; 0: an older agent.
+ * idle_frees_cpu: the agent does not count the CPU of idle instances against a start. */
 #define FIELDS_node_register(F, L, M)                                                              \
     F(U64, boot) F(U32, cpu_millis) F(U64, memory_bytes) L(pair, labels)                           \
     L(instance_report, instances) L(attempt_report, attempts) L(gpu_inventory, gpu)                \
     F(BOOL, walls_said) L(text, walls_not_needed) F(BOOL, egress) F(STR, gvisor)                   \
     F(STR, gvisor_why) F(BOOL, probe) L(snapshot_inventory, snapshots) F(STR, no_images)           \
-    F(STR, address) F(U64, unix_ms) L(attempt_report, finished)
+    F(STR, address) F(U64, unix_ms) L(attempt_report, finished) F(U32, processors)                 \
+    F(BOOL, idle_frees_cpu)
 /* leased: a leader has answered the agent within the lease. refusal: why the agent does not obey
  * the receiver, which leads another cluster; else empty. */
 #define FIELDS_heartbeat(F, L, M)                                                                  \

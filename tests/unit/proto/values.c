@@ -77,7 +77,7 @@ static unsigned later_values(const char *type)
         const char *of, *kind;
     } rows[] = {SINCE_FIELDS(LATER_F, LATER_L)};
     /* since.h does not list the fields of messages. */
-    unsigned count = strcmp(type, "instance_report") == 0 ? 2 : 0; /* of the fetch */
+    unsigned count = strcmp(type, "instance_report") == 0 ? 3 : 0; /* fetch, turn */
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         count += strcmp(rows[i].of, type) == 0 && strcmp(rows[i].kind, "BOOL") != 0;
     }
