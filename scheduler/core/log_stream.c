@@ -133,8 +133,9 @@ static void note_doubts(struct log_stream *s, struct source *c, uint32_t doubts)
 static void announce(struct log_stream *s)
 {
     for (struct source *c = s->announced ? NULL : s->sources; c != NULL; c = c->hh.next) {
+        uint64_t missed = c->chunk == NULL ? 0 : c->chunk->missed; /* It is told with the chunk. */
         if (!c->pushed) {
-            tell(s, c, (struct log_data){.offset = c->offset});
+            tell(s, c, (struct log_data){.offset = c->offset - missed});
         }
     }
     s->announced = true;
@@ -422,7 +423,7 @@ static void chunk_take(struct log_stream *s, struct source *c, const struct log_
     }
     struct chunk *k = mem_must(mem_alloc(sizeof *k + marks * sizeof k->marks[0] + size));
     *k = (struct chunk){.offset = d->offset,
-                        .missed = d->missed,
+                        .missed = d->missed < d->offset ? d->missed : d->offset,
                         .attempt = d->attempt,
                         .data = bytes_of(memcpy(k->marks + marks, d->data.data, size), size),
                         .marks_count = marks};

@@ -16,7 +16,7 @@ struct fixture {
     struct log_stream *stream;
     struct log_cursor cursor;
     size_t logs, lines, logs_max, congested_at;
-    uint64_t floor_ms, silent, deleted_ms;
+    uint64_t floor_ms, silent, deleted_ms, overwritten, missed;
     bool running;
     struct {
         uint64_t peer;
@@ -47,6 +47,7 @@ static void on_tell(void *data, const struct log_data *answer)
         assert_true(status_is_ok(buffer_append(&f->notes, d.message, strlen(d.message))));
     }
     (void)log_cursor_take(&f->cursor, &d);
+    f->missed += d.missed;
     assert_int_equal(d.data.size, answer->data.size); /* Nothing is sent twice. */
     assert_true(status_is_ok(buffer_append(&f->text, d.data.data, d.data.size)));
 }
@@ -75,8 +76,13 @@ static void list(struct fixture *f, uint64_t peer, uint32_t tail_lines)
     log_stream_answer(f->stream, &node, &d, 0);
 }
 
-static void chunk(struct fixture *f, uint64_t peer, const struct logs *r)
+static void chunk(struct fixture *f, uint64_t peer, struct logs *r)
 {
+    uint64_t missed = r->offset < f->overwritten ? f->overwritten - r->offset : 0;
+    r->offset += missed;
+    r->max_bytes = r->offset + r->max_bytes > f->lines * LINE_BYTES
+                       ? (uint32_t)(f->lines * LINE_BYTES - r->offset)
+                       : r->max_bytes;
     static char text[LOG_CHUNK_BYTES_MAX + 4 * LINE_BYTES];
     static struct log_mark marks[LOG_CHUNK_BYTES_MAX];
     size_t n = r->instance.low, first = r->offset / LINE_BYTES, count = 0;
@@ -96,6 +102,7 @@ static void chunk(struct fixture *f, uint64_t peer, const struct logs *r)
     log_stream_answer(f->stream, &node,
                       &(struct log_data){.instance = r->instance,
                                          .offset = r->offset,
+                                         .missed = missed,
                                          .data = bytes_of(text + r->offset % LINE_BYTES, size),
                                          .marks = marks,
                                          .marks_count = count},
@@ -106,7 +113,7 @@ static void run(struct fixture *f)
 {
     while (f->asks_count > 0) {
         uint64_t peer = f->asks[--f->asks_count].peer;
-        const struct logs r = f->asks[f->asks_count].request;
+        struct logs r = f->asks[f->asks_count].request;
         if (peer != f->silent && r.list) {
             list(f, peer, r.tail_lines);
         } else if (peer != f->silent) {
@@ -166,6 +173,18 @@ static void hundreds_of_logs_are_merged_by_time_in_bounded_memory(void **state)
     assert_true(done(f));
     assert_int_equal(f->notes.size, 0);
     assert_in_range(f->held_max, 1, BYTES_MAX + BYTES_MAX / 2);
+}
+
+static void overwritten_bytes_are_counted_once(void **state)
+{
+    struct fixture *f = *state;
+    f->overwritten = 3 * LINE_BYTES;
+    f->congested_at = LINE_BYTES;
+    request(f, (struct logs){0});
+    f->congested_at = 0;
+    request(f, (struct logs){0});
+    expect_lines(f, 3 * f->logs);
+    assert_int_equal(f->missed, f->logs * f->overwritten);
 }
 
 static void a_slow_reader_pauses_the_stream(void **state)
@@ -286,6 +305,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(hundreds_of_logs_are_merged_by_time_in_bounded_memory),
+        T(overwritten_bytes_are_counted_once),
         T(a_slow_reader_pauses_the_stream),
         T(a_resumed_request_loses_and_repeats_nothing),
         T(following_goes_on_from_no_instance_and_across_a_lost_node),
