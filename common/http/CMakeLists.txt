@@ -26,5 +26,6 @@ skep_library(skep_http
     h2.c
     server.c
     session.c
+    target.c
     words.c
   LINK skep_common skep_net PkgConfig::libuv PkgConfig::openssl PkgConfig::libnghttp2 llhttp)

@@ -116,3 +116,12 @@ struct status http_context_new(const char *chain_pem, const char *key_pem, SSL_C
     }
     return s;
 }
+
+int64_t http_server_certificate_expiry_s(const struct http_server *s)
+{
+    const X509 *certificate = s->context != NULL ? SSL_CTX_get0_certificate(s->context) : NULL;
+    struct tm end;
+    return certificate != NULL && ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) == 1
+               ? (int64_t)timegm(&end)
+               : 0;
+}

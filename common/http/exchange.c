@@ -2,6 +2,7 @@
 #include "common/http/session.h"
 
 #include "common/check.h"
+#include "common/http/target.h"
 #include "common/mem.h"
 
 #include <stdarg.h>
@@ -38,6 +39,7 @@ struct http_exchange *http_exchange_new(struct http_session *s, size_t headers_c
                     .length = -1,
                     .body_bytes_max = s->shared->config.limits.body_bytes_max},
         .session = s,
+        .rate_received = s->received,
         .rate_ms = s->shared->now_ms,
         .bytes = bytes,
         .text = (char *)(x->headers + headers_count),
@@ -345,16 +347,8 @@ void http_exchange_refuse(struct http_exchange *x, enum http_cause cause, unsign
 /* --- the request --- */
 
 /* What is wrong with the head, or NULL. */
-static const char *head_fault(const struct http_request *r, const char *target)
+static const char *head_fault(const struct http_request *r)
 {
-    if (target[0] != '/') {
-        return "the request's target does not begin with a slash";
-    }
-    for (const unsigned char *c = (const unsigned char *)target; *c != '\0'; c++) {
-        if (*c <= ' ' || *c >= 0x7f || *c == '#') {
-            return "the request's target has a character that must be percent-encoded";
-        }
-    }
     if (r->host == NULL) {
         return "the request has no Host header";
     }
@@ -391,7 +385,9 @@ void http_exchange_begin(struct http_exchange *x, char *target)
 {
     struct http_shared *shared = x->session->shared;
     struct http_request *r = &x->request;
-    const char *fault = head_fault(r, target);
+    struct http_target parts;
+    const char *fault = http_target_split(target, &parts);
+    fault = fault != NULL ? fault : head_fault(r);
     const char *expect = http_header_find(r, "expect");
     if (fault != NULL) {
         http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400, "%s", fault);
@@ -401,12 +397,9 @@ void http_exchange_begin(struct http_exchange *x, char *target)
         http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 417, "Expect can only be 100-continue");
         return;
     }
-    char *mark = strchr(target, '?');
-    if (mark != NULL) {
-        *mark = '\0';
-        r->query = mark + 1;
-    }
-    r->path = target;
+    r->path = parts.path;
+    r->query = parts.query;
+    r->host = parts.host != NULL ? parts.host : r->host;
     x->expects = expect != NULL && !x->whole;
     x->owned = x->session->served = true;
     shared->stats.requests++;
@@ -430,6 +423,8 @@ void http_exchange_body(struct http_exchange *x, struct bytes piece)
 {
     struct http_shared *shared = x->session->shared;
     x->received += piece.size;
+    x->session->received += piece.size;
+    x->session->received_ms = shared->now_ms;
     if (x->answered || !body_fits(x, x->received, piece.size)) {
         return;
     }

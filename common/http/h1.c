@@ -33,6 +33,7 @@ struct h1 {
     bool after_cr;         /* the framing so far ends with one */
 };
 
+#define METHOD_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 #define PUT(s, literal) http_session_put(s, literal, sizeof(literal) - 1)
 
 /* --- llhttp's callbacks; each text of a head comes in one piece, inside the exchange's copy --- */
@@ -286,6 +287,11 @@ static void head_take(struct h1 *h, struct bytes head)
     h->in_head = true;
     llhttp_errno_t error = llhttp_execute(&h->parser, x->text, head.size);
     h->in_head = false;
+    if (error == HPE_INVALID_METHOD && x->text[strspn(x->text, METHOD_CHARACTERS)] == ' ') {
+        h->last = true;
+        http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 501, "the request's method is unknown");
+        return;
+    }
     if ((error != HPE_OK && error != HPE_PAUSED) || h->target == NULL) {
         parser_refuse(h, x, "head");
         return;

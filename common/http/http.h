@@ -47,8 +47,8 @@ struct http_limits {
     unsigned half_open_max;   /* 1,024 without a first whole head; one more ends the oldest */
     unsigned head_ms;         /* 10 s for the handshake, and as long for a head; then 408 */
     unsigned idle_ms;         /* 75 s between requests */
-    unsigned rate_ms;         /* 10 s, in each of which a body or an answer must move ... */
-    unsigned rate_bytes;      /* ... 10 KiB; else 408, or the client is let go */
+    unsigned rate_ms;         /* 10 s, in each of which a connection's bodies must move ... */
+    unsigned rate_bytes;      /* ... 10 KiB, else 408; so must its answers, else it is closed */
     unsigned stop_ms;         /* 20 s that http_server_stop waits for requests */
 };
 
@@ -61,9 +61,10 @@ struct http_header {
 /* The texts live as long as the request. */
 struct http_request {
     const char *method; /* "GET"; the library leaves out the body of an answer to "HEAD" */
-    const char *path;   /* begins with '/'; visible ASCII, not percent-decoded, without the query */
-    const char *query;  /* behind the '?', not decoded; "" when there is none */
-    const char *host;   /* Host or :authority, as sent; "" only in HTTP/1.0 */
+    /* begins with '/'; visible ASCII, normalized (target.h), without the query */
+    const char *path;
+    const char *query;   /* behind the '?', not decoded; "" when there is none */
+    const char *host;    /* of an absolute target, Host or :authority; "" only in HTTP/1.0 */
     const char *address; /* the client's: "192.0.2.1:51234", "[2001:db8::1]:51234" */
     const struct http_header *headers;
     size_t headers_count;
@@ -118,7 +119,7 @@ const char *http_status_text(unsigned status);
 
 /* Why the library itself refuses a request or ends a connection: the name, and a metric's label. */
 #define HTTP_CAUSES(X)                                                                             \
-    X(MALFORMED, "malformed") /* 400, 417 */                                                       \
+    X(MALFORMED, "malformed") /* 400, 417, 501 */                                                  \
     X(HEAD_SIZE, "head_size") /* 414, 431 */                                                       \
     X(BODY_SIZE, "body_size") /* 413 */                                                            \
     X(SLOW, "slow")           /* 408, or a handshake that does not end */                          \
@@ -188,6 +189,9 @@ NODISCARD struct status http_server_new(uv_loop_t *loop, const struct http_confi
  * INVALID with the reason; the one before stays then. */
 NODISCARD struct status http_server_certificate_put(struct http_server *s, const char *chain_pem,
                                                     const char *key_pem, struct errmsg *msg);
+
+/* The Unix time at which that certificate expires; 0 without a certificate. */
+int64_t http_server_certificate_expiry_s(const struct http_server *s);
 
 enum http_transport {
     HTTP_TLS,   /* needs a certificate first */

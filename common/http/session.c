@@ -107,18 +107,38 @@ bool http_session_wants_input(const struct http_session *s)
     return !session_runs(s) || s->protocol->wants_input(s);
 }
 
-static void body_judge(struct http_exchange *x, bool reading)
+/* The rate is the connection's: an HTTP/2 client may send its bodies one after the other. */
+static bool body_is_slow(struct http_exchange *x)
 {
-    struct http_shared *shared = x->session->shared;
-    const struct http_limits *limits = &shared->config.limits;
-    if (!reading || x->received - x->rate_received >= limits->rate_bytes) {
-        x->rate_received = x->received;
-        x->rate_ms = shared->now_ms;
-    } else if (shared->now_ms - x->rate_ms > limits->rate_ms) {
+    const struct http_session *s = x->session;
+    const struct http_limits *limits = &s->shared->config.limits;
+    if (!s->protocol->wants_input(s) || s->received - x->rate_received >= limits->rate_bytes) {
+        x->rate_received = s->received;
+        x->rate_ms = s->shared->now_ms;
+    }
+    return s->shared->now_ms - x->rate_ms > limits->rate_ms;
+}
+
+static void body_judge(struct http_exchange *x)
+{
+    const struct http_limits *limits = &x->session->shared->config.limits;
+    if (body_is_slow(x)) {
         http_exchange_refuse(x, HTTP_CAUSE_SLOW, 408,
                              "the body arrives too slowly: less than %u bytes in %u ms",
                              limits->rate_bytes, limits->rate_ms);
     }
+}
+
+/* For an HTTP/2 stream whose answer has left before the end of its body. The body is dropped while
+ * it arrives, because Java's HttpClient reads the answer only after its upload, and hangs on a
+ * reset. The reset never comes at once, because curl 7.88 would drop the answer. */
+static bool reset_is_due(struct http_exchange *x)
+{
+    const struct http_session *s = x->session;
+    int64_t answered_ms = s->shared->now_ms - x->written_ms;
+    bool silent = s->shared->now_ms - s->received_ms > HTTP_RESET_MS;
+    bool endless = x->received > HTTP_DROP_BYTES_MAX && answered_ms > HTTP_DROP_MS_MAX;
+    return (body_is_slow(x) || silent || endless) && answered_ms > HTTP_RESET_MS;
 }
 
 static void quiet_judge(struct http_session *s)
@@ -146,10 +166,9 @@ void http_session_tick(struct http_session *s)
     struct http_exchange *x;
     DL_FOREACH(s->exchanges, x) {
         if (!x->whole && (!x->answered || x->discard)) {
-            body_judge(x, s->protocol->wants_input(s));
-        } else if (x->sent && s->head_ms < 0 && s->shared->now_ms - x->written_ms > HTTP_RESET_MS) {
-            /* Not at once: curl 7.88 would drop the answer. Not within a head: its end would go
-             * unseen. */
+            body_judge(x);
+        } else if (x->sent && s->head_ms < 0 && reset_is_due(x)) {
+            /* Not within a head: its end would go unseen. */
             http_exchange_abort(x);
         }
         if (x->events && !x->ended && s->shared->now_ms - x->written_ms >= HTTP_SILENCE_MS) {

@@ -21,7 +21,10 @@ enum {
     HTTP_DISCARD_BYTES_MAX =
         64 << 10,                /* of a refused body are read, so that the connection stays */
     HTTP_SILENCE_MS = 15 * 1000, /* of an event stream, until a comment is sent */
-    HTTP_RESET_MS = 1000,        /* from an answer until HTTP/2 cuts the body that it refused */
+    HTTP_RESET_MS = 1000,        /* of silence, until HTTP/2 resets a body that it refused */
+    /* A refused body that keeps arriving is reset once it has exceeded both. */
+    HTTP_DROP_BYTES_MAX = 16 << 20,
+    HTTP_DROP_MS_MAX = 30 * 1000,
     HTTP_FIELDS_MAX = HTTP_ANSWER_HEADERS_MAX + 3,
 };
 
@@ -60,7 +63,7 @@ struct http_exchange {
     bool discard; /* answered, and the rest of the body is read all the same */
     struct buffer body;
     uint64_t received;           /* of the body, kept or not */
-    uint64_t rate_received;      /* ... at rate_ms */
+    uint64_t rate_received;      /* what the session had received at rate_ms */
     int64_t rate_ms, written_ms; /* since when the body's rate counts; a stream's last write */
     size_t queue_bytes_max;      /* of a stream */
     uint64_t turn;               /* of the session, at a stream's last write */
@@ -114,6 +117,8 @@ struct http_session {
     size_t unsent;        /* the connection says: taken, and not with the kernel yet */
     size_t pending_bytes; /* of all exchanges */
     size_t heads_bytes;   /* their own memory */
+    uint64_t received;    /* of all bodies, kept or not */
+    int64_t received_ms;  /* when that last grew */
     uint64_t turn;        /* counts pumps */
     int64_t quiet_ms;     /* since when there is no exchange */
     int64_t head_ms;      /* since when a head is incomplete; -1: none is */

@@ -112,6 +112,12 @@ class Requests(Case):
             self.assertRegex(answer.headers["date"], r"^\w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d GMT$")
             self.assertEqual(answer.headers["x-all"], "yes")
 
+    def test_an_absolute_target_replaces_the_host_header(self) -> None:
+        self.serve()
+        client = self.h1()
+        client.send(head("GET", "http://other:1/%69nspect?a"))
+        self.assertEqual(client.answer().body.split(b"|")[:4], [b"GET", b"/inspect", b"a", b"other:1"])
+
     def test_answers_without_a_body_and_headers_that_would_forge_one(self) -> None:
         self.serve()
         one, two = self.h1(), self.h2()
@@ -244,7 +250,8 @@ class BadRequests(Case):
             (head("GET", "/" + "a" * 20_000), 414, "more than 16 KiB"),
             (head("GET", "/\xe4"), 400, "url"),
             (head("CONNECT", "test:1"), 400, "slash"),
-            (head("FETCH", "/hello"), 400, "method"),
+            (head("FETCH", "/hello"), 501, "method"),
+            (head("G(T", "/hello"), 400, "method"),
             (b"GET /hello HTTP/2.0\r\n\r\n", 400, "HTTP/1.1"),
             (b"\x16\x03\x01", 400, "not TLS"),
             (chunked + b"z\r\n", 400, "chunk size"),

@@ -76,6 +76,114 @@ static void a_body_may_take_any_time_at_the_rate_and_not_a_byte_less(void **stat
     assert_true(holds(&session.out, "\r\n\r\nthe body arrives too slowly"));
 }
 
+/* ---- HTTP/2 ---- */
+
+enum { FRAME_DATA = 0, FRAME_HEADERS = 1, FRAME_RESET = 3, FRAME_BYTES = 16 << 10 };
+
+static void frame_feed(uint8_t type, uint8_t stream, const void *payload, size_t size)
+{
+    const uint8_t end_headers = type == FRAME_HEADERS ? 4 : 0;
+    const uint8_t head[] = {0,     (uint8_t)(size >> 8), (uint8_t)size, type, end_headers, 0, 0, 0,
+                            stream};
+    http_session_feed(&session, bytes_of(head, sizeof head));
+    http_session_feed(&session, bytes_of(payload, size));
+}
+
+static bool stream_was_sent(uint8_t type)
+{
+    const uint8_t *out = session.out.data;
+    for (size_t at = 0; at < session.out.size; at += 9 + (size_t)(out[at + 1] << 8 | out[at + 2])) {
+        if (out[at + 3] == type) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void on_head(void *data, struct http_request *r)
+{
+    (void)data;
+    request = r;
+}
+
+/* Streams 1 and 3 have begun a POST; `request` is the latter. */
+static int uploads_setup(void **state)
+{
+    static const uint8_t post[] = {0x83, 0x87, 0x84, 0x01, 1, 'a'};
+    (void)state;
+    http_shared_init(&shared, &(struct http_config){.on_head = on_head, .on_request = on_request},
+                     on_wake);
+    assert_true(status_is_ok(http_session_open(&session, &shared, &http_h2, "test", true)));
+    feed("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+    frame_feed(4, 0, NULL, 0);
+    frame_feed(FRAME_HEADERS, 1, post, sizeof post);
+    frame_feed(FRAME_HEADERS, 3, post, sizeof post);
+    assert_int_equal(shared.stats.requests, 2);
+    return 0;
+}
+
+/* Sends that much of a body in each of so many seconds. False: a stream was reset. */
+static bool upload(uint8_t stream, size_t bytes, int seconds)
+{
+    static const uint8_t piece[FRAME_BYTES];
+    for (int i = 0; i < seconds; i++) {
+        for (size_t at = 0; at < bytes; at += sizeof piece) {
+            frame_feed(FRAME_DATA, stream, piece,
+                       bytes - at < sizeof piece ? bytes - at : sizeof piece);
+            http_session_pump(&session);
+        }
+        pass_ms(1000);
+        if (stream_was_sent(FRAME_RESET)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void refuse(void)
+{
+    http_respond(request, &(struct http_answer){.status = 401});
+    pass_ms(0);
+    assert_true(stream_was_sent(FRAME_HEADERS));
+}
+
+static void a_body_may_wait_behind_another_while_the_connection_is_busy(void **state)
+{
+    (void)state;
+    assert_true(upload(1, FRAME_BYTES, 60));
+    assert_int_equal(shared.stats.requests, 2);
+    pass_ms(10 * 1000 + 1);
+    assert_int_equal(shared.stats.refusals_total[HTTP_CAUSE_SLOW], 2);
+}
+
+static void a_refused_body_is_dropped_until_it_stops(void **state)
+{
+    (void)state;
+    refuse();
+    assert_true(upload(3, FRAME_BYTES, 100));
+    assert_int_equal(shared.stats.bodies_bytes, 0);
+    pass_ms(1);
+    assert_true(stream_was_sent(FRAME_RESET));
+}
+
+static void a_refused_body_may_not_trickle(void **state)
+{
+    (void)state;
+    refuse();
+    assert_true(upload(3, 1, 10));
+    assert_false(upload(3, 1, 1));
+}
+
+static void a_refused_body_may_not_be_endless(void **state)
+{
+    (void)state;
+    refuse();
+    assert_true(upload(3, HTTP_DROP_BYTES_MAX / 32, 32));
+    assert_false(upload(3, FRAME_BYTES, 1));
+}
+
+/* ---- Both versions ---- */
+
 static void an_old_upload_gives_its_memory_to_a_new_one(void **state)
 {
     (void)state;
@@ -160,7 +268,12 @@ static void an_event_is_appended_whole_or_not_at_all(void **state)
 int main(void)
 {
 #define WITH_SESSION(test) cmocka_unit_test_setup_teardown(test, session_setup, session_teardown)
+#define WITH_UPLOADS(test) cmocka_unit_test_setup_teardown(test, uploads_setup, session_teardown)
     const struct CMUnitTest tests[] = {
+        WITH_UPLOADS(a_body_may_wait_behind_another_while_the_connection_is_busy),
+        WITH_UPLOADS(a_refused_body_is_dropped_until_it_stops),
+        WITH_UPLOADS(a_refused_body_may_not_trickle),
+        WITH_UPLOADS(a_refused_body_may_not_be_endless),
         WITH_SESSION(a_body_may_take_any_time_at_the_rate_and_not_a_byte_less),
         WITH_SESSION(an_old_upload_gives_its_memory_to_a_new_one),
         WITH_SESSION(a_head_that_trickles_gains_no_time),
