@@ -174,6 +174,11 @@ struct status date_parse(const char *text, uint64_t *unix_ms, struct errmsg *msg
     text_quote(text, strlen(text), quoted);
     (void)snprintf(zoned, sizeof zoned, "%.40sZ", text);
     uint64_t ignored;
+    if (text[0] == '@' && text[1] != '\0' && text[1 + strspn(text + 1, "0123456789")] == '\0') {
+        return status_fail(msg, STATUS_INVALID,
+                           "\"%s\" is after the year %d: @ takes seconds, not milliseconds", quoted,
+                           DATE_YEAR_MAX);
+    }
     if (parse(zoned, &ignored)) {
         return status_fail(msg, STATUS_INVALID,
                            "\"%s\" has no time zone; append Z for UTC, or an offset such as +01:00",
@@ -181,6 +186,19 @@ struct status date_parse(const char *text, uint64_t *unix_ms, struct errmsg *msg
     }
     return status_fail(msg, STATUS_INVALID,
                        "\"%s\" is not a time such as 2027-01-31T08:30:00Z (RFC 3339)", quoted);
+}
+
+struct status date_check_unit(uint64_t unix_ms, struct errmsg *msg)
+{
+    const uint64_t earliest_ms = UINT64_C(100000000000);
+    if (unix_ms >= earliest_ms && unix_ms < 1000 * earliest_ms) {
+        return status_ok();
+    }
+    char date[DATE_STRING_BYTES];
+    date_format(unix_ms, date);
+    return unix_ms < earliest_ms
+               ? status_fail(msg, STATUS_INVALID, "the time is %s, decades ago", date)
+               : status_fail(msg, STATUS_INVALID, "the time is thousands of years ahead");
 }
 
 void date_format(uint64_t unix_ms, char out[DATE_STRING_BYTES])

@@ -99,6 +99,10 @@ static struct status time_options(const struct options *o, struct spawn *s, stru
     }
     if (o->at != NULL) {
         TRY(status_prefix(msg, date_parse(o->at, &s->at_ms, msg), "--at"));
+        if (s->at_ms != 0) {
+            TRY(status_prefix(msg, date_check_unit(s->at_ms, msg),
+                              "--at takes a date or Unix time in @SECONDS, not a delay (--delay)"));
+        }
         if (s->at_ms + PAST_MS < clock_unix_ms(clock_real())) {
             (void)fprintf(stderr, "skep: --at %.40s has passed: it runs immediately\n", o->at);
         }

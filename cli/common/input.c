@@ -81,7 +81,7 @@ struct status when_parse(const char *option, const char *text, uint64_t *out, st
     if (text == NULL) {
         return status_ok();
     }
-    if (strchr(text, 'T') != NULL || strchr(text, '-') != NULL) {
+    if (text[0] == '@' || strchr(text, 'T') != NULL || strchr(text, '-') != NULL) {
         return status_prefix(msg, date_parse(text, out, msg), "%s", option);
     }
     TRY(duration_of(option, text, 0, &ago_ms, msg));

@@ -9,6 +9,7 @@ struct raw_http {
     char *listen;
     char *certificate;
     char *key;
+    char *shutdown_timeout;
 };
 
 struct raw_web {
@@ -31,6 +32,7 @@ static const cyaml_schema_field_t http_fields[] = {
     YAMLDOC_TEXT("listen", struct raw_http, listen),
     YAMLDOC_TEXT("certificate", struct raw_http, certificate),
     YAMLDOC_TEXT("key", struct raw_http, key),
+    YAMLDOC_TEXT("shutdown_timeout", struct raw_http, shutdown_timeout),
     CYAML_FIELD_END,
 };
 
@@ -64,6 +66,11 @@ static const struct text_row web_texts[] = {
     WEB_TEXT("http.key", TEXT_PATH, http.key, http_key),
 };
 
+static const struct yamldoc_number web_numbers[] = {
+    YAMLDOC_NUMBER("http.shutdown_timeout", struct raw_web, http.shutdown_timeout, UNIT_DURATION, 0,
+                   CONFIG_WEB_SHUTDOWN_MS_MAX, struct web_config, http_shutdown_timeout_ms),
+};
+
 void web_config_close(struct web_config *c)
 {
     if (c == NULL) {
@@ -85,6 +92,8 @@ static struct status web_fill(const struct yamldoc *d, struct raw_web *raw, stru
                               struct errmsg *msg)
 {
     TRY(config_texts_take(d, web_texts, sizeof web_texts / sizeof web_texts[0], raw, c, msg));
+    c->http_shutdown_timeout_ms = CONFIG_WEB_SHUTDOWN_MS_DEFAULT;
+    TRY(yamldoc_numbers(d, web_numbers, sizeof web_numbers / sizeof web_numbers[0], raw, c, msg));
     for (uint32_t i = 0; i < raw->schedulers_count; i++) {
         char path[YAMLDOC_PATH_BYTES];
         (void)snprintf(path, sizeof path, "schedulers[%u]", i);

@@ -7,6 +7,8 @@
 #include "common/config/config.h"
 
 #define CONFIG_WEB_LISTEN_DEFAULT "0.0.0.0:8443"
+/* TimeoutStopSec of skep-web.service is above the maximum. */
+enum { CONFIG_WEB_SHUTDOWN_MS_DEFAULT = 20 * 1000, CONFIG_WEB_SHUTDOWN_MS_MAX = 3600 * 1000 };
 
 struct web_config {
     struct name cluster;
@@ -18,6 +20,7 @@ struct web_config {
     char *http_listen;
     char *http_certificate; /* with http_key; NULL: clients are shown the identity's */
     char *http_key;
+    uint64_t http_shutdown_timeout_ms; /* how long a stop waits for open requests */
     struct config_log log;
 };
 

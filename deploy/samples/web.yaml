@@ -19,5 +19,7 @@ http:
   # A certificate that browsers trust, instead of the one from the cluster's CA.
   # certificate: /etc/skep/web/fullchain.pem
   # key: /etc/skep/web/privkey.pem
+  # How long a stop waits for running calls. The port is closed meanwhile.
+  # shutdown_timeout: 20s
 
 # log: {level: info, format: json}

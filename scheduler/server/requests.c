@@ -145,6 +145,17 @@ static void on_cancel(struct server *s, struct session *from, const struct messa
     to_core(s, from, m);
 }
 
+/* skep-web checks for a leader with an empty forward, since its health check has no token. */
+static void on_forward(struct server *s, struct session *from, const struct message *m)
+{
+    if (m->forward.credential[0] == '\0' && m->forward.message.size == 0) {
+        session_reply(s, from, m->request, core_is_leader(s->core) ? STATUS_OK : STATUS_NOT_LEADER,
+                      "");
+    } else {
+        forwards_receive(s, from, m);
+    }
+}
+
 static void route(struct server *s, struct session *from, const struct message *m)
 {
     static server_handler *const receivers[MESSAGE_TYPE_COUNT_] = {
@@ -153,7 +164,7 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_OUTCOME_QUERY] = to_core,
         [MESSAGE_CALL] = to_core,
         [MESSAGE_CALL_CANCEL] = on_cancel,
-        [MESSAGE_FORWARD] = forwards_receive,
+        [MESSAGE_FORWARD] = on_forward,
         [MESSAGE_CHUNK_QUERY] = chunks_receive,
         [MESSAGE_CHUNK_MISSING] = deploys_receive_missing,
         [MESSAGE_CHUNK_PUT] = chunks_receive,

@@ -1,6 +1,6 @@
 # skep-web links nothing of the scheduler: no Raft, no state, no payload store.
 skep_library(scheduler_web_json
-  SOURCES json_in.c json_out.c log_event_id.c params.c
+  SOURCES etags.c json_in.c json_out.c log_event_id.c params.c
   LINK skep_message skep_common)
 
 skep_library(scheduler_web_upstream

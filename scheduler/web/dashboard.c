@@ -86,7 +86,8 @@ static struct status context_serve(struct dashboard *d, const struct context *k,
                                       .schedulers = k->schedulers,
                                       .schedulers_count = k->schedulers_count,
                                       .identity = {.ca = k->ca, .cert = k->cert, .key = k->key},
-                                      .http_listen = listen};
+                                      .http_listen = listen,
+                                      .http_shutdown_timeout_ms = CONFIG_WEB_SHUTDOWN_MS_DEFAULT};
     const struct web_plan plan = {
         .config = &config, .own_token = d->token, .listening = on_listening, .data = d};
     return web_run(&plan, msg);

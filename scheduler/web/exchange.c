@@ -222,6 +222,8 @@ void problem_respond(struct http_request *r, const struct problem *p)
         header = (struct http_header){"www-authenticate", "Bearer realm=\"skep\""};
     } else if (p->allow != NULL) {
         header = (struct http_header){"allow", p->allow};
+    } else if (p->status == 415) {
+        header = (struct http_header){"accept-encoding", "identity"};
     }
     problem_write(&o, p);
     http_respond(r,

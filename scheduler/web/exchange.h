@@ -6,6 +6,7 @@
 #define SCHEDULER_WEB_EXCHANGE_H
 
 #include "common/http/http.h"
+#include "common/pki/identity.h"
 #include "scheduler/web/json_in.h"
 #include "scheduler/web/json_out.h"
 #include "scheduler/web/params.h"
@@ -26,6 +27,8 @@ struct front {
     struct upstream *upstream;
     struct http_server *http;
     const char *name;
+    const struct identity *identity; /* of the certificate from the cluster's CA */
+    int64_t http_expiry_s;           /* Unix time at which http.certificate expires; 0: not set */
     /* Of `skep dashboard`: the one token that is let in, to speak by our own certificate. NULL:
      * each token goes to the leader. */
     const char *own_token;

@@ -50,30 +50,75 @@ static size_t digits_skip(struct parser *p)
     return p->at - from;
 }
 
+/* False beyond 64 bits. */
+static bool digit_append(uint64_t *number, unsigned digit)
+{
+    return !__builtin_mul_overflow(*number, 10U, number) &&
+           !__builtin_add_overflow(*number, digit, number);
+}
+
+/* Behind the 'e'. An exponent stops growing where no text has that many digits. */
+static bool exponent_read(struct parser *p, int64_t *out)
+{
+    bool negative = take(p, "-");
+    p->at += !negative && peek(p) == '+';
+    size_t from = p->at, count = digits_skip(p);
+    int64_t value = 0;
+    for (size_t i = from; i < p->at && value < INT32_MAX; i++) {
+        value = value * 10 + (p->text.data[i] - '0');
+    }
+    *out = negative ? -value : value;
+    return count > 0;
+}
+
+/* Is the number whole, exactly and within 64 bits? Its decimal point stands after `before` digits,
+ * wherever the text has it. */
+static bool whole_of(struct bytes digits, int64_t before, uint64_t *out)
+{
+    uint64_t number = 0;
+    for (size_t i = 0; i < digits.size; i++) {
+        unsigned digit = (unsigned)(digits.data[i] - '0');
+        if (digits.data[i] != '.' && (before-- > 0 ? !digit_append(&number, digit) : digit != 0)) {
+            return false;
+        }
+    }
+    for (; before > 0 && number != 0; before--) {
+        if (!digit_append(&number, 0)) {
+            return false;
+        }
+    }
+    *out = number;
+    return true;
+}
+
 static struct status number_read(struct parser *p, struct json_in *v)
 {
-    bool whole = !take(p, "-");
+    bool negative = take(p, "-");
     size_t from = p->at, count = digits_skip(p);
     if (count == 0 || (count > 1 && p->text.data[from] == '0')) {
         p->at = from;
         return wrong(p, "a value is expected");
     }
-    for (size_t i = from; i < p->at && whole; i++) {
-        whole = !__builtin_mul_overflow(v->number, 10U, &v->number) &&
-                !__builtin_add_overflow(v->number, p->text.data[i] - '0', &v->number);
-    }
-    from = p->at;
     if (take(p, ".") && digits_skip(p) == 0) {
         return wrong(p, "a digit is expected");
     }
-    if (take(p, "e") || take(p, "E")) {
-        p->at += peek(p) == '+' || peek(p) == '-';
-        if (digits_skip(p) == 0) {
-            return wrong(p, "a digit is expected");
-        }
+    const struct bytes digits = bytes_of(p->text.data + from, p->at - from);
+    int64_t exponent = 0;
+    if ((take(p, "e") || take(p, "E")) && !exponent_read(p, &exponent)) {
+        return wrong(p, "a digit is expected");
     }
-    v->kind = whole && p->at == from ? JSON_IN_WHOLE : JSON_IN_NUMBER;
+    bool whole = !negative && whole_of(digits, (int64_t)count + exponent, &v->number);
+    v->kind = whole ? JSON_IN_WHOLE : JSON_IN_NUMBER;
     return status_ok();
+}
+
+bool json_in_whole(struct bytes text, uint64_t *out)
+{
+    struct parser p = {.text = text};
+    struct json_in v = {0};
+    bool whole = status_is_ok(number_read(&p, &v)) && p.at == text.size && v.kind == JSON_IN_WHOLE;
+    *out = whole ? v.number : *out;
+    return whole;
 }
 
 /* ---- Strings ---- */
@@ -210,6 +255,7 @@ static struct status value_read(struct parser *p, struct json_in *v)
 struct level {
     struct json_in *owner;
     struct json_in **next;
+    bool begun; /* a member has been read */
 };
 
 static struct status member_read(struct parser *p, struct level *in, struct json_in **out)
@@ -221,25 +267,29 @@ static struct status member_read(struct parser *p, struct level *in, struct json
     if (v == NULL) {
         return status_fail(p->msg, STATUS_NOMEM, "out of memory");
     }
-    *in->next = v;
-    in->next = &v->next;
-    in->owner->count++;
-    *out = v;
-    if (in->owner->kind == JSON_IN_OBJECT) {
+    bool keyed = in->owner->kind == JSON_IN_OBJECT;
+    if (keyed) {
         TRY(key_read(p, &v->key));
     }
-    return value_read(p, v);
+    TRY(value_read(p, v));
+    if (!keyed || v->kind != JSON_IN_NULL) {
+        *in->next = v;
+        in->next = &v->next;
+        in->owner->count++;
+    }
+    in->begun = true;
+    *out = v;
+    return status_ok();
 }
 
 /* Reads closing brackets, and the comma before the next member. */
 static struct status levels_close(struct parser *p, const struct level *levels, size_t *depth)
 {
     for (; *depth > 0; --*depth) {
-        const struct json_in *owner = levels[*depth].owner;
-        bool list = owner->kind == JSON_IN_LIST;
+        bool list = levels[*depth].owner->kind == JSON_IN_LIST;
         blanks_skip(p);
         if (!take(p, list ? "]" : "}")) {
-            return owner->count == 0 || take(p, ",")
+            return !levels[*depth].begun || take(p, ",")
                        ? status_ok()
                        : wrong(p, list ? "',' or ']' is expected" : "',' or '}' is expected");
         }
@@ -252,8 +302,12 @@ struct status json_in_parse(struct bytes text, struct arena *a, const struct jso
 {
     struct parser p = {.text = text, .arena = a, .msg = msg};
     struct json_in top = {.kind = JSON_IN_LIST};
-    struct level levels[JSON_IN_DEPTH_MAX + 1] = {{&top, &top.first}};
+    struct level levels[JSON_IN_DEPTH_MAX + 1] = {{.owner = &top, .next = &top.first}};
     size_t depth = 0;
+    if (take(&p, "\xFF\xFE") || take(&p, "\xFE\xFF")) {
+        return status_fail(msg, STATUS_INVALID, "JSON: the text is UTF-16; send UTF-8");
+    }
+    (void)take(&p, "\xEF\xBB\xBF");
     do {
         struct json_in *v = &top;
         TRY(member_read(&p, &levels[depth], &v));
@@ -261,7 +315,7 @@ struct status json_in_parse(struct bytes text, struct arena *a, const struct jso
             if (depth == JSON_IN_DEPTH_MAX) {
                 return wrong(&p, "nested too deeply");
             }
-            levels[++depth] = (struct level){v, &v->first};
+            levels[++depth] = (struct level){.owner = v, .next = &v->first};
         }
         TRY(levels_close(&p, levels, &depth));
     } while (depth > 0);
@@ -284,36 +338,40 @@ static int base64_digit(uint8_t c)
     return c >= 'A' && c <= 'Z'   ? c - 'A'
            : c >= 'a' && c <= 'z' ? c - 'a' + 26
            : c >= '0' && c <= '9' ? c - '0' + 52
-           : c == '+'             ? 62
-           : c == '/'             ? 63
+           : c == '+' || c == '-' ? 62
+           : c == '/' || c == '_' ? 63
                                   : -1;
 }
 
 struct status json_in_base64(const struct json_in *string, struct arena *a, struct bytes *out,
                              struct errmsg *msg)
 {
-    struct bytes text = string->text;
-    if (text.size % 4 != 0) {
-        return status_fail(msg, STATUS_INVALID, "base64 comes in groups of four characters");
-    }
-    for (int i = 0; i < 2 && text.size > 0 && text.data[text.size - 1] == '='; i++) {
-        text.size--;
-    }
+    const struct bytes text = string->text;
     uint8_t *data = arena_alloc(a, text.size / 4 * 3 + 3);
     if (data == NULL) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    size_t used = 0;
+    size_t used = 0, digits = 0, padding = 0;
     uint32_t bits = 0;
     for (size_t at = 0; at < text.size; at++) {
         int digit = base64_digit(text.data[at]);
-        if (digit < 0) {
+        if (digit >= 0 && padding == 0) {
+            bits = (bits << 6 | (uint32_t)digit) & 0xFFFF;
+            if (digits % 4 != 0) {
+                data[used++] = (uint8_t)(bits >> (6 - 2 * (digits % 4)));
+            }
+            digits++;
+        } else if (text.data[at] == '=' && digits % 4 >= 2 && digits % 4 + padding < 4) {
+            padding++;
+        } else if (text.data[at] != '\r' && text.data[at] != '\n') {
+            /* A space is not skipped: it may be a '+' that URL decoding has replaced. */
             return status_fail(msg, STATUS_INVALID, "invalid base64 at character %zu", at);
         }
-        bits = (bits << 6 | (uint32_t)digit) & 0xFFFF;
-        if (at % 4 != 0) {
-            data[used++] = (uint8_t)(bits >> (6 - 2 * (at % 4)));
-        }
+    }
+    /* Without padding, only the unused bits of the last digit can show that the text was cut. */
+    uint32_t unused = bits & ((1U << (digits % 4 * 6 % 8)) - 1);
+    if (padding > 0 ? digits % 4 + padding != 4 : digits % 4 == 1 || unused != 0) {
+        return status_fail(msg, STATUS_INVALID, "invalid base64: it is cut short");
     }
     *out = bytes_of(data, used);
     return status_ok();

@@ -1,5 +1,6 @@
 /* A bounded reader of JSON (RFC 8259) for the bodies of requests. It makes a small tree in an
- * arena, whose texts are at most as long as the input.
+ * arena, whose texts are at most as long as the input. It skips a UTF-8 byte order mark, and
+ * leaves out an object's members that are null: serializers write null for what is not set.
  *
  * Thread: any; no shared state. */
 #ifndef SCHEDULER_WEB_JSON_IN_H
@@ -13,7 +14,7 @@ enum { JSON_IN_DEPTH_MAX = 8, JSON_IN_VALUES_MAX = 4096 };
 enum json_in_kind {
     JSON_IN_NULL,
     JSON_IN_BOOL,
-    JSON_IN_WHOLE,  /* digits alone, that fit 64 bits */
+    JSON_IN_WHOLE,  /* not negative, and fits 64 bits: 1000, 1000.0, 1e3 */
     JSON_IN_NUMBER, /* any other number; its value is not kept */
     JSON_IN_STRING,
     JSON_IN_LIST,
@@ -33,7 +34,10 @@ struct json_in {
 NODISCARD struct status json_in_parse(struct bytes text, struct arena *a,
                                       const struct json_in **out, struct errmsg *msg);
 bool json_in_is(const struct json_in *member, const char *key);
-/* What a string holds as base64 with padding, in the arena. INVALID, NOMEM. */
+/* Is the whole text a number of the kind JSON_IN_WHOLE? */
+bool json_in_whole(struct bytes text, uint64_t *out);
+/* What a string holds as base64, in the arena: either alphabet of RFC 4648, with or without padding
+ * and line breaks. INVALID, NOMEM. */
 NODISCARD struct status json_in_base64(const struct json_in *string, struct arena *a,
                                        struct bytes *out, struct errmsg *msg);
 

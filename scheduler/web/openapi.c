@@ -39,6 +39,9 @@ static void param_schema_write(struct json_out *o, const char *key, const struct
     bool text = row->kind == PARAM_IS_TEXT;
     json_out_begin(o, key, '{');
     json_out_text(o, "type", types[row->kind]);
+    if (row->kind == PARAM_IS_NUMBER) {
+        json_out_text(o, "format", "int64");
+    }
     json_out_text(o, "description", row->help);
     if (row->kind != PARAM_IS_BOOL) {
         json_out_number(o, text ? "minLength" : "minimum", row->min);
@@ -47,19 +50,52 @@ static void param_schema_write(struct json_out *o, const char *key, const struct
     json_out_end(o, '}');
 }
 
+/* Reads the next of a list of names (shapes.h). False at its end. */
+static bool word_next(const char **at, char name[WORD_BYTES], bool *optional)
+{
+    if (*at == NULL || **at == '\0') {
+        return false;
+    }
+    size_t size = strcspn(*at, "? ");
+    (void)snprintf(name, WORD_BYTES, "%.*s", (int)size, *at);
+    *optional = (*at)[size] == '?';
+    *at += size + strspn(*at + size, "? ");
+    return true;
+}
+
 /* Each as a property of that schema, or, without one, the names of those that must be there. */
 static void words_write(struct json_out *o, const char *words, const char *schema)
 {
-    for (const char *at = words; at != NULL && *at != '\0'; at += strspn(at, "? ")) {
-        char name[WORD_BYTES];
-        size_t size = strcspn(at, "? ");
-        (void)snprintf(name, sizeof name, "%.*s", (int)size, at);
-        at += size;
+    char name[WORD_BYTES];
+    for (bool optional; word_next(&words, name, &optional);) {
         if (schema != NULL) {
             constant_write(o, name, schema);
-        } else if (*at != '?') {
+        } else if (!optional) {
             json_out_text(o, NULL, name);
         }
+    }
+}
+
+/* The properties that are strings. `code` and `state` list their values. */
+static void texts_write(struct json_out *o, const struct shape_row *s)
+{
+#define CODE_WORD(name, number, text) #name " "
+    static const char codes[] = STATUS_CODES(CODE_WORD);
+#undef CODE_WORD
+    char name[WORD_BYTES];
+    const char *at = s->fields[SHAPE_IS_TEXT];
+    for (bool optional; word_next(&at, name, &optional);) {
+        const char *values = strcmp(name, "code") == 0    ? codes
+                             : strcmp(name, "state") == 0 ? s->states
+                                                          : NULL;
+        json_out_begin(o, name, '{');
+        json_out_text(o, "type", "string");
+        if (values != NULL) {
+            json_out_begin(o, "enum", '[');
+            words_write(o, values, NULL);
+            json_out_end(o, ']');
+        }
+        json_out_end(o, '}');
     }
 }
 
@@ -67,14 +103,18 @@ static void fields_write(struct json_out *o, const struct shape_row *s, bool req
 {
     static const char *const schemas[SHAPE_TYPES_COUNT] = {
         [SHAPE_IS_TEXT] = "{\"type\":\"string\"}",
-        [SHAPE_IS_NUMBER] = "{\"type\":\"integer\",\"minimum\":0}",
+        [SHAPE_IS_NUMBER] = "{\"type\":\"integer\",\"format\":\"int64\",\"minimum\":0}",
         [SHAPE_IS_BOOL] = "{\"type\":\"boolean\"}",
         [SHAPE_IS_TEXT_OR_NULL] = "{\"type\":[\"string\",\"null\"]}",
         [SHAPE_IS_OBJECT] = "{\"type\":\"object\"}",
         [SHAPE_IS_TEXTS] = "{\"type\":\"array\",\"items\":{\"type\":\"string\"}}",
         [SHAPE_IS_OBJECTS] = "{\"type\":\"array\",\"items\":{\"type\":\"object\"}}"};
     for (size_t i = 0; i < SHAPE_TYPES_COUNT; i++) {
-        words_write(o, s->fields[i], required ? NULL : schemas[i]);
+        if (i == SHAPE_IS_TEXT && !required) {
+            texts_write(o, s);
+        } else {
+            words_write(o, s->fields[i], required ? NULL : schemas[i]);
+        }
     }
     for (const struct manifest_key *k = manifest_keys; s->manifest_keys && k->path != NULL; k++) {
         if (!required || (k->shown_if == NULL && (k->flags & KEY_FIELD_OPTIONAL) == 0)) {
@@ -138,7 +178,9 @@ static void content_write(struct json_out *o, const char *type, enum route_form 
         json_out_end(o, '}');
         constant_write(o, "required", "[\"items\",\"next\"]");
         json_out_end(o, '}');
-    } else if (form != ROUTE_BYTES) {
+    } else if (form == ROUTE_BYTES) {
+        constant_write(o, "schema", "{\"type\":\"string\",\"format\":\"binary\"}");
+    } else {
         constant_write(o, "schema", "{\"type\":\"string\"}");
     }
     if (form == ROUTE_EVENTS) {

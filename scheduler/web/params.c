@@ -3,9 +3,9 @@
 #include "common/units.h"
 #include "proto/log_cursor.h"
 #include "proto/message.h"
+#include "scheduler/web/json_in.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -54,7 +54,8 @@ const struct param_row param_rows[PARAMS_COUNT] = {
                         "9 is the most urgent. Default: 5.", NULL},
     [PARAM_DELAY_MS] = {"delay_ms", PARAM_IS_NUMBER, 0, SPAWN_DELAY_MS_MAX,
                         "Delay before the first attempt.", NULL},
-    [PARAM_AT_MS] = {"at_ms", PARAM_IS_NUMBER, 1, EXACT_MAX, "Earliest start, as Unix time.", NULL},
+    [PARAM_AT_MS] = {"at_ms", PARAM_IS_NUMBER, 1, EXACT_MAX,
+                     "Earliest start, as Unix time in milliseconds.", NULL},
     [PARAM_DEADLINE_MS] = {"deadline_ms", PARAM_IS_NUMBER, 1, EXACT_MAX,
                            "Time limit for all attempts, from now.", NULL},
     [PARAM_TTL_MS] = {"ttl_ms", PARAM_IS_NUMBER, 1, SPAWN_TTL_MS_MAX,
@@ -63,8 +64,11 @@ const struct param_row param_rows[PARAMS_COUNT] = {
                    "Idempotency key: a repeated spawn returns the original invocation's id.",
                    "idempotency-key"},
     [PARAM_IF_MATCH] = {"If-Match", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
-                        "The function's ETag. The request fails if the function has changed.",
+                        "ETags, or *. The request fails unless the function has one of them.",
                         "if-match"},
+    [PARAM_IF_NONE_MATCH] = {"If-None-Match", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                             "ETags, or *. The request fails if the function has one of them.",
+                             "if-none-match"},
 };
 
 static struct status given_note(struct params *p, enum param which, struct errmsg *msg)
@@ -153,11 +157,12 @@ static struct status value_put(struct params *p, enum param which, char *text, s
                    ? params_number_put(p, which, yes, msg)
                    : status_fail(msg, STATUS_INVALID, "%s: true or false is expected", row->name);
     }
-    errno = 0;
-    uint64_t value = strtoull(text, NULL, 10);
-    return size == 0 || strspn(text, "0123456789") != size || errno != 0
-               ? number_refuse(row, msg)
-               : params_number_put(p, which, value, msg);
+    for (; text[0] == '0' && isdigit((unsigned char)text[1]); text++) {
+        size--; /* JSON has no leading zeros. */
+    }
+    uint64_t value = 0;
+    return json_in_whole(bytes_of(text, size), &value) ? params_number_put(p, which, value, msg)
+                                                       : number_refuse(row, msg);
 }
 
 static struct status unknown_refuse(unsigned allowed, const char *name, struct errmsg *msg)
@@ -193,7 +198,9 @@ struct status params_read(struct params *p, unsigned allowed, const char *query,
         if (*value == '=') {
             *value++ = '\0';
         }
-        enum param which = param_find(allowed, name);
+        size_t size;
+        bool decoded = percent_decode(name, &size) && strlen(name) == size;
+        enum param which = decoded ? param_find(allowed, name) : PARAMS_COUNT;
         TRY(which == PARAMS_COUNT ? unknown_refuse(allowed, name, msg)
                                   : value_put(p, which, value, msg));
     }

@@ -1,4 +1,4 @@
-/* What a request says beside its path: parameters of the query, and two headers. One table says
+/* What a request says beside its path: parameters of the query, and three headers. One table says
  * what each may be, for the reader, for the items of JSON bodies and for the OpenAPI document.
  *
  * Thread: any; no shared state. */
@@ -39,12 +39,14 @@ enum param {
     PARAM_TTL_MS,
     PARAM_KEY, /* headers from here on */
     PARAM_IF_MATCH,
+    PARAM_IF_NONE_MATCH,
     PARAMS_COUNT
 };
 #define PARAM_BIT(name) (1U << PARAM_##name)
 #define PARAMS_OF_SPAWN                                                                            \
     (PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(PRIORITY) | PARAM_BIT(DELAY_MS) | PARAM_BIT(AT_MS) |        \
      PARAM_BIT(DEADLINE_MS) | PARAM_BIT(TTL_MS) | PARAM_BIT(KEY))
+#define PARAMS_OF_CONDITIONS (PARAM_BIT(IF_MATCH) | PARAM_BIT(IF_NONE_MATCH))
 
 enum param_kind { PARAM_IS_TEXT, PARAM_IS_NUMBER, PARAM_IS_BOOL };
 

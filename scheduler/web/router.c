@@ -1,5 +1,6 @@
 #include "scheduler/web/router.h"
 
+#include "common/dates.h"
 #include "common/units.h"
 #include "scheduler/web/serve.h"
 
@@ -68,7 +69,7 @@ static void place_find(const struct http_request *r, struct place *p)
             p->route = k;
         } else {
             (void)snprintf(p->allow + used, sizeof p->allow - used, "%s%s", used == 0 ? "" : ", ",
-                           k->method);
+                           strcmp(k->method, "GET") == 0 ? "GET, HEAD" : k->method);
         }
     }
 }
@@ -108,25 +109,89 @@ static struct status names_take(struct exchange *x, const struct place *p, struc
                     msg);
 }
 
+/* Several lines of a condition are one list. */
+static struct status header_put(struct exchange *x, enum param which, const char *value,
+                                struct errmsg *msg)
+{
+    const char *before = x->params.texts[which];
+    if (before != NULL && (PARAMS_OF_CONDITIONS & 1U << which) != 0) {
+        size_t size = strlen(before) + strlen(value) + 2;
+        char *both = arena_alloc(&x->arena, size);
+        if (both == NULL) {
+            return status_fail(msg, STATUS_NOMEM, "out of memory");
+        }
+        (void)snprintf(both, size, "%s,%s", before, value);
+        x->params.given &= ~(1U << which);
+        value = both;
+    }
+    return params_text_put(&x->params, which, value, strlen(value), msg);
+}
+
+/* Caches send If-None-Match with reads. Only "*" can forbid a change of what has no ETag. */
+static bool header_may_be_ignored(const struct route *route, enum param which, const char *value)
+{
+    return which == PARAM_IF_NONE_MATCH &&
+           (route->serve != serve_action || strcmp(value, "*") != 0);
+}
+
 /* A header that promises something is refused where the promise is not kept. */
 static struct status headers_take(struct exchange *x, struct errmsg *msg)
 {
     const struct http_request *r = x->http;
-    for (unsigned i = PARAM_KEY; i < PARAMS_COUNT; i++) {
+    for (enum param i = PARAM_KEY; i < PARAMS_COUNT; i++) {
         const char *name = param_rows[i].header;
         for (size_t k = 0; k < r->headers_count; k++) {
             const char *value = r->headers[k].value;
             if (strcmp(r->headers[k].name, name) != 0) {
                 continue;
             }
-            if ((x->route->params & 1U << i) == 0) {
+            if ((x->route->params & 1U << i) != 0) {
+                TRY(status_prefix(msg, header_put(x, i, value, msg), "header %s", name));
+            } else if (!header_may_be_ignored(x->route, i, value)) {
                 return status_fail(msg, STATUS_INVALID, "this path does not support %s", name);
             }
-            TRY(status_prefix(msg, params_text_put(&x->params, i, value, strlen(value), msg),
-                              "header %s", name));
         }
     }
     return status_ok();
+}
+
+/* Some clients put the body's character set into Content-Encoding; that encodes nothing. */
+static bool coding_is_identity(const char *list)
+{
+    static const char *const plain[] = {"identity", "none",  "binary",   "utf-8",
+                                        "utf8",     "ascii", "us-ascii", "iso-8859-1"};
+    bool known = true;
+    while (known && *(list += strspn(list, ", \t")) != '\0') {
+        size_t size = strcspn(list, ", \t");
+        known = false;
+        for (size_t i = 0; i < sizeof plain / sizeof plain[0]; i++) {
+            known = known || (strlen(plain[i]) == size && strncasecmp(list, plain[i], size) == 0);
+        }
+        list += size;
+    }
+    return known;
+}
+
+/* True: the body has a content coding, and the request has been answered. */
+static bool coding_refuse(struct exchange *x)
+{
+    const struct http_request *r = x->http;
+    for (size_t i = 0; i < r->headers_count && x->route->body != ROUTE_NOTHING && r->length != 0;
+         i++) {
+        const struct http_header *h = &r->headers[i];
+        if (strcmp(h->name, "content-encoding") == 0 && !coding_is_identity(h->value)) {
+            char quoted[QUOTE_STRING_BYTES], text[ERRMSG_BYTES_MAX];
+            text_quote(h->value, strlen(h->value), quoted);
+            (void)snprintf(text, sizeof text,
+                           "Content-Encoding \"%s\" is not supported: send the body uncompressed, "
+                           "or omit the header to pass compressed bytes to the function",
+                           quoted);
+            exchange_problem(x, &(struct problem){.verdict = {.code = STATUS_INVALID, .text = text},
+                                                  .status = 415});
+            return true;
+        }
+    }
+    return false;
 }
 
 /* NULL: it has the form of one; else what is wrong. */
@@ -164,6 +229,18 @@ static bool host_is_loopback(const char *host)
     return false;
 }
 
+static bool method_is_known(const char *method)
+{
+    static const char *const known[] = {"GET",     "HEAD",    "POST",  "PUT",  "DELETE",
+                                        "CONNECT", "OPTIONS", "TRACE", "PATCH"};
+    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
+        if (strcmp(method, known[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void stray_answer(struct http_request *r, const struct place *p)
 {
     bool reads = strcmp(r->method, "GET") == 0 || strcmp(r->method, "HEAD") == 0;
@@ -173,7 +250,10 @@ static void stray_answer(struct http_request *r, const struct place *p)
     char quoted[QUOTE_STRING_BYTES], text[ERRMSG_BYTES_MAX];
     struct problem problem = {.verdict = {.code = STATUS_NOT_FOUND, .text = text}};
     text_quote(r->path, strlen(r->path), quoted);
-    if (p->allow[0] == '\0') {
+    if (!method_is_known(r->method)) {
+        problem.verdict.code = STATUS_UNSUPPORTED;
+        problem.verdict.text = "the request's method is unknown";
+    } else if (p->allow[0] == '\0') {
         (void)snprintf(text, sizeof text,
                        "no such path: %s; " ROUTE_ROOT "/openapi.json lists all paths", quoted);
     } else {
@@ -189,7 +269,11 @@ static struct status request_take(struct exchange *x, const struct place *p, str
 {
     TRY(names_take(x, p, msg));
     TRY(headers_take(x, msg));
-    return params_read(&x->params, x->route->params, x->http->query, &x->arena, msg);
+    TRY(params_read(&x->params, x->route->params, x->http->query, &x->arena, msg));
+    uint64_t since_ms = params_number(&x->params, PARAM_SINCE_MS, 0);
+    return since_ms == 0 ? status_ok()
+                         : status_prefix(msg, date_check_unit(since_ms, msg),
+                                         "since_ms takes Unix time in milliseconds");
 }
 
 static void on_token_judged(struct upstream_request *e, const struct message *m)
@@ -255,6 +339,9 @@ static void on_head(void *data, struct http_request *r)
         exchange_fail(x, s.code == STATUS_LIMIT ? status_of(STATUS_INVALID) : s, msg.text);
         return;
     }
+    if (coding_refuse(x)) {
+        return;
+    }
     r->body_bytes_max = p.route->body == ROUTE_OBJECT  ? EXCHANGE_JSON_BYTES_MAX
                         : p.route->body == ROUTE_BYTES ? PAYLOAD_BYTES_MAX
                                                        : STRAY_BODY_BYTES_MAX;
@@ -291,7 +378,9 @@ static const char *refusal_format(void *data, const struct http_refusal *refusal
 {
     (void)data;
     struct json_out o = {0};
-    enum status_code code = refusal->status == 503 ? STATUS_UNAVAILABLE : STATUS_INVALID;
+    enum status_code code = refusal->status == 503   ? STATUS_UNAVAILABLE
+                            : refusal->status == 501 ? STATUS_UNSUPPORTED
+                                                     : STATUS_INVALID;
     problem_write(&o, &(struct problem){.verdict = {.code = code, .text = refusal->text},
                                         .status = refusal->status});
     bool made = !o.failed && status_is_ok(buffer_append(body, o.text.data, o.text.size));

@@ -15,6 +15,10 @@ void serve_health(struct exchange *x)
         exchange_fail(x, status_of(STATUS_UNAVAILABLE), "no scheduler is connected");
         return;
     }
+    if (!upstream_has_leader(x->front->upstream)) {
+        exchange_fail(x, status_of(STATUS_UNAVAILABLE), "no leader answers");
+        return;
+    }
     json_out_begin(&x->json, NULL, '{');
     json_out_text(&x->json, "code", status_name(STATUS_OK));
     json_out_end(&x->json, '}');
@@ -125,6 +129,41 @@ static struct status own_metrics_print(const struct front *f, struct buffer *out
     return status_ok();
 }
 
+/* Appends the cluster's metrics with this gateway's certificates among the other daemons': the
+ * series of a metric must follow each other. */
+static struct status cluster_metrics_print(const struct front *f, struct bytes text,
+                                           struct buffer *out)
+{
+    static const struct own_metric expiry = {
+        "skep_certificate_expiry_time_seconds",
+        "Unix time a certificate expires." /* by certificate (cluster, http) */,
+        "gauge",
+        NULL,
+        NULL,
+        NULL,
+        0};
+    if (f->own_token != NULL) {
+        return buffer_append(out, text.data, text.size);
+    }
+    char type[128];
+    size_t size = (size_t)snprintf(type, sizeof type, "\n# TYPE %s %s\n", expiry.name, expiry.type);
+    const uint8_t *found = text.size > 0 ? memmem(text.data, text.size, type, size) : NULL;
+    size_t before = found != NULL ? (size_t)(found - text.data) + size : text.size;
+    TRY(buffer_append(out, text.data, before));
+    if (found == NULL) {
+        TRY(buffer_printf(out, "# HELP %s %s%s", expiry.name, expiry.help, type));
+    }
+    const struct {
+        const char *label;
+        int64_t s;
+    } ends[] = {{"cluster", f->identity->not_after_s}, {"http", f->http_expiry_s}};
+    for (size_t i = 0; i < sizeof ends / sizeof ends[0] && ends[i].s != 0; i++) {
+        TRY(buffer_printf(out, "%s{daemon=\"%s\",certificate=\"%s\"} %" PRId64 "\n", expiry.name,
+                          f->name, ends[i].label, ends[i].s));
+    }
+    return found != NULL ? buffer_append(out, found + size, text.size - before) : status_ok();
+}
+
 static void on_metrics(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
@@ -132,7 +171,7 @@ static void on_metrics(struct upstream_request *e, const struct message *m)
         return;
     }
     struct buffer text = {0};
-    struct status s = buffer_append(&text, m->metrics_text.text.data, m->metrics_text.text.size);
+    struct status s = cluster_metrics_print(x->front, m->metrics_text.text, &text);
     s = status_is_ok(s) ? own_metrics_print(x->front, &text) : s;
     if (status_is_ok(s)) {
         exchange_respond(x,

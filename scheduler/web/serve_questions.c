@@ -1,4 +1,5 @@
 /* Routes that are one question or one action. */
+#include "scheduler/web/etags.h"
 #include "scheduler/web/serve.h"
 
 #include <stdio.h>
@@ -31,6 +32,17 @@ static size_t limit_of(const struct exchange *x)
 static const char *key_of(const struct record *r)
 {
     return r->fields_count > 0 ? r->fields[0].value : "";
+}
+
+/* "": the row has no index. */
+static const char *index_of(const struct record *r)
+{
+    for (size_t i = 0; i < r->fields_count; i++) {
+        if (strcmp(r->fields[i].key, "index") == 0) {
+            return r->fields[i].value;
+        }
+    }
+    return "";
 }
 
 static void list_begin(struct exchange *x)
@@ -66,10 +78,8 @@ static void on_one(struct upstream_request *e, const struct message *m)
     }
     const struct record *r = &m->records.rows[0];
     char tag[32] = "";
-    for (size_t i = 0; i < r->fields_count && x->route->headers != NULL; i++) {
-        if (strcmp(r->fields[i].key, "index") == 0) {
-            (void)snprintf(tag, sizeof tag, "\"%.20s\"", r->fields[i].value);
-        }
+    if (x->route->headers != NULL && index_of(r)[0] != '\0') {
+        (void)snprintf(tag, sizeof tag, "\"%.20s\"", index_of(r));
     }
     json_out_record(&x->json, NULL, r);
     exchange_json(x, &(struct http_header){"etag", tag}, tag[0] != '\0');
@@ -293,28 +303,9 @@ static void on_action(struct upstream_request *e, const struct message *m)
     exchange_json(x, NULL, 0);
 }
 
-enum { INDEX_DIGITS_MAX = 19 };
-
-/* "*" demands that the function is there, as each action does. */
-static bool tag_read(const char *tag, char index[INDEX_DIGITS_MAX + 1])
+/* index: what the function's must be when the command is applied; "": any. */
+static void action_send(struct exchange *x, const char *index)
 {
-    if (tag[0] == '\0' || strcmp(tag, "*") == 0) {
-        return true;
-    }
-    size_t digits = strspn(tag + 1, "0123456789");
-    (void)snprintf(index, INDEX_DIGITS_MAX + 1, "%.*s", (int)digits, tag + 1);
-    return tag[0] == '"' && digits > 0 && digits <= INDEX_DIGITS_MAX && tag[1] != '0' &&
-           strcmp(tag + 1 + digits, "\"") == 0;
-}
-
-void serve_action(struct exchange *x)
-{
-    char index[INDEX_DIGITS_MAX + 1] = "";
-    if (!tag_read(params_text(&x->params, PARAM_IF_MATCH), index)) {
-        exchange_fail(x, status_of(STATUS_INVALID),
-                      "If-Match: one ETag of the function is expected, with its quotes: \"17\"");
-        return;
-    }
     const struct pair all[] = {
         {.key = "revision", .value = params_text(&x->params, PARAM_REVISION)},
         {.key = "reason", .value = params_text(&x->params, PARAM_REASON)},
@@ -329,4 +320,53 @@ void serve_action(struct exchange *x)
         }
     }
     exchange_ask(x, &m, on_action);
+}
+
+static void on_conditions(struct upstream_request *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    if (!exchange_expect(x, m, MESSAGE_RECORDS)) {
+        return;
+    }
+    const char *index = m->records.rows_count > 0 ? index_of(&m->records.rows[0]) : "";
+    const char *match = x->params.texts[PARAM_IF_MATCH];
+    const char *none = x->params.texts[PARAM_IF_NONE_MATCH];
+    bool match_fails = match != NULL && etags_match(match, index) != ETAGS_MATCH;
+    if (index[0] == '\0') {
+        exchange_fail(x, status_of(STATUS_NOT_FOUND), "");
+    } else if (match_fails || (none != NULL && etags_match(none, index) != ETAGS_DIFFER)) {
+        char text[ERRMSG_BYTES_MAX];
+        (void)snprintf(text, sizeof text, "%s fails: the ETag of function %s is \"%.20s\"",
+                       match_fails ? "If-Match" : "If-None-Match", x->name.text, index);
+        exchange_problem(x, &(struct problem){.verdict = {.code = STATUS_CONFLICT, .text = text},
+                                              .status = 412});
+    } else {
+        action_send(x, index);
+    }
+}
+
+/* The leader checks a single index. Any other condition is evaluated here, against the function's
+ * current index, which the action then requires. */
+void serve_action(struct exchange *x)
+{
+    for (enum param i = PARAM_IF_MATCH; i <= PARAM_IF_NONE_MATCH; i++) {
+        if (x->params.texts[i] != NULL && etags_match(x->params.texts[i], "") == ETAGS_MALFORMED) {
+            char text[ERRMSG_BYTES_MAX];
+            (void)snprintf(text, sizeof text,
+                           "%s: * or ETags with their quotes are expected: \"17\"",
+                           param_rows[i].name);
+            exchange_fail(x, status_of(STATUS_INVALID), text);
+            return;
+        }
+    }
+    char index[ETAG_DIGITS_MAX + 1] = "";
+    const char *match = x->params.texts[PARAM_IF_MATCH];
+    if (x->params.texts[PARAM_IF_NONE_MATCH] == NULL &&
+        (match == NULL || strcmp(match, "*") == 0 || etags_single(match, index))) {
+        action_send(x, index);
+        return;
+    }
+    const struct message m = {.type = MESSAGE_QUERY,
+                              .query = {.what = "function", .name = x->name.text}};
+    exchange_ask(x, &m, on_conditions);
 }

@@ -2,6 +2,7 @@
  * so that it can be sent to the next leader when its answer is lost. */
 #include "scheduler/web/serve.h"
 
+#include "common/dates.h"
 #include "common/hex.h"
 
 #include <inttypes.h>
@@ -71,6 +72,11 @@ static struct status spawn_fill(struct exchange *x, const struct params *p, stru
 {
     if ((p->given & PARAM_BIT(DELAY_MS)) != 0 && (p->given & PARAM_BIT(AT_MS)) != 0) {
         return status_fail(msg, STATUS_INVALID, "give one of delay_ms and at_ms");
+    }
+    if ((p->given & PARAM_BIT(AT_MS)) != 0) {
+        TRY(status_prefix(
+            msg, date_check_unit(p->numbers[PARAM_AT_MS], msg),
+            "at_ms takes Unix time in milliseconds, not seconds or a delay (delay_ms)"));
     }
     s->function = x->name.text;
     s->key = params_text(p, PARAM_KEY);

@@ -25,18 +25,19 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
         TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout?",
         NUMBERS = "failed_starts? package_bytes", .manifest_keys = true},
-    [SHAPE_REVISION] = {.name = "Revision",
+    [SHAPE_REVISION] = {.name = "Revision", .states = "unknown untried failed served",
         TEXTS = "revision state?", NUMBERS = "index time_ms",
         BOOLS = "current rolled_back? rollback_target?"},
-    [SHAPE_INSTANCE] = {.name = "Instance",
+    [SHAPE_INSTANCE] = {.name = "Instance", .states = "starting ready stopping ended",
         TEXTS = "instance function node state revision origin origin_why",
         NUMBERS = "running concurrency startup_us memory_bytes memory_peak_bytes cpu_us gpus"},
 
     [SHAPE_INVOCATION] = {.name = "Invocation",
+        .states = "queued delayed running ending done dead canceled",
         TEXTS = "invocation function tenant state code message key node held?",
         NUMBERS = "priority attempts crashes payload_bytes output_bytes created_ms not_before_ms "
                   "deadline_ms ended_ms expires_ms"},
-    [SHAPE_OUTCOME] = {.name = "Outcome",
+    [SHAPE_OUTCOME] = {.name = "Outcome", .states = "unknown queued done dead canceled",
         TEXTS = "invocation function tenant state code message key node held blocked? "
                 "output_base64?",
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
@@ -59,7 +60,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_RELEASES_ANSWER] = {.name = "ReleasesAnswer",
         .lists = {{"errors", SHAPE_OUTCOME_ERROR}}},
 
-    [SHAPE_NODE] = {.name = "Node",
+    [SHAPE_NODE] = {.name = "Node", .states = "joining ready cordoned draining suspect lost",
         TEXTS = "name state reason gpu_model",
         NUMBERS = "instances cpu_millis cpu_reserved_millis cpu_used_millis memory_bytes "
                   "memory_reserved_bytes memory_used_bytes instances_left instances_forced "
@@ -102,7 +103,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "failed_ms scale_max durable_waiting no_room_ms",
         BOOLS = "start_fails never_fits"},
     [SHAPE_USAGE] = {.name = "Usage", TEXTS = "resource", NUMBERS = "used limit"},
-    [SHAPE_WHOAMI] = {.name = "Whoami", TEXTS = "user kind state roles mode", NUMBERS = "seen_ms"},
+    [SHAPE_WHOAMI] = {.name = "Whoami", .states = "active suspended revoked",
+        TEXTS = "user kind state roles mode", NUMBERS = "seen_ms"},
 
     [SHAPE_LINE] = {.name = "Line",
         TEXTS = "instance node text", NUMBERS = "attempt?",

@@ -66,6 +66,7 @@ struct shape_row {
     /* The names of the fields of each type, with blanks between; one that may be missing ends in
      * '?'. May be NULL. */
     const char *fields[SHAPE_TYPES_COUNT];
+    const char *states; /* the values of its field `state`, with blanks between */
     struct {
         const char *name;
         enum shape of;

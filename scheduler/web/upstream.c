@@ -20,12 +20,17 @@ enum {
     TAKEN_MS = 1000,
     RETRY_AFTER_MS_DEFAULT = 1000,
     VERSION_FORWARD = 5,
+    VERSION_LEADER_CHECK = 7,
+    LEADER_CHECK_MS = 1000,
 };
+
+#define REQUEST_LEADER_CHECK UINT64_MAX
 
 struct upstream_scheduler {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
     struct link *link;
-    bool ready; /* it has said hello */
+    bool ready;               /* it has said hello */
+    bool checkable, checking; /* it answers leader checks; such a check is unanswered */
 };
 
 struct upstream {
@@ -36,6 +41,8 @@ struct upstream {
     struct upstream_scheduler schedulers[SCHEDULERS_MAX];
     size_t count, configured;
     size_t leader; /* as far as is known */
+    bool watching;
+    uint64_t leader_ms; /* when a leader last answered; 0: never */
     char obstacle[ERRMSG_BYTES_MAX];
     const char *expired; /* NULL: our certificate has not */
     uint64_t request_last;
@@ -373,9 +380,57 @@ void upstream_expire(struct upstream *u, const char *why)
     waiting_send(u);
 }
 
+/* ---- The leader check: an empty forward, which the leader answers with OK ---- */
+
+static bool leader_answered(const struct upstream *u, uint64_t within_ms)
+{
+    return u->leader_ms != 0 && uv_now(u->loop) - u->leader_ms < within_ms;
+}
+
+static void leader_check(struct upstream *u)
+{
+    const struct message m = {
+        .type = MESSAGE_FORWARD, .request = REQUEST_LEADER_CHECK, .forward = {.credential = ""}};
+    for (size_t i = 0; i < u->count && u->watching && !leader_answered(u, LEADER_CHECK_MS); i++) {
+        struct upstream_scheduler *s = &u->schedulers[i];
+        if (s->ready && s->checkable && !s->checking) {
+            s->checking = send_now(u, s->link, NULL, &m);
+        }
+    }
+}
+
+static void leader_check_take(struct upstream *u, struct upstream_scheduler *from,
+                              const struct message *m)
+{
+    const struct verdict v = verdict_of(m, MESSAGE_REPLY);
+    from->checking = false;
+    if (v.code == STATUS_OK) {
+        u->leader = (size_t)(from - u->schedulers);
+        u->leader_ms = uv_now(u->loop);
+    } else if (v.leader[0] != '\0') {
+        (void)scheduler_put(u, v.leader);
+    }
+}
+
+void upstream_watch_leader(struct upstream *u)
+{
+    u->watching = true;
+}
+
+bool upstream_has_leader(const struct upstream *u)
+{
+    for (size_t i = 0; i < u->count; i++) {
+        if (u->schedulers[i].ready && !(u->watching && u->schedulers[i].checkable)) {
+            return true;
+        }
+    }
+    return leader_answered(u, UPSTREAM_PATIENCE_MS);
+}
+
 static void on_tick(uv_timer_t *timer)
 {
     struct upstream *u = timer->data;
+    leader_check(u);
     waiting_send(u);
     if (++u->ticks % TICKS_A_SWEEP == 0) {
         late_sweep(u);
@@ -409,6 +464,9 @@ static void answer_take(struct upstream *u, struct upstream_scheduler *from,
     if (v.code == STATUS_NOT_LEADER && (r->repeatable || r->type != MESSAGE_LOGS)) {
         leader_follow(r, v.leader);
         return;
+    }
+    if (v.code == STATUS_OK && r->credential != NULL) {
+        u->leader_ms = uv_now(u->loop); /* A check may wait behind large answers. */
     }
     if (v.code == STATUS_UNKNOWN && r->repeatable && !r->maybe) {
         r->maybe = true;
@@ -449,6 +507,9 @@ static void hello_take(struct upstream *u, struct upstream_scheduler *from, cons
     } else if (!from->ready) {
         LOG_INFO("scheduler connected", LOG_STR("address", from->address));
         from->ready = true;
+        from->checkable = h->version_max >= VERSION_LEADER_CHECK;
+        from->checking = false;
+        leader_check(u);
         waiting_send(u);
     }
 }
@@ -476,6 +537,8 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         link_close(l, false, msg.text);
     } else if (m.type == MESSAGE_HELLO) {
         hello_take(u, from, &m.hello);
+    } else if (m.request == REQUEST_LEADER_CHECK) {
+        leader_check_take(u, from, &m);
     } else {
         answer_take(u, from, &m);
     }

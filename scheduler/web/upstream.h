@@ -73,6 +73,13 @@ void upstream_expire(struct upstream *u, const char *why);
 /* NULL while a scheduler is connected; else why none is. */
 const char *upstream_obstacle(const struct upstream *u);
 
+/* From now on, asks the schedulers which of them leads whenever no leader has answered for a
+ * second. Only the role web may ask. */
+void upstream_watch_leader(struct upstream *u);
+/* Has a leader answered in the last UPSTREAM_PATIENCE_MS? A connected scheduler that cannot be
+ * asked, for its version or without upstream_watch_leader, counts as a leader. */
+bool upstream_has_leader(const struct upstream *u);
+
 /* The message is copied. LIMIT (open_requests.h), NOMEM. Nothing is answered then. */
 NODISCARD struct status upstream_request_start(struct upstream *u, struct upstream_request *r,
                                                const struct message *m, struct errmsg *msg);

@@ -1,6 +1,7 @@
 #include "scheduler/web/web.h"
 
 #include "common/check.h"
+#include "common/dates.h"
 #include "common/join/certificate.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -8,13 +9,16 @@
 #include "scheduler/web/router.h"
 
 #include <signal.h>
+#include <sys/param.h>
 #include <time.h>
 
 enum {
     SIGNALS = 3,
     LOOK_MS = 1000, /* at the certificate's age, and at the schedulers */
     RENEW_AGAIN_S = 60,
-    LONELY_LOOKS = 10, /* without a scheduler, between two warnings */
+    LONELY_LOOKS = 10,              /* without a scheduler, between two warnings */
+    EXPIRY_WARN_S = 14 * 24 * 3600, /* before http.certificate expires */
+    EXPIRY_WARN_AGAIN_S = 3600,
 };
 
 struct web {
@@ -27,6 +31,7 @@ struct web {
     struct upstream_request renewal; /* its turn counts the schedulers that have not signed */
     char *renewal_key;
     int64_t renew_at_s;
+    int64_t expiry_warn_at_s;
 };
 
 static int64_t now_s(void)
@@ -35,6 +40,21 @@ static int64_t now_s(void)
 }
 
 /* ---- Certificates ---- */
+
+/* Skep does not renew http.certificate. */
+static void expiry_warn(struct web *w)
+{
+    int64_t end_s = w->front.http_expiry_s;
+    if (end_s <= 0 || end_s - now_s() > EXPIRY_WARN_S || now_s() < w->expiry_warn_at_s) {
+        return;
+    }
+    char date[DATE_STRING_BYTES];
+    date_format((uint64_t)end_s * 1000, date);
+    w->expiry_warn_at_s = now_s() + EXPIRY_WARN_AGAIN_S;
+    LOG_WARN(end_s < now_s() ? "http.certificate has expired: replace it and reload skep-web"
+                             : "http.certificate expires soon: replace it and reload skep-web",
+             LOG_STR("path", w->plan->config->http_certificate), LOG_STR("expires", date));
+}
 
 /* What clients are shown: the files that the configuration names, else our own certificate. */
 static struct status shown_load(struct web *w, struct errmsg *msg)
@@ -50,6 +70,11 @@ static struct status shown_load(struct web *w, struct errmsg *msg)
     s = status_is_ok(s) ? http_server_certificate_put(w->front.http, chain, key, msg) : s;
     mem_free(chain);
     pki_key_free(key);
+    if (status_is_ok(s)) {
+        w->front.http_expiry_s = http_server_certificate_expiry_s(w->front.http);
+        w->expiry_warn_at_s = 0;
+        expiry_warn(w);
+    }
     return status_prefix(msg, s, "http.certificate, http.key");
 }
 
@@ -111,6 +136,7 @@ static void on_look(uv_timer_t *timer)
         upstream_expire(w->front.upstream, why);
         return;
     }
+    expiry_warn(w);
     const char *obstacle = upstream_obstacle(w->front.upstream);
     w->lonely_looks = obstacle == NULL ? 0 : w->lonely_looks + 1;
     if (w->lonely_looks % LONELY_LOOKS == LONELY_LOOKS - 1) {
@@ -183,6 +209,9 @@ static struct status serving_start(struct web *w, struct errmsg *msg)
     const struct tls_identity own = certificate_tls(&w->certificate);
     TRY(upstream_open(&w->front.upstream, w->front.loop, &own, c->schedulers, c->schedulers_count,
                       msg));
+    if (!plain) {
+        upstream_watch_leader(w->front.upstream);
+    }
     CHECK(uv_timer_start(&w->look, on_look, LOOK_MS, LOOK_MS) == 0);
     return w->plan->listening(w->plan->data, port, msg);
 }
@@ -193,11 +222,15 @@ struct status web_run(const struct web_plan *plan, struct errmsg *msg)
     if (uv_loop_init(&loop) != 0) {
         return status_fail(msg, STATUS_IO, "cannot create the event loop");
     }
-    struct web w = {
-        .front = {.loop = &loop, .name = plan->config->name.text, .own_token = plan->own_token},
-        .plan = plan,
-        .renewal = {.answered = on_renewed, .data = &w}};
-    const struct http_config http = router_config(&w.front);
+    struct web w = {.front = {.loop = &loop,
+                              .name = plan->config->name.text,
+                              .identity = &w.certificate.identity,
+                              .own_token = plan->own_token},
+                    .plan = plan,
+                    .renewal = {.answered = on_renewed, .data = &w}};
+    struct http_config http = router_config(&w.front);
+    /* To the server, 0 means its default. */
+    http.limits.stop_ms = (unsigned)MAX(plan->config->http_shutdown_timeout_ms, 1);
     TRY(status_prefix(msg, http_server_new(&loop, &http, &w.front.http), "HTTP server"));
     handles_start(&w);
     struct status s = serving_start(&w, msg);

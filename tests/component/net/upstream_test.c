@@ -163,9 +163,44 @@ static void an_expired_certificate_ends_all_but_a_call_that_was_let_in(void **st
     assert_int_equal(net.server.messages, before + 5); /* three requests and two cancels */
 }
 
+static void check_answer(enum status_code code)
+{
+    struct message m;
+    const struct buffer *last = &net.server.last_message;
+    unsigned before = net.server.messages;
+    RUN_UNTIL(&net, net.server.messages > before);
+    assert_true(status_is_ok(message_decode(bytes_of(last->data, last->size), &arena, &m, NULL)));
+    assert_true(m.type == MESSAGE_FORWARD && m.forward.message.size == 0);
+    say(&(struct message){.type = MESSAGE_REPLY, .request = m.request, .reply = {.code = code}});
+}
+
+static void a_connected_follower_is_no_leader(void **state)
+{
+    (void)state;
+    upstream_watch_leader(all);
+    check_answer(STATUS_NOT_LEADER);
+    check_answer(STATUS_NOT_LEADER);
+    assert_false(upstream_has_leader(all));
+    check_answer(STATUS_OK);
+    RUN_UNTIL(&net, upstream_has_leader(all));
+}
+
+static void an_older_scheduler_counts_as_a_leader(void **state)
+{
+    (void)state;
+    link_close(net.server.last, false, "it is replaced");
+    assert_int_equal(hear().type, MESSAGE_HELLO);
+    upstream_watch_leader(all);
+    assert_false(upstream_has_leader(all));
+    say(&(struct message){.type = MESSAGE_HELLO, .hello = {.version_min = 1, .version_max = 6}});
+    RUN_UNTIL(&net, upstream_has_leader(all));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_connected_follower_is_no_leader, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_older_scheduler_counts_as_a_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(a_wait_goes_on_with_what_is_left_of_it, setup, teardown),
         cmocka_unit_test_setup_teardown(a_wait_that_is_over_asks_without_waiting, setup, teardown),
         cmocka_unit_test_setup_teardown(an_expired_certificate_ends_all_but_a_call_that_was_let_in,

@@ -1,6 +1,8 @@
 /* What skep-web reads of a request, and what it writes of others' bytes. The input is taken as a
- * body, as a query, and as a text to write. jansson is the second opinion on JSON. */
+ * body, as a query, as a condition, and as a text to write. jansson is the second opinion on
+ * JSON. */
 #include "common/check.h"
+#include "scheduler/web/etags.h"
 #include "scheduler/web/json_in.h"
 #include "scheduler/web/json_out.h"
 #include "scheduler/web/log_event_id.h"
@@ -39,7 +41,8 @@ static void body_read(struct bytes text, struct arena *a)
 {
     struct errmsg msg = {.text = ""};
     const struct json_in *v = NULL;
-    json_t *second = second_read(text);
+    size_t mark = text.size >= 3 && memcmp(text.data, "\xEF\xBB\xBF", 3) == 0 ? 3 : 0;
+    json_t *second = second_read(bytes_of(text.data + mark, text.size - mark));
     if (!status_is_ok(json_in_parse(text, a, &v, &msg))) {
         /* jansson overlooks a NUL behind a number or a word. */
         CHECK(second == NULL || strstr(msg.text, " too ") != NULL ||
@@ -51,7 +54,9 @@ static void body_read(struct bytes text, struct arena *a)
     } else if (second != NULL) { /* It refuses large numbers, and NUL in keys. */
         CHECK(json_is_array(second) == (v->kind == JSON_IN_LIST));
         CHECK(v->kind != JSON_IN_LIST || json_array_size(second) == v->count);
-        CHECK(v->kind != JSON_IN_WHOLE || (uint64_t)json_integer_value(second) == v->number);
+        CHECK(v->kind != JSON_IN_WHOLE ||
+              (json_is_integer(second) ? (uint64_t)json_integer_value(second) == v->number
+                                       : json_real_value(second) == (double)v->number));
     }
     json_decref(second);
 }
@@ -94,6 +99,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     text_write(text, &a);
     query_read(ended, &a);
     event_id_read(ended);
+    char index[ETAG_DIGITS_MAX + 1] = "17";
+    bool single = etags_single(ended, index);
+    CHECK(etags_match(ended, index) == ETAGS_MATCH || !single);
     arena_close(&a);
     return 0;
 }

@@ -126,6 +126,7 @@ class Durable(ClusterCase):
         self.fails(USAGE, "spawn", "echo", "--ttl", "200h", says="--ttl")
         self.fails(USAGE, "spawn", "echo", "--delay", "1s", "--at", "2027-01-01T00:00:00Z", says="one of --delay and --at")
         self.fails(USAGE, "spawn", "echo", "--at", "tomorrow", says="RFC 3339")
+        self.fails(USAGE, "spawn", "echo", "--at", "@3600", says="not a delay")
         self.fails(USAGE, "spawn", "echo", "--each", "--data", "x", says="--each")
         self.fails(USAGE, "result", "xyz", says="not an id")
         self.fails(FAILED, "result", "v-xyz!", says="known")

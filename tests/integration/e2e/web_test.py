@@ -8,6 +8,7 @@ import re
 import shlex
 import signal
 import socket
+import ssl
 import subprocess
 import unittest
 
@@ -125,7 +126,9 @@ class WebTest(WebCase):
         self.assertNotEqual(api.ok("GET", path)["revision"], before)
         self.refused(412, "CONFLICT", f"changed at index {index}", "POST", f"{path}/rollback?revision={before}", If_Match=tag)
         self.refused(412, "CONFLICT", f"changed at index {index}", "DELETE", path, If_Match=tag)
-        api.ok("DELETE", path, If_Match=f'"{index}"')
+        for condition in ({"If_None_Match": "*"}, {"If_None_Match": f'W/"{index}"'}, {"If_Match": f'{tag}, W/"{index}"'}):
+            self.refused(412, "CONFLICT", f'is "{index}"', "DELETE", path, **condition)
+        api.ok("DELETE", path, If_Match=f'"{index}", "99999"', If_None_Match=tag)
         self.refused(404, "NOT_FOUND", name, "GET", path)
 
     def test_every_operation_of_the_document_answers_as_described(self):
@@ -253,7 +256,24 @@ class WebTest(WebCase):
         self.refused(400, "INVALID", "If-Match", "DELETE", "/functions/hello", If_Match="17")
         self.refused(400, "INVALID", "no body", "POST", "/functions/hello/rollback", {"revision": "ab"})
         self.refused(404, "NOT_FOUND", "no such path", "GET", "/namespaces/team/nodes")
-        self.assertEqual(self.refused(405, "INVALID", "takes", "PUT", "/functions/hello").headers["Allow"], "GET, DELETE")
+        self.assertEqual(self.refused(405, "INVALID", "takes", "PUT", "/functions/hello").headers["Allow"], "GET, HEAD, DELETE")
+        self.refused(501, "UNSUPPORTED", "method", "PROPFIND", "/functions/hello")
+        self.refused(400, "INVALID", "milliseconds.*1970", "POST", "/functions/hello/spawn?at_ms=1801384200")
+        self.refused(400, "INVALID", r"items\[1\].*milliseconds", "POST", "/functions/hello/spawns", {"items": [{}, {"at_ms": 60000}]})
+        self.refused(400, "INVALID", "milliseconds", "GET", "/functions/hello/logs?since_ms=1801384200")
+        for path, coding in (("call", "gzip"), ("spawn", "identity, br"), ("spawns", "zstd")):
+            answer = self.refused(415, "INVALID", coding, "POST", f"/functions/hello/{path}", b"x", Content_Encoding=coding)
+            self.assertEqual(answer.headers["Accept-Encoding"], "identity")
+
+    def test_requests_are_read_as_other_tools_write_them(self):
+        self.assertEqual(self.api.ask("POST", "/api/v1/functions/h%65llo/call", b"x", Content_Encoding="UTF-8").body, b"x")
+        item = {"payload": None, "payload_base64": "-_-_\nYQ", "key": None, "priority": 5.0}
+        made = self.api.ok("POST", "/functions/hello/spawns", json.dumps({"items": [item]}).encode("utf-8-sig"))["items"][0]
+        outcome = self.api.ok("POST", "/outcomes", {"ids": [made["invocation"]], "wait_ms": 3e4})["items"][0]
+        self.assertEqual(outcome["output_base64"], "+/+/YQ==")
+        self.assertNotRegex(json.dumps(self.api.document), '"integer"(?!, "format": "int64")')
+        fields = self.api.document["components"]["schemas"]["Outcome"]["properties"]
+        self.assertTrue("dead" in fields["state"]["enum"] and "FAILED" in fields["code"]["enum"])
 
     # -- Streams --
 
@@ -595,9 +615,9 @@ class ServiceTest(unittest.TestCase):
         self.assertEqual(Api(f"https://localhost:{port}", file["token"], file["ca"]).ok("GET", "/functions/hello")["name"], "hello")
 
         # A certificate from elsewhere is read again at SIGHUP.
-        def make(host):
-            run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=x", "-addext", f"subjectAltName=DNS:{host}",
-                 "-keyout", f"{folder}/own.key", "-out", f"{folder}/own.crt"]).check_returncode()
+        def make(host, days=30):
+            run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=x", "-addext", f"subjectAltName=DNS:{host},DNS:localhost",
+                 "-days", days, "-keyout", f"{folder}/own.key", "-out", f"{folder}/own.crt"]).check_returncode()
 
         def is_shown(host):
             with contextlib.suppress(OSError):
@@ -618,9 +638,13 @@ class ServiceTest(unittest.TestCase):
         make("a.example.org")
         cluster.restart("w2")
         wait_for(lambda: is_shown("a.example.org"), "the certificate of the configuration")
-        make("b.example.org")
+        self.assertNotIn("http.certificate", cluster.log("w2"))
+        make("b.example.org", days=1)
         os.kill(cluster.pid("w2"), signal.SIGHUP)
-        wait_for(lambda: is_shown("b.example.org"), "the next one")
+        end = ssl.cert_time_to_seconds(wait_for(lambda: is_shown("b.example.org"), "the next one")["notAfter"])
+        wait_for(lambda: "http.certificate expires soon" in cluster.log("w2"), "a warning")
+        metrics = Api(f"https://localhost:{port}", file["token"], f"{folder}/own.crt").ask("GET", "/metrics").body.decode()
+        self.assertRegex(metrics, rf'# TYPE (skep_certificate_\w+) gauge\n\1{{[^}}]*"cluster"}} \d+\n\1{{[^}}]*"http"}} {end}\n\1{{daemon="s1"')
 
         # Without a scheduler it is not healthy, and finds the one that comes back.
         api = Api(**file)

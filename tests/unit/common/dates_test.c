@@ -130,6 +130,20 @@ static void parse_refuses_what_is_no_time(void **state)
     assert_non_null(strstr(msg.text, "has no time zone"));
 }
 
+static void a_time_in_another_unit_is_refused(void **state)
+{
+    (void)state;
+    const uint64_t s = 1801384200;
+    struct errmsg msg;
+    uint64_t ms;
+    assert_int_equal(date_check_unit(s * 1000, &msg).code, STATUS_OK);
+    assert_int_equal(date_check_unit(s * 1000000, &msg).code, STATUS_INVALID);
+    assert_int_equal(date_check_unit(s, &msg).code, STATUS_INVALID);
+    assert_non_null(strstr(msg.text, "1970-01-21"));
+    assert_int_equal(date_parse("@1801384200000", &ms, &msg).code, STATUS_INVALID);
+    assert_non_null(strstr(msg.text, "not milliseconds"));
+}
+
 static void format_writes_what_parse_reads(void **state)
 {
     (void)state;
@@ -150,6 +164,7 @@ int main(void)
         cmocka_unit_test(times_after_the_year_9999_give_its_end),
         cmocka_unit_test(parse_reads_every_form),
         cmocka_unit_test(parse_refuses_what_is_no_time),
+        cmocka_unit_test(a_time_in_another_unit_is_refused),
         cmocka_unit_test(format_writes_what_parse_reads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,176 @@
+/* What skep-web reads of a request: its target, JSON as serializers write it, and conditions. */
+#include "common/http/target.h"
+#include "scheduler/web/etags.h"
+#include "scheduler/web/json_in.h"
+#include "scheduler/web/params.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static struct arena arena;
+static struct errmsg msg;
+
+static struct bytes text_of(const char *text)
+{
+    return bytes_of(text, strlen(text));
+}
+
+/* NULL: it is refused. */
+static const struct json_in *parse(const char *text)
+{
+    const struct json_in *v = NULL;
+    return status_is_ok(json_in_parse(text_of(text), &arena, &v, &msg)) ? v : NULL;
+}
+
+static void a_target_may_be_absolute_and_percent_encoded(void **state)
+{
+    static const char *const rows[][2] = {
+        {"/a?b=%6F", "-|/a|b=%6F"},
+        {"/pr%6Fbe%2d%5F", "-|/probe-_|"},
+        {"/a%2Fb%20%00%25%36%46%C3%6", "-|/a%2Fb%20%00%256F%C3%6|"},
+        {"https://h:8443/a?b", "h:8443|/a|b"},
+        {"HTTP://h", "h|/|"},
+        {"https://[::1]?a/b", "[::1]|/|a/b"},
+        {"https:///a", "refused"},
+        {"https://user@h/a", "refused"},
+        {"ftp://h/a", "refused"},
+        {"", "refused"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char text[64], found[64] = "refused";
+        struct http_target t;
+        (void)snprintf(text, sizeof text, "%s", rows[i][0]);
+        if (http_target_split(text, &t) == NULL) {
+            (void)snprintf(found, sizeof found, "%s|%s|%s", t.host != NULL ? t.host : "-", t.path,
+                           t.query);
+        }
+        assert_string_equal(found, rows[i][1]);
+    }
+}
+
+static void a_number_is_whole_by_its_value(void **state)
+{
+    static const struct {
+        const char *text;
+        uint64_t value;
+    } whole[] = {{"1000.0", 1000},
+                 {"1e3", 1000},
+                 {"1.798296E+12", UINT64_C(1798296000000)},
+                 {"50e-1", 5},
+                 {"0.0e99999999999999999999", 0},
+                 {"1844674407370955161.5e1", UINT64_MAX}};
+    static const char *const others[] = {"1.5",
+                                         "-1",
+                                         "1e-1",
+                                         "1e20",
+                                         "18446744073709551616",
+                                         "1.00000000000000000000001",
+                                         "1e99999999999999999999"};
+    (void)state;
+    for (size_t i = 0; i < sizeof whole / sizeof whole[0]; i++) {
+        assert_int_equal(parse(whole[i].text)->kind, JSON_IN_WHOLE);
+        assert_int_equal(parse(whole[i].text)->number, whole[i].value);
+    }
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        assert_int_equal(parse(others[i])->kind, JSON_IN_NUMBER);
+    }
+}
+
+static void a_query_reads_numbers_as_json_does(void **state)
+{
+    static const char *const good[] = {"delay_ms=1500.0", "delay_ms=001500", "delay%5Fms=1.5e3"};
+    static const char *const bad[] = {"delay_ms=", "delay_ms=1.5", "delay_ms=1%00", "delay_ms=-0",
+                                      "delay_ms%00=1"};
+    (void)state;
+    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+        struct params p = {0};
+        assert_int_equal(params_read(&p, ~0U, good[i], &arena, &msg).code, STATUS_OK);
+        assert_int_equal(params_number(&p, PARAM_DELAY_MS, 0), 1500);
+    }
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+        struct params p = {0};
+        assert_int_equal(params_read(&p, ~0U, bad[i], &arena, &msg).code, STATUS_INVALID);
+    }
+}
+
+static void a_null_member_is_absent_but_a_null_item_is_not(void **state)
+{
+    (void)state;
+    const struct json_in *v = parse("{\"a\": null, \"b\": [null], \"c\": null}");
+    assert_true(v->count == 1 && json_in_is(v->first, "b") && v->first->next == NULL);
+    assert_int_equal(v->first->count, 1);
+    assert_null(parse("{\"a\": null \"b\": 1}"));
+}
+
+static void a_byte_order_mark_is_skipped_and_utf16_is_named(void **state)
+{
+    (void)state;
+    assert_int_equal(parse("\xEF\xBB\xBF{}")->kind, JSON_IN_OBJECT);
+    assert_null(parse("\xFF\xFE{"));
+    assert_non_null(strstr(msg.text, "UTF-16"));
+}
+
+static void base64_has_two_alphabets_and_may_have_lines(void **state)
+{
+    static const char *const good[] = {"+/+/YQ==", "-_-_YQ==", "-_-_YQ", "+/+\r\n/YQ=\n=\n"};
+    static const char *const bad[] = {
+        "YQ=", "Y", "YR", "YQ==YQ==", "YWJj=", "YQ===", "YW j", "===="};
+    struct bytes data;
+    (void)state;
+    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+        const struct json_in v = {.text = text_of(good[i])};
+        assert_int_equal(json_in_base64(&v, &arena, &data, &msg).code, STATUS_OK);
+        assert_true(bytes_equal(data, text_of("\xFB\xFF\xBF\x61")));
+    }
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+        const struct json_in v = {.text = text_of(bad[i])};
+        assert_int_equal(json_in_base64(&v, &arena, &data, &msg).code, STATUS_INVALID);
+    }
+}
+
+static void a_condition_is_a_list_of_tags(void **state)
+{
+    static const struct {
+        const char *header;
+        enum etags_match match;
+    } rows[] = {{"*", ETAGS_MATCH},
+                {"\"99\", \"17\",", ETAGS_MATCH},
+                {"W/\"17\",\"17\"", ETAGS_MATCH},
+                {"W/\"17\"", ETAGS_MATCH_WEAKLY},
+                {"\"170\", \"1\", \"a,b\"", ETAGS_DIFFER},
+                {"17", ETAGS_MALFORMED},
+                {"\"17", ETAGS_MALFORMED},
+                {"\"17\" \"1\"", ETAGS_MALFORMED},
+                {"\"17\", *", ETAGS_MALFORMED},
+                {",", ETAGS_MALFORMED}};
+    char index[ETAG_DIGITS_MAX + 1];
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_int_equal(etags_match(rows[i].header, "17"), rows[i].match);
+        assert_false(etags_single(rows[i].header, index));
+    }
+    assert_false(etags_single("\"0\"", index)); /* The leader takes 0 for no condition. */
+    assert_true(etags_single("\"17\"", index));
+    assert_string_equal(index, "17");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_target_may_be_absolute_and_percent_encoded),
+        cmocka_unit_test(a_number_is_whole_by_its_value),
+        cmocka_unit_test(a_query_reads_numbers_as_json_does),
+        cmocka_unit_test(a_null_member_is_absent_but_a_null_item_is_not),
+        cmocka_unit_test(a_byte_order_mark_is_skipped_and_utf16_is_named),
+        cmocka_unit_test(base64_has_two_alphabets_and_may_have_lines),
+        cmocka_unit_test(a_condition_is_a_list_of_tags),
+    };
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    arena_close(&arena);
+    return failed;
+}
