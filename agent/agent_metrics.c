@@ -113,6 +113,8 @@ static const struct row rows[] = {
     {PLAIN("skep_agent_term", "Highest leader term seen."), GAUGE(core.term)},
     {PLAIN("skep_agent_lease", "1 while the leader's lease is valid."), GAUGE(lease)},
     {PLAIN("skep_agent_schedulers", "Connected schedulers."), GAUGE(schedulers)},
+    {PLAIN("skep_certificate_expiry_time_seconds", "Unix time a certificate expires."),
+     GAUGE(certificate_expiry_s)},
     {PLAIN("skep_node_memory_used_bytes", "Host memory in use."), GAUGE(machine.memory_used_bytes)},
     {PLAIN("skep_node_memory_bytes", "Total host memory."), GAUGE(machine.memory_total_bytes)},
     {PLAIN("skep_node_disk_free_bytes", "Free space for the data directory."),

@@ -25,6 +25,7 @@ struct agent_counts {
     struct prewarm_counts prewarm;
     struct snapshots_stats snapshots;
     uint64_t standbys;
+    uint64_t certificate_expiry_s; /* Unix time */
 };
 
 struct agent_metrics;

@@ -288,6 +288,7 @@ static void metrics_answer(struct agent *a, uint64_t peer, const struct message 
         .cpu_millis = a->config->cpu_millis,
         .memory_bytes = a->config->memory_bytes,
         .egress = egress_stats(a->egress),
+        .certificate_expiry_s = (uint64_t)a->certificate.identity.not_after_s,
     };
     instance_table_prewarmed(a->instances, &counts.prewarm);
     counts.standbys = instance_table_standbys(a->instances, NULL);

@@ -1,4 +1,4 @@
-# Tests of the rules for backups and redundancy: promtool test rules skep-rules-test.yml
+# Tests of the rules: promtool test rules skep-rules-test.yml
 rule_files: [skep-rules.yml]
 tests:
   - name: an overdue backup pages across a leader change, until a backup is stored
@@ -60,3 +60,58 @@ tests:
             exp_annotations: {summary: The failure of a single scheduler would stop the cluster, command: skep cluster status}
       - {alertname: SkepNeedsYou, eval_time: 35m, exp_alerts: []}
       - {alertname: SkepNoRedundancy, eval_time: 50m, exp_alerts: []}
+
+  - name: the loss of most nodes pages, and so does that of all
+    interval: 1m
+    input_series:
+      - {series: 'skep_nodes_ready{daemon="s1", role="scheduler"}', values: 4x9 2x9 1x9 0x9}
+      - {series: 'skep_nodes_ready{daemon="s2", role="scheduler"}', values: 0x39}
+      - {series: 'skep_alert{daemon="s1", role="scheduler", kind="node_lost"}', values: 0x9 2x9 3x9 4x9}
+    promql_expr_test:
+      - {expr: &pages 'count by (alertname) (ALERTS{severity="page", alertstate="firing"})', eval_time: 19m, exp_samples: []}
+      - {expr: *pages, eval_time: 29m, exp_samples: [{labels: '{alertname="SkepMostNodesLost"}', value: 1}]}
+      - {expr: *pages, eval_time: 33m, exp_samples: [{labels: '{alertname="SkepNoNodes"}', value: 1}]}
+
+  - name: a function that does not start is a single ticket with its name, across a leader change
+    interval: 1m
+    input_series:
+      - {series: 'skep_alert{daemon="s1", role="scheduler", kind="start_fails"}', values: 1x18 0x20}
+      - {series: 'skep_alert{daemon="s2", role="scheduler", kind="start_fails"}', values: 0x18 1x20}
+      - {series: 'skep_function_alert{daemon="s1", role="scheduler", function="shop/resize", kind="start_fails"}', values: 1x18 stale}
+      - {series: 'skep_function_alert{daemon="s2", role="scheduler", function="shop/resize", kind="start_fails"}', values: _x19 1x20}
+    promql_expr_test:
+      - {expr: *pages, eval_time: 20m, exp_samples: []}
+    alert_rule_test:
+      - {alertname: SkepNeedsYou, eval_time: 20m, exp_alerts: []}
+      - alertname: SkepFunctionNeedsYou
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, function: shop/resize, kind: start_fails}
+            exp_annotations: {summary: shop/resize has the alert start_fails, command: skep why shop/resize}
+
+  - name: break-glass access pages
+    interval: 1m
+    input_series:
+      - {series: 'skep_alert{daemon="s1", role="scheduler", kind="emergency"}', values: 1x30}
+    promql_expr_test:
+      - {expr: *pages, eval_time: 2m, exp_samples: [{labels: '{alertname="SkepNeedsYouNow"}', value: 1}]}
+    alert_rule_test:
+      - {alertname: SkepNeedsYou, eval_time: 30m, exp_alerts: []}
+
+  - name: any certificate pages on its last day, and http.certificate is a ticket before that
+    interval: 1m
+    input_series:
+      - {series: 'skep_certificate_expiry_time_seconds{daemon="n1", role="agent"}', values: 4800x30}
+      - {series: 'skep_certificate_expiry_time_seconds{daemon="w1", certificate="cluster"}', values: 260400x30}
+      - {series: 'skep_certificate_expiry_time_seconds{daemon="w1", certificate="http"}', values: 865200x30}
+    alert_rule_test:
+      - alertname: SkepCertificateExpires
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: page, daemon: n1, role: agent}
+            exp_annotations: {summary: The certificate of n1 expires in 1h 0m 0s, command: skep cluster status}
+      - alertname: SkepHttpCertificateExpires
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, daemon: w1, certificate: http}
+            exp_annotations: {summary: "http.certificate of w1 expires in 10d 0h 0m 0s: replace its files", command: systemctl reload skep-web}

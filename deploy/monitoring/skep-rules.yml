@@ -1,4 +1,5 @@
-# Alert rules for the job `skep` of prometheus.yml. Severity `page` is urgent; `ticket` can wait for working hours.
+# Alert rules for the job `skep` of prometheus.yml. Severity `page` is for outages and security events. `ticket` can wait for working
+# hours, and covers whatever affects a single function.
 groups:
   - name: skep-cluster
     rules:
@@ -9,6 +10,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped: the cluster has no leader, skep-web is down, or the API token has expired"
           command: skep cluster status
+      # Only the leader counts nodes, hence the maximum.
+      - alert: SkepNoNodes
+        expr: max without (daemon, role) (skep_nodes_ready) == 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: No node accepts work
+          command: skep node list
+      - alert: SkepMostNodesLost
+        expr: >
+          max without (daemon, role, kind) (skep_alert{kind="node_lost"})
+          > (max without (daemon, role) (skep_nodes_ready) > 0)
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} nodes are lost, more than remain"
+          command: skep node list
       - alert: SkepDaemonDown
         expr: skep_daemon_up == 0
         for: 5m
@@ -25,16 +43,18 @@ groups:
           command: skep node list
       # Without `daemon`, so that a leader change neither resolves nor repeats an alert.
       - alert: SkepNeedsYouNow
-        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|start_fails"}) > 0
+        expr: max without (daemon, role) (skep_alert{kind=~"isolation_breach|emergency|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart"}) > 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} active alerts of kind {{ $labels.kind }}"
           command: skep alerts
+      # SkepFunctionNeedsYou has the alerts about functions.
       - alert: SkepNeedsYou
         expr: >
           max without (daemon, role)
-          (skep_alert{kind!~"isolation_breach|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|start_fails|backup_fails|backup_overdue|no_redundancy"}) > 0
+          (skep_alert{kind!~"isolation_breach|emergency|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|backup_fails|backup_overdue|no_redundancy"}) > 0
+          unless max without (daemon, role, function) (skep_function_alert)
         for: 15m
         labels: {severity: ticket}
         annotations:
@@ -45,8 +65,16 @@ groups:
         for: 10m
         labels: {severity: page}
         annotations:
-          summary: "The certificate of {{ $labels.daemon }} expires in {{ $value | humanizeDuration }}"
+          summary: "The {{ with $labels.certificate }}{{ . }} {{ end }}certificate of {{ $labels.daemon }} expires in {{ $value | humanizeDuration }}"
           command: skep cluster status
+      # Skep does not renew this certificate.
+      - alert: SkepHttpCertificateExpires
+        expr: skep_certificate_expiry_time_seconds{certificate="http"} - time() < 14 * 86400
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "http.certificate of {{ $labels.daemon }} expires in {{ $value | humanizeDuration }}: replace its files"
+          command: systemctl reload skep-web
       - alert: SkepPayloadsMissing
         expr: skep_payloads_missing > 0
         for: 15m
@@ -80,6 +108,13 @@ groups:
 
   - name: skep-functions
     rules:
+      - alert: SkepFunctionNeedsYou
+        expr: max without (daemon, role) (skep_function_alert) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.function }} has the alert {{ $labels.kind }}"
+          command: "skep why {{ $labels.function }}"
       - alert: SkepFunctionFails
         expr: >
           sum without (daemon, role, outcome) (rate(skep_function_calls_total{outcome!="ok"}[5m]))

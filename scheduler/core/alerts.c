@@ -6,6 +6,7 @@
 #include "scheduler/core/alert_checks.h"
 #include "scheduler/core/answer_table.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/function_alerts.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/state/share.h"
 
@@ -58,6 +59,7 @@ static const struct {
 
 struct alert {
     char object[NAME_BYTES_MAX + 1];
+    bool of_function;
     uint64_t pass; /* the last that found it */
     uint64_t since_us, since_ms;
     uint64_t count;
@@ -130,6 +132,7 @@ static struct alert *alert_add(struct alerts *s, struct core_time now,
     }
     struct alert *a = mem_must(mem_zalloc(1, sizeof *a));
     a->share = share;
+    a->of_function = s->stage >= ALERTS_AT_FUNCTIONS && found->kind != ALERT_NAMESPACE_FULL;
     (void)snprintf(a->object, sizeof a->object, "%s", found->object);
     a->since_us = found->since_us != 0 ? found->since_us : now.mono_us;
     a->since_ms = now.unix_ms - (now.mono_us - a->since_us) / 1000;
@@ -287,6 +290,19 @@ void core_alerts(struct core *c, struct core_time now,
     for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
         uint64_t shown = shown_count(&c->alerts, kind, now);
         fn(data, kinds[kind].name, shown > 0 ? shown + c->alerts.more[kind] : 0);
+    }
+}
+
+void function_alerts_each(const struct core *c, struct core_time now,
+                          void (*fn)(void *data, const char *function, const char *kind),
+                          void *data)
+{
+    for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
+        for (const struct alert *a = c->alerts.of_kind[kind]; a != NULL; a = a->hh.next) {
+            if (a->of_function && has_lasted(kind, a->since_us, now)) {
+                fn(data, a->object, kinds[kind].name);
+            }
+        }
     }
 }
 

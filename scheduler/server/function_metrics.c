@@ -1,6 +1,7 @@
 /* The metrics by function. The core counts them (scheduler/core/usage_totals.h), and they are
  * written from there: in the registry each call would cost a search, and each function a dozen
  * series. Names of functions need no escapes. */
+#include "scheduler/core/function_alerts.h"
 #include "scheduler/core/usage_totals.h"
 #include "scheduler/server/server_internal.h"
 
@@ -93,8 +94,33 @@ static struct status print_rows(const struct usage_row *rows, unsigned count, st
     return status_ok();
 }
 
-struct status function_metrics_print(const struct core *c, struct buffer *out)
+static const struct family alerts = {"skep_function_alert",
+                                     "1 for each active alert about the function." /* by kind */,
+                                     "gauge", 0, 0};
+
+struct alert_lines {
+    struct buffer *out;
+    size_t count;
+    struct status status;
+};
+
+static void print_alert(void *data, const char *function, const char *kind)
 {
+    struct alert_lines *l = data;
+    if (l->count++ == 0) {
+        l->status = print_head(&alerts, l->out);
+    }
+    if (status_is_ok(l->status)) {
+        l->status = buffer_printf(l->out, "%s{function=\"%s\",kind=\"%s\"} 1\n", alerts.name,
+                                  function, kind);
+    }
+}
+
+struct status function_metrics_print(const struct core *c, struct core_time now, struct buffer *out)
+{
+    struct alert_lines lines = {.out = out};
+    function_alerts_each(c, now, print_alert, &lines);
+    TRY(lines.status);
     struct usage_row *rows = mem_zalloc(USAGE_ROWS_MAX, sizeof *rows);
     if (rows == NULL) {
         return status_of(STATUS_NOMEM);

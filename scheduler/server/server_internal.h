@@ -362,7 +362,8 @@ void metrics_gather_session_closed(struct server *s, uint64_t handle);
 void metrics_gather_tick(struct server *s, uint64_t now_us);
 
 /* function_metrics.c: appends the families by function. NOMEM; what was appended stays. */
-NODISCARD struct status function_metrics_print(const struct core *c, struct buffer *out);
+NODISCARD struct status function_metrics_print(const struct core *c, struct core_time now,
+                                               struct buffer *out);
 
 /* members_dial.c */
 /* Dials the current members, and stops dialling former members. */

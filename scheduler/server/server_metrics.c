@@ -192,8 +192,7 @@ static const struct stat_row rows[] = {
      SURVEYS(found), true},
     {PLAIN("skep_retention_unknown", "Locations that scan could not inspect."), SURVEYS(unknown),
      true},
-    {PLAIN("skep_certificate_expiry_time_seconds",
-           "Unix time this scheduler's certificate expires."),
+    {PLAIN("skep_certificate_expiry_time_seconds", "Unix time a certificate expires."),
      SERVER(own.not_after_s), true},
     {PLAIN("skep_cluster_version", "Active cluster version."), CORE(cluster_version), true},
     {PLAIN("skep_cluster_version_possible", "Highest cluster version that a scheduler supports."),
@@ -392,5 +391,5 @@ struct status server_metrics_print(struct server *s, struct buffer *out)
     s->own_metrics->core = core_stats(s->core);
     s->own_metrics->links = link_hub_stats(s->hub);
     TRY(metrics_print(s->metrics, out));
-    return function_metrics_print(s->core, out);
+    return function_metrics_print(s->core, server_now(s), out);
 }

@@ -57,12 +57,12 @@ DAEMONS = [
         Table("Egress", "agent_egress"),
         Table("Cold starts", "agent_(blank|pool|snapshot|standby)"),
         Table("Results", "agent_results"),
-        Table("Connections", "link|agent_(fenced|messages|term|lease|schedulers)"),
+        Table("Connections", "link|certificate|agent_(fenced|messages|term|lease|schedulers)"),
         Table("Instances and attempts", "agent"),
         Table("Hosts", "node"),
         Table("GPUs", "gpu", "All but the last two have the label `gpu`."),
     ]),
-    Daemon("skep-web", ["scheduler/web/serve_own.c"], [Table("", "web")]),
+    Daemon("skep-web", ["scheduler/web/serve_own.c"], [Table("", "web|certificate")]),
 ]
 
 

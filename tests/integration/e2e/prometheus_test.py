@@ -67,6 +67,7 @@ class Prometheus(ClusterCase):
 
     def scraped(self) -> None:
         wait_for(lambda: self.series('count_over_time(skep_function_attempts_total{function="divide"}[1m]) >= 2'), "two scrapes", 60)
+        wait_for(lambda: self.series("skep_function_alert"), "the dead letter's alert")
 
     def test_promtool_has_nothing_against_the_files_and_the_text(self) -> None:
         checked = run([f"{UNPACKED}/promtool", "check", "config", "prometheus.yml"], cwd=self.folder)
@@ -111,7 +112,9 @@ class Prometheus(ClusterCase):
             return self.series(query["SkepFunctionFails"])
 
         self.assertEqual([s["metric"]["function"] for s in wait_for(failing, "the rule for failing calls")], ["divide"])
-        self.assertIn("dead_letters", [s["metric"]["kind"] for s in wait_for(lambda: self.series(query["SkepNeedsYou"]), "the rule for alerts")])
+        self.assertEqual([(s["metric"]["function"], s["metric"]["kind"]) for s in self.series(query["SkepFunctionNeedsYou"])], [("divide", "dead_letters")])
+        self.assertNotIn("dead_letters", [s["metric"]["kind"] for s in self.series(query["SkepNeedsYou"])])
+        self.assertCountEqual([s["metric"]["daemon"] for s in self.series("skep_certificate_expiry_time_seconds > time()")], ["s1", "n1", "w1"])
         for name in ("SkepNeedsYouNow", "SkepMetricsLeftOut", "SkepCertificateExpires", "SkepPayloadsMissing", "SkepBackupsFail", "SkepBackupOverdue",
-                     "SkepNoRedundancy", "SkepGpuGone"):
+                     "SkepNoRedundancy", "SkepGpuGone", "SkepNoNodes", "SkepMostNodesLost", "SkepHttpCertificateExpires"):
             self.assertEqual(self.series(query[name]), [], name)
