@@ -66,6 +66,7 @@ case "$(os_field ID) $(os_field VERSION_ID)" in
     llhttp_run_packages=()
     llhttp_packages=()
     release_dev_packages=(clang-tidy-14 clang-format-14 libpython3.11-testsuite)
+    haproxy_libraries=(liblua5.3-0)
     ;;
 "debian 13")
     t64=t64
@@ -74,6 +75,7 @@ case "$(os_field ID) $(os_field VERSION_ID)" in
     llhttp_run_packages=(libllhttp9.2)
     llhttp_packages=(libllhttp-dev)
     release_dev_packages=(libpython3.13-testsuite)
+    haproxy_libraries=(liblua5.4-0 libjemalloc2)
     ;;
 *)
     fail "this is $(os_field ID) $(os_field VERSION_ID); Skep is built and tested on Debian 12 (bookworm) and 13 (trixie)." \
@@ -110,6 +112,7 @@ dev_packages=(
     mypy python3-pip nodejs node-typescript
     chromium chromium-driver fonts-inter
     qemu-system-x86 kmod e2fsprogs systemd debootstrap
+    libpcre2-8-0 "libopentracing-c-wrapper0$t64" "${haproxy_libraries[@]}" # for the unpacked nginx and HAProxy
     "${release_dev_packages[@]}"
 )
 # Builds of Node.js other than Debian's bring their own npm, and conflict with Debian's.
@@ -278,6 +281,8 @@ if $with_dev; then
     unpack "$cache/skep-kernel" finish_kernel linux-image-amd64
     # A test has Prometheus scrape a cluster. Installing it would start it as a service.
     unpack "$cache/skep-prometheus" true "${prometheus_packages[@]}"
+    # The same holds for the proxies that deploy/proxies is tested with.
+    unpack "$cache/skep-proxies" true nginx haproxy
 fi
 
 # A test stores backups in `rclone serve s3`, which exists since rclone 1.65. Debian 12 and 13 have 1.60, so it comes from conda-forge, as a

@@ -41,7 +41,7 @@ FAKES = {
         """,
 }
 UNPACKED = {"node-llhttp": "skep-llhttp", "linux-image-amd64": "skep-kernel", "prometheus": "skep-prometheus", "promtool": "skep-prometheus",
-            "libraft-dev": "skep-raft"}
+            "libraft-dev": "skep-raft", "nginx": "skep-proxies", "haproxy": "skep-proxies"}
 
 
 class InstallDeps(unittest.TestCase):

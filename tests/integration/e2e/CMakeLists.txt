@@ -35,9 +35,9 @@ if(NOT SKEP_SANITIZE)
   list(APPEND themes image)
 endif()
 list(APPEND themes metrics)
-# These mostly exercise Prometheus and Chromium.
+# These mostly exercise Prometheus, Chromium, nginx and HAProxy.
 if(NOT SKEP_SANITIZE)
-  list(APPEND themes prometheus dashboard)
+  list(APPEND themes prometheus dashboard proxies)
 endif()
 foreach(theme ${themes})
   add_test(NAME e2e_${theme}
