@@ -64,6 +64,7 @@ struct replay {
     size_t proposed_count, proposed_capacity;
     struct arena arena;
     int64_t open_count;
+    bool closing;
     struct status answer, failure; /* to the last change; the first refusal */
     struct errmsg *msg;
 };
@@ -99,6 +100,9 @@ static void on_answer(void *data, struct status s, const char *message, uint64_t
 static void on_send(void *data, uint64_t peer, const struct message *m)
 {
     struct replay *r = data;
+    if (r->closing) {
+        return; /* The calls that core_free ends have not failed. */
+    }
     if (peer != USER_PEER) {
         model_agents_receive(r->agents, peer - FIRST_NODE_PEER, m);
         return;
@@ -468,6 +472,7 @@ static struct status cluster_begin(struct replay *r)
 
 static void replay_close(struct replay *r)
 {
+    r->closing = true;
     core_free(r->core);
     model_agents_free(r->agents);
     agenda_close(&r->agenda);

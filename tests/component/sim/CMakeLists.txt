@@ -32,3 +32,6 @@ skep_test(test_linear
   SOURCES test_linear.c
   LINK simulation
   LABELS sim)
+
+add_test(NAME sim_replay COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/replay_test.py $<TARGET_FILE:skep-sim>)
+set_tests_properties(sim_replay PROPERTIES TIMEOUT 300 LABELS "component;sim")

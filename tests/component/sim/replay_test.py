@@ -1,0 +1,135 @@
+"""skep-sim replay, on workloads that are small enough to work out by hand.
+
+usage: replay_test.py SKEP_SIM
+"""
+
+import csv
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+import textwrap
+import unittest
+
+SIM = sys.argv.pop(1)
+MANUAL = pathlib.Path(__file__).resolve().parents[3] / "docs/reference/replay.md"
+SMALL = "seconds 60\nnode cpu=4000\nfn api calls=5 ms=100 want=100\n"
+
+
+class ReplayTest(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.dir = pathlib.Path(directory.name)
+
+    def replay(self, content, *options, code=0):
+        (self.dir / "input").write_bytes(content.encode() if isinstance(content, str) else content)
+        done = subprocess.run([SIM, "replay", "input", "--out", "out", *options], cwd=self.dir, capture_output=True, text=True)
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done
+
+    def rows(self, name="functions"):
+        return list(csv.DictReader((self.dir / "out" / f"{name}.csv").read_text().splitlines()))
+
+    def summary(self, figure):
+        row = next(row for row in self.rows("summary") if row.pop("summary") == figure)
+        return [float(value) for value in row.values()]
+
+    def test_the_seed_decides_the_output(self):
+        first = self.replay(SMALL, "--seed", "7").stdout, (self.dir / "out/report.html").read_text(), self.rows()
+        self.assertEqual((self.replay(SMALL, "--seed", "7").stdout, (self.dir / "out/report.html").read_text(), self.rows()), first)
+        self.replay(SMALL, "--seed", "8")
+        self.assertNotEqual(self.rows(), first[2])
+        both = int(first[2][0]["asked"]) + int(self.rows()[0]["asked"])
+        self.replay(SMALL, "--seeds", "7..8")
+        self.assertEqual(int(self.rows()[0]["asked"]), both)
+
+    def test_a_longer_idle_time_trades_memory_for_waiting(self):
+        self.replay("function,time,duration\nf,100,2\nf,0,2\n", "--idle", "10s,10m", "--seconds", "200", "--fn", "start=3000 memory=1024")
+        self.assertEqual(self.summary("starts"), [2, 1])
+        for figure, expected, delta in (("waited_s", (6, 3), 0.2), ("idle_instance_s", (26, 196), 2), ("idle_gib", (0.13, 0.98), 0.01)):
+            for got, want in zip(self.summary(figure), expected):
+                self.assertAlmostEqual(got, want, delta=delta, msg=figure)
+        self.assertAlmostEqual(self.summary("last_to_this_waited_s")[0], 0.5, delta=0.03)
+
+    def test_a_cluster_that_is_too_small_misses_its_want(self):
+        self.replay("seconds 60\nnode cpu=1000\nfn api calls=4 ms=500 timeout=5000 want=99\n", "--nodes", "1,8", code=1)
+        small, large = self.rows()
+        self.assertEqual((small["want"], large["want"]), ("MISSED", "met"))
+        self.assertEqual(small["asked"], large["asked"])
+
+    def test_a_backlog_keeps_the_cluster_at_work_until_it_is_preempted(self):
+        self.replay("seconds 100\nnode cpu=2000 gpus=2\nfn low/job gpus=1 priority=1 start=0 backlog=5 ms=1000000 sigma=0\n"
+                    "fn top/api cpu=2000 priority=9 start=0 burst=1 from=50 ms=50000 sigma=0 timeout=99000\n")
+        self.assertAlmostEqual(self.summary("killed_cpu_s")[0], 100, delta=6)
+        self.assertAlmostEqual(self.summary("cpu_at_work_pct")[0], 50, delta=3)
+        self.assertEqual([row["namespace"] for row in self.rows("namespaces")], ["low", "top"])
+        point = self.rows("timeline")[60]
+        self.assertEqual([float(point[key]) for key in ("waiting", "instances", "cpus", "gpus")], [3, 2, 2, 2])
+
+    def test_a_node_runs_only_so_many_starts_at_once(self):
+        self.replay("seconds 30\nnode cpu=4000 starts=1\nfn f copies=3 start=2000 burst=1\n")
+        self.assertAlmostEqual(self.summary("waited_s")[0], 2 + 4 + 6, delta=0.4)
+
+    def test_actions_reach_the_core(self):
+        self.replay("seconds 60\nnode count=2 cpu=4000\nfn f min=1\nat 10 deploy f\n")
+        self.assertEqual(self.summary("starts"), [2])
+        self.replay(SMALL + "at 0 break api\n", code=1)
+        self.replay(SMALL + "at 0 drain n1\n", code=1)
+        self.replay(SMALL + "at 0 drain n1\nat 5 uncordon n1\n")
+
+    def test_settings_take_effect_or_are_reported(self):
+        jobs = "seconds 20\nnode cpu=1000\nfn f backlog=1 ms=100\n"
+        self.assertIn("input:4: warning: this build has no setting no.such;", self.replay(jobs + "set no.such 1\n").stderr)
+        self.assertNotEqual(self.rows()[0]["done"], "0")
+        self.replay(jobs, "--set", "work.hold=test")
+        self.assertEqual(self.rows()[0]["done"], "0")
+        self.assertIn("input:4: placement.policy: ", self.replay(jobs + "set placement.policy none\n", code=2).stderr)
+
+    def test_timers_of_a_trace_become_schedules(self):
+        (self.dir / "memory.csv").write_text("HashFunction,HashApp,AverageAllocatedMb\nweb,a,2048\n")
+        trace = "HashApp,HashFunction,Trigger,1,2,3,4\na,often,timer,6,5,7,6\na,once,timer,0,0,1,0\na,web,http,9,0,0,0\n"
+        self.replay(trace, "--seconds", "235")
+        self.assertEqual([row["done"] for row in self.rows()], ["24", "1", "9"])
+        self.assertEqual(self.summary("calls"), [9])
+        self.assertGreater(float(self.rows()[2]["idle_gib"]), 0.5)
+        self.replay(trace, "--timers", "calls", "--seconds", "300")
+        self.assertEqual(self.summary("calls"), [34])
+
+    def test_files_as_people_save_them(self):
+        plain = self.replay(SMALL).stdout
+        edited = SMALL.replace(" ", "\t").replace("\n", " # é\r\n\r\n").rstrip()
+        for content in (edited.encode("utf-8-sig"), edited.encode("utf-16"), SMALL.replace("\n", "\r")):
+            self.assertEqual(self.replay(content).stdout, plain)
+        plain = self.replay("function,time,duration\nf,0,1.5\n").stdout
+        self.assertEqual(self.replay('"Time";"Function";"Duration"\r\n0;"f";1,5\r\n;;\r\n').stdout, plain)
+
+    def test_errors_name_the_file_and_line(self):
+        for content, said in (
+            (SMALL + "fn g cals=1\n", "input:4: unknown key 'cals'; did you mean calls?"),
+            (SMALL + "fn g cpu=1.5\n", "input:4: cpu (thousandths of a CPU): '1.5'"),
+            (SMALL + "fn api\n", "input:4: function api is already defined at input:3"),
+            (SMALL + "fn g min=5 max=2\n", "input:4: g: scaling."),
+            (SMALL + "at 5 deploy g\n", "input:4: no fn line defines"),
+            (SMALL + "at 5 drain n9\n", "input:4: "),
+            (SMALL + "node count=10000 cpu=1000\n", "input:4: more than 10000 nodes"),
+            (SMALL + "fn g copies=10000\n", "input:4: more than 10000 functions"),
+            ("function,time,duration\r\nf,1,1\r\nf,2\r\n", "input:3: the row has 2 columns"),
+            (b"\x1f\x8b\x08\0", "input:1: not a text file"),
+            ("", "input: no function"),
+        ):
+            with self.subTest(said):
+                self.assertIn(said, self.replay(content, code=2).stderr)
+
+    def test_the_manuals_example_gives_a_page_that_loads_nothing(self):
+        example = re.search(r"`shop.load`:\n\n((?:    .*\n)+)", MANUAL.read_text())
+        self.replay(textwrap.dedent(example[1]), "--nodes", "8")
+        page = (self.dir / "out/report.html").read_text()
+        self.assertEqual(page.count("<svg"), 5)
+        self.assertIn("shop/mail", page)
+        self.assertNotRegex(page, r"src=|href=|url\(|\bnan\b|\binf\b")
+
+
+if __name__ == "__main__":
+    unittest.main()
