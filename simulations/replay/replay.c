@@ -24,6 +24,7 @@ enum {
     TICK_US = CORE_TICK_MS * 1000,
     /* While no invocation is open, a tick for each of the leader's rounds is enough. */
     QUIET_TICK_US = 50000,
+    POINTS_PER_CHECK = 24, /* core_check walks every stored invocation */
 };
 
 /* One stream of arrivals, or one copy of an arrival that repeat= makes. */
@@ -520,7 +521,9 @@ struct status replay_play(const struct workload *w, struct replay_run *run, uint
         for (size_t i = 0; i < w->functions_count; i++) {
             tally_point(&run->tallies[i], r.agenda.now_us, point);
         }
-        core_check(r.core);
+        if ((point + 1) % POINTS_PER_CHECK == 0) {
+            core_check(r.core);
+        }
     }
     run->seeds_count++;
     replay_close(&r);
