@@ -132,7 +132,8 @@ static bool take_messages(struct harness *h)
         }
         switch (m.kind) {
         case CELL_MESSAGE_MASK:
-            fail_msg("the cell sent its mask unasked");
+        case CELL_MESSAGE_LOG:
+            fail_msg("the cell sent its mask or its pipe unasked");
             break;
         case CELL_MESSAGE_NONE:
             return true;
