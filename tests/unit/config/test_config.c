@@ -616,6 +616,28 @@ static void empty_sections_and_harmless_keys_load_with_a_warning(void **state)
     folder_close(&f);
 }
 
+static void a_gateway_waits_up_to_an_hour_for_its_requests(void **state)
+{
+    static const struct {
+        const char *http;
+        int64_t ms; /* -1: refused */
+    } rows[] = {{"listen: \"h:1\"", 20000},
+                {"shutdown_timeout: 0", 0},
+                {"shutdown_timeout: 1h", 3600000},
+                {"shutdown_timeout: 3600001ms", -1}};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char text[512];
+        struct web_config *w = NULL;
+        (void)snprintf(text, sizeof text,
+                       IDENTITY "name: w\ndata: /d\nschedulers: [\"h:1\"]\nhttp: {%s}\n",
+                       rows[i].http);
+        struct status s = web_config_parse("w", bytes_of(text, strlen(text)), &w, NULL);
+        assert_int_equal(status_is_ok(s) ? (int64_t)w->http_shutdown_timeout_ms : -1, rows[i].ms);
+        web_config_close(w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -628,6 +650,7 @@ int main(void)
         cmocka_unit_test(cgroup_off_names_the_walls_that_limit),
         cmocka_unit_test(an_alias_sets_what_its_key_sets),
         cmocka_unit_test(nothing_needs_no_unit),
+        cmocka_unit_test(a_gateway_waits_up_to_an_hour_for_its_requests),
         cmocka_unit_test(values_that_cannot_be_are_refused),
         cmocka_unit_test(out_of_memory_in_a_daemon_file_leaks_nothing),
         cmocka_unit_test(addresses_are_host_and_port),

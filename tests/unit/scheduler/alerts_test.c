@@ -8,6 +8,7 @@
 
 #include "proto/version.h"
 #include "scheduler/core/alerts.h"
+#include "scheduler/core/function_alerts.h"
 #include "scheduler/state/settings.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
@@ -329,6 +330,27 @@ static void starts_end(struct world *w, enum status_code code, uint64_t ms)
     }
 }
 
+static void series_add(void *data, const char *function, const char *kind)
+{
+    assert_true(status_is_ok(buffer_printf(data, "%s/%s ", kind, function)));
+}
+
+static void only_the_alerts_of_functions_are_series_by_function(void **state)
+{
+    static const char expected[] = "start_fails/g ";
+    struct world *w = *state;
+    struct buffer series = {0};
+    lose_n2(w);
+    w->spec.scale_min = 1;
+    world_deploy(w, "g", 2);
+    starts_end(w, STATUS_CRASHED, 10000);
+    assert_int_equal(metric(w, "node_lost"), 1);
+    function_alerts_each(w->core, w->now, series_add, &series);
+    assert_int_equal(series.size, strlen(expected));
+    assert_memory_equal(series.data, expected, series.size);
+    buffer_close(&series);
+}
+
 static void a_revision_that_does_not_start_is_one(void **state)
 {
     struct world *w = *state;
@@ -425,6 +447,7 @@ int main(void)
         LED(a_drain_is_one_when_it_has_waited_for_a_minute),
         LED(what_can_never_fit_is_one_at_once),
         LED(what_waits_for_room_is_one_after_a_while),
+        LED(only_the_alerts_of_functions_are_series_by_function),
         LED(a_revision_that_does_not_start_is_one),
         LED(refused_starts_are_one_after_a_while),
         LED(dead_letters_are_one_until_they_are_gone),
