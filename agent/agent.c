@@ -185,6 +185,7 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
         .boot = a->boot,
         .cpu_millis = a->config->cpu_millis,
         .memory_bytes = a->config->memory_bytes < most_bytes ? a->config->memory_bytes : most_bytes,
+        .processors = uv_available_parallelism(),
         .probe = a->paths->probe != NULL,
         .labels = a->labels,
         .labels_count = a->config->labels_count,

@@ -106,7 +106,7 @@ struct agent_env dispatch_core(struct agent *a);
 void dispatch_term_heard(struct agent *a, struct agent_core_config *config);
 struct instance_table_events dispatch_instances(struct agent *a);
 /* As `turn` of struct instance_table_config; data: the agent. */
-void dispatch_turn(void *data, struct id128 instance, bool come);
+void dispatch_turn(void *data, struct id128 instance, enum instance_turn turn);
 /* As `fetch` of the same. */
 void dispatch_fetch(void *data, struct id128 instance, uint64_t done_bytes, uint64_t bytes);
 /* As `secrets_held` of the same. */

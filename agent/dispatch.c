@@ -228,10 +228,10 @@ static void on_result(void *data, const struct result *r)
     dispatch_arm(a);
 }
 
-void dispatch_turn(void *data, struct id128 instance, bool come)
+void dispatch_turn(void *data, struct id128 instance, enum instance_turn turn)
 {
     struct agent *a = data;
-    agent_core_instance_turn(a->core, agent_now_us(), instance, come);
+    agent_core_instance_turn(a->core, agent_now_us(), instance, turn);
     dispatch_arm(a);
 }
 

@@ -6,5 +6,6 @@ skep_library(agent_core
     attempts.c
     gpus.c
     instances.c
+    start_line.c
     core_results.c
   LINK skep_message)

@@ -120,6 +120,7 @@ static struct status node_register(struct agent_core *c, const struct core_peer 
         .node_register = {.boot = c->config.boot,
                           .cpu_millis = c->config.cpu_millis,
                           .memory_bytes = c->config.memory_bytes,
+                          .processors = c->config.processors,
                           .labels = c->config.labels,
                           .labels_count = c->config.labels_count,
                           .instances = instances,

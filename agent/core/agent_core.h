@@ -91,6 +91,7 @@ struct agent_core_config {
     const struct cluster_id *cluster_heard; /* the cluster of that term, copied; NULL: not known */
     uint32_t cpu_millis;                    /* capacity for instances */
     uint64_t memory_bytes;                  /* capacity for instances */
+    uint32_t processors;                    /* of the machine; 0: not known */
     bool probe;                             /* the edge takes isolation_check */
     struct pair *labels;
     size_t labels_count;
@@ -166,11 +167,11 @@ NODISCARD struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t 
 void agent_core_instance_ready(struct agent_core *c, uint64_t now_us, struct id128 instance,
                                uint32_t concurrency, uint64_t startup_us,
                                const struct instance_report *how);
-/* The start of an instance waits until fewer others start here, or (come) its turn has come: the
- * time for the start, startup_timeout, counts from then. One that waits for that long is given back
- * to the leader with UNAVAILABLE. Instances that are not starting are ignored. */
+/* The start of an instance has moved in the line of starts. startup_timeout counts from when its
+ * turn has come. A start that waits for that long is given back to the leader with UNAVAILABLE.
+ * Instances that are not starting are ignored. */
 void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id128 instance,
-                              bool come);
+                              enum instance_turn turn);
 /* The start of an instance waits for so many bytes of code and image, or (bytes 0) they have
  * arrived: startup_timeout counts from then. A start whose fetch makes no progress for
  * FETCH_STALL_MS_MAX is given back to the leader with UNAVAILABLE. Instances that are not starting

@@ -46,7 +46,7 @@ struct core_instance {
     uint64_t timeout_ms;                 /* of an attempt whose invoke names none */
     uint64_t startup_ms;                 /* the time for its start */
     uint64_t stop_grace_ms;              /* as in its spec; 0: not known, or the usual */
-    bool waits;                          /* for its turn to start */
+    enum instance_turn turn;             /* while it starts */
     uint64_t fetch_bytes, fetched_bytes; /* as in instance_report */
     uint64_t startup_us;
     struct instance_start *start; /* how it was made; NULL: not known */

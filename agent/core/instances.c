@@ -32,6 +32,7 @@ void core_instance_report(const struct core_instance *i, struct instance_report 
         .gpu_share_millis = i->gpu_share_millis,
         .fetch_bytes = i->fetch_bytes,
         .fetched_bytes = i->fetched_bytes,
+        .turn = i->state == INSTANCE_STARTING ? i->turn : TURN_RUNS,
     };
     if (i->start != NULL) {
         out->origin = i->start->origin;
@@ -361,14 +362,16 @@ void core_stop(struct agent_core *c, uint64_t now_us, const struct stop *s)
 }
 
 void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id128 instance,
-                              bool come)
+                              enum instance_turn turn)
 {
     struct core_instance *i = core_instance_find(c, instance);
     if (i == NULL || i->state != INSTANCE_STARTING) {
         return;
     }
-    i->waits = !come;
-    instance_startup_due(c, now_us, i, i->startup_ms);
+    i->turn = turn;
+    if (turn != TURN_RETURNED) {
+        instance_startup_due(c, now_us, i, i->startup_ms);
+    }
     instance_event(c, i, STATUS_OK); /* The leader has a clock of its own for starts. */
 }
 
@@ -446,7 +449,7 @@ uint64_t core_instances_tick(struct agent_core *c, uint64_t now_us)
             next_us = i->due_us < next_us ? i->due_us : next_us;
         } else if (i->state == INSTANCE_STARTING && i->fetch_bytes > 0) {
             core_instance_kill(c, i, STATUS_UNAVAILABLE, "the fetch of its code and image stalled");
-        } else if (i->state == INSTANCE_STARTING && i->waits) {
+        } else if (i->state == INSTANCE_STARTING && i->turn == TURN_WAITS) {
             core_instance_kill(c, i, STATUS_UNAVAILABLE,
                                "too many other instances are starting on the node");
         } else if (i->state == INSTANCE_STARTING) {

@@ -28,7 +28,6 @@ skep_library(agent_instance
     packet_batch.c
     prewarm.c
     runner_channel.c
-    start_line.c
   LINK agent_artifact agent_cell agent_core agent_egress agent_gpu agent_runners agent_snapshot
     agent_snapshot_node skep_seal skep_config skep_function
     skep_runner_protocol skep_proto PkgConfig::jansson PkgConfig::libuv)

@@ -9,6 +9,7 @@
 #include "agent/cell/common/cgroup.h"
 #include "agent/cell/common/loggauge.h"
 #include "agent/cell/common/logmask.h"
+#include "agent/core/start_line.h"
 #include "agent/gpu/parked.h"
 #include "agent/instance/attempt_file.h"
 #include "agent/instance/instance_files.h"
@@ -17,7 +18,6 @@
 #include "agent/instance/log_spans.h"
 #include "agent/instance/prewarm.h"
 #include "agent/instance/runner_channel.h"
-#include "agent/instance/start_line.h"
 #include "common/arena.h"
 #include "common/mem.h"
 

@@ -90,9 +90,9 @@ struct instance_table_config {
     const char *etc;     /* as in cell_spec, or NULL */
     size_t prewarm;      /* pre-warmed cells kept ready; 0: none */
     uint32_t processors; /* of the machine: so many instances start at a time (start_line.h) */
-    /* Called when a start waits until fewer others start here, and when (come) its turn has come,
-     * as events are. NULL: nobody wants to know. */
-    void (*turn)(void *data, struct id128 instance, bool come);
+    /* Called, as events are, when a start has to wait, when its turn has come, and when it gives
+     * the turn back early. May be NULL. */
+    void (*turn)(void *data, struct id128 instance, enum instance_turn turn);
     /* Called with turn_data about once a second while a start waits for its code or image, and with
      * bytes 0 when both have arrived, as events are. May be NULL. */
     void (*fetch)(void *data, struct id128 instance, uint64_t done_bytes, uint64_t bytes);

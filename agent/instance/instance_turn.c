@@ -60,6 +60,14 @@ static bool is_asleep(struct instance *i, uint64_t now_us)
     return asleep;
 }
 
+static void tell(const struct instance *i, enum instance_turn turn)
+{
+    const struct instance_table_config *config = &i->table->config;
+    if (config->turn != NULL) {
+        config->turn(config->turn_data, i->id, turn);
+    }
+}
+
 static void going_look(struct instance_table *t, uint64_t now_us)
 {
     struct start_turn *turn, *next;
@@ -68,15 +76,8 @@ static void going_look(struct instance_table *t, uint64_t now_us)
         uint64_t most_us = instance_startup_ms(i) * 1000 / TURN_TIME_PART;
         if (now_us - i->turn_us >= most_us || is_asleep(i, now_us)) {
             start_line_leave(&t->line, turn);
+            tell(i, TURN_RETURNED);
         }
-    }
-}
-
-static void tell(const struct instance *i, bool come)
-{
-    const struct instance_table_config *config = &i->table->config;
-    if (config->turn != NULL) {
-        config->turn(config->turn_data, i->id, come);
     }
 }
 
@@ -85,7 +86,7 @@ static void go(struct instance *i, uint64_t now_us)
     struct errmsg msg = {{0}};
     i->line_us += now_us - i->turn_us;
     i->turn_us = now_us;
-    tell(i, true);
+    tell(i, TURN_RUNS);
     struct status s = instance_launch(i, &msg);
     if (!status_is_ok(s)) {
         instance_end_soon(i, s.code, msg.text);
@@ -107,7 +108,7 @@ static void on_turns(uv_timer_t *timer)
         struct instance *i = turn->data;
         if (!i->turn_told) {
             i->turn_told = true;
-            tell(i, false);
+            tell(i, TURN_WAITS);
         }
     }
     if (t->line.wait != NULL) {
@@ -121,7 +122,7 @@ struct status instance_launch_in_turn(struct instance *i, struct errmsg *msg)
     if (i->own) {
         return instance_launch(i, msg);
     }
-    i->turn = (struct start_turn){.data = i};
+    i->turn = (struct start_turn){.data = i, .revision = i->meta.revision};
     i->turn_us = instance_now_us();
     i->looked_us = 0;
     i->turn_told = false;

@@ -84,6 +84,7 @@ skep_library(scheduler_core
     upgrade.c
     uploads.c
     usage.c
+    waves.c
     wheel.c
     work_bounds.c
     work_in_flight.c

@@ -181,6 +181,9 @@ void instance_changed(struct core *c, struct instance *i)
     i->counted_evicting = i->evicting && i->counted == INSTANCE_READY;
     s->evicting += i->counted_evicting;
     instance_refile(c, i);
+    if (i->state != INSTANCE_STARTING) {
+        wave_leave(i);
+    }
     instances_unkeep(c, i->function);
     function_wake(c, i->function);
 }
@@ -368,6 +371,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
     if (r->state == INSTANCE_STARTING && i->state == INSTANCE_STARTING) {
         i->start_seen_us = now.mono_us;
         instance_fetch_note(i, r);
+        wave_note_turn(c, i, r->turn);
     } else if (r->state == INSTANCE_READY && i->state == INSTANCE_STARTING) {
         i->state = INSTANCE_READY;
         if (r->concurrency > i->inflight + i->foreign && r->concurrency < i->concurrency) {
@@ -389,6 +393,9 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         i->just_ready = true;
         dispatch(c, now, i->function);
         i->just_ready = false;
+        if (n->processors > 0) {
+            scale_up(c, now, i->function); /* Its place in the wave is free. */
+        }
     }
 }
 

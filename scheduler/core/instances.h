@@ -4,6 +4,7 @@
 
 #include "scheduler/core/parts.h"
 #include "scheduler/core/secret_updates.h"
+#include "scheduler/core/waves.h"
 
 /* An attempt that runs in an instance, and whose answer nobody waits for. */
 struct foreign {
@@ -66,6 +67,7 @@ struct instance {
     struct instance *node_prev, *node_next; /* of the node, oldest first */
     struct instance_usage usage;
     struct secret_updates rotation;
+    struct wave_entry wave;
     struct instance_start start; /* the agent's part of the start's phases */
     UT_hash_handle hh;
 };

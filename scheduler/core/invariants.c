@@ -31,6 +31,7 @@ static void check_slots(const struct instance *i)
 static void check_instance(const struct instance *i)
 {
     check_slots(i);
+    CHECK_IMPLIES(i->wave.cost != 0, i->state == INSTANCE_STARTING);
     uint64_t due_us = instance_watch_due_us(i);
     CHECK_IMPLIES(due_us != UINT64_MAX, i->watch.next != NULL && i->watch.deadline_us <= due_us);
     CHECK_IMPLIES(i->shelf == SHELF_KEPT, function_surplus(i->function) == 0);

@@ -338,6 +338,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     n->cpu_millis = m->node_register.cpu_millis;
     n->memory_bytes = m->node_register.memory_bytes;
     lease_renew(c, now, n);
+    n->processors = m->node_register.processors;
     n->egress = m->node_register.egress;
     clock_heard(n, now, m->node_register.unix_ms);
     (void)snprintf(n->address, sizeof n->address, "%s",

@@ -41,7 +41,9 @@ struct node {
     struct arena labels_arena;
     struct pair *labels;
     size_t labels_count;
-    bool egress; /* can give instances a network */
+    uint32_t processors;   /* of its machine; 0: its agent does not say */
+    struct instance *wave; /* the starts that need those processors */
+    bool egress;           /* can give instances a network */
     bool clock_told;
     int64_t clock_ms; /* what its clock is ahead of this process's monotonic one */
     /* the address where other agents get snapshots and images from it; "": nowhere */

@@ -92,6 +92,8 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     instance_changed(c, i);
     if (r->state == INSTANCE_READY) {
         trial_ready(c, i);
+    } else if (i->state == INSTANCE_STARTING) {
+        wave_note_turn(c, i, r->turn);
     }
     if (current && i->state == INSTANCE_READY) {
         node_image_add(c, n, &f->current->spec);

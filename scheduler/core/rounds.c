@@ -15,6 +15,7 @@
 #include "scheduler/core/scale.h"
 #include "scheduler/core/snapshot_orders.h"
 #include "scheduler/core/trials.h"
+#include "scheduler/core/waves.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/state/settings.h"
 
@@ -96,6 +97,7 @@ static void functions_serve(struct core *c, struct core_time now)
         if (f->pending_us == 0) {
             preemption_forget(c, f);
         }
+        waves_cancel(c, now, f);
         usage_look(c, now, f);
         work_bounds_round(c, f);
         if (rounds_may_rest(f)) {

@@ -74,6 +74,7 @@ static void start(struct core *c, struct core_time now, struct function_state *f
     instance_changed(c, i);
     c->stats.cold_starts++;
     usage_started(c, now, f);
+    wave_enter(i, choice->snapshot);
     if (choice->avoided && f->side->refused > 0) {
         /* It is tried again: the others that refused have their turn. */
         start_avoid(c, i, now.mono_us + REFUSED_AVOID_US);
@@ -148,7 +149,8 @@ void scale_up(struct core *c, struct core_time now, struct function_state *f)
             return;
         }
         f->pending_us = 0;
-        if (!secret_updates_start_fits(c, &f->current->spec, fleet_node_owner(choice.node))) {
+        struct node *n = fleet_node_owner(choice.node);
+        if (!wave_admits(n, f) || !secret_updates_start_fits(c, &f->current->spec, n)) {
             return;
         }
         start(c, now, f, &choice);

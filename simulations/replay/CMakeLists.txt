@@ -17,7 +17,8 @@ skep_library(replay
     round_checks.c
     sheet.c
     tally.c
-  LINK replay_workload scheduler_core skep_manifest_load skep_proto skep_common PkgConfig::popt m)
+  LINK replay_workload agent_core scheduler_core skep_manifest_load skep_proto skep_common
+    PkgConfig::popt m)
 if(NOT CMAKE_BUILD_TYPE STREQUAL "Release")
   target_link_options(replay INTERFACE LINKER:--wrap=core_check,--undefined=__wrap_core_check)
 endif()

@@ -1,5 +1,6 @@
 #include "simulations/replay/model_agents.h"
 
+#include "agent/core/start_line.h"
 #include "simulations/replay/model_manifest.h"
 
 #include <stdio.h>
@@ -13,8 +14,7 @@ struct model_node {
     const struct node_keys *keys;
     struct agenda_alarm alarm; /* the registration, then each heartbeat */
     bool registered;
-    uint32_t starting;
-    struct model_instance *line; /* starts that wait for their turn */
+    struct start_line line; /* unused with starts=0 */
     struct gpu_inventory inventory;
     char (*gpu_names)[GPU_NAME_BYTES];
 };
@@ -34,6 +34,8 @@ struct model_instance {
     struct instance_report report; /* owns report.gpus */
     int64_t ordered_us;
     struct agenda_alarm alarm; /* the end of the start, or of the stop */
+    struct start_turn turn;
+    struct agenda_alarm turn_alarm; /* reports that the start waits, or no longer does */
     struct model_attempt *attempts;
     struct model_instance *prev, *next;
     UT_hash_handle hh;
@@ -177,26 +179,37 @@ static void instance_tell(struct model_instance *i, uint32_t state, enum status_
                                       .instance_event = {.report = &said, .code = code}});
 }
 
-static void line_advance(struct model_node *n)
+static void turn_ring(void *data)
 {
-    while (n->line != NULL && (n->keys->starts == 0 || n->starting < n->keys->starts)) {
-        struct model_instance *i = n->line;
-        DL_DELETE(n->line, i);
-        n->starting++;
-        i->state = MODEL_STARTING;
-        alarm_in(n, &i->alarm, (int64_t)(i->function->keys.start * 1000));
+    struct model_instance *i = data;
+    instance_tell(i, INSTANCE_STARTING, STATUS_OK);
+}
+
+static void turn_tell(struct model_instance *i, enum instance_turn turn)
+{
+    if (i->node->keys->legacy == 0) {
+        i->report.turn = turn;
+        alarm_in(i->node, &i->turn_alarm, 0);
     }
+}
+
+static void start_begin(struct model_instance *i)
+{
+    i->state = MODEL_STARTING;
+    alarm_in(i->node, &i->alarm, (int64_t)(i->function->keys.start * 1000));
 }
 
 /* Ends the instance's start, if that is under way, and moves it to READY or STOPPING. */
 static void instance_enter(struct model_instance *i, enum model_state state)
 {
-    if (i->state == MODEL_IN_LINE) {
-        DL_DELETE(i->node->line, i);
-    }
-    i->node->starting -= i->state == MODEL_STARTING;
+    struct start_line *line = &i->node->line;
+    start_line_leave(line, &i->turn);
+    agenda_cancel(i->node->agents->env.agenda, &i->turn_alarm);
     i->state = state;
-    line_advance(i->node);
+    for (struct start_turn *next; (next = start_line_next(line)) != NULL;) {
+        start_begin(next->data);
+        turn_tell(next->data, TURN_RUNS);
+    }
 }
 
 static void instance_end(struct model_instance *i, enum status_code code)
@@ -278,12 +291,17 @@ static void on_start(struct model_node *n, const struct start *m)
                                             .gpus_count = m->gpus_count,
                                             .gpu_share_millis = m->spec->gpu_share_millis},
                                  .ordered_us = now_us(n),
+                                 .turn = {.data = i, .revision = m->revision},
+                                 .turn_alarm = {.ring = turn_ring, .data = i},
                                  .alarm = {.ring = instance_ring, .data = i}};
     HASH_ADD(hh, n->agents->instances, id, sizeof i->id, i);
     i->tally->starts++;
     count(i, TALLY_INSTANCES, 1);
-    DL_APPEND(n->line, i);
-    line_advance(n);
+    if (n->keys->starts == 0 || start_line_enter(&n->line, &i->turn, START_COST_COLD)) {
+        start_begin(i);
+    } else {
+        turn_tell(i, TURN_WAITS);
+    }
 }
 
 static void on_stop(struct model_node *n, const struct stop *m)
@@ -319,10 +337,12 @@ static void node_ring(void *data)
         return;
     }
     n->registered = true;
+    const uint32_t processors = n->keys->legacy != 0 ? 0 : (uint32_t)n->keys->starts;
     report(n, &(struct message){.type = MESSAGE_NODE_REGISTER,
                                 .node_register = {.boot = 1,
                                                   .cpu_millis = (uint32_t)n->keys->cpu,
                                                   .memory_bytes = (uint64_t)n->keys->memory << 20,
+                                                  .processors = processors,
                                                   .gpu = &n->inventory,
                                                   .gpu_count = inventories,
                                                   .gvisor = "",
@@ -346,6 +366,7 @@ void model_agents_add(struct model_agents *agents, size_t node, const struct nod
                                            .shared = true,
                                            .gpus_count = gpus},
                              .gpu_names = mem_must(mem_zalloc(gpus, GPU_NAME_BYTES))};
+    start_line_init(&n->line, (uint32_t)keys->starts);
     n->inventory.gpus = mem_must(mem_zalloc(gpus, sizeof *n->inventory.gpus));
     for (uint32_t k = 0; k < gpus; k++) {
         (void)snprintf(n->gpu_names[k], GPU_NAME_BYTES, "GPU-%zu-%u", node + 1, k);

@@ -53,7 +53,7 @@ static const char help[] =
     "\nPlays workload files and CSV traces against the scheduler's code, under a\n"
     "virtual clock. A workload file has these lines, shown with their defaults:\n\n"
     "  seconds 600\n"
-    "  node count=1 cpu=MILLIS memory=1048576 gpus=0 at=0 starts=0\n"
+    "  node count=1 cpu=MILLIS memory=1048576 gpus=0 at=0 starts=0 legacy=0\n"
     "  set KEY VALUE\n"
     "  fn NAME copies=1 cpu=1000 memory=256 gpus=0 share=0 priority=5 min=0 max=100\n"
     "          slots=1 queue=1000 idle=60000 start=500 ms=1000 sigma=0.5\n"

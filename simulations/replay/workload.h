@@ -32,7 +32,7 @@ struct workload_place {
 
 /* The keys of a `node` line. docs/reference/replay.md has their units. */
 struct node_keys {
-    double count, cpu, memory, gpus, at, starts;
+    double count, cpu, memory, gpus, at, starts, legacy;
 };
 
 /* The keys of a `fn` line. */

@@ -185,6 +185,9 @@ static void why_starts(const struct core *c, const struct function_state *f, con
     if (crash_loop_explain(t->now, f, text)) {
         row_now(t, name, text);
     }
+    if (waves_explain(c, f, text)) {
+        row_now(t, name, text);
+    }
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
         if (instance_fetch_explain(i, text, sizeof text)) {
             row_now(t, name, text);

@@ -247,14 +247,16 @@ static void the_time_for_a_start_counts_from_its_turn(void **state)
     struct recording *r = *state;
     receive_start(r, 1, 5, 1, 100, 100);
     recording_clear(r);
-    agent_core_instance_turn(r->core, r->now_us, instance_n(1), false);
+    agent_core_instance_turn(r->core, r->now_us, instance_n(1), TURN_WAITS);
     recording_expect(r, "send 1 event i1 STARTING OK \n");
     tick_at(r, r->now_us + SECOND_US);
-    agent_core_instance_turn(r->core, r->now_us, instance_n(1), true);
+    agent_core_instance_turn(r->core, r->now_us, instance_n(1), TURN_RUNS);
     recording_expect(r, "send 1 event i1 STARTING OK \n");
     uint64_t due_us = r->now_us + 2 * SECOND_US;
     tick_at(r, due_us - 1);
     recording_expect(r, "");
+    agent_core_instance_turn(r->core, r->now_us, instance_n(1), TURN_RETURNED);
+    recording_expect(r, "send 1 event i1 STARTING OK \n");
     tick_at(r, due_us);
     recording_expect(r,
                      "send 1 event i1 STOPPING OK not ready within the startup timeout\nkill i1\n");
@@ -265,7 +267,7 @@ static void a_start_whose_turn_does_not_come_is_given_back(void **state)
 {
     struct recording *r = *state;
     receive_start(r, 1, 5, 1, 100, 100);
-    agent_core_instance_turn(r->core, r->now_us, instance_n(1), false);
+    agent_core_instance_turn(r->core, r->now_us, instance_n(1), TURN_WAITS);
     recording_clear(r);
     tick_at(r, r->now_us + 2 * SECOND_US);
     recording_expect(

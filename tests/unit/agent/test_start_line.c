@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "agent/instance/start_line.h"
+#include "agent/core/start_line.h"
 
 enum { PROCESSORS = 2 };
 
@@ -59,6 +59,28 @@ static void the_others_wait_in_their_order(void **state)
     assert_int_equal(line.taken, START_COST_RESTORE);
 }
 
+static void a_first_start_waits_only_for_other_first_starts(void **state)
+{
+    (void)state;
+    struct start_line line;
+    struct start_turn burst[3] = {{.data = NULL}};
+    struct start_turn second = {.revision = {{2}}}, third = {.revision = {{3}}};
+    start_line_init(&line, 1);
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(start_line_enter(&line, &burst[i], START_COST_COLD), i == 0);
+    }
+    start_line_leave(&line, &burst[0]);
+    assert_ptr_equal(start_line_next(&line), &burst[1]);
+    assert_true(start_line_enter(&line, &second, START_COST_COLD));
+    assert_false(start_line_enter(&line, &third, START_COST_COLD));
+    start_line_leave(&line, &second);
+    assert_ptr_equal(start_line_next(&line), &third);
+    start_line_leave(&line, &burst[1]);
+    assert_null(start_line_next(&line));
+    start_line_leave(&line, &third);
+    assert_ptr_equal(start_line_next(&line), &burst[2]);
+}
+
 static void a_machine_of_unknown_size_starts_one(void **state)
 {
     (void)state;
@@ -74,6 +96,7 @@ int main(void)
         cmocka_unit_test(as_many_cold_starts_as_processors),
         cmocka_unit_test(four_times_as_many_restores),
         cmocka_unit_test(the_others_wait_in_their_order),
+        cmocka_unit_test(a_first_start_waits_only_for_other_first_starts),
         cmocka_unit_test(a_machine_of_unknown_size_starts_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

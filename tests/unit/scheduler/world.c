@@ -596,6 +596,14 @@ void agent_event(struct world *w, unsigned n, unsigned instance, uint32_t instan
     receive(w, AGENT_PEERS + n, &m);
 }
 
+void agent_turn(struct world *w, unsigned n, unsigned instance, uint32_t turn)
+{
+    struct instance_report r = report_n(w, instance, INSTANCE_STARTING);
+    r.turn = turn;
+    receive(w, AGENT_PEERS + n,
+            &(struct message){.type = MESSAGE_INSTANCE_EVENT, .instance_event = {.report = &r}});
+}
+
 void agent_ready(struct world *w, unsigned n, unsigned instance)
 {
     agent_event(w, n, instance, INSTANCE_READY, STATUS_OK, "");

@@ -131,6 +131,8 @@ void agent_up(struct world *w, unsigned n);
 void agent_heartbeat(struct world *w, unsigned n, uint64_t request);
 void agent_event(struct world *w, unsigned n, unsigned instance, uint32_t instance_state,
                  enum status_code code, const char *message);
+/* The instance is starting; turn: enum instance_turn. */
+void agent_turn(struct world *w, unsigned n, unsigned instance, uint32_t turn);
 void agent_ready(struct world *w, unsigned n, unsigned instance);
 void agent_ended(struct world *w, unsigned n, unsigned instance, enum status_code code,
                  const char *message);
