@@ -137,8 +137,6 @@ static struct status key_check(const struct manifest_checker *c, const struct ma
     case MANIFEST_PAIRS:
     case MANIFEST_RECORDS:
         return list_check(c, k, record);
-    case MANIFEST_OBSOLETE:
-        break;
     }
     return status_ok();
 }

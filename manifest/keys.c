@@ -378,7 +378,8 @@ const struct manifest_key manifest_keys[] = {
      .help = "How much memory `idle: auto` spends to avoid cold starts."},
     {NUMBER("scaling.queue", queue_max, COUNT, 1, MANIFEST_QUEUE_MAX), .default_number = 1000,
      .help = "Calls that may wait for an instance. Further calls are rejected."},
-    {.path = "scaling.buffer", .kind = MANIFEST_OBSOLETE, .default_text = "0"},
+    {NUMBER("scaling.buffer", scale_buffer, COUNT, 0, 1000), .flags = KEY_FIELD_OPTIONAL,
+     .help = "Idle instances to keep ready while the function has work."},
 
     {NUMBER("timeout", timeout_ms, DURATION, 100, DAY), .stored = {1, DAY},
      .default_number = 300 * SECOND,

@@ -11,13 +11,12 @@
 #include "proto/message.h"
 
 enum manifest_kind {
-    MANIFEST_NUMBER,   /* U32 or U64, written in a unit */
-    MANIFEST_TEXT,     /* STR */
-    MANIFEST_BYTES,    /* BYTES, written as text */
-    MANIFEST_TEXTS,    /* L(text), written as a list */
-    MANIFEST_PAIRS,    /* L(pair), written as a mapping and stored sorted by key */
-    MANIFEST_RECORDS,  /* L(any type), written as a list of mappings with the keys of `entry` */
-    MANIFEST_OBSOLETE, /* has no field, and accepts only its default */
+    MANIFEST_NUMBER,  /* U32 or U64, written in a unit */
+    MANIFEST_TEXT,    /* STR */
+    MANIFEST_BYTES,   /* BYTES, written as text */
+    MANIFEST_TEXTS,   /* L(text), written as a list */
+    MANIFEST_PAIRS,   /* L(pair), written as a mapping and stored sorted by key */
+    MANIFEST_RECORDS, /* L(any type), written as a list of mappings with the keys of `entry` */
 };
 
 enum manifest_flag {

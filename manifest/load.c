@@ -212,13 +212,9 @@ static struct status key_load(const struct loader *l, const struct manifest_key 
     case MANIFEST_TEXTS:
     case MANIFEST_PAIRS:
     case MANIFEST_RECORDS:
-        return n == NULL ? status_ok() : list_load(l, k, n, record);
-    case MANIFEST_OBSOLETE:
         break;
     }
-    return n == NULL ? status_ok()
-                     : yamldoc_fail_node(l->doc, n, STATUS_UNSUPPORTED, l->msg,
-                                         "this release supports only %s", k->default_text);
+    return n == NULL ? status_ok() : list_load(l, k, n, record);
 }
 
 /* n is a mapping that has passed section_check, or the single value of the first key. */

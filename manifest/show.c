@@ -130,7 +130,7 @@ static struct status record_list(struct lister *l, const struct manifest_key *ke
         (void)snprintf(path, sizeof path, "%s%s", prefix, k->path);
         if (k->kind == MANIFEST_PAIRS || k->kind == MANIFEST_RECORDS) {
             TRY(entries_list(l, k, record, path));
-        } else if (k->kind != MANIFEST_OBSOLETE) {
+        } else {
             TRY(manifest_text_show(k, record, &l->text));
             const struct bytes value = bytes_of(l->text.data, l->text.size - 1);
             TRY(value.size == 0 ? status_ok()

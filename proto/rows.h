@@ -71,7 +71,8 @@
     F(U32, priority)                                                                               \
     L(secret_use, secrets)                                                                         \
     F(BOOL, idle_auto)                                                                             \
-    F(STR, warm)
+    F(STR, warm)                                                                                   \
+    F(U32, scale_buffer)
 #define FIELDS_text(F, L, M) F(STR, text)
 /* A root file system for cells: an erofs image, its SHA-256 and size. lists: SHA-256 digests of
  * chunks that hold, one behind the other, the digests of the image's chunks. env (KEY=VALUE),
@@ -194,6 +195,12 @@
 #define FIELDS_secret_use(F, L, M) F(STR, name) F(U32, version) F(STR, env)
 /* What an instance gets for a secret_use. */
 #define FIELDS_secret_value(F, L, M) F(STR, name) F(STR, env) F(BYTES, value)
+
+/* A value of `skep function scale`. bound: enum scale_bound (scheduler/state/scale_overrides.h).
+ * until_ms: by the cluster's time; 0: no end. */
+#define FIELDS_scale_override(F, L, M) F(U32, bound) F(U32, value) F(U64, until_ms)
+/* A span of time, counted from the arrival of its message. */
+#define FIELDS_keep_window(F, L, M) F(U64, from_ms) F(U64, to_ms)
 
 /* Which bootstrap a scheduler's log comes from: proto/cluster_id.h. kind: enum cluster_id_kind.
  * recovered_ms: when `skep cluster recover` was last run on that log; 0: never. */
@@ -350,6 +357,10 @@
 /* To a node that has a snapshot of the revision. action: delete, verify (reads all of it again), or
  * renew (makes another one); answered by a reply. */
 #define FIELDS_snapshot_order(F, L, M) F(DIGEST, revision) F(STR, action)
+/* To a node whose last instance of the revision has stopped: when to have the revision's snapshot
+ * open, and when a standby instance. It holds until the next start there. Since version 7. */
+#define FIELDS_snapshot_keep(F, L, M)                                                              \
+    F(DIGEST, revision) L(keep_window, open) L(keep_window, standby)
 
 /* What agents seal memory snapshots and logs under, a secret of each data key, the newest first.
  * None: the cluster has no cluster key, and every node has a secret of its own. */
@@ -569,6 +580,9 @@
 #define FIELDS_command_function_delete(F, L, M) F(STR, name) F(U64, check_index)
 #define FIELDS_command_function_rollback(F, L, M)                                                  \
     F(STR, name) F(DIGEST, revision) F(U64, check_index)
+/* Removes the function's expired overrides, or with reset all of them, then adds these. */
+#define FIELDS_command_function_scale(F, L, M)                                                     \
+    F(STR, name) F(BOOL, reset) L(scale_override, overrides)
 /* What the leader has seen of a revision (scheduler/state/revision_history.h). proof: enum
  * revision_proof. finished_order: of the revision whose rollout finished last. */
 #define FIELDS_command_revision_record(F, L, M)                                                    \
@@ -714,7 +728,7 @@
     F(U64, order) F(BOOL, rolled_back)
 #define FIELDS_state_function(F, L, M)                                                             \
     F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions)                     \
-    F(U64, finished_order) F(U64, created_ms)
+    F(U64, finished_order) F(U64, created_ms) L(scale_override, overrides)
 #define FIELDS_state_node(F, L, M) F(STR, name) F(U32, mode) F(U64, index) F(STR, reason)
 #define FIELDS_state_token(F, L, M)                                                                \
     F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by)             \
@@ -792,6 +806,8 @@
     P(schedule_spec, ScheduleSpec)                                                                 \
     P(secret_use, SecretUse)                                                                       \
     P(secret_value, SecretValue)                                                                   \
+    P(scale_override, ScaleOverride)                                                               \
+    P(keep_window, KeepWindow)                                                                     \
     P(function_spec, FunctionSpec)                                                                 \
     P(image_spec, ImageSpec)                                                                       \
     P(backup_spec, BackupSpec)                                                                     \
@@ -897,7 +913,8 @@
     X(audit_have, AuditHave, AUDIT_HAVE)                                                           \
     X(retention_check, RetentionCheck, RETENTION_CHECK)                                            \
     X(retention_report, RetentionReport, RETENTION_REPORT)                                         \
-    X(backup_section, BackupSection, BACKUP_SECTION)
+    X(backup_section, BackupSection, BACKUP_SECTION)                                               \
+    X(snapshot_keep, SnapshotKeep, SNAPSHOT_KEEP)
 
 /* Replicated commands: names in snake, camel and upper case. */
 #define COMMANDS(X)                                                                                \
@@ -944,6 +961,7 @@
     X(command_release, CommandRelease, COMMAND_RELEASE)                                            \
     X(command_backup_schedule, CommandBackupSchedule, COMMAND_BACKUP_SCHEDULE)                     \
     X(command_revision_record, CommandRevisionRecord, COMMAND_REVISION_RECORD)                     \
-    X(command_api_token_rotate, CommandApiTokenRotate, COMMAND_API_TOKEN_ROTATE)
+    X(command_api_token_rotate, CommandApiTokenRotate, COMMAND_API_TOKEN_ROTATE)                   \
+    X(command_function_scale, CommandFunctionScale, COMMAND_FUNCTION_SCALE)
 
 #endif

@@ -26,6 +26,7 @@
     A(text, 1)                                                                                     \
     A(schedule_spec, 4)                                                                            \
     N(secret_use, 3, 5, "secrets")                                                                 \
+    N(scale_override, 3, 7, "skep function scale")                                                 \
     A(function_spec, 38)                                                                           \
     A(image_spec, 7)                                                                               \
     N(backup_spec, 13, 6, "a backup schedule")                                                     \
@@ -53,6 +54,7 @@
     A(command_deploy, 3)                                                                           \
     A(command_function_delete, 1)                                                                  \
     A(command_function_rollback, 2)                                                                \
+    N(command_function_scale, 3, 7, "skep function scale")                                         \
     N(command_revision_record, 4, 7, "the record of served revisions")                             \
     A(command_node_admit, 1)                                                                       \
     A(command_node_set, 3)                                                                         \
@@ -152,6 +154,8 @@
     L(function_spec, secrets, 5, "secrets")                                                        \
     F(BOOL, function_spec, idle_auto, 7, "scaling.idle: auto")                                     \
     F(STR, function_spec, warm, 7, "scaling.warm")                                                 \
+    F(U32, function_spec, scale_buffer, 7, "scaling.buffer")                                       \
+    L(state_function, overrides, 7, "skep function scale")                                         \
     L(state, secrets, 5, "secrets")                                                                \
     F(BOOL, command_image_gc, chunks_only, 6, "automatic removal of unused code")                  \
     F(BYTES, command_expire, cut, 5, "retention.payloads")                                         \

@@ -69,6 +69,7 @@ skep_library(scheduler_core
     rollout.c
     rounds.c
     scale.c
+    scale_changes.c
     schedules.c
     secret_updates.c
     snapshot_orders.c

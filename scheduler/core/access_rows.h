@@ -15,6 +15,7 @@
  *     NAMED        at the function or secret that the request names; without a name as SOMEWHERE
  *     SPEC         at the function of a deploy
  *     ROLLBACK     at the function, with what a deploy of the chosen revision needs
+ *     SCALE        at the function; a raised priority takes placement.priority, too
  *     INVOCATION   at the function of the stored invocation
  *     OWN          the same; for who spawned it, invocation.spawn is enough
  *     REDRIVE      as INVOCATION; giving another user's input to new code takes payload.read, too
@@ -115,6 +116,7 @@
 #define ACTIONS(A)                                                                                 \
     A("function.delete", FUNCTION_DEPLOY, NAMED, APPLIED, COMMAND(make_function_delete))           \
     A("function.rollback", FUNCTION_DEPLOY, ROLLBACK, APPLIED, COMMAND(make_function_rollback))    \
+    A("function.scale", FUNCTION_DEPLOY, SCALE, APPLIED, COMMAND(make_function_scale))             \
     A("snapshot.delete", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_delete))              \
     A("snapshot.verify", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_verify))              \
     A("snapshot.renew", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_renew))                \
@@ -199,6 +201,7 @@ enum access_object {
     OBJECT_NAMED,
     OBJECT_SPEC,
     OBJECT_ROLLBACK,
+    OBJECT_SCALE,
     OBJECT_INVOCATION,
     OBJECT_OWN,
     OBJECT_REDRIVE,

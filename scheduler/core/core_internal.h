@@ -103,6 +103,8 @@ struct core {
     uint64_t changes_pending_bytes; /* that they may add to the state */
     uint32_t functions_pending;     /* deploys, rollbacks and deletions among them */
     uint32_t records_pending;       /* revision_records.c */
+    uint32_t scale_ends_pending;    /* scale_changes.c, like the next */
+    uint64_t scale_ends_ms;         /* no override ends before this time */
     struct pending_shares work_pending;
     struct pending_shares tenants_queuing; /* work_in_flight.c */
     struct work_load pending;              /* the sum over the namespaces */

@@ -9,6 +9,7 @@
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/preemption.h"
 #include "scheduler/core/rollout.h"
+#include "scheduler/core/scale_changes.h"
 #include "scheduler/core/start_failures.h"
 #include "scheduler/core/trials.h"
 #include "scheduler/state/function_spec.h"
@@ -167,6 +168,7 @@ static void follow(struct core *c, struct core_time now, struct function_state *
 {
     const struct catalog_revision *r = known == NULL ? NULL : catalog_current(known);
     f->current = r;
+    scale_changes_follow(c, f, known);
     /* A restored function has the index of another log, which may come again in this one. */
     if ((known == NULL ? 0 : known->index) != f->index ||
         (known != NULL && digest_compare(&known->current, &f->side->id) != 0)) {

@@ -48,6 +48,8 @@ struct function_state {
     uint64_t index;    /* of the command that made it current */
     uint64_t used_ms;  /* the catalog's time when current became that, or when it was loaded */
     uint32_t priority; /* placement.priority, 1 to MANIFEST_PRIORITY_MAX */
+    /* scaling.min, max and buffer with their overrides. Read these, never those of the spec. */
+    struct scale_bounds bounds;
     struct namespace_state *space;
     struct function_state *space_prev, *space_next;
     struct fleet_group *group;

@@ -215,6 +215,17 @@ static void demand_rollback(const struct core *c, const struct admin *a, struct 
     }
 }
 
+/* More instances of a function with a raised priority take capacity from other functions. */
+static void demand_scale(const struct core *c, const char *name, struct request *r)
+{
+    const struct catalog_function *f = catalog_function_find(&c->catalog, name);
+    demand_named(r, r->row->rights, name);
+    if (f != NULL &&
+        (revision_rights(&catalog_current(f)->spec, NULL) & MAY(PLACEMENT_PRIORITY)) != 0) {
+        demand(r, MAY(PLACEMENT_PRIORITY), &r->demands[0].scope);
+    }
+}
+
 static void demand_invocation(const struct core *c, const struct peer *p, const struct message *m,
                               struct request *r)
 {
@@ -317,6 +328,9 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
         break;
     case OBJECT_ROLLBACK:
         demand_rollback(c, &m->admin, r);
+        break;
+    case OBJECT_SCALE:
+        demand_scale(c, m->admin.name, r);
         break;
     case OBJECT_REDRIVE:
         demand_invocation(c, p, m, r);

@@ -13,6 +13,7 @@
 #include "scheduler/core/preemption.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/core/scale.h"
+#include "scheduler/core/scale_changes.h"
 #include "scheduler/core/snapshot_orders.h"
 #include "scheduler/core/trials.h"
 #include "scheduler/core/waves.h"
@@ -131,6 +132,7 @@ void rounds_tick(struct core *c, struct core_time now)
     policy_follow(c);
     nodes_round(c, now);
     snapshot_orders_tick(c, now);
+    scale_changes_tick(c, now);
     for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
         rollout_update(c, now, f);
         trial_tick(c, now, f);

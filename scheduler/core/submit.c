@@ -38,6 +38,8 @@ const char *command_function(const struct command *cmd)
         return cmd->command_function_delete.name;
     case COMMAND_FUNCTION_ROLLBACK:
         return cmd->command_function_rollback.name;
+    case COMMAND_FUNCTION_SCALE:
+        return cmd->command_function_scale.name;
     default:
         return NULL;
     }

@@ -31,6 +31,7 @@ skep_library(scheduler_state
     keys.c
     namespace_limits.c
     revision_history.c
+    scale_overrides.c
     secrets.c
     settings.c
   LINK skep_audit_line skep_digest skep_function skep_identity skep_manifest skep_proto skep_message skep_common)

@@ -93,6 +93,20 @@ static const char *user_action(uint32_t change)
                                      : "user.emergency";
 }
 
+static const char *scale_action(const struct command_function_scale *m)
+{
+    return m->reset || m->overrides_count > 0 ? "function.scale" : "function.scale_expire";
+}
+
+static void with_overrides(struct audit_record *t, const struct command_function_scale *m)
+{
+    with(t, "reset", m->reset ? "true" : "");
+    for (size_t i = 0; i < m->overrides_count; i++) {
+        with(t, scale_bound_name(m->overrides[i].bound), number(t, m->overrides[i].value));
+    }
+    with_number(t, "until_ms", m->overrides_count == 0 ? 0 : m->overrides[0].until_ms);
+}
+
 static const char *mode_name(uint32_t mode)
 {
     return mode == ACCESS_ENFORCE ? "enforce" : mode == ACCESS_REPORT ? "report" : "off";
@@ -201,6 +215,7 @@ ROW(command_function_delete, tell(t, "function.delete", m->name))
 ROW(command_function_rollback, tell(t, "function.rollback", m->name),
     with(t, "revision", digest(t, &m->revision)),
     t->redundant = is_current(c, m->name, &m->revision))
+ROW(command_function_scale, tell(t, scale_action(m), m->name), with_overrides(t, m))
 ROW(command_revision_record, NO_RECORD) /* No user asks for it. */
 ROW(command_node_admit, tell(t, "node.admit", m->name))
 ROW(command_node_set, tell(t, node_action(m->mode), m->name), t->redundant = node_is(c, m))

@@ -17,6 +17,7 @@
 #include "scheduler/state/images.h"
 #include "scheduler/state/jobs.h"
 #include "scheduler/state/keys.h"
+#include "scheduler/state/scale_overrides.h"
 #include "scheduler/state/secrets.h"
 
 enum {
@@ -69,6 +70,7 @@ struct catalog_function {
     /* The order of the revision whose rollout finished last. Revisions of a lower order get no new
      * invocations. */
     uint64_t finished_order;
+    struct scale_overrides overrides;
     UT_hash_handle hh;
 };
 

@@ -69,6 +69,7 @@ uint64_t catalog_digest(const struct catalog *c)
         h = state_hash(h, &f->current, sizeof f->current);
         h = state_hash(h, &f->index, sizeof f->index);
         h = f->created_ms == 0 ? h : state_hash(h, &f->created_ms, sizeof f->created_ms);
+        h = state_hash(h, f->overrides.items, f->overrides.count * sizeof f->overrides.items[0]);
         struct catalog_revision *r;
         DL_FOREACH(f->revisions, r) {
             h = state_hash(h, &r->id, sizeof r->id);

@@ -15,7 +15,7 @@
         return status_of(STATUS_NOMEM);                                                            \
     }
 
-static struct status export_function(const struct catalog_function *f, struct arena *a,
+static struct status export_function(struct catalog_function *f, struct arena *a,
                                      struct state_function *out)
 {
     out->name = f->name;
@@ -23,6 +23,8 @@ static struct status export_function(const struct catalog_function *f, struct ar
     out->index = f->index;
     out->finished_order = f->finished_order;
     out->created_ms = f->created_ms;
+    out->overrides = f->overrides.items;
+    out->overrides_count = f->overrides.count;
     struct catalog_revision *r;
     int count;
     DL_COUNT(f->revisions, r, count);
@@ -132,6 +134,10 @@ static struct status import_function(struct catalog *c, const struct state_funct
     f->finished_order = from->finished_order;
     f->created_ms = from->created_ms;
     HASH_ADD_STR(c->functions, name, f);
+    if (!status_is_ok(
+            scale_overrides_put(&f->overrides, from->overrides, from->overrides_count, NULL))) {
+        return status_fail(msg, STATUS_CORRUPT, "function %s has an invalid override", f->name);
+    }
     for (size_t i = 0; i < from->revisions_count; i++) {
         const struct state_revision *r = &from->revisions[i];
         catalog_revision_put(c, f, &r->revision, r->spec, r->index, r->time_ms);

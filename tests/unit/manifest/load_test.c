@@ -355,14 +355,14 @@ static void a_memory_snapshot_goes_with_neither_phi_nor_command(void **state)
     }
 }
 
-static void an_unsupported_key_is_unsupported(void **state)
+static void a_buffer_is_loaded(void **state)
 {
     (void)state;
     struct function_spec m;
     struct errmsg msg = {""};
     struct status s = parse("name: f\nruntime: c\nhandler: f\nscaling: {buffer: 1}\n", &m, &msg);
-    assert_int_equal(s.code, STATUS_UNSUPPORTED);
-    assert_string_equal(msg.text, "skep.yaml:4: scaling.buffer: this release supports only 0");
+    assert_int_equal(s.code, STATUS_OK);
+    assert_int_equal(m.scale_buffer, 1);
 }
 
 #define SECRETS_MANIFEST(secrets)                                                                  \
@@ -743,7 +743,7 @@ int main(void)
         cmocka_unit_test(a_snapshot_is_none_or_memory),
         cmocka_unit_test(a_memory_snapshot_goes_with_neither_phi_nor_command),
         cmocka_unit_test(isolation_shows_in_the_encoding_only_where_it_is_gvisor),
-        cmocka_unit_test(an_unsupported_key_is_unsupported),
+        cmocka_unit_test(a_buffer_is_loaded),
         cmocka_unit_test(secrets_are_files_or_variables),
         cmocka_unit_test(wrong_secrets_are_named),
         cmocka_unit_test(some_variables_sound_like_secrets),

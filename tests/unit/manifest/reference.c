@@ -106,7 +106,7 @@ static void limits_print(const struct manifest_key *k)
 static void rows_print(const struct manifest_key *keys, const char *list)
 {
     for (const struct manifest_key *k = keys; k->path != NULL; k++) {
-        if (k->kind == MANIFEST_OBSOLETE || (k->flags & KEY_DERIVED) != 0) {
+        if ((k->flags & KEY_DERIVED) != 0) {
             continue;
         }
         printf("| `%s%s%s` | %s | ", list, list[0] != '\0' ? "[]." : "", k->path, k->help);

@@ -157,7 +157,7 @@ static void expect_row(const struct manifest_key *keys, size_t offset, const cha
 {
     unsigned rows = 0;
     for (const struct manifest_key *k = keys; k->path != NULL; k++) {
-        rows += k->kind != MANIFEST_OBSOLETE && k->offset == offset;
+        rows += k->offset == offset;
     }
     bool keyless = strcmp(field, "chunks") == 0 || strcmp(field, "package_bytes") == 0 ||
                    strcmp(field, "rate_rest") == 0 || strcmp(field, "idle_auto") == 0;
@@ -177,7 +177,7 @@ static void every_field_has_one_row(void **state)
 static void every_row_is_complete(const struct manifest_key *keys)
 {
     for (const struct manifest_key *k = keys; k->path != NULL; k++) {
-        bool listed = k->kind != MANIFEST_OBSOLETE && (k->flags & KEY_DERIVED) == 0;
+        bool listed = (k->flags & KEY_DERIVED) == 0;
         bool bounded =
             k->bytes_max != 0 || k->words != NULL || k->check != NULL || k->check_pair != NULL;
         bool fits = k->get != NULL || k->size == 8 || (k->range.max | k->stored.max) <= UINT32_MAX;

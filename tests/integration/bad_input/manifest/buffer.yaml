@@ -1,5 +1,5 @@
-# FILE:5: scaling.buffer: this release supports only 0
+# FILE:5: scaling.buffer: 1001 is out of range; 0 to 1000 are allowed
 name: f
 runtime: python
 handler: f.py:run
-scaling: {buffer: 2}
+scaling: {buffer: 1001}

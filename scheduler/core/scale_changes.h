@@ -1,0 +1,13 @@
+/* The leader's part of `skep function scale`: it turns the action into a command, and proposes the
+ * end of overrides whose time is over. scheduler/state/scale_overrides.h has the state. */
+#ifndef SCHEDULER_CORE_SCALE_CHANGES_H
+#define SCHEDULER_CORE_SCALE_CHANGES_H
+
+#include "scheduler/core/parts.h"
+
+/* Sets f->bounds from the catalog's function; known is NULL once the function is deleted. */
+void scale_changes_follow(struct core *c, struct function_state *f,
+                          const struct catalog_function *known);
+void scale_changes_tick(struct core *c, struct core_time now);
+
+#endif
