@@ -26,11 +26,12 @@ const struct function_keys directives_function_defaults = {.copies = 1,
                                                            .to = FOREVER_S,
                                                            .period = FOREVER_S,
                                                            .on = FOREVER_S,
-                                                           .idle = "60s"};
+                                                           .idle = "60s",
+                                                           .warm = "normal"};
 
 static const struct node_keys node_defaults = {.count = 1, .memory = 1 << 20};
 
-enum key_kind { KEY_NUMBER, KEY_WHOLE, KEY_COPIES, KEY_IDLE };
+enum key_kind { KEY_NUMBER, KEY_WHOLE, KEY_COPIES, KEY_IDLE, KEY_WARM };
 
 /* The manifest's validator narrows the ranges of the keys that it knows. */
 struct key {
@@ -71,6 +72,7 @@ static const struct key function_table[] = {
     FN(slots, "", WHOLE, 1, COUNT_MAX),
     FN(queue, "", WHOLE, 1, COUNT_MAX),
     FN(idle, "", IDLE, 0, 0),
+    FN(warm, "", WARM, 0, 0),
     FN(start, " (milliseconds)", NUMBER, 0, 3000000),
     FN(calls, " (per second)", NUMBER, 0, RATE_MAX),
     FN(spawns, " (per second)", NUMBER, 0, RATE_MAX),
@@ -118,7 +120,7 @@ struct status directives_idle(const char *text, char out[UNIT_STRING_BYTES], str
     size_t size = strlen(text);
     if (size == 0 || size + sizeof "ms" > UNIT_STRING_BYTES ||
         strspn(text, "0123456789.abcdefghijklmnopqrstuvwxyz") != size) {
-        return unknown("bad idle time", text, "write a duration such as 60s or 10m", msg);
+        return unknown("bad idle time", text, "write auto, or a duration such as 60s", msg);
     }
     (void)snprintf(out, UNIT_STRING_BYTES, "%s%s", text,
                    strspn(text, "0123456789") == size ? "ms" : "");
@@ -141,12 +143,27 @@ static struct status key_find(const struct key *table, const char *name, const s
     return unknown("unknown key", name, near.name[0] == '\0' ? "see --help" : hint, msg);
 }
 
+static struct status warm_read(const char *value, const char **out, struct errmsg *msg)
+{
+    static const char *const words[] = {"low", "normal", "high"};
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (strcmp(value, words[i]) == 0) {
+            *out = words[i];
+            return status_ok();
+        }
+    }
+    return unknown("warm cannot be", value, "write low, normal or high", msg);
+}
+
 static struct status value_read(const struct key *k, const char *value, void *record,
                                 struct errmsg *msg)
 {
     void *field = (char *)record + k->offset;
     if (k->kind == KEY_IDLE) {
         return directives_idle(value, field, msg);
+    }
+    if (k->kind == KEY_WARM) {
+        return warm_read(value, field, msg);
     }
     char what[QUOTE_STRING_BYTES];
     double *number = field;

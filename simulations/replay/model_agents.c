@@ -348,7 +348,8 @@ static void node_ring(void *data)
                                                   .gvisor = "",
                                                   .gvisor_why = "",
                                                   .no_images = "",
-                                                  .address = ""}});
+                                                  .address = "",
+                                                  .idle_frees_cpu = n->keys->legacy == 0}});
 }
 
 void model_agents_add(struct model_agents *agents, size_t node, const struct node_keys *keys)

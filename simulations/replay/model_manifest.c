@@ -73,15 +73,20 @@ static struct status yaml_write(const struct workload_function *f, const struct 
                                 struct buffer *yaml)
 {
     const struct function_keys *k = &f->keys;
+    const char *idle = v->idle != NULL ? v->idle : k->idle;
     TRY(buffer_printf(yaml,
                       "name: \"%s\"\nruntime: python\nhandler: %s\n"
-                      "timeout: 24h\nstartup_timeout: 1h\n"
-                      "placement: {priority: %.0f}\n"
-                      "scaling: {min: %.0f, max: %.0f, concurrency: %.0f, queue: %.0f, idle: %s}\n"
-                      "resources:\n  cpu: %.0fm\n  memory: %.0fMi\n",
-                      f->name.text, v->broken ? MODEL_HANDLER_BROKEN : "model.py:run", k->priority,
-                      k->min, k->max, k->slots, k->queue, v->idle != NULL ? v->idle : k->idle,
-                      k->cpu, k->memory));
+                      "timeout: 24h\nstartup_timeout: 1h\nplacement: {priority: %.0f}\n",
+                      f->name.text, v->broken ? MODEL_HANDLER_BROKEN : "model.py:run",
+                      k->priority));
+    TRY(buffer_printf(
+        yaml,
+        "scaling:\n  min: %.0f\n  max: %.0f\n  concurrency: %.0f\n  queue: %.0f\n  idle: %s\n",
+        k->min, k->max, k->slots, k->queue, idle));
+    if (strcmp(idle, "auto") == 0) {
+        TRY(buffer_printf(yaml, "  warm: %s\n", k->warm));
+    }
+    TRY(buffer_printf(yaml, "resources:\n  cpu: %.0fm\n  memory: %.0fMi\n", k->cpu, k->memory));
     if (k->share > 0) {
         TRY(buffer_printf(yaml, "  gpu: {count: %.0f, share: %.0fm}\n", fmax(k->gpus, 1),
                           k->share));

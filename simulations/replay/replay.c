@@ -40,7 +40,7 @@ struct source {
 struct event {
     struct replay *replay;
     size_t index;
-    const struct node_keys *node;
+    struct node_keys node;
     struct agenda_alarm alarm;
 };
 
@@ -290,11 +290,11 @@ static void join_ring(void *data)
     const struct event *e = data;
     struct replay *r = e->replay;
     char name[NAME_BYTES_MAX + 1];
-    double present_s = r->workload->seconds - e->node->at;
-    r->run->cpu_s += present_s * e->node->cpu / 1000;
-    r->run->gpu_s += present_s * e->node->gpus;
+    double present_s = r->workload->seconds - e->node.at;
+    r->run->cpu_s += present_s * e->node.cpu / 1000;
+    r->run->gpu_s += present_s * e->node.gpus;
     (void)snprintf(name, sizeof name, "n%zu", e->index + 1);
-    model_agents_add(r->agents, e->index, e->node);
+    model_agents_add(r->agents, e->index, &e->node);
     peer_open(r, FIRST_NODE_PEER + e->index, ROLE_AGENT, name);
 }
 
@@ -404,7 +404,8 @@ static void nodes_plan(struct replay *r)
     for (const struct node_keys *g = w->groups; g < w->groups + w->groups_count; g++) {
         written += (size_t)g->count;
         for (; node * w->nodes_count < written * r->run->nodes_count; node++) {
-            r->joins[node] = (struct event){.replay = r, .index = node, .node = g};
+            r->joins[node] = (struct event){.replay = r, .index = node, .node = *g};
+            r->joins[node].node.legacy = r->run->legacy ? 1 : g->legacy;
             event_set(&r->joins[node], join_ring, g->at == 0 ? BOOT_US : (int64_t)(g->at * 1e6));
         }
     }

@@ -27,6 +27,7 @@ enum option {
     OPTION_SET,
     OPTION_TIMERS,
     OPTION_OUT,
+    OPTION_BASELINES,
     OPTION_HELP,
     OPTIONS
 };
@@ -38,7 +39,7 @@ enum option {
 static const struct poptOption options[] = {
     OPTION("seed", SEED, "N", "the seed of arrivals and run times (1)"),
     OPTION("seeds", SEEDS, "A..B", "sum over these seeds"),
-    OPTION("idle", IDLE, "60s,10m", "a run for each scaling.idle"),
+    OPTION("idle", IDLE, "60s,10m,auto", "a run for each scaling.idle"),
     OPTION("nodes", NODES, "4,8", "a run for each cluster size"),
     OPTION("seconds", SECONDS, "N", "how long to play"),
     OPTION("fn", FN, "KEY=VALUE", "override a key of every function"),
@@ -46,6 +47,8 @@ static const struct poptOption options[] = {
     OPTION("set", SET, "KEY=VALUE", "add a cluster setting"),
     OPTION("timers", TIMERS, "schedules|calls", "how to play a trace's timers (schedules)"),
     OPTION("out", OUT, "DIR", "write CSV files and report.html there"),
+    {"baselines", '\0', POPT_ARG_NONE, NULL, OPTION_BASELINES, "legacy=1 in all runs but the last",
+     NULL},
     {"help", 'h', POPT_ARG_NONE, NULL, OPTION_HELP, "show this help", NULL},
     POPT_TABLEEND};
 
@@ -56,7 +59,7 @@ static const char help[] =
     "  node count=1 cpu=MILLIS memory=1048576 gpus=0 at=0 starts=0 legacy=0\n"
     "  set KEY VALUE\n"
     "  fn NAME copies=1 cpu=1000 memory=256 gpus=0 share=0 priority=5 min=0 max=100\n"
-    "          slots=1 queue=1000 idle=60000 start=500 ms=1000 sigma=0.5\n"
+    "          slots=1 queue=1000 idle=60000 warm=normal start=500 ms=1000 sigma=0.5\n"
     "          calls=0 spawns=0 backlog=0 burst=0 repeat=1 timeout=60000\n"
     "          from=0 to=SECOND period=SECONDS on=SECONDS want=0\n"
     "  at SECOND deploy|break FUNCTION\n"
@@ -308,6 +311,12 @@ static struct status runs_plan(struct command_line *c, struct errmsg *msg)
             TRY(run_add(c, strsep(&idles, ","), nodes, msg));
         } while (idles != NULL);
     } while (sizes != NULL);
+    for (size_t i = 0; c->values[OPTION_BASELINES] != NULL && i + 1 < c->runs_count; i++) {
+        char *label = c->runs[i].label;
+        size_t size = strlen(label);
+        (void)snprintf(label + size, sizeof c->runs[i].label - size, "/legacy");
+        c->runs[i].legacy = true;
+    }
     return status_ok();
 }
 

@@ -122,6 +122,7 @@ static struct status function_add(struct trace *t, const char *name, struct work
 {
     TRY(workload_function_add(t->workload, name, t->lines->place, out, msg));
     struct function_keys *k = &(*out)->keys;
+    memcpy(k->idle, "auto", sizeof "auto");
     k->cpu = 500;
     k->max = 10000;
     k->queue = 100000;

@@ -40,6 +40,7 @@ struct function_keys {
     double copies, cpu, memory, gpus, share, priority, min, max, slots, queue, start;
     double calls, spawns, backlog, burst, repeat, ms, sigma, timeout, from, to, period, on, want;
     char idle[UNIT_STRING_BYTES]; /* as scaling.idle in a manifest */
+    const char *warm;             /* as scaling.warm; a constant */
 };
 
 /* A row of a trace with one row per invocation. */

@@ -72,6 +72,13 @@ class ReplayTest(unittest.TestCase):
         self.replay("seconds 30\nnode cpu=4000 starts=1\nfn f copies=3 start=2000 burst=1\n")
         self.assertAlmostEqual(self.summary("waited_s")[0], 2 + 4 + 6, delta=0.4)
 
+    def test_baselines_start_without_waves(self):
+        self.replay("seconds 30\nnode cpu=100000 starts=2\nfn f burst=100 ms=10 warm=high\n", "--idle", "60s,auto", "--baselines")
+        without, in_waves = self.summary("starts")
+        self.assertEqual(without, 100)
+        self.assertLess(in_waves, 20)
+        self.assertEqual(self.summary("calls"), [100, 100])
+
     def test_actions_reach_the_core(self):
         self.replay("seconds 60\nnode count=2 cpu=4000\nfn f min=1\nat 10 deploy f\n")
         self.assertEqual(self.summary("starts"), [2])
