@@ -1,6 +1,7 @@
 # Where instances go and how many there are. Pure policy.
 skep_library(scheduler_placement
   SOURCES
+    auto_idle.c
     autoscale.c
     devices.c
     fleet.c
@@ -18,9 +19,12 @@ skep_library(scheduler_placement
     gpu_mix.c
     gpu_prices.c
     gpu_room.c
+    idle_gaps.c
+    load_levels.c
     node_tree.c
     packer.c
     tags.c
+    warm_plan.c
   LINK scheduler_state skep_message skep_common)
 # Costs are the same bits in every build, and loops over them need no branches.
 target_compile_options(scheduler_placement PRIVATE -ffp-contract=off -fno-trapping-math)
