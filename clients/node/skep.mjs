@@ -33,8 +33,10 @@ const HANDSHAKES_MAX = 64;
 const IDLE_CONNECTIONS_MAX = 64;
 const IDLE_MS = 30_000; // skep-web closes a connection after 75 s, many proxies after 60
 const CONNECT_MS = 10_000;
+const OPTIONAL_PROXY_MS = 2000; // for a tunnel to loopback, before a direct connection is tried
 const ANSWER_MS = 30_000; // beyond the time that a request asks the server to wait
 const GRACE_MS = 1000; // the silence that ends a request once the caller's timeout has passed
+const WAIT_GRACE_MS = 200; // the same for a wait for a result, where a missed answer does no harm
 const RECONNECT_MS = 10_000; // for a server that restarts, where `patience` does not apply
 const LONG_WAIT_MS = 20_000;
 const SHARED_WAIT_MS = 1000; // on a connection that other waits may need
@@ -179,18 +181,27 @@ const isPromise = (value) => typeof value?.then === "function";
 const isBlob = (value) => typeof value?.arrayBuffer === "function" && typeof value.size === "number";
 const isBytes = (value) => ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value);
 
+const isPlain = (value) => Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null; // of any realm
+const isMethod = (holder, key, value) => typeof value === "function" && (!isPlain(holder) || String(value).replace(/^async /, "").startsWith(`${key}(`));
+
+// Whether its classes have methods or getters, which may give access to content that is not in its properties.
+function inheritsMembers(value) {
+  const parent = Object.getPrototypeOf(value);
+  return !isPlain(value) && (Reflect.ownKeys(parent).some((key) => key !== "constructor") || inheritsMembers(parent));
+}
+
 // Why JSON.stringify would lose or change this value, whose toJSON has been applied.
 function jsonFault(value) {
   if (typeof value === "number" && !Number.isFinite(value)) return `${value}, which JSON cannot hold`;
-  if (["function", "symbol", "undefined"].includes(typeof value)) return `${value === undefined ? "" : "a "}${typeof value}, which JSON cannot hold`;
+  if (["function", "symbol"].includes(typeof value)) return `a ${typeof value}, which JSON cannot hold`;
   if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
   if (isPromise(value)) return "a promise: await it first";
-  if (Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null) return undefined; // a plain object, of any realm
+  if (isPlain(value)) return undefined;
   if (types.isMap(value)) return "a Map: convert it with Object.fromEntries";
   if (types.isSet(value)) return "a Set: convert it to an array";
   if (isBytes(value) || isBlob(value)) return "binary data: pass it as the whole payload, or convert it to base64 or an array";
   if (typeof value.pipe === "function" || value[Symbol.asyncIterator]) return "a stream: read it first, for example with buffer() of node:stream/consumers";
-  if (value instanceof Error || types.isNativeError(value) || Object.keys(value).length === 0) {
+  if (value instanceof Error || types.isNativeError(value) || (Object.keys(value).length === 0 && inheritsMembers(value))) {
     return `an instance of ${value.constructor?.name || "a class"}, whose content JSON would lose: convert it, or give it a toJSON method`;
   }
   return undefined;
@@ -206,8 +217,7 @@ function toJson(payload) {
   function check(key, given) {
     const value = typeof given === "object" && types.isBoxedPrimitive(given) ? given.valueOf() : given;
     if (typeof value === "bigint") return `${NUMBER_MARK}${value}`;
-    if (Object.is(value, -0)) return `${NUMBER_MARK}-0`;
-    if (value === undefined && places.has(this) && !Array.isArray(this)) return value; // a property that is not set
+    if (!Array.isArray(this) && places.has(this) && isMethod(this, key, value)) return undefined;
     const fault = value === null && types.isDate(this[key]) ? "an invalid Date" : jsonFault(value);
     if (fault) throw new Invalid(`${pathOf(this, key)} is ${fault}`);
     if (typeof value === "object" && value !== null && !places.has(value)) places.set(value, [this, key]);
@@ -350,7 +360,7 @@ function webFile() {
 const expandHome = (path) => (typeof path === "string" ? path.replace(/^~(?=$|[/\\])/, homedir) : path);
 
 // Accepts what editors and PowerShell write: UTF-8 or UTF-16, with or without a byte order mark.
-function readText(path, name = path) {
+function readText(path, { name = path, fatal = true } = {}) {
   let data;
   try {
     data = readFileSync(path);
@@ -359,7 +369,7 @@ function readText(path, name = path) {
   }
   const [little, big] = [(data[0] === 0xff && data[1] === 0xfe) || data[1] === 0, (data[0] === 0xfe && data[1] === 0xff) || data[0] === 0];
   try {
-    return new TextDecoder(little || big ? "utf-16le" : "utf-8", { fatal: true }).decode(big ? data.swap16() : data);
+    return new TextDecoder(little || big ? "utf-16le" : "utf-8", { fatal }).decode(big ? data.swap16() : data);
   } catch {
     throw new Invalid(`${name}: the file is neither UTF-8 nor UTF-16`);
   }
@@ -441,10 +451,11 @@ function addressOf(url) {
     throw new Invalid(`url: ${JSON.stringify(url)} is not an address such as https://HOST:PORT`);
   }
   const secure = parts.protocol === "https:";
-  if (!secure && !/^(localhost|127(\.\d+){3}|\[::1\])$/.test(parts.hostname)) {
+  const loopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(parts.hostname);
+  if (!secure && !loopback) {
     throw new Invalid(`url: ${url} would send the token in the clear: http is allowed only for loopback`);
   }
-  return { parts, secure, host: unbracketed(parts.hostname), port: Number(parts.port || (secure ? 443 : 80)) };
+  return { parts, secure, loopback, host: unbracketed(parts.hostname), port: Number(parts.port || (secure ? 443 : 80)) };
 }
 
 // Whether an entry of NO_PROXY covers the server: *, a domain, an IP address or a CIDR range, with an optional port.
@@ -484,28 +495,28 @@ function parseProxy(url) {
 }
 
 function secureContextOf({ ca, caSource }) {
-  const text = ca && readText(ca, `${caSource}: ${ca}`);
+  const text = ca && readText(ca, { name: `${caSource}: ${ca}`, fatal: false }); // Comments may have any encoding.
   if (ca && !/-----BEGIN [\w ]*CERTIFICATE-----/.test(text)) throw new Invalid(`${caSource}: ${ca}: the file has no certificate in PEM form`);
   return tls.createSecureContext({ ca: text });
 }
 
 // ---- HTTP/1.1 ----
 
-// Calls `fail` once the server has been silent for `limit` beyond the time when its answer is due, but for only GRACE_MS beyond the caller's time, `until`.
+// Calls `fail` once the server has been silent for `limit` beyond the time when its answer is due, but for only `grace` beyond the caller's time, `until`.
 // Each sign of life restarts it, so a slow transfer is not cut off.
 class Watchdog {
   #timer;
   #stopped = false;
 
-  constructor(limit, until, fail) {
-    Object.assign(this, { limit, until, fail });
+  constructor(limit, { until, grace }, fail) {
+    Object.assign(this, { limit, until, grace, fail });
     this.restart();
   }
 
   restart(dueInMs = 0) {
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    const ms = dueInMs + Math.min(this.limit, Math.max(0, this.until - now() - dueInMs) + GRACE_MS);
+    const ms = dueInMs + Math.min(this.limit, Math.max(0, this.until - now() - dueInMs) + this.grace);
     if (this.#stopped || !(ms <= TIMER_MS_MAX)) return;
     // Timers run before the loop polls, and the answer may have come while the program was busy.
     const timer = (this.#timer = setTimeout(() => setImmediate(() => this.#timer === timer && this.#bark()), ms));
@@ -546,10 +557,10 @@ class Connection {
   }
 
   // Runs `start(resolve, reject, watchdog)`. Any failure closes the connection, which is also what cancels a call.
-  async #step(limit, { until, signal }, start) {
+  async #step(limit, request, start) {
     let watchdog;
     try {
-      return await within(Infinity, signal, (resolve, reject) => start(resolve, reject, (watchdog = new Watchdog(limit, until, reject))));
+      return await within(Infinity, request.signal, (resolve, reject) => start(resolve, reject, (watchdog = new Watchdog(limit, request, reject))));
     } catch (error) {
       this.close();
       throw error;
@@ -558,14 +569,14 @@ class Connection {
     }
   }
 
-  async open(request) {
-    const { url, address, proxy, secureContext } = this.link;
+  async open(request, proxy, limit = CONNECT_MS) {
+    const { url, address, secureContext } = this.link;
     const { host, port } = proxy ?? address;
-    await this.#step(CONNECT_MS, request, (resolve, reject) => {
+    await this.#step(limit, request, (resolve, reject) => {
       this.#socket = net.connect({ host, port, noDelay: true }, resolve).on("error", reject);
     });
     this.#socket.setKeepAlive(true, IDLE_MS); // a call may be silent for hours
-    if (proxy) await this.#tunnel(request, proxy, `${address.parts.hostname}:${address.port}`);
+    if (proxy) await this.#tunnel(request, proxy, limit, `${address.parts.hostname}:${address.port}`);
     if (!secureContext) return;
     await this.#step(CONNECT_MS, request, (resolve, reject) => {
       const options = { socket: this.#socket, secureContext, host: address.host, servername: net.isIP(address.host) ? "" : address.host };
@@ -576,8 +587,8 @@ class Connection {
     });
   }
 
-  #tunnel(request, proxy, authority) {
-    return this.#step(CONNECT_MS, request, (resolve, reject) => {
+  #tunnel(request, proxy, limit, authority) {
+    return this.#step(limit, request, (resolve, reject) => {
       const headers = { host: authority, connection: "keep-alive", ...proxy.headers };
       const asked = http.request({ method: "CONNECT", path: authority, headers, createConnection: () => this.#socket });
       asked.on("error", reject).on("connect", ({ statusCode: status }, _, unread) => {
@@ -644,6 +655,8 @@ function connectionsMax() {
     return CONNECTIONS_MAX; // The pool shrinks if descriptors run out.
   }
 }
+
+const lacksDescriptors = (error) => [error, ...(error.errors ?? [])].some(({ code }) => code === "EMFILE" || code === "ENFILE");
 
 // Bounds the connections of all clients, since they share the process's descriptors. A ticket is a request's place in it:
 //
@@ -799,6 +812,7 @@ function fitted(request, ticket) {
 //
 //     waits       how long the server may think
 //     until       the end of the caller's timeout
+//     grace       the silence that ends it after that
 //     needs       the keys of its answer, where that is JSON
 //     ids         the invocations whose outcomes it reads; such a request changes nothing
 //     repeatable  false unless twice is harmless
@@ -822,6 +836,23 @@ class Link {
     this.#token = found.token;
   }
 
+  // The environment's proxy is often on another machine, where loopback is not ours. A direct connection then takes its place for good.
+  async #reach(connection, request) {
+    if (!(this.proxy && this.address.loopback && (this.#given.proxy ?? null) === null)) return connection.open(request, this.proxy);
+    try {
+      return await connection.open(request, this.proxy, OPTIONAL_PROXY_MS);
+    } catch (error) {
+      request.signal?.throwIfAborted();
+      if (lacksDescriptors(error)) throw error;
+      await connection.open(request).catch((direct) => {
+        request.signal?.throwIfAborted();
+        if (!(direct instanceof SkepError)) direct.message = `${error.message || error.code}; without the proxy: ${direct.message || direct.code}`;
+        throw direct;
+      });
+      this.proxy = undefined;
+    }
+  }
+
   // Returns false if the process is out of descriptors, and the request should queue again.
   async #connect(ticket, request) {
     if (await ticket.connection?.usable()) return true;
@@ -830,11 +861,11 @@ class Link {
     if (this.#reachedAt < ticket.queuedAt && ticket.queuedAt < this.#failure.at) throw marked(new Unreachable(this.#failure.message), UNSENT);
     ticket.connection = new Connection(this);
     try {
-      await ticket.connection.open(request);
+      await this.#reach(ticket.connection, request);
     } catch (error) {
       request.signal?.throwIfAborted();
       if (error instanceof SkepError) throw error;
-      if ([error, ...(error.errors ?? [])].some(({ code }) => code === "EMFILE" || code === "ENFILE") && pool.shrink()) return false;
+      if (lacksDescriptors(error) && pool.shrink()) return false;
       const message = `${this.url}${this.proxy ? ` through the proxy ${this.proxy.name}` : ""}: ${error.message || error.code}`;
       const unsent = error.syscall !== "getaddrinfo", expired = Boolean(error[EXPIRED]);
       if (unsent && !expired) this.#failure = { at: now(), message };
@@ -910,7 +941,7 @@ class Link {
 
   // Sends the request, and again while that is safe and may help.
   async send(given) {
-    const request = { until: Infinity, repeatable: true, ...given };
+    const request = { until: Infinity, grace: GRACE_MS, repeatable: true, ...given };
     let doubted = false, renewed = false, failedAt;
     for (let pause = 20; ; pause = Math.min(2 * pause, 2000)) {
       const token = this.#token;
@@ -941,10 +972,10 @@ class Link {
 }
 
 // The outcome of an invocation, after a "wait" for its end or at once for a "poll".
-async function outcomeOf(link, id, lane, { until = Infinity, signal }) {
+async function outcomeOf(link, id, lane, { until = Infinity, grace = GRACE_MS, signal }) {
   const request = { method: "GET", path: `/invocations/${id}/result`, lane, waits: lane === "wait" ? LONG_WAIT_MS : 0, needs: ["state"], ids: [id] };
   try {
-    return (await link.send({ ...request, until, signal, NotFound: Gone })).fields;
+    return (await link.send({ ...request, until, grace, signal, NotFound: Gone })).fields;
   } catch (error) {
     // Older schedulers answer NOT_FOUND when the token ends during a wait. A wait that got no turn may have missed the outcome.
     if (lane === "wait" && (error instanceof Gone || (error instanceof Timeout && error[UNSENT]))) return outcomeOf(link, id, "poll", { until, signal });
@@ -1009,9 +1040,9 @@ class Invocation {
   async result({ timeout, signal, ...others } = {}) {
     noOthers(others);
     const ms = timeout === undefined ? Infinity : milliseconds("timeout", timeout);
-    const until = now() + ms;
+    const until = now() + ms, grace = Math.max(WAIT_GRACE_MS, GRACE_MS - ms); // A short timeout still allows a round trip.
     for (;;) {
-      const outcome = await outcomeOf(this.#link, this.id, ms > 0 ? "wait" : "poll", { until, signal }).catch((error) => {
+      const outcome = await outcomeOf(this.#link, this.id, ms > 0 ? "wait" : "poll", { until, grace, signal }).catch((error) => {
         throw error?.[EXPIRED] ? errorOf(NotEnded, { message: `the state of ${this.id} is not known: ${error.message}`, invocation: this.id }) : error;
       });
       if (outcome.state !== "queued") return valueOf(outcome, this.#output);

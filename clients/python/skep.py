@@ -68,8 +68,10 @@ _HANDSHAKES_MAX = 64
 _IDLE_CONNECTIONS_MAX = 64
 _IDLE_S = 30.0  # skep-web closes a connection after 75 s, many proxies after 60
 _CONNECT_S = 10.0
+_OPTIONAL_PROXY_S = 2.0  # for a tunnel to loopback, before a direct connection is tried
 _ANSWER_S = 30.0  # beyond the time that a request asks the server to wait
 _GRACE_S = 1.0  # the silence that ends a request once the caller's timeout has passed
+_WAIT_GRACE_S = 0.2  # the same for a wait for a result, where a missed answer does no harm
 _RECONNECT_S = 10.0  # for a server that restarts, where `patience` does not apply
 _LONG_WAIT_S = 20.0
 _SHARED_WAIT_S = 1.0  # on a connection that other waits may need
@@ -242,7 +244,7 @@ def _spawn_options(given: _Options) -> dict[str, Any]:
     times = {"delay": given["delay"], "deadline": given["deadline"], "ttl": given["ttl"], "timeout": given["timeout"]}
     options = {f"{name}_ms": _milliseconds(name, value) for name, value in times.items() if value is not None}
     if given["at"] is not None:
-        if not isinstance(given["at"], datetime.datetime):
+        if not callable(getattr(given["at"], "timestamp", None)):
             raise Invalid(f"at: {given['at']!r} is not a datetime")
         options["at_ms"] = round(given["at"].timestamp() * 1000)
     if given["priority"] is not None:
@@ -270,9 +272,14 @@ def _json_fault(value: object) -> str | None:
     if value is None or isinstance(value, int):
         return None
     if isinstance(value, dict):
+        converted = set()
         for key, member in value.items():
             if not isinstance(key, str):
-                return f" has the key {key!r}, but JSON keys are strings: convert it with str()"
+                if _json_fault(key) or isinstance(key, tuple):
+                    return f" has the key {key!r}, which JSON cannot hold: convert it with str()"
+                if (name := json.dumps(key)) in value or name in converted:
+                    return f' has two keys that both become "{name}" in JSON'
+                converted.add(name)
             if fault := _json_fault(key) or _json_fault(member):
                 return f"[{key!r}]{fault}"
         return None
@@ -297,7 +304,7 @@ def _encode(payload: object) -> bytes:
             data = json.dumps(payload, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode(errors="backslashreplace")
         except RecursionError:
             raise Invalid("the payload contains itself, or is nested too deeply") from None
-        except ValueError as error:
+        except (TypeError, ValueError) as error:
             raise Invalid(f"the payload is neither bytes nor JSON: {error}") from None
     if len(data) > _PAYLOAD_BYTES_MAX:
         raise Invalid(f"the payload has {len(data)} bytes, at most {_PAYLOAD_BYTES_MAX} are allowed")
@@ -458,25 +465,29 @@ class _Answer:
         raise kind(f"the answer is not from Skep: status {self.status}, {self.body[:200]!r}")
 
 
-def _silence_s(limit: float, until: float, due: float = 0.0) -> float:
-    """How long the server may stay silent: `limit` beyond the time when its answer is due, but only _GRACE_S beyond the caller's time, `until`."""
+class _Deadline(NamedTuple):
+    until: float  # the end of the caller's timeout
+    grace: float  # the silence that ends a request after that
+
+
+def _silence_s(limit: float, deadline: _Deadline, due: float = 0.0) -> float:
+    """How long the server may stay silent: `limit` beyond the time when its answer is due, but only the grace beyond the caller's time."""
     now = time.monotonic()
-    return math.inf if due == math.inf else max(0.0, due - now) + min(limit, max(0.0, until - max(now, due)) + _GRACE_S)
+    return math.inf if due == math.inf else max(0.0, due - now) + min(limit, max(0.0, deadline.until - max(now, due)) + deadline.grace)
 
 
 class _Connection:
     """Raises OSError when it breaks or stays silent too long, and ValueError over an answer that is no HTTP. A slow transfer is not cut off."""
 
-    def __init__(self, sock: socket.socket, owner: object) -> None:
-        self.sock, self.owner = sock, owner
-        self.waiter = _BLOCKING
-        self.limit, self.until, self.due = _CONNECT_S, math.inf, 0.0  # for _silence_s
+    def __init__(self, sock: socket.socket, owner: object, waiter: _Waiter, deadline: _Deadline) -> None:
+        self.sock, self.owner, self.waiter = sock, owner, waiter
+        self.limit, self.deadline, self.due = _CONNECT_S, deadline, 0.0  # for _silence_s
         self.unread = bytearray()
         self.pid = os.getpid()
         self.idle_since: float | None = None  # None: it cannot be used again
 
     async def wait(self, write: bool) -> None:
-        left = _silence_s(self.limit, self.until, self.due)
+        left = _silence_s(self.limit, self.deadline, self.due)
         if not await self.waiter.ready(self.sock, write, left if left < _TIMER_S_MAX else None):
             raise TimeoutError("no answer in time")
 
@@ -608,6 +619,7 @@ class _Connection:
 # ---- The connection pool ----
 
 # Each kind of request has a lane with its own queue, so that slow kinds cannot hold up the others. These are the most connections of a lane.
+# Like _HANDSHAKES_MAX they count per event loop, since a loop that is stopped or blocked gives none back.
 # A "wait" for outcomes moves to the lane "long" if that has room; otherwise it lasts only _SHARED_WAIT_S.
 _LANES = {"cancel": 16, "poll": 32, "spawn": 64, "wait": 16, "call": _CONNECTIONS_MAX}
 _LONG_WAITS_MAX = 64
@@ -621,6 +633,10 @@ def _connections_max() -> int:
     except (AttributeError, ValueError, OSError):
         files = 512
     return _CONNECTIONS_MAX if files < 0 else min(_CONNECTIONS_MAX, files - max(32, files // 16))
+
+
+def _lacks_descriptors(error: Exception) -> bool:
+    return getattr(error, "errno", None) in (errno.EMFILE, errno.ENFILE)
 
 
 class _Ticket:
@@ -650,7 +666,8 @@ class _Pool:
         self.limit = _connections_max()
         self.queues: dict[tuple[str, object], collections.OrderedDict[_Ticket, None]] = {}  # by lane and event loop; none is empty
         self.held: collections.Counter[object] = collections.Counter()  # admitted tickets by lane, and by lane and event loop
-        self.admitted = self.connecting = 0
+        self.connecting: collections.Counter[object] = collections.Counter()  # by event loop
+        self.admitted = 0
         self.idle: dict[_Connection, None] = {}  # oldest first
 
     def enter(self, ticket: _Ticket) -> None:
@@ -662,7 +679,8 @@ class _Pool:
 
     def connected(self, ticket: _Ticket) -> None:
         with self.lock:
-            self.connecting -= ticket.connecting
+            if ticket.connecting:
+                self.connecting -= collections.Counter([ticket.loop])  # This drops a count of 0.
             ticket.connecting = False
             self.dispatch()
 
@@ -738,9 +756,9 @@ class _Pool:
         # The lane's connections may all belong to an event loop that is stopped, or that is blocked by this very request.
         if not self.held[ticket.lane, ticket.loop]:
             return True
-        held = self.held[ticket.lane]
-        has_room = self.may_wait_long(ticket) or held < self.reserve() or (held < _LANES[ticket.lane] and self.has_spare())
-        return has_room and (self.connecting < _HANDSHAKES_MAX or self.idle_for(ticket) is not None)
+        within_lane = self.held[ticket.lane, ticket.loop] < _LANES[ticket.lane]
+        has_room = self.may_wait_long(ticket) or self.held[ticket.lane] < self.reserve() or (within_lane and self.has_spare())
+        return has_room and (self.connecting[ticket.loop] < _HANDSHAKES_MAX or self.idle_for(ticket) is not None)
 
     def admit(self, ticket: _Ticket) -> None:
         self.dequeue(ticket)
@@ -756,7 +774,7 @@ class _Pool:
         self.count(ticket, 1)
         if ticket.connection is None:
             ticket.connecting = True
-            self.connecting += 1
+            self.connecting[ticket.loop] += 1
         else:
             self.idle.pop(ticket.connection, None)
         ticket.ring()
@@ -972,6 +990,7 @@ class _Request:
     key: str | None = None
     waits: float = 0.0  # how long the server may think
     until: float = math.inf  # the end of the caller's timeout
+    grace: float = _GRACE_S
     needs: tuple[str, ...] = ()  # keys of the answer, where that is JSON
     not_found: type[Error] = Invalid
     ids: list[str] = dataclasses.field(default_factory=list)  # the invocations whose outcomes it reads; such a request changes nothing
@@ -986,7 +1005,7 @@ class _Request:
         if self.ids:
             ids = list(dict.fromkeys([*self.ids, *(rider.awaited for rider in ticket.riders)]))
             body = json.dumps({"ids": ids, "wait_ms": math.ceil(waits * 1000)}).encode()
-            return _Request("POST", "/outcomes", self.lane, body=body, waits=waits, until=self.until, needs=("items", "errors"))
+            return _Request("POST", "/outcomes", self.lane, body=body, waits=waits, until=self.until, grace=self.grace, needs=("items", "errors"))
         if self.delayed and "timeout_ms" in self.parameters and self.lane == "call":
             return dataclasses.replace(self, waits=waits, parameters={"timeout_ms": _milliseconds("timeout", waits)})
         return self
@@ -1048,18 +1067,19 @@ class Client:
     def __repr__(self) -> str:
         return f"<skep.Client {self.url}>"
 
-    async def _dial(self, waiter: _Waiter, until: float) -> _Connection:
-        host, port = (self._proxy.host, self._proxy.port) if self._proxy else (self._host, self._port)
+    async def _dial(self, waiter: _Waiter, deadline: _Deadline, proxy: _Proxy | None, limit: float = _CONNECT_S) -> _Connection:
+        host, port = (proxy.host, proxy.port) if proxy else (self._host, self._port)
         failure = OSError("no address")
-        for family, kind, protocol, _, address in await waiter.resolve(host, port, _silence_s(_CONNECT_S, until)):
+        for family, kind, protocol, _, address in await waiter.resolve(host, port, _silence_s(limit, deadline)):
             with contextlib.ExitStack() as undo:
                 try:
-                    connection = _Connection(socket.socket(family, kind, protocol), self._owner)
+                    connection = _Connection(socket.socket(family, kind, protocol), self._owner, waiter, deadline)
                     undo.callback(lambda: connection.sock.close())
-                    connection.waiter, connection.until = waiter, until
+                    connection.limit = limit
                     await connection.connect(address)
-                    if self._proxy:
-                        await connection.tunnel(self._proxy, f"[{self._host}]:{self._port}" if ":" in self._host else f"{self._host}:{self._port}")
+                    if proxy:
+                        await connection.tunnel(proxy, f"[{self._host}]:{self._port}" if ":" in self._host else f"{self._host}:{self._port}")
+                    connection.limit = _CONNECT_S
                     if self._tls:
                         await connection.secure(self._tls, self._host)
                 except ssl.SSLCertVerificationError as error:
@@ -1071,7 +1091,26 @@ class Client:
                 return connection
         raise failure
 
-    async def _connect(self, waiter: _Waiter, pool: _Pool, ticket: _Ticket, until: float) -> _Connection | None:
+    async def _reach(self, waiter: _Waiter, deadline: _Deadline) -> _Connection:
+        """The environment's proxy is often on another machine, where loopback is not ours. A direct connection then takes its place for good."""
+        proxy = self._proxy
+        if not (proxy and self._given.proxy is None and _is_loopback(self._host)):
+            return await self._dial(waiter, deadline, proxy)
+        try:
+            return await self._dial(waiter, deadline, proxy, _OPTIONAL_PROXY_S)
+        except (OSError, ValueError, Invalid) as error:
+            if _lacks_descriptors(error):
+                raise
+            try:
+                connection = await self._dial(waiter, deadline, None)
+            except OSError as direct:
+                both = type(direct)(f"{error}; without the proxy: {direct}")
+                both.errno = direct.errno
+                raise both from None
+        self._proxy = None
+        return connection
+
+    async def _connect(self, waiter: _Waiter, pool: _Pool, ticket: _Ticket, deadline: _Deadline) -> _Connection | None:
         """None: the process is out of descriptors, and the request should queue again."""
         if ticket.connection is not None:
             if ticket.connection.usable():
@@ -1084,13 +1123,13 @@ class Client:
         if self._reached_at < ticket.queued_at < self._failed_at:
             raise failure
         try:
-            ticket.connection = await self._dial(waiter, until)
+            ticket.connection = await self._reach(waiter, deadline)
         except (OSError, ValueError) as error:
-            if getattr(error, "errno", None) in (errno.EMFILE, errno.ENFILE) and pool.shrink():
+            if _lacks_descriptors(error) and pool.shrink():
                 return None
             failure.args = (f"{self.url}{f' through the proxy {self._proxy.name}' if self._proxy else ''}: {error}",)
             failure._unsent = not isinstance(error, (socket.gaierror, ValueError))
-            failure._expired = isinstance(error, TimeoutError) and time.monotonic() >= until
+            failure._expired = isinstance(error, TimeoutError) and time.monotonic() >= deadline.until
             if failure._unsent and not failure._expired:
                 self._failed_at, self._failure = time.monotonic(), str(failure)
             raise failure from None
@@ -1102,7 +1141,7 @@ class Client:
         key = f"Idempotency-Key: {request.key}\r\n" if request.key else ""
         head = (f"{request.method} {self._base}{request.path}{query} HTTP/1.1\r\n{self._headers}Authorization: Bearer {token}\r\n{key}"
                 f"Content-Length: {len(request.body)}\r\n\r\n")
-        connection.waiter, connection.until = waiter, request.until
+        connection.waiter, connection.deadline = waiter, _Deadline(request.until, request.grace)
         try:
             answer = await connection.exchange(head.encode() + request.body, request.waits)
         except (OSError, ValueError) as error:
@@ -1133,7 +1172,7 @@ class Client:
                 left = request.until - time.monotonic() + (_ANSWER_S if request.lane == "poll" else 0)
                 await ticket.wait(max(0.0, left) if left < _TIMER_S_MAX else None)
             if ticket.state == "admitted":
-                connection = await self._connect(waiter, pool, ticket, request.until)
+                connection = await self._connect(waiter, pool, ticket, _Deadline(request.until, request.grace))
                 if connection is None:
                     return None
                 answer = await self._exchange(waiter, connection, request.fitted(ticket), token)
@@ -1271,9 +1310,9 @@ class Invocation:
             error.invocation = self.id
             raise
 
-    async def _outcome(self, waiter: _Waiter, lane: str, until: float = math.inf) -> dict[str, Any]:
+    async def _outcome(self, waiter: _Waiter, lane: str, until: float = math.inf, grace: float = _GRACE_S) -> dict[str, Any]:
         request = _Request("GET", f"/invocations/{self.id}/result", lane, waits=_LONG_WAIT_S if lane == "wait" else 0.0, until=until, needs=("state",),
-                           not_found=Gone, ids=[self.id])
+                           not_found=Gone, ids=[self.id], grace=grace)
         try:
             return await self._ask(waiter, request)
         except Error as error:
@@ -1284,9 +1323,9 @@ class Invocation:
 
     async def _result(self, waiter: _Waiter, timeout: Duration | None) -> Any:
         seconds = math.inf if timeout is None else _seconds("timeout", timeout)
-        until = time.monotonic() + seconds
+        until, grace = time.monotonic() + seconds, max(_WAIT_GRACE_S, _GRACE_S - seconds)  # A short timeout still allows a round trip.
         try:
-            while (outcome := await self._outcome(waiter, "wait" if seconds else "poll", until))["state"] == "queued":
+            while (outcome := await self._outcome(waiter, "wait" if seconds else "poll", until, grace))["state"] == "queued":
                 if time.monotonic() >= until:
                     raise _error(NotEnded, {"message": f"{self.id} has not finished yet", "invocation": self.id})
         except Error as error:

@@ -315,10 +315,13 @@ test("hundreds of slow calls run at once where descriptors allow it", () => {
 test("a payload is sent as meant", async () => {
   class Point {
     x = 1;
+    moved = () => 2;
   }
+  class Empty {}
   const f = skep.fn("echo", { output: "text" });
   const rows = [[new Blob(["picture"]), "picture"], [Promise.resolve(new Blob(["late"])), "late"], [Promise.resolve({ a: 1 }), '{"a":1}'],
-    [new TextEncoder().encode("raw").buffer, "raw"], [{ id: 2n ** 64n, low: [-1n], zero: -0 }, '{"id":18446744073709551616,"low":[-1],"zero":-0}'],
+    [new TextEncoder().encode("raw").buffer, "raw"], [{ id: 2n ** 64n, low: [-1n], zero: -0 }, '{"id":18446744073709551616,"low":[-1],"zero":0}'],
+    [{ list: [1, undefined], empty: new Empty(), describe() {} }, '{"list":[1,null],"empty":{}}'],
     [{ unset: undefined, at: new Date(0), p: new Point(), n: new Number(1) }, '{"at":"1970-01-01T00:00:00.000Z","p":{"x":1},"n":1}'],
     [{ b: Buffer.from([1]), o: Object.create(null), e: {} }, '{"b":{"type":"Buffer","data":[1]},"o":{},"e":{}}'], ["\ud800", '"\\ud800"']];
   for (const [payload, text] of rows) assert.equal(await f.call(payload), text);
@@ -341,10 +344,10 @@ test("a payload that JSON would change is refused with its place", async () => {
   const anywhere = [NaN, -Infinity, new Number(NaN), new Map([["a", 1]]), new Set([1]), new Date(NaN), new Hidden(), /a/, new URLSearchParams("a=1"), () => 1,
     Object.assign(new Error("why"), { code: 1 }), Readable.from(["a"]), new Blob(["a"]).stream(), range(1).values()];
   for (const value of anywhere) assert.match((await thrown(skep.Invalid, () => f.call(value))).message, /^payload is /);
-  for (const value of [...anywhere, undefined, new Blob(["a"]), Promise.resolve(1), new Float32Array(1), new ArrayBuffer(1)]) {
+  for (const value of [...anywhere, new Blob(["a"]), Promise.resolve(1), new Float32Array(1), new ArrayBuffer(1)]) {
     assert.match((await thrown(skep.Invalid, () => f.spawn({ a: { "b c": [1, value] } }))).message, /^payload\.a\["b c"\]\[1\] is /);
   }
-  await thrown(skep.Invalid, () => f.call(cycle));
+  for (const value of [cycle, { at: Date.now }, { toJSON() {} }]) await thrown(skep.Invalid, () => f.call(value));
   await thrown(skep.Invalid, () => f.call(new Blob([Buffer.alloc((4 << 20) + 1)])));
   await thrown(skep.Timeout, () => f.call(new Promise(() => {}), { timeout: 1 }));
   assert.equal((await f.facts()).answers, undefined);
@@ -403,8 +406,25 @@ test("a proxy comes from the environment or an option", async () => {
     const named = () => call({ url: url.replace("127.0.0.1", "localhost") });
     for (process.env.NO_PROXY of ["LocalHost", ".localhost"]) await thrown(skep.Unreachable, named);
     process.env.NO_PROXY = "host";
-    await thrown(skep.Invalid, named);
+    assert.match((await thrown(skep.Unreachable, named)).message, /not trusted.*without the proxy/);
   });
+});
+
+test("loopback is reached directly when the proxy of the environment fails", async (t) => {
+  const silent = net.createServer((socket) => socket.resume()).listen(0, "127.0.0.1");
+  await once(silent, "listening");
+  t.after(() => silent.close());
+  const [closed, refusing] = [process.env.CLOSED_URL, process.env.PROXY_URL].map((url) => new URL(url).host);
+  for (const HTTPS_PROXY of [closed, refusing, `127.0.0.1:${silent.address().port}`]) {
+    await withEnvironment({ HTTPS_PROXY }, async () => assert.equal(await own("echo", { patience: 0 }).call(1), 1));
+  }
+  await thrown(skep.Invalid, () => own("echo", { proxy: refusing }).call(1));
+});
+
+test("a CA file may have comments in any encoding", async () => {
+  const ca = join(dirname(process.env.SKEP_CONTEXTS), "latin.crt");
+  writeFileSync(ca, `# Société\n${readFileSync(process.env.SKEP_CA)}`, "latin1");
+  assert.equal(await own("echo", { ca }).call(1), 1);
 });
 
 test("web.json is read as people save it, or its fault is named", async (t) => {

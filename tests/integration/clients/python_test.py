@@ -125,7 +125,7 @@ class Calls(Case):
         hang = self.function("hang")
         hang.spawn()  # The connection is open before the timeout starts.
         job = self.function("mute").spawn(1)
-        with patch("skep._ANSWER_S", 3600), patch("skep._GRACE_S", 0):
+        with patch("skep._ANSWER_S", 3600):
             self.raised(skep.Unknown, hang.call, timeout=0.05)
             for timeout in (0, 0.05):
                 self.assertIn("is not known", str(self.raised(skep.NotEnded, job.result, timeout)))
@@ -138,7 +138,8 @@ class Calls(Case):
 
     def test_a_value_that_json_would_change_is_refused_with_its_place(self) -> None:
         f = self.function()
-        for value in ({1: "a"}, {None: 1}, float("nan"), float("-inf"), {1}, b"a", datetime.date.min, iter([]), chr(0xD83D) + chr(0xDE00)):
+        keys = ({1: "a", "1": "b"}, {"null": 1, None: 1}, {(1,): 1}, {b"a": 1})
+        for value in (*keys, float("nan"), float("-inf"), {1}, b"a", datetime.date.min, iter([]), chr(0xD83D) + chr(0xDE00)):
             self.assertRegex(str(self.raised(skep.Invalid, f.call, {"a": (1, value)})), r"^payload\['a'\]\[1\] ")
         cycle: list[object] = []
         cycle.append(cycle)
@@ -147,6 +148,22 @@ class Calls(Case):
         self.assertEqual(self.facts["answers"], 0)
         for value in (2**70 + 1, {"\ud800": "\\\udfff"}, b"[1e999]"):
             self.assertEqual(f.call(value), value)
+
+    def test_keys_become_strings_as_in_json_dumps(self) -> None:
+        self.assertEqual(self.function().call({2: "a", None: {1.5: 0, True: 1}}), {"2": "a", "null": {"1.5": 0, "true": 1}})
+
+    def test_any_time_with_a_timestamp_is_accepted(self) -> None:
+        self.function().spawn(at=type("Moment", (), {"timestamp": lambda _: 2.5})())
+        self.assertEqual(self.facts["options"], {"at_ms": 2500})
+
+    def test_a_wait_for_a_result_gets_less_grace_than_a_call(self) -> None:
+        job, f = self.function().spawn(1), self.function()
+        with patch("skep._Deadline", wraps=skep._Deadline) as deadline:
+            for action, timeout, grace in [(job.result, 60, 0.2), (job.result, 0.25, 0.75), (job.result, 0, 1), (f.call, 60, 1)]:
+                with contextlib.suppress(skep.NotEnded):
+                    action(timeout=timeout)
+                self.assertIn(grace, [call.args[1] for call in deadline.call_args_list])
+                deadline.reset_mock()
 
     def test_functions_and_invocations_are_pickled_with_their_settings(self) -> None:
         f = skep.function("echo", output="text")
@@ -253,7 +270,16 @@ class Settings(Case):
             for os.environ["NO_PROXY"] in ("LocalHost", ".localhost"):
                 self.raised(skep.Unreachable, call, "localhost")
             os.environ["NO_PROXY"] = "host"
-            self.assertIn("not trusted", str(self.raised(skep.Invalid, call, "localhost")))
+            self.assertRegex(str(self.raised(skep.Unreachable, call, "localhost")), "not trusted.*without the proxy")
+
+    def test_loopback_is_reached_directly_when_the_proxy_of_the_environment_fails(self) -> None:
+        refusing, silent = Proxy(mock), socket.create_server(("127.0.0.1", 0))
+        self.addCleanup(refusing.stop)
+        self.addCleanup(silent.close)
+        for proxy in (f"127.0.0.1:{self.closed_port()}", refusing.address, f"127.0.0.1:{silent.getsockname()[1]}"):
+            with patch.dict(os.environ, HTTPS_PROXY=proxy), patch("skep._OPTIONAL_PROXY_S", 0.05):
+                self.assertEqual(self.function(patience=0).call(1), 1)
+        self.raised(skep.Invalid, self.function(proxy=refusing.address).call, 1)
 
     def test_a_call_is_sent_when_a_refused_connection_comes_to_succeed(self) -> None:
         addresses = [socket.getaddrinfo("127.0.0.1", port, type=socket.SOCK_STREAM) for port in (self.closed_port(), mock.server_address[1])]
@@ -538,6 +564,26 @@ class Pool(Case):
         self.run_with_files(512, """
             calls = [asyncio.ensure_future(skep.function("hang.many").acall()) for _ in range(300)]
             assert (await skep.function("control").acall(["await", "hang.many calls 300"]))["calls"] == len(calls)""")
+
+    def test_a_stopped_event_loop_does_not_make_other_requests_serial(self) -> None:
+        self.run_with_files(512, """
+            stopped = asyncio.new_event_loop()
+            left = [stopped.create_task(skep.function("hang.left").acall()) for _ in range(100)]
+            stopped.call_soon(stopped.stop)
+            await asyncio.to_thread(stopped.run_forever)
+            calls = [asyncio.ensure_future(skep.function("hang.beside").acall()) for _ in range(20)]
+            assert (await skep.function("control").acall(["await", "hang.beside calls 20"]))["calls"] == len(calls) and left
+            os._exit(0)""")
+
+    def test_canceled_tasks_leave_the_pool_empty(self) -> None:
+        self.run_with_files(128, """
+            job = await skep.function("echo.canceled").aspawn("held")
+            tasks = [asyncio.ensure_future(each) for _ in range(300) for each in (job.aresult(), skep.function("hang.canceled").acall())]
+            await asyncio.to_thread(skep.function("control").call, ["await", "hang.canceled calls 10"])
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks)
+            assert not (skep._pool.admitted or skep._pool.queues or skep._pool.held or skep._pool.connecting)""")
 
     def test_a_forked_child_starts_with_an_empty_pool(self) -> None:
         self.run_with_files(64, """
