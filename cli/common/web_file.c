@@ -1,8 +1,13 @@
 /* The text of web.json (cli/common/api_token.h). */
 #include "cli/common/api_token.h"
 
+#include "common/buffer.h"
+
 #include <jansson.h>
+#include <stdio.h>
 #include <string.h>
+
+#define WHITE_SPACE " \t\r\n"
 
 struct status web_url_check(const char *text, struct errmsg *msg)
 {
@@ -17,17 +22,26 @@ struct status web_url_check(const char *text, struct errmsg *msg)
                 : status_fail(msg, STATUS_INVALID, "not an address such as https://HOST:PORT");
 }
 
-/* A key that is missing, or null, is an empty text. */
+/* A key that is missing, or null, is an empty text. Surrounding white space is dropped. */
 static struct status field_take(const json_t *from, const char *key, char *out, size_t out_size,
                                 struct errmsg *msg)
 {
     const json_t *value = json_object_get(from, key);
     const char *text = value == NULL || json_is_null(value) ? "" : json_string_value(value);
-    if (text == NULL || strlen(text) >= out_size) {
+    size_t size = 0;
+    if (text != NULL) {
+        text += strspn(text, WHITE_SPACE);
+        size = strlen(text);
+        while (size > 0 && strchr(WHITE_SPACE, text[size - 1]) != NULL) {
+            size--;
+        }
+    }
+    if (text == NULL || size >= out_size) {
         return status_fail(msg, STATUS_INVALID, "%s: not a text of at most %zu bytes", key,
                            out_size - 1);
     }
-    memcpy(out, text, strlen(text) + 1);
+    memcpy(out, text, size);
+    out[size] = '\0';
     return status_ok();
 }
 
@@ -42,14 +56,61 @@ static struct status fields_take(const json_t *from, struct web_file *out, struc
     return field_take(from, "token", out->token, sizeof out->token, msg);
 }
 
-struct status web_file_parse(struct bytes text, struct web_file *out, struct errmsg *msg)
+static bool starts_with(struct bytes text, const char *mark)
 {
+    return text.size >= strlen(mark) && memcmp(text.data, mark, strlen(mark)) == 0;
+}
+
+/* Characters beyond ASCII become JSON escapes, whose surrogate pairs the parser joins. */
+static struct status utf16_convert(struct bytes text, bool big_endian, struct buffer *out)
+{
+    for (size_t at = 0; at + 1 < text.size; at += 2) {
+        unsigned first = text.data[at], second = text.data[at + 1];
+        unsigned unit = big_endian ? first << 8 | second : second << 8 | first;
+        char ascii[16];
+        int size = unit < 0x80 ? snprintf(ascii, sizeof ascii, "%c", (int)unit)
+                               : snprintf(ascii, sizeof ascii, "\\u%04x", unit);
+        if (at > 0 || unit != 0xFEFF) {
+            TRY(buffer_append(out, ascii, (size_t)size));
+        }
+    }
+    return status_ok();
+}
+
+static struct status utf8_parse(struct bytes text, struct web_file *out, struct errmsg *msg)
+{
+    if (text.size == 0) {
+        return status_fail(msg, STATUS_INVALID, "the file is empty");
+    }
     struct web_file f;
-    json_t *all = json_loadb((const char *)text.data, text.size, 0, NULL);
+    json_error_t error;
+    json_t *all = json_loadb((const char *)text.data, text.size, JSON_DECODE_ANY, &error);
+    if (all == NULL) { /* The parser's message would quote the file, which holds the token. */
+        bool encoding = json_error_code(&error) == json_error_invalid_utf8;
+        return status_fail(msg, STATUS_INVALID, "not valid %s: line %d column %d",
+                           encoding ? "UTF-8" : "JSON", error.line, error.column);
+    }
     struct status s = fields_take(all, &f, msg);
     json_decref(all);
     if (status_is_ok(s)) {
         *out = f;
     }
+    return s;
+}
+
+/* Accepts what editors and PowerShell write: UTF-8 or UTF-16, with or without a byte order mark. */
+struct status web_file_parse(struct bytes text, struct web_file *out, struct errmsg *msg)
+{
+    bool big_endian = starts_with(text, "\xfe\xff") || (text.size >= 2 && text.data[0] == 0);
+    if (!big_endian && !starts_with(text, "\xff\xfe") && (text.size < 2 || text.data[1] != 0)) {
+        bool marked = starts_with(text, "\xef\xbb\xbf");
+        return utf8_parse(marked ? bytes_of(text.data + 3, text.size - 3) : text, out, msg);
+    }
+    struct buffer ascii = {0};
+    struct status s = utf16_convert(text, big_endian, &ascii);
+    if (status_is_ok(s)) {
+        s = utf8_parse(bytes_of(ascii.data, ascii.size), out, msg);
+    }
+    buffer_close(&ascii);
     return s;
 }
