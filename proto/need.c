@@ -111,6 +111,11 @@ static void need_setting(const struct command_setting *m, struct need *n)
     SINCE_SETTINGS(SETTING_NOTE)
     if (IS_SET_STR(m->value) && strncmp(m->key, "namespace.", strlen("namespace.")) == 0) {
         note(n, NAMESPACES_SINCE, "a limit of a namespace");
+#define WORD_NOTE(word, since)                                                                     \
+    if (strcmp(strrchr(m->key, '.'), word) == 0) {                                                 \
+        note(n, since, "a weight or quota of a namespace");                                        \
+    }
+        SINCE_NAMESPACE_SETTINGS(WORD_NOTE)
     }
 }
 

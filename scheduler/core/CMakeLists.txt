@@ -7,6 +7,7 @@ skep_library(scheduler_core
     admin_access.c
     alert_checks.c
     alerts.c
+    allocation.c
     answer_table.c
     attempts.c
     audit.c
@@ -14,6 +15,8 @@ skep_library(scheduler_core
     backup_restore.c
     bulk.c
     calls.c
+    claim_queue.c
+    claims.c
     clock.c
     conflicts.c
     core.c
@@ -24,6 +27,7 @@ skep_library(scheduler_core
     durable.c
     effort.c
     evictions.c
+    fair_share.c
     finishing.c
     function_names.c
     functions.c
@@ -32,9 +36,11 @@ skep_library(scheduler_core
     instances.c
     invariants.c
     isolation.c
+    limit_turns.c
     log_owners.c
     log_stream.c
     memory_room.c
+    namespace_capacity.c
     namespace_states.c
     namespace_deletions.c
     namespace_usage.c
@@ -47,9 +53,11 @@ skep_library(scheduler_core
     pending_shares.c
     preemption.c
     preemption_plan.c
+    preemption_search.c
     query/job_search.c
     query/query.c
     query/query_access.c
+    query/query_allocation.c
     query/query_functions.c
     query/query_jobs.c
     query/query_limits.c
@@ -59,6 +67,7 @@ skep_library(scheduler_core
     query/query_secrets.c
     query/query_snapshots.c
     query/query_why.c
+    quotas.c
     quotes.c
     raft_snapshot.c
     reports.c
@@ -85,6 +94,7 @@ skep_library(scheduler_core
     upgrade.c
     uploads.c
     usage.c
+    victims.c
     waves.c
     wheel.c
     work_bounds.c

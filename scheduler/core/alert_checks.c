@@ -205,6 +205,8 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
 
 /* ---- Functions ---- */
 
+enum { QUEUE_TIMEOUTS_ALERT = 3 }; /* Fewer may be one impatient caller during a cold start. */
+
 static void check_starts(struct core *c, struct core_time now, const struct function_state *f)
 {
     char text[REASON_BYTES_MAX];
@@ -243,6 +245,21 @@ static void check_starts(struct core *c, struct core_time now, const struct func
     }
 }
 
+static void check_timeouts(struct core *c, struct core_time now, const struct function_state *f)
+{
+    const struct queue_timeouts *t = &f->timeouts;
+    if (t->count >= QUEUE_TIMEOUTS_ALERT && now.mono_us - t->last_us < QUEUE_TIMEOUTS_US) {
+        const struct alert_found found = {.kind = ALERT_CALLS_TIME_OUT,
+                                          .object = f->name,
+                                          .since_us = t->first_us,
+                                          .count = t->count,
+                                          .command = "skep why",
+                                          .options = ""};
+        alert_raise(c, now, &found, "%llu calls timed out while they waited for an instance",
+                    (unsigned long long)t->count);
+    }
+}
+
 void alert_check_function(struct core *c, struct core_time now, const struct function_state *f)
 {
     work_bounds_alert(c, now, f);
@@ -250,14 +267,16 @@ void alert_check_function(struct core *c, struct core_time now, const struct fun
         return;
     }
     check_starts(c, now, f);
-    if (f->pending_us != 0) {
+    check_timeouts(c, now, f);
+    if (allocation_is_short(f)) {
         const struct alert_found pending = {.kind = f->obstacles.never ? ALERT_NEVER_FITS
                                                                        : ALERT_NO_ROOM,
                                             .object = f->name,
                                             .since_us = f->pending_us,
                                             .command = "skep why",
                                             .options = ""};
-        alert_raise(c, now, &pending, "no node fits an instance: %s", f->pending_why);
+        alert_raise(c, now, &pending, "%s%s",
+                    f->obstacles.quota ? "" : "no node fits an instance: ", f->pending_why);
     }
 }
 

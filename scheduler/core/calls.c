@@ -10,7 +10,6 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
-#include "scheduler/core/scale.h"
 #include "scheduler/core/trials.h"
 #include "scheduler/core/work_bounds.h"
 
@@ -247,7 +246,7 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
     }
     a->cold = f->side->ready == 0 && !f->handover.old_serves;
     enter_queue(c, a, false);
-    scale_up(c, now, f);
+    allocation_request(c, now, f);
 }
 
 /* ---- Ends ---- */
@@ -299,16 +298,27 @@ void calls_lost(struct core *c, struct core_time now, struct attempt *a)
     }
 }
 
+static void timeout_count(struct queue_timeouts *t, struct core_time now)
+{
+    if (t->count == 0 || now.mono_us - t->last_us >= QUEUE_TIMEOUTS_US) {
+        *t = (struct queue_timeouts){.first_us = now.mono_us};
+    }
+    t->count++;
+    t->last_us = now.mono_us;
+}
+
 void calls_expire(struct core *c, struct core_time now, struct attempt *a)
 {
     struct function_state *f = a->function;
     char text[2 * REASON_BYTES_MAX], obstacle[REASON_BYTES_MAX];
+    timeout_count(&f->timeouts, now);
     trial_obstacle(c, f, obstacle, sizeof obstacle);
     (void)snprintf(text, sizeof text,
                    "the deadline passed while the call waited for an instance%s; see skep why "
                    "%s%s%s%s",
-                   f->pending_us != 0 ? ", which fits on no node" : "", f->name,
-                   obstacle[0] == '\0' ? "" : " (", obstacle, obstacle[0] == '\0' ? "" : ")");
+                   f->pending_us != 0 && !f->obstacles.quota ? ", which fits on no node" : "",
+                   f->name, obstacle[0] == '\0' ? "" : " (", obstacle,
+                   obstacle[0] == '\0' ? "" : ")");
     leave_queue(a);
     calls_fail(c, now, a, STATUS_TIMEOUT,
                is_congested(c, a->peer, f)

@@ -278,6 +278,9 @@ bool core_payload_named(const struct core *c, const struct digest *payload);
 /* Whether that durable invocation's function has data_class phi, so that its payloads stay outside
  * the log whatever their size. */
 bool core_invocation_sensitive(const struct core *c, struct id128 invocation);
+/* Refuses a revision of which one instance would exceed a quota of its namespace. INVALID. */
+NODISCARD struct status core_quota_check(const struct core *c, const struct function_spec *spec,
+                                         struct errmsg *msg);
 const struct catalog *core_catalog(const struct core *c);
 /* Returns the replicated state's time, by which things expire: the wall clock, never behind a
  * committed command. It keeps the lead of a leader whose clock was ahead. */

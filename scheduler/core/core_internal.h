@@ -5,16 +5,17 @@
 
 #include "scheduler/core/access_notes.h"
 #include "scheduler/core/alerts.h"
+#include "scheduler/core/allocation.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/backup_restore.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/effort.h"
+#include "scheduler/core/fair_share.h"
 #include "scheduler/core/gate.h"
 #include "scheduler/core/namespace_states.h"
 #include "scheduler/core/parts.h"
 #include "scheduler/core/pending_shares.h"
-#include "scheduler/core/preemption.h"
 #include "scheduler/core/recovery_watch.h"
 #include "scheduler/core/retention_watch.h"
 #include "scheduler/core/upgrade.h"
@@ -89,8 +90,9 @@ struct core {
     struct function_state *functions;
     struct function_state *awake;
     uint32_t awake_count;
-    uint32_t priorities[MANIFEST_PRIORITY_MAX + 1]; /* how many functions have each */
-    struct preemption room;
+    struct cluster_share shares;
+    struct allocation allocation;
+    bool shared_limits; /* a setting limits the attempts of a tenant or namespace */
     struct effort effort;
     struct attempt *attempts;
     struct call_load calls;

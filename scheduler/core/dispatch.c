@@ -14,9 +14,10 @@
 #include "scheduler/core/finishing.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/limit_turns.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/preemption.h"
 #include "scheduler/core/rollout.h"
-#include "scheduler/core/scale.h"
 #include "scheduler/core/start_phases.h"
 
 enum {
@@ -62,12 +63,33 @@ void dispatch_job(struct core *c, struct core_time now, const struct job *j)
     }
     if (f->free != NULL) {
         dispatch(c, now, f);
-    } else if (f->side->ready + f->side->starting == 0 && f->jobs->waiting == 1) {
-        scale_up(c, now, f); /* More than the first waits for the tick. */
+    } else if (f->side->ready + f->side->starting == f->side->leaving && f->jobs->waiting == 1) {
+        allocation_request(c, now, f); /* More than the first waits for the tick. */
     }
 }
 
 /* ---- Results ---- */
+
+/* Functions that wait for capacity are offered an idle instance before it gets new work. */
+static void slot_freed(struct core *c, struct core_time now, struct instance *i)
+{
+    instance_refile(c, i);
+    if (c->allocation.waiting > 0 && i->inflight + i->foreign == 0) {
+        preemption_offer(c, now, i);
+    }
+    dispatch(c, now, i->function);
+}
+
+/* Another function may be next under a limit that the attempt has counted against. */
+static void job_ended(struct core *c, struct core_time now, struct attempt *a,
+                      const struct result *r, const struct node *n)
+{
+    struct function_state *next = limit_turns_pass(c, now, a->function, a->job);
+    durable_ended(c, now, a, r, n->peer, n->name);
+    if (next != NULL) {
+        dispatch(c, now, next);
+    }
+}
 
 /* An attempt that nobody waits for has ended: its slot is free again, if it was counted here. It
  * was not when it had ended before its agent registered, and only its result came later. */
@@ -76,8 +98,7 @@ static void late_result(struct core *c, struct core_time now, const struct resul
     c->stats.results_late++;
     struct instance *i = instance_find(c, r->instance);
     if (i != NULL && instance_foreign_take(i, r->invocation, r->attempt)) {
-        instance_refile(c, i);
-        dispatch(c, now, i->function);
+        slot_freed(c, now, i);
     }
 }
 
@@ -135,6 +156,9 @@ void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const 
     struct start_phase phases[STARTS_PHASES_MAX];
     size_t phases_count = a->waited && !attempt_refused(code) ? start_waited(c, now, a, phases) : 0;
     rollout_slots(now, f); /* A function whose work is long rests meanwhile. */
+    if (!attempt_refused(code)) {
+        run_times_note_attempt(&f->times, (int64_t)(now.mono_us - a->sent_us));
+    }
     attempt_leave(a);
     i->used_us = now.mono_us;
     if (attempt_refused(code)) {
@@ -144,13 +168,12 @@ void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const 
             return;
         }
     } else if (a->job != NULL) {
-        durable_ended(c, now, a, r, peer, i->node->name);
+        job_ended(c, now, a, r, i->node);
     } else {
         const struct result ended = as_forced(r, i);
         calls_ended(c, now, a, &ended, i, phases, phases_count);
     }
-    instance_refile(c, i);
-    dispatch(c, now, f);
+    slot_freed(c, now, i);
 }
 
 /* ---- Ends without a result ---- */

@@ -13,6 +13,7 @@
 #include "scheduler/core/finishing.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/limit_turns.h"
 #include "scheduler/core/outcomes.h"
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/tenants.h"
@@ -234,28 +235,48 @@ static bool may_start(const struct core *c, const struct function_state *f)
            durable_hold(c) == NULL && !unstored_blocks(c, f->jobs);
 }
 
-/* What is left of a limit; max 0: there is none. */
-static uint64_t room_of(uint32_t running, uint32_t max)
+static uint64_t smaller(uint64_t a, uint64_t b)
 {
-    return max == 0 ? UINT64_MAX : running < max ? max - running : 0;
+    return a < b ? a : b;
 }
 
-/* How many more may run, by the limits of the function and of its namespace. */
-static uint64_t running_room(const struct function_state *f)
+/* Under a rate, demand includes the tokens that accrue until an instance is ready, or until an
+ * attempt has ended and freed its slot. */
+static uint64_t rate_horizon_us(const struct function_state *f)
 {
-    uint64_t own = room_of(f->jobs->running, f->current->spec.running_max);
-    uint64_t shared = room_of(f->jobs->space->running, f->jobs->space->running_max);
-    return own < shared ? own : shared;
+    const uint64_t mean_us = (uint64_t)run_times_mean_us(&f->times);
+    return mean_us == 0 ? (uint64_t)f->times.start_us
+                        : smaller(mean_us, (uint64_t)f->times.start_us);
+}
+
+uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
+                               const struct function_state *f)
+{
+    if (!may_start(c, f)) {
+        return 0;
+    }
+    const struct function_spec *spec = &f->current->spec;
+    return smaller(jobs_running_allowance(f->jobs->running, spec->running_max),
+                   bucket_allowance(f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, now_us,
+                                    rate_horizon_us(f)));
 }
 
 uint32_t durable_demand(const struct core *c, const struct function_state *f)
 {
-    if (f->free != NULL || !may_start(c, f)) {
-        return 0; /* With a free slot it is a limit that they wait for. */
+    /* With a free slot it is a limit that they wait for. */
+    const uint64_t own = f->free != NULL ? 0 : durable_own_allowance(c, c->round_us, f);
+    if (own == 0) {
+        return 0;
     }
-    uint64_t room = running_room(f);
-    uint64_t waiting = f->jobs->waiting < room ? f->jobs->waiting : room;
-    return waiting < CORE_INSTANCES_MAX ? (uint32_t)waiting : CORE_INSTANCES_MAX;
+    uint64_t count = f->jobs->waiting;
+    if (c->shared_limits) {
+        count = jobs_startable(&c->catalog.jobs, f->jobs, c->round_us, rate_horizon_us(f));
+    }
+    /* A function gives up its turn while it waits for capacity, but not its claim. */
+    if (count == 0 && f->pending_us != 0 && f->instances == NULL) {
+        count = 1;
+    }
+    return (uint32_t)smaller(smaller(count, own), CORE_INSTANCES_MAX);
 }
 
 /* Work that has waited longer than limits.queue_age fails as too old, instead of being done in a
@@ -281,7 +302,8 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
         return false;
     }
     const struct function_spec *spec = &f->current->spec;
-    if (running_room(f) == 0) {
+    if (jobs_running_allowance(f->jobs->running, spec->running_max) == 0 ||
+        jobs_namespace_allowance(f->jobs, now.mono_us) == 0) {
         return false;
     }
     /* A larger payload lies outside the log, and is sent when there is room for it. */
@@ -311,6 +333,7 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
     c->stats.attempts_durable++;
     running_more(j);
     run_job(c, now, j, &content, i, 0, c->term);
+    limit_turns_use(c, now, f, j);
     arena_close(&a);
     return true;
 }

@@ -7,7 +7,6 @@
 #include "scheduler/core/durable.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/node_images.h"
-#include "scheduler/core/preemption.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/core/scale_changes.h"
 #include "scheduler/core/start_failures.h"
@@ -43,12 +42,12 @@ void function_rest(struct core *c, struct function_state *f)
 
 uint32_t function_serving(const struct function_state *f)
 {
-    return f->side->ready + (f->handover.old_serves ? f->handover.old : 0);
+    return function_staying(f) + (f->handover.leaving_serves ? f->handover.leaving : 0);
 }
 
 uint32_t function_staying(const struct function_state *f)
 {
-    return function_serving(f) - f->side->evicting;
+    return f->side->ready - f->side->leaving + (f->handover.old_serves ? f->handover.old : 0);
 }
 
 uint32_t function_surplus(const struct function_state *f)
@@ -96,7 +95,6 @@ static struct function_state *function_state_new(struct core *c, const char *nam
     f->side = revision_state_get(f, &(struct digest){{0}});
     f->group = fleet_group_new(c->fleet, f->name);
     f->priority = MANIFEST_PRIORITY_DEFAULT;
-    c->priorities[f->priority]++;
     HASH_ADD_STR(c->functions, name, f);
     namespace_state_enter(c, f);
     return f;
@@ -105,7 +103,7 @@ static struct function_state *function_state_new(struct core *c, const char *nam
 static void function_state_free(struct core *c, struct function_state *f)
 {
     CHECK(f->instances == NULL && f->queue == NULL);
-    preemption_forget(c, f);
+    claim_close(c, f);
     usage_forget(c, f);
     function_rest(c, f);
     if (f->jobs != NULL) {
@@ -113,7 +111,6 @@ static void function_state_free(struct core *c, struct function_state *f)
         jobs_function_release(&c->catalog.jobs, f->jobs);
     }
     fleet_group_free(c->fleet, f->group);
-    c->priorities[f->priority]--;
     namespace_state_leave(c, f);
     HASH_DEL(c->functions, f);
     mem_free(f->side);
@@ -156,11 +153,8 @@ static void changed(struct core *c, struct function_state *f, const struct catal
     f->obstacles = (struct obstacles){.known = false};
     f->side->crash_loop = (struct crash_loop){0};
     trial_changed(c, f);
-    preemption_forget(c, f);
-    struct instance *i;
-    DL_FOREACH(f->instances, i) {
-        preemption_spare(i); /* Who gives way to whom is decided anew. */
-    }
+    f->replacing = false;
+    claim_close(c, f);
 }
 
 static void follow(struct core *c, struct core_time now, struct function_state *f,
@@ -180,10 +174,9 @@ static void follow(struct core *c, struct core_time now, struct function_state *
                     r != NULL && node_image_of(&r->spec, &image) ? &image : NULL);
     if (r != NULL) {
         uint32_t said = spec_priority(&r->spec);
-        c->priorities[f->priority]--;
         f->priority = said < MANIFEST_PRIORITY_MAX ? said : MANIFEST_PRIORITY_MAX;
-        c->priorities[f->priority]++;
     }
+    fair_share_follow(c, f);
     f->jobs = jobs_function_get(&c->catalog.jobs, f->name);
     f->jobs->state = f;
     if (r == NULL) {

@@ -5,14 +5,16 @@
 #ifndef SCHEDULER_CORE_FUNCTIONS_H
 #define SCHEDULER_CORE_FUNCTIONS_H
 
+#include "scheduler/core/claims.h"
 #include "scheduler/core/crash_loops.h"
+#include "scheduler/core/fair_share.h"
 #include "scheduler/core/namespace_states.h"
 #include "scheduler/core/obstacles.h"
 #include "scheduler/core/parts.h"
-#include "scheduler/core/preemption.h"
 #include "scheduler/core/revision_records.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/core/trials.h"
+#include "scheduler/placement/run_times.h"
 
 /* The state of one revision of a function. It lives while the revision is the current one or has
  * instances. */
@@ -20,7 +22,7 @@ struct revision_state {
     struct digest id;
     uint32_t instances;
     uint32_t starting, ready; /* without those that their agents end */
-    uint32_t evicting;        /* of the ready ones */
+    uint32_t leaving;         /* of the ready ones: instance_is_leaving */
     uint32_t failures;        /* starts that failed in a row */
     uint64_t backoff_until_us;
     /* starts that agents refused since one began, since when, and what the last one said */
@@ -32,10 +34,11 @@ struct revision_state {
     struct revision_state *prev, *next;
 };
 
-/* What a function's instances hold together. */
-struct holdings {
-    uint64_t cpu_millis, memory_mib, gpu_millis;
+/* Calls that timed out in the queue, each less than QUEUE_TIMEOUTS_US after the one before. */
+struct queue_timeouts {
+    uint64_t count, first_us, last_us;
 };
+enum { QUEUE_TIMEOUTS_US = 60000000 };
 
 /* The leader's state of a function. It lives as long as the function, or as long as an instance or
  * call of it. */
@@ -57,7 +60,7 @@ struct function_state {
     uint32_t instances_count;
     uint32_t draining; /* instances on draining nodes */
     uint32_t outdated; /* instances that cannot have a secret as it is now */
-    struct holdings holds;
+    struct function_share share;
     struct instance *free;
     struct instance *kept;  /* idle instances that scaling.min keeps */
     struct call_load calls; /* queued and running */
@@ -67,14 +70,20 @@ struct function_state {
     struct job_function *jobs; /* its durable invocations */
     uint32_t turn;             /* whose turn it is: a call's or a durable invocation's */
     uint64_t jobs_pause_us;    /* no durable attempt starts before */
+    uint64_t job_started_us;   /* when its last durable attempt started */
+    struct run_times times;
+    uint64_t ready_us; /* when an instance last became ready */
+    /* It has evicted an instance of its own, and no replacement has become ready since. */
+    bool replacing;
     bool awake;
     struct function_state *awake_prev, *awake_next;
+    struct claim claim;
     struct handover handover;
     struct trial trial;
     struct keep_warm *warm; /* NULL unless scaling.idle is auto */
     struct revision_records records;
-    struct preemption_claim room;
     struct obstacles obstacles;
+    struct queue_timeouts timeouts;
     struct usage *usage;   /* NULL: it was not used */
     uint64_t pending_us;   /* since when no node has room for an instance; 0: not so */
     bool pending_for_good; /* no node that is in use could have room */
@@ -97,7 +106,7 @@ void function_rest(struct core *c, struct function_state *f);
 
 /* The instances that take calls, those of the revision before among them. */
 uint32_t function_serving(const struct function_state *f);
-/* The same without those that give way. */
+/* The same without those on draining nodes, or with an old secret. */
 uint32_t function_staying(const struct function_state *f);
 /* How many of those scaling.min does not ask for. */
 uint32_t function_surplus(const struct function_state *f);

@@ -9,7 +9,6 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
-#include "scheduler/core/preemption.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/placement/autoscale.h"
 
@@ -26,7 +25,7 @@ static uint64_t stop_due_us(const struct instance *i)
 
 static uint64_t life_due_us(const struct instance *i)
 {
-    if (i->withheld > 0 || i->evicting || rollout_is_of(i)) {
+    if (i->withheld > 0 || i->over_quota || rollout_is_of(i)) {
         return 0;
     }
     if (i->state == INSTANCE_STARTING || i->state == INSTANCE_STOPPING) {
@@ -69,10 +68,8 @@ static const char *stop_reason(const struct core *c, struct core_time now, const
 {
     const struct function_state *f = i->function;
     bool current = instance_is_current(i);
-    if (i->evicting) {
-        return i->preempted ? "preempted by a function of higher priority"
-               : current    ? "evicted for a function with less than its share"
-                            : "evicted for the new revision";
+    if (i->over_quota) {
+        return "its namespace exceeds its quota";
     }
     if (rollout_is_of(i) && !rollout_serves(i)) {
         return current && i->rotation.outdated ? "it has an old secret"
@@ -106,7 +103,6 @@ static void look(struct core *c, struct core_time now, struct instance *i)
     try_withheld(c, now, i);
     drain_instance(c, now, i);
     secret_updates_look(c, now, i);
-    preemption_by_priority(c, now, i);
     if (i->state == INSTANCE_STOPPING && now.mono_us >= stop_due_us(i)) {
         i->stop_sent_us = now.mono_us;
         instance_send_stop(c, i->node->peer, i->id, true, "again");

@@ -14,9 +14,7 @@
 #include "scheduler/core/node_gpus.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/nodes.h"
-#include "scheduler/core/preemption.h"
 #include "scheduler/core/rollout.h"
-#include "scheduler/core/scale.h"
 #include "scheduler/core/start_failures.h"
 #include "scheduler/core/start_phases.h"
 #include "scheduler/core/trials.h"
@@ -79,7 +77,12 @@ bool instance_is_current(const struct instance *i)
 bool instance_usable(const struct instance *i)
 {
     return i->state == INSTANCE_READY && (!rollout_is_of(i) || rollout_serves(i)) &&
-           node_ready(i->node) && !i->ending && !i->evicting;
+           node_ready(i->node) && !i->ending && !i->over_quota && i->paused_for == NULL;
+}
+
+bool instance_is_leaving(const struct instance *i)
+{
+    return rollout_is_of(i) || i->over_quota;
 }
 
 bool instance_runs_calls(const struct instance *i)
@@ -177,9 +180,10 @@ void instance_changed(struct core *c, struct instance *i)
     i->counted = i->ending ? 0 : i->state;
     s->starting += i->counted == INSTANCE_STARTING;
     s->ready += i->counted == INSTANCE_READY;
-    s->evicting -= i->counted_evicting;
-    i->counted_evicting = i->evicting && i->counted == INSTANCE_READY;
-    s->evicting += i->counted_evicting;
+    s->leaving -= i->counted_leaving;
+    i->counted_leaving = i->counted == INSTANCE_READY && instance_is_leaving(i);
+    s->leaving += i->counted_leaving;
+    fair_share_count(c, i);
     instance_refile(c, i);
     if (i->state != INSTANCE_STARTING) {
         wave_leave(i);
@@ -209,16 +213,13 @@ struct instance *instance_new(struct core *c, struct core_time now, struct funct
     struct fleet_claim own = *claim;
     own.owner = i;
     i->hold = fleet_take(c->fleet, f->group, n->placed, &own);
-    c->fleet_changes++;
+    i->sequence = ++c->fleet_changes;
     HASH_ADD(hh, c->instances, id, sizeof i->id, i);
     DL_APPEND(f->instances, i);
     DL_APPEND2(n->instances, i, node_prev, node_next);
     i->side->instances++;
     f->instances_count++;
     f->draining += n->drain.on;
-    f->holds.cpu_millis += i->cpu_millis;
-    f->holds.memory_mib += i->memory_bytes >> 20;
-    f->holds.gpu_millis += i->gpu_millis;
     n->instances_count++;
     drain_changed(n);
     return i;
@@ -231,9 +232,8 @@ static void instance_remove(struct core *c, struct instance *i)
     CHECK(i->attempts == NULL);
     instance_foreign_clear(i);
     n->stopping -= i->state == INSTANCE_STOPPING;
-    preemption_node_changed(c, n);
-    preemption_spare(i);
     i->state = INSTANCE_ENDED;
+    claim_resume(c, i);
     instance_changed(c, i);
     wheel_remove(&i->watch);
     fleet_give(c->fleet, i->hold);
@@ -246,9 +246,6 @@ static void instance_remove(struct core *c, struct instance *i)
     f->instances_count--;
     f->draining -= n->drain.on;
     f->outdated -= i->rotation.outdated;
-    f->holds.cpu_millis -= i->cpu_millis;
-    f->holds.memory_mib -= i->memory_bytes >> 20;
-    f->holds.gpu_millis -= i->gpu_millis;
     n->instances_count--;
     drain_changed(n);
     mem_free(i);
@@ -280,7 +277,6 @@ void instance_retire(struct core *c, struct core_time now, struct instance *i, c
     i->stop_sent_us = now.mono_us;
     c->stats.instances_stopped++;
     i->node->stopping++;
-    preemption_node_changed(c, i->node);
     instance_changed(c, i);
     decisions_of(c, now, ABOUT(.function = i->function->name), "stop an instance on %s: %s",
                  i->node->name, reason);
@@ -297,7 +293,8 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
                    const char *message)
 {
     struct function_state *f = i->function;
-    const char *node = i->node->name;
+    struct node *n = i->node;
+    const char *node = n->name;
     bool starting = i->state == INSTANCE_STARTING;
     bool wanted = i->state != INSTANCE_STOPPING;
     if (wanted) {
@@ -316,8 +313,6 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     struct instance_past *past = &c->pasts[c->pasts_count++ % INSTANCE_PASTS_MAX];
     past->id = i->id;
     memcpy(past->function, f->name, sizeof past->function);
-    struct function_state *heir = preemption_left(now, i);
-    bool yielded = i->evicting && !current && heir == NULL; /* to its own next revision */
     if (starting && began) {
         start_avoid(c, i, now.mono_us + FAILED_AVOID_US);
     }
@@ -328,17 +323,10 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
         } else {
             trial_failed(c, now, f, node, unheard ? STATUS_UNAVAILABLE : code, message);
             start_failed(c, now, f, code, message);
+            allocation_start_failed(f, n);
         }
     }
-    if (heir != NULL) {
-        scale_up(c, now, heir);
-    }
-    /* Whoever waits for room has it with the next tick, unless the function needs it again and is
-     * as urgent. */
-    c->round_soon = c->round_soon || c->room.wanted;
-    if (yielded || f->priority >= c->room.priority) {
-        scale_up(c, now, f);
-    }
+    allocation_instance_gone(c, now, f, n);
     function_state_release(c, f);
 }
 
@@ -379,11 +367,14 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         }
         start_avoid(c, i, 0);
         start_ready(c, now, i, r);
+        run_times_note_start(&i->function->times, (int64_t)(now.mono_us - i->created_us));
+        i->function->ready_us = now.mono_us;
         i->used_us = now.mono_us;
         i->ready_us = now.mono_us;
         if (instance_is_current(i)) {
             node_image_add(c, n, &i->function->current->spec);
             start_allowed(i->function);
+            i->function->replacing = false;
         }
         if (instance_is_current(i) || rollout_adopt(c, i->function, &i->side->id)) {
             trial_ready(c, i);
@@ -394,7 +385,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         dispatch(c, now, i->function);
         i->just_ready = false;
         if (n->processors > 0) {
-            scale_up(c, now, i->function); /* Its place in the wave is free. */
+            allocation_request(c, now, i->function); /* Its place in the wave is free. */
         }
     }
 }

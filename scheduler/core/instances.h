@@ -2,6 +2,7 @@
 #ifndef SCHEDULER_CORE_INSTANCES_H
 #define SCHEDULER_CORE_INSTANCES_H
 
+#include "scheduler/core/fair_share.h"
 #include "scheduler/core/parts.h"
 #include "scheduler/core/secret_updates.h"
 #include "scheduler/core/waves.h"
@@ -16,7 +17,7 @@ struct foreign {
 /* Where an idle instance is listed. */
 enum shelf {
     SHELF_NONE,
-    SHELF_IDLE, /* core.idle, least recently used first: it may have to give way */
+    SHELF_IDLE, /* core.idle, least recently used first: it may be evicted */
     SHELF_KEPT, /* its function's kept: scaling.min asks for it, and nobody looks at it */
 };
 
@@ -33,23 +34,25 @@ struct instance {
     uint32_t inflight; /* calls of this leader that run here */
     uint32_t foreign;  /* how many foreigners there are */
     uint32_t withheld; /* slots left free, since the agent refused calls for lack of room */
-    bool counted_evicting;
+    bool counted_leaving;
     bool in_free;
-    bool ending;    /* its agent stops it, and would refuse what comes */
-    bool unheard;   /* its agent has not said what became of its start */
-    bool given_up;  /* it is to leave, and no other instance takes over from it */
-    bool forced;    /* ended before its work was: for a drain, or a function of higher priority */
-    bool evicting;  /* takes no new work, and stops as soon as it is idle */
-    bool preempted; /* the same, as soon as no call runs there */
-    bool reported;  /* the registration being taken names it */
+    bool ending;        /* its agent stops it, and would refuse what comes */
+    bool unheard;       /* its agent has not said what became of its start */
+    bool given_up;      /* it is to leave, and no other instance takes over from it */
+    bool forced;        /* ended before its work was: by a drain or a preemption */
+    bool over_quota;    /* takes no new work, and stops as soon as it is idle */
+    bool pause_renewed; /* set while preemption.c updates the pauses of a claim */
+    bool reported;      /* the registration being taken names it */
     /* set while its READY event is handled: calls that it gets meanwhile have waited for it */
     bool just_ready;
+    enum holding holding;
     enum shelf shelf;
     struct attempt *attempts; /* running here */
     /* of the function's instances with a free slot; most recently used first */
     struct instance *free_prev, *free_next;
     struct instance *shelf_prev, *shelf_next;
     struct wheel_entry watch; /* when instance_watch.c looks at it */
+    uint64_t sequence;        /* grows in the order in which this leader learns of instances */
     uint64_t created_us, used_us, stop_sent_us, startup_us;
     uint64_t withheld_us;   /* when the agent last refused a call for lack of room */
     uint64_t start_seen_us; /* when the agent last said that it fetches, waits or starts */
@@ -60,9 +63,9 @@ struct instance {
     struct fleet_hold *hold;
     uint32_t cpu_millis;
     uint64_t memory_bytes;
-    uint32_t gpus, gpu_millis;           /* devices that it has; what it holds of them together */
-    struct function_state *gives_way_to; /* NULL: to nobody, or to its own next revision */
-    struct instance *victim_prev, *victim_next;
+    uint32_t gpus, gpu_millis;         /* devices that it has; what it holds of them together */
+    struct function_state *paused_for; /* whose claim keeps it from new work; NULL: none */
+    struct instance *paused_prev, *paused_next;
     struct instance *prev, *next;           /* of the function, oldest first */
     struct instance *node_prev, *node_next; /* of the node, oldest first */
     struct instance_usage usage;
@@ -83,6 +86,8 @@ void instance_refile(struct core *c, struct instance *i);
 void instance_changed(struct core *c, struct instance *i);
 bool instance_usable(const struct instance *i);
 bool instance_is_current(const struct instance *i);
+/* Whether the instance counts towards neither scaling.min nor scaling.max. */
+bool instance_is_leaving(const struct instance *i);
 /* Whether anything but durable attempts of this leader runs there. */
 bool instance_runs_calls(const struct instance *i);
 /* Moves an instance of SHELF_IDLE to SHELF_KEPT. */

@@ -35,8 +35,7 @@ static void check_instance(const struct instance *i)
     uint64_t due_us = instance_watch_due_us(i);
     CHECK_IMPLIES(due_us != UINT64_MAX, i->watch.next != NULL && i->watch.deadline_us <= due_us);
     CHECK_IMPLIES(i->shelf == SHELF_KEPT, function_surplus(i->function) == 0);
-    CHECK(i->counted_evicting == (i->evicting && i->counted == INSTANCE_READY));
-    CHECK_IMPLIES(i->preempted, i->evicting && i->gives_way_to != NULL);
+    CHECK(i->counted_leaving == (instance_is_leaving(i) && i->counted == INSTANCE_READY));
 }
 
 static void check_revision_state(const struct function_state *f, const struct revision_state *s)
@@ -56,7 +55,6 @@ static void check_revision_state(const struct function_state *f, const struct re
 static void check_function(const struct function_state *f)
 {
     uint32_t queued = 0, slots = 0, instances = 0, draining = 0, outdated = 0;
-    uint64_t cpu_millis = 0;
     for (const struct attempt *a = f->queue; a != NULL; a = a->next) {
         CHECK(a->state == ATTEMPT_QUEUED);
         CHECK(a->instance == NULL);
@@ -69,7 +67,6 @@ static void check_function(const struct function_state *f)
         instances++;
         draining += i->node->drain.on;
         outdated += i->rotation.outdated;
-        cpu_millis += i->cpu_millis;
     }
     for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
         check_revision_state(f, s);
@@ -79,7 +76,6 @@ static void check_function(const struct function_state *f)
     CHECK(instances == f->instances_count);
     CHECK(draining == f->draining);
     CHECK(outdated == f->outdated);
-    CHECK(cpu_millis == f->holds.cpu_millis);
     CHECK(f->jobs->state == f);
     CHECK_IMPLIES(f->current != NULL, digest_compare(&f->current->id, &f->side->id) == 0);
     CHECK(f->awake || rounds_may_rest(f));
@@ -100,7 +96,6 @@ static void check_node(const struct core *c, const struct node *n)
     CHECK(memory == fleet_node_use(n->placed).memory_bytes);
     CHECK(count == n->instances_count);
     CHECK(stopping == n->stopping);
-    CHECK(n->room.clearing == (stopping > 0 || n->gpu_unchecked));
     const struct catalog_node *known = catalog_node_find(&c->catalog, n->name);
     CHECK(n->admitted == (known != NULL));
     CHECK(n->mode == (known == NULL ? NODE_MODE_NORMAL : known->mode));
@@ -210,6 +205,8 @@ void core_check(const struct core *c)
         check_function(f);
     }
     check_nodes(c);
+    fair_share_check(c);
+    claims_check(c);
     check_calls(c);
     check_namespaces(c);
     jobs_check(&c->catalog.jobs);

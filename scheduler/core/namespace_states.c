@@ -18,6 +18,7 @@ struct namespace_state *namespace_state_hold(struct core *c, const char *functio
     if (n == NULL) {
         n = mem_must(mem_zalloc(1, sizeof *n));
         qname_namespace(function, &n->name);
+        n->scope.space = n;
         HASH_ADD_STR(c->namespaces, name.text, n);
     }
     n->holders++;
@@ -28,6 +29,7 @@ void namespace_state_release(struct core *c, struct namespace_state *n)
 {
     if (--n->holders == 0) {
         HASH_DEL(c->namespaces, n);
+        namespace_share_close(&n->share);
         mem_free(n);
     }
 }
@@ -35,6 +37,9 @@ void namespace_state_release(struct core *c, struct namespace_state *n)
 void namespace_state_enter(struct core *c, struct function_state *f)
 {
     f->space = namespace_state_hold(c, f->name);
+    if (f->space->functions == NULL) {
+        f->space->quota = quota_read(&c->catalog, f->space->name.text);
+    }
     DL_APPEND2(f->space->functions, f, space_prev, space_next);
 }
 

@@ -3,7 +3,9 @@
 #ifndef SCHEDULER_CORE_NAMESPACE_STATES_H
 #define SCHEDULER_CORE_NAMESPACE_STATES_H
 
+#include "scheduler/core/claims.h"
 #include "scheduler/core/parts.h"
+#include "scheduler/core/quotas.h"
 
 /* Open calls, and the bytes of their inputs. */
 struct call_load {
@@ -36,6 +38,10 @@ struct namespace_state {
     struct work_load pending;
     uint32_t readings;
     struct namespace_refusal refusal;
+    struct quota quota; /* valid while it has functions */
+    struct namespace_share share;
+    struct capacity_scope scope; /* of its quota */
+    uint64_t starvation_next_us; /* no eviction by PREEMPT_STARVATION for it before */
     UT_hash_handle hh;
 };
 

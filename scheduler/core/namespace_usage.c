@@ -4,6 +4,7 @@
 #include "scheduler/core/answer_table.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/memory_room.h"
+#include "scheduler/core/namespace_capacity.h"
 #include "scheduler/core/uploads.h"
 #include "scheduler/core/work_bounds.h"
 
@@ -76,6 +77,21 @@ static void metrics_row(const struct core *c, struct table *t, const char *space
     limit_row(t, "function_metrics", use, USAGE_NAMED_MAX);
 }
 
+static void quota_row(struct table *t, const char *resource, uint64_t used, uint64_t quota)
+{
+    if (quota != CAPACITY_NO_QUOTA) {
+        usage_row(t, resource, used, quota);
+    }
+}
+
+static void quota_rows(const struct core *c, struct table *t, const char *space)
+{
+    const struct namespace_capacity n = namespace_capacity_of(c, space);
+    quota_row(t, "cpu_millis", n.cpu_millis, n.cpu_quota_millis);
+    quota_row(t, "memory_bytes", n.memory_bytes, n.memory_quota_bytes);
+    quota_row(t, "gpu_millis", n.gpu_millis, n.gpu_quota_millis);
+}
+
 struct status ask_namespace_usage(const struct core *c, const struct query *q, struct table *t,
                                   struct errmsg *msg)
 {
@@ -98,6 +114,7 @@ struct status ask_namespace_usage(const struct core *c, const struct query *q, s
     const struct stored_use code = uploads_use(c, t->now, space);
     usage_row(t, code.name, code.used, code.bound);
     metrics_row(c, t, space);
+    quota_rows(c, t, space);
     return status_ok();
 }
 

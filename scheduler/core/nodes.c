@@ -15,7 +15,6 @@
 #include "scheduler/core/node_gpus.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/node_snapshots.h"
-#include "scheduler/core/preemption.h"
 #include "scheduler/core/reports.h"
 #include "scheduler/core/rounds.h"
 
@@ -121,7 +120,6 @@ void node_describe(struct core *c, struct node *n)
                                       .gpus = n->gpu_said ? &n->gpu : NULL};
     fleet_node_describe(c->fleet, n->placed, &facts);
     c->fleet_changes++;
-    preemption_node_changed(c, n);
 }
 
 void node_look_at(struct core *c, struct node *n, uint64_t due_us)
@@ -159,6 +157,7 @@ static struct node *node_new(struct core *c, const char *name)
 {
     struct node *n = mem_must(mem_zalloc(1, sizeof *n));
     (void)snprintf(n->name, sizeof n->name, "%s", name);
+    n->scope.node = n;
     HASH_ADD_STR(c->nodes, name, n);
     n->placed = fleet_node_add(c->fleet, n->name, n);
     follow_catalog(c, n);
@@ -468,7 +467,7 @@ static void node_free(struct core *c, struct node *n)
     c->nodes_reported -= n->counted;
     wheel_remove(&n->lease);
     wheel_remove(&n->look);
-    preemption_node_gone(c, n);
+    claims_forget_node(c, n);
     strays_clear(n);
     node_images_forget(c, n);
     node_snapshots_forget(c, n);

@@ -3,10 +3,10 @@
 #define SCHEDULER_CORE_NODES_H
 
 #include "common/wall.h"
+#include "scheduler/core/claims.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/isolation.h"
 #include "scheduler/core/parts.h"
-#include "scheduler/core/preemption.h"
 
 enum {
     NODE_ADDRESS_BYTES = 256,
@@ -35,7 +35,8 @@ struct node {
     uint32_t instances_count;
     uint32_t stopping;    /* of them */
     struct stray *strays; /* instances that were told to stop without being adopted */
-    struct preemption_node room;
+    struct capacity_scope scope;
+    struct node *skipped_next; /* while scale.c looks for a node that is not reserved */
     uint32_t cpu_millis;
     uint64_t memory_bytes;
     struct arena labels_arena;

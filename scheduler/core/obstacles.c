@@ -164,11 +164,29 @@ static bool explain(struct core *c, struct core_time now, struct function_state 
     return other;
 }
 
+/* The text changes with each start in the namespace, so only the first is a decision. */
+static void quota_note(struct core *c, struct core_time now, struct function_state *f, bool news)
+{
+    f->pending_for_good = quota_explain(f, f->pending_why);
+    if (news || !f->obstacles.quota) {
+        decisions_of(c, now, ABOUT(.function = f->name), "an instance waits: %s", f->pending_why);
+    }
+    f->obstacles = (struct obstacles){.never = f->pending_for_good, .quota = true};
+}
+
 void obstacles_note(struct core *c, struct core_time now, struct function_state *f)
 {
     const struct obstacles *o = &f->obstacles;
     bool news = f->pending_us == 0;
     f->pending_us = news ? now.mono_us : f->pending_us;
+    if (!quota_allows(f)) {
+        quota_note(c, now, f, news);
+        return;
+    }
+    if (o->quota) {
+        f->obstacles = (struct obstacles){.known = false};
+        news = true;
+    }
     bool stale = !o->known || (o->changes != c->fleet_changes && now.mono_us >= o->next_us);
     if (stale && effort_allows(&c->effort, true)) {
         news = explain(c, now, f) || news;

@@ -10,6 +10,7 @@
 struct obstacles {
     bool known;
     bool never;       /* no node would take it even if it were empty, ready and in use */
+    bool quota;       /* the obstacle is the quota of its namespace, not the nodes */
     uint64_t changes; /* core.fleet_changes when the nodes were gone through */
     uint64_t next_us; /* they are not gone through again before */
 };

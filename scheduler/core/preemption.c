@@ -1,562 +1,309 @@
-/* A function whose next instance fits nowhere gets room, by the first of these that gives some:
- *
- *     instances that stop anyway
- *     its own revision before, while more than one instance of that serves (rollout.c)
- *     idle instances that functions of no higher priority can do without, the least recently used
- *     first
- *     instances of lower priority: idle ones, then those that run durable attempts; a call is
- *     never ended
- *     the last instance of its own revision before
- *     an instance of the function that holds the most, if that is more than its own share would be
- *
- * scaling.min alone takes room only from lower priorities. The node is reserved for the function
- * meanwhile, so that the room goes to whom it was made for. */
 #include "scheduler/core/preemption.h"
 
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
-#include "scheduler/core/node_gpus.h"
 #include "scheduler/core/nodes.h"
-#include "scheduler/core/preemption_plan.h"
-#include "scheduler/core/rollout.h"
-#include "scheduler/core/trials.h"
+#include "scheduler/core/preemption_search.h"
+#include "scheduler/core/scale.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 enum {
-    DEPLOY_ASKS_US = 30000000, /* a deploy that nobody waits for asks others for so long */
-    NODES_AT_ONCE_MAX = 64,
-    COMPARED = 16,        /* nodes more than are needed, before anybody is preempted */
-    PAUSE_US_A_STEP = 50, /* after a long search in vain, so that other functions get their turn */
-    SHARE_ONE = 1000000,
-    LOSSES_SPARE = 1u << LOSS_SPARE,
+    SEARCH_EVERY_US = 250000,
+    SEARCH_IN_VAIN_EVERY_US = 1000000,
+    START_US_MIN = 250000,
+    TARGET_MARGIN_US = 1000000,
+    LAST_OLD_BUSY_US = 30000000,
 };
 
-/* ---- Reservations ---- */
-
-static void unreserve(struct node *n)
+static int64_t larger(int64_t a, int64_t b)
 {
-    if (n->room.reserved != NULL) {
-        DL_DELETE2(n->room.reserved->room.nodes, n, room.reserved_prev, room.reserved_next);
-        n->room.reserved = NULL;
+    return a > b ? a : b;
+}
+
+/* ---- How much to ask for ---- */
+
+/* How many more instances would work off the queue within the time that a start takes. */
+static int64_t instances_for_queue(const struct core *c, const struct function_state *f,
+                                   int64_t start_us)
+{
+    const double work_us = (double)function_demand(c, f) * (double)run_times_mean_us(&f->times);
+    const double needed = work_us / (double)start_us / f->current->spec.concurrency;
+    return (int64_t)(needed < CORE_INSTANCES_MAX ? needed : CORE_INSTANCES_MAX) -
+           function_serving(f);
+}
+
+uint32_t preemption_wanted(const struct core *c, struct core_time now,
+                           const struct function_state *f)
+{
+    const int64_t wanted = scale_wanted(c, now, f);
+    if (wanted == 0 || f->obstacles.never ||
+        (f->claim.granted > 0 && !quota_allows_more(f, f->claim.granted))) {
+        return 0;
+    }
+    const int64_t ready = f->side->ready - f->side->leaving, starting = f->side->starting;
+    const int64_t granted = claim_expected(f);
+    const int64_t start_us = larger(f->times.start_us, START_US_MIN);
+    const int64_t required = larger(f->bounds.min - ready - starting, rollout_wanted(f));
+    const int64_t waited_us =
+        (int64_t)now.mono_us - larger((int64_t)f->claim.since_us, (int64_t)f->ready_us);
+    /* A shortage that has outlasted a start may double the instances. */
+    const bool lasting = function_serving(f) == 0 || required > 0 || waited_us > start_us;
+    int64_t count = larger(lasting ? larger(ready, 1) : 0, instances_for_queue(c, f, start_us));
+    count = larger(count - starting, f->handover.old_serves ? 0 : required);
+    return (uint32_t)larger((count < wanted ? count : wanted) - granted, 0);
+}
+
+/* ---- Evicting ---- */
+
+static void reason_write(const struct function_state *f, const struct victim *v,
+                         char out[REASON_BYTES_MAX])
+{
+    const struct instance *i = v->instance;
+    const char *other = decisions_other(i->function->name, f->name);
+    if (i->function == f) {
+        (void)snprintf(out, REASON_BYTES_MAX, "%s",
+                       !instance_is_current(i) ? "evicted for the new revision"
+                       : i->rotation.outdated  ? "it has an old secret"
+                                               : "evicted for its replacement");
+    } else if (i->function->priority < f->priority && v->verdict.rule != PREEMPT_SPARE) {
+        (void)snprintf(out, REASON_BYTES_MAX, "preempted by %s, which has a higher priority",
+                       other);
+    } else if (i->inflight > 0) {
+        (void)snprintf(out, REASON_BYTES_MAX, "preempted by %s after placement.reclaim_after",
+                       other);
+    } else {
+        (void)snprintf(out, REASON_BYTES_MAX, "evicted for %s%s", other,
+                       v->verdict.rule == PREEMPT_OVER_SHARE ? ", which has less than its share"
+                                                             : "");
     }
 }
 
-static void reserve(struct node *n, struct core_time now, struct function_state *f)
-{
-    unreserve(n);
-    n->room.reserved = f;
-    n->room.until_us = now.mono_us + RESERVED_US;
-    DL_APPEND2(f->room.nodes, n, room.reserved_prev, room.reserved_next);
-}
-
-/* Devices that are being checked are not free yet. */
-static bool is_fresh(const struct node *n, struct core_time now)
-{
-    return now.mono_us < n->room.until_us || n->gpu_unchecked;
-}
-
-/* While a victim's calls run, the node is closed only to those who would have to give way again. */
-static bool would_give_way(const struct node *n, const struct function_state *f)
-{
-    const struct function_state *g = n->room.reserved;
-    for (const struct instance *i = g->room.victims; i != NULL; i = i->victim_next) {
-        if (i->node == n && (i->function == f || f->priority < g->priority)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-enum reserved preemption_reserved(const struct node *n, struct core_time now,
-                                  const struct function_state *f)
-{
-    const struct function_state *g = n->room.reserved;
-    if (g == NULL || g == f || g->priority < f->priority) {
-        return RESERVED_NOT;
-    }
-    /* Among equals a function's first instance does not wait. */
-    if (is_fresh(n, now) && (f->instances != NULL || g->priority > f->priority)) {
-        return RESERVED_BRIEFLY;
-    }
-    return would_give_way(n, f) ? RESERVED_LONG : RESERVED_NOT;
-}
-
-/* Whether room is being made there for another function, which is at least as urgent. */
-static bool is_anothers(const struct node *n, struct core_time now, const struct function_state *f)
-{
-    const struct function_state *g = n->room.reserved;
-    return g != NULL && g != f && g->priority >= f->priority &&
-           (is_fresh(n, now) || would_give_way(n, f));
-}
-
-void preemption_taken(struct function_state *f, struct node *n)
-{
-    if (n->room.reserved == f) {
-        unreserve(n);
-    }
-}
-
-void preemption_node_changed(struct core *c, struct node *n)
-{
-    bool clearing = n->stopping > 0 || n->gpu_unchecked;
-    if (clearing && !n->room.clearing) {
-        DL_APPEND2(c->room.clearing, n, room.clearing_prev, room.clearing_next);
-    } else if (!clearing && n->room.clearing) {
-        DL_DELETE2(c->room.clearing, n, room.clearing_prev, room.clearing_next);
-    }
-    n->room.clearing = clearing;
-}
-
-void preemption_node_gone(struct core *c, struct node *n)
-{
-    n->gpu_unchecked = false;
-    preemption_node_changed(c, n);
-    unreserve(n);
-}
-
-/* ---- Victims ---- */
-
-static void victim_drop(struct instance *i)
-{
-    if (i->gives_way_to != NULL) {
-        DL_DELETE2(i->gives_way_to->room.victims, i, victim_prev, victim_next);
-        i->gives_way_to = NULL;
-    }
-}
-
-static void victim_add(struct core_time now, struct function_state *f, struct instance *i)
-{
-    victim_drop(i);
-    i->gives_way_to = f;
-    DL_APPEND2(f->room.victims, i, victim_prev, victim_next);
-    reserve(i->node, now, f);
-}
-
-void preemption_spare(struct instance *i)
-{
-    victim_drop(i);
-    i->evicting = false;
-    i->preempted = false;
-}
-
-bool preemption_is_claimed(const struct function_state *f)
-{
-    return f->room.victims != NULL || f->room.nodes != NULL;
-}
-
-void preemption_forget(struct core *c, struct function_state *f)
-{
-    f->room.in_vain = false;
-    while (f->room.nodes != NULL) {
-        unreserve(f->room.nodes);
-    }
-    while (f->room.victims != NULL) {
-        struct instance *i = f->room.victims;
-        victim_drop(i);
-        if (i->preempted) {
-            preemption_spare(i);
-            instance_changed(c, i);
-        }
-    }
-}
-
-void preemption_by_priority(struct core *c, struct core_time now, struct instance *i)
-{
-    if (!i->preempted || i->state == INSTANCE_STOPPING || instance_runs_calls(i) ||
-        i->gives_way_to->pending_us == 0) {
-        return;
-    }
-    char text[REASON_BYTES_MAX];
-    (void)snprintf(text, sizeof text, "preempted by %s, which has a higher priority",
-                   decisions_other(i->function->name, i->gives_way_to->name));
-    if (i->inflight == 0) {
-        instance_retire(c, now, i, text);
-        return;
-    }
-    i->forced = true; /* Its attempts end as those of a lost node: they use up no retry. */
-    c->stats.attempts_preempted += i->inflight;
-    instance_kill(c, now, i, text);
-}
-
-struct function_state *preemption_left(struct core_time now, struct instance *i)
-{
-    struct function_state *heir = i->gives_way_to;
-    if (heir != NULL && !is_anothers(i->node, now, heir)) {
-        /* Until its GPUs are checked, or the other victims are gone. */
-        reserve(i->node, now, heir);
-    }
-    return heir;
-}
-
-uint32_t preemption_failing_without(const struct instance *i, const struct function_state *f,
-                                    const struct revision_state *side)
-{
-    const struct node *n = i->node;
-    struct fleet_hold **gone =
-        mem_must(mem_zalloc(n->instances_count, sizeof(struct fleet_hold *)));
-    size_t count = 0;
-    for (const struct instance *k = n->instances; k != NULL; k = k->node_next) {
-        if (k->function == i->function && (side == NULL || k->side == side)) {
-            gone[count++] = k->hold;
-        }
-    }
-    uint32_t failing = fleet_failing(f->group, n->placed, gone, count);
-    mem_free(gone);
-    return failing;
-}
-
-/* One without GPUs makes none where those are what is lacking. */
-bool preemption_is_made_by(const struct instance *i, const struct function_state *f)
-{
-    const uint32_t gpus = 1u << FLEET_CHECK_GPU | 1u << FLEET_CHECK_GPU_DIRTY;
-    const uint32_t apart = 1u << FLEET_CHECK_ANTI_AFFINITY;
-    if (fleet_failing_empty(f->group, i->node->placed) != 0) {
-        return false;
-    }
-    uint32_t failing = fleet_failing(f->group, i->node->placed, &i->hold, 1);
-    return (i->gpus > 0 || (failing & gpus) == 0) &&
-           ((failing & apart) == 0 || (preemption_failing_without(i, f, NULL) & apart) == 0);
-}
-
-/* ---- Searching for nodes ---- */
-
-struct found {
-    struct node *node;
-    uint64_t cost;
-    uint32_t places;
-    size_t order;
-};
-
-struct search {
-    struct core *core;
-    struct core_time now;
-    struct function_state *function;
-    uint32_t wanted; /* places that are still needed */
-    unsigned losses;
-    uint64_t stamp, steps;
-    uint64_t coming; /* the stamp of the nodes on which room comes by itself */
-    struct found found[NODES_AT_ONCE_MAX + COMPARED];
-    size_t count;
-};
-
-static void search_gain(struct search *s, uint32_t places)
-{
-    s->wanted -= places < s->wanted ? places : s->wanted;
-}
-
-static void search_begin(struct search *s, unsigned losses)
-{
-    s->losses = losses;
-    s->stamp = ++s->core->room.stamp;
-    s->count = 0;
-}
-
-/* Notes the node if a plan makes room there. */
-static void search_try(struct search *s, struct node *n)
-{
-    s->steps++;
-    if (n->room.stamp == s->stamp || n->room.stamp == s->coming ||
-        is_anothers(n, s->now, s->function)) {
-        return;
-    }
-    n->room.stamp = s->stamp;
-    struct preemption_plan plan;
-    if (preemption_plan_open(&plan, s->core, n, s->function, s->losses, &s->steps)) {
-        s->found[s->count] =
-            (struct found){.node = n, .cost = plan.cost, .places = plan.places, .order = s->count};
-        s->count++;
-        preemption_plan_close(&plan);
-    }
-}
-
-static void give_way(struct search *s, const struct victim *v)
+static void evict(struct core *c, struct core_time now, struct function_state *f,
+                  const struct victim *v)
 {
     struct instance *i = v->instance;
-    const struct function_state *f = s->function;
-    victim_add(s->now, s->function, i);
-    if (v->loss == LOSS_SPARE) {
-        char text[REASON_BYTES_MAX];
-        (void)snprintf(text, sizeof text, "evicted for %s",
-                       decisions_other(i->function->name, f->name));
-        instance_retire(s->core, s->now, i, text);
-        return;
+    char reason[REASON_BYTES_MAX];
+    reason_write(f, v, reason);
+    if (v->verdict.rule == PREEMPT_REPLACED && f->side->ready == f->side->leaving) {
+        f->replacing = true;
+    } else if (v->verdict.rule == PREEMPT_STARVATION) {
+        f->space->starvation_next_us = now.mono_us + PREEMPTION_STARVATION_US;
     }
-    i->evicting = true;
-    i->preempted = true;
-    instance_changed(s->core, i);
-    if (v->loss == LOSS_CALLS) {
-        decisions_of(s->core, s->now, ABOUT(.function = i->function->name),
-                     "an instance on %s is preempted by %s, which has a higher priority, once its "
-                     "calls finish",
-                     i->node->name, decisions_other(i->function->name, f->name));
+    claim_resume(c, i);
+    CHECK(!instance_runs_calls(i));
+    if (i->inflight == 0) {
+        instance_retire(c, now, i, reason);
+    } else {
+        i->forced = true; /* Its attempts end as those of a lost node: they use up no retry. */
+        c->stats.attempts_preempted += i->inflight;
+        instance_kill(c, now, i, reason);
     }
-    preemption_by_priority(s->core, s->now, i);
+    rollout_update(c, now, i->function);
 }
 
-/* Each node is planned anew: what has stopped on the one before is no longer spare. True: room
- * comes on some node. */
-static bool search_act(struct search *s)
+static void plan_execute(struct core *c, struct core_time now, struct function_state *f,
+                         const struct preemption_plan *p)
 {
-    bool acted = false;
-    for (size_t k = 0; k < s->count && s->wanted > 0; k++) {
+    claim_grant(f, p->scope, p->freed, now.mono_us + CLAIM_GRANT_US);
+    for (size_t k = 0; k < p->count; k++) {
+        if (p->victims[k].instance->holding != HOLDING_NONE) {
+            evict(c, now, f, &p->victims[k]);
+        }
+    }
+    claim_withdraw(c, f);
+    f->claim.search_us = 0;
+}
+
+/* ---- Waiting for victims ---- */
+
+/* Pausing a function's last old instance would block its other slots until its longest attempt
+ * ends. That is acceptable only after a wait, and if attempts are short. */
+static bool must_keep_serving(const struct claimant *k, const struct instance *i)
+{
+    const struct function_state *f = k->function;
+    return i->function == f && !instance_is_current(i) && i->concurrency > 1 &&
+           function_serving(f) <= 1 &&
+           (k->waited_us < LAST_OLD_BUSY_US ||
+            f->current->spec.timeout_ms > LAST_OLD_BUSY_US / 1000);
+}
+
+/* Work that ends well before the plan is ready does not delay it. */
+static bool should_pause(const struct claimant *k, const struct preemption_plan *p,
+                         const struct victim *v)
+{
+    const struct instance *i = v->instance;
+    return i->holding != HOLDING_NONE && v->verdict.grace_us == 0 &&
+           !run_times_fit(&i->function->times, 0, p->ready_us) && !must_keep_serving(k, i);
+}
+
+static void pause_victims(struct core *c, const struct claimant *k, struct function_state *f,
+                          const struct preemption_plan *p)
+{
+    for (size_t n = 0; n < p->count; n++) {
+        struct instance *i = p->victims[n].instance;
+        if (!should_pause(k, p, &p->victims[n])) {
+            continue;
+        }
+        if (i->paused_for == NULL) {
+            claim_pause(c, f, i);
+            decisions_of(c, k->now, ABOUT(.function = i->function->name),
+                         "an instance on %s takes no new work while %s waits for its capacity",
+                         i->node->name,
+                         i->function == f ? "its replacement"
+                                          : decisions_other(i->function->name, f->name));
+        }
+        i->pause_renewed = i->pause_renewed || i->paused_for == f;
+    }
+    for (struct instance *i = f->claim.paused, *next; i != NULL; i = next) {
+        next = i->paused_next;
+        if (!i->pause_renewed) {
+            claim_resume(c, i);
+        }
+        i->pause_renewed = false;
+    }
+}
+
+static void plan_await(struct core *c, struct core_time now, struct function_state *f,
+                       const struct preemption_plan *p)
+{
+    struct capacity_scope *s = p->scope;
+    const struct claimant k = claimant_of(c, now, f);
+    f->claim.target = s;
+    if (s->holder == NULL ||
+        (!s->granted && (s->holder == f || fair_share_precedes(c, f, s->holder)))) {
+        claim_reserve(f, s, p->freed, now.mono_us + (uint64_t)p->ready_us);
+    }
+    pause_victims(c, &k, f, p);
+}
+
+/* The claim keeps its target unless another scope is twice as near, since moving wastes the
+ * pauses. */
+static void search_await(struct core *c, struct core_time now, struct function_state *f,
+                         const struct preemption_search *s)
+{
+    const struct preemption_plan *best = &s->plans[0];
+    for (size_t k = 1; k < s->count; k++) {
+        if (s->plans[k].scope == f->claim.target &&
+            s->plans[k].ready_us <= 2 * s->plans[0].ready_us + TARGET_MARGIN_US) {
+            best = &s->plans[k];
+        }
+    }
+    claim_unwatch(f);
+    claim_watch(c, f, best->scope);
+    for (size_t k = 0; k < s->count && f->claim.watches_count < CLAIM_WATCHES_MAX; k++) {
+        if (&s->plans[k] != best) {
+            claim_watch(c, f, s->plans[k].scope);
+        }
+    }
+    plan_await(c, now, f, best);
+}
+
+/* ---- Searching ---- */
+
+/* Each plan after the first is made again, because the evictions before it have changed ranks. */
+static void search_execute(struct core *c, struct core_time now, struct function_state *f,
+                           struct preemption_search *s)
+{
+    plan_execute(c, now, f, &s->plans[0]);
+    for (size_t n = 1; n < s->count && s->plans[n].ready_us == 0; n++) {
+        if (preemption_wanted(c, now, f) == 0) {
+            return;
+        }
+        const struct claimant k = claimant_of(c, now, f);
         struct preemption_plan plan;
-        if (preemption_plan_open(&plan, s->core, s->found[k].node, s->function, s->losses,
-                                 &s->steps)) {
-            for (size_t v = 0; v < plan.count; v++) {
-                give_way(s, &plan.victims[v]);
-                /* It may have been one of those that serve for the revision before. */
-                rollout_update(s->core, s->now, plan.victims[v].instance->function);
+        if (preemption_plan_open(&plan, &k, s->plans[n].scope, &s->steps)) {
+            if (plan.ready_us == 0) {
+                plan_execute(c, now, f, &plan);
             }
-            search_gain(s, plan.places);
             preemption_plan_close(&plan);
-            acted = true;
-        }
-    }
-    return acted;
-}
-
-/* Takes off what is wanted the nodes on which enough stops anyway. True: there are some. */
-static bool count_coming(struct search *s)
-{
-    search_begin(s, 0);
-    struct node *n = s->core->room.clearing;
-    for (; n != NULL && s->count < s->wanted; n = n->room.clearing_next) {
-        search_try(s, n);
-    }
-    s->coming = ++s->core->room.stamp;
-    for (size_t k = 0; k < s->count; k++) {
-        s->found[k].node->room.stamp = s->coming;
-        search_gain(s, s->found[k].places);
-    }
-    return s->count > 0;
-}
-
-static bool stop_spare(struct search *s)
-{
-    search_begin(s, LOSSES_SPARE);
-    struct instance *i = s->core->idle;
-    while (i != NULL && s->count < s->wanted) {
-        struct instance *next = i->shelf_next;
-        if (function_surplus(i->function) == 0) {
-            instance_keep(s->core, i); /* No later search passes it. */
-        } else if (i->function != s->function) {
-            search_try(s, i->node);
-        } else {
-            s->steps++;
-        }
-        i = next;
-    }
-    return search_act(s);
-}
-
-/* ---- Priorities ---- */
-
-static int by_cost(const void *a, const void *b)
-{
-    const struct found *x = a, *y = b;
-    return x->cost != y->cost ? (x->cost > y->cost) - (x->cost < y->cost)
-                              : (x->order > y->order) - (x->order < y->order);
-}
-
-static void try_priority(struct search *s, uint32_t priority)
-{
-    const size_t enough = s->wanted + COMPARED;
-    struct function_state *g = s->core->functions;
-    for (; g != NULL && s->count < enough; g = g->hh.next, s->steps++) {
-        struct instance *i = g->priority == priority ? g->instances : NULL;
-        for (; i != NULL && s->count < enough; i = i->next) {
-            search_try(s, i->node);
         }
     }
 }
 
-static bool preempt_by(struct search *s, unsigned losses)
+/* Searches in vain become rarer as more functions wait, so that all get their part of the
+ * effort. */
+static void search_failed(struct core *c, struct core_time now, struct function_state *f,
+                          uint64_t steps)
 {
-    search_begin(s, losses);
-    for (uint32_t priority = 1; priority < s->function->priority; priority++) {
-        if (s->core->priorities[priority] > 0) {
-            try_priority(s, priority);
-        }
+    const int64_t every_us = function_serving(f) == 0 ? SEARCH_EVERY_US : SEARCH_IN_VAIN_EVERY_US;
+    const uint64_t all_us = steps * c->allocation.waiting * 1000 / EFFORT_STEPS_A_MS;
+    claim_withdraw(c, f);
+    if (f->space->scope.holder == f && f->claim.granted == 0) {
+        scope_release(&f->space->scope);
     }
-    qsort(s->found, s->count, sizeof s->found[0], by_cost);
-    return search_act(s);
+    f->claim.entitled_us = 0;
+    f->claim.search_us = now.mono_us + (uint64_t)larger(every_us, (int64_t)all_us);
 }
 
-/* Each loss is tried on all nodes before the next. Calls are waited for on one node at a time. A
- * revision that does not start ends no work. */
-static bool preempt(struct search *s, unsigned losses)
+void preemption_search(struct core *c, struct core_time now, struct function_state *f)
 {
-    const struct function_state *f = s->function;
-    losses |= 1u << LOSS_IDLE;
-    if (preempt_by(s, losses)) {
-        return true;
+    struct preemption_search s;
+    preemption_search_open(&s, c, now, f);
+    s.steps += EFFORT_STEPS_FREE + 1; /* Many small searches add up, so each one counts. */
+    if (s.count > 0 && f->claim.entitled_us == 0) {
+        f->claim.entitled_us = now.mono_us;
     }
-    if (f->side->ready == 0 && f->side->failures >= TRIAL_FAILURES_MAX) {
-        return false;
+    if (s.count == 0) {
+        search_failed(c, now, f, s.steps);
+    } else if (s.plans[0].ready_us == 0) {
+        search_execute(c, now, f, &s);
+    } else {
+        search_await(c, now, f, &s);
+        f->claim.search_us = now.mono_us + SEARCH_EVERY_US;
     }
-    losses |= 1u << LOSS_DURABLE;
-    if (preempt_by(s, losses)) {
-        return true;
-    }
-    s->wanted = 1;
-    return f->room.victims == NULL && preempt_by(s, losses | 1u << LOSS_CALLS);
+    effort_spend(&c->effort, s.steps);
+    preemption_search_close(&s);
 }
 
-/* ---- Shares ---- */
+/* ---- Offers ---- */
 
-static uint64_t share_of(uint64_t held, uint64_t all)
+static void offer_to(struct core *c, struct core_time now, struct function_state *f,
+                     struct instance *i, struct capacity_scope *scope)
 {
-    return (uint64_t)((unsigned __int128)held * SHARE_ONE / (all + 1));
-}
-
-/* The largest of the shares of the ready nodes' CPU, memory and GPUs: the dominant share (Ghodsi
- * and others, NSDI 2011). */
-static uint64_t dominant_share(const struct holdings *h, const struct fleet_totals *all)
-{
-    uint64_t cpu = share_of(h->cpu_millis, all->cpu_millis);
-    uint64_t memory = share_of(h->memory_mib, all->memory_bytes >> 20);
-    uint64_t gpus = share_of(h->gpu_millis, (all->gpus + 1) * 1000 - 1);
-    uint64_t most = cpu > memory ? cpu : memory;
-    return most > gpus ? most : gpus;
-}
-
-static uint64_t share_with_one_more(const struct function_state *f, const struct fleet_totals *all)
-{
-    const struct function_spec *spec = &f->current->spec;
-    struct holdings h = f->holds;
-    h.cpu_millis += spec->cpu_millis;
-    h.memory_mib += spec->memory_bytes >> 20;
-    h.gpu_millis += gpu_millis_of(spec->gpu_count, spec->gpu_share_millis);
-    return dominant_share(&h, all);
-}
-
-/* Room is gathered on the node where it was begun; else the least recently used goes first. */
-static bool is_before(const struct instance *i, const struct instance *other,
-                      const struct function_state *f)
-{
-    if (other == NULL) {
-        return true;
-    }
-    bool begun = i->node->room.reserved == f;
-    return begun != (other->node->room.reserved == f) ? begun : i->used_us < other->used_us;
-}
-
-/* The first instance of g whose end is of use. *busy: one of g is on its way out
- * already, so that its share is not known. */
-static struct instance *victim_of(struct search *s, const struct function_state *g, bool *busy)
-{
-    struct instance *victim = NULL;
-    *busy = false;
-    for (struct instance *i = g->instances; i != NULL; i = i->next, s->steps++) {
-        *busy = *busy || i->evicting || (i->state == INSTANCE_STOPPING && node_ready(i->node));
-        if (is_before(i, victim, s->function) && instance_usable(i) &&
-            !is_anothers(i->node, s->now, s->function) && preemption_is_made_by(i, s->function)) {
-            victim = i;
-        }
-    }
-    return victim;
-}
-
-/* One function holds everything and another has work and less than its share: the first gives an
- * instance back as soon as what runs there has ended. */
-static bool evict(struct search *s)
-{
-    struct core *c = s->core;
-    struct function_state *f = s->function;
-    const struct fleet_totals all = fleet_totals(c->fleet);
-    uint64_t most = share_with_one_more(f, &all);
-    struct instance *victim = NULL;
-    bool busy = false;
-    for (struct function_state *g = c->functions; g != NULL; g = g->hh.next, s->steps++) {
-        bool may = g != f && g->priority <= f->priority && function_surplus(g) > 0;
-        uint64_t share = may ? dominant_share(&g->holds, &all) : 0;
-        bool g_busy;
-        struct instance *of_g = share > most ? victim_of(s, g, &g_busy) : NULL;
-        if (of_g != NULL) {
-            most = share;
-            victim = of_g;
-            busy = g_busy;
-        }
-    }
-    if (victim == NULL || busy) {
-        return false;
-    }
-    victim_add(s->now, f, victim);
-    victim->evicting = true;
-    instance_changed(c, victim);
-    decisions_of(c, s->now, ABOUT(.function = victim->function->name),
-                 "an instance on %s is evicted for %s, which has less than its share",
-                 victim->node->name, decisions_other(victim->function->name, f->name));
-    return true;
-}
-
-/* ---- The order of it all ---- */
-
-/* True: room comes. */
-static bool search_run(struct search *s, bool waits)
-{
-    struct core *c = s->core;
-    struct function_state *f = s->function;
-    bool hands_over = rollout_wanted(f) > 0, urgent = waits || hands_over;
-    bool coming = count_coming(s);
-    if (s->wanted == 0) {
-        return true;
-    }
-    s->steps += hands_over ? f->instances_count : 0;
-    /* The last one that serves stays if another function can do without one. */
-    if (urgent && !coming && function_serving(f) > 1 && rollout_yield(c, s->now, f, false)) {
-        return true;
-    }
-    bool asks = waits || (hands_over && s->now.mono_us - f->pending_us < DEPLOY_ASKS_US);
-    if ((asks && stop_spare(s)) || coming || preempt(s, asks ? LOSSES_SPARE : 0)) {
-        return true;
-    }
-    if (urgent && rollout_yield(c, s->now, f, function_serving(f) <= 1)) {
-        return true;
-    }
-    return waits && f->room.victims == NULL && evict(s);
-}
-
-static bool has_lower(const struct core *c, const struct function_state *f)
-{
-    for (uint32_t priority = 1; priority < f->priority; priority++) {
-        if (c->priorities[priority] > 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void preemption_make(struct core *c, struct core_time now, struct function_state *f,
-                     uint32_t wanted)
-{
-    c->room.wanted = true;
-    if (!f->pending_for_good && !f->obstacles.never && f->priority > c->room.priority) {
-        c->room.priority = f->priority;
-    }
-    bool waits = function_demand(c, f) > 0;
-    if (f->obstacles.never || (!waits && rollout_wanted(f) == 0 && !has_lower(c, f)) ||
-        now.mono_us < f->room.search_us || !effort_allows(&c->effort, f->room.in_vain)) {
+    const struct claimant k = claimant_of(c, now, f);
+    if (victim_assess(&k, i).ready_us > 0 || !preemption_may_plan(&k, scope) ||
+        quota_allows(f) != (scope->node != NULL) || preemption_wanted(c, now, f) == 0) {
         return;
     }
-    /* A burst may be over before its instances are there: their number doubles at most. */
-    uint32_t have = f->side->ready + f->side->starting;
-    uint32_t max = have == 0 ? 1 : have < NODES_AT_ONCE_MAX ? have : NODES_AT_ONCE_MAX;
-    struct search s = {.core = c,
-                       .now = now,
-                       .function = f,
-                       .wanted = wanted < max ? wanted : max,
-                       .coming = UINT64_MAX};
-    bool comes = search_run(&s, waits);
-    effort_spend(&c->effort, s.steps);
-    f->room.in_vain = !comes;
-    if (s.steps > EFFORT_STEPS_FREE) {
-        function_rest(c, f); /* The budget goes to others first. */
-        function_wake(c, f);
-        f->room.search_us = now.mono_us + (comes ? s.steps : s.steps * PAUSE_US_A_STEP);
+    struct preemption_plan plan;
+    uint64_t steps = 0;
+    if (preemption_plan_open(&plan, &k, scope, &steps)) {
+        if (plan.ready_us == 0) {
+            plan_execute(c, now, f, &plan);
+        } else if (f->claim.target == scope) {
+            plan_await(c, now, f, &plan); /* The idle instance may replace a busy victim. */
+        }
+        preemption_plan_close(&plan);
     }
+    effort_spend(&c->effort, steps);
+}
+
+static void offer_in(struct core *c, struct core_time now, struct instance *i,
+                     struct capacity_scope *scope)
+{
+    if (scope->watchers_count == 0 ||
+        (preemption_plan_size(scope) >= EFFORT_STEPS_FREE && !effort_allows(&c->effort, false))) {
+        return;
+    }
+    struct function_state *watchers[SCOPE_WATCHERS_MAX];
+    const uint32_t count = scope->watchers_count;
+    for (uint32_t k = 0; k < count; k++) {
+        uint32_t at = k;
+        for (; at > 0 && fair_share_precedes(c, scope->watchers[k], watchers[at - 1]); at--) {
+            watchers[at] = watchers[at - 1];
+        }
+        watchers[at] = scope->watchers[k];
+    }
+    for (uint32_t k = 0; k < count && i->holding != HOLDING_NONE; k++) {
+        offer_to(c, now, watchers[k], i, scope);
+    }
+}
+
+void preemption_offer(struct core *c, struct core_time now, struct instance *i)
+{
+    offer_in(c, now, i, &i->node->scope);
+    offer_in(c, now, i, &i->function->space->scope);
 }

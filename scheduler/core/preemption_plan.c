@@ -1,114 +1,105 @@
-/* The node's instances are put in the order of their loss. The plan is the shortest beginning of
- * that order which makes the room, less the instances that turn out not to be needed. */
+/* The candidates are sorted by when they can be evicted. The plan is the shortest prefix that frees
+ * enough, without the victims that turn out not to be needed.
+ *
+ * Each eviction lowers its function's share, and so may protect the next victim. A plan is valid
+ * only if each victim may be evicted with those before it gone, and if no function could claim the
+ * capacity back afterwards. */
 #include "scheduler/core/preemption_plan.h"
 
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
-#include "scheduler/core/node_gpus.h"
 #include "scheduler/core/nodes.h"
 
 #include <stdlib.h>
+#include <string.h>
 
-enum { TRIMMED_MAX = 64 }; /* a larger plan is not searched for needless victims */
+enum { TRIMMED_MAX = 256 }; /* a larger plan is not searched for needless victims */
 
-/* Counts the instance against its function's surplus. */
-static bool spare_take(const struct core *c, const struct instance *i)
+struct planner {
+    const struct claimant *claimant;
+    struct capacity_scope *scope;
+    struct fleet_hold **holds; /* scratch space, one for each candidate */
+};
+
+/* ---- Candidates ---- */
+
+size_t preemption_plan_size(const struct capacity_scope *scope)
 {
-    struct function_state *g = i->function;
-    if (g->room.stamp != c->room.stamp) {
-        g->room.stamp = c->room.stamp;
-        g->room.spared = 0;
-    }
-    bool spare = i->shelf != SHELF_NONE && g->room.spared < function_surplus(g) &&
-                 function_demand(c, g) == 0;
-    g->room.spared += spare;
-    return spare;
+    return scope->node != NULL ? scope->node->instances_count
+                               : (size_t)holdings_total(scope->space->share.held).instances;
 }
 
-/* LOSSES: it does not give way to f. */
-static enum loss loss_of(const struct core *c, const struct instance *i,
-                         const struct function_state *f, unsigned losses)
+static size_t candidates_list(const struct capacity_scope *scope, struct victim *out)
 {
-    if (i->state == INSTANCE_STOPPING) {
-        return LOSS_NONE;
+    size_t count = 0;
+    if (scope->node != NULL) {
+        for (struct instance *i = scope->node->instances; i != NULL; i = i->node_next) {
+            out[count++].instance = i;
+        }
+        return count;
     }
-    if (i->function == f || (i->gives_way_to != NULL && i->gives_way_to->priority >= f->priority)) {
-        return LOSSES;
-    }
-    /* One of higher priority would take the room back with its next call, and end f's work. */
-    if ((losses & 1u << LOSS_SPARE) != 0 && i->function->priority <= f->priority &&
-        spare_take(c, i)) {
-        return LOSS_SPARE;
-    }
-    enum loss loss = instance_runs_calls(i) ? LOSS_CALLS
-                     : i->inflight > 0      ? LOSS_DURABLE
-                                            : LOSS_IDLE;
-    return i->function->priority < f->priority && (losses & 1u << loss) != 0 ? loss : LOSSES;
-}
-
-static int order(uint64_t a, uint64_t b)
-{
-    return a < b ? -1 : a > b;
-}
-
-static int by_use(const void *a, const void *b)
-{
-    const struct instance *x = ((const struct victim *)a)->instance;
-    const struct instance *y = ((const struct victim *)b)->instance;
-    return x->used_us != y->used_us ? order(x->used_us, y->used_us) : id_compare(x->id, y->id);
-}
-
-/* Of durable work the latest goes first: the least of it is lost. */
-static int by_loss(const void *a, const void *b)
-{
-    const struct victim *x = a, *y = b;
-    uint32_t xp = x->instance->function->priority, yp = y->instance->function->priority;
-    if (x->loss != y->loss) {
-        return order(x->loss, y->loss);
-    }
-    if (x->loss > LOSS_SPARE && xp != yp) {
-        return order(xp, yp);
-    }
-    return x->loss == LOSS_DURABLE ? by_use(b, a) : by_use(a, b);
-}
-
-/* Returns how many there are. */
-static size_t candidates_list(struct core *c, const struct node *n, const struct function_state *f,
-                              unsigned losses, struct victim *out)
-{
-    size_t all = 0, count = 0;
-    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
-        out[all++].instance = i;
-    }
-    qsort(out, all, sizeof *out, by_use);
-    c->room.stamp++;
-    for (size_t k = 0; k < all; k++) {
-        enum loss loss = loss_of(c, out[k].instance, f, losses);
-        if (loss != LOSSES) {
-            out[count++] = (struct victim){.instance = out[k].instance, .loss = loss};
+    for (const struct function_state *f = scope->space->functions; f != NULL; f = f->space_next) {
+        for (struct instance *i = f->instances; i != NULL; i = i->next) {
+            if (i->holding != HOLDING_NONE) {
+                out[count++].instance = i;
+            }
         }
     }
-    qsort(out, count, sizeof *out, by_loss);
     return count;
 }
 
-/* Devices that the agent is checking will be clean in a moment. */
-static bool is_enough(const struct node *n, const struct function_state *f,
-                      struct fleet_hold *const *gone, size_t count)
+static void exclude_all(const struct planner *p, const struct victim *v, size_t count, bool gone)
 {
-    uint32_t passing = n->gpu_unchecked ? 1u << FLEET_CHECK_GPU_DIRTY : 0;
-    return (fleet_failing(f->group, n->placed, gone, count) & ~passing) == 0;
+    for (size_t k = 0; k < count; k++) {
+        fair_share_exclude(p->claimant->core, v[k].instance, gone);
+    }
 }
 
-/* The shortest beginning that is enough; the whole is. */
-static size_t shortest(const struct node *n, const struct function_state *f,
-                       struct fleet_hold *const *gone, size_t count)
+/* Assesses the candidates, and returns how many remain. cumulative: each is assessed as if those
+ * before it were gone. */
+static size_t assess(const struct planner *p, struct victim *v, size_t count, bool cumulative)
 {
-    size_t low = 0;
-    while (low < count) {
-        size_t middle = (low + count) / 2;
-        if (is_enough(n, f, gone, middle)) {
+    size_t kept = 0;
+    cumulative = cumulative && count > 1;
+    for (size_t k = 0; k < count; k++) {
+        v[kept] = victim_assess(p->claimant, v[k].instance);
+        if (v[kept].ready_us != PREEMPTION_NEVER) {
+            exclude_all(p, &v[kept++], cumulative, true);
+        }
+    }
+    exclude_all(p, v, cumulative ? kept : 0, false);
+    return kept;
+}
+
+/* ---- Choosing ---- */
+
+static bool is_enough(const struct planner *p, const struct victim *v, size_t count)
+{
+    const struct function_state *f = p->claimant->function;
+    const struct node *n = p->scope->node;
+    if (n == NULL) {
+        struct resources freed[HOLDINGS] = {{0}};
+        for (size_t k = 0; k < count; k++) {
+            const struct instance *i = v[k].instance;
+            freed[i->holding] = resources_add(freed[i->holding], instance_resources(i), 1);
+        }
+        return quota_exceeded(f, freed) == QUOTA_RESOURCES;
+    }
+    for (size_t k = 0; k < count; k++) {
+        p->holds[k] = v[k].instance->hold;
+    }
+    /* Devices that the agent is checking will be clean in a moment. */
+    const uint32_t passing = n->gpu_unchecked ? 1u << FLEET_CHECK_GPU_DIRTY : 0;
+    return (fleet_failing(f->group, n->placed, p->holds, count) & ~passing) == 0;
+}
+
+/* The whole list is enough. */
+static size_t shortest_prefix(const struct planner *p, const struct victim *v, size_t count)
+{
+    for (size_t low = 0; low < count;) {
+        const size_t middle = (low + count) / 2;
+        if (is_enough(p, v, middle)) {
             count = middle;
         } else {
             low = middle + 1;
@@ -117,88 +108,119 @@ static size_t shortest(const struct node *n, const struct function_state *f,
     return count;
 }
 
-/* Drops the victims that the room does not need, the dearest first. */
-static void trim(struct preemption_plan *p, const struct node *n, const struct function_state *f,
-                 struct fleet_hold **gone)
+/* Drops the victims that are not needed, the latest first. Returns how many remain. */
+static size_t trim(const struct planner *p, struct victim *v, size_t count)
 {
-    for (size_t k = p->count;
-         p->count <= TRIMMED_MAX && k-- > 0 && p->victims[k].loss > LOSS_NONE;) {
-        struct fleet_hold *tried = gone[k];
-        gone[k] = gone[p->count - 1];
-        if (is_enough(n, f, gone, p->count - 1)) {
-            p->victims[k] = p->victims[--p->count];
+    for (size_t k = count <= TRIMMED_MAX ? count : 0; k-- > 0;) {
+        const struct victim tried = v[k];
+        if (tried.instance->holding == HOLDING_NONE) {
+            break;
+        }
+        v[k] = v[count - 1];
+        if (is_enough(p, v, count - 1)) {
+            count--;
         } else {
-            gone[k] = tried;
+            v[k] = tried;
         }
     }
+    qsort(v, count, sizeof *v, victim_compare);
+    return count;
 }
 
-static uint64_t times_in(uint64_t freed, uint64_t one, uint64_t max)
+/* Whether no function that loses instances by rank would then precede the claimant. A claimant's
+ * first instance is protected by its time slice instead. */
+static bool is_stable(const struct planner *p, const struct victim *v, size_t count)
 {
-    return one == 0 || freed / one > max ? max : freed / one;
-}
-
-static uint32_t places_of(const struct preemption_plan *p, const struct node *n,
-                          const struct function_spec *spec)
-{
-    struct fleet_use use = fleet_node_use(n->placed);
-    uint64_t gpu_millis = 0;
-    for (size_t k = 0; k < p->count; k++) {
-        use.cpu_millis -= p->victims[k].instance->cpu_millis;
-        use.memory_bytes -= p->victims[k].instance->memory_bytes;
-        gpu_millis += p->victims[k].instance->gpu_millis;
+    const struct claimant *k = p->claimant;
+    if (count < 2 || k->starved) {
+        return true;
     }
-    uint64_t places =
-        times_in(n->cpu_millis - use.cpu_millis, spec->cpu_millis, NODE_INSTANCES_MAX);
-    places = times_in(n->memory_bytes - use.memory_bytes, spec->memory_bytes, places);
-    places = times_in(gpu_millis, gpu_millis_of(spec->gpu_count, spec->gpu_share_millis), places);
-    return places > 1 ? (uint32_t)places : 1;
-}
-
-/* Leaves out what stops anyway. One victim of a loss costs more than all of the loss before. */
-static void price(struct preemption_plan *p)
-{
-    size_t count = 0;
-    for (size_t k = 0; k < p->count; k++) {
-        const struct victim v = p->victims[k];
-        if (v.loss != LOSS_NONE) {
-            p->cost += (uint64_t)v.instance->function->priority << (12 * (v.loss - 1));
-            p->victims[count++] = v;
+    bool stable = true;
+    exclude_all(p, v, count, true);
+    for (size_t n = 0; n < count && stable; n++) {
+        const struct instance *i = v[n].instance;
+        const enum preemption_rule rule = v[n].verdict.rule;
+        if (v[n].outranked && (rule == PREEMPT_OVER_SHARE || rule == PREEMPT_TIME_SLICE)) {
+            const enum share_kind kind = victim_share_kind(k, i);
+            const struct resources held = i->function->share.held[i->holding];
+            stable =
+                rank_compare(fair_share_rank(k->core, i->function, held, kind), k->next[kind]) >= 0;
         }
     }
-    p->count = count;
+    exclude_all(p, v, count, false);
+    return stable;
 }
 
-bool preemption_plan_open(struct preemption_plan *p, struct core *c, const struct node *n,
-                          const struct function_state *f, unsigned losses, uint64_t *steps)
+/* Replaces *best if the candidates give a valid plan that is ready sooner. */
+static void choose(const struct planner *p, const struct victim *candidates, size_t count,
+                   struct preemption_plan *best)
 {
-    *steps += 1;
-    if (fleet_failing_empty(f->group, n->placed) != 0) {
+    if (!is_enough(p, candidates, count)) {
+        return;
+    }
+    struct victim *v = mem_must(mem_alloc((count + 1) * sizeof *v));
+    memcpy(v, candidates, count * sizeof *v);
+    qsort(v, count, sizeof *v, victim_compare);
+    count = trim(p, v, shortest_prefix(p, v, count));
+    const bool valid = count < 2 || (assess(p, v, count, true) == count && is_stable(p, v, count));
+    struct preemption_plan plan = {.scope = p->scope, .victims = v, .count = count};
+    for (size_t k = 0; valid && k < count; k++) {
+        plan.ready_us = v[k].ready_us > plan.ready_us ? v[k].ready_us : plan.ready_us;
+        plan.lost_us += v[k].lost_us;
+        plan.freed = resources_add(plan.freed, instance_resources(v[k].instance), 1);
+    }
+    if (valid && plan.ready_us < best->ready_us) {
+        qsort(v, count, sizeof *v, victim_compare);
+        preemption_plan_close(best);
+        *best = plan;
+    } else {
+        preemption_plan_close(&plan);
+    }
+}
+
+bool preemption_plan_open(struct preemption_plan *out, const struct claimant *k,
+                          struct capacity_scope *scope, uint64_t *steps)
+{
+    const size_t size = preemption_plan_size(scope) + 1;
+    const struct planner p = {.claimant = k,
+                              .scope = scope,
+                              .holds = mem_must(mem_alloc(size * sizeof(struct fleet_hold *)))};
+    struct victim *v = mem_must(mem_alloc(size * sizeof *v));
+    const size_t count = assess(&p, v, candidates_list(scope, v), false);
+    struct preemption_plan best = {.ready_us = PREEMPTION_NEVER};
+    choose(&p, v, count, &best);
+    /* The first choice may have relied on more instances of one function than it can lose. */
+    if (best.ready_us > 0 && best.count != 1 && is_enough(&p, v, count)) {
+        qsort(v, count, sizeof *v, victim_compare);
+        choose(&p, v, assess(&p, v, count, true), &best);
+        *steps += count;
+    }
+    *steps += size;
+    mem_free(v);
+    mem_free(p.holds);
+    if (best.ready_us == PREEMPTION_NEVER) {
         return false;
     }
-    *steps += n->instances_count;
-    struct victim *victims = mem_must(mem_zalloc(n->instances_count + 1, sizeof *victims));
-    struct fleet_hold **gone =
-        mem_must(mem_zalloc(n->instances_count + 1, sizeof(struct fleet_hold *)));
-    size_t count = candidates_list(c, n, f, losses, victims);
-    for (size_t k = 0; k < count; k++) {
-        gone[k] = victims[k].instance->hold;
-    }
-    bool enough = is_enough(n, f, gone, count);
-    if (enough) {
-        *p = (struct preemption_plan){.victims = victims, .count = shortest(n, f, gone, count)};
-        trim(p, n, f, gone);
-        p->places = places_of(p, n, &f->current->spec);
-        price(p);
-    } else {
-        mem_free(victims);
-    }
-    mem_free(gone);
-    return enough;
+    *out = best;
+    return true;
 }
 
 void preemption_plan_close(struct preemption_plan *p)
 {
     mem_free(p->victims);
-    *p = (struct preemption_plan){.count = 0};
+    *p = (struct preemption_plan){0};
+}
+
+/* A plan is as good as its worst victim, except that the lost work of all victims counts. */
+int preemption_plan_compare(const void *a, const void *b)
+{
+    const struct preemption_plan *x = a, *y = b;
+    if (x->count == 0 || y->count == 0) {
+        return x->count != y->count ? (x->count == 0 ? -1 : 1)
+                                    : strcmp(x->scope->node->name, y->scope->node->name);
+    }
+    struct victim worst_x = x->victims[x->count - 1], worst_y = y->victims[y->count - 1];
+    worst_x.lost_us = x->lost_us;
+    worst_y.lost_us = y->lost_us;
+    return victim_compare(&worst_x, &worst_y);
 }

@@ -5,8 +5,8 @@
  *     -> more start as the work needs -> enough: the old ones end what runs there, and stop
  *
  * then the failures: no start succeeds, and the old ones serve on (trials.c says what follows); no
- * node has room, and an old one gives way. A new leader learns from the agents which revision
- * serves.
+ * node has capacity, and an old instance may be evicted (victims.c). A new leader learns from the
+ * agents which revision serves.
  *
  * A rollout finishes when enough new instances are ready, or when no old instance is left that
  * could serve. That is replicated (revision_records.h) and final: an old instance that still runs a
@@ -24,14 +24,8 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
-#include "scheduler/core/preemption.h"
 
-enum {
-    SLOTS_LATELY_US = 60000000,
-    BUSY_LATELY_US = 1000000,
-    YIELD_BUSY_US = 30000000,
-    WAITING_US = 2000000,
-};
+enum { SLOTS_LATELY_US = 60000000, BUSY_LATELY_US = 1000000, WAITING_US = 2000000 };
 
 static bool is_old(const struct instance *i)
 {
@@ -42,7 +36,7 @@ static bool is_old(const struct instance *i)
 
 static bool could_serve(const struct instance *i)
 {
-    return i->state == INSTANCE_READY && node_ready(i->node) && !i->ending && !i->evicting &&
+    return i->state == INSTANCE_READY && node_ready(i->node) && !i->ending && !i->over_quota &&
            !i->given_up;
 }
 
@@ -238,6 +232,14 @@ bool rollout_is_on(const struct function_state *f)
     return !h->finished || f->draining > 0 || f->outdated > 0 || h->leaving_serves;
 }
 
+/* An instance that has been replaced does not serve again when its replacement stops as idle. */
+static void give_up_leaving(struct function_state *f)
+{
+    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+        i->given_up = i->given_up || (instance_is_current(i) && leaves(i));
+    }
+}
+
 void rollout_update(struct core *c, struct core_time now, struct function_state *f)
 {
     struct handover *h = &f->handover;
@@ -252,6 +254,9 @@ void rollout_update(struct core *c, struct core_time now, struct function_state 
     }
     bool old_serves = some && h->old > 0 && settled && h->ready < enough_new(f);
     bool leaving_serves = some && h->leaving > 0 && (!settled || h->ready < enough_elsewhere(f));
+    if (some && h->leaving_serves && !leaving_serves && h->ready > 0) {
+        give_up_leaving(f);
+    }
     if (old_serves != h->old_serves || leaving_serves != h->leaving_serves) {
         h->old_serves = old_serves;
         h->leaving_serves = leaving_serves;
@@ -284,48 +289,4 @@ uint32_t rollout_wanted(const struct function_state *f)
 bool rollout_is_unproven(const struct function_state *f)
 {
     return f->handover.old_serves && f->handover.ready + f->handover.leaving == 0;
-}
-
-/* With one slot nothing else is served while it is taken. With more, others would wait for the end
- * of the longest work. */
-static bool may_yield(struct core_time now, const struct instance *i, bool last)
-{
-    const struct function_state *f = i->function;
-    bool patient = f->pending_us == 0 || now.mono_us - f->pending_us < YIELD_BUSY_US ||
-                   f->current->spec.timeout_ms > YIELD_BUSY_US / 1000;
-    return !last || i->concurrency == 1 || i->inflight + i->foreign == 0 || !patient;
-}
-
-/* Does one of the new revision fit the node once all old ones there have ended? If not, their end
- * is of no use. */
-static bool is_enough(const struct instance *i)
-{
-    return preemption_failing_without(i, i->function, i->side) == 0;
-}
-
-bool rollout_yield(struct core *c, struct core_time now, struct function_state *f, bool last)
-{
-    struct instance *i, *yields = NULL;
-    if (!f->handover.old_serves) {
-        return false;
-    }
-    DL_FOREACH(f->instances, i) {
-        if (i->evicting || i->state == INSTANCE_STOPPING) {
-            return true; /* Its room comes first. */
-        }
-        uint32_t busy = i->inflight + i->foreign;
-        if (is_old(i) && could_serve(i) && may_yield(now, i, last) &&
-            (yields == NULL || busy < yields->inflight + yields->foreign) &&
-            preemption_is_made_by(i, f) && is_enough(i)) {
-            yields = i;
-        }
-    }
-    if (yields == NULL) {
-        return false;
-    }
-    yields->evicting = true;
-    instance_changed(c, yields);
-    decisions_of(c, now, ABOUT(.function = f->name),
-                 "an instance on %s is evicted for the new revision", yields->node->name);
-    return true;
 }

@@ -52,8 +52,5 @@ bool rollout_is_of(const struct instance *i);
 uint32_t rollout_wanted(const struct function_state *f);
 /* Whether an older revision serves, and no instance of the current one has been ready yet. */
 bool rollout_is_unproven(const struct function_state *f);
-/* There is no room for the current revision: an instance of the one before gives way. last: no
- * other serves. False: none can. */
-bool rollout_yield(struct core *c, struct core_time now, struct function_state *f, bool last);
 
 #endif

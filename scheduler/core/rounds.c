@@ -9,10 +9,9 @@
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instance_watch.h"
+#include "scheduler/core/limit_turns.h"
 #include "scheduler/core/nodes.h"
-#include "scheduler/core/preemption.h"
 #include "scheduler/core/rollout.h"
-#include "scheduler/core/scale.h"
 #include "scheduler/core/scale_changes.h"
 #include "scheduler/core/snapshot_orders.h"
 #include "scheduler/core/trials.h"
@@ -24,17 +23,17 @@
 
 enum {
     ROUND_US = 50000,
-    AT_ONCE_MAX = 64, /* functions that a node's registration serves without waiting for a tick */
+    AT_ONCE_MAX = 64, /* awake functions that are served without waiting for the next round */
 };
 
 bool rounds_may_rest(const struct function_state *f)
 {
     if (f->current == NULL || f->queue != NULL || f->jobs->waiting > 0 || f->pending_us != 0 ||
-        rollout_is_on(f) || preemption_is_claimed(f) || f->records.due ||
+        rollout_is_on(f) || claim_is_open(f) || f->records.due ||
         f->trial.failures >= TRIAL_FAILURES_MAX) {
         return false;
     }
-    return f->side->ready + f->side->starting >= f->current->spec.scale_min;
+    return f->side->ready - f->side->leaving + f->side->starting >= f->current->spec.scale_min;
 }
 
 /* attempts: the count of durable attempts when the pass began. The end of a hold can fill every
@@ -45,24 +44,15 @@ static void serve(struct core *c, struct core_time now, struct function_state *f
         c->round_soon = true;
         return;
     }
-    dispatch(c, now, f); /* Before scaling: what finds a slot needs none made. */
-    scale_up(c, now, f);
-}
-
-static int by_priority(const struct function_state *a, const struct function_state *b)
-{
-    return (int)b->priority - (int)a->priority;
-}
-
-/* The most urgent first; among equals those that have waited longest. */
-static void awake_sort(struct core *c)
-{
-    for (const struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
-        if (f->awake_next != NULL && by_priority(f, f->awake_next) > 0) {
-            DL_SORT2(c->awake, by_priority, awake_prev, awake_next);
-            return;
-        }
+    dispatch(c, now, f);
+    if (f->jobs->waiting > 0) {
+        limit_turns_enter(c, now, f);
     }
+}
+
+void rounds_hasten(struct core *c)
+{
+    c->round_soon = c->round_soon || c->awake_count <= AT_ONCE_MAX;
 }
 
 void rounds_node_gained(struct core *c, struct core_time now)
@@ -72,18 +62,15 @@ void rounds_node_gained(struct core *c, struct core_time now)
         c->round_soon = true;
         return;
     }
-    awake_sort(c);
-    struct function_state *f, *next;
     uint64_t attempts = c->stats.attempts_durable;
-    DL_FOREACH_SAFE2(c->awake, f, next, awake_next)
-    {
+    for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
         serve(c, now, f, attempts);
     }
+    allocation_round(c, now);
 }
 
 static void functions_serve(struct core *c, struct core_time now)
 {
-    awake_sort(c);
     struct function_state *f, *next;
     uint64_t attempts = c->stats.attempts_durable;
     DL_FOREACH_SAFE2(c->awake, f, next, awake_next)
@@ -94,9 +81,6 @@ static void functions_serve(struct core *c, struct core_time now)
         } else if (f->current->spec.concurrency == 0) {
             calls_fail_queue(c, now, f, STATUS_INVALID,
                              "its revision has scaling.concurrency 0; deploy it again");
-        }
-        if (f->pending_us == 0) {
-            preemption_forget(c, f);
         }
         waves_cancel(c, now, f);
         usage_look(c, now, f);
@@ -139,8 +123,7 @@ void rounds_tick(struct core *c, struct core_time now)
         revision_records_tick(c, now, f);
     }
     instance_watch_round(c, now);
-    c->room.wanted = false;
-    c->room.priority = 0;
-    functions_serve(c, now);
+    functions_serve(c, now); /* Before scaling: work that finds a slot needs no instance. */
+    allocation_round(c, now);
     CHECK_SLOW((core_check(c), true));
 }

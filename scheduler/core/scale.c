@@ -1,6 +1,5 @@
 /* How many instances a function lacks is placement/autoscale.c's to say, where each goes
- * placement/fleet.h's. Where none fits, obstacles.c says why and preemption.c lets others give
- * way. */
+ * placement/fleet.h's. */
 #include "scheduler/core/scale.h"
 
 #include "scheduler/core/attempts.h"
@@ -13,8 +12,6 @@
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/node_snapshots.h"
 #include "scheduler/core/nodes.h"
-#include "scheduler/core/obstacles.h"
-#include "scheduler/core/preemption.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/core/start_failures.h"
 #include "scheduler/placement/autoscale.h"
@@ -79,7 +76,7 @@ static void start(struct core *c, struct core_time now, struct function_state *f
         /* It is tried again: the others that refused have their turn. */
         start_avoid(c, i, now.mono_us + REFUSED_AVOID_US);
     }
-    preemption_taken(f, n);
+    claim_fulfilled(c, f, n);
     start_send(c, i, gpus);
     decisions_of(c, now, ABOUT(.function = f->name),
                  "start an instance on %s%s: %u queued, %u starting, %u ready", n->name,
@@ -87,23 +84,29 @@ static void start(struct core *c, struct core_time now, struct function_state *f
                  f->side->starting, f->side->ready);
 }
 
-enum place { PLACE_FOUND, PLACE_RESERVED, PLACE_NONE };
-
-/* Goes round the nodes on which room is being made for others. */
-static enum place place_find(struct core *c, struct core_time now, const struct function_state *f,
-                             struct fleet_choice *out)
+/* Skips the nodes that are reserved for others. */
+static bool place_find(struct core *c, struct core_time now, const struct function_state *f,
+                       struct fleet_choice *out)
 {
-    while (fleet_choose(c->fleet, f->group, now.mono_us, out)) {
-        enum reserved reserved = preemption_reserved(fleet_node_owner(out->node), now, f);
-        if (reserved == RESERVED_NOT) {
-            return PLACE_FOUND;
-        }
-        if (out->avoided) {
-            return reserved == RESERVED_BRIEFLY ? PLACE_RESERVED : PLACE_NONE;
-        }
-        fleet_group_avoid(c->fleet, f->group, out->node, now.mono_us + RESERVED_US);
+    if (!quota_allows(f)) {
+        return false;
     }
-    return PLACE_NONE;
+    struct node *skipped = NULL;
+    bool found = false;
+    while (fleet_choose(c->fleet, f->group, now.mono_us, out)) {
+        struct node *n = fleet_node_owner(out->node);
+        found = !node_is_reserved(c, now, n, f);
+        if (found || out->avoided) {
+            break;
+        }
+        fleet_group_avoid(c->fleet, f->group, n->placed, UINT64_MAX);
+        n->skipped_next = skipped;
+        skipped = n;
+    }
+    for (; skipped != NULL; skipped = skipped->skipped_next) {
+        fleet_group_avoid(c->fleet, f->group, skipped->placed, 0);
+    }
+    return found;
 }
 
 static uint32_t starts_wanted(const struct core *c, struct core_time now,
@@ -115,7 +118,7 @@ static uint32_t starts_wanted(const struct core *c, struct core_time now,
                    now.mono_us - f->queue->arrived_us < CALLS_ROOM_WAIT_MS * 1000;
     const struct autoscale_view load = {.queued = (passing ? 0 : f->queued) + durable_demand(c, f),
                                         .starting = f->side->starting,
-                                        .ready = f->side->ready,
+                                        .ready = f->side->ready - f->side->leaving,
                                         .concurrency = spec->concurrency,
                                         .scale_min = spec->scale_min,
                                         .scale_max = spec->scale_max};
@@ -126,37 +129,34 @@ static uint32_t starts_wanted(const struct core *c, struct core_time now,
     return wanted > handover ? wanted : handover;
 }
 
-void scale_up(struct core *c, struct core_time now, struct function_state *f)
+uint32_t scale_wanted(const struct core *c, struct core_time now, const struct function_state *f)
 {
     /* No deploy lets a concurrency of 0 in; the round tells those who wait. */
     if (!c->leader || f->current == NULL || f->current->spec.concurrency == 0 ||
-        start_backs_off(c, now, f)) {
-        return;
+        start_backs_off(c, now, f) || !core_settled(c, now) ||
+        HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX) {
+        return 0;
     }
-    uint32_t wanted = starts_wanted(c, now, f);
-    if (wanted > 0 && !core_settled(c, now)) {
-        return;
+    return starts_wanted(c, now, f);
+}
+
+bool scale_fits(struct core *c, struct core_time now, const struct function_state *f)
+{
+    struct fleet_choice choice;
+    return place_find(c, now, f, &choice);
+}
+
+enum scale_outcome scale_start(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct fleet_choice choice;
+    if (!place_find(c, now, f, &choice)) {
+        return SCALE_NO_CAPACITY;
     }
-    for (; wanted > 0 && HASH_COUNT(c->instances) < CORE_INSTANCES_MAX; wanted--) {
-        struct fleet_choice choice;
-        enum place place = place_find(c, now, f, &choice);
-        if (place == PLACE_RESERVED) {
-            return;
-        }
-        if (place == PLACE_NONE) {
-            obstacles_note(c, now, f);
-            preemption_make(c, now, f, wanted);
-            return;
-        }
-        f->pending_us = 0;
-        struct node *n = fleet_node_owner(choice.node);
-        if (!wave_admits(n, f) || !secret_updates_start_fits(c, &f->current->spec, n)) {
-            return;
-        }
-        start(c, now, f, &choice);
+    f->pending_us = 0;
+    struct node *n = fleet_node_owner(choice.node);
+    if (!wave_admits(n, f) || !secret_updates_start_fits(c, &f->current->spec, n)) {
+        return SCALE_DEFERRED;
     }
-    if (wanted == 0) {
-        f->pending_us = 0;
-        preemption_forget(c, f);
-    }
+    start(c, now, f, &choice);
+    return SCALE_STARTED;
 }

@@ -1,11 +1,22 @@
-/* When and where a function gets more instances. */
+/* How many instances a function lacks, and where each starts. allocation.h decides whose turn it
+ * is. */
 #ifndef SCHEDULER_CORE_SCALE_H
 #define SCHEDULER_CORE_SCALE_H
 
 #include "scheduler/core/parts.h"
 
-/* Starts what the function's work, its scaling.min and its handover ask for; asks for room where
- * there is none. The work does not grow with the cluster. */
-void scale_up(struct core *c, struct core_time now, struct function_state *f);
+enum scale_outcome {
+    SCALE_STARTED,
+    SCALE_NO_CAPACITY, /* on any node that is not reserved, or in the namespace's quota */
+    SCALE_DEFERRED,    /* for another reason; a later round tries again */
+};
+
+/* How many instances the function's work, its scaling.min and its rolling update lack, and may
+ * start now. */
+uint32_t scale_wanted(const struct core *c, struct core_time now, const struct function_state *f);
+/* Whether there is free capacity for the next instance. The work does not grow with the cluster. */
+bool scale_fits(struct core *c, struct core_time now, const struct function_state *f);
+/* Starts one instance in free capacity. */
+enum scale_outcome scale_start(struct core *c, struct core_time now, struct function_state *f);
 
 #endif

@@ -23,8 +23,7 @@
 #include <stdio.h>
 
 enum {
-    AGAIN_US = 2000000,   /* from an update without an answer to the next */
-    NO_ROOM_US = 2000000, /* no node has had room for so long: an outdated instance gives way */
+    AGAIN_US = 2000000, /* from an update without an answer to the next */
 };
 
 /* ---- Users ---- */
@@ -217,29 +216,9 @@ void secret_updates_held(struct core *c, struct core_time now, uint64_t peer,
     }
 }
 
-/* ---- Without room ---- */
-
-/* Whether room is on its way: an instance of the function ends, or has one started in its place. */
-static bool one_gives_way(const struct function_state *f)
-{
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
-        if (i->given_up || i->state != INSTANCE_READY) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void secret_updates_look(struct core *c, struct core_time now, struct instance *i)
 {
-    const struct function_state *f = i->function;
     if (now.mono_us >= secret_updates_due_us(i)) {
         update_send(c, now, i);
-    }
-    if (i->rotation.outdated && f->pending_us != 0 && !f->pending_for_good &&
-        now.mono_us - f->pending_us > NO_ROOM_US && i->node->mode == NODE_MODE_NORMAL &&
-        !one_gives_way(f)) {
-        i->given_up = true;
-        instance_changed(c, i);
     }
 }

@@ -60,8 +60,19 @@ void tenants_namespace_limits(const struct core *c, struct job_namespace *n)
     n->queued_max = namespace_setting(c, n, "queued");
 }
 
+static bool is_shared_limit(const char *key)
+{
+    const char *word = strrchr(key, '.');
+    return word != NULL && (strcmp(word, ".running") == 0 || strcmp(word, ".rate") == 0);
+}
+
 void tenants_limits(struct core *c)
 {
+    quotas_follow(c);
+    c->shared_limits = false;
+    for (const struct catalog_setting *s = c->catalog.settings; s != NULL; s = s->hh.next) {
+        c->shared_limits = c->shared_limits || is_shared_limit(s->key);
+    }
     for (struct job_namespace *n = c->catalog.jobs.namespaces; n != NULL; n = n->hh.next) {
         tenants_namespace_limits(c, n);
     }

@@ -23,6 +23,9 @@ skep_library(scheduler_placement
     load_levels.c
     node_tree.c
     packer.c
+    preemption_policy.c
+    run_times.c
+    share_sums.c
     tags.c
     warm_plan.c
   LINK scheduler_state skep_message skep_common)

@@ -37,6 +37,11 @@ struct fleet_totals fleet_totals(const struct fleet *f)
     return f->totals;
 }
 
+uint64_t fleet_gains(const struct fleet *f)
+{
+    return f->gains;
+}
+
 uint64_t fleet_looks(const struct fleet *f)
 {
     return f->looks;

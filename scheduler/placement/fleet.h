@@ -101,6 +101,8 @@ bool fleet_choose(struct fleet *f, struct fleet_group *g, uint64_t now_us,
                   struct fleet_choice *out);
 /* How many nodes and branches of the index all decisions have looked at: their work, as a count. */
 uint64_t fleet_looks(const struct fleet *f);
+/* Grows whenever a node may have become able to take an instance that it could not take before. */
+uint64_t fleet_gains(const struct fleet *f);
 
 struct fleet_claim {
     const struct digest *revision;

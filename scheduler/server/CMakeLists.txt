@@ -19,6 +19,7 @@ skep_library(scheduler_server
     deploys.c
     forwards.c
     function_metrics.c
+    namespace_metrics.c
     image_chunks.c
     joins.c
     member_versions.c

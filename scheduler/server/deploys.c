@@ -244,6 +244,7 @@ static struct status deploy_fill(struct server *s, const struct session *from,
 {
     TRY(function_spec_check(deploy->spec, MANIFEST_NEW, msg));
     TRY(isolation_allow(core_catalog(s->core), deploy->spec, from->who.name.text, msg));
+    TRY(core_quota_check(s->core, deploy->spec, msg));
     TRY(function_spec_copy(&job->arena, deploy->spec, &job->spec));
     if (core_cluster_version(s->core) < RATE_REST_VERSION && job->spec.rate_milli > 0) {
         job->spec.rate_rest = 0; /* Its schedulers count in thousandths of a second's work. */

@@ -104,7 +104,7 @@ static const struct stat_row rows[] = {
     {PLAIN("skep_durable_attempts_lost_total", "Attempts lost with their node."),
      CORE(attempts_lost), false},
     {PLAIN("skep_durable_attempts_preempted_total",
-           "Attempts preempted by higher-priority functions."),
+           "Attempts interrupted for a higher priority or by reclaim_after."),
      CORE(attempts_preempted), false},
     {PLAIN("skep_durable_results_late_total", "Attempt results that arrived after the first."),
      CORE(jobs_late), false},
@@ -394,5 +394,6 @@ struct status server_metrics_print(struct server *s, struct buffer *out)
     s->own_metrics->core = core_stats(s->core);
     s->own_metrics->links = link_hub_stats(s->hub);
     TRY(metrics_print(s->metrics, out));
+    TRY(namespace_metrics_print(s->core, out));
     return function_metrics_print(s->core, server_now(s), out);
 }

@@ -23,6 +23,7 @@ skep_library(scheduler_state
     isolation_policy.c
     jobs.c
     jobs_apply.c
+    jobs_limits.c
     jobs_retention.c
     jobs_schedules.c
     jobs_snapshot.c

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BUCKET_TOKEN = 1000000, KEY_TEXT_BYTES = 2 * NAME_BYTES_MAX + SPAWN_KEY_BYTES_MAX + 3 };
+enum { KEY_TEXT_BYTES = 2 * NAME_BYTES_MAX + SPAWN_KEY_BYTES_MAX + 3 };
 
 static int compare_numbers(uint64_t a, uint64_t b)
 {
@@ -275,6 +275,7 @@ static void lane_leave(struct job_table *t, struct job *j)
 {
     struct job_lane *l = j->lane;
     DL_DELETE(l->jobs, j);
+    l->count--;
     j->lane = NULL;
     j->function->waiting--;
     if (l->jobs == NULL) {
@@ -292,6 +293,7 @@ static void lane_enter(struct job_table *t, struct job *j, bool first)
     } else {
         DL_APPEND(l->jobs, j);
     }
+    l->count++;
     j->lane = l;
     j->function->waiting++;
 }
@@ -564,52 +566,14 @@ uint64_t jobs_next_end(const struct job_table *t)
     return j == NULL ? UINT64_MAX : j->end_ms;
 }
 
-bool bucket_take(struct job_bucket *b, uint64_t rate_nano, uint32_t burst, uint64_t now_us)
-{
-    const uint64_t nano = 1000000000;
-    if (rate_nano == 0) {
-        return true;
-    }
-    uint64_t full = (uint64_t)(burst == 0 ? 1 : burst) * BUCKET_TOKEN;
-    b->level = b->level < full ? b->level : full; /* Less may fit in than before. */
-    /* A token a second is one millionth a microsecond. */
-    unsigned __int128 gone = (unsigned __int128)(now_us - b->at_us) * rate_nano;
-    if (b->at_us == 0 || gone / nano >= full - b->level) {
-        b->level = full;
-        b->at_us = now_us;
-    } else {
-        b->level += (uint64_t)(gone / nano);
-        b->at_us = now_us - (uint64_t)(gone % nano) / rate_nano; /* Fractions are not lost. */
-    }
-    if (b->level < BUCKET_TOKEN) {
-        return false;
-    }
-    b->level -= BUCKET_TOKEN;
-    return true;
-}
-
-void bucket_give(struct job_bucket *b, uint64_t rate_nano)
-{
-    b->level += rate_nano == 0 ? 0 : BUCKET_TOKEN;
-}
-
-static bool tenant_may_start(struct job_tenant *n, uint64_t now_us)
-{
-    if (n->running_max > 0 && n->running >= n->running_max) {
-        return false;
-    }
-    uint64_t second = n->rate_nano / 1000000000 + 1;
-    return bucket_take(&n->bucket, n->rate_nano,
-                       second < UINT32_MAX ? (uint32_t)second : UINT32_MAX, now_us);
-}
-
 /* The next lane of the ring whose tenant may start one; its turn is counted. */
-static struct job_lane *lane_choose(struct job_lane **ring, uint64_t now_us)
+static struct job_lane *lane_choose(const struct job_function *f, struct job_lane **ring,
+                                    uint64_t now_us)
 {
     const struct job_lane *first = *ring;
     do {
         struct job_lane *l = *ring;
-        bool may = tenant_may_start(l->key.tenant, now_us);
+        bool may = jobs_tenant_take(l->key.tenant, f, now_us);
         if (may && ++l->served < l->key.tenant->weight) {
             return l;
         }
@@ -629,7 +593,7 @@ struct job *jobs_pick(struct job_table *t, struct job_function *f, uint64_t now_
 {
     for (int priority = SPAWN_PRIORITY_MAX; priority > 0 && f->waiting > 0; priority--) {
         struct job_lane *l =
-            f->lanes[priority] == NULL ? NULL : lane_choose(&f->lanes[priority], now_us);
+            f->lanes[priority] == NULL ? NULL : lane_choose(f, &f->lanes[priority], now_us);
         if (l != NULL) {
             struct job *j = l->jobs;
             jobs_take(t, j);

@@ -55,6 +55,12 @@ struct job_bucket {
     uint64_t level, at_us;
 };
 
+/* Of a limit that functions share: others leave one start to the named function until then. */
+struct job_turn {
+    uint64_t until_us;
+    char function[NAME_BYTES_MAX + 1];
+};
+
 struct job_tenant {
     char name[JOB_TENANT_NAME_BYTES];
     uint64_t jobs, queued;
@@ -62,6 +68,7 @@ struct job_tenant {
     uint32_t running, running_max, weight;
     uint64_t queued_max, rate_nano;
     struct job_bucket bucket;
+    struct job_turn turn;
     UT_hash_handle hh;
 };
 
@@ -77,6 +84,7 @@ struct job_namespace {
     /* Of the leader. */
     uint32_t running, running_max, waiters;
     uint64_t queued_max;
+    struct job_turn turn;
     UT_hash_handle hh;
 };
 
@@ -90,6 +98,7 @@ struct job_lane {
         struct job_tenant *tenant;
     } key;
     struct job *jobs;
+    uint32_t count;
     uint32_t served; /* in its turn */
     struct job_lane *prev, *next;
     UT_hash_handle hh;
@@ -307,6 +316,22 @@ struct job *jobs_pick(struct job_table *t, struct job_function *f, uint64_t now_
 void jobs_unbusy(struct job_table *t, struct job *j, uint64_t now_ms, bool first);
 /* Marks the job as busy, and takes it from where it waits. */
 void jobs_take(struct job_table *t, struct job *j);
+
+/* ---- Limits: how many attempts may start. UINT64_MAX: there is no limit. ---- */
+/* max 0: no limit. */
+uint64_t jobs_running_allowance(uint32_t running, uint32_t max);
+uint64_t jobs_namespace_allowance(const struct job_function *f, uint64_t now_us);
+/* If one attempt may start now, the result includes what the rate adds within horizon_us. */
+uint64_t jobs_tenant_allowance(const struct job_tenant *n, const struct job_function *f,
+                               uint64_t now_us, uint64_t horizon_us);
+/* How many of f's waiting jobs the limits of their tenants and namespace allow. */
+uint64_t jobs_startable(const struct job_table *t, const struct job_function *f, uint64_t now_us,
+                        uint64_t horizon_us);
+/* Counts a start of f against the tenant's rate. False: a limit of the tenant forbids it. */
+bool jobs_tenant_take(struct job_tenant *n, const struct job_function *f, uint64_t now_us);
+/* The tokens that the bucket has, plus those that come within horizon_us; 0 if it has none. */
+uint64_t bucket_allowance(struct job_bucket b, uint64_t rate_nano, uint32_t burst, uint64_t now_us,
+                          uint64_t horizon_us);
 /* Takes one token. False when there is none. rate_nano: billionths a second; 0: no limit. */
 bool bucket_take(struct job_bucket *b, uint64_t rate_nano, uint32_t burst, uint64_t now_us);
 /* Gives back a token that was not used. */

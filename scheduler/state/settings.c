@@ -65,6 +65,37 @@ static struct status count_check(const char *value, struct errmsg *msg)
                : status_fail(msg, STATUS_INVALID, "%s is more than %u", value, UINT32_MAX - 1);
 }
 
+static struct status weight_check(const char *value, struct errmsg *msg)
+{
+    uint64_t weight;
+    TRY(unit_parse(UNIT_COUNT, value, strlen(value), &weight, msg));
+    return weight >= 1 && weight <= NAMESPACE_WEIGHT_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "%s is not between 1 and %d", value,
+                             NAMESPACE_WEIGHT_MAX);
+}
+
+static struct status cpu_check(const char *value, struct errmsg *msg)
+{
+    uint64_t millis;
+    return unit_parse(UNIT_CPU, value, strlen(value), &millis, msg);
+}
+
+static struct status bytes_check(const char *value, struct errmsg *msg)
+{
+    uint64_t bytes;
+    return unit_parse(UNIT_BYTES, value, strlen(value), &bytes, msg);
+}
+
+static struct status reclaim_check(const char *value, struct errmsg *msg)
+{
+    uint64_t ms;
+    TRY(unit_parse(UNIT_DURATION, value, strlen(value), &ms, msg));
+    return ms >= RECLAIM_MS_MIN && ms <= RECLAIM_MS_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "%s is not between 1s and 168h, 7 days", value);
+}
+
 /* Billionths a second. A number without "/s" is a rate too, that of a second. */
 static struct status rate_parse(const char *value, uint64_t *nano, struct errmsg *msg)
 {
@@ -124,11 +155,16 @@ static const struct {
     {"cluster.finalize_after", duration_check, UNIT_DURATION},
     {"isolation.interval", duration_check, UNIT_DURATION},
     {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT},
+    {NAMESPACE_ANY "cpu", cpu_check, UNIT_CPU},
+    {NAMESPACE_ANY "gpus", count_check, UNIT_COUNT},
+    {NAMESPACE_ANY "memory", bytes_check, UNIT_BYTES},
     {NAMESPACE_ANY "queued", count_check, UNIT_COUNT},
     {NAMESPACE_ANY "running", count_check, UNIT_COUNT},
+    {NAMESPACE_ANY "weight", weight_check, UNIT_COUNT},
     {NAMESPACES_SETTINGS "queued", count_check, UNIT_COUNT},
     {NAMESPACES_SETTINGS "running", count_check, UNIT_COUNT},
     {POLICY_SETTING, policy_check, UNIT_COUNT},
+    {RECLAIM_SETTING, reclaim_check, UNIT_DURATION},
     {RETENTION_SETTING, retention_check, UNIT_DURATION},
     {"schedulers.dead_after", duration_check, UNIT_DURATION},
     {SCHEDULERS_EXPECTED_SETTING, count_check, UNIT_COUNT},
@@ -165,12 +201,26 @@ bool setting_subject(const char *key, const char *prefix, struct name *out)
            status_is_ok(name_parse("the name", key + head, (size_t)(last - key) - head, out, NULL));
 }
 
+/* The length of the key through ".NAME."; 0 for a key without a name. */
+static size_t subject_length(const char *key)
+{
+    const char *any = strstr(key, ANY);
+    return any == NULL ? 0 : (size_t)(any - key) + strlen(ANY);
+}
+
+/* Keys of one subject are listed as tenant.NAME.queued|rate. */
 static struct status unknown(const char *key, struct errmsg *msg)
 {
     char all[ERRMSG_BYTES_MAX] = "", quoted[QUOTE_STRING_BYTES];
     for (size_t i = 0, used = 0; i < SETTINGS; i++) {
-        used += (size_t)snprintf(all + used, sizeof all - used, "%s%s", i == 0 ? "" : ", ",
-                                 settings[i].key);
+        const char *row = settings[i].key;
+        const size_t head = subject_length(row);
+        const bool joins = i > 0 && head > 0 && strncmp(row, settings[i - 1].key, head) == 0;
+        used += (size_t)snprintf(all + used, sizeof all - used, "%s%s",
+                                 joins    ? "|"
+                                 : i == 0 ? ""
+                                          : ", ",
+                                 joins ? row + head : row);
         CHECK(used < sizeof all);
     }
     text_quote(key, strlen(key), quoted);

@@ -16,6 +16,12 @@ enum { HOLD_BYTES_MAX = 120 };
 /* How nodes with GPUs are filled: room (the default), fgd or best-fit. */
 #define POLICY_SETTING "placement.policy"
 
+/* How long a function waits for its share before durable attempts of other namespaces are
+ * interrupted for it. Unset: they never are. */
+#define RECLAIM_SETTING "placement.reclaim_after"
+enum { RECLAIM_MS_MIN = 1000, RECLAIM_MS_MAX = 7 * 24 * 3600 * 1000 };
+enum { NAMESPACE_WEIGHT_MAX = 1000 };
+
 /* How long records of the audit log are kept, and how often its head is signed. */
 #define AUDIT_KEEP_SETTING "audit.keep"
 #define AUDIT_KEEP_MS (UINT64_C(9600) * 3600 * 1000)

@@ -2,6 +2,7 @@
  * in their scope. */
 #include "common/units.h"
 #include "scheduler/core/gate.h"
+#include "scheduler/core/namespace_capacity.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/access_holders.h"
 
@@ -226,6 +227,27 @@ static void tally_add(const struct core *c, const struct query *q, struct table 
     }
 }
 
+static void put_quota(struct table *t, const char *key, uint64_t limit)
+{
+    if (limit != CAPACITY_NO_QUOTA) {
+        put_number(t, key, limit);
+    }
+}
+
+static void put_capacity(const struct core *c, struct table *t, const char *space)
+{
+    const struct namespace_capacity n = namespace_capacity_of(c, space);
+    put_number(t, "weight", n.weight);
+    put_number(t, "share_percent", (n.share_milli + 5) / 10);
+    put_number(t, "fair_share_percent", (n.fair_share_milli + 5) / 10);
+    put_number(t, "cpu_reserved_millis", n.cpu_millis);
+    put_quota(t, "cpu_quota_millis", n.cpu_quota_millis);
+    put_number(t, "memory_reserved_bytes", n.memory_bytes);
+    put_quota(t, "memory_quota_bytes", n.memory_quota_bytes);
+    put_number(t, "gpu_reserved_millis", n.gpu_millis);
+    put_quota(t, "gpu_quota_millis", n.gpu_quota_millis);
+}
+
 struct status ask_namespaces(const struct core *c, const struct query *q, struct table *t,
                              struct errmsg *msg)
 {
@@ -262,6 +284,9 @@ struct status ask_namespaces(const struct core *c, const struct query *q, struct
         put(t, "owners", VALUE_TEXT, k->owners);
         put_number(t, "functions", k->functions);
         put_number(t, "created_ms", k->time_ms);
+        if (q->name[0] != '\0') {
+            put_capacity(c, t, k->space.text);
+        }
     }
     HASH_CLEAR(hh, all);
     return status_ok();

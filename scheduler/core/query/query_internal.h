@@ -16,6 +16,19 @@ void put_rate(struct table *t, uint64_t rate_nano);
 /* "running", "queued", "dead" and so on. */
 const char *query_job_state(const struct job *j);
 
+/* The text of a row of `why`; what does not fit is cut off. */
+struct line {
+    char text[2048];
+    size_t used;
+};
+void line_say(struct line *l, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Begins a row of `why` that has the field kind. */
+void line_row(struct table *t, const char *subject, const char *kind, const struct line *l);
+
+/* query_allocation.c: rows of `why` for a function that waits for capacity; none for another, or
+ * for NULL. */
+void why_allocation(const struct core *c, const struct function_state *f, const char *subject,
+                    struct table *t);
 /* query_placement.c: rows of `why` for a function whose next instance fits nowhere; none for
  * another, or for NULL. */
 void why_no_place(const struct core *c, const struct function_state *f, const char *subject,

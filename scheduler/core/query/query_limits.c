@@ -8,6 +8,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 enum { TENANTS_NAMED_MAX = 16 };
 
@@ -76,6 +77,15 @@ static void say_tenants(const struct limit_rows *r, const struct job_function *j
     }
 }
 
+static void say_turn(const struct limit_rows *r, const struct function_state *f,
+                     const struct job_turn *turn, const char *kind, const char *name)
+{
+    if (r->table->now.mono_us < turn->until_us && strcmp(turn->function, f->name) != 0) {
+        say(r, "%s is next under the limit of %s %s", decisions_other(f->name, turn->function),
+            kind, name);
+    }
+}
+
 static void say_durable(const struct limit_rows *r, const struct function_state *f)
 {
     const struct function_spec *spec = &f->current->spec;
@@ -87,6 +97,7 @@ static void say_durable(const struct limit_rows *r, const struct function_state 
         say(r, "namespace.%s.running (%u) holds back the invocations of namespace %s", n->name.text,
             n->running_max, n->name.text);
     }
+    say_turn(r, f, &n->turn, "namespace", n->name.text);
     if (rate_holds(f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, r->table->now)) {
         char rate[UNIT_STRING_BYTES];
         unit_format(UNIT_RATE, spec_rate_nano(spec), rate);
@@ -127,6 +138,7 @@ void why_limits(const struct core *c, const struct function_state *f, const char
     }
     if (j != NULL) {
         (void)say_tenant(&r, j->tenant);
+        say_turn(&r, f, &j->tenant->turn, "tenant", j->tenant->name);
     } else {
         say_tenants(&r, f->jobs);
     }

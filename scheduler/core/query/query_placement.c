@@ -16,7 +16,6 @@ enum {
     GROUPS_MAX = 256,
     GROUPS_SHOWN = 12,
     NAMES_SHOWN = 5,
-    LINE_BYTES = 2048,
     COST_SHORT = 400, /* of lacking all of the CPU, or all of the memory */
 };
 
@@ -56,12 +55,7 @@ struct matrix {
     uint64_t cost;
 };
 
-struct line {
-    char text[LINE_BYTES];
-    size_t used;
-};
-
-__attribute__((format(printf, 2, 3))) static void say(struct line *l, const char *format, ...)
+void line_say(struct line *l, const char *format, ...)
 {
     if (l->used < sizeof l->text) {
         va_list args;
@@ -148,7 +142,7 @@ static int by_interest(const void *a, const void *b)
 
 /* ---- Rows ---- */
 
-static void row(struct table *t, const char *subject, const char *kind, const struct line *l)
+void line_row(struct table *t, const char *subject, const char *kind, const struct line *l)
 {
     row_begin(t);
     put_number(t, "time_ms", t->now.unix_ms);
@@ -162,7 +156,7 @@ static void put_checks(struct table *t, const char *key, uint32_t set)
     struct line l = {.text = ""};
     for (enum fleet_check k = 0; k < FLEET_CHECKS; k++) {
         if (has(set, k)) {
-            say(&l, "%s%s", l.used == 0 ? "" : ",", checks[k].name);
+            line_say(&l, "%s%s", l.used == 0 ? "" : ",", checks[k].name);
         }
     }
     put(t, key, VALUE_TEXT, l.text);
@@ -180,25 +174,25 @@ static void group_row(struct table *t, const char *subject, const struct group *
 {
     struct line l = {.text = ""}, names = {.text = ""};
     uint32_t named = g->count < NAMES_SHOWN ? g->count : NAMES_SHOWN;
-    say(&l, "%s: %u node%s", g->lasting != 0 ? "never" : "not now", g->count,
-        g->count == 1 ? "" : "s");
+    line_say(&l, "%s: %u node%s", g->lasting != 0 ? "never" : "not now", g->count,
+             g->count == 1 ? "" : "s");
     const char *separator = " ";
     for (enum fleet_check k = 0; k < FLEET_CHECKS; k++) {
         if (has(g->failing | g->lasting, k)) {
-            say(&l, "%s%s", separator, check_text(k, has(g->lasting, k)));
+            line_say(&l, "%s%s", separator, check_text(k, has(g->lasting, k)));
             separator = ", ";
         }
     }
-    say(&l, "%s (", g->failing == 0 ? " with capacity, unless " OBSTACLE_RESERVED : "");
+    line_say(&l, "%s (", g->failing == 0 ? " with capacity, unless " OBSTACLE_RESERVED : "");
     for (uint32_t k = 0; k < named; k++) {
-        say(&l, "%s%s", k == 0 ? "" : ", ", g->named[k]->name);
-        say(&names, "%s%s", k == 0 ? "" : ",", g->named[k]->name);
+        line_say(&l, "%s%s", k == 0 ? "" : ", ", g->named[k]->name);
+        line_say(&names, "%s%s", k == 0 ? "" : ",", g->named[k]->name);
     }
     if (g->count > named) {
-        say(&l, " and %u more", g->count - named);
+        line_say(&l, " and %u more", g->count - named);
     }
-    say(&l, ")");
-    row(t, subject, "nodes", &l);
+    line_say(&l, ")");
+    line_row(t, subject, "nodes", &l);
     put(t, "fits", VALUE_TEXT, g->lasting != 0 ? "never" : "not_now");
     put_checks(t, "checks", g->failing | g->lasting);
     put_checks(t, "checks_lasting", g->lasting);
@@ -217,7 +211,7 @@ static void say_amount(struct line *l, enum fleet_check k, uint64_t amount)
         /* As a manifest takes it. */
         unit_format(UNIT_BYTES, amount < 1 << 20 ? amount : amount >> 20 << 20, text);
     }
-    say(l, "%s", text);
+    line_say(l, "%s", text);
 }
 
 static void say_size(struct line *l, enum fleet_check k, uint64_t wanted, uint64_t all,
@@ -226,22 +220,22 @@ static void say_size(struct line *l, enum fleet_check k, uint64_t wanted, uint64
     const char *key = k == FLEET_CHECK_CPU ? "cpu" : "memory";
     uint64_t left = left_of(all, used), lack = wanted - left, mib = (1 << 20) - 1;
     if (left > 0) {
-        say(l, "lower resources.%s to ", key);
+        line_say(l, "lower resources.%s to ", key);
         say_amount(l, k, left);
     }
     if (wanted <= all) {
-        say(l, "%s", left > 0 ? " or free " : "free ");
+        line_say(l, "%s", left > 0 ? " or free " : "free ");
         say_amount(l, k, k == FLEET_CHECK_MEMORY && lack > mib ? lack + mib : lack);
-        say(l, " of its %s", k == FLEET_CHECK_CPU ? "CPU" : "memory");
+        line_say(l, " of its %s", k == FLEET_CHECK_CPU ? "CPU" : "memory");
     } else if (left == 0) {
-        say(l, "empty it and lower resources.%s to ", key);
+        line_say(l, "empty it and lower resources.%s to ", key);
         say_amount(l, k, all);
     }
 }
 
 static void say_labels(struct line *l, const struct node *n, const struct function_spec *spec)
 {
-    say(l, "give it the label");
+    line_say(l, "give it the label");
     for (size_t r = 0; r < spec->require_count; r++) {
         const struct pair *p = &spec->require[r];
         bool there = false;
@@ -250,10 +244,10 @@ static void say_labels(struct line *l, const struct node *n, const struct functi
                               strcmp(n->labels[k].value, p->value) == 0);
         }
         if (!there) {
-            say(l, " %.40s=%.40s", p->key, p->value);
+            line_say(l, " %.40s=%.40s", p->key, p->value);
         }
     }
-    say(l, " or remove that from placement.require");
+    line_say(l, " or remove that from placement.require");
 }
 
 static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
@@ -273,7 +267,7 @@ static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
     const struct function_spec *spec = &f->current->spec;
     const struct fleet_use use = fleet_node_use(n->placed);
     if (k == FLEET_CHECK_MODE) {
-        say(l, "run skep node uncordon %s", n->name);
+        line_say(l, "run skep node uncordon %s", n->name);
     } else if (k == FLEET_CHECK_LABELS) {
         say_labels(l, n, spec);
     } else if (k == FLEET_CHECK_CPU) {
@@ -281,9 +275,9 @@ static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
     } else if (k == FLEET_CHECK_MEMORY) {
         say_size(l, k, spec->memory_bytes, n->memory_bytes, use.memory_bytes);
     } else if (k == FLEET_CHECK_GPU && has(obstacles_lasting(n, f), k)) {
-        say(l, "give it the GPUs that resources.gpu requests, or request other GPUs");
+        line_say(l, "give it the GPUs that resources.gpu requests, or request other GPUs");
     } else {
-        say(l, "%s", cures[k]);
+        line_say(l, "%s", cures[k]);
     }
 }
 
@@ -295,21 +289,21 @@ static void change_row(struct table *t, const char *subject, const struct node *
                        : n->cpu_millis == 0 ? 1u << FLEET_CHECK_READY
                                             : fleet_failing(f->group, n->placed, NULL, 0);
     if (n == NULL) {
-        say(&l, "the cheapest change: start an agent");
+        line_say(&l, "the cheapest change: start an agent");
     } else if (failing == 0) {
-        say(&l, "no change is needed: %s has capacity", n->name);
+        line_say(&l, "no change is needed: %s has capacity", n->name);
     } else {
-        say(&l, "the cheapest change, for %s", n->name);
+        line_say(&l, "the cheapest change, for %s", n->name);
     }
     const char *separator = ": ";
     for (enum fleet_check k = 0; k < FLEET_CHECKS; k++) {
         if (has(failing, k)) {
-            say(&l, "%s", separator);
+            line_say(&l, "%s", separator);
             say_cure(&l, k, n, f);
             separator = "; and ";
         }
     }
-    row(t, subject, "change", &l);
+    line_row(t, subject, "change", &l);
     put(t, "node", VALUE_TEXT, n == NULL ? "" : n->name);
     put_checks(t, "checks", failing);
 }
@@ -317,7 +311,7 @@ static void change_row(struct table *t, const char *subject, const struct node *
 void why_no_place(const struct core *c, const struct function_state *f, const char *subject,
                   struct table *t)
 {
-    if (f == NULL || f->current == NULL || f->pending_us == 0) {
+    if (f == NULL || f->current == NULL || f->pending_us == 0 || f->obstacles.quota) {
         return;
     }
     struct matrix *m = mem_must(mem_zalloc(1, sizeof *m));
@@ -329,12 +323,13 @@ void why_no_place(const struct core *c, const struct function_state *f, const ch
     uint32_t unheard = HASH_COUNT(c->catalog.nodes) - c->nodes_admitted;
     bool never = m->possible == 0 && m->nodes > 0;
     struct line l = {.text = ""};
-    say(&l, "the next instance of %s %s: %u of %u nodes could take it later", f->name,
-        never ? "never fits" : "does not fit now", m->possible, m->nodes);
+    line_say(&l, "the next instance of %s %s: %u of %u nodes could take it later", f->name,
+             never ? "never fits" : "does not fit now", m->possible, m->nodes);
     if (unheard > 0) {
-        say(&l, "; %u more %s not reported to this leader", unheard, unheard == 1 ? "has" : "have");
+        line_say(&l, "; %u more %s not reported to this leader", unheard,
+                 unheard == 1 ? "has" : "have");
     }
-    row(t, subject, "placement", &l);
+    line_row(t, subject, "placement", &l);
     put(t, "fits", VALUE_TEXT, never ? "never" : "not_now");
     put_number(t, "nodes_count", m->nodes);
     put_number(t, "waiting_ms", (t->now.mono_us - f->pending_us) / 1000);
@@ -345,8 +340,8 @@ void why_no_place(const struct core *c, const struct function_state *f, const ch
     }
     if (rest > 0) {
         l = (struct line){.text = ""};
-        say(&l, "%u more node%s in other ways", rest, rest == 1 ? " fails" : "s fail");
-        row(t, subject, "nodes_other", &l);
+        line_say(&l, "%u more node%s in other ways", rest, rest == 1 ? " fails" : "s fail");
+        line_row(t, subject, "nodes_other", &l);
         put_number(t, "nodes_count", rest);
     }
     change_row(t, subject, m->cheapest, f);

@@ -145,7 +145,8 @@ static void put_obstacles(const struct core *c, struct table *t, const struct fu
     put_number(t, "durable_waiting", f->jobs->waiting);
     put_bool(t, "start_fails", fails);
     put_bool(t, "never_fits", pending && f->obstacles.never);
-    put_number(t, "no_room_ms", pending ? (t->now.mono_us - f->pending_us) / 1000 : 0);
+    put_number(t, "no_room_ms",
+               allocation_is_short(f) ? (t->now.mono_us - f->pending_us) / 1000 : 0);
     put(t, "start_why", VALUE_TEXT, obstacle);
 }
 

@@ -330,6 +330,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
     const struct function_state *waiting = shows ? function_waiting(c, q->name) : NULL;
     why_starts(c, waiting, q->name, t);
     why_limits(c, waiting, q->name, t);
+    why_allocation(c, waiting, q->name, t);
     why_no_place(c, waiting, q->name, t);
     return t->count > 0 || q->name[0] == '\0' || subject_is_known(c, q->name)
                ? status_ok()

@@ -32,6 +32,7 @@ const KINDS = new Map(Object.entries({
   start_fails: ["bad", "function", "does not start"],
   crash_loop: ["bad", "function", "keeps crashing"],
   never_fits: ["bad", "function", "fits on no node"],
+  calls_time_out: ["bad", "function", "has calls that time out while they wait"],
   no_room: ["warn", "function", "waits for capacity"],
   starts_refused: ["warn", "function", "is refused by nodes"],
   gpu_unhealthy: ["warn", "node", "has an unhealthy GPU"],
@@ -80,7 +81,7 @@ export function needs(functions) {
 
 function explainPlacement(need) {
   const rows = live.asked(route.api("why", "", { subject: need.object, limit: 30 })).data?.items ?? [];
-  const told = rows.filter((row) => row.kind === "nodes" || row.kind === "change");
+  const told = rows.filter((row) => ["quota", "holders", "preemption", "nodes", "change"].includes(row.kind));
   const cure = told.at(-1)?.decision.match(/: run (skep node uncordon [\w.-]+)$/)?.[1];
   return told.length > 0 ? { lines: told.map((row) => row.decision), command: cure } : {};
 }
@@ -106,7 +107,8 @@ function explainFailures(need) {
 }
 
 const EXPLAINERS = new Map([
-  ["never_fits", explainPlacement], ["no_room", explainPlacement], ["dead_letters", explainDead], ["calls_fail", explainFailures],
+  ["never_fits", explainPlacement], ["no_room", explainPlacement], ["calls_time_out", explainPlacement],
+  ["dead_letters", explainDead], ["calls_fail", explainFailures],
 ]);
 
 function titleOf(need) {

@@ -513,13 +513,14 @@ static void step_admin(struct core_world *w, uint8_t a, uint8_t b)
                    {"dead.purge", "function", NULL},
                    {"setting.set", "value", "1"},
                    {"setting.set", "value", ""}};
-    static const char *const settings[] = {"tenant.u1.running", "tenant.u1.rate",
-                                           "tenant.u2.queued", "tenant.default.weight",
-                                           "isolation.interval"};
+    static const char *const settings[] = {"tenant.u1.running",      "tenant.u1.rate",
+                                           "tenant.u2.queued",       "tenant.default.weight",
+                                           "isolation.interval",     "namespace.default.cpu",
+                                           "namespace.default.gpus", "namespace.default.running"};
     enum { ACTIONS = sizeof actions / sizeof actions[0], SETTINGS = ACTIONS - 2, MANY = 18 };
     unsigned which = a % ACTIONS;
     char id[ID_STRING_BYTES];
-    const char *name = which >= SETTINGS ? settings[b % 5] : which >= MANY ? "" : name_of(w, b, id);
+    const char *name = which >= SETTINGS ? settings[b % 8] : which >= MANY ? "" : name_of(w, b, id);
     const char *value = actions[which].value == NULL ? function_of(w, b) : actions[which].value;
     struct pair arg = {.key = actions[which].key, .value = value};
     const struct message m = {

@@ -45,6 +45,19 @@ class Metrics(ClusterCase):
 
         wait_for(counted, "both calls are counted")
 
+    def test_a_quota_limits_a_namespace_and_is_shown(self) -> None:
+        cluster = self.cluster
+        cluster.skep("namespace", "create", "lab")
+        cluster.skep("setting", "set", "namespace.lab.cpu", "0.25")
+        settings = {"runtime": "python", "handler": "main.py:handle", "scaling": "{min: 3}"}
+        refused = cluster.deploy_files("lab/work", {"main.py": CODE}, check=False, resources="{cpu: 300m, memory: 64Mi}", **settings)
+        self.assertIn("the quota namespace.lab.cpu is 250m, and one instance requests 300m", refused.stderr.decode())
+        cluster.deploy_files("lab/work", {"main.py": CODE}, check=False, resources="{cpu: 100m, memory: 64Mi}", **settings)
+        wait_for(lambda: any(row.get("kind") == "quota" for row in cluster.rows("why", "lab/work")), "the third instance waits")
+        wait_for(lambda: cluster.rows("namespace", "show", "lab")[0]["cpu_reserved_millis"] == 200, "two instances")
+        wait_for(lambda: re.search(r'^skep_namespace_quota_cpus\{.*namespace="lab"\} 0.25$', self.gathered(), re.M), "the metric")
+        cluster.skep("function", "delete", "lab/work", "--yes")
+
     def test_each_daemon_is_in_one_part(self) -> None:
         self.whole()
         parts = [ups(self.gathered(f"{part}/3")) for part in (1, 2, 3)]

@@ -47,7 +47,7 @@ static const char tail[] =
     "`anti_affinity` applies in both directions, and the named functions need not exist. A "
     "function that names itself runs at most\n"
     "one instance per revision on a node, so a new revision can start beside the old revision.\n"
-    "[Placement and preemption](../concepts/placement-and-preemption.md) describes the order of "
+    "[Fair sharing](../concepts/fair-sharing.md) describes the order of "
     "eviction.\n\n"
     "## Data classes\n\n"
     "With `data_class: phi`, nodes encrypt the function's logs and memory snapshots are not "

@@ -589,10 +589,13 @@ static void a_namespace_runs_and_queues_no_more_than_its_settings(void **state)
               "u2 spawn_reply 9 OK v4\nu2 spawn_reply 10 LIMIT 3 invocations are queued in "
               "default, as many as namespace.default.queued allows; try again\n");
     agent_durable_result(w, 1, 2, 1, 1, STATUS_OK, "");
-    expect(w, "a1 invoke v3.1 i1 b\na1 ack v2.1\n");
-    agent_durable_result(w, 1, 3, 1, 1, STATUS_OK, "");
+    world_run(w, 200); /* The other function is next. */
+    expect(w, "a1 ack v2.1\na1 start i2 g\n");
+    agent_ready(w, 1, 2);
+    expect(w, "a1 invoke v4.1 i2 c\n");
     world_run(w, 200);
-    expect(w, "a1 ack v3.1\na1 start i2 g\n");
+    agent_durable_result(w, 1, 4, 1, 2, STATUS_OK, "");
+    expect(w, "a1 invoke v3.1 i1 b\na1 ack v4.1\n");
 }
 
 static void a_full_queue_still_knows_what_it_took(void **state)
@@ -844,8 +847,7 @@ static void a_flood_gives_back_what_another_function_needs(void **state)
     forget_lines(w);
     agent_durable_result(w, 1, 1, 1, 1, STATUS_OK, "");
     world_run(w, 200);
-    assert_non_null(
-        strstr(w->text, "a1 stop i1 evicted for a function with less than its share\n"));
+    assert_non_null(strstr(w->text, "a1 stop i1 evicted for g, which has less than its share\n"));
     agent_ended(w, 1, 1, STATUS_OK, "stopped");
     world_run(w, 200);
     assert_non_null(strstr(w->text, "a1 start i3 g\n"));

@@ -147,6 +147,8 @@ static void a_warm_instance_with_a_gpu_gives_way_and_one_without_does_not(void *
 {
     struct world *w = *state;
     w->spec.require_count = 0;
+    w->spec.idle_ms = 60000;
+    world_deploy(w, "f", 9);
     have_gpus(w, 2);
     w->spec.gpu_count = 2;
     world_deploy(w, "two", 3);
@@ -155,7 +157,10 @@ static void a_warm_instance_with_a_gpu_gives_way_and_one_without_does_not(void *
     agent_ready(w, 2, 2);
     agent_result(w, 2, 2, 1, 2, STATUS_OK, "");
     forget_lines(w);
+    world_run(w, 950);
     user_call(w, 1, 2, "two", "", 0);
+    expect(w, ""); /* It is the only instance of g, and has just been used. */
+    world_run(w, 300);
     expect(w, "a2 stop i2 evicted for two\n");
 }
 

@@ -70,7 +70,7 @@ static void work_that_fits_nowhere_is_explained_once_too(void **state)
     world_run(w, 2000);
     forget_lines(w);
     user_query(w, 4, "why", "large");
-    expect(w, "u1 records 4 OK rows=4\n");
+    expect(w, "u1 records 4 OK rows=8\n");
     expect_records(w, "1 node: 1 with too little CPU left times=1 ");
     char id[ID_STRING_BYTES];
     id_format(invocation_n(w, 3), INVOCATION_PREFIX, id);
@@ -359,7 +359,7 @@ static void the_longest_idle_instance_makes_room_for_calls_that_wait(void **stat
     fill_with_idle(w, 0);
     world_deploy(w, "other", 2);
     user_call(w, 1, 3, "other", "", 0);
-    expect(w, "a1 stop i1 evicted for other\n");
+    expect(w, "a1 stop i1 evicted for other, which has less than its share\n");
     world_run(w, 1000);
     expect(w, ""); /* One at a time: its room comes first. */
     agent_ended(w, 1, 1, STATUS_OK, "");
@@ -376,7 +376,7 @@ static void room_that_was_made_is_taken_at_once(void **state)
     world_deploy(w, "other", 2);
     world_tick(w, 50); /* That was a look. */
     user_call(w, 1, 3, "other", "", 0);
-    expect(w, "a1 stop i1 evicted for other\n");
+    expect(w, "a1 stop i1 evicted for other, which has less than its share\n");
     agent_ended(w, 1, 1, STATUS_OK, "");
     world_tick(w, CORE_TICK_MS);
     expect(w, "a1 start i3 other\n");
@@ -411,14 +411,14 @@ static void instances_of_scale_min_make_no_room(void **state)
     expect(w, "");
 }
 
-static void scale_min_alone_makes_no_room(void **state)
+static void scale_min_takes_the_surplus_of_an_equal(void **state)
 {
     struct world *w = *state;
     fill_with_idle(w, 0);
     w->spec.scale_min = 1;
     world_deploy(w, "other", 2); /* Nobody waits for it. */
     world_run(w, 500);
-    expect(w, "");
+    expect(w, "a1 stop i1 evicted for other, which has less than its share\n");
 }
 
 /* ---- Revisions ---- */
@@ -596,7 +596,7 @@ int main(void)
         LED(room_that_was_made_is_taken_at_once),
         LED(no_room_is_made_for_what_would_not_fit_an_empty_node),
         LED(instances_of_scale_min_make_no_room),
-        LED(scale_min_alone_makes_no_room),
+        LED(scale_min_takes_the_surplus_of_an_equal),
         LED(a_rollback_makes_the_old_instances_serve_again),
         LED(an_unknown_instance_is_killed_unless_it_ended),
         LED(an_instance_of_another_node_is_not_touched),

@@ -1,4 +1,5 @@
-/* Who gives way when no node has room. A node has WORLD_CPU; n1 is up. */
+/* Which instances are evicted when no node has capacity. allocation_test.c has the shares.
+ * A node has WORLD_CPU; n1 is up. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -39,6 +40,13 @@ static void have_idle(struct world *w, const char *function, unsigned node, unsi
     forget_lines(w);
 }
 
+/* A function's only instance is safe from equals until it has been idle for this long. */
+static void outlast_time_slices(struct world *w)
+{
+    world_run(w, 1000);
+    expect(w, "");
+}
+
 /* Instance n of the function runs durable invocation n on that node. */
 static void have_spawned(struct world *w, const char *function, unsigned node, unsigned n)
 {
@@ -58,6 +66,7 @@ static void all_that_must_go_stop_at_once_and_no_more(void **state)
         deploy(w, names[k], 2 + k, 300, 0);
         have_idle(w, names[k], 1, 1 + k);
     }
+    outlast_time_slices(w);
     deploy(w, "big", 9, 700, 0);
     user_call(w, 1, 9, "big", "", 0);
     expect(w, "a1 stop i1 evicted for big\na1 stop i2 evicted for big\n");
@@ -75,6 +84,7 @@ static void an_older_instance_stays_where_a_later_one_is_enough(void **state)
     have_idle(w, "small", 1, 1);
     deploy(w, "large", 3, 800, 0);
     have_idle(w, "large", 1, 2);
+    outlast_time_slices(w);
     deploy(w, "big", 4, 700, 0);
     user_call(w, 1, 9, "big", "", 0);
     expect(w, "a1 stop i2 evicted for big\n");
@@ -89,12 +99,10 @@ static void nothing_stops_for_room_that_would_not_do(void **state)
     have_called(w, "busy", 1, 2);
     deploy(w, "big", 4, 800, 0);
     user_call(w, 1, 9, "big", "", 0);
-    world_run(w, 500);
+    world_run(w, 5000);
     expect(w, "");
     agent_result(w, 1, 2, 1, 2, STATUS_OK, "");
-    forget_lines(w);
-    world_run(w, 50);
-    expect(w, "a1 stop i1 evicted for big\na1 stop i2 evicted for big\n");
+    expect(w, "u1 call_reply 2 OK \na1 stop i1 evicted for big\na1 stop i2 evicted for big\n");
 }
 
 static void a_stop_on_a_node_of_no_use_holds_nobody_up(void **state)
@@ -105,6 +113,7 @@ static void a_stop_on_a_node_of_no_use_holds_nobody_up(void **state)
     have_idle(w, "a", 1, 1);
     deploy(w, "b", 3, WORLD_CPU, 0);
     have_idle(w, "b", 2, 2);
+    outlast_time_slices(w);
     deploy(w, "x", 4, WORLD_CPU, 0);
     deploy(w, "y", 5, WORLD_CPU, 0);
     user_call(w, 1, 8, "x", "", 0);
@@ -131,7 +140,7 @@ static void what_scaling_min_keeps_is_spare_once_there_are_more(void **state)
     agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
     deploy(w, "half", 4, 500, 0);
     user_call(w, 2, 8, "half", "", 0);
-    expect(w, "a1 stop i1 evicted for half\n");
+    expect(w, "a1 stop i1 evicted for half, which has less than its share\n");
 }
 
 /* ---- Priorities ---- */
@@ -210,7 +219,7 @@ static void an_instance_is_spared_when_nobody_waits_for_its_room_any_more(void *
     expect(w, "a1 invoke v2.1 i1 \n");
 }
 
-static void idle_instances_go_before_durable_attempts_and_those_before_calls(void **state)
+static void the_lowest_priority_goes_first_unless_it_runs_calls(void **state)
 {
     struct world *w = *state;
     agent_up(w, 2);
@@ -225,14 +234,17 @@ static void idle_instances_go_before_durable_attempts_and_those_before_calls(voi
     w->spec.scale_min = 0;
     deploy(w, "high", 5, WORLD_CPU, 9);
     user_call(w, 1, 8, "high", "", 0);
-    expect(w, "a3 stop i3 " FOR_HIGH);
-    agent_ended(w, 3, 3, STATUS_OK, "");
-    expect(w, "a3 start i4 high\n");
-    user_call(w, 1, 9, "high", "", 0);
     expect(w, "a2 stop i2 " FOR_HIGH "a2 kill i2 " FOR_HIGH);
+    agent_ended(w, 2, 2, STATUS_CRASHED, "killed");
+    expect(w, "a2 start i4 high\n");
+    agent_ready(w, 2, 4);
+    forget_lines(w);
+    user_call(w, 1, 9, "high", "", 0);
+    world_run(w, 500);
+    expect(w, "a3 stop i3 " FOR_HIGH);
 }
 
-static void scaling_min_takes_room_from_lower_priorities_alone(void **state)
+static void scaling_min_spares_the_only_instance_of_an_equal(void **state)
 {
     struct world *w = *state;
     deploy(w, "low", 2, WORLD_CPU, 0);
@@ -410,7 +422,7 @@ static void instances_of_the_revision_before_are_spare_down_to_scaling_min(void 
     deploy(w, "y", 5, WORLD_CPU, 0);
     user_call(w, 1, 8, "x", "", 0);
     user_call(w, 1, 9, "y", "", 0);
-    expect(w, "a1 stop i1 evicted for x\n");
+    expect(w, "a1 stop i1 evicted for x, which has less than its share\n");
 }
 
 /* ---- Anti-affinity ---- */
@@ -425,6 +437,7 @@ static void an_idle_instance_that_keeps_another_away_gives_way(void **state)
     have_idle(w, "a", 1, 2);
     w->spec.anti_affinity = &other;
     w->spec.anti_affinity_count = 1;
+    outlast_time_slices(w);
     deploy(w, "b", 4, 100, 0);
     user_call(w, 1, 9, "b", "", 0);
     expect(w, "a1 stop i2 evicted for b\n");
@@ -443,8 +456,8 @@ int main(void)
         LED(equals_and_betters_are_not_preempted),
         LED(a_call_is_never_ended_but_its_instance_takes_no_other),
         LED(an_instance_is_spared_when_nobody_waits_for_its_room_any_more),
-        LED(idle_instances_go_before_durable_attempts_and_those_before_calls),
-        LED(scaling_min_takes_room_from_lower_priorities_alone),
+        LED(the_lowest_priority_goes_first_unless_it_runs_calls),
+        LED(scaling_min_spares_the_only_instance_of_an_equal),
         LED(room_in_parts_is_kept_for_whom_it_is_made),
         LED(free_room_goes_to_the_most_urgent),
         LED(a_deleted_function_leaves_nothing_reserved),

@@ -146,10 +146,9 @@ static void the_last_old_instance_serves_on_while_others_use_it(void **state)
     user_call(w, 1, 3, "f", "short", 0);
     expect(w, "a1 invoke v2.1 i1 long\na1 invoke v3.1 i1 short\n");
     agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
-    agent_result(w, 1, 3, 1, 1, STATUS_OK, "");
     forget_lines(w);
-    world_run(w, 100);
-    expect(w, "a1 stop i1 evicted for the new revision\n");
+    agent_result(w, 1, 3, 1, 1, STATUS_OK, "");
+    expect(w, "u1 call_reply 3 OK \na1 stop i1 evicted for the new revision\n");
 }
 
 static void a_way_back_that_is_refused_is_told(void **state)

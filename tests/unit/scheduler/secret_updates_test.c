@@ -230,9 +230,7 @@ static void without_room_an_outdated_one_gives_way(void **state)
     struct world *w = *state;
     w->spec.cpu_millis = WORLD_CPU;
     have_outdated(w);
-    world_run(w, 1000);
-    expect(w, "");
-    world_run(w, 1500);
+    world_run(w, 100);
     expect(w, "a1 stop i1 it has an old secret\n");
     agent_ended(w, 1, 1, STATUS_OK, "");
     world_run(w, 100);

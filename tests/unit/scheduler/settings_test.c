@@ -100,6 +100,20 @@ static void the_policy_of_placement_is_one_of_three(void **state)
     refused(POLICY_SETTING, "best", "placement.policy: \"best\" is not room, fgd or best-fit");
 }
 
+static void weights_and_quotas_are_checked(void **state)
+{
+    (void)state;
+    assert_int_equal(setting_check("namespace.a.weight", "1000", NULL).code, STATUS_OK);
+    assert_int_equal(setting_check("namespace.a.cpu", "1.5", NULL).code, STATUS_OK);
+    assert_int_equal(setting_check("namespace.a.memory", "24Gi", NULL).code, STATUS_OK);
+    assert_int_equal(setting_check("namespace.a.cpu", "much", NULL).code, STATUS_INVALID);
+    assert_int_equal(setting_check("namespace.a.gpus", "-1", NULL).code, STATUS_INVALID);
+    refused("namespace.a.weight", "0", "namespace.a.weight: 0 is not between 1 and 1000");
+    refused("namespace.a.weight", "1001", "namespace.a.weight: 1001 is not between 1 and 1000");
+    refused("placement.reclaim_after", "0s",
+            "placement.reclaim_after: 0s is not between 1s and 168h, 7 days");
+}
+
 static void another_key_is_refused_with_those_that_there_are(void **state)
 {
     (void)state;
@@ -108,17 +122,16 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
                                        "tenant.A B.running",   "batch.running"};
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         char why[512];
-        (void)snprintf(why, sizeof why,
-                       "no setting is named \"%s\"; there are audit.keep, audit.sign_every, "
-                       "backup.since, "
-                       "cluster.finalize_after, isolation.interval, "
-                       "isolation.required, namespace.NAME.queued, namespace.NAME.running, "
-                       "namespaces.queued, namespaces.running, "
-                       "placement.policy, retention.payloads, schedulers.dead_after, "
-                       "schedulers.expected, tenant.NAME.isolation, "
-                       "tenant.NAME.queued, tenant.NAME.rate, tenant.NAME.running, "
-                       "tenant.NAME.weight, work.hold",
-                       keys[i]);
+        (void)snprintf(
+            why, sizeof why,
+            "no setting is named \"%s\"; there are audit.keep, audit.sign_every, "
+            "backup.since, "
+            "cluster.finalize_after, isolation.interval, "
+            "isolation.required, namespace.NAME.cpu|gpus|memory|queued|running|weight, "
+            "namespaces.queued, namespaces.running, "
+            "placement.policy, placement.reclaim_after, retention.payloads, schedulers.dead_after, "
+            "schedulers.expected, tenant.NAME.isolation|queued|rate|running|weight, work.hold",
+            keys[i]);
         refused(keys[i], "1", why);
     }
 }
@@ -149,6 +162,7 @@ int main(void)
         cmocka_unit_test(another_value_is_refused_with_what_it_takes),
         cmocka_unit_test(amounts_are_written_as_every_version_reads_them),
         cmocka_unit_test(the_policy_of_placement_is_one_of_three),
+        cmocka_unit_test(weights_and_quotas_are_checked),
         cmocka_unit_test(another_key_is_refused_with_those_that_there_are),
         cmocka_unit_test(whatever_is_set_can_be_removed),
         cmocka_unit_test(a_rate_is_that_of_a_second),

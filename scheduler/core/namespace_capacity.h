@@ -1,0 +1,33 @@
+/* What each namespace holds of the cluster, beside its weight and quotas: for queries and metrics.
+ * The edge may include this header.
+ *
+ * Thread: the core's. */
+#ifndef SCHEDULER_CORE_NAMESPACE_CAPACITY_H
+#define SCHEDULER_CORE_NAMESPACE_CAPACITY_H
+
+#include "common/status.h"
+
+#include <stdint.h>
+
+struct core;
+
+#define CAPACITY_NO_QUOTA UINT64_MAX
+
+struct namespace_capacity {
+    const char *name; /* borrowed until the core's next event */
+    uint64_t weight;
+    /* In thousandths: the largest of its parts of the ready nodes' CPU, memory and GPUs; and its
+     * part of the weights of all namespaces that hold or wait for capacity, itself included. */
+    uint64_t share_milli, fair_share_milli;
+    uint64_t cpu_millis, memory_bytes, gpu_millis;
+    uint64_t cpu_quota_millis, memory_quota_bytes, gpu_quota_millis;
+};
+
+struct namespace_capacity namespace_capacity_of(const struct core *c, const char *space);
+/* Visits the namespaces that have functions, until fn fails. Visits none on a follower. */
+NODISCARD struct status
+namespace_capacity_each(const struct core *c,
+                        struct status (*fn)(void *data, const struct namespace_capacity *n),
+                        void *data);
+
+#endif

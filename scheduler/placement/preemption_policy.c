@@ -1,0 +1,103 @@
+#include "scheduler/placement/preemption_policy.h"
+
+enum {
+    SLICE_STARTS = 10, /* so that restarts take a tenth of the capacity at most */
+    SLICE_US_MIN = 1000000,
+    SLICE_US_MAX = 300000000,
+    SPARE_IDLE_US = 5000000,
+    SPARE_LAST_IDLE_US = 30000000,
+    REPLACE_WAIT_US = 2000000,
+    REPLACE_LAST_WAIT_US = 10000000, /* Without its last instance, a function is down. */
+};
+
+static int64_t larger(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
+
+static int64_t smaller(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+
+static struct preemption_verdict evict(enum preemption_rule rule, int64_t grace_us)
+{
+    return (struct preemption_verdict){.rule = rule, .grace_us = larger(grace_us, 0)};
+}
+
+static struct preemption_verdict keep(enum preemption_rule rule)
+{
+    return (struct preemption_verdict){.rule = rule, .grace_us = PREEMPTION_NEVER};
+}
+
+int64_t preemption_time_slice_us(int64_t start_us)
+{
+    return smaller(larger(SLICE_STARTS * start_us, SLICE_US_MIN), SLICE_US_MAX);
+}
+
+static bool is_spare(const struct preemption_view *v)
+{
+    const int64_t idle_us_min = v->siblings == 0 ? SPARE_LAST_IDLE_US : SPARE_IDLE_US;
+    return v->siblings >= v->scale_min &&
+           v->idle_us >= larger(preemption_time_slice_us(v->start_us), idle_us_min);
+}
+
+static struct preemption_verdict decide_own(const struct preemption_view *v)
+{
+    if (!v->replaceable) {
+        return keep(KEEP_OWN);
+    }
+    const int64_t wait_us = v->siblings == 0 ? REPLACE_LAST_WAIT_US : REPLACE_WAIT_US;
+    return evict(PREEMPT_REPLACED, v->prefers_others ? wait_us - v->waited_us : 0);
+}
+
+/* What is left of the time slice of a function's only instance. Idling for as long as a start takes
+ * forfeits the slice. */
+static int64_t slice_left_us(const struct preemption_view *v)
+{
+    if (v->siblings > 0 || v->idle_us >= larger(v->start_us, SLICE_US_MIN)) {
+        return 0;
+    }
+    /* A claimant that does not rank earlier waits for a whole slice, so that functions rotate. */
+    const int64_t used_us = v->rank_order > 0 ? v->age_us : smaller(v->age_us, v->waited_us);
+    return preemption_time_slice_us(v->start_us) - used_us;
+}
+
+static struct preemption_verdict decide_equal_priority(const struct preemption_view *v)
+{
+    if (v->rank_order > 0 && v->siblings > 0) {
+        return evict(PREEMPT_OVER_SHARE, 0);
+    }
+    if (v->rank_order <= 0 && v->same_namespace && v->siblings < v->scale_min) {
+        return keep(KEEP_MINIMUM);
+    }
+    if (v->rank_order <= 0 && !v->starved) {
+        return keep(KEEP_WITHIN_SHARE);
+    }
+    if (v->starting && v->siblings == 0) {
+        return keep(KEEP_STARTING);
+    }
+    if (v->rank_order >= 0) {
+        return evict(PREEMPT_TIME_SLICE, slice_left_us(v));
+    }
+    const int64_t wait_us = larger(PREEMPTION_STARVATION_US - v->waited_us, v->starvation_wait_us);
+    return evict(PREEMPT_STARVATION, larger(wait_us, slice_left_us(v)));
+}
+
+struct preemption_verdict preemption_policy_decide(const struct preemption_view *v)
+{
+    if (v->stopping) {
+        return evict(PREEMPT_STOPPING, 0);
+    }
+    if (v->same_function) {
+        return decide_own(v);
+    }
+    if (is_spare(v)) {
+        return evict(PREEMPT_SPARE, 0);
+    }
+    if (v->priority_order != 0) {
+        return v->priority_order > 0 ? evict(PREEMPT_LOWER_PRIORITY, 0)
+                                     : keep(KEEP_HIGHER_PRIORITY);
+    }
+    return decide_equal_priority(v);
+}

@@ -1,0 +1,60 @@
+/* Decides whether, and how soon, an instance (the candidate) may be evicted for a function that
+ * lacks capacity (the claimant). docs/concepts/fair-sharing.md has the same table for users.
+ *
+ * Thread: any; no state. */
+#ifndef SCHEDULER_PLACEMENT_PREEMPTION_POLICY_H
+#define SCHEDULER_PLACEMENT_PREEMPTION_POLICY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define PREEMPTION_NEVER INT64_MAX
+/* How long a function without an instance waits before it exceeds its namespace's share, and how
+ * often a namespace may do so. */
+enum { PREEMPTION_STARVATION_US = 60000000 };
+
+enum preemption_rule {
+    /* The candidate may be evicted, because it ... */
+    PREEMPT_STOPPING,       /* takes no new work anyway */
+    PREEMPT_SPARE,          /* has long been idle, and scaling.min does not need it */
+    PREEMPT_LOWER_PRIORITY, /* has a lower priority */
+    PREEMPT_OVER_SHARE,     /* ranks after the claimant's next instance */
+    PREEMPT_TIME_SLICE,     /* has had its time slice */
+    PREEMPT_STARVATION,     /* ranks earlier, but the claimant has long had no instance */
+    PREEMPT_REPLACED,       /* is what the claimant's next instance replaces */
+    /* The candidate stays, because it ... */
+    KEEP_OWN,             /* is the claimant's */
+    KEEP_HIGHER_PRIORITY, /* has a higher priority */
+    KEEP_WITHIN_SHARE,    /* does not rank after the claimant's next instance */
+    KEEP_MINIMUM,         /* is within scaling.min, in the claimant's namespace */
+    KEEP_STARTING,        /* is its function's only instance, and not ready yet */
+    PREEMPTION_RULES
+};
+
+struct preemption_view {
+    /* The candidate. Orders are above 0 where it comes after the claimant's next instance. */
+    int priority_order, rank_order;
+    bool same_function, same_namespace;
+    bool stopping, starting;
+    bool replaceable;        /* it is the claimant's, of an older revision or with an old secret */
+    int64_t siblings;        /* other instances of its function */
+    int64_t scale_min;       /* of its function */
+    int64_t start_us;        /* that its function's starts take */
+    int64_t age_us, idle_us; /* idle_us is 0 while its function has work waiting */
+    /* The claimant. */
+    int64_t waited_us;
+    bool starved;               /* it has work and no instance */
+    bool prefers_others;        /* it needs its old instances, and others could be evicted */
+    int64_t starvation_wait_us; /* until its namespace may use PREEMPT_STARVATION again */
+};
+
+struct preemption_verdict {
+    enum preemption_rule rule;
+    int64_t grace_us; /* until the rule applies; PREEMPTION_NEVER if the candidate stays */
+};
+
+struct preemption_verdict preemption_policy_decide(const struct preemption_view *v);
+/* How long a function's only instance is safe from functions of the same priority. */
+int64_t preemption_time_slice_us(int64_t start_us);
+
+#endif

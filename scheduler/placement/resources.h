@@ -1,0 +1,31 @@
+/* An amount of CPU, memory and GPUs, and the number of instances that hold it. Differences may be
+ * negative.
+ *
+ * Thread: any; no state. */
+#ifndef SCHEDULER_PLACEMENT_RESOURCES_H
+#define SCHEDULER_PLACEMENT_RESOURCES_H
+
+#include <stdint.h>
+
+/* Of one instance or node. More counts as this much, so that sums cannot overflow. */
+#define RESOURCES_BYTES_MAX (INT64_C(1) << 44)
+
+struct resources {
+    int64_t cpu_millis, memory_bytes, gpu_millis, instances;
+};
+
+static inline int64_t resources_bytes(uint64_t bytes)
+{
+    return bytes < RESOURCES_BYTES_MAX ? (int64_t)bytes : RESOURCES_BYTES_MAX;
+}
+
+/* Returns a + b * times. */
+static inline struct resources resources_add(struct resources a, struct resources b, int64_t times)
+{
+    return (struct resources){.cpu_millis = a.cpu_millis + b.cpu_millis * times,
+                              .memory_bytes = a.memory_bytes + b.memory_bytes * times,
+                              .gpu_millis = a.gpu_millis + b.gpu_millis * times,
+                              .instances = a.instances + b.instances * times};
+}
+
+#endif
