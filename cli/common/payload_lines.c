@@ -21,7 +21,20 @@ static bool starts_with_any(struct bytes line, const char *characters)
     return line.size > 0 && line.data[0] != 0 && strchr(characters, line.data[0]) != NULL;
 }
 
-/* Does the line open a JSON array or object, and end where more must follow? */
+static bool leaves_bracket_open(struct bytes line)
+{
+    int64_t depth = 0;
+    bool quoted = false;
+    for (size_t i = 0; i < line.size; i++) {
+        const uint8_t c = line.data[i];
+        quoted = quoted != (c == '"');
+        i += quoted && c == '\\';
+        depth += quoted ? 0 : (c == '[' || c == '{') - (c == ']' || c == '}');
+    }
+    return depth > 0;
+}
+
+/* Does the line start like a JSON array or object, and end where more must follow? */
 static bool opens_json(struct bytes line)
 {
     line = trimmed(line);
@@ -59,15 +72,16 @@ static enum lines_next start_check(struct lines *l, struct status *failed, struc
     if (next != LINES_LINE) {
         return next;
     }
-    bool json = opens_json(line),
-         returns = line.size > 0 && memchr(line.data, '\r', line.size - 1) != NULL;
-    next = json || returns ? lines_peek(l, 1, &line, failed, msg) : LINES_LINE;
-    if (returns && next == LINES_END) {
+    /* In a line that ends with LF, a CR is data. */
+    if (line.size > 0 && memchr(line.data, '\r', line.size - 1) != NULL &&
+        memchr(l->read.data, '\n', l->read.size) == NULL) {
         *failed = status_fail(
             msg, STATUS_INVALID,
             "the lines of standard input end with CR alone; convert them with tr '\\r' '\\n'");
         return LINES_FAILED;
     }
+    bool json = opens_json(line) && leaves_bracket_open(line);
+    next = json ? lines_peek(l, 1, &line, failed, msg) : LINES_LINE;
     if (json && next == LINES_LINE && line.size > 1 && starts_with_any(line, " \t[{\"")) {
         *failed = status_fail(
             msg, STATUS_INVALID,
