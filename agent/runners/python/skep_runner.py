@@ -248,6 +248,11 @@ class Context:
         return self._canceled
 
 
+def is_awaitable(value: object) -> bool:
+    """Asks the type, as `await` does: a dictionary with attribute access may answer to any name."""
+    return hasattr(type(value), "__await__")
+
+
 def is_bytes(annotation: object) -> bool:
     return annotation is bytes or (isinstance(annotation, str) and annotation == "bytes")
 
@@ -473,7 +478,7 @@ class Runner:
             return
         try:
             value = self.handler.call(data, context)
-            if hasattr(value, "__await__"):
+            if is_awaitable(value):
                 import asyncio
 
                 value = asyncio.run(self._await(value))
@@ -484,7 +489,7 @@ class Runner:
 
     @staticmethod
     async def _await(value):
-        while hasattr(value, "__await__"):
+        while is_awaitable(value):
             value = await value
         return value
 

@@ -331,20 +331,22 @@ def runs_a_loop(function: types.FunctionType, wrapped: set, depth: int = 0) -> b
 
 
 def is_async(layers: list) -> bool:
+    """Whether invocations share one event loop. A plain function may block, so it gets threads under an async wrapper too."""
+    if not layers or not layers[-1].is_async:
+        return False
     wrapped = {layer.function for layer in layers}
-    for at, layer in enumerate(layers):
-        if layer.is_async:
-            return not any(runs_a_loop(outer.function, wrapped) for outer in layers[:at])
-    return False
+    first = next(at for at, layer in enumerate(layers) if layer.is_async)
+    return not any(runs_a_loop(outer.function, wrapped) for outer in layers[:first])
 
 
 def wants_bytes(layers: list, shape: tuple) -> bool:
-    """functools.wraps replaces a wrapper's annotations, so the innermost function's count if it takes the same arguments."""
+    """functools.wraps replaces a wrapper's annotations, so the innermost function's count if its arguments suit the wrapper."""
     named = [layer for layer in layers if layer.open]
     if not named:
         return False
-    same = [how is None for how in named[-1].own_shape()] == [how is None for how in shape]
-    layer = named[-1] if same else named[0]
+    inner = named[-1].own_shape()
+    same = [how is None for how in inner] == [how is None for how in shape]
+    layer = named[-1] if same or (inner[1] is None and not named[0].missing(inner)) else named[0]
     return base.is_bytes(getattr(layer.function, "__annotations__", {}).get(layer.open[0]))
 
 
@@ -1073,7 +1075,7 @@ class AsyncRunner(base.Runner):
             left = None if context.deadline is None else context.deadline - time.monotonic()
             async with asyncio.timeout(left) as limit:
                 value = self.handler.call(data, context)
-                while hasattr(value, "__await__"):  # A decorator may answer without the coroutine, or return it.
+                while base.is_awaitable(value):  # A decorator may answer without the coroutine, or return it.
                     value = await value
         except BaseException as error:
             if os.getpid() != self.pid:

@@ -41,7 +41,8 @@ def answer(function):
     async def on_loop():
         return await runner.Runner._await(handler.call(b"7", CONTEXT))
 
-    return asyncio.run(on_loop()) if handler.is_async else handler.call(b"7", CONTEXT)
+    value = on_loop() if handler.is_async else handler.call(b"7", CONTEXT)
+    return asyncio.run(value) if runner.is_awaitable(value) else value
 
 
 def around(inner, outer):
@@ -137,6 +138,28 @@ class Handlers(unittest.TestCase):
     def test_coroutines_share_the_loop_unless_a_wrapper_runs_its_own(self):
         self.assertTrue(handler_of(forwarding(later)).is_async)
         self.assertFalse(handler_of(around(later, lambda *args: wait(later(*args)))).is_async)
+
+    def test_a_plain_function_under_an_async_wrapper_keeps_its_threads(self):
+        async def awaiting(*args, **kwargs):
+            return both(*args, **kwargs)
+
+        self.assertFalse(handler_of(around(both, awaiting)).is_async)
+
+    def test_a_result_that_answers_to_any_attribute_is_not_awaited(self):
+        class Dotted(dict):
+            __getattr__ = dict.get
+
+        async def dotted(payload):
+            return Dotted(a=payload)
+
+        self.assertEqual(runner.encode(answer(dotted)), (runner.OK, b'{"a":7}'))
+
+    def test_a_wrapper_with_an_optional_context_passes_bytes_on(self):
+        def inner(data: bytes):
+            return data
+
+        self.assertEqual(answer(around(inner, lambda event, context=None: inner(event))), b"7")
+        self.assertEqual(answer(around(inner, lambda event, context: event)), 7)
 
     def test_the_annotation_bytes_counts_where_the_payload_is_passed_on(self):
         for function in (forwarding(raw), functools.partial(raw), around(raw, lambda event, context: raw(event, context))):
