@@ -548,23 +548,23 @@ class Runner:
             self.pool.executor.shutdown(wait=True)
 
 
-PARTS = {}  # name -> its source, and once it is needed the module
-PART = "\n# ==== "  # begins a part in skep_runner_parts.py
+PARTS = {}  # name -> where its source is, and once it is needed the module
+PART = b"\n# ==== "  # begins a part and names it
 
 
-def read_parts():
+def read_parts() -> dict:
     """What most functions do without is compiled when it is needed: each start would pay for it. It is read at once,
-    so that a runner never meets a part of another version."""
-    path = os.path.join(os.path.dirname(os.path.abspath(__file__)), "skep_runner_parts.py")
-    with open(path, encoding="utf-8") as file:
-        text = file.read()
-    parts, at = {}, text.find(PART)
-    while at >= 0:
-        end = text.find(PART, at + 1)
-        name = text[at + len(PART) : text.index("\n", at + 1)]
-        lines = text.count("\n", 0, at + 1)  # so that tracebacks name the right ones
-        parts[name] = path, "\n" * lines + text[at + 1 : end if end >= 0 else len(text)]
-        at = end
+    so that a runner never meets a part of another version. Parts share nothing but `base`."""
+    parts = {}
+    for name in ("parts", "values", "snapshot"):
+        path = f"{os.path.abspath(RUNNER_FILES)}_{name}.py"
+        with open(path, "rb", buffering=0) as file:
+            text = file.read()
+        at = text.find(PART)
+        while at >= 0:
+            end = text.find(PART, at + 1)
+            parts[text[at + len(PART) : text.index(b"\n", at + 1)].decode()] = path, text, at, end if end >= 0 else None
+            at = end
     return parts
 
 
@@ -572,7 +572,8 @@ def part(name):
     """A part as a module, in which `base` is this one."""
     found = PARTS[name]
     if isinstance(found, tuple):
-        path, source = found
+        path, text, at, end = found
+        source = b"\n" * text.count(b"\n", 0, at) + text[at:end]  # so that tracebacks name the right lines
         found = type(sys)(f"skep_runner_{name}")
         found.base = sys.modules[__name__]
         exec(compile(source, path, "exec"), found.__dict__)

@@ -26,23 +26,30 @@ static void digest_short(const struct digest *digest, char out[SHORT_HEX + 1])
     (void)snprintf(out, SHORT_HEX + 1, "%.*s", SHORT_HEX, hex);
 }
 
-/* The content of a file, as the first digits of its digest. */
-static struct status file_sum(const char *folder, const char *name, char out[SHORT_HEX + 1],
-                              struct errmsg *msg)
+static struct status file_append(const char *folder, const char *name, struct buffer *all,
+                                 struct errmsg *msg)
 {
     char path[PATH_BYTES];
     (void)snprintf(path, sizeof path, "%s/%s", folder, name);
     AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
-    struct buffer all = {0};
     uint8_t piece[4096];
-    ssize_t n = fd < 0 ? -1 : 1;
-    struct status s = status_ok();
-    while (n > 0 && status_is_ok(s)) {
-        n = read(fd, piece, sizeof piece);
-        s = n > 0 ? buffer_append(&all, piece, (size_t)n) : s;
+    ssize_t n = -1;
+    while (fd >= 0 && (n = read(fd, piece, sizeof piece)) > 0) {
+        TRY(buffer_append(all, piece, (size_t)n));
     }
-    if (n < 0) {
-        s = status_fail(msg, status_from_errno(errno), "read %s: %s", path, strerror(errno));
+    return n == 0
+               ? status_ok()
+               : status_fail(msg, status_from_errno(errno), "read %s: %s", path, strerror(errno));
+}
+
+/* The content of the files, as the first digits of its digest. names ends with NULL. */
+static struct status files_sum(const char *folder, const char *const *names,
+                               char out[SHORT_HEX + 1], struct errmsg *msg)
+{
+    struct buffer all = {0};
+    struct status s = status_ok();
+    for (; *names != NULL && status_is_ok(s); names++) {
+        s = file_append(folder, *names, &all, msg);
     }
     struct digest digest;
     struct bytes content = bytes_of(all.data, all.size);
@@ -57,18 +64,20 @@ static struct status file_sum(const char *folder, const char *name, char out[SHO
 struct status snapshot_node_look(const char *runners, const char *root, struct snapshot_key *key,
                                  struct errmsg *msg)
 {
+    static const char *const python_files[] = {"skep_runner.py", "skep_runner_parts.py",
+                                               "skep_runner_snapshot.py", "skep_runner_values.py",
+                                               NULL};
+    static const char *const restorer_files[] = {"skep-restore", NULL};
     char python[SHORT_HEX + 1];
-    char python_parts[SHORT_HEX + 1];
     char restorer[SHORT_HEX + 1];
     char programs[SHORT_HEX + 1];
     struct digest sum;
-    TRY(file_sum(runners, "skep_runner.py", python, msg));
-    TRY(file_sum(runners, "skep_runner_parts.py", python_parts, msg));
-    TRY(file_sum(runners, "skep-restore", restorer, msg));
+    TRY(files_sum(runners, python_files, python, msg));
+    TRY(files_sum(runners, restorer_files, restorer, msg));
     TRY(programs_sum(root, PROGRAMS_FILES_MAX, &sum, msg));
     digest_short(&sum, programs);
-    (void)snprintf(key->runner, sizeof key->runner, "skep %s, %s, %s, %s", SKEP_VERSION, python,
-                   python_parts, restorer);
+    (void)snprintf(key->runner, sizeof key->runner, "skep %s, %s, %s", SKEP_VERSION, python,
+                   restorer);
     (void)snprintf(key->image, sizeof key->image, "the node's own programs, %s", programs);
     return status_ok();
 }

@@ -28,6 +28,8 @@ void nodes_open(struct nodes *n)
     folder_put(&n->folder, "runners");
     text_put(&n->folder, "runners/skep_runner.py", "a runner");
     text_put(&n->folder, "runners/skep_runner_parts.py", "its parts");
+    text_put(&n->folder, "runners/skep_runner_snapshot.py", "more parts");
+    text_put(&n->folder, "runners/skep_runner_values.py", "more parts");
     text_put(&n->folder, "runners/skep-restore", "a restorer");
     (void)folder_path(&n->folder, "runners", n->runners);
     folder_put(&n->folder, "root");

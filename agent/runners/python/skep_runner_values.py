@@ -1,0 +1,408 @@
+"""Parts of skep_runner.py (see read_parts there) for what goes into and out of a handler: input, arguments and results."""
+
+# ==== input
+"""Input that is not plain JSON."""
+
+import json
+
+
+def decode_marked(data):
+    """The value of JSON with a byte-order mark, or in UTF-16, as editors and shells of Windows write it; else data.
+
+    Without a mark UTF-16 is believed only of a list or an object: two bytes may be anything.
+    """
+    encoding = json.detect_encoding(data)
+    if encoding == "utf-8":
+        return data
+    try:
+        value = json.loads(data.decode(encoding))
+    except (ValueError, RecursionError):
+        return data
+    marked = data.startswith((b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff", b"\0\0\xfe\xff"))
+    return value if marked or isinstance(value, (dict, list)) else data
+
+
+def blame(handler, data):
+    """A line for the error of a handler that got bytes where JSON was probably meant; else ""."""
+    if handler.wants_bytes or handler.payload_as is None or data.lstrip()[:1] not in (b"{", b"[", b'"'):
+        return ""
+    try:
+        json.loads(data.decode("utf-8"))
+    except UnicodeDecodeError as error:
+        lines = data[: error.start].split(b"\n")
+        why = f"line {len(lines)}, column {len(lines[-1]) + 1}: byte {data[error.start]:#x} is not UTF-8"
+    except json.JSONDecodeError as error:
+        before = error.doc[: error.pos].rstrip()
+        if error.doc[error.pos : error.pos + 1] in ("}", "]") and before.endswith(","):
+            error = json.JSONDecodeError("trailing comma", error.doc, len(before) - 1)
+        why = f"line {error.lineno}, column {error.colno}: {error.msg}"
+    except (ValueError, RecursionError) as error:
+        why = str(error)
+    else:
+        return ""
+    return f"\n  the input is not JSON: {why}"
+
+
+# ==== signature
+"""How to call a handler that is more than a plain function of a payload and a context.
+
+A callable is a stack of layers: decorators, partials, methods. The outermost function decides. What it leaves open with
+*args or **kwargs is decided by the function that it wraps. `inspect` is not used, because its import would slow each start.
+"""
+
+import functools
+import types
+
+LAYERS_MAX = 100
+HELPER_DEPTH_MAX = 2  # how far a wrapper's calls are followed in search of an event loop
+LOOP_LIBRARIES = {"asyncio", "anyio", "trio", "uvloop"}
+EXPECTED = "a handler takes (), (payload) or (payload, context)"
+
+
+def find(module: types.ModuleType, name: str) -> object:
+    """Follows a dotted name; None if it names nothing. CLASS.METHOD is the method of a new instance."""
+    found = module
+    for word in name.split("."):
+        owner, found = found, getattr(found, word, None)
+    if isinstance(owner, type) and isinstance(found, types.FunctionType):
+        if any(layer.positional[:1] == ["self"] for layer in layers_of(found)):
+            return getattr(owner(), word)
+    return found
+
+
+class Layer:
+    """The parameters of one Python function that are still open after `bound` arguments and the `given` keywords."""
+
+    def __init__(self, function: types.FunctionType, bound: int, given: frozenset) -> None:
+        code = function.__code__
+        names = code.co_varnames[: code.co_argcount]
+        keywords = code.co_varnames[code.co_argcount : code.co_argcount + code.co_kwonlyargcount]
+        optional = {*names[len(names) - len(function.__defaults__ or ()) :], *(function.__kwdefaults__ or ())}
+        self.function = function
+        self.is_async = bool(code.co_flags & base.CO_COROUTINE)
+        self.open = [name for name in names[bound:] if name not in given]
+        end = next((at for at, name in enumerate(names[bound:]) if name in given), None)
+        self.positional = self.open[:end]  # Those behind a given keyword can only be passed by name.
+        self.by_name = {*names[max(bound, code.co_posonlyargcount) :], *keywords} - given
+        self.required = [name for name in (*self.open, *keywords) if name not in optional and name not in given]
+        self.more_positional = bool(code.co_flags & base.CO_VARARGS) and end is None
+        self.more_keywords = bool(code.co_flags & base.CO_VARKEYWORDS)
+
+    def passing(self, name: str) -> str:
+        return base.BY_POSITION if name in self.positional else name
+
+    def own_shape(self) -> tuple:
+        """(payload_as, context_as) by its own parameters."""
+        payload = self.passing(self.open[0]) if self.open else base.BY_POSITION if self.more_positional else None
+        if "context" in self.by_name and self.open[:1] != ["context"]:
+            return payload, "context"
+        if self.open[1:] and (self.open[1] in self.required or self.open[1] == "context"):
+            return payload, self.passing(self.open[1])
+        return payload, None
+
+    def shape_around(self, inner_payload: str | None, inner_context: str | None) -> tuple:
+        """The same for a wrapper, given the shape of the function that it wraps."""
+        payload, context = self.own_shape()
+        if not self.open and (self.more_keywords if inner_payload else self.more_positional or inner_payload is None):
+            payload = inner_payload
+        if context is not None or inner_context is None:
+            return payload, context
+        if inner_context and self.more_keywords:
+            return payload, inner_context
+        if self.positional[1:]:
+            fits = inner_context == base.BY_POSITION or is_context_name(self.positional[1])
+        else:
+            fits = self.more_positional and payload == base.BY_POSITION
+        return payload, base.BY_POSITION if fits else None
+
+    def missing(self, shape: tuple) -> list:
+        """The required parameters that a call of that shape leaves without a value."""
+        filled = {*self.positional[: shape.count(base.BY_POSITION)], *shape}
+        return [name for name in self.required if name not in filled]
+
+
+def is_context_name(name: str) -> bool:
+    return name == "c" or name.startswith("_") or "context" in name.lower() or "ctx" in name.lower()
+
+
+def layers_of(target: object) -> list:
+    """The Python functions of a callable, outermost first."""
+    layers, bound, given = [], 0, frozenset()
+    for _ in range(LAYERS_MAX):
+        if isinstance(target, types.MethodType):
+            target, bound = target.__func__, bound + 1
+        elif isinstance(target, functools.partial):
+            target, bound, given = target.func, bound + len(target.args), given | set(target.keywords)
+        elif target is None or isinstance(target, type):
+            break
+        else:
+            call = getattr(type(target), "__call__", None)
+            if isinstance(call, types.FunctionType):
+                if not hasattr(target, "__wrapped__"):
+                    target, bound = call, bound + 1
+                    continue
+                layers.append(Layer(call, bound + 1, given))
+            elif isinstance(getattr(target, "__code__", None), types.CodeType):
+                layers.append(Layer(target, bound, given))
+            target = getattr(target, "__wrapped__", None)
+    return layers
+
+
+def runs_a_loop(function: types.FunctionType, wrapped: set, depth: int = 0) -> bool:
+    """Whether a synchronous wrapper, or a helper of it, waits for a coroutine itself. It must not run on an event loop then."""
+    names, codes = set(), [function.__code__]
+    for code in codes:
+        names.update(code.co_names)
+        codes += [const for const in code.co_consts if isinstance(const, types.CodeType)]
+    values = [function.__globals__[name] for name in names if name in function.__globals__]
+    for cell in function.__closure__ or ():
+        try:
+            values.append(cell.cell_contents)
+        except ValueError:
+            pass  # The variable has no value yet.
+    values += [vars(value).get(name) for value in values if issubclass(type(value), types.ModuleType) for name in names]
+    helpers = [value for value in values if issubclass(type(value), types.FunctionType) and value not in wrapped]
+    libraries = {name.partition(".")[0] for name in (*names, *(type(value).__module__ or "" for value in values))}
+    if names & {"run_until_complete", "run_coroutine_threadsafe", "AsyncToSync"} or ("run" in names and libraries & LOOP_LIBRARIES):
+        return True
+    for helper in helpers:
+        if (helper.__module__ or "").partition(".")[0] in LOOP_LIBRARIES:
+            if helper.__name__ == "run":
+                return True
+        elif depth < HELPER_DEPTH_MAX and runs_a_loop(helper, wrapped, depth + 1):
+            return True
+    return False
+
+
+def is_async(layers: list) -> bool:
+    """Whether invocations share one event loop. A plain function may block, so it gets threads under an async wrapper too."""
+    if not layers or not layers[-1].is_async:
+        return False
+    wrapped = {layer.function for layer in layers}
+    first = next(at for at, layer in enumerate(layers) if layer.is_async)
+    return not any(runs_a_loop(outer.function, wrapped) for outer in layers[:first])
+
+
+def wants_bytes(layers: list, shape: tuple) -> bool:
+    """functools.wraps replaces a wrapper's annotations, so the innermost function's count if its arguments suit the wrapper."""
+    named = [layer for layer in layers if layer.open]
+    if not named:
+        return False
+    inner = named[-1].own_shape()
+    same = [how is None for how in inner] == [how is None for how in shape]
+    layer = named[-1] if same or (inner[1] is None and not named[0].missing(inner)) else named[0]
+    return base.is_bytes(getattr(layer.function, "__annotations__", {}).get(layer.open[0]))
+
+
+def check(name: str, layers: list, shape: tuple) -> str:
+    """Raises TypeError if no call can succeed. Returns a warning if the signature is probably a mistake, else ""."""
+    layer = next((layer for layer in layers if layer.open or not layer.more_positional), layers[-1])
+    if layer.open[:3] == ["scope", "receive", "send"]:
+        problem = f"{name} is an ASGI application; {EXPECTED}"
+    elif layer.open[:2] == ["environ", "start_response"]:
+        problem = f"{name} is a WSGI application; {EXPECTED}"
+    elif missing := layer.missing(shape):
+        problem = f"{name} has no value for {', '.join(missing)}; {EXPECTED}"
+    elif layer.open[1:] and layer.open[1] in layer.required and not is_context_name(layer.open[1]):
+        return f"the parameter {layer.open[1]} of {name} gets the context; the whole input is in {layer.open[0]}"
+    else:
+        return ""
+    if layer is layers[0]:
+        raise TypeError(problem)
+    return f"unless a decorator supplies the arguments, {problem}"
+
+
+def read(handler: object, name: str) -> None:
+    """Sets the fields of a Handler that say how to call its function."""
+    layers = layers_of(handler.function)
+    if layers[1:] and layers[-1].positional[:1] == ["self"]:  # A decorator holds the instance.
+        layers[-1] = Layer(layers[-1].function, 1, frozenset())
+    shape = layers[-1].own_shape() if layers else (base.BY_POSITION, None)
+    for layer in reversed(layers[:-1]):
+        shape = layer.shape_around(*shape)
+    handler.payload_as, handler.context_as = shape
+    handler.is_async = is_async(layers)
+    handler.wants_bytes = wants_bytes(layers, shape)
+    if layers and (warning := check(name, layers, shape)):
+        base.log(warning)
+        handler.warning = f"\n  {warning}"
+
+
+# ==== result
+"""Results that are more than JSON's own types. A value is encoded exactly, or the error names its place in the result."""
+
+import json
+import math
+import os
+import sys
+from collections import abc
+
+PLACE_KEY_CHARS_MAX = 60
+
+
+class Unfit(Exception):
+    """A value that JSON cannot hold. The text continues a sentence that begins with the value's place."""
+
+
+def is_a(value: object, module: str, *names: str) -> bool:
+    """isinstance without an import: no value is of a module that is not loaded."""
+    kinds = (getattr(sys.modules.get(module), name, None) for name in names)
+    return any(isinstance(kind, type) and isinstance(value, kind) for kind in kinds)
+
+
+def duration(value: object) -> str:
+    """A timedelta as ISO 8601 writes it."""
+    size = abs(value)
+    fraction = f".{size.microseconds:06}".rstrip("0") if size.microseconds else ""
+    return f"{'-' if value.days < 0 else ''}PT{size.days * 86400 + size.seconds}{fraction}S"
+
+
+def from_numpy(value: object) -> object:
+    kind = value.dtype.kind
+    if kind not in "MmV" and (kind != "f" or value.dtype.itemsize <= 8):
+        return value.tolist()
+    # For the other kinds, tolist() loses units, field names or digits.
+    if value.ndim > 0:
+        return list(value)
+    if value.dtype.names:
+        return {name: value[name] for name in value.dtype.names}
+    if value != value:
+        raise Unfit(f"is {value}, which JSON cannot hold; use None")
+    if kind == "M":
+        return str(value)
+    if kind == "m" and is_a(value.item(), "datetime", "timedelta"):
+        return value.item()
+    if kind == "f" and float(value) == value:
+        return float(value)
+    raise Unfit(f"has the type {value.dtype}, which JSON cannot hold exactly")
+
+
+def convert(value: object) -> object:
+    """Takes one step from a value that json does not know to a value that it knows."""
+    if is_a(value, "numpy", "ndarray", "generic"):
+        return from_numpy(value)
+    if is_a(value, "enum", "Enum"):
+        return value.value
+    if is_a(value, "datetime", "date", "time", "timedelta"):
+        if value != value:
+            raise Unfit(f"is {value}, which JSON cannot hold; use None")
+        return value.isoformat() if hasattr(value, "isoformat") else duration(value)
+    if (
+        is_a(value, "decimal", "Decimal")  # As a number, most readers would round it.
+        or is_a(value, "uuid", "UUID")
+        or is_a(value, "fractions", "Fraction")
+        or is_a(value, "ipaddress", "IPv4Address", "IPv6Address", "IPv4Network", "IPv6Network")
+        or is_a(value, "bson", "ObjectId")
+    ):
+        return str(value)
+    if isinstance(value, os.PathLike):
+        return os.fspath(value)
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        raise Unfit("is bytes, which can only be the whole result; decode it, or encode it with base64")
+    if hasattr(type(value), "__dataclass_fields__"):
+        return {field.name: getattr(value, field.name) for field in sys.modules["dataclasses"].fields(value)}
+    if hasattr(type(value), "__attrs_attrs__"):
+        return {field.name: getattr(value, field.name) for field in value.__attrs_attrs__}
+    if is_a(value, "pydantic.main", "BaseModel"):
+        return value.model_dump(mode="json") if hasattr(value, "model_dump") else value.dict()
+    if is_a(value, "types", "SimpleNamespace"):
+        return vars(value)
+    if is_a(value, "pandas", "DataFrame") or (is_a(value, "pandas", "Series") and list(value.index) != list(range(len(value)))):
+        raise Unfit(f"is a {type(value).__name__} with labels; choose a layout with to_dict()")
+    if hasattr(type(value), "tolist"):
+        return value.tolist()
+    return from_collection(value)
+
+
+def from_collection(value: object) -> object:
+    if isinstance(value, abc.Mapping):
+        return dict(value)
+    if isinstance(value, abc.Set) and not isinstance(value, abc.MappingView):
+        try:
+            return sorted(value)
+        except TypeError:
+            return sorted(value, key=repr)
+    if is_a(value, "collections", "UserString"):
+        return str(value)
+    if isinstance(value, (abc.Sequence, abc.MappingView)):
+        if len(value) > base.FRAME_BYTES_MAX:
+            raise Unfit(f"has {len(value)} items, which is over the limit of an output")
+        return list(value)
+    advice = "; return a list" if isinstance(value, (abc.Iterator, abc.AsyncIterator)) else ""
+    raise Unfit(f"has the type {type(value).__qualname__}{advice}")
+
+
+def check_keys(text: str) -> None:
+    """Raises if an object of that JSON has a key twice, as {1: ..., "1": ...} has. Readers would drop a value."""
+
+    def check(pairs: list) -> None:
+        if len(dict(pairs)) < len(pairs):
+            raise Unfit("has a key twice")
+
+    json.loads(text, object_pairs_hook=check)
+
+
+class Walk:
+    """Converts a whole result, keys too. After an exception, `place` leads to the value that caused it."""
+
+    def __init__(self) -> None:
+        self.place = []
+        self.around = set()  # ids of the values that contain the current one
+
+    def plain(self, value: object) -> object:
+        if isinstance(value, str):
+            value.encode("utf-8")
+        elif isinstance(value, float):
+            if not math.isfinite(value):
+                raise Unfit(f"is {float(value)}, which JSON cannot hold; use None")
+        elif isinstance(value, int):
+            int.__repr__(value)  # Python limits the number of digits.
+        elif value is not None:
+            if id(value) in self.around:
+                raise Unfit("contains itself")
+            self.around.add(id(value))
+            inside = self.inside(value)
+            self.around.remove(id(value))
+            return inside
+        return value
+
+    def inside(self, value: object) -> object:
+        if isinstance(value, (list, tuple)):
+            return [self.at(index, item) for index, item in enumerate(value)]
+        if not isinstance(value, dict):
+            return self.plain(convert(value))
+        out = {}
+        for key, item in value.items():
+            text = self.key(key)
+            if text in out:
+                raise Unfit(f"has two keys that are both {json.dumps(text[:PLACE_KEY_CHARS_MAX])} in JSON")
+            out[text] = self.at(key, item)
+        return out
+
+    def key(self, key: object) -> str:
+        try:
+            text = Walk().plain(key)
+        except Unfit as error:
+            raise Unfit(f"has a key that {error}") from None
+        if isinstance(text, (list, dict)):
+            raise Unfit(f"has a key of the type {type(key).__qualname__}; JSON's keys are strings")
+        return text if isinstance(text, str) else json.dumps(text)
+
+    def at(self, key: object, value: object) -> object:
+        self.place.append(key)
+        value = self.plain(value)
+        self.place.pop()
+        return value
+
+
+def encode(value: object) -> bytes:
+    """The slow way, after json has failed. ValueError names the place."""
+    walk = Walk()
+    try:
+        return base.ENCODER.encode(walk.plain(value)).encode("utf-8")
+    except RecursionError:
+        raise ValueError("result is nested too deeply") from None
+    except Exception as error:
+        place = "".join(f"[{repr(key)[:PLACE_KEY_CHARS_MAX]}]" for key in walk.place)
+        why = error if isinstance(error, Unfit) else f"cannot be encoded: {type(error).__name__}: {error}"
+        raise ValueError(f"result{place} {why}") from None
