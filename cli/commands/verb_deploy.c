@@ -47,6 +47,8 @@ static int plan(struct deployment *d)
         const struct record *now = known(&answer, d->spec.name);
         struct status s = index_check(d, now, &msg);
         code = status_is_ok(s) ? deploy_plan(d, now) : cli_fail(s, msg.text);
+        (void)fflush(stdout);
+        deployment_warn_of_overrides(d);
     }
     arena_close(&a);
     return code;
@@ -73,6 +75,7 @@ static int deploy(struct deployment *d)
                      d->revision, d->index);
     }
     (void)fflush(stdout);
+    deployment_warn_of_overrides(d);
     return d->cli->options.at_once != 0 ? CLI_DONE
                                         : start_wait(d->client, d->spec.name, d->revision);
 }

@@ -171,6 +171,20 @@ static struct records query(const struct deployment *d, const char *what, const 
                : (struct records){.code = STATUS_UNAVAILABLE};
 }
 
+void deployment_warn_of_overrides(const struct deployment *d)
+{
+    struct arena a = {0};
+    const struct records r = query(d, "function", d->spec.name, &a);
+    const char *overrides = r.rows_count > 0 ? record_value(&r.rows[0], "scale_overrides") : "";
+    if (overrides[0] != '\0') {
+        (void)fprintf(stderr,
+                      "skep: warning: overrides are in effect: %s; to remove them, run skep "
+                      "function scale %s --reset\n",
+                      overrides, d->spec.name);
+    }
+    arena_close(&a);
+}
+
 bool deployment_cluster_is_older(const struct deployment *d, uint32_t version)
 {
     if (client_leader_reads(d->client) < version) {

@@ -35,6 +35,8 @@ bool deployment_send(struct deployment *d, uint64_t check_index, int *code);
 void deployment_close(struct deployment *d);
 
 bool deployment_cluster_is_older(const struct deployment *d, uint32_t version);
+/* Warns if `skep function scale` overrides values of the manifest. */
+void deployment_warn_of_overrides(const struct deployment *d);
 /* True if the leader says that a secret of the function, or its version, does not exist. name gets
  * the secret's name with its namespace. */
 bool deployment_lacks_secret(const struct deployment *d, const struct secret_use *use,

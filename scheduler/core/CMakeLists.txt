@@ -64,6 +64,7 @@ skep_library(scheduler_core
     query/query_nodes.c
     query/query_placement.c
     query/query_recent.c
+    query/query_scale.c
     query/query_secrets.c
     query/query_snapshots.c
     query/query_why.c

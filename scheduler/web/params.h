@@ -37,6 +37,10 @@ enum param {
     PARAM_AT_MS,
     PARAM_DEADLINE_MS,
     PARAM_TTL_MS,
+    PARAM_MIN,
+    PARAM_MAX,
+    PARAM_BUFFER,
+    PARAM_FOR_MS,
     PARAM_KEY, /* headers from here on */
     PARAM_IF_MATCH,
     PARAM_IF_NONE_MATCH,

@@ -14,6 +14,8 @@ void serve_list(struct exchange *x);
 void serve_sorted(struct exchange *x);
 void serve_invocations(struct exchange *x);
 void serve_action(struct exchange *x);
+void serve_scale(struct exchange *x);
+void serve_scale_reset(struct exchange *x);
 
 /* serve_work.c */
 void serve_call(struct exchange *x);

@@ -2,6 +2,7 @@
 #include "scheduler/web/etags.h"
 #include "scheduler/web/serve.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -369,4 +370,37 @@ void serve_action(struct exchange *x)
     const struct message m = {.type = MESSAGE_QUERY,
                               .query = {.what = "function", .name = x->name.text}};
     exchange_ask(x, &m, on_conditions);
+}
+
+static void scale_send(struct exchange *x, struct pair *args, size_t count)
+{
+    const struct message m = {
+        .type = MESSAGE_ADMIN,
+        .admin = {
+            .action = x->route->what, .name = x->name.text, .args = args, .args_count = count}};
+    exchange_ask(x, &m, on_action);
+}
+
+void serve_scale(struct exchange *x)
+{
+    enum { ARGS_MAX = PARAM_FOR_MS - PARAM_MIN + 1 };
+    struct pair args[ARGS_MAX];
+    char values[ARGS_MAX][24];
+    size_t count = 0;
+    for (enum param i = PARAM_MIN; i <= PARAM_FOR_MS; i++) {
+        if ((x->params.given & 1U << i) != 0) {
+            const bool time = i == PARAM_FOR_MS;
+            (void)snprintf(values[count], sizeof values[count], "%" PRIu64 "%s",
+                           x->params.numbers[i], time ? "ms" : "");
+            args[count] =
+                (struct pair){.key = time ? "for" : param_rows[i].name, .value = values[count]};
+            count++;
+        }
+    }
+    scale_send(x, args, count);
+}
+
+void serve_scale_reset(struct exchange *x)
+{
+    scale_send(x, &(struct pair){.key = "reset", .value = "true"}, 1);
 }

@@ -23,8 +23,10 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "index instances ready starting queued durable_queued durable_running dead "
                   "serving"},
     [SHAPE_FUNCTION_WHOLE] = {.name = "FunctionWhole", .base = SHAPE_FUNCTION,
-        TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout?",
-        NUMBERS = "failed_starts? package_bytes", .manifest_keys = true},
+        TEXTS = "start? start_why? failed_revision? failed_why? serving_revision? rollout? "
+                "scale_overrides?",
+        NUMBERS = "failed_starts? package_bytes effective_min? effective_max? effective_buffer?",
+        .manifest_keys = true},
     [SHAPE_REVISION] = {.name = "Revision", .states = "unknown untried failed served",
         TEXTS = "revision state?", NUMBERS = "index time_ms",
         BOOLS = "current rolled_back? rollback_target?"},

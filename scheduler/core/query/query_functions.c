@@ -107,6 +107,7 @@ struct status ask_function(const struct core *c, const struct query *q, struct t
     const struct function_spec *s = &catalog_current(f)->spec;
     function_row(c, t, f);
     put_start(c, t, f->name);
+    put_scale_bounds(c, t, f);
     put_number(t, "package_bytes", s->package_bytes);
     struct buffer text = {0};
     struct status shown = put_keys(t, s, &text);

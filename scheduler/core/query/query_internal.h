@@ -40,4 +40,9 @@ void why_limits(const struct core *c, const struct function_state *f, const char
 /* Adds a row if nodes have refused or quarantined the snapshot of that function. */
 void why_no_snapshot(const struct core *c, const char *function, struct table *t);
 
+/* query_scale.c */
+void put_scale_bounds(const struct core *c, struct table *t, const struct catalog_function *f);
+void why_scale_overrides(const struct core *c, const char *function, const char *subject,
+                         struct table *t);
+
 #endif

@@ -128,6 +128,7 @@ void why_limits(const struct core *c, const struct function_state *f, const char
     const struct job *j = status_is_ok(id_parse(subject, INVOCATION_PREFIX, &id, NULL))
                               ? jobs_find(&c->catalog.jobs, id)
                               : NULL;
+    why_scale_overrides(c, f->name, subject, t);
     if (f->queued + f->jobs->waiting > 0 &&
         f->slots >= (uint64_t)spec->scale_max * spec->concurrency) {
         say(&r, "scaling.max (%u) holds back the work of %s: all %u slots are busy",

@@ -119,6 +119,14 @@ class WebTest(WebCase):
         self.assertEqual([api.ok("GET", f"/invocations/{i}/result?wait_ms=30000")["state"] for i in ids], ["done", "done"])
         self.assertEqual(api.ok("GET", f"{path}/revisions")["items"], self.cluster.rows("function", "history", name))
 
+        api.ok("POST", f"{path}/scale?max=7&buffer=0&for_ms=3600000")
+        self.cluster.skep("function", "scale", name, "--min", "0")
+        self.assertRegex(api.ok("GET", path)["scale_overrides"], r"^min 0 \(manifest 0\), max 7 \(manifest \d+, ends in \w+\), buffer 0")
+        self.assertEqual(api.ok("GET", path)["effective_max"], 7)
+        self.refused(400, "INVALID", "more than max", "POST", f"{path}/scale?min=8")
+        api.ok("DELETE", f"{path}/scale")
+        self.assertNotIn("scale_overrides", api.ok("GET", path))
+
         before, tag = api.ok("GET", path)["revision"], api.ask("GET", f"/api/v1{path}").headers["ETag"]
         change = api.ok("POST", f"{path}/rollback", If_Match=tag)
         index = change["index"]
