@@ -474,6 +474,7 @@ static void tick_maker(struct agent *a)
 {
     if (a->maker != NULL) {
         snapshot_maker_look(a->maker);
+        snapshots_tick(a->snapshots);
     }
 }
 

@@ -368,6 +368,17 @@ static void snapshot_order_take(struct agent *a, uint64_t peer, const struct mes
     }
 }
 
+static void snapshot_keep_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (a->snapshots == NULL || !is_leaders(a, peer, m)) {
+        return;
+    }
+    snapshots_keep(a->snapshots, &m->snapshot_keep);
+    if (a->standbys != NULL) {
+        standbys_keep(a->standbys, &m->snapshot_keep);
+    }
+}
+
 static void core_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     agent_core_receive(a->core, agent_now_us(), peer, m);
@@ -426,6 +437,7 @@ static const struct route {
     {MESSAGE_AGENT_SECRETS, secrets_take},
     {MESSAGE_SECRETS_UPDATE, secrets_update_take},
     {MESSAGE_SNAPSHOT_ORDER, snapshot_order_take},
+    {MESSAGE_SNAPSHOT_KEEP, snapshot_keep_take},
     {MESSAGE_RETENTION_CHECK, retention_check_take},
     {MESSAGE_METRICS_QUERY, metrics_answer},
     {MESSAGE_LEAD, lead_take},

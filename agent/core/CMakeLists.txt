@@ -6,6 +6,8 @@ skep_library(agent_core
     attempts.c
     gpus.c
     instances.c
+    keep_plan.c
+    snapshot_cache.c
     start_line.c
     core_results.c
   LINK skep_message)

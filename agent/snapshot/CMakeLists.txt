@@ -8,7 +8,8 @@ skep_library(agent_snapshot
   SOURCES
     snapshot_work.c
     snapshots.c
+    snapshots_cache.c
     snapshots_hooks.c
     snapshots_look.c
     snapshots_report.c
-  LINK agent_cell agent_snapshot_node agent_snapshot_store snapshot_state skep_function skep_proto PkgConfig::libuv)
+  LINK agent_cell agent_core agent_snapshot_node agent_snapshot_store snapshot_state skep_function skep_proto PkgConfig::libuv)

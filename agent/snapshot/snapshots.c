@@ -51,24 +51,28 @@ static struct entry *entry_new(struct snapshots *t, const struct digest *revisio
     return e;
 }
 
-static void files_close(struct entry *e)
+void snapshots_files_close(struct entry *e)
 {
     cleanup_close(&e->files.state_fd);
     cleanup_close(&e->files.memory_fd);
     e->files = (struct cell_restore){-1, -1};
-    e->cached_bytes = 0;
+    snapshot_cache_remove(&e->table->cache, &e->cached);
 }
 
-static bool entry_is_open(const struct entry *e)
+static void files_take(struct entry *e, struct cell_restore files)
 {
-    return e->files.memory_fd >= 0;
+    struct stat st;
+    e->files = files;
+    e->closed = false;
+    snapshot_cache_add(&e->table->cache, &e->cached, e, e->function.text,
+                       fstat(files.memory_fd, &st) == 0 ? (uint64_t)st.st_blocks * BLOCK_BYTES : 0);
 }
 
 static void entry_free(struct entry *e)
 {
     CHECK(e->works == 0);
     CHECK(e->waits == NULL);
-    files_close(e);
+    snapshots_files_close(e);
     HASH_DEL(e->table->entries, e);
     mem_free(e);
 }
@@ -86,7 +90,7 @@ void snapshots_free(struct snapshots *t)
     mem_free(t);
 }
 
-static void state_set(struct entry *e, uint32_t state, const char *why)
+void snapshots_state_set(struct entry *e, uint32_t state, const char *why)
 {
     e->state = state;
     (void)snprintf(e->why, sizeof e->why, "%s", why);
@@ -153,8 +157,7 @@ static struct status work_start(struct entry *e, const struct snapshot_work *how
     return status_ok();
 }
 
-/* Begins to read it from the disk; false when that is not possible now. */
-static bool open_begin(struct entry *e)
+bool snapshots_open_begin(struct entry *e)
 {
     const struct snapshot_work w = {
         .kind = WORK_GET, .name = e->name, .key = e->key, .files = {-1, -1}};
@@ -179,8 +182,6 @@ static void stored_look(struct entry *e)
         e->stored_bytes = info.stored_bytes;
     }
 }
-
-static void cache_trim(struct snapshots *t, const struct entry *keep);
 
 /* It is on the disk. */
 static void stored(struct entry *e, const struct digest *name)
@@ -211,20 +212,17 @@ static void put_done(struct entry *e, struct snapshot_work *w)
         snapshots_stale(e->table, &e->revision, w->msg.text);
         e->table->look_ms = 0;
     }
-    cache_trim(e->table, NULL); /* It had to stay open until now. */
+    snapshots_trim(e->table, NULL); /* It had to stay open until now. */
 }
 
 static void get_done(struct entry *e, struct snapshot_work *w)
 {
     e->opening = false;
     if (status_is_ok(w->status) && e->state == SNAPSHOT_OFFERED && !entry_is_open(e)) {
-        struct stat st;
-        e->files = w->files;
+        files_take(e, w->files);
         e->touched = w->touched;
-        e->cached_bytes =
-            fstat(w->files.memory_fd, &st) == 0 ? (uint64_t)st.st_blocks * BLOCK_BYTES : 0;
         e->table->changed = true;
-        cache_trim(e->table, e);
+        snapshots_trim(e->table, e);
     } else if (status_is_ok(w->status)) {
         cleanup_close(&w->files.state_fd);
         cleanup_close(&w->files.memory_fd);
@@ -236,7 +234,7 @@ static void get_done(struct entry *e, struct snapshot_work *w)
             e->refused_ms = now_ms();
         } else if (w->status.code == STATUS_NOT_FOUND) {
             e->name = (struct digest){{0}};
-            state_set(e, 0, "it was evicted from the disk by other snapshots");
+            snapshots_state_set(e, 0, "it was evicted from the disk by other snapshots");
         } else {
             snapshots_failed(e->table, &e->revision, w->msg.text);
         }
@@ -289,34 +287,6 @@ static void on_work_done(uv_work_t *work, int status)
 
 /* ---- What is open ---- */
 
-/* Closes those that were not used for longest. One that is not on the disk is gone then. */
-static void cache_trim(struct snapshots *t, const struct entry *keep)
-{
-    uint64_t bytes = 0;
-    struct entry *e;
-    struct entry *next;
-    HASH_ITER(hh, t->entries, e, next) {
-        bytes += e->cached_bytes;
-    }
-    HASH_ITER(hh, t->entries, e, next) {
-        if (bytes <= t->config.memory_bytes_max) {
-            return;
-        }
-        if (e == keep || !entry_is_open(e) || e->works > 0) {
-            continue;
-        }
-        bytes -= e->cached_bytes;
-        files_close(e);
-        t->changed = true;
-        t->config.gone(t->config.gone_data,
-                       &e->revision); /* Those that wait map the same memory. */
-        if (digest_is_zero(&e->name)) {
-            state_set(e, 0,
-                      "it was evicted from memory by other snapshots, and was not on the disk");
-        }
-    }
-}
-
 static struct status files_share(const struct entry *e, struct cell_restore *out)
 {
     AUTO_CLOSE int state_fd = fcntl(e->files.state_fd, F_DUPFD_CLOEXEC, 0);
@@ -333,6 +303,8 @@ static void used(struct entry *e)
 {
     struct snapshots *t = e->table;
     e->uses++;
+    e->plan = (struct keep_plan){.given = false};
+    snapshot_cache_use(&t->cache, &e->cached);
     e->used_ms = now_ms();
     HASH_DEL(t->entries, e);
     HASH_ADD(hh, t->entries, revision, sizeof e->revision, e);
@@ -376,7 +348,7 @@ enum snapshot_answer snapshots_get(struct snapshots *t, const struct digest *rev
         (void)snprintf(why, SNAPSHOT_TEXT_BYTES, "there was no memory to open its snapshot");
         return SNAPSHOT_ANSWER_COLD;
     }
-    if (!open_begin(e)) {
+    if (!snapshots_open_begin(e)) {
         (void)snprintf(why, SNAPSHOT_TEXT_BYTES, "its snapshot cannot be opened");
         return SNAPSHOT_ANSWER_COLD;
     }
@@ -401,8 +373,8 @@ bool snapshots_share(struct snapshots *t, const struct digest *revision, struct 
     if (entry_is_open(e)) {
         return status_is_ok(files_share(e, files));
     }
-    if (now_ms() >= e->refused_ms + SNAPSHOT_REFUSED_MS) {
-        (void)open_begin(e);
+    if (!e->closed && now_ms() >= e->refused_ms + SNAPSHOT_REFUSED_MS) {
+        (void)snapshots_open_begin(e);
     }
     return false;
 }
@@ -450,8 +422,8 @@ void snapshots_stale(struct snapshots *t, const struct digest *revision, const c
 {
     struct entry *e = snapshots_find(t, revision);
     if (e != NULL && e->state == SNAPSHOT_OFFERED) {
-        files_close(e);
-        state_set(e, SNAPSHOT_STALE, why);
+        snapshots_files_close(e);
+        snapshots_state_set(e, SNAPSHOT_STALE, why);
         t->config.gone(t->config.gone_data, revision);
     }
 }
@@ -488,9 +460,9 @@ void snapshots_failed(struct snapshots *t, const struct digest *revision, const 
     quote_erase(plain, sizeof plain);
     LOG_WARN("a snapshot is in quarantine", LOG_STR("function", e->function.text),
              LOG_STR("why", plain));
-    state_set(e, SNAPSHOT_QUARANTINED, reason);
+    snapshots_state_set(e, SNAPSHOT_QUARANTINED, reason);
     again_later(e);
-    files_close(e);
+    snapshots_files_close(e);
     t->config.gone(t->config.gone_data, revision);
     if (t->store != NULL && !digest_is_zero(&e->name)) {
         struct snapshot_work w = {.kind = WORK_QUARANTINE, .name = e->name, .files = {-1, -1}};
@@ -546,7 +518,7 @@ struct status snapshots_making(struct snapshots *t, const struct start *s, const
     e->hook_failures = 0;
     e->renew = false;
     if (e->state != SNAPSHOT_OFFERED) {
-        state_set(e, SNAPSHOT_MAKING, how);
+        snapshots_state_set(e, SNAPSHOT_MAKING, how);
     }
     return status_ok();
 }
@@ -561,7 +533,7 @@ void snapshots_not_made(struct snapshots *t, const struct digest *revision, bool
     e->making = false;
     again_later(e);
     if (e->state == SNAPSHOT_MAKING) {
-        state_set(e, refused ? SNAPSHOT_REFUSED : SNAPSHOT_QUARANTINED, why);
+        snapshots_state_set(e, refused ? SNAPSHOT_REFUSED : SNAPSHOT_QUARANTINED, why);
     }
 }
 
@@ -622,20 +594,19 @@ struct status snapshots_put(struct snapshots *t, const struct start *s, const ch
         disk_forget(e, &e->name);
         e->name = (struct digest){{0}};
     }
-    files_close(e);
+    snapshots_files_close(e);
     e->touched = spec_is_gvisors(s->spec);
-    e->files = *files;
+    files_take(e, *files);
     *files = (struct cell_restore){-1, -1};
     e->making = false;
     e->tries = 0;
     e->again_ms = 0;
     e->made_ms = now_ms();
     e->memory_bytes = (uint64_t)st.st_size;
-    e->cached_bytes = (uint64_t)st.st_blocks * BLOCK_BYTES;
-    state_set(e, SNAPSHOT_OFFERED, "");
+    snapshots_state_set(e, SNAPSHOT_OFFERED, "");
     t->config.gone(t->config.gone_data, &e->revision);
     t->made++;
-    cache_trim(t, e);
+    snapshots_trim(t, e);
     if (still_fits(e)) {
         disk_put(e);
     }
@@ -691,11 +662,11 @@ bool snapshots_fetched(struct snapshots *t, const struct digest *revision,
     }
     info_take(e, &info);
     e->making = false;
-    state_set(e, SNAPSHOT_OFFERED, "");
+    snapshots_state_set(e, SNAPSHOT_OFFERED, "");
     if (!still_fits(e)) {
         return false;
     }
-    (void)open_begin(e);
+    (void)snapshots_open_begin(e);
     return true;
 }
 
@@ -704,7 +675,7 @@ void snapshots_not_fetched(struct snapshots *t, const struct digest *revision, c
     struct entry *e = snapshots_find(t, revision);
     if (e != NULL) {
         e->making = false;
-        state_set(e, 0, why);
+        snapshots_state_set(e, 0, why);
     }
 }
 
@@ -716,9 +687,9 @@ static struct status delete_one(struct entry *e)
         return status_of(STATUS_CONFLICT);
     }
     struct digest name = e->name;
-    files_close(e);
+    snapshots_files_close(e);
     e->name = (struct digest){{0}};
-    state_set(e, 0, "it was deleted");
+    snapshots_state_set(e, 0, "it was deleted");
     e->table->config.gone(e->table->config.gone_data, &e->revision);
     disk_forget(e, &name);
     return status_ok();
@@ -771,10 +742,10 @@ static void entry_adopt(struct snapshots *t, const struct snapshot_info *info)
     }
     info_take(e, info);
     if (info->offer == SNAPSHOT_STORE_QUARANTINED) {
-        state_set(e, SNAPSHOT_QUARANTINED, info->reason);
+        snapshots_state_set(e, SNAPSHOT_QUARANTINED, info->reason);
         e->tries = 1; /* What other nodes have may be the same. */
     } else {
-        state_set(e, SNAPSHOT_OFFERED, "");
+        snapshots_state_set(e, SNAPSHOT_OFFERED, "");
         (void)still_fits(e);
     }
 }
@@ -901,6 +872,7 @@ struct status snapshots_open(struct snapshots **out, const struct snapshots_conf
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     t->config = *config;
+    t->cache.bytes_max = config->memory_bytes_max;
     t->opened_ms = uv_now(config->loop);
     t->known = !config->look_later;
     struct status s = t->known ? snapshot_node_key(config->runners, config->root, &t->node_key, msg)

@@ -5,8 +5,9 @@
  *                    -> REFUSED    OFFERED -> STALE, when the node has changed
  *
  * An offered one lies sealed on the disk (agent/snapshot/store/store.h) and, from its first use on,
- * open in two memory files, from which all instances of the revision map their memory. Open ones
- * that were not used for longest are closed when all together are over memory_bytes_max.
+ * open in two memory files, from which all instances of the revision map their memory. It is closed
+ * when the leader's plan says so, or when all together are over memory_bytes_max
+ * (agent/core/snapshot_cache.h).
  *
  * Thread: the loop's; callbacks come from the loop. What blocks runs on libuv's thread pool. */
 #ifndef AGENT_SNAPSHOT_SNAPSHOTS_H
@@ -88,6 +89,11 @@ void snapshots_expire_reasons(struct snapshots *t, uint64_t age_ms);
 /* Whether the first look is over: before, nothing can be made. */
 bool snapshots_known(const struct snapshots *t);
 
+/* Takes the leader's plan for when the snapshot is open. */
+void snapshots_keep(struct snapshots *t, const struct snapshot_keep *m);
+/* Opens and closes snapshots by their plans. Call it every second or so. */
+void snapshots_tick(struct snapshots *t);
+
 /* A start that waits for a snapshot to be opened. Stays in place until `done` is called, or until
  * snapshots_forget. */
 struct snapshot_wait {
@@ -111,7 +117,7 @@ void snapshots_forget(struct snapshots *t, const struct digest *revision,
                       struct snapshot_wait *wait);
 
 /* Shares the files of an open snapshot; the caller closes them, and no use is counted. False: there
- * is no snapshot, or it is only now being opened: ask again later. */
+ * is no snapshot, it has been closed, or it is only now being opened: ask again later. */
 bool snapshots_share(struct snapshots *t, const struct digest *revision,
                      struct cell_restore *files);
 /* Counts a use that snapshots_get did not see. */
@@ -206,7 +212,7 @@ void snapshots_order_take(struct snapshots *t, uint64_t peer, const struct messa
 struct snapshots_stats {
     uint64_t offered, refused, quarantined;
     uint64_t cached_bytes, stored_bytes;
-    uint64_t made, failed; /* since the start */
+    uint64_t made, failed, opened_by_plan, closed_by_plan; /* since the start */
 };
 struct snapshots_stats snapshots_stats(const struct snapshots *t);
 

@@ -2,6 +2,8 @@
 #ifndef AGENT_SNAPSHOT_SNAPSHOTS_INTERNAL_H
 #define AGENT_SNAPSHOT_SNAPSHOTS_INTERNAL_H
 
+#include "agent/core/keep_plan.h"
+#include "agent/core/snapshot_cache.h"
 #include "agent/snapshot/snapshots.h"
 #include "agent/snapshot/store/store.h"
 #include "common/arena.h"
@@ -33,7 +35,10 @@ struct entry {
     struct snapshot_key node; /* as it was when the making began */
     struct digest name;       /* in the store; zero: not there */
     struct cell_restore files;
-    uint64_t cached_bytes;
+    struct cached_snapshot cached;
+    struct keep_plan plan; /* by the loop's time; the next use ends it */
+    bool in_window;        /* of the plan, at the last look */
+    bool closed;           /* by the limit or the plan: no standby instance opens it again */
     uint64_t memory_bytes, stored_bytes, made_ms, used_ms, uses;
     bool opening;
     bool touched;        /* its working set is known, being read, or none: runsc reads all */
@@ -58,14 +63,20 @@ struct snapshots {
     bool looking;
     uint64_t look_ms; /* of the loop: no other one before */
     struct entry *entries;
+    struct snapshot_cache cache;
     struct arena arena; /* of the inventory */
     struct snapshot_inventory inventory;
     bool changed;
     bool closing;
     atomic_bool cancel;
     unsigned works;
-    uint64_t made, failed;
+    uint64_t made, failed, opened_by_plan, closed_by_plan;
 };
+
+static inline bool entry_is_open(const struct entry *e)
+{
+    return e->files.memory_fd >= 0;
+}
 
 /* ---- snapshots.c ---- */
 /* NULL: there is no entry. */
@@ -75,6 +86,15 @@ void snapshots_all_fit(struct snapshots *t);
 /* Lets those ask again that wait for this snapshot. */
 void snapshots_tell_waits(struct entry *e);
 void snapshots_free(struct snapshots *t);
+void snapshots_state_set(struct entry *e, uint32_t state, const char *why);
+/* Begins to read the snapshot from the disk; false when that is not possible now. */
+bool snapshots_open_begin(struct entry *e);
+void snapshots_files_close(struct entry *e);
+
+/* ---- snapshots_cache.c ---- */
+/* Closes snapshots other than `spared` while all are over the limit. A snapshot that is not on the
+ * disk is gone then. */
+void snapshots_trim(struct snapshots *t, const struct entry *spared);
 
 /* ---- snapshots_hooks.c ---- */
 /* Returns a digest of the values of the start's secrets. */

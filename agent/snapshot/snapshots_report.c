@@ -48,7 +48,7 @@ struct snapshot_inventory *snapshots_inventory(struct snapshots *t, bool all)
             .uses = e->uses,
         };
         r->key_count = key_pairs(&t->arena, &e->key, &r->key);
-        t->inventory.cached_bytes += e->cached_bytes;
+        t->inventory.cached_bytes += e->cached.bytes;
     }
     t->inventory.snapshots = reports;
     if (t->store != NULL) {
@@ -61,12 +61,12 @@ struct snapshot_inventory *snapshots_inventory(struct snapshots *t, bool all)
 
 struct snapshots_stats snapshots_stats(const struct snapshots *t)
 {
-    struct snapshots_stats out = {.made = t->made, .failed = t->failed};
+    struct snapshots_stats out = {.made = t->made, .failed = t->failed, .opened_by_plan = t->opened_by_plan, .closed_by_plan = t->closed_by_plan};
     for (const struct entry *e = t->entries; e != NULL; e = e->hh.next) {
         out.offered += t->known && e->state == SNAPSHOT_OFFERED;
         out.refused += e->state == SNAPSHOT_REFUSED;
         out.quarantined += e->state == SNAPSHOT_QUARANTINED;
-        out.cached_bytes += e->cached_bytes;
+        out.cached_bytes += e->cached.bytes;
     }
     if (t->store != NULL) {
         struct snapshot_stats stats;

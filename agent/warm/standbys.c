@@ -1,5 +1,6 @@
 #include "agent/warm/standbys.h"
 
+#include "agent/core/keep_plan.h"
 #include "common/arena.h"
 #include "common/check.h"
 #include "common/cleanup.h"
@@ -20,6 +21,7 @@ struct wish {
     uint32_t made;      /* that nobody has taken */
     uint32_t lost;      /* that ended before somebody took them */
     uint64_t again_ms;  /* none is made before: those before did not last */
+    struct keep_plan plan; /* the next start ends it */
     struct wish *prev, *next;
 };
 
@@ -71,6 +73,18 @@ static struct wish *wish_new(const struct start *s)
     return w;
 }
 
+static bool is_wanted(const struct wish *w, uint64_t now)
+{
+    return w->plan.given ? keep_plan_holds(&w->plan, now) : now < w->used_ms + STANDBY_IDLE_MS;
+}
+
+/* With scaling.idle: auto, a plan comes when the last instance ends, which may be much later. */
+static bool may_be_wanted_later(const struct wish *w, uint64_t now)
+{
+    return w->plan.given ? keep_plan_next_ms(&w->plan, now) != UINT64_MAX
+                         : w->start.spec->idle_auto && now < w->used_ms + STANDBY_PLAN_WAIT_MS;
+}
+
 /* Cells share their memory with the snapshot until they write to it; one under gVisor has all of it
  * for itself. */
 static bool has_room(const struct standbys *t, const struct wish *w)
@@ -105,6 +119,9 @@ static bool refill(struct standbys *t)
         return false;
     }
     DL_FOREACH(t->wishes, w) {
+        if (!is_wanted(w, now_ms(t))) {
+            continue;
+        }
         size_t alive = instance_table_standbys(t->config.instances, &w->start.revision);
         if (alive >= w->count || now_ms(t) < w->again_ms) {
             continue;
@@ -130,12 +147,29 @@ static void trim(struct standbys *t)
     uint64_t now = now_ms(t);
     bool short_of_memory = t->config.memory_left(t->config.data) < STANDBY_MEMORY_LEFT_BYTES;
     DL_FOREACH_SAFE(t->wishes, w, next) {
-        if (short_of_memory || now >= w->used_ms + STANDBY_IDLE_MS) {
+        if (short_of_memory || (!is_wanted(w, now) && !may_be_wanted_later(w, now))) {
             wish_end(t, w);
+        } else if (!is_wanted(w, now) && w->made > 0) {
+            instance_table_end_standbys(t->config.instances, &w->start.revision);
+            w->made = 0;
         } else if (w->count > 1 && now >= w->missed_ms + STANDBY_IDLE_MS) {
             w->count--;
         }
     }
+}
+
+/* Inside a window, the snapshot may be opened at any moment. */
+static uint64_t look_in_ms(const struct standbys *t)
+{
+    const uint64_t now = now_ms(t);
+    uint64_t next_ms = now + STANDBY_LOOK_MS;
+    for (const struct wish *w = t->wishes; w != NULL; w = w->next) {
+        const uint64_t edge_ms = w->made == 0 && keep_plan_holds(&w->plan, now)
+                                     ? now + STANDBY_PLANNED_LOOK_MS
+                                     : keep_plan_next_ms(&w->plan, now);
+        next_ms = edge_ms < next_ms ? edge_ms : next_ms;
+    }
+    return next_ms - now;
 }
 
 static void on_timer(uv_timer_t *timer)
@@ -144,7 +178,7 @@ static void on_timer(uv_timer_t *timer)
     trim(t);
     bool more = refill(t);
     if (t->wishes != NULL) {
-        (void)uv_timer_start(&t->timer, on_timer, more ? STANDBY_DELAY_MS : STANDBY_LOOK_MS, 0);
+        (void)uv_timer_start(&t->timer, on_timer, more ? STANDBY_DELAY_MS : look_in_ms(t), 0);
     }
 }
 
@@ -174,9 +208,19 @@ void standbys_started(struct standbys *t, const struct start *s, bool missed)
         }
     }
     DL_PREPEND(t->wishes, w);
+    w->plan = (struct keep_plan){.given = false};
     w->used_ms = now_ms(t);
     w->missed_ms = missed ? w->used_ms : w->missed_ms;
     (void)uv_timer_start(&t->timer, on_timer, STANDBY_DELAY_MS, 0);
+}
+
+void standbys_keep(struct standbys *t, const struct snapshot_keep *m)
+{
+    struct wish *w = wish_find(t, &m->revision);
+    if (w != NULL) {
+        w->plan = keep_plan_of(m->standby, m->standby_count, now_ms(t));
+        (void)uv_timer_start(&t->timer, on_timer, STANDBY_DELAY_MS, 0);
+    }
 }
 
 struct status standbys_open(struct standbys **out, const struct standbys_config *config)

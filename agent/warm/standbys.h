@@ -3,10 +3,10 @@
  * of which function; instance_table.h makes them and hands them out.
  *
  * A function has one from its first start on, more (each_max) while starts come faster than
- * instances are made, and none once it was not started for STANDBY_IDLE_MS. Each costs the memory
- * that it has changed, 1 MB or so of a Python process, and ends when the node runs short. Under
- * gVisor each has all of its memory for itself: a function has one at most, and only where there is
- * room for it.
+ * instances are made, and none once it was not started for STANDBY_IDLE_MS. A plan of the leader
+ * replaces that time. Each costs the memory that it has changed, 1 MB or so of a Python process,
+ * and ends when the node runs short. Under gVisor each has all of its memory for itself: a function
+ * has one at most, and only where there is room for it.
  *
  * Thread: the loop's. */
 #ifndef AGENT_WARM_STANDBYS_H
@@ -22,6 +22,8 @@ enum {
     STANDBY_LOOK_MS = 5000,
     STANDBY_DOUBLINGS_MAX = 6, /* of the pause after standby instances that end too soon */
     STANDBY_IDLE_MS = 5 * 60 * 1000,
+    STANDBY_PLANNED_LOOK_MS = 500,
+    STANDBY_PLAN_WAIT_MS = 24 * 3600 * 1000,
 };
 #define STANDBY_MEMORY_LEFT_BYTES (UINT64_C(256) << 20)
 
@@ -49,5 +51,7 @@ bool standbys_take(struct standbys *t, const struct start *s);
 /* Called when an instance of that start is ready. missed: it was restored, and there was no standby
  * instance. */
 void standbys_started(struct standbys *t, const struct start *s, bool missed);
+/* Takes the leader's plan for when the revision has standby instances. */
+void standbys_keep(struct standbys *t, const struct snapshot_keep *m);
 
 #endif

@@ -542,10 +542,12 @@ static struct status agent_fill(const struct yamldoc *d, struct raw_agent *raw,
         .cells_standby = CONFIG_CELLS_STANDBY_DEFAULT,
         .image_bytes_max = CONFIG_AGENT_IMAGE_BYTES_DEFAULT,
         .snapshot_bytes_max = CONFIG_SNAPSHOT_BYTES_DEFAULT,
-        .snapshot_memory_max = CONFIG_SNAPSHOT_MEMORY_DEFAULT,
         .logs_keep_ms = CONFIG_LOGS_KEEP_MS_DEFAULT,
     };
     capacity_default(c);
+    c->snapshot_memory_max = c->memory_bytes / 4 > CONFIG_SNAPSHOT_MEMORY_DEFAULT_MIN
+                                 ? c->memory_bytes / 4
+                                 : CONFIG_SNAPSHOT_MEMORY_DEFAULT_MIN;
     network_defaults(&c->network);
     TRY(aliases_check(d, msg));
     TRY(config_texts_take(d, agent_texts, sizeof agent_texts / sizeof agent_texts[0], raw, c, msg));

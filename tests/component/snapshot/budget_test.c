@@ -68,6 +68,36 @@ static void what_was_not_used_for_longest_is_closed(void **state)
     assert_false(was_open(&b->n, 2));
 }
 
+static void keep(struct budget *b, uint64_t from_ms, uint64_t to_ms)
+{
+    struct keep_window window = {from_ms, to_ms};
+    snapshots_keep(b->n.snapshots,
+                   &(struct snapshot_keep){.revision = {{1}}, .open = &window, .open_count = 1});
+}
+
+static void a_plan_closes_a_snapshot_and_opens_it_again(void **state)
+{
+    struct budget *b = *state;
+    struct cell_restore files;
+    b->all.start.revision = (struct digest){{1}};
+    node_make(&b->n, b->memory_fd);
+    keep(b, 0, 3600000);
+    assert_true(snapshots_stats(b->n.snapshots).cached_bytes > 0);
+    keep(b, 1, 3600000);
+    assert_int_equal(snapshots_stats(b->n.snapshots).cached_bytes, 0);
+    assert_false(snapshots_share(b->n.snapshots, &b->all.start.revision, &files));
+    while (snapshots_stats(b->n.snapshots).cached_bytes == 0) {
+        uv_update_time(&b->all.loop);
+        snapshots_tick(b->n.snapshots);
+        (void)uv_run(&b->all.loop, UV_RUN_ONCE);
+    }
+    assert_int_equal(snapshots_stats(b->n.snapshots).opened_by_plan, 1);
+    keep(b, 0, 0);
+    assert_false(was_open(&b->n, 1));
+    snapshots_tick(b->n.snapshots); /* The use has ended the plan. */
+    assert_true(was_open(&b->n, 1));
+}
+
 /* The second is made while the first is on its way to the disk. */
 static void what_is_being_written_is_not_forgotten(void **state)
 {
@@ -103,6 +133,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(what_was_not_used_for_longest_is_closed, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_plan_closes_a_snapshot_and_opens_it_again, setup, teardown),
         cmocka_unit_test_setup_teardown(what_is_being_written_is_not_forgotten, setup, teardown),
         cmocka_unit_test_setup_teardown(a_restart_keeps_the_order_of_use, setup, teardown),
     };

@@ -19,6 +19,7 @@ skep_test(test_ended_logs SOURCES test_ended_logs.c LINK agent_edge skep_config)
 skep_test(test_runner_channel SOURCES test_runner_channel.c LINK agent_edge skep_config)
 skep_test(test_standbys
   SOURCES test_standbys.c ${CMAKE_SOURCE_DIR}/agent/warm/standbys.c
-  LINK skep_proto PkgConfig::libuv)
+  LINK agent_core skep_proto PkgConfig::libuv)
+skep_test(snapshot_cache_test SOURCES snapshot_cache_test.c LINK agent_core)
 skep_test(test_machine SOURCES test_machine.c LINK agent_machine)
 skep_test(image_file_test SOURCES image_file_test.c LINK agent_artifact skep_image LABELS sandbox)

@@ -149,11 +149,37 @@ static void one_that_ended_is_lost(void **state)
     assert_int_equal(f->instances.waiting[0], 0);
 }
 
+static void keep(struct fixture *f, uint64_t from_ms, uint64_t to_ms)
+{
+    struct keep_window window = {from_ms, to_ms};
+    standbys_keep(f->standbys, &(struct snapshot_keep){.standby = &window, .standby_count = 1});
+    look(f);
+}
+
+static void a_plan_decides_until_the_next_start(void **state)
+{
+    enum { HOUR_MS = 3600 * 1000 };
+    struct fixture *f = *state;
+    standbys_started(f->standbys, &f->starts[0], true);
+    look(f);
+    keep(f, HOUR_MS, 2 * HOUR_MS);
+    assert_int_equal(f->instances.waiting[0], 0);
+    keep(f, 0, HOUR_MS);
+    assert_int_equal(f->instances.waiting[0], 1);
+    keep(f, HOUR_MS, 2 * HOUR_MS);
+    standbys_started(f->standbys, &f->starts[0], true);
+    look(f);
+    assert_int_equal(f->instances.waiting[0], 1);
+    keep(f, 0, 0);
+    assert_int_equal(f->instances.waiting[0], 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(one_that_was_taken_is_not_lost, setup, teardown),
         cmocka_unit_test_setup_teardown(one_that_ended_is_lost, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_plan_decides_until_the_next_start, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
