@@ -176,10 +176,10 @@ static const struct verb_row verbs[] = {
  ACTION("function.rollback", "rolled back"), .run = verb_function_rollback,
  OPTIONS(SENT("revision", "DIGEST", "Revision or its first digits (default: what served before)"),
          OPT("yes", NULL, "Accepted for scripts; a rollback never asks"))},
-{"function", "scale", "NAME", ASKS | QUALIFIED, "Change a function's scaling bounds without a deploy",
+{"function", "scale", "NAME", ASKS | QUALIFIED, "Change scaling bounds without a deploy",
  "greet --min 10 --for 2h", ACTION("function.scale", "scaled"),
- .details = "Each value overrides the manifest's, also after deploys and rollbacks, until it ends or "
-            "you reset it. Other overrides stay. skep function show lists them.",
+ .details = "Each value overrides the manifest's, also after deploys and rollbacks, until it ends "
+            "or you reset it. Other overrides stay. skep function show lists them.",
  OPTIONS(SENT("min", "N", "Minimum number of instances"),
          SENT("max", "N", "Maximum number of instances"),
          SENT("buffer", "N", "Idle instances to keep ready while the function has work"),

@@ -328,6 +328,7 @@ enum snapshot_answer snapshots_get(struct snapshots *t, const struct digest *rev
                            : e->why);
         return SNAPSHOT_ANSWER_COLD;
     }
+    e->plan = (struct keep_plan){.given = false};
     if (snapshots_known_soon(t)) {
         DL_APPEND(e->waits, wait);
         return SNAPSHOT_ANSWER_WAIT;

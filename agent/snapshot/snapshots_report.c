@@ -61,7 +61,10 @@ struct snapshot_inventory *snapshots_inventory(struct snapshots *t, bool all)
 
 struct snapshots_stats snapshots_stats(const struct snapshots *t)
 {
-    struct snapshots_stats out = {.made = t->made, .failed = t->failed, .opened_by_plan = t->opened_by_plan, .closed_by_plan = t->closed_by_plan};
+    struct snapshots_stats out = {.made = t->made,
+                                  .failed = t->failed,
+                                  .opened_by_plan = t->opened_by_plan,
+                                  .closed_by_plan = t->closed_by_plan};
     for (const struct entry *e = t->entries; e != NULL; e = e->hh.next) {
         out.offered += t->known && e->state == SNAPSHOT_OFFERED;
         out.refused += e->state == SNAPSHOT_REFUSED;

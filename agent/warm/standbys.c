@@ -16,11 +16,11 @@ struct wish {
     struct arena arena;
     struct start start;
     uint32_t count;
-    uint64_t used_ms;   /* the last start */
-    uint64_t missed_ms; /* the last one that found none */
-    uint32_t made;      /* that nobody has taken */
-    uint32_t lost;      /* that ended before somebody took them */
-    uint64_t again_ms;  /* none is made before: those before did not last */
+    uint64_t used_ms;      /* the last start */
+    uint64_t missed_ms;    /* the last one that found none */
+    uint32_t made;         /* that nobody has taken */
+    uint32_t lost;         /* that ended before somebody took them */
+    uint64_t again_ms;     /* none is made before: those before did not last */
     struct keep_plan plan; /* the next start ends it */
     struct wish *prev, *next;
 };

@@ -178,7 +178,7 @@ void deployment_warn_of_overrides(const struct deployment *d)
     const char *overrides = r.rows_count > 0 ? record_value(&r.rows[0], "scale_overrides") : "";
     if (overrides[0] != '\0') {
         (void)fprintf(stderr,
-                      "skep: warning: overrides are in effect: %s; to remove them, run skep "
+                      "warning: overrides are in effect: %s; to remove them, run skep "
                       "function scale %s --reset\n",
                       overrides, d->spec.name);
     }

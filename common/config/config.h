@@ -92,9 +92,16 @@ enum { CONFIG_BACKUP_KEEP_MAX = 10000, CONFIG_BACKUP_KEEP_DEFAULT = 28 };
 #define CONFIG_IO_BPS_MAX (UINT64_C(64) << 40)
 #define CONFIG_AGENT_IMAGE_BYTES_DEFAULT (UINT64_C(32) << 30)
 #define CONFIG_SNAPSHOT_BYTES_DEFAULT (UINT64_C(16) << 30)
-#define CONFIG_SNAPSHOT_MEMORY_DEFAULT_MIN (UINT64_C(2) << 30) /* else a quarter of the machine */
+#define CONFIG_SNAPSHOT_MEMORY_DEFAULT_MIN (UINT64_C(2) << 30)
 #define CONFIG_MEMORY_BYTES_MIN (UINT64_C(16) << 20)
 #define CONFIG_MEMORY_BYTES_MAX (UINT64_C(64) << 40)
+
+static inline uint64_t config_snapshot_memory_default(uint64_t machine_bytes)
+{
+    const uint64_t quarter = machine_bytes / 4;
+    return quarter > CONFIG_SNAPSHOT_MEMORY_DEFAULT_MIN ? quarter
+                                                        : CONFIG_SNAPSHOT_MEMORY_DEFAULT_MIN;
+}
 
 struct config_log {
     enum log_level level;

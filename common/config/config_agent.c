@@ -545,9 +545,7 @@ static struct status agent_fill(const struct yamldoc *d, struct raw_agent *raw,
         .logs_keep_ms = CONFIG_LOGS_KEEP_MS_DEFAULT,
     };
     capacity_default(c);
-    c->snapshot_memory_max = c->memory_bytes / 4 > CONFIG_SNAPSHOT_MEMORY_DEFAULT_MIN
-                                 ? c->memory_bytes / 4
-                                 : CONFIG_SNAPSHOT_MEMORY_DEFAULT_MIN;
+    c->snapshot_memory_max = config_snapshot_memory_default(c->memory_bytes);
     network_defaults(&c->network);
     TRY(aliases_check(d, msg));
     TRY(config_texts_take(d, agent_texts, sizeof agent_texts / sizeof agent_texts[0], raw, c, msg));

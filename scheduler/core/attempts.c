@@ -40,7 +40,7 @@ struct instance *attempt_place(const struct core *c, const struct function_state
 {
     struct instance *i;
     const struct function_spec *spec = &f->current->spec;
-    if (f->slots >= (uint64_t)spec->scale_max * spec->concurrency) {
+    if (f->slots >= (uint64_t)f->bounds.max * spec->concurrency) {
         return NULL; /* Instances of the revision before end what they run. */
     }
     DL_FOREACH2(f->free, i, free_next)

@@ -53,7 +53,7 @@ uint32_t function_staying(const struct function_state *f)
 uint32_t function_surplus(const struct function_state *f)
 {
     uint32_t staying = function_staying(f);
-    uint32_t min = f->current == NULL ? 0 : f->current->spec.scale_min;
+    uint32_t min = f->bounds.min;
     return staying > min ? staying - min : 0;
 }
 

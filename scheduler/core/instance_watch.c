@@ -81,8 +81,8 @@ static const char *stop_reason(const struct core *c, struct core_time now, const
     const struct autoscale_view view = {.queued = function_demand(c, f),
                                         .ready = function_staying(f),
                                         .concurrency = i->concurrency,
-                                        .scale_min = spec->scale_min,
-                                        .scale_max = spec->scale_max};
+                                        .scale_min = f->bounds.min,
+                                        .scale_max = f->bounds.max};
     return autoscale_may_stop(&view, (now.mono_us - i->used_us) / 1000, spec->idle_ms)
                ? "idle for scaling.idle"
                : NULL;

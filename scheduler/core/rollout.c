@@ -67,20 +67,18 @@ static uint64_t needed_lately(const struct function_state *f)
  * ones. */
 static uint32_t enough_new(const struct function_state *f)
 {
-    const struct function_spec *spec = &f->current->spec;
     const struct handover *h = &f->handover;
     uint64_t busy = needed_lately(f) < h->old ? needed_lately(f) : h->old;
-    uint64_t wanted = busy > spec->scale_min ? busy : spec->scale_min;
-    return at_most(wanted > 1 ? wanted : 1, spec->scale_max);
+    uint64_t wanted = busy > f->bounds.min ? busy : f->bounds.min;
+    return at_most(wanted > 1 ? wanted : 1, f->bounds.max);
 }
 
 /* So many must be ready on other nodes before those on draining ones end. */
 static uint32_t enough_elsewhere(const struct function_state *f)
 {
-    const struct function_spec *spec = &f->current->spec;
     const struct handover *h = &f->handover;
     uint64_t busy = needed_lately(f) < h->busy ? needed_lately(f) : h->busy;
-    return at_most(busy > spec->scale_min ? busy : spec->scale_min, spec->scale_max);
+    return at_most(busy > f->bounds.min ? busy : f->bounds.min, f->bounds.max);
 }
 
 static bool is_recorded(const struct core *c, const struct function_state *f)

@@ -29,11 +29,11 @@ enum {
 bool rounds_may_rest(const struct function_state *f)
 {
     if (f->current == NULL || f->queue != NULL || f->jobs->waiting > 0 || f->pending_us != 0 ||
-        rollout_is_on(f) || claim_is_open(f) || f->records.due ||
+        rollout_is_on(f) || claim_is_open(f) || f->records.due || scale_changes_exceed(f) ||
         f->trial.failures >= TRIAL_FAILURES_MAX) {
         return false;
     }
-    return f->side->ready - f->side->leaving + f->side->starting >= f->current->spec.scale_min;
+    return f->side->ready - f->side->leaving + f->side->starting >= f->bounds.min;
 }
 
 /* attempts: the count of durable attempts when the pass began. The end of a hold can fill every
@@ -83,6 +83,7 @@ static void functions_serve(struct core *c, struct core_time now)
                              "its revision has scaling.concurrency 0; deploy it again");
         }
         waves_cancel(c, now, f);
+        scale_changes_trim(c, now, f);
         usage_look(c, now, f);
         work_bounds_round(c, f);
         if (rounds_may_rest(f)) {

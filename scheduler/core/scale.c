@@ -120,8 +120,8 @@ static uint32_t starts_wanted(const struct core *c, struct core_time now,
                                         .starting = f->side->starting,
                                         .ready = f->side->ready - f->side->leaving,
                                         .concurrency = spec->concurrency,
-                                        .scale_min = spec->scale_min,
-                                        .scale_max = spec->scale_max};
+                                        .scale_min = f->bounds.min,
+                                        .scale_max = f->bounds.max};
     uint32_t wanted = autoscale_start(&load), handover = rollout_wanted(f);
     if (rollout_is_unproven(f)) {
         return handover; /* What would fail is not tried many times at once. */

@@ -5,6 +5,7 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/instances.h"
 
 #include <string.h>
 
@@ -86,6 +87,21 @@ void scale_changes_follow(struct core *c, struct function_state *f,
     f->bounds = known == NULL ? (struct scale_bounds){0} : scale_bounds_of(known);
     const uint64_t due_ms = known == NULL ? UINT64_MAX : scale_overrides_due_ms(&known->overrides);
     c->scale_ends_ms = due_ms < c->scale_ends_ms ? due_ms : c->scale_ends_ms;
+}
+
+/* A rollout's replacements do not count. */
+bool scale_changes_exceed(const struct function_state *f)
+{
+    return f->current != NULL && function_staying(f) > f->bounds.max && !rollout_is_on(f);
+}
+
+void scale_changes_trim(struct core *c, struct core_time now, struct function_state *f)
+{
+    for (struct instance *i = f->instances; i != NULL && scale_changes_exceed(f); i = i->next) {
+        if (i->state == INSTANCE_READY && i->inflight + i->foreign == 0) {
+            instance_retire(c, now, i, "the function has more instances than scaling.max");
+        }
+    }
 }
 
 /* ---- Ends ---- */

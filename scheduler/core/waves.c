@@ -62,7 +62,7 @@ void wave_note_turn(struct core *c, struct instance *i, uint32_t turn)
 static bool has_spare_start(const struct function_state *f)
 {
     const uint32_t instances = function_staying(f) + f->side->starting;
-    return f->side->starting > 0 && instances > 1 && instances > f->current->spec.scale_min;
+    return f->side->starting > 0 && instances > 1 && instances > f->bounds.min;
 }
 
 void waves_cancel(struct core *c, struct core_time now, struct function_state *f)
@@ -87,8 +87,8 @@ bool waves_explain(const struct core *c, const struct function_state *f, char ou
 {
     const struct function_spec *spec = &f->current->spec;
     const uint32_t starting = f->side->starting, instances = function_staying(f) + starting;
-    const bool lacks = instances < spec->scale_min || rollout_wanted(f) > 0 ||
-                       (instances < spec->scale_max &&
+    const bool lacks = instances < f->bounds.min || rollout_wanted(f) > 0 ||
+                       (instances < f->bounds.max &&
                         function_demand(c, f) > (uint64_t)starting * spec->concurrency);
     struct fleet_choice next;
     if (!lacks || !fleet_choose(c->fleet, f->group, c->round_us, &next)) {

@@ -130,9 +130,9 @@ void why_limits(const struct core *c, const struct function_state *f, const char
                               : NULL;
     why_scale_overrides(c, f->name, subject, t);
     if (f->queued + f->jobs->waiting > 0 &&
-        f->slots >= (uint64_t)spec->scale_max * spec->concurrency) {
-        say(&r, "scaling.max (%u) holds back the work of %s: all %u slots are busy",
-            spec->scale_max, f->name, f->slots);
+        f->slots >= (uint64_t)f->bounds.max * spec->concurrency) {
+        say(&r, "scaling.max (%u) holds back the work of %s: all %u slots are busy", f->bounds.max,
+            f->name, f->slots);
     }
     if (f->jobs->waiting > 0) {
         say_durable(&r, f);

@@ -141,7 +141,7 @@ static void put_obstacles(const struct core *c, struct table *t, const struct fu
     if (pending || gate_reads_words(c, f->name)) {
         trial_obstacle(c, f, obstacle, sizeof obstacle);
     }
-    put_number(t, "scale_max", f->current->spec.scale_max);
+    put_number(t, "scale_max", f->bounds.max);
     put_number(t, "durable_waiting", f->jobs->waiting);
     put_bool(t, "start_fails", fails);
     put_bool(t, "never_fits", pending && f->obstacles.never);

@@ -133,7 +133,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(what_was_not_used_for_longest_is_closed, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_plan_closes_a_snapshot_and_opens_it_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_plan_closes_a_snapshot_and_opens_it_again, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(what_is_being_written_is_not_forgotten, setup, teardown),
         cmocka_unit_test_setup_teardown(a_restart_keeps_the_order_of_use, setup, teardown),
     };

@@ -491,6 +491,10 @@ static void step_admin(struct core_world *w, uint8_t a, uint8_t b)
         const char *action, *key, *value;
     } actions[] = {{"function.delete", "", ""},
                    {"function.rollback", "revision", ""},
+                   {"function.scale", "max", "1"},
+                   {"function.scale", "min", "2"},
+                   {"function.scale", "buffer", "1"},
+                   {"function.scale", "reset", "true"},
                    {"image.delete", "", ""},
                    {"image.gc", "", ""},
                    {"node.cordon", "reason", "r"},

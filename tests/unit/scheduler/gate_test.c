@@ -762,6 +762,18 @@ static bool act(struct world *w, uint64_t peer, const char *action, const char *
         &(struct message){.type = MESSAGE_ADMIN, .request = 7, .admin = {action, name, &arg, 1}});
 }
 
+static void scaling_needs_the_permission_for_the_priority(void **state)
+{
+    struct world *w = *state;
+    const struct pair min = {"min", "1", 0};
+    assert_false(act(w, NOBODY, "function.scale", "a/f", min));
+    assert_true(act(w, OLGA, "function.scale", "a/f", min));
+    w->spec.priority = MANIFEST_PRIORITY_DEFAULT + 1;
+    world_deploy(w, "a/f", 3);
+    assert_false(act(w, OLGA, "function.scale", "a/f", min));
+    assert_non_null(strstr(w->text, "DENIED olga lacks placement.priority"));
+}
+
 static void a_rollback_to_secrets_needs_what_their_deploy_needs(void **state)
 {
     struct world *w = *state;
@@ -891,6 +903,7 @@ int main(void)
         WITH(setup, a_token_of_another_namespace_is_not_described),
         WITH(setup, the_next_owner_of_a_name_learns_nothing_of_its_past),
         WITH(setup, a_rollback_brings_no_higher_priority_back),
+        WITH(setup, scaling_needs_the_permission_for_the_priority),
         WITH(setup, a_rollback_to_secrets_needs_what_their_deploy_needs),
         WITH(setup, a_deployer_gives_no_input_of_others_to_new_code),
         WITH(setup, a_log_is_judged_by_the_function_that_its_agent_names),

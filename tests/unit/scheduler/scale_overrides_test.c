@@ -1,0 +1,186 @@
+/* skep function scale, and scaling.buffer. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/scheduler/world.h"
+
+#include <string.h>
+
+static void finalize(struct world *w)
+{
+    const struct command cmd = {.type = COMMAND_CLUSTER_VERSION,
+                                .command_cluster_version = {.version = 7}};
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+    world_run(w, 100);
+    forget_lines(w);
+}
+
+static int setup(void **state)
+{
+    (void)world_setup_led(state);
+    finalize(*state);
+    return 0;
+}
+
+static void scale_with(struct world *w, struct pair *args, size_t count)
+{
+    const struct message m = {
+        .type = MESSAGE_ADMIN, .request = 7, .admin = {"function.scale", "f", args, count}};
+    core_receive(w->core, w->now, 1, &m);
+    world_commit(w);
+}
+
+#define SCALE(w, ...)                                                                              \
+    scale_with(w, (struct pair[]){__VA_ARGS__},                                                    \
+               sizeof(struct pair[]){__VA_ARGS__} / sizeof(struct pair))
+#define ARG(k, v) ((struct pair){.key = (k), .value = (v)})
+
+static void said(struct world *w, const char *text)
+{
+    if (strstr(w->text, text) == NULL) {
+        fail_msg("no \"%s\" in:\n%s", text, w->text);
+    }
+    forget_lines(w);
+}
+
+static void shows(struct world *w, const char *text)
+{
+    user_query(w, 9, "function", "f");
+    expect_records(w, text);
+    forget_lines(w);
+}
+
+static void an_override_starts_instances_and_ends_by_itself(void **state)
+{
+    struct world *w = *state;
+    SCALE(w, ARG("min", "2"), ARG("for", "10s"));
+    said(w, "reply 7 OK");
+    world_run(w, 100);
+    expect(w, "a1 start i1 f\na1 start i2 f\n");
+    agent_ready(w, 1, 1);
+    agent_ready(w, 1, 2);
+    user_query(w, 9, "why", "f");
+    expect_records(w, "skep function scale has set min 2 (manifest 0, ends in 10s)");
+    forget_lines(w);
+    world_run(w, 9000);
+    expect(w, "");
+    world_run(w, 1200);
+    assert_non_null(strstr(w->text, "stop i1"));
+    said(w, "stop i2");
+    shows(w, "effective_min=0");
+}
+
+static void each_bound_has_its_own_end(void **state)
+{
+    struct world *w = *state;
+    SCALE(w, ARG("max", "7"));
+    SCALE(w, ARG("buffer", "2"), ARG("for", "1s"));
+    shows(w, "effective_max=7 effective_buffer=2");
+    world_run(w, 2100);
+    shows(w, "effective_max=7 effective_buffer=0");
+    SCALE(w, ARG("reset", "true"));
+    shows(w, "effective_buffer=0");
+    assert_null(strstr(w->records, "scale_overrides"));
+}
+
+static void overrides_outlive_deploys_and_rollbacks_and_max_wins(void **state)
+{
+    struct world *w = *state;
+    SCALE(w, ARG("max", "1"));
+    w->spec.scale_min = 3;
+    world_deploy(w, "f", 2);
+    shows(w, "effective_min=1 effective_max=1");
+    user_admin(w, 8, "function.rollback", "f", "revision", "01");
+    shows(w, "effective_min=0 effective_max=1");
+    user_admin(w, 8, "function.delete", "f", NULL, NULL);
+    world_deploy(w, "f", 3);
+    shows(w, "effective_min=3");
+}
+
+static void a_new_leader_ends_an_override_from_a_raft_snapshot(void **state)
+{
+    struct world *w = *state;
+    struct buffer bytes = {0};
+    SCALE(w, ARG("max", "7"), ARG("for", "5s"));
+    const uint64_t digest = catalog_digest(core_catalog(w->core));
+    world_snapshot(w, &bytes);
+    SCALE(w, ARG("reset", "true"));
+    world_follow(w, "");
+    assert_int_equal(core_restore(w->core, w->now, bytes_of(bytes.data, bytes.size), NULL).code,
+                     STATUS_OK);
+    buffer_close(&bytes);
+    assert_int_equal(catalog_digest(core_catalog(w->core)), digest);
+    world_lead(w, WORLD_TERM + 1);
+    shows(w, "effective_max=7");
+    world_run(w, 6100);
+    assert_int_equal(catalog_function_find(core_catalog(w->core), "f")->overrides.count, 0);
+}
+
+static void a_lower_max_stops_instances_once_they_are_idle(void **state)
+{
+    struct world *w = *state;
+    user_call(w, 1, 1, "f", "", 0);
+    user_call(w, 1, 2, "f", "", 0);
+    world_run(w, 100);
+    agent_ready(w, 1, 1);
+    agent_ready(w, 1, 2);
+    SCALE(w, ARG("max", "1"));
+    forget_lines(w);
+    world_run(w, 100);
+    expect(w, "");
+    agent_result(w, 1, 2, 1, 2, STATUS_OK, "");
+    world_run(w, 100);
+    said(w, "stop i2 the function has more instances than scaling.max");
+    user_call(w, 1, 3, "f", "", 0);
+    world_run(w, 100);
+    expect(w, "");
+}
+
+static void bad_values_are_refused(void **state)
+{
+    struct world *w = *state;
+    static const char *const cases[][3] = {
+        {"min", "1001", "min: 1001 is outside the range 0 to 1000"},
+        {"max", "0", "max: 0 is outside the range 1 to 10000"},
+        {"max", "10001", "INVALID max: 10001"},
+        {"max", "4294967297", "too large"},
+        {"buffer", "1001", "INVALID buffer: 1001"},
+        {"min", "-1", "INVALID min:"},
+        {"min", "1000", "would be more than max"},
+        {"for", "2h", "give min, max or buffer"},
+        {"for", "999ms", "for: must be from 1s to 365d"},
+        {"for", "366d", "for: must be from 1s to 365d"},
+        {"other", "1", "give min, max or buffer, or reset"}};
+    for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
+        SCALE(w, ARG(cases[k][0], cases[k][1]));
+        said(w, cases[k][2]);
+    }
+    assert_int_equal(catalog_function_find(core_catalog(w->core), "f")->overrides.count, 0);
+}
+
+static void an_older_cluster_refuses_it(void **state)
+{
+    SCALE(*state, ARG("min", "1"));
+    said(*state, "skep function scale needs cluster version 7");
+}
+
+#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        CASE(an_override_starts_instances_and_ends_by_itself),
+        CASE(each_bound_has_its_own_end),
+        CASE(overrides_outlive_deploys_and_rollbacks_and_max_wins),
+        CASE(a_new_leader_ends_an_override_from_a_raft_snapshot),
+        CASE(a_lower_max_stops_instances_once_they_are_idle),
+        CASE(bad_values_are_refused),
+        cmocka_unit_test_setup_teardown(an_older_cluster_refuses_it, world_setup_led,
+                                        world_teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
