@@ -36,6 +36,8 @@ skep_library(scheduler_core
     instances.c
     invariants.c
     isolation.c
+    keep_warm.c
+    keep_warm_texts.c
     limit_turns.c
     log_owners.c
     log_stream.c

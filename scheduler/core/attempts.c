@@ -11,6 +11,7 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/keep_warm.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/rollout.h"
 
@@ -63,6 +64,7 @@ void attempt_enter(struct core_time now, struct attempt *a, struct instance *i)
     i->inflight++;
     i->function->slots++;
     rollout_slots(now, i->function);
+    keep_warm_entered(now, i, a->job);
 }
 
 void attempt_leave(struct attempt *a)

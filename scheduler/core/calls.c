@@ -9,6 +9,7 @@
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/keep_warm.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/trials.h"
 #include "scheduler/core/work_bounds.h"
@@ -246,6 +247,7 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
     }
     a->cold = f->side->ready == 0 && !f->handover.old_serves;
     enter_queue(c, a, false);
+    keep_warm_queued(now, f);
     allocation_request(c, now, f);
 }
 

@@ -55,6 +55,7 @@ struct core *core_new(const struct core_env *env, const struct core_config *conf
     wheel_init(&c->leases, 0);
     wheel_init(&c->node_looks, 0);
     wheel_init(&c->watches, 0);
+    wheel_init(&c->prewarms, 0);
     c->fleet = fleet_new();
     durable_init(c);
     return c;

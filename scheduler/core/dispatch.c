@@ -14,6 +14,7 @@
 #include "scheduler/core/finishing.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/keep_warm.h"
 #include "scheduler/core/limit_turns.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/preemption.h"
@@ -31,6 +32,7 @@ enum {
 
 void dispatch(struct core *c, struct core_time now, struct function_state *f)
 {
+    keep_warm_load(now, f);
     bool durable = core_settled(c, now), calls = true;
     for (uint32_t starts = 0; f->free != NULL && f->current != NULL; starts++) {
         if (starts == DISPATCH_STARTS_MAX) {

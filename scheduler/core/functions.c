@@ -6,6 +6,7 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/keep_warm.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/core/scale_changes.h"
@@ -105,6 +106,7 @@ static void function_state_free(struct core *c, struct function_state *f)
     CHECK(f->instances == NULL && f->queue == NULL);
     claim_close(c, f);
     usage_forget(c, f);
+    keep_warm_close(f);
     function_rest(c, f);
     if (f->jobs != NULL) {
         f->jobs->state = NULL;
@@ -177,6 +179,7 @@ static void follow(struct core *c, struct core_time now, struct function_state *
         f->priority = said < MANIFEST_PRIORITY_MAX ? said : MANIFEST_PRIORITY_MAX;
     }
     fair_share_follow(c, f);
+    keep_warm_follow(c, now, f);
     f->jobs = jobs_function_get(&c->catalog.jobs, f->name);
     f->jobs->state = f;
     if (r == NULL) {

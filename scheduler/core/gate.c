@@ -255,9 +255,7 @@ static bool redrive_exposes(const struct core *c, const struct peer *p, const st
 {
     const struct access_scope scope = access_scope_of(j->function->name);
     const uint32_t deployer = MAY(INVOCATION_CHANGE) | MAY(FUNCTION_DEPLOY);
-    const char *slash = strchr(j->tenant->name, '/');
-    return j->state == INVOCATION_DEAD && !is_own(c, p, j) &&
-           strcmp(slash == NULL ? j->tenant->name : slash + 1, JOB_SCHEDULES_TENANT) != 0 &&
+    return j->state == INVOCATION_DEAD && !is_own(c, p, j) && !job_is_scheduled(j) &&
            (rights_in(k, &scope) & (deployer | MAY(PAYLOAD_READ))) == deployer &&
            revision_changed_since(&c->catalog, j);
 }

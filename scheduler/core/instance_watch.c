@@ -8,6 +8,7 @@
 #include "scheduler/core/drain.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/keep_warm.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/placement/autoscale.h"
@@ -34,7 +35,8 @@ static uint64_t life_due_us(const struct instance *i)
     if (i->inflight + i->foreign > 0 || i->shelf == SHELF_KEPT) {
         return UINT64_MAX;
     }
-    return i->used_us + i->function->current->spec.idle_ms * 1000;
+    const struct function_state *f = i->function;
+    return f->warm != NULL ? keep_warm_due_us(i) : i->used_us + f->current->spec.idle_ms * 1000;
 }
 
 uint64_t instance_watch_due_us(const struct instance *i)
@@ -64,7 +66,8 @@ static void try_withheld(struct core *c, struct core_time now, struct instance *
 }
 
 /* Why an instance on which nothing runs stops now; NULL: it stays. */
-static const char *stop_reason(const struct core *c, struct core_time now, const struct instance *i)
+static const char *stop_reason(const struct core *c, struct core_time now, struct instance *i,
+                               char text[REASON_BYTES_MAX])
 {
     const struct function_state *f = i->function;
     bool current = instance_is_current(i);
@@ -83,6 +86,9 @@ static const char *stop_reason(const struct core *c, struct core_time now, const
                                         .concurrency = i->concurrency,
                                         .scale_min = f->bounds.min,
                                         .scale_max = f->bounds.max};
+    if (f->warm != NULL) {
+        return autoscale_may_stop(&view, 0, 0) && keep_warm_stops(c, now, i, text) ? text : NULL;
+    }
     return autoscale_may_stop(&view, (now.mono_us - i->used_us) / 1000, spec->idle_ms)
                ? "idle for scaling.idle"
                : NULL;
@@ -90,7 +96,8 @@ static const char *stop_reason(const struct core *c, struct core_time now, const
 
 static void look_idle(struct core *c, struct core_time now, struct instance *i)
 {
-    const char *reason = stop_reason(c, now, i);
+    char text[REASON_BYTES_MAX];
+    const char *reason = stop_reason(c, now, i, text);
     if (reason != NULL) {
         instance_retire(c, now, i, reason);
     } else if (i->shelf == SHELF_IDLE && function_surplus(i->function) == 0) {

@@ -10,6 +10,7 @@
 #include "scheduler/core/drain.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instance_watch.h"
+#include "scheduler/core/keep_warm.h"
 #include "scheduler/core/namespace_deletions.h"
 #include "scheduler/core/node_gpus.h"
 #include "scheduler/core/node_images.h"
@@ -367,6 +368,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
         }
         start_avoid(c, i, 0);
         start_ready(c, now, i, r);
+        keep_warm_ready(i);
         run_times_note_start(&i->function->times, (int64_t)(now.mono_us - i->created_us));
         i->function->ready_us = now.mono_us;
         i->used_us = now.mono_us;

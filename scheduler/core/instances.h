@@ -54,6 +54,11 @@ struct instance {
     struct wheel_entry watch; /* when instance_watch.c looks at it */
     uint64_t sequence;        /* grows in the order in which this leader learns of instances */
     uint64_t created_us, used_us, stop_sent_us, startup_us;
+    /* keep_warm.c, until the instance is used again */
+    bool prewarmed;
+    uint32_t kept_for;      /* enum auto_idle_reason */
+    uint64_t kept_until_us; /* 0: not decided */
+
     uint64_t withheld_us;   /* when the agent last refused a call for lack of room */
     uint64_t start_seen_us; /* when the agent last said that it fetches, waits or starts */
     uint64_t place_us;      /* of its start: not the agent's part */

@@ -9,6 +9,7 @@
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instance_watch.h"
+#include "scheduler/core/keep_warm.h"
 #include "scheduler/core/limit_turns.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/rollout.h"
@@ -84,6 +85,7 @@ static void functions_serve(struct core *c, struct core_time now)
         }
         waves_cancel(c, now, f);
         scale_changes_trim(c, now, f);
+        keep_warm_round(c, now, f);
         usage_look(c, now, f);
         work_bounds_round(c, f);
         if (rounds_may_rest(f)) {
@@ -126,5 +128,6 @@ void rounds_tick(struct core *c, struct core_time now)
     instance_watch_round(c, now);
     functions_serve(c, now); /* Before scaling: work that finds a slot needs no instance. */
     allocation_round(c, now);
+    keep_warm_tick(c, now);
     CHECK_SLOW((core_check(c), true));
 }

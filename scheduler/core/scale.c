@@ -50,8 +50,8 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
     c->env.send(c->env.data, i->node->peer, &m);
 }
 
-static void start(struct core *c, struct core_time now, struct function_state *f,
-                  const struct fleet_choice *choice)
+static struct instance *start(struct core *c, struct core_time now, struct function_state *f,
+                              const struct fleet_choice *choice)
 {
     const struct function_spec *spec = &f->current->spec;
     struct node *n = fleet_node_owner(choice->node);
@@ -78,6 +78,13 @@ static void start(struct core *c, struct core_time now, struct function_state *f
     }
     claim_fulfilled(c, f, n);
     start_send(c, i, gpus);
+    return i;
+}
+
+static void start_for_demand(struct core *c, struct core_time now, struct function_state *f,
+                             const struct fleet_choice *choice)
+{
+    const struct node *n = start(c, now, f, choice)->node;
     decisions_of(c, now, ABOUT(.function = f->name),
                  "start an instance on %s%s: %u queued, %u starting, %u ready", n->name,
                  choice->snapshot ? ", which holds its memory snapshot" : "", function_demand(c, f),
@@ -157,6 +164,26 @@ enum scale_outcome scale_start(struct core *c, struct core_time now, struct func
     if (!wave_admits(n, f) || !secret_updates_start_fits(c, &f->current->spec, n)) {
         return SCALE_DEFERRED;
     }
-    start(c, now, f, &choice);
+    start_for_demand(c, now, f, &choice);
     return SCALE_STARTED;
+}
+
+struct instance *scale_prewarm(struct core *c, struct core_time now, struct function_state *f,
+                               const char *why)
+{
+    struct fleet_choice choice;
+    if (f->side->failures > 0 || start_backs_off(c, now, f)) {
+        return NULL;
+    }
+    if (c->allocation.waiting > 0 || HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX ||
+        !place_find(c, now, f, &choice) ||
+        !secret_updates_start_fits(c, &f->current->spec, fleet_node_owner(choice.node))) {
+        decisions_of(c, now, ABOUT(.function = f->name),
+                     "no instance is pre-warmed: there is no free capacity for it");
+        return NULL;
+    }
+    struct instance *i = start(c, now, f, &choice);
+    decisions_of(c, now, ABOUT(.function = f->name), "pre-warm an instance on %s: %s",
+                 i->node->name, why);
+    return i;
 }

@@ -4,6 +4,7 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/keep_warm.h"
 
 enum { UNKNOWN_ATTEMPT_US_MIN = 1000000 };
 
@@ -67,6 +68,7 @@ static struct preemption_view view_of(const struct claimant *k, const struct ins
                                 .start_us = g->times.start_us,
                                 .age_us = since(k->now, i->created_us),
                                 .idle_us = is_idle(k->core, i) ? since(k->now, i->used_us) : 0,
+                                .forecast = keep_warm_is_forecast(k->core, k->now, i),
                                 .waited_us = k->waited_us,
                                 .starved = k->starved,
                                 .starvation_wait_us = -since(k->now, f->space->starvation_next_us)};

@@ -39,7 +39,8 @@ static bool is_spare(const struct preemption_view *v)
 {
     const int64_t idle_us_min = v->siblings == 0 ? SPARE_LAST_IDLE_US : SPARE_IDLE_US;
     return v->siblings >= v->scale_min &&
-           v->idle_us >= larger(preemption_time_slice_us(v->start_us), idle_us_min);
+           (v->forecast ||
+            v->idle_us >= larger(preemption_time_slice_us(v->start_us), idle_us_min));
 }
 
 static struct preemption_verdict decide_own(const struct preemption_view *v)

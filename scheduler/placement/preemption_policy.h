@@ -37,6 +37,7 @@ struct preemption_view {
     bool same_function, same_namespace;
     bool stopping, starting;
     bool replaceable;        /* it is the claimant's, of an older revision or with an old secret */
+    bool forecast;           /* only a forecast of scaling.idle: auto keeps it */
     int64_t siblings;        /* other instances of its function */
     int64_t scale_min;       /* of its function */
     int64_t start_us;        /* that its function's starts take */

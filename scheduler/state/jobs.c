@@ -110,6 +110,12 @@ struct job_tenant *jobs_tenant_find(const struct job_table *t, const char *name)
     return n;
 }
 
+bool job_is_scheduled(const struct job *j)
+{
+    const char *slash = strchr(j->tenant->name, '/');
+    return strcmp(slash == NULL ? j->tenant->name : slash + 1, JOB_SCHEDULES_TENANT) == 0;
+}
+
 void jobs_tenant_name(const char *function, const char *tenant, char out[JOB_TENANT_NAME_BYTES])
 {
     const char *slash = strcmp(tenant, JOB_SCHEDULES_TENANT) == 0 ? strchr(function, '/') : NULL;

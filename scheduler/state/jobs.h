@@ -275,6 +275,8 @@ struct job_function *jobs_function_get(struct job_table *t, const char *name);
 void jobs_function_release(struct job_table *t, struct job_function *f);
 /* That of a function's name; NULL while the table has no function there. */
 struct job_namespace *jobs_namespace_find(const struct job_table *t, const char *function);
+/* Whether a schedule spawned the job. */
+bool job_is_scheduled(const struct job *j);
 /* Writes the name under which a job's tenant is counted. The schedules of each namespace are a
  * tenant of their own, qualified as a function's name is: shop/schedules. */
 void jobs_tenant_name(const char *function, const char *tenant, char out[JOB_TENANT_NAME_BYTES]);

@@ -206,7 +206,12 @@ static double ratio(double part, double whole)
     return whole > 0 ? part / whole : (double)NAN;
 }
 
-enum { SUMMARY_ROWS = 19, RATIO_ROWS = 3 };
+static double unused_gib(const struct sums *s)
+{
+    return fmax(0, s->held_gib - s->work_gib);
+}
+
+enum { SUMMARY_ROWS = 21, RATIO_ROWS = 4 };
 
 struct summary {
     struct {
@@ -245,10 +250,12 @@ static struct summary summary_of(const struct workload *w, const struct replay_r
         {"memory_held_per_busy", 2, ratio(s.held_gib, s.held_gib - s.idle_gib)},
         {"idle_instance_s", 0, s.idle_instance_s},
         {"idle_gib", 3, s.idle_gib},
+        {"unused_gib", 3, unused_gib(&s)},
         {"waited_s", 1, s.waited_s},
         {"wants_missed", 0, (double)figures_missed(w, run)},
         {"last_to_this_idle_instance_s", 3, ratio(last->idle_instance_s, s.idle_instance_s)},
         {"last_to_this_idle_gib", 3, ratio(last->idle_gib, s.idle_gib)},
+        {"last_to_this_unused_gib", 3, ratio(unused_gib(last), unused_gib(&s))},
         {"last_to_this_waited_s", 3, ratio(last->waited_s, s.waited_s)},
     }};
 }

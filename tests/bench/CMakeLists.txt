@@ -158,4 +158,8 @@ if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL "Release"
   add_test(NAME bench_core COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/core_bench.py $<TARGET_FILE:core_bench>)
   set_tests_properties(bench_core PROPERTIES TIMEOUT 900 LABELS bench)
 endif()
+if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
+  add_test(NAME bench_scaling COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/scaling_bench.py $<TARGET_FILE:skep-sim>)
+  set_tests_properties(bench_scaling PROPERTIES TIMEOUT 900 LABELS bench)
+endif()
 add_subdirectory(fleet)

@@ -7,6 +7,7 @@
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
+#include "scheduler/core/keep_warm.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/schedules.h"
@@ -181,6 +182,9 @@ static void why_starts(const struct core *c, const struct function_state *f, con
         row_now(t, name, text);
     } else if (trial_fails(c, t->now, f)) {
         row_now(t, name, verdict);
+    }
+    if (keep_warm_explain(c, t->now, f, text)) {
+        row_now(t, name, text);
     }
     if (crash_loop_explain(t->now, f, text)) {
         row_now(t, name, text);

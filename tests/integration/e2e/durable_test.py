@@ -392,6 +392,13 @@ class Durable(ClusterCase):
         self.assertEqual(self.result(done[0]["invocation"]).stdout, b"kcot")
         self.cluster.skep("function", "delete", "clock", "--yes")
 
+    def test_a_schedule_plans_a_prewarm(self):
+        self.cluster.deploy_python("yearly", ECHO, schedules='[{name: tick, cron: "@yearly"}]', scaling="{warm: low}")
+        (shown,) = self.cluster.rows("function", "show", "yearly")
+        self.assertEqual((shown["idle"], shown["warm"]), ("auto", "low"))
+        self.assertIn(b"an instance will be pre-warmed in", self.cluster.skep("why", "yearly").stdout)
+        self.cluster.skep("function", "delete", "yearly", "--yes")
+
 
 class Survival(ClusterCase):
     """The leader crashes between the promise and the work."""

@@ -444,6 +444,26 @@ static void gpus_are_asked_for_by_model_memory_and_count(void **state)
     arena_close(&arena);
 }
 
+#define SCALING_MANIFEST(keys) "name: f\nruntime: c\nhandler: f\nscaling: " keys "\n"
+
+static void idle_is_auto_unless_it_names_a_time(void **state)
+{
+    (void)state;
+    assert_true(parsed(SCALING_MANIFEST("{min: 1}")).idle_auto);
+    assert_false(parsed(SCALING_MANIFEST("{idle: 60s}")).idle_auto);
+    struct function_spec m = parsed(SCALING_MANIFEST("{idle: auto, warm: high}"));
+    assert_true(m.idle_auto);
+    assert_int_equal(m.idle_ms, 60000);
+    assert_string_equal(m.warm, "high");
+    struct errmsg msg = {""};
+    assert_int_equal(parse(SCALING_MANIFEST("{idle: 5m, warm: low}"), &m, &msg).code,
+                     STATUS_INVALID);
+    assert_non_null(strstr(msg.text, "scaling.warm: has no effect with a fixed scaling.idle"));
+    assert_int_equal(parse(SCALING_MANIFEST("{warm: hot}"), &m, &msg).code, STATUS_INVALID);
+    assert_non_null(strstr(msg.text, "is not low, normal or high"));
+    arena_close(&arena);
+}
+
 static void a_share_is_written_like_a_cpu_share(void **state)
 {
     (void)state;
@@ -728,6 +748,7 @@ int main(void)
         cmocka_unit_test(every_key_is_read),
         cmocka_unit_test(a_handler_may_have_dots),
         cmocka_unit_test(pairs_are_sorted_by_key),
+        cmocka_unit_test(idle_is_auto_unless_it_names_a_time),
         cmocka_unit_test(defaults_fill_a_short_manifest),
         cmocka_unit_test(durable_work_has_its_keys),
         cmocka_unit_test(what_generators_write_is_read),

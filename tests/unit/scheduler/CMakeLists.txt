@@ -18,6 +18,7 @@ skep_test(scheduler_revisions_test SOURCES revisions_test.c LINK scheduler_world
 skep_test(scheduler_revisions_random_test SOURCES revisions_random_test.c LINK scheduler_world)
 skep_test(scheduler_retention_test SOURCES retention_test.c LINK scheduler_world)
 skep_test(scheduler_allocation_test SOURCES allocation_test.c workload.c LINK scheduler_world)
+skep_test(scheduler_keep_warm_test SOURCES keep_warm_test.c workload.c LINK scheduler_world)
 skep_test(scheduler_preemption_policy_test SOURCES preemption_policy_test.c LINK scheduler_placement)
 skep_test(scheduler_share_sums_test SOURCES share_sums_test.c LINK scheduler_placement)
 skep_test(scheduler_backlog_test SOURCES backlog_test.c LINK scheduler_world)

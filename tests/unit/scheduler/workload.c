@@ -135,6 +135,7 @@ static void instance_step(struct events *e, struct load *load, const struct inst
                                   .function = load->name,
                                   .state = starting && !fails ? INSTANCE_READY : INSTANCE_ENDED,
                                   .concurrency = i->concurrency,
+                                  .startup_us = load->start_ms * UINT64_C(1000),
                                   .message = ""};
     m->instance_event = (struct instance_event){.report = r, .code = fails ? STATUS_FAILED : 0};
     load->starts += starting;

@@ -16,8 +16,9 @@ struct load {
     uint32_t long_attempts; /* so many of the oldest running durable attempts never end */
     uint32_t backlog;       /* so many durable invocations are always unfinished */
     uint32_t call_every_ms, timeout_ms;
-    uint64_t user; /* 0: user 1 */
-    bool broken;   /* its starts fail */
+    uint32_t start_ms; /* what the agent reports of a start */
+    uint64_t user;     /* 0: user 1 */
+    bool broken;       /* its starts fail */
     /* What has happened. */
     uint32_t starts, done;
 };
