@@ -99,7 +99,7 @@ static struct status time_options(const struct options *o, struct spawn *s, stru
     }
     if (o->at != NULL) {
         TRY(status_prefix(msg, date_parse(o->at, &s->at_ms, msg), "--at"));
-        if (s->at_ms != 0) {
+        if (o->at[0] == '@' && s->at_ms != 0) { /* A date has no unit to mistake. */
             TRY(status_prefix(msg, date_check_unit(s->at_ms, msg),
                               "--at takes a date or Unix time in @SECONDS, not a delay (--delay)"));
         }

@@ -131,6 +131,9 @@ class Durable(ClusterCase):
         self.fails(USAGE, "result", "xyz", says="not an id")
         self.fails(FAILED, "result", "v-xyz!", says="known")
 
+    def test_a_date_long_past_runs_at_once(self):
+        self.assertEqual(self.cluster.skep("spawn", "echo", "-", "--at", "1970-01-02T00:00:00Z", "--wait", input=b"ab").stdout, b"ba")
+
     def test_a_delay_is_waited_for(self):
         invocation = self.spawn("echo", "soon", "--delay", "700ms")
         got = self.outcome(invocation)
