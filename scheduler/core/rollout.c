@@ -211,6 +211,18 @@ static void finish(struct core *c, struct function_state *f)
     revision_records_due(c, f);
 }
 
+/* Is an old instance kept by its work or by a disconnected node? Others stop within a round. */
+static bool old_is_held(const struct function_state *f)
+{
+    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        if (is_old(i) && i->state == INSTANCE_READY &&
+            (i->inflight + i->foreign > 0 || !node_ready(i->node))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const char *rollout_state(const struct core *c, struct core_time now,
                           const struct function_state *f)
 {
@@ -220,8 +232,8 @@ const char *rollout_state(const struct core *c, struct core_time now,
     }
     bool no_room = f->pending_us != 0 && now.mono_us - f->pending_us > WAITING_US;
     bool fails = f->side->failures >= TRIAL_FAILURES_MAX;
-    bool unwanted = !h->old_serves && f->side->starting == 0 && core_settled(c, now);
-    return no_room || fails || unwanted ? "waiting" : "running";
+    bool held = !h->old_serves && f->side->starting == 0 && core_settled(c, now) && old_is_held(f);
+    return no_room || fails || held ? "waiting" : "running";
 }
 
 bool rollout_is_on(const struct function_state *f)

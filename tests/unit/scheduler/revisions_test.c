@@ -299,6 +299,35 @@ static void old_instances_stop_only_down_to_the_minimum(void **state)
     expect_records(w, "rollout=waiting");
 }
 
+/* `skep deploy` returns with a warning when it sees "waiting". */
+static void a_rollout_on_a_full_node_runs_while_idle_instances_are_replaced(void **state)
+{
+    struct world *w = *state;
+    w->spec.scale_min = 2;
+    w->spec.cpu_millis = WORLD_CPU / 2;
+    world_deploy(w, "f", 2);
+    world_run(w, 50);
+    agent_ready(w, 1, 1);
+    agent_ready(w, 1, 2);
+    world_run(w, 100);
+    forget_lines(w);
+    world_deploy(w, "f", 3);
+    for (unsigned started = 3; started <= 4; started++) {
+        const char *stop;
+        for (unsigned ms = 0; (stop = strstr(w->text, " stop i")) == NULL; ms += 50) {
+            assert_true(ms < 60000);
+            world_run(w, 50);
+            user_query(w, 99, "function", "f");
+            assert_null(strstr(w->records, "rollout=waiting"));
+        }
+        agent_ended(w, 1, (unsigned)(stop[strlen(" stop i")] - '0'), STATUS_OK, "");
+        (void)next_start(w, NULL);
+        agent_ready(w, 1, started);
+    }
+    world_run(w, 200);
+    ask(w, "function", "rollout=finished");
+}
+
 /* ---- Starts that fail ---- */
 
 static void a_call_outlives_a_start_that_fails_on_one_node(void **state)
@@ -438,6 +467,16 @@ static void a_call_does_not_wait_for_the_backoff_of_a_crash_loop(void **state)
     expect(w, "a1 start i11 f\n");
 }
 
+/* That bounds the starts that skip the backoff: each uses up an invocation's attempt. */
+static void the_backoff_resumes_when_the_call_has_crashed(void **state)
+{
+    struct world *w = *state;
+    crash_loop(w);
+    user_call(w, 1, 1, "f", "a", 0);
+    assert_int_equal(crash_after(w, 0), 0);
+    assert_int_equal(crash_after(w, 0), 30000);
+}
+
 static void instances_that_crash_together_count_once(void **state)
 {
     struct world *w = *state;
@@ -479,12 +518,14 @@ int main(void)
         OLD(a_finished_rollout_stays_finished),
         NEW(a_new_leader_does_not_reopen_a_finished_rollout),
         NEW(old_instances_stop_only_down_to_the_minimum),
+        NEW(a_rollout_on_a_full_node_runs_while_idle_instances_are_replaced),
         NEW(a_call_outlives_a_start_that_fails_on_one_node),
         NEW(failures_on_one_node_undo_no_deploy_while_another_is_untried),
         NEW(starts_that_fail_after_a_rotation_name_the_secret),
         NEW(a_fetch_shows_its_progress_and_outlasts_the_leaders_timeout),
         NEW(a_crash_loop_backs_off_until_an_instance_lasts),
         NEW(a_call_does_not_wait_for_the_backoff_of_a_crash_loop),
+        NEW(the_backoff_resumes_when_the_call_has_crashed),
         NEW(instances_that_crash_together_count_once),
     };
     return cmocka_run_group_tests_name("revisions", tests, NULL, NULL);
