@@ -26,6 +26,7 @@ skep_library(agent_instance
     log_server.c
     log_spans.c
     packet_batch.c
+    pipe_probe.c
     prewarm.c
     runner_channel.c
   LINK agent_artifact agent_cell agent_core agent_egress agent_gpu agent_runners agent_snapshot

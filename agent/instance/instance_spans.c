@@ -1,5 +1,6 @@
 /* Records where in its log each attempt of an instance begins and ends. */
 #include "agent/instance/instance.h"
+#include "agent/instance/pipe_probe.h"
 
 #include <stdio.h>
 
@@ -20,10 +21,10 @@ void instance_spans_open(struct instance *i)
 }
 
 /* Returns the offset of the next byte that the instance prints. */
-static uint64_t edge_find(const struct instance *i, uint32_t *flags)
+static uint64_t edge_find(struct instance *i, uint32_t *flags)
 {
     if (i->gauge.word != NULL) {
-        const struct loggauge_reading r = loggauge_look(&i->gauge);
+        const struct loggauge_reading r = loggauge_look(&i->gauge, pipe_probe_measure);
         *flags |= (r.certain ? 0 : LOG_SPAN_UNCERTAIN) | (i->mask.count > 0 ? LOG_SPAN_MASKED : 0);
         return r.offset;
     }

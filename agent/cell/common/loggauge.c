@@ -80,11 +80,16 @@ struct status loggauge_open(struct loggauge *g, int pipe_fd, int memory_fd)
 
 /* During a read, fewer waiting bytes than it takes prove that it has happened. More prove nothing,
  * since the cell may have printed as much again. */
-struct loggauge_reading loggauge_look(const struct loggauge *g)
+struct loggauge_reading loggauge_look(struct loggauge *g, loggauge_measure measure)
 {
     struct loggauge_reading r = {0};
     for (int i = 0; i < LOOKS_MAX && !r.certain; i++) {
-        uint64_t word = atomic_load(g->word), waiting = waiting_bytes(g->fd);
+        uint64_t word = atomic_load(g->word), waiting = 0;
+        const struct status s = g->locked ? status_of(STATUS_TIMEOUT) : measure(g->fd, &waiting);
+        if (!status_is_ok(s)) {
+            g->locked = s.code == STATUS_TIMEOUT;
+            return (struct loggauge_reading){.offset = word >> SIZE_BITS};
+        }
         uint64_t reading = word & ((1U << SIZE_BITS) - 1);
         r.offset = (word >> SIZE_BITS) + waiting + (waiting < reading ? reading : 0);
         r.certain = (reading == 0 || waiting < reading) && atomic_load(g->word) == word;

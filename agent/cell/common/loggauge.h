@@ -20,6 +20,7 @@ struct loggauge {
     _Atomic uint64_t *word; /* NULL: closed */
     int fd;                 /* the supervisor's memory file, or the agent's end of the pipe */
     uint64_t offset;        /* of the supervisor */
+    bool locked;            /* the agent has found the pipe locked, and no longer measures it */
 };
 
 /* ---- The supervisor ---- */
@@ -38,7 +39,9 @@ struct loggauge_reading {
     uint64_t offset; /* too high if the mask of secrets shortens bytes that still wait */
     bool certain;
 };
-struct loggauge_reading loggauge_look(const struct loggauge *g);
+/* As pipe_probe_measure: the cell can make FIONREAD block. */
+typedef struct status (*loggauge_measure)(int pipe_fd, uint64_t *bytes);
+struct loggauge_reading loggauge_look(struct loggauge *g, loggauge_measure measure);
 
 /* Safe on zeroed memory and twice. */
 void loggauge_close(struct loggauge *g);

@@ -2,15 +2,20 @@
 #include "agent/cell/common/loggauge.h"
 #include "agent/instance/ended_log.h"
 #include "agent/instance/log_select.h"
+#include "agent/instance/pipe_probe.h"
 #include "common/mem.h"
 #include "proto/log_cursor.h"
 
 #include <fcntl.h>
+#include <pthread.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 #include <cmocka.h>
 
@@ -160,12 +165,53 @@ static void the_gauge_counts_what_waits_in_the_pipe(void **state)
         status_is_ok(loggauge_open(&agent, dup(ends[0]), dup(loggauge_share(&supervisor)))));
     assert_int_equal(write(ends[1], "1234567", 7), 7);
     do {
-        const struct loggauge_reading r = loggauge_look(&agent);
+        const struct loggauge_reading r = loggauge_look(&agent, pipe_probe_measure);
         assert_true(r.certain && r.offset == 107);
     } while (loggauge_read(&supervisor, ends[0], text, sizeof text) > 0);
     assert_int_equal(supervisor.offset, 107);
     assert_int_equal(loggauge_open(&agent, ends[0], ends[1]).code, STATUS_INVALID);
     loggauge_close(&supervisor);
+}
+
+struct splicer {
+    int socket_fd, pipe_fd;
+};
+
+static void *splicer_run(void *data)
+{
+    const struct splicer *s = data;
+    (void)splice(s->socket_fd, NULL, s->pipe_fd, NULL, 1, 0);
+    return NULL;
+}
+
+/* The splice holds the pipe's lock until its socket is closed. */
+static void a_locked_pipe_does_not_block_the_agent(void **state)
+{
+    (void)state;
+    struct loggauge supervisor = {0}, agent = {0};
+    int ends[2], sockets[2];
+    pthread_t thread;
+    assert_int_equal(pipe2(ends, O_CLOEXEC), 0);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets), 0);
+    assert_true(status_is_ok(loggauge_open(&agent, ends[0], dup(loggauge_share(&supervisor)))));
+    assert_int_equal(write(ends[1], "1", 1), 1);
+    struct splicer s = {.socket_fd = sockets[0], .pipe_fd = ends[1]};
+    assert_int_equal(pthread_create(&thread, NULL, splicer_run, &s), 0);
+    for (const time_t deadline = time(NULL) + 20; !agent.locked && time(NULL) < deadline;) {
+        (void)loggauge_look(&agent, pipe_probe_measure);
+        (void)sched_yield();
+    }
+    const bool locked = agent.locked, certain = loggauge_look(&agent, pipe_probe_measure).certain;
+    (void)close(sockets[1]);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    (void)close(sockets[0]);
+    (void)close(ends[1]);
+    loggauge_close(&agent);
+    loggauge_close(&supervisor);
+    if (!locked) {
+        skip(); /* This kernel waits without the lock. */
+    }
+    assert_false(certain);
 }
 
 static int setup(void **state)
@@ -204,6 +250,7 @@ int main(void)
         T(an_edge_behind_a_masked_secret_is_in_doubt),
         T(only_attempts_that_print_displace_others),
         cmocka_unit_test(the_gauge_counts_what_waits_in_the_pipe),
+        cmocka_unit_test(a_locked_pipe_does_not_block_the_agent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
