@@ -16,6 +16,22 @@ void log_data_skip(struct log_data *d, uint64_t offset)
     }
 }
 
+void log_data_omit(struct log_data *d, bool overtakes)
+{
+    d->missed += d->data.size;
+    d->offset += d->data.size;
+    d->data = bytes_of(NULL, 0);
+    d->marks_count = 0;
+    if (overtakes && (d->missed > 0 || d->ended)) {
+        d->missed = d->offset; /* The reader's cursor subtracts what it has. */
+    }
+    if (overtakes && d->end && (d->code == STATUS_OK || d->code == STATUS_NOT_FOUND)) {
+        d->code = STATUS_UNAVAILABLE;
+        d->message = "the log is incomplete: too many responses wait for a slow connection to the "
+                     "leader";
+    }
+}
+
 uint64_t log_data_time(const struct log_data *d, uint64_t offset)
 {
     size_t low = 0, high = d->marks_count;

@@ -30,6 +30,9 @@ static inline size_t log_marks_max(size_t bytes)
 
 /* Drops the bytes before that offset, also from `missed`. */
 void log_data_skip(struct log_data *d, uint64_t offset);
+/* Reports the data as missed instead of sending it. overtakes: the message will arrive before
+ * earlier ones, which the reader then ignores. */
+void log_data_omit(struct log_data *d, bool overtakes);
 /* When the byte at that offset was written; 0: not known. */
 uint64_t log_data_time(const struct log_data *d, uint64_t offset);
 

@@ -1,6 +1,7 @@
 #include "scheduler/server/answers.h"
 
 #include "common/memory_limit.h"
+#include "proto/log_cursor.h"
 
 enum {
     SMALL_BYTES = 4096, /* such an answer does not wait for the turn of other lanes */
@@ -70,22 +71,20 @@ static struct status encode_again(struct server *s, const struct message *m)
 }
 
 /* Nothing slows a log that an old agent sends: the reader is told how much it misses. */
-static struct status log_skip(struct server *s, const struct message *m)
+static struct status log_skip(struct server *s, const struct message *m, bool overtakes)
 {
     struct message skipped = *m;
-    skipped.log_data.missed += m->log_data.data.size;
-    skipped.log_data.offset += m->log_data.data.size;
-    skipped.log_data.data = bytes_of(NULL, 0);
-    skipped.log_data.marks_count = 0;
+    log_data_omit(&skipped.log_data, overtakes);
     return encode_again(s, &skipped);
 }
 
 /* Puts a short error in place of an answer that the answer queue does not take. */
-static struct status answer_drop(struct server *s, const struct message *m)
+static struct status answer_drop(struct server *s, const struct answer_queue_lane *lane,
+                                 const struct message *m)
 {
     enum { TINY_BYTES = 128 }; /* the error is no shorter */
     if (m->type == MESSAGE_LOG_DATA) {
-        return log_skip(s, m);
+        return log_skip(s, m, answer_queue_lane_bytes(&s->answers, lane) > 0);
     }
     if (s->encode.size <= TINY_BYTES ||
         (m->type != MESSAGE_CALL_REPLY && m->type != MESSAGE_OUTCOME &&
@@ -108,12 +107,12 @@ struct status answers_send(struct server *s, struct session *to, const struct me
     if (!goes_at_once(s, to, &lane)) {
         if (m->type == MESSAGE_LOG_DATA &&
             answer_queue_lane_bytes(&s->answers, &lane) > s->config->send_queue_bytes / 2) {
-            TRY(log_skip(s, m));
+            TRY(log_skip(s, m, false));
         }
         if (status_is_ok(answer_queue_put(&s->answers, &lane, m->request, encoded(s)))) {
             return status_ok();
         }
-        TRY(answer_drop(s, m));
+        TRY(answer_drop(s, &lane, m));
     }
     const struct bytes part = encoded(s);
     return link_send(to->link, &part, 1);

@@ -301,9 +301,26 @@ static int teardown(void **state)
 
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+static void a_message_that_overtakes_others_counts_them_as_missed(void **state)
+{
+    (void)state;
+    struct log_cursor cursor = {0};
+    struct log_data first = {.instance = {1, 1}, .data = bytes_of("one\n", 4)};
+    struct log_data third = {.instance = {1, 1}, .offset = 8, .data = bytes_of("three\n", 6)};
+    struct log_data end = {.end = true};
+    log_data_omit(&third, true);
+    log_data_omit(&end, true);
+    assert_non_null(log_cursor_take(&cursor, &first));
+    assert_non_null(log_cursor_take(&cursor, &third));
+    assert_int_equal(third.missed, strlen("two\nthree\n"));
+    assert_int_equal(end.code, STATUS_UNAVAILABLE);
+    log_cursor_close(&cursor);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_message_that_overtakes_others_counts_them_as_missed),
         T(hundreds_of_logs_are_merged_by_time_in_bounded_memory),
         T(overwritten_bytes_are_counted_once),
         T(a_slow_reader_pauses_the_stream),
