@@ -17,6 +17,9 @@ struct status agent_core_new(struct agent_core **out, const struct agent_core_co
     }
     c->config = *config;
     c->config.cluster_heard = NULL;
+    if (config->held_bytes_max == 0) {
+        c->config.held_bytes_max = RESULTS_HELD_BYTES_MAX;
+    }
     if (config->cluster_heard != NULL) {
         c->allegiance = (struct allegiance){.known = true, .cluster = *config->cluster_heard};
     }

@@ -91,6 +91,7 @@ struct agent_core_config {
     const struct cluster_id *cluster_heard; /* the cluster of that term, copied; NULL: not known */
     uint32_t cpu_millis;                    /* capacity for instances */
     uint64_t memory_bytes;                  /* capacity for instances */
+    uint64_t held_bytes_max;                /* of results of calls; 0: RESULTS_HELD_BYTES_MAX */
     uint32_t processors;                    /* of the machine; 0: not known */
     bool probe;                             /* the edge takes isolation_check */
     struct pair *labels;

@@ -150,7 +150,7 @@ static void held_add(struct agent_core *c, uint64_t now_us, const struct result 
 {
     size_t bytes = sizeof(struct core_held) + strlen(r->message) + 1 + r->output.size;
     while (c->held != NULL && (c->stats.results_held >= RESULTS_HELD_MAX ||
-                               c->stats.results_held_bytes + bytes > RESULTS_HELD_BYTES_MAX)) {
+                               c->stats.results_held_bytes + bytes > c->config.held_bytes_max)) {
         core_held_drop(c, held_victim(c, c->stats.results_held < RESULTS_HELD_MAX));
         c->stats.results_held_dropped++;
     }

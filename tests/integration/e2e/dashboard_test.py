@@ -74,7 +74,7 @@ class Dashboard(ClusterCase):
             "#/functions": ["team/report"],
             "#/functions/mailer": [f"got {MARKUP}", "current"],
             "#/invocations": [f"ValueError: {MARKUP}"],
-            f"#/invocations/{dead}": [f"ValueError: {MARKUP}", f"Key{MARKUP}"],
+            f"#/invocations/{dead}": [f"ValueError: {MARKUP}", f"Key{MARKUP}", f"got {MARKUP}"],
             "#/nodes": [MARKUP],
             "#/nodes/n2": [MARKUP, "skep node uncordon n2"],
             "#/events": [MARKUP],

@@ -129,7 +129,8 @@ static int setup(void **state, uint64_t term_heard)
     const struct agent_core_config config = {.boot = 7,
                                              .term_heard = term_heard,
                                              .cpu_millis = RECORDING_CPU,
-                                             .memory_bytes = RECORDING_MEMORY};
+                                             .memory_bytes = RECORDING_MEMORY,
+                                             .held_bytes_max = RECORDING_HELD_BYTES};
     const struct agent_env env = {r,         on_send,   on_start, on_stop,
                                   on_invoke, on_cancel, on_lead,  on_clock};
     assert_true(status_is_ok(agent_core_new(&r->core, &config, &env)));

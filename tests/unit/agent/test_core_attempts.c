@@ -404,7 +404,7 @@ static void results_pile_up(struct recording *r, unsigned count, size_t size)
 static void held_results_stop_new_calls_long_before_any_is_dropped(void **state)
 {
     struct recording *r = *state;
-    results_pile_up(r, 32, PAYLOAD_BYTES_MAX);
+    results_pile_up(r, 32, RESULTS_HELD_BUSY_BYTES / 32);
     assert_int_equal(agent_core_stats(r->core).results_held, 32);
     receive_invoke(r, 1, 5, 33, 1, 60000);
     assert_non_null(strstr(r->text, "v33.1 LIMIT too many results wait"));
@@ -441,11 +441,11 @@ static void held_results_have_a_limit(void **state)
 static void held_results_have_a_limit_in_bytes(void **state)
 {
     struct recording *r = *state;
-    enum { COUNT = RESULTS_HELD_BYTES_MAX / PAYLOAD_BYTES_MAX };
+    enum { COUNT = RECORDING_HELD_BYTES / PAYLOAD_BYTES_MAX };
     results_pile_up(r, COUNT, PAYLOAD_BYTES_MAX);
     struct agent_core_stats s = agent_core_stats(r->core);
     assert_int_equal(s.results_held, COUNT - 1);
-    assert_true(s.results_held_bytes <= RESULTS_HELD_BYTES_MAX);
+    assert_true(s.results_held_bytes <= RECORDING_HELD_BYTES);
     tick_at(r, agent_core_next_us(r->core));
     /* The oldest was dropped. */
     assert_memory_equal(r->text, "send 1 result v2.1 ", strlen("send 1 result v2.1 "));
