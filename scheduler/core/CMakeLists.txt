@@ -85,6 +85,7 @@ skep_library(scheduler_core
     schedules.c
     secret_updates.c
     snapshot_orders.c
+    snapshot_starts.c
     spawns.c
     start_failures.c
     start_phases.c

@@ -198,8 +198,14 @@ void function_state_sync(struct core *c, struct core_time now, const char *name)
 {
     const struct catalog_function *known = catalog_function_find(&c->catalog, name);
     struct function_state *f = function_state_find(c, name);
-    if (f != NULL || known != NULL) {
-        follow(c, now, f != NULL ? f : function_state_new(c, known->name), known);
+    if (f == NULL && known == NULL) {
+        return;
+    }
+    f = f != NULL ? f : function_state_new(c, known->name);
+    const bool deployed = known != NULL && digest_compare(&known->current, &f->side->id) != 0;
+    follow(c, now, f, known);
+    if (deployed) {
+        snapshot_start_plan(c, f);
     }
 }
 

@@ -13,6 +13,7 @@
 #include "scheduler/core/parts.h"
 #include "scheduler/core/revision_records.h"
 #include "scheduler/core/rollout.h"
+#include "scheduler/core/snapshot_starts.h"
 #include "scheduler/core/trials.h"
 #include "scheduler/placement/run_times.h"
 
@@ -80,6 +81,7 @@ struct function_state {
     struct claim claim;
     struct handover handover;
     struct trial trial;
+    struct snapshot_start snapshot_start;
     struct keep_warm *warm; /* NULL unless scaling.idle is auto */
     struct revision_records records;
     struct obstacles obstacles;

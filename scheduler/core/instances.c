@@ -317,8 +317,9 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
     if (starting && began) {
         start_avoid(c, i, now.mono_us + FAILED_AVOID_US);
     }
+    const bool awaited = starting && current && !snapshot_start_is_alone(c, f);
     instance_remove(c, i);
-    if (starting && current) {
+    if (awaited) {
         if (start_is_refused(code)) {
             start_refused(c, now, f, node, message);
         } else {

@@ -310,7 +310,7 @@ enum trial_state trial_state(const struct core *c, struct core_time now,
     if (f->side->ready > 0 || f->current == NULL) {
         return f->side->ready > 0 ? TRIAL_READY : TRIAL_IDLE;
     }
-    bool wanted = f->side->starting > 0 || f->bounds.min > 0 ||
+    bool wanted = (f->side->starting > 0 && !snapshot_start_is_alone(c, f)) || f->bounds.min > 0 ||
                   f->queued + durable_demand(c, f) > 0 || rollout_wanted(f) > 0;
     if (t->failed_count >= (wanted ? TRIAL_FAILURES_MAX : 1) && !(wanted && t->elsewhere) &&
         digest_compare(&t->failed, &f->current->id) == 0) {

@@ -210,7 +210,8 @@ def main():
         measure_disk(dev, "snap", few)
         measure_fetch(dev, "snap")
         if shutil.which("runsc"):
-            dev.deploy_python("gvisor", PROGRAM, snapshot="memory", isolation="gvisor", **settings)
+            with dev.first_start_by_call("gvisor"):
+                dev.deploy_python("gvisor", PROGRAM, snapshot="memory", isolation="gvisor", **settings)
             measure(dev, "gvisor", "cold", 1, "gvisor_")
             wait_for(lambda: offered(dev, "gvisor", "n1"), "a snapshot under gVisor")
             measure(dev, "gvisor", "restored", few, "gvisor_")

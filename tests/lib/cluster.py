@@ -382,6 +382,19 @@ class Cluster:
         """Deploys a Python function `handle` with these manifest lines: key=text, with _ for a dot's place none."""
         return self.deploy_files(name, {"main.py": code}, runtime="python", handler="main.py:handle", **settings)
 
+    @contextlib.contextmanager
+    def first_start_by_call(self, name):
+        """A deploy of `name` with snapshot: memory inside starts no instance, so that the function's first call is certainly cold."""
+        nodes = [node for node, row in self.nodes().items() if row["state"] == "ready"]
+        for node in nodes:
+            self.skep("node", "cordon", node)
+        try:
+            yield
+            wait_for(lambda: b"taken after the first invocation" in self.skep("why", name).stdout, "the deploy gives up its start")
+        finally:
+            for node in nodes:
+                self.skep("node", "uncordon", node)
+
     def deploy_files(self, name, files, check=True, **settings):
         folder = os.path.join(self.folder, "code", name)
         shutil.rmtree(folder, ignore_errors=True)

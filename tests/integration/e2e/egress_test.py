@@ -322,7 +322,8 @@ class Egress(ClusterCase):
 
     def remembered(self, name, code, *targets):
         """A function with an offered snapshot and no instance; returns its first, cold answer."""
-        self.deploy(name, code=code, egress=[f"{WORLD}:4430"], snapshot="memory", scaling="{idle: 300ms}")
+        with self.cluster.first_start_by_call(name):
+            self.deploy(name, code=code, egress=[f"{WORLD}:4430"], snapshot="memory", scaling="{idle: 300ms}")
         cold = self.reach(name, *targets)
         self.assertEqual(cold["origin"], "cold")
         wait_for(lambda: [s["state"] for s in self.cluster.rows("snapshot", "list", name)] == ["offered"], "a snapshot", 60)

@@ -79,7 +79,8 @@ class GpuSnapshots(GpuCase):
 
     def deploy(self, name, code):
         settings = {"snapshot": "memory", "resources": "{gpu: {model: H100}, cpu: 1, memory: 128Mi}", "scaling": "{idle: 300ms}"}
-        self.cluster.deploy_python(name, code, **settings)
+        with self.cluster.first_start_by_call(name):
+            self.cluster.deploy_python(name, code, **settings)
         self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
 
     def why(self, name):

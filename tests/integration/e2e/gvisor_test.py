@@ -184,8 +184,9 @@ class Gvisor(ClusterCase):
 
     def remembered(self, name, code=REMEMBERS):
         """A function with an offered snapshot and no instance; returns its first, cold answer."""
-        self.cluster.deploy_python(name, code, isolation="gvisor", snapshot="memory", scaling="{idle: 300ms}",
-                                   resources="{cpu: 1, memory: 128Mi}")
+        with self.cluster.first_start_by_call(name):
+            self.cluster.deploy_python(name, code, isolation="gvisor", snapshot="memory", scaling="{idle: 300ms}",
+                                       resources="{cpu: 1, memory: 128Mi}")
         self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
         answer = self.cluster.call_json(name)
         self.assertEqual(answer["origin"], "cold")

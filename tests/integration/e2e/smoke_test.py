@@ -62,8 +62,7 @@ class Smoke(unittest.TestCase):
     def test_an_instance_starts_from_a_memory_snapshot(self):
         cluster = self.cluster
         cluster.deploy_python("remembers", REMEMBERS, snapshot="memory", scaling="{idle: 1s}", resources="{cpu: 500m}")
-        cluster.call("remembers")
-        wait_for(lambda: b"offered" in cluster.skep("snapshot", "list", "remembers").stdout, "a snapshot", 60)
+        wait_for(lambda: b"offered" in cluster.skep("snapshot", "list", "remembers").stdout, "a snapshot, before any call", 60)
         answers = []
         for _ in range(2):
             wait_for(lambda: not cluster.ps("remembers"), "no instance runs")

@@ -42,7 +42,8 @@ class SnapshotExchange(ClusterCase):
 
     def deploy(self, name, code=MARKED, **settings):
         settings = {**self.MANIFEST, **settings}
-        self.cluster.deploy_python(name, code, snapshot="memory", scaling="{min: 0, max: 1, idle: 1s}", **settings)
+        with self.cluster.first_start_by_call(name):
+            self.cluster.deploy_python(name, code, snapshot="memory", scaling="{min: 0, max: 1, idle: 1s}", **settings)
         self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
 
     def only(self, node):

@@ -119,7 +119,8 @@ class Snapshots(ClusterCase):
 
     def made(self, name, code, first=None, **settings):
         """A function with an offered snapshot and no instance; returns its first, cold answer."""
-        self.deploy(name, code, **settings)
+        with self.cluster.first_start_by_call(name):
+            self.deploy(name, code, **settings)
         answer = self.cluster.call_json(name, first)
         self.assertEqual(answer["origin"], "cold")
         self.wait_state(name, "offered")
@@ -168,7 +169,8 @@ class Snapshots(ClusterCase):
             f.seek(0)
             f.write(re.sub("idle: [0-9a-z]+", f"idle: {IDLE}", text) + "snapshot: memory\n")
             f.truncate()
-        self.cluster.skep("deploy", folder)
+        with self.cluster.first_start_by_call(name):
+            self.cluster.skep("deploy", folder)
         self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
 
     def test_the_examples_answer_from_memory_as_from_the_start(self):

@@ -365,6 +365,61 @@ static void silence_and_lost_leadership_leave_the_outcome_open(void **state)
               "failed)\n");
 }
 
+/* ---- The start at a deploy ---- */
+
+static void a_deploy_starts_one_instance_and_the_function_stays_at_rest(void **state)
+{
+    struct world *w = *state;
+    world_run(w, 100);
+    expect(w, "a1 start i1 g\n");
+    user_query(w, 3, "function", "g");
+    expect_records(w, "start=idle");
+    agent_ended(w, 1, 1, STATUS_CRASHED, "exit code 1");
+    user_query(w, 4, "function", "g");
+    expect_records(w, "start=idle");
+    user_query(w, 5, "why", "g");
+    expect_records(w, "ended: exit code 1");
+    forget_lines(w);
+    world_deploy(w, "g", 2);
+    world_run(w, 2000);
+    expect(w, "");
+}
+
+static void a_call_makes_that_start_an_ordinary_one(void **state)
+{
+    struct world *w = *state;
+    world_run(w, 100);
+    user_call(w, 1, 1, "g", "", 0);
+    expect(w, "a1 start i1 g\n");
+    user_query(w, 3, "function", "g");
+    expect_records(w, "start=starting");
+    agent_ended(w, 1, 1, STATUS_CRASHED, "exit code 1");
+    assert_int_equal(core_stats(w->core).starts_failed, 1);
+}
+
+static void a_deploy_starts_nothing_if_a_node_has_the_snapshot(void **state)
+{
+    struct world *w = *state;
+    tell_one(w, 2, "g", 2, SNAPSHOT_OFFERED, "");
+    forget_lines(w);
+    world_run(w, 100);
+    expect(w, "");
+}
+
+static void a_deploy_evicts_nothing_for_its_snapshot(void **state)
+{
+    struct world *w = *state;
+    agent_close(w, 2);
+    w->spec.memory_bytes = WORLD_MEMORY;
+    w->spec.priority = 9;
+    have_warm(w);
+    world_deploy(w, "g", 3);
+    world_run(w, 500);
+    expect(w, "");
+    user_query(w, 3, "why", "g");
+    expect_records(w, "the memory snapshot is taken after the first invocation");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
 
 int main(void)
@@ -385,6 +440,10 @@ int main(void)
         TEST(a_failure_names_the_node),
         TEST(each_action_concerns_what_it_can),
         TEST(silence_and_lost_leadership_leave_the_outcome_open),
+        TEST(a_deploy_starts_one_instance_and_the_function_stays_at_rest),
+        TEST(a_call_makes_that_start_an_ordinary_one),
+        TEST(a_deploy_starts_nothing_if_a_node_has_the_snapshot),
+        TEST(a_deploy_evicts_nothing_for_its_snapshot),
     };
     return cmocka_run_group_tests_name("snapshots", tests, NULL, NULL);
 }
