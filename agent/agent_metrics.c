@@ -107,7 +107,7 @@ static const struct row rows[] = {
     {INSTANCES, "ready", GAUGE(core.instances_ready)},
     {INSTANCES, "stopping", GAUGE(core.instances_stopping)},
     {PLAIN("skep_agent_attempts", "Running attempts."), GAUGE(core.attempts)},
-    {PLAIN("skep_agent_cpu_promised_millis", "CPU reserved by instances."),
+    {PLAIN("skep_agent_cpu_promised_millis", "CPU reserved by instances that start or work."),
      GAUGE(core.cpu_millis_used)},
     {PLAIN("skep_agent_memory_promised_bytes", "Memory reserved by instances."),
      GAUGE(core.memory_bytes_used)},

@@ -81,7 +81,7 @@ static void on_beat(struct world *w, void *data, uint64_t epoch)
     /* The leader gives a device away again only once it has been told of it anew. */
     bool gpus_changed = a->gpu_changes != agent_core_gpu_changes(a->core);
     a->gpu_changes = agent_core_gpu_changes(a->core);
-    const struct heartbeat h = {.cpu_used_millis = a->cpu_used / 2,
+    const struct heartbeat h = {.cpu_used_millis = instances_cpu(a) / 2,
                                 .memory_used_bytes = a->memory_used / 2,
                                 .memory_total_bytes = a->memory_bytes,
                                 .instances = usages,
@@ -397,6 +397,7 @@ void agent_start(struct agent *a)
                                              .term_heard = a->term_heard,
                                              .cpu_millis = a->cpu_millis,
                                              .memory_bytes = a->memory_bytes,
+                                             .processors = a->number % 3,
                                              .labels = a->labels,
                                              .labels_count = a->labels_count};
     struct status made = agent_core_new(&a->core, &config, &env);

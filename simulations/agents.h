@@ -58,7 +58,7 @@ struct agent {
     uint64_t clock_offset_us;
     uint64_t armed_us; /* when the next tick is due */
     bool lies;         /* sends wrong numbers, doubled results and results of what it never ran */
-    uint32_t cpu_millis, cpu_used;
+    uint32_t cpu_millis;
     uint64_t memory_bytes, memory_used;
     struct pair labels[AGENT_LABELS_MAX];
     size_t labels_count;

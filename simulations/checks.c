@@ -3,6 +3,7 @@
 #include "common/hash.h"
 #include "simulations/agents.h"
 #include "simulations/errands.h"
+#include "simulations/instances.h"
 #include "simulations/operators.h"
 #include "simulations/spawners.h"
 
@@ -390,9 +391,10 @@ static void final_agents(struct checks *c)
             world_fail(w, "%s still holds %" PRIu64 " attempts and %" PRIu64 " results", a->name,
                        stats.attempts, stats.results_held);
         }
-        if (stats.cpu_millis_used != a->cpu_used || stats.memory_bytes_used != a->memory_used) {
+        if (stats.cpu_millis_used != instances_cpu(a) ||
+            stats.memory_bytes_used != a->memory_used) {
             world_fail(w, "%s counts %" PRIu64 " millis, %u are used", a->name,
-                       stats.cpu_millis_used, a->cpu_used);
+                       stats.cpu_millis_used, instances_cpu(a));
         }
     }
 }

@@ -48,7 +48,6 @@ void instance_end(struct instance_run *i, enum status_code code, const char *mes
                 i->function->name, message);
     i->gone = true;
     if (a->world->bug != SIMULATION_BUG_ZOMBIE || a->lost) {
-        a->cpu_used -= i->cpu_millis;
         a->memory_used -= i->memory_bytes;
     }
     runs_drop(i);
@@ -88,11 +87,22 @@ static void on_started(struct world *w, void *data, uint64_t arg)
     agent_instance_ready(a, i);
 }
 
+uint32_t instances_cpu(const struct agent *a)
+{
+    uint32_t cpu_millis = 0;
+    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        bool needs_cpu = !i->gone && (i->running > 0 || (!i->ready && !i->stopping));
+        cpu_millis += needs_cpu ? i->cpu_millis : 0;
+    }
+    return cpu_millis;
+}
+
+/* Instances that wake may overbook the CPU, but a start may not. */
 static void check_capacity(const struct agent *a)
 {
-    if (a->cpu_used > a->cpu_millis || a->memory_used > a->memory_bytes) {
+    if (instances_cpu(a) > a->cpu_millis || a->memory_used > a->memory_bytes) {
         world_fail(a->world, "%s is over its capacity: %u of %u millis, %llu of %llu bytes",
-                   a->name, a->cpu_used, a->cpu_millis, (unsigned long long)a->memory_used,
+                   a->name, instances_cpu(a), a->cpu_millis, (unsigned long long)a->memory_used,
                    (unsigned long long)a->memory_bytes);
     }
 }
@@ -117,7 +127,6 @@ struct status instance_begin(struct agent *a, const struct start *s, struct errm
                                .gpus = agent_gpus_named(a, s),
                                .began_us = world_now(w)};
     DL_APPEND(a->instances, i);
-    a->cpu_used += i->cpu_millis;
     a->memory_used += i->memory_bytes;
     check_capacity(a);
     world_trace(w, "%s instance %08x %s starts", a->name, world_short(i->id), f->name);

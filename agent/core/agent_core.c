@@ -124,6 +124,7 @@ static struct status node_register(struct agent_core *c, const struct core_peer 
                           .cpu_millis = c->config.cpu_millis,
                           .memory_bytes = c->config.memory_bytes,
                           .processors = c->config.processors,
+                          .idle_frees_cpu = true,
                           .labels = c->config.labels,
                           .labels_count = c->config.labels_count,
                           .instances = instances,
@@ -476,7 +477,7 @@ struct agent_core_stats agent_core_stats(const struct agent_core *c)
         s.instances_stopping += i->state == INSTANCE_STOPPING;
     }
     s.attempts = HASH_COUNT(c->attempts);
-    s.cpu_millis_used = c->cpu_millis_used;
+    s.cpu_millis_used = core_cpu_reserved(c);
     s.memory_bytes_used = c->memory_bytes_used;
     s.term = c->term;
     return s;

@@ -122,7 +122,7 @@ struct agent_core_stats {
     uint64_t instances_starting, instances_ready, instances_stopping;
     uint64_t attempts, results_held, results_held_bytes;
     uint64_t results_kept, results_kept_bytes;
-    uint64_t cpu_millis_used, memory_bytes_used; /* promised to live instances */
+    uint64_t cpu_millis_used, memory_bytes_used; /* reserved; idle instances reserve no CPU */
     uint64_t term;
 };
 

@@ -120,7 +120,6 @@ struct agent_core {
     uint64_t lease_seen_us; /* when the leader last confirmed */
     uint64_t sequence;      /* of heartbeats */
     uint64_t next_us;       /* nothing is due before this time; may be too early, never too late */
-    uint64_t cpu_millis_used;
     uint64_t memory_bytes_used;
     uint64_t gpu_changes;
     struct agent_core_stats stats;
@@ -145,6 +144,8 @@ void core_send_all(struct agent_core *c, const struct message *m);
 /* instances.c */
 struct core_instance *core_instance_find(const struct agent_core *c, struct id128 id);
 void core_instance_report(const struct core_instance *i, struct instance_report *out);
+/* The CPU of the instances that start or work. Idle instances reserve none. */
+uint64_t core_cpu_reserved(const struct agent_core *c);
 void core_start(struct agent_core *c, uint64_t now_us, const struct start *s);
 void core_stop(struct agent_core *c, uint64_t now_us, const struct stop *s);
 /* An attempt has left the instance. Passes a stop on to the instance, if one waited for its last

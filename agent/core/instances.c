@@ -89,11 +89,19 @@ static void absent_event(struct agent_core *c, const struct start *s, struct id1
     event_send(c, &report, code);
 }
 
-static bool fits(const struct agent_core *c, uint32_t cpu_millis, uint64_t memory_bytes,
-                 struct errmsg *msg)
+uint64_t core_cpu_reserved(const struct agent_core *c)
 {
-    uint64_t cpu_free =
-        c->cpu_millis_used < c->config.cpu_millis ? c->config.cpu_millis - c->cpu_millis_used : 0;
+    uint64_t cpu_millis = 0;
+    for (const struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+        cpu_millis += i->state == INSTANCE_STARTING || i->inflight > 0 ? i->cpu_millis : 0;
+    }
+    return cpu_millis;
+}
+
+static bool fits(const struct agent_core *c, uint32_t cpu_millis, uint64_t memory_bytes,
+                 uint64_t cpu_taken, struct errmsg *msg)
+{
+    uint64_t cpu_free = cpu_taken < c->config.cpu_millis ? c->config.cpu_millis - cpu_taken : 0;
     uint64_t memory_free = c->memory_bytes_used < c->config.memory_bytes
                                ? c->config.memory_bytes - c->memory_bytes_used
                                : 0;
@@ -119,15 +127,17 @@ static uint32_t concurrency_of(uint32_t wanted)
     return wanted < AGENT_CONCURRENCY_MAX ? wanted : AGENT_CONCURRENCY_MAX;
 }
 
-/* Enters a new instance into the table and the sums. NOMEM, LIMIT (with a message). */
+/* Enters a new instance into the table and the sum. cpu_taken: what it has to fit beside. NOMEM,
+ * LIMIT (with a message). */
 static struct status instance_new(struct agent_core *c, const struct instance_report *r,
-                                  struct core_instance **out, struct errmsg *msg)
+                                  uint64_t cpu_taken, struct core_instance **out,
+                                  struct errmsg *msg)
 {
     if (HASH_COUNT(c->instances) >= AGENT_INSTANCES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "the node already has %d instances",
                            AGENT_INSTANCES_MAX);
     }
-    if (!fits(c, r->cpu_millis, r->memory_bytes, msg)) {
+    if (!fits(c, r->cpu_millis, r->memory_bytes, cpu_taken, msg)) {
         return status_of(STATUS_LIMIT);
     }
     struct core_instance *i = mem_zalloc(1, sizeof *i);
@@ -154,7 +164,6 @@ static struct status instance_new(struct agent_core *c, const struct instance_re
         mem_free(i);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    c->cpu_millis_used += i->cpu_millis;
     c->memory_bytes_used += i->memory_bytes;
     *out = i;
     return status_ok();
@@ -163,9 +172,7 @@ static struct status instance_new(struct agent_core *c, const struct instance_re
 static void instance_free(struct agent_core *c, struct core_instance *i)
 {
     CHECK(i->attempts == NULL);
-    CHECK(c->cpu_millis_used >= i->cpu_millis);
     CHECK(c->memory_bytes_used >= i->memory_bytes);
-    c->cpu_millis_used -= i->cpu_millis;
     c->memory_bytes_used -= i->memory_bytes;
     core_gpus_let_go(c, i);
     HASH_DEL(c->instances, i);
@@ -218,7 +225,7 @@ void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
     struct errmsg msg = {{0}};
     struct status status = core_gpus_check(c, s, &msg);
     if (status_is_ok(status)) {
-        status = instance_new(c, &report, &i, &msg);
+        status = instance_new(c, &report, core_cpu_reserved(c), &i, &msg);
     }
     if (!status_is_ok(status)) {
         c->stats.starts_refused++;
@@ -249,7 +256,7 @@ struct status agent_core_adopt(struct agent_core *c, uint64_t now_us,
         return status_of(STATUS_EXISTS);
     }
     struct core_instance *i;
-    TRY(instance_new(c, r, &i, NULL));
+    TRY(instance_new(c, r, 0, &i, NULL)); /* The leader corrects an overbooked node. */
     start_keep(i, r);
     i->timeout_ms = timeout_ms;
     if (i->state == INSTANCE_STARTING) {

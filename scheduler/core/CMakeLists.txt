@@ -32,6 +32,7 @@ skep_library(scheduler_core
     function_names.c
     functions.c
     gate.c
+    idle_cpu.c
     instance_watch.c
     instances.c
     invariants.c

@@ -34,6 +34,8 @@ void claim_reserve(struct function_state *f, struct capacity_scope *s, struct re
     s->until_us = until_us;
     DL_APPEND(f->claim.reserved, s);
     if (s->node != NULL) {
+        freed.cpu_millis = resources_cpu_reserved(freed);
+        freed.idle_cpu_millis = 0;
         s->slack = resources_add(node_free_resources(s->node), freed, 1);
         s->slack = resources_add(s->slack, function_request(f), -1);
     }

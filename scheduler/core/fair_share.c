@@ -31,7 +31,8 @@ struct resources instance_resources(const struct instance *i)
     return (struct resources){.cpu_millis = i->cpu_millis,
                               .memory_bytes = resources_bytes(i->memory_bytes),
                               .gpu_millis = i->gpu_millis,
-                              .instances = 1};
+                              .instances = 1,
+                              .idle_cpu_millis = i->cpu_released ? i->cpu_millis : 0};
 }
 
 struct resources holdings_total(const struct resources held[HOLDINGS])
@@ -49,7 +50,8 @@ static int64_t share_of(const struct core *c, struct resources r, enum share_kin
     }
     const int64_t ratio = c->shares.bytes_per_cpu_milli;
     const int64_t memory = ratio == 0 ? 0 : r.memory_bytes / ratio;
-    return smaller(memory > r.cpu_millis ? memory : r.cpu_millis, SHARE_MAX);
+    const int64_t cpu = resources_cpu_reserved(r);
+    return smaller(memory > cpu ? memory : cpu, SHARE_MAX);
 }
 
 /* How many instances come before any function's surplus. */
@@ -134,6 +136,17 @@ void fair_share_count(struct core *c, struct instance *i)
     holdings_add(f->space->share.held, i, 1);
     fair_share_follow(c, f);
     allocation_holdings_changed(c, i);
+}
+
+void fair_share_release_cpu(const struct core *c, struct instance *i, bool released)
+{
+    struct function_state *f = i->function;
+    holdings_add(f->share.held, i, -1);
+    holdings_add(f->space->share.held, i, -1);
+    i->cpu_released = released;
+    holdings_add(f->share.held, i, 1);
+    holdings_add(f->space->share.held, i, 1);
+    parts_update(c, f);
 }
 
 void fair_share_exclude(const struct core *c, const struct instance *i, bool gone)

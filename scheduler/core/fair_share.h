@@ -17,7 +17,7 @@ struct namespace_state;
 enum holding {
     HOLDING_NONE,    /* it was told to stop */
     HOLDING_STAYING, /* it belongs to the current revision, and nothing replaces it */
-    HOLDING_LEAVING, /* another instance replaces it, or it exceeds the quota */
+    HOLDING_LEAVING, /* another instance replaces it, or it exceeds the quota or the node's CPU */
     HOLDINGS
 };
 
@@ -58,6 +58,8 @@ struct resources holdings_total(const struct resources held[HOLDINGS]);
 
 /* Counts the instance after a change of its state. */
 void fair_share_count(struct core *c, struct instance *i);
+/* Sets the instance's cpu_released. CPU that is released counts in no share. */
+void fair_share_release_cpu(const struct core *c, struct instance *i, bool released);
 /* Follows a change of the function's priority, request or scaling.min. */
 void fair_share_follow(struct core *c, struct function_state *f);
 /* Follows the cluster's ratio of memory to CPU. */

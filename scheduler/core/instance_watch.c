@@ -1,12 +1,13 @@
 /* Each instance has one deadline in a wheel: its start is given up, its stop is repeated, or it has
- * been idle for scaling.idle. A deadline that has moved on is set anew when it comes, so that a
- * call costs the wheel nothing. Instances that are on their way out, or whose agent refuses calls,
- * are looked at in every round. */
+ * been idle long enough to release its CPU or to stop. A deadline that has moved on is set anew
+ * when it comes, so that a call costs the wheel nothing. Instances that are on their way out, or
+ * whose agent refuses calls, are looked at in every round. */
 #include "scheduler/core/instance_watch.h"
 
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/idle_cpu.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/keep_warm.h"
 #include "scheduler/core/nodes.h"
@@ -26,7 +27,7 @@ static uint64_t stop_due_us(const struct instance *i)
 
 static uint64_t life_due_us(const struct instance *i)
 {
-    if (i->withheld > 0 || i->over_quota || rollout_is_of(i)) {
+    if (i->withheld > 0 || i->excess != EXCESS_NONE || rollout_is_of(i)) {
         return 0;
     }
     if (i->state == INSTANCE_STARTING || i->state == INSTANCE_STOPPING) {
@@ -42,7 +43,8 @@ static uint64_t life_due_us(const struct instance *i)
 uint64_t instance_watch_due_us(const struct instance *i)
 {
     uint64_t life_us = life_due_us(i), secrets_us = secret_updates_due_us(i);
-    return life_us < secrets_us ? life_us : secrets_us;
+    uint64_t due_us = life_us < secrets_us ? life_us : secrets_us, cpu_us = idle_cpu_due_us(i);
+    return cpu_us < due_us ? cpu_us : due_us;
 }
 
 void instance_watch_set(struct core *c, struct instance *i)
@@ -71,8 +73,9 @@ static const char *stop_reason(const struct core *c, struct core_time now, struc
 {
     const struct function_state *f = i->function;
     bool current = instance_is_current(i);
-    if (i->over_quota) {
-        return "its namespace exceeds its quota";
+    if (i->excess != EXCESS_NONE) {
+        return i->excess == EXCESS_QUOTA ? "its namespace exceeds its quota"
+                                         : "the CPU of its node is overbooked";
     }
     if (rollout_is_of(i) && !rollout_serves(i)) {
         return current && i->rotation.outdated ? "it has an old secret"
@@ -122,6 +125,7 @@ static void look(struct core *c, struct core_time now, struct instance *i)
         return;
     } else if (i->state == INSTANCE_READY && i->inflight + i->foreign == 0) {
         look_idle(c, now, i);
+        idle_cpu_look(c, now, i);
     }
     instance_watch_set(c, i);
 }

@@ -9,6 +9,7 @@
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/idle_cpu.h"
 #include "scheduler/core/instance_watch.h"
 #include "scheduler/core/keep_warm.h"
 #include "scheduler/core/namespace_deletions.h"
@@ -78,12 +79,12 @@ bool instance_is_current(const struct instance *i)
 bool instance_usable(const struct instance *i)
 {
     return i->state == INSTANCE_READY && (!rollout_is_of(i) || rollout_serves(i)) &&
-           node_ready(i->node) && !i->ending && !i->over_quota && i->paused_for == NULL;
+           node_ready(i->node) && !i->ending && i->excess == EXCESS_NONE && i->paused_for == NULL;
 }
 
 bool instance_is_leaving(const struct instance *i)
 {
-    return rollout_is_of(i) || i->over_quota;
+    return rollout_is_of(i) || i->excess != EXCESS_NONE;
 }
 
 bool instance_runs_calls(const struct instance *i)
@@ -166,6 +167,9 @@ void instance_refile(struct core *c, struct instance *i)
         DL_APPEND2(f->free, i, free_prev, free_next); /* Those that stay come first. */
     }
     i->in_free = want;
+    if (i->cpu_released && (i->inflight + i->foreign > 0 || !i->node->idle_frees_cpu)) {
+        idle_cpu_take_back(c, i);
+    }
     bool idle = usable && i->inflight + i->foreign == 0;
     if (idle != (i->shelf != SHELF_NONE)) {
         shelve(c, i, idle ? SHELF_IDLE : SHELF_NONE);

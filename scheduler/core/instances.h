@@ -21,6 +21,10 @@ enum shelf {
     SHELF_KEPT, /* its function's kept: scaling.min asks for it, and nobody looks at it */
 };
 
+/* The limit that an instance exceeds. It then takes no new work, and stops as soon as it is
+ * idle. */
+enum excess { EXCESS_NONE, EXCESS_QUOTA, EXCESS_NODE };
+
 /* What an instance is: STARTING -> READY -> STOPPING -> ENDED (then it is gone); any state ->
  * ENDED. */
 struct instance {
@@ -40,12 +44,13 @@ struct instance {
     bool unheard;       /* its agent has not said what became of its start */
     bool given_up;      /* it is to leave, and no other instance takes over from it */
     bool forced;        /* ended before its work was: by a drain or a preemption */
-    bool over_quota;    /* takes no new work, and stops as soon as it is idle */
+    bool cpu_released;  /* it is idle, and reserves no CPU: idle_cpu.h */
     bool pause_renewed; /* set while preemption.c updates the pauses of a claim */
     bool reported;      /* the registration being taken names it */
     /* set while its READY event is handled: calls that it gets meanwhile have waited for it */
     bool just_ready;
     enum holding holding;
+    enum excess excess;
     enum shelf shelf;
     struct attempt *attempts; /* running here */
     /* of the function's instances with a free slot; most recently used first */

@@ -48,7 +48,7 @@ static struct namespace_capacity describe(const struct core *c, const char *spac
         .cpu_quota_millis = limit_of(&q, QUOTA_CPU),
         .memory_quota_bytes = limit_of(&q, QUOTA_MEMORY),
         .gpu_quota_millis = limit_of(&q, QUOTA_GPUS)};
-    const uint64_t shares[] = {milli_of(out.cpu_millis, all.cpu_millis),
+    const uint64_t shares[] = {milli_of((uint64_t)resources_cpu_reserved(held), all.cpu_millis),
                                milli_of(out.memory_bytes, all.memory_bytes),
                                milli_of(out.gpu_millis, all.gpus * 1000)};
     for (size_t k = 0; k < sizeof shares / sizeof shares[0]; k++) {

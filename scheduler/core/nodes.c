@@ -9,6 +9,7 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/drain.h"
+#include "scheduler/core/idle_cpu.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/isolation.h"
 #include "scheduler/core/namespace_deletions.h"
@@ -338,6 +339,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     n->memory_bytes = m->node_register.memory_bytes;
     lease_renew(c, now, n);
     n->processors = m->node_register.processors;
+    n->idle_frees_cpu = m->node_register.idle_frees_cpu;
     n->egress = m->node_register.egress;
     clock_heard(n, now, m->node_register.unix_ms);
     (void)snprintf(n->address, sizeof n->address, "%s",
@@ -369,6 +371,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     n->registered = true;
     n->lost = false;
     isolation_registered(c, now, n, m->node_register.probe);
+    node_look_at(c, n, 0); /* It may be overbooked. */
     state_changed(c, n);
     decisions_add(c, now, n->name, "%s with %zu instances",
                   restarted ? "registered" : "registered again", m->node_register.instances_count);
@@ -514,6 +517,7 @@ void nodes_round(struct core *c, struct core_time now)
         } else {
             drain_look(c, now, n);
             isolation_look(c, now, n);
+            idle_cpu_look_node(c, now, n);
         }
     }
 }

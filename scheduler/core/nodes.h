@@ -42,9 +42,11 @@ struct node {
     struct arena labels_arena;
     struct pair *labels;
     size_t labels_count;
-    uint32_t processors;   /* of its machine; 0: its agent does not say */
-    struct instance *wave; /* the starts that need those processors */
-    bool egress;           /* can give instances a network */
+    uint32_t processors;    /* of its machine; 0: its agent does not say */
+    struct instance *wave;  /* the starts that need those processors */
+    bool idle_frees_cpu;    /* its agent starts instances in the CPU of idle ones */
+    uint64_t overbooked_us; /* since when more than its CPU is at work; 0: not so */
+    bool egress;            /* can give instances a network */
     bool clock_told;
     int64_t clock_ms; /* what its clock is ahead of this process's monotonic one */
     /* the address where other agents get snapshots and images from it; "": nowhere */
@@ -82,7 +84,7 @@ void nodes_peer_open(struct core *c, struct core_time now, uint64_t peer, const 
 void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer);
 /* Loses the nodes whose lease is over, and looks at those that asked for it. */
 void nodes_round(struct core *c, struct core_time now);
-/* A round looks at the node's drain and isolation checks by then; 0: the next one. */
+/* A round looks at the node's drain, isolation checks and CPU by then; 0: the next one. */
 void node_look_at(struct core *c, struct node *n, uint64_t due_us);
 /* Tells placement what the node is now. Follows each change of its state, labels or GPUs at once:
  * placement borrows them. */

@@ -30,12 +30,18 @@ size_t preemption_plan_size(const struct capacity_scope *scope)
                                : (size_t)holdings_total(scope->space->share.held).instances;
 }
 
-static size_t candidates_list(const struct capacity_scope *scope, struct victim *out)
+static size_t candidates_list(const struct planner *p, struct victim *out)
 {
+    const struct capacity_scope *scope = p->scope;
     size_t count = 0;
     if (scope->node != NULL) {
+        /* Where only CPU is lacking, an instance that reserves none frees nothing. */
+        const bool only_cpu = fleet_failing(p->claimant->function->group, scope->node->placed, NULL,
+                                            0) == 1u << FLEET_CHECK_CPU;
         for (struct instance *i = scope->node->instances; i != NULL; i = i->node_next) {
-            out[count++].instance = i;
+            if (!only_cpu || !i->cpu_released) {
+                out[count++].instance = i;
+            }
         }
         return count;
     }
@@ -186,7 +192,7 @@ bool preemption_plan_open(struct preemption_plan *out, const struct claimant *k,
                               .scope = scope,
                               .holds = mem_must(mem_alloc(size * sizeof(struct fleet_hold *)))};
     struct victim *v = mem_must(mem_alloc(size * sizeof *v));
-    const size_t count = assess(&p, v, candidates_list(scope, v), false);
+    const size_t count = assess(&p, v, candidates_list(&p, v), false);
     struct preemption_plan best = {.ready_us = PREEMPTION_NEVER};
     choose(&p, v, count, &best);
     /* The first choice may have relied on more instances of one function than it can lose. */

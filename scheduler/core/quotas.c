@@ -231,7 +231,7 @@ static void evict_least_busy(struct core *c, struct core_time now, struct functi
                  "an instance on %s is evicted: its namespace exceeds the quota of %s",
                  least->node->name,
                  quotas[excess_of(f->space, f->share.held[HOLDING_STAYING])].key);
-    least->over_quota = true;
+    least->excess = EXCESS_QUOTA;
     instance_changed(c, least);
 }
 

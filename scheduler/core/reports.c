@@ -9,6 +9,7 @@
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/durable.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/idle_cpu.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/log_owners.h"
 #include "scheduler/core/namespace_deletions.h"
@@ -29,7 +30,8 @@ static const char *no_room(const struct core *c, const struct node *n,
         return "more instances than the leader can track";
     }
     const struct fleet_use use = fleet_node_use(n->placed);
-    bool full = use.cpu_millis >= n->cpu_millis || use.memory_bytes >= n->memory_bytes;
+    bool full = (!n->idle_frees_cpu && use.cpu_millis >= n->cpu_millis) ||
+                use.memory_bytes >= n->memory_bytes;
     return full && r->inflight == 0 ? "more instances than the node has capacity for" : NULL;
 }
 
@@ -89,6 +91,7 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     instance_fetch_note(i, r);
     instance_start_keep(&i->start, r);
     secret_updates_adopt(c, i);
+    idle_cpu_adopt(c, i, r->state == INSTANCE_READY && r->inflight == 0);
     instance_changed(c, i);
     if (r->state == INSTANCE_READY) {
         trial_ready(c, i);

@@ -36,8 +36,8 @@ static bool is_old(const struct instance *i)
 
 static bool could_serve(const struct instance *i)
 {
-    return i->state == INSTANCE_READY && node_ready(i->node) && !i->ending && !i->over_quota &&
-           !i->given_up;
+    return i->state == INSTANCE_READY && node_ready(i->node) && !i->ending &&
+           i->excess == EXCESS_NONE && !i->given_up;
 }
 
 static bool leaves(const struct instance *i)

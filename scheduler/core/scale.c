@@ -161,7 +161,9 @@ enum scale_outcome scale_start(struct core *c, struct core_time now, struct func
     }
     f->pending_us = 0;
     struct node *n = fleet_node_owner(choice.node);
-    if (!wave_admits(n, f) || !secret_updates_start_fits(c, &f->current->spec, n)) {
+    /* Capacity that was freed for the function must not lie unused. */
+    const bool admitted = wave_admits(n, f) || (n->scope.granted && n->scope.holder == f);
+    if (!admitted || !secret_updates_start_fits(c, &f->current->spec, n)) {
         return SCALE_DEFERRED;
     }
     start_for_demand(c, now, f, &choice);

@@ -39,7 +39,7 @@ static bool is_idle(const struct core *c, const struct instance *i)
 
 static bool is_stopping(const struct instance *i)
 {
-    return i->holding == HOLDING_NONE || i->ending || i->over_quota ||
+    return i->holding == HOLDING_NONE || i->ending || i->excess != EXCESS_NONE ||
            (i->holding == HOLDING_LEAVING && !rollout_serves(i));
 }
 

@@ -117,6 +117,8 @@ struct fleet_claim {
  * is taken even where it is more than the node has, or against a constraint. */
 struct fleet_hold *fleet_take(struct fleet *f, struct fleet_group *g, struct fleet_node *n,
                               const struct fleet_claim *claim);
+/* Changes the CPU that the hold reserves, even to more than the node has free. */
+void fleet_hold_cpu(struct fleet *f, struct fleet_hold *h, uint32_t cpu_millis);
 void fleet_give(struct fleet *f, struct fleet_hold *h);
 
 /* What instances hold of a node. */

@@ -172,6 +172,18 @@ struct fleet_hold *fleet_take(struct fleet *f, struct fleet_group *g, struct fle
     return h;
 }
 
+void fleet_hold_cpu(struct fleet *f, struct fleet_hold *h, uint32_t cpu_millis)
+{
+    struct fleet_node *n = h->node;
+    const bool gains = cpu_millis < h->cpu_millis;
+    n->use.cpu_millis = n->use.cpu_millis - h->cpu_millis + cpu_millis;
+    h->cpu_millis = cpu_millis;
+    fleet_index_put(f, n);
+    if (gains) {
+        fleet_gain(f, n);
+    }
+}
+
 void fleet_give(struct fleet *f, struct fleet_hold *h)
 {
     struct fleet_node *n = h->node;

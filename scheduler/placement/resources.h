@@ -12,7 +12,14 @@
 
 struct resources {
     int64_t cpu_millis, memory_bytes, gpu_millis, instances;
+    int64_t idle_cpu_millis; /* the part of cpu_millis that idle instances have released */
 };
+
+/* The CPU that is reserved on nodes. */
+static inline int64_t resources_cpu_reserved(struct resources r)
+{
+    return r.cpu_millis - r.idle_cpu_millis;
+}
 
 static inline int64_t resources_bytes(uint64_t bytes)
 {
@@ -25,7 +32,8 @@ static inline struct resources resources_add(struct resources a, struct resource
     return (struct resources){.cpu_millis = a.cpu_millis + b.cpu_millis * times,
                               .memory_bytes = a.memory_bytes + b.memory_bytes * times,
                               .gpu_millis = a.gpu_millis + b.gpu_millis * times,
-                              .instances = a.instances + b.instances * times};
+                              .instances = a.instances + b.instances * times,
+                              .idle_cpu_millis = a.idle_cpu_millis + b.idle_cpu_millis * times};
 }
 
 #endif

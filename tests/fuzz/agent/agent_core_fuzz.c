@@ -29,6 +29,7 @@ struct world {
     uint8_t where[INVOCATIONS];
     uint32_t attempt[INVOCATIONS]; /* that runs */
     uint64_t ended;                /* durable attempts */
+    uint64_t starts_checked;
     bool lives[INSTANCES];
     bool full; /* connections take nothing */
     uint64_t beats;
@@ -210,7 +211,7 @@ static void peer_events(struct world *w, uint8_t what, uint8_t which)
     }
 }
 
-static void check(const struct world *w)
+static void check(struct world *w)
 {
     struct agent_core_stats s = agent_core_stats(w->core);
     uint64_t running = 0;
@@ -221,7 +222,9 @@ static void check(const struct world *w)
     for (unsigned i = 0; i < INSTANCES; i++) {
         living += w->lives[i];
     }
-    CHECK(s.cpu_millis_used <= CPU);
+    /* Instances that wake may overbook the CPU, but a start may not. */
+    CHECK_IMPLIES(s.starts > w->starts_checked, s.cpu_millis_used <= CPU);
+    w->starts_checked = s.starts;
     CHECK(s.memory_bytes_used <= MEMORY);
     /* An instance may go on with a call that is answered already, since its time is over. */
     CHECK(s.attempts <= running && running - s.attempts <= s.overruns);

@@ -98,7 +98,7 @@ static void a_stopping_instance_still_takes_its_room(void **state)
     receive_stop(r, 1, 5, 1, true);
     recording_clear(r);
     receive_start(r, 1, 5, 2, 1, 1);
-    recording_expect(r, "send 1 event i2 ENDED LIMIT cpu: 1m requested, 0m of 1000m free\n");
+    recording_expect(r, "send 1 event i2 ENDED LIMIT memory: 1 bytes requested, 0 of 1000 free\n");
 }
 
 static void huge_amounts_do_not_wrap(void **state)
@@ -122,7 +122,25 @@ static void a_repeated_start_reports_the_state(void **state)
                         "send 1 event i1 STARTING OK \n"
                         "send 1 event i1 READY OK \n"
                         "send 1 event i1 READY OK \n");
-    assert_int_equal(agent_core_stats(r->core).cpu_millis_used, 100);
+    assert_int_equal(agent_core_stats(r->core).memory_bytes_used, 100);
+}
+
+static void only_instances_that_start_or_work_reserve_cpu(void **state)
+{
+    struct recording *r = *state;
+    receive_start(r, 1, 5, 1, 1000, 100);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1, NULL);
+    assert_int_equal(agent_core_stats(r->core).cpu_millis_used, 0);
+    recording_clear(r);
+    receive_start(r, 1, 5, 2, 1000, 100);
+    recording_expect(r, "start i2\n");
+    receive_invoke(r, 1, 5, 1, 1, 100);
+    recording_expect(r, "invoke v1.1 i1 100\n");
+    assert_int_equal(agent_core_stats(r->core).cpu_millis_used, 2000);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(2), 2, 1, NULL);
+    recording_clear(r);
+    receive_start(r, 1, 5, 3, 100, 100);
+    recording_expect(r, "send 1 event i3 ENDED LIMIT cpu: 100m requested, 0m of 1000m free\n");
 }
 
 static void a_start_that_fails_at_once_is_reported(void **state)
@@ -436,6 +454,7 @@ int main(void)
         LED(a_stopping_instance_still_takes_its_room),
         LED(huge_amounts_do_not_wrap),
         LED(a_repeated_start_reports_the_state),
+        LED(only_instances_that_start_or_work_reserve_cpu),
         LED(a_start_that_fails_at_once_is_reported),
         LED(start_survives_oom),
         LED(the_table_of_instances_has_a_limit),

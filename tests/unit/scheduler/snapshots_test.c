@@ -241,6 +241,7 @@ static void a_lost_node_gives_nothing(void **state)
 {
     struct world *w = *state;
     offer(w, 2, "10.0.0.2:7401");
+    world_run(w, 100); /* The deploy finds the snapshot, and starts nothing. */
     agent_close(w, 2);
     world_run(w, 3200);
     forget_lines(w);
@@ -409,7 +410,7 @@ static void a_deploy_starts_nothing_if_a_node_has_the_snapshot(void **state)
 static void a_deploy_evicts_nothing_for_its_snapshot(void **state)
 {
     struct world *w = *state;
-    agent_close(w, 2);
+    user_admin(w, 2, "node.cordon", "n2", NULL, NULL);
     w->spec.memory_bytes = WORLD_MEMORY;
     w->spec.priority = 9;
     have_warm(w);

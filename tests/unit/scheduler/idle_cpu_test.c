@@ -1,0 +1,161 @@
+/* Idle instances reserve no CPU. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "proto/version.h"
+#include "tests/unit/scheduler/world.h"
+
+static void node_returns(struct world *w, struct instance_report *found, size_t count, bool frees)
+{
+    agent_close(w, 1);
+    agent_open(w, 1);
+    agent_register(w, 1,
+                   &(struct node_register){
+                       .idle_frees_cpu = frees, .instances = found, .instances_count = count});
+    forget_lines(w);
+}
+
+static void expect_reserved(struct world *w, const char *field)
+{
+    user_query(w, 99, "nodes", "");
+    expect_records(w, field);
+    forget_lines(w);
+}
+
+/* "f" has the idle instance i1, which requests all CPU of n1. So does "low", of a lower
+ * priority. */
+static int setup(void **state)
+{
+    (void)world_setup_led(state);
+    struct world *w = *state;
+    assert_true(status_is_ok(
+        world_apply(w, &(struct command){.type = COMMAND_CLUSTER_VERSION,
+                                         .command_cluster_version = {.version = VERSION_LATEST}})));
+    node_returns(w, NULL, 0, true);
+    w->spec.cpu_millis = WORLD_CPU;
+    w->spec.idle_ms = 600000;
+    w->spec.timeout_ms = 600000;
+    world_deploy(w, "f", 2);
+    w->spec.priority = 4;
+    world_deploy(w, "low", 3);
+    have_warm(w);
+    return 0;
+}
+
+static struct instance_report report_of_f(struct world *w, unsigned n)
+{
+    struct instance_report r = report_n(w, n, INSTANCE_READY);
+    r.revision = world_revision(2);
+    r.cpu_millis = WORLD_CPU;
+    return r;
+}
+
+/* i2 of "low" starts beside i1, and runs the call v2. */
+static void low_works(struct world *w)
+{
+    user_call(w, 1, 2, "low", "", 0);
+    world_run(w, 900);
+    expect(w, "");
+    world_run(w, 200);
+    expect(w, "a1 start i2 low\n");
+    agent_ready(w, 1, 2);
+    expect(w, "a1 invoke v2.1 i2 \n");
+}
+
+static void the_cpu_is_released_after_a_second_and_taken_back_by_a_call(void **state)
+{
+    struct world *w = *state;
+    expect_reserved(w, "cpu_reserved_millis=1000 ");
+    world_run(w, 1100);
+    expect_reserved(w, "cpu_reserved_millis=0 ");
+    expect_records(w, "memory_reserved_bytes=100 ");
+    user_call(w, 1, 2, "f", "", 0);
+    expect(w, "a1 invoke v2.1 i1 \n");
+    world_run(w, 2000);
+    expect_reserved(w, "cpu_reserved_millis=1000 ");
+}
+
+static void a_short_overbooking_evicts_nothing(void **state)
+{
+    struct world *w = *state;
+    low_works(w);
+    user_call(w, 1, 3, "f", "", 0);
+    expect(w, "a1 invoke v3.1 i1 \n");
+    world_run(w, 800);
+    agent_result(w, 1, 3, 1, 1, STATUS_OK, "");
+    world_run(w, 3000);
+    agent_result(w, 1, 2, 1, 2, STATUS_OK, "");
+    forget_lines(w);
+    world_run(w, 100);
+    expect(w, "");
+    assert_int_equal(core_stats(w->core).instances_overbooked, 0);
+}
+
+static void a_lasting_overbooking_stops_the_last_instance_when_it_is_idle(void **state)
+{
+    struct world *w = *state;
+    low_works(w);
+    user_call(w, 1, 3, "f", "", 0);
+    forget_lines(w);
+    world_run(w, 3000);
+    expect(w, "");
+    user_call(w, 1, 4, "low", "", 0);
+    agent_result(w, 1, 2, 1, 2, STATUS_OK, "");
+    world_run(w, 100);
+    expect(w, "u1 call_reply 2 OK \na1 stop i2 the CPU of its node is overbooked\n");
+    assert_int_equal(core_stats(w->core).instances_overbooked, 1);
+}
+
+static void a_quota_counts_the_cpu_of_idle_instances(void **state)
+{
+    struct world *w = *state;
+    user_admin(w, 1, "setting.set", "namespace.default.cpu", "value", "1");
+    expect(w, "u1 reply 1 OK\n");
+    user_call(w, 1, 2, "low", "", 0);
+    world_run(w, 3000);
+    expect(w, "");
+    user_query(w, 3, "why", "low");
+    expect_records(w, "the quota namespace.default.cpu is 1, and 1 is in use");
+}
+
+static void on_an_older_agent_idle_instances_reserve_their_cpu(void **state)
+{
+    struct world *w = *state;
+    world_run(w, 1100);
+    struct instance_report found = report_of_f(w, 1);
+    node_returns(w, &found, 1, false);
+    user_call(w, 1, 2, "low", "", 0);
+    world_run(w, 3000);
+    expect(w, "");
+    expect_reserved(w, "cpu_reserved_millis=1000 ");
+}
+
+static void idle_instances_beyond_the_cpu_are_adopted(void **state)
+{
+    struct world *w = *state;
+    struct instance_report found[] = {report_of_f(w, 1), report_of_f(w, 2), report_of_f(w, 3)};
+    node_returns(w, found, 3, true);
+    assert_int_equal(core_stats(w->core).instances_ready, 3);
+    expect_reserved(w, "cpu_reserved_millis=1000 ");
+    world_run(w, 1100);
+    expect(w, "");
+    expect_reserved(w, "cpu_reserved_millis=0 ");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(the_cpu_is_released_after_a_second_and_taken_back_by_a_call),
+        TEST(a_short_overbooking_evicts_nothing),
+        TEST(a_lasting_overbooking_stops_the_last_instance_when_it_is_idle),
+        TEST(a_quota_counts_the_cpu_of_idle_instances),
+        TEST(on_an_older_agent_idle_instances_reserve_their_cpu),
+        TEST(idle_instances_beyond_the_cpu_are_adopted),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
