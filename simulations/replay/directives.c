@@ -53,6 +53,7 @@ static const struct key node_table[] = {
     NODE(at, " (seconds)", NUMBER, 0, FOREVER_S),
     NODE(starts, "", WHOLE, 0, COUNT_MAX),
     NODE(legacy, "", WHOLE, 0, 1),
+    NODE(cache, " (MiB)", WHOLE, 0, AMOUNT_MAX),
     {.name = NULL},
 };
 
@@ -74,6 +75,7 @@ static const struct key function_table[] = {
     FN(idle, "", IDLE, 0, 0),
     FN(warm, "", WARM, 0, 0),
     FN(start, " (milliseconds)", NUMBER, 0, 3000000),
+    FN(snapshot, "", WHOLE, 0, 1),
     FN(calls, " (per second)", NUMBER, 0, RATE_MAX),
     FN(spawns, " (per second)", NUMBER, 0, RATE_MAX),
     FN(backlog, "", WHOLE, 0, COUNT_MAX),

@@ -1,5 +1,8 @@
 #include "simulations/replay/figures.h"
 
+#include "proto/snapshot_costs.h"
+#include "simulations/replay/model_snapshots.h"
+
 #include <inttypes.h>
 #include <math.h>
 #include <string.h>
@@ -17,6 +20,17 @@ static double gpus_of_slot(const struct function_keys *k)
     return (k->share > 0 ? k->share / 1000 : k->gpus) / k->slots;
 }
 
+static double instance_gib(const struct function_keys *k)
+{
+    return k->memory / 1024 * (k->snapshot != 0 ? MODEL_RESTORED_SHARE : 1);
+}
+
+static double tiers_gib(const struct function_keys *k, const double gauges[TALLY_GAUGES])
+{
+    return gauges[TALLY_SNAPSHOTS] * k->memory / 1024 +
+           gauges[TALLY_STANDBYS] * STANDBY_BYTES / (1 << 30);
+}
+
 /* gauges: the mean or the integral of each enum tally_gauge. */
 static double series_of(const struct function_keys *k, const double gauges[TALLY_GAUGES],
                         enum figures_series series)
@@ -26,8 +40,9 @@ static double series_of(const struct function_keys *k, const double gauges[TALLY
         [SERIES_INSTANCES] = gauges[TALLY_INSTANCES],
         [SERIES_CPUS] = gauges[TALLY_RUNNING] * cpus_of_slot(k),
         [SERIES_GPUS] = gauges[TALLY_RUNNING] * gpus_of_slot(k),
-        [SERIES_GIB] = gauges[TALLY_INSTANCES] * k->memory / 1024,
-        [SERIES_IDLE_GIB] = (gauges[TALLY_INSTANCES] - gauges[TALLY_BUSY]) * k->memory / 1024};
+        [SERIES_GIB] = gauges[TALLY_INSTANCES] * instance_gib(k) + tiers_gib(k, gauges),
+        [SERIES_IDLE_GIB] = (gauges[TALLY_INSTANCES] - gauges[TALLY_BUSY]) * instance_gib(k) +
+                            tiers_gib(k, gauges)};
     return fmax(0, values[series]);
 }
 
@@ -62,7 +77,7 @@ size_t figures_missed(const struct workload *w, const struct replay_run *run)
 /* The figures of one function, or their sum over several. */
 struct sums {
     double asked, done, failed, calls, calls_failed, large_jobs, large_jobs_done, worst_p99_ms;
-    double starts, start_cpu_s, killed_cpu_s, waited_s, idle_instance_s;
+    double starts, disk_reads, start_cpu_s, killed_cpu_s, waited_s, idle_instance_s;
     double cpus, gpus, work_gib, held_gib, idle_gib; /* means over time */
 };
 
@@ -85,13 +100,14 @@ static void sums_add(struct sums *s, const struct workload *w, const struct repl
         s->worst_p99_ms = fmax(s->worst_p99_ms, (double)t->wait_p99_us / 1000);
     }
     s->starts += (double)t->starts / seeds;
-    s->start_cpu_s += (double)t->starts * k->start / 1000 * k->cpu / 1000 / seeds;
+    s->start_cpu_s += t->start_s * k->cpu / 1000 / seeds;
+    s->disk_reads += (double)t->disk_reads / seeds;
     s->killed_cpu_s += t->killed_s * cpus_of_slot(k) / seeds;
     s->waited_s += series_of(k, t->seconds, SERIES_WAITING) / seeds;
     s->idle_instance_s += fmax(0, t->seconds[TALLY_INSTANCES] - t->seconds[TALLY_BUSY]) / seeds;
     s->cpus += t->work_s * cpus_of_slot(k) / seconds;
     s->gpus += t->work_s * gpus_of_slot(k) / seconds;
-    s->work_gib += t->work_s * k->memory / 1024 / k->slots / seconds;
+    s->work_gib += t->work_s * instance_gib(k) / k->slots / seconds;
     s->held_gib += series_of(k, t->seconds, SERIES_GIB) / seconds;
     s->idle_gib += series_of(k, t->seconds, SERIES_IDLE_GIB) / seconds;
 }
@@ -211,7 +227,7 @@ static double unused_gib(const struct sums *s)
     return fmax(0, s->held_gib - s->work_gib);
 }
 
-enum { SUMMARY_ROWS = 21, RATIO_ROWS = 4 };
+enum { SUMMARY_ROWS = 22, RATIO_ROWS = 4 };
 
 struct summary {
     struct {
@@ -243,6 +259,7 @@ static struct summary summary_of(const struct workload *w, const struct replay_r
         {"large_jobs", 0, s.large_jobs},
         {"large_jobs_done", 0, s.large_jobs_done},
         {"starts", 0, s.starts},
+        {"snapshot_disk_reads", 0, s.disk_reads},
         {"killed_cpu_s", 0, s.killed_cpu_s},
         {"cpu_at_work_pct", 1, 100 * ratio(s.cpus * seconds, run->cpu_s)},
         {"gpu_at_work_pct", 1, 100 * ratio(s.gpus * seconds, run->gpu_s)},

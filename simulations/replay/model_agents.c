@@ -2,6 +2,7 @@
 
 #include "agent/core/start_line.h"
 #include "simulations/replay/model_manifest.h"
+#include "simulations/replay/model_snapshots.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -15,6 +16,8 @@ struct model_node {
     struct agenda_alarm alarm; /* the registration, then each heartbeat */
     bool registered;
     struct start_line line; /* unused with starts=0 */
+    struct model_snapshots *snapshots;
+    struct buffer usages; /* struct instance_usage, for the next heartbeat */
     struct gpu_inventory inventory;
     char (*gpu_names)[GPU_NAME_BYTES];
 };
@@ -32,7 +35,7 @@ struct model_instance {
     enum model_state state;
     bool broken, kill;
     struct instance_report report; /* owns report.gpus */
-    int64_t ordered_us;
+    int64_t ordered_us, start_us;
     struct agenda_alarm alarm; /* the end of the start, or of the stop */
     struct start_turn turn;
     struct agenda_alarm turn_alarm; /* reports that the start waits, or no longer does */
@@ -196,7 +199,7 @@ static void turn_tell(struct model_instance *i, enum instance_turn turn)
 static void start_begin(struct model_instance *i)
 {
     i->state = MODEL_STARTING;
-    alarm_in(i->node, &i->alarm, (int64_t)(i->function->keys.start * 1000));
+    alarm_in(i->node, &i->alarm, i->start_us);
 }
 
 /* Ends the instance's start, if that is under way, and moves it to READY or STOPPING. */
@@ -227,12 +230,24 @@ static void instance_end(struct model_instance *i, enum status_code code)
     HASH_DEL(n->agents->instances, i);
     agenda_cancel(n->agents->env.agenda, &i->alarm);
     count(i, TALLY_INSTANCES, -1);
+    if (i->function->keys.snapshot != 0) {
+        model_snapshots_ended(n->snapshots, &i->report.revision);
+    }
     instance_tell(i, INSTANCE_ENDED, code);
     if (i->report.gpus_count > 0) {
         alarm_in(n, &n->alarm, 0); /* The next inventory tells the leader that they are clean. */
     }
     mem_free(i->report.gpus);
     mem_free(i);
+}
+
+static void snapshot_ready(const struct model_instance *i)
+{
+    const struct instance_usage usage = {
+        .instance = i->id,
+        .memory_bytes = (uint64_t)((double)i->report.memory_bytes * MODEL_RESTORED_SHARE)};
+    model_snapshots_ready(i->node->snapshots, &i->report.revision);
+    CHECK(status_is_ok(buffer_append(&i->node->usages, &usage, sizeof usage)));
 }
 
 static void instance_ring(void *data)
@@ -244,6 +259,9 @@ static void instance_ring(void *data)
         instance_end(i, STATUS_CRASHED);
     } else {
         instance_enter(i, MODEL_READY);
+        if (i->function->keys.snapshot != 0) {
+            snapshot_ready(i);
+        }
         i->report.startup_us = (uint64_t)(now_us(i->node) - i->ordered_us);
         instance_tell(i, INSTANCE_READY, STATUS_OK);
     }
@@ -295,9 +313,20 @@ static void on_start(struct model_node *n, const struct start *m)
                                  .turn_alarm = {.ring = turn_ring, .data = i},
                                  .alarm = {.ring = instance_ring, .data = i}};
     HASH_ADD(hh, n->agents->instances, id, sizeof i->id, i);
+    if (f->keys.snapshot != 0) {
+        const struct model_start start =
+            model_snapshots_start(n->snapshots, &m->revision, f, i->tally);
+        i->report.origin = start.origin;
+        i->start_us = start.us;
+    } else {
+        i->start_us = (int64_t)(f->keys.start * 1000);
+        i->tally->start_s += f->keys.start / 1000;
+    }
+    const bool restores = f->keys.snapshot != 0 && strcmp(i->report.origin, "cold") != 0;
     i->tally->starts++;
     count(i, TALLY_INSTANCES, 1);
-    if (n->keys->starts == 0 || start_line_enter(&n->line, &i->turn, START_COST_COLD)) {
+    if (n->keys->starts == 0 ||
+        start_line_enter(&n->line, &i->turn, restores ? START_COST_RESTORE : START_COST_COLD)) {
         start_begin(i);
     } else {
         turn_tell(i, TURN_WAITS);
@@ -326,14 +355,21 @@ static void node_ring(void *data)
     size_t inventories = n->inventory.gpus_count > 0;
     alarm_in(n, &n->alarm, HEARTBEAT_US);
     if (n->registered) {
+        struct snapshot_inventory *snapshots = model_snapshots_inventory(n->snapshots);
         report(n, &(struct message){.type = MESSAGE_HEARTBEAT,
                                     .heartbeat = {.gpu = &n->inventory,
                                                   .gpu_count = inventories,
                                                   .gvisor = "",
                                                   .gvisor_why = "",
+                                                  .snapshots = snapshots,
+                                                  .snapshots_count = snapshots != NULL,
+                                                  .instances = (void *)n->usages.data,
+                                                  .instances_count = n->usages.size /
+                                                                     sizeof(struct instance_usage),
                                                   .results_kept = 1,
                                                   .leased = true,
                                                   .refusal = ""}});
+        n->usages.size = 0;
         return;
     }
     n->registered = true;
@@ -367,6 +403,7 @@ void model_agents_add(struct model_agents *agents, size_t node, const struct nod
                                            .shared = true,
                                            .gpus_count = gpus},
                              .gpu_names = mem_must(mem_zalloc(gpus, GPU_NAME_BYTES))};
+    n->snapshots = model_snapshots_new(agents->env.agenda, keys);
     start_line_init(&n->line, (uint32_t)keys->starts);
     n->inventory.gpus = mem_must(mem_zalloc(gpus, sizeof *n->inventory.gpus));
     for (uint32_t k = 0; k < gpus; k++) {
@@ -392,6 +429,8 @@ void model_agents_receive(struct model_agents *agents, size_t node, const struct
         on_start(n, &m->start);
     } else if (m->type == MESSAGE_STOP) {
         on_stop(n, &m->stop);
+    } else if (m->type == MESSAGE_SNAPSHOT_KEEP) {
+        model_snapshots_keep(n->snapshots, &m->snapshot_keep);
     } else if (m->type == MESSAGE_CANCEL) {
         on_cancel(n, &m->cancel);
     } else if (m->type == MESSAGE_LEAD && !n->registered) {
@@ -431,6 +470,8 @@ void model_agents_free(struct model_agents *agents)
     }
     attempts_free(agents->refused);
     for (size_t k = 0; k < agents->nodes_count; k++) {
+        model_snapshots_free(agents->nodes[k].snapshots);
+        buffer_close(&agents->nodes[k].usages);
         mem_free(agents->nodes[k].inventory.gpus);
         mem_free(agents->nodes[k].gpu_names);
     }

@@ -86,6 +86,7 @@ static struct status yaml_write(const struct workload_function *f, const struct 
     if (strcmp(idle, "auto") == 0) {
         TRY(buffer_printf(yaml, "  warm: %s\n", k->warm));
     }
+    TRY(k->snapshot != 0 ? buffer_printf(yaml, "snapshot: memory\n") : status_ok());
     TRY(buffer_printf(yaml, "resources:\n  cpu: %.0fm\n  memory: %.0fMi\n", k->cpu, k->memory));
     if (k->share > 0) {
         TRY(buffer_printf(yaml, "  gpu: {count: %.0f, share: %.0fm}\n", fmax(k->gpus, 1),

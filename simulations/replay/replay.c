@@ -285,6 +285,8 @@ static void action_ring(void *data)
     e->replay->failure = workload_blame(a->place, act(e->replay, a), e->replay->msg);
 }
 
+enum { LEGACY_VERSION = 6 };
+
 static void join_ring(void *data)
 {
     const struct event *e = data;
@@ -296,6 +298,8 @@ static void join_ring(void *data)
     (void)snprintf(name, sizeof name, "n%zu", e->index + 1);
     model_agents_add(r->agents, e->index, &e->node);
     peer_open(r, FIRST_NODE_PEER + e->index, ROLE_AGENT, name);
+    core_agent_speaks(r->core, FIRST_NODE_PEER + e->index,
+                      e->node.legacy != 0 ? LEGACY_VERSION : VERSION_LATEST);
 }
 
 /* ---- The callers ---- */

@@ -11,6 +11,8 @@ enum tally_gauge {
     TALLY_RUNNING,   /* attempts */
     TALLY_INSTANCES, /* from the order to start until the end */
     TALLY_BUSY,      /* instances that run an attempt */
+    TALLY_SNAPSHOTS, /* that are in the memory of a node */
+    TALLY_STANDBYS,
     TALLY_GAUGES
 };
 
@@ -23,7 +25,8 @@ struct tally_counts {
 /* All zeros is a valid empty tally. */
 struct tally {
     struct tally_counts calls, jobs;
-    uint64_t starts;
+    uint64_t starts, disk_reads;
+    double start_s;  /* of starts, and of reading snapshots from disk */
     double work_s;   /* of attempts that succeeded, or that still ran at the end */
     double killed_s; /* of durable attempts that were preempted */
     uint64_t wait_p50_us, wait_p99_us;        /* of the worst seed */

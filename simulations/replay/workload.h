@@ -32,12 +32,12 @@ struct workload_place {
 
 /* The keys of a `node` line. docs/reference/replay.md has their units. */
 struct node_keys {
-    double count, cpu, memory, gpus, at, starts, legacy;
+    double count, cpu, memory, gpus, at, starts, legacy, cache;
 };
 
 /* The keys of a `fn` line. */
 struct function_keys {
-    double copies, cpu, memory, gpus, share, priority, min, max, slots, queue, start;
+    double copies, cpu, memory, gpus, share, priority, min, max, slots, queue, start, snapshot;
     double calls, spawns, backlog, burst, repeat, ms, sigma, timeout, from, to, period, on, want;
     char idle[UNIT_STRING_BYTES]; /* as scaling.idle in a manifest */
     const char *warm;             /* as scaling.warm; a constant */
