@@ -82,9 +82,11 @@ skep_library(scheduler_core
     rollout.c
     rounds.c
     scale.c
+    scale_buffer.c
     scale_changes.c
     schedules.c
     secret_updates.c
+    snapshot_keeps.c
     snapshot_orders.c
     snapshot_starts.c
     spawns.c

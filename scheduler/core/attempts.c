@@ -81,6 +81,7 @@ void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct
 {
     CHECK(i->in_free);
     attempt_enter(now, a, i);
+    scale_buffer_note(c, now, i->function);
     a->attempt++;
     a->waited = i->just_ready;
     i->used_us = now.mono_us;

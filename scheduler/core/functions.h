@@ -13,6 +13,7 @@
 #include "scheduler/core/parts.h"
 #include "scheduler/core/revision_records.h"
 #include "scheduler/core/rollout.h"
+#include "scheduler/core/scale_buffer.h"
 #include "scheduler/core/snapshot_starts.h"
 #include "scheduler/core/trials.h"
 #include "scheduler/placement/run_times.h"
@@ -54,6 +55,7 @@ struct function_state {
     uint32_t priority; /* placement.priority, 1 to MANIFEST_PRIORITY_MAX */
     /* scaling.min, max and buffer with their overrides. Read these, never those of the spec. */
     struct scale_bounds bounds;
+    struct scale_buffer buffer;
     struct namespace_state *space;
     struct function_state *space_prev, *space_next;
     struct fleet_group *group;

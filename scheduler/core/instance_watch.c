@@ -87,7 +87,7 @@ static const char *stop_reason(const struct core *c, struct core_time now, struc
     const struct autoscale_view view = {.queued = function_demand(c, f),
                                         .ready = function_staying(f),
                                         .concurrency = i->concurrency,
-                                        .scale_min = f->bounds.min,
+                                        .scale_min = scale_buffer_floor(f),
                                         .scale_max = f->bounds.max};
     if (f->warm != NULL) {
         return autoscale_may_stop(&view, 0, 0) && keep_warm_stops(c, now, i, text) ? text : NULL;

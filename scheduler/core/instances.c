@@ -17,6 +17,7 @@
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/rollout.h"
+#include "scheduler/core/snapshot_keeps.h"
 #include "scheduler/core/start_failures.h"
 #include "scheduler/core/start_phases.h"
 #include "scheduler/core/trials.h"
@@ -322,6 +323,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
         start_avoid(c, i, now.mono_us + FAILED_AVOID_US);
     }
     const bool awaited = starting && current && !snapshot_start_is_alone(c, f);
+    snapshot_keeps_plan(c, now, i);
     instance_remove(c, i);
     if (awaited) {
         if (start_is_refused(code)) {

@@ -123,9 +123,8 @@ void keep_warm_ready(const struct instance *i)
     auto_idle_note_start(&w->rule, &start);
 }
 
-/* The monotonic time of the function's next scheduled run. */
-static uint64_t schedule_us(const struct core *c, struct core_time now,
-                            const struct function_state *f)
+uint64_t keep_warm_schedule_us(const struct core *c, struct core_time now,
+                               const struct function_state *f)
 {
     const struct function_spec *spec = &f->current->spec;
     if (spec->schedules_count == 0 || durable_hold(c) != NULL) {
@@ -160,7 +159,7 @@ static struct auto_idle_view view_of(const struct core *c, struct core_time now,
 {
     const struct function_state *f = i->function;
     return (struct auto_idle_view){.now_us = now.mono_us,
-                                   .schedule_us = schedule_us(c, now, f),
+                                   .schedule_us = keep_warm_schedule_us(c, now, f),
                                    .used_us = i->prewarmed ? 0 : i->used_us,
                                    .instances = function_staying(f) + f->side->starting};
 }
@@ -205,7 +204,7 @@ static bool is_at_rest(const struct function_state *f)
 static void prewarm_plan(struct core *c, struct core_time now, struct keep_warm *w)
 {
     const struct auto_idle_span span =
-        auto_idle_prewarm(&w->rule, now.mono_us, schedule_us(c, now, w->function));
+        auto_idle_prewarm(&w->rule, now.mono_us, keep_warm_schedule_us(c, now, w->function));
     uint64_t at_us = auto_idle_order_us(&w->rule, span);
     if (w->rule.config.schedules && at_us > now.mono_us + SCHEDULE_RECHECK_US) {
         at_us = now.mono_us + SCHEDULE_RECHECK_US;
@@ -235,7 +234,7 @@ void keep_warm_round(struct core *c, struct core_time now, struct function_state
 static void prewarm(struct core *c, struct core_time now, struct keep_warm *w)
 {
     const struct auto_idle_span span =
-        auto_idle_prewarm(&w->rule, now.mono_us, schedule_us(c, now, w->function));
+        auto_idle_prewarm(&w->rule, now.mono_us, keep_warm_schedule_us(c, now, w->function));
     if (auto_idle_order_us(&w->rule, span) > now.mono_us) {
         prewarm_plan(c, now, w);
         return;
@@ -279,7 +278,7 @@ bool keep_warm_explain(const struct core *c, struct core_time now, const struct 
     const struct auto_idle *rule = &f->warm->rule;
     if (is_at_rest(f)) {
         const struct auto_idle_span span =
-            auto_idle_prewarm(rule, now.mono_us, schedule_us(c, now, f));
+            auto_idle_prewarm(rule, now.mono_us, keep_warm_schedule_us(c, now, f));
         return keep_warm_text_planned(rule, span, now.mono_us, out);
     }
     struct auto_idle_span kept = {.from_us = now.mono_us};

@@ -33,6 +33,10 @@ void keep_warm_entered(struct core_time now, struct instance *i, const struct jo
 /* The instance has become ready, and still counts as starting. */
 void keep_warm_ready(const struct instance *i);
 
+/* The monotonic time of the function's next scheduled run, or AUTO_IDLE_NEVER. */
+uint64_t keep_warm_schedule_us(const struct core *c, struct core_time now,
+                               const struct function_state *f);
+
 /* When to consider the idle instance next. Requires f->warm. */
 uint64_t keep_warm_due_us(const struct instance *i);
 /* Whether the idle instance stops now, and why. Requires f->warm. */

@@ -31,7 +31,8 @@ bool rounds_may_rest(const struct function_state *f)
 {
     if (f->current == NULL || f->queue != NULL || f->jobs->waiting > 0 || f->pending_us != 0 ||
         rollout_is_on(f) || claim_is_open(f) || f->records.due || scale_changes_exceed(f) ||
-        f->snapshot_start.due || f->trial.failures >= TRIAL_FAILURES_MAX) {
+        f->snapshot_start.due || scale_buffer_target(f) > 0 ||
+        f->trial.failures >= TRIAL_FAILURES_MAX) {
         return false;
     }
     return f->side->ready - f->side->leaving + f->side->starting >= f->bounds.min;
@@ -85,6 +86,7 @@ static void functions_serve(struct core *c, struct core_time now)
         }
         waves_cancel(c, now, f);
         scale_changes_trim(c, now, f);
+        scale_buffer_round(c, now, f);
         keep_warm_round(c, now, f);
         snapshot_start_round(c, now, f);
         usage_look(c, now, f);

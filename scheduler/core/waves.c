@@ -62,7 +62,7 @@ void wave_note_turn(struct core *c, struct instance *i, uint32_t turn)
 static bool has_spare_start(const struct function_state *f)
 {
     const uint32_t instances = function_staying(f) + f->side->starting;
-    return f->side->starting > 0 && instances > 1 && instances > f->bounds.min;
+    return f->side->starting > 0 && instances > 1 && instances > scale_buffer_floor(f);
 }
 
 void waves_cancel(struct core *c, struct core_time now, struct function_state *f)

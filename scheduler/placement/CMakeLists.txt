@@ -27,6 +27,7 @@ skep_library(scheduler_placement
     run_times.c
     share_sums.c
     tags.c
+    tier_plan.c
     warm_plan.c
   LINK scheduler_state skep_message skep_common)
 # Costs are the same bits in every build, and loops over them need no branches.

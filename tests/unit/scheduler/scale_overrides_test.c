@@ -140,6 +140,56 @@ static void a_lower_max_stops_instances_once_they_are_idle(void **state)
     expect(w, "");
 }
 
+static void a_buffer_stays_while_there_is_work(void **state)
+{
+    struct world *w = *state;
+    w->spec.scale_buffer = 2;
+    world_deploy(w, "f", 2);
+    world_run(w, 200);
+    expect(w, "");
+    user_call(w, 1, 1, "f", "", 0);
+    agent_ready(w, 1, 1);
+    agent_result(w, 1, 1, 1, 1, STATUS_OK, "");
+    forget_lines(w);
+    world_run(w, 100);
+    expect(w, "a1 start i2 f\na1 start i3 f\n");
+    agent_ready(w, 1, 2);
+    agent_ready(w, 1, 3);
+    for (unsigned k = 2; k < 10; k++) {
+        user_call(w, 1, k, "f", "", 0);
+        agent_result(w, 1, k, 1, 3, STATUS_OK, "");
+        said(w, "call_reply");
+        world_run(w, 800);
+        expect(w, "");
+    }
+    world_run(w, 400);
+    assert_non_null(strstr(w->text, "stop i1"));
+    assert_non_null(strstr(w->text, "stop i2"));
+    said(w, "stop i3");
+}
+
+static void a_buffer_stays_within_max_and_free_capacity(void **state)
+{
+    struct world *w = *state;
+    have_warm(w);
+    SCALE(w, ARG("buffer", "5"), ARG("max", "2"));
+    user_call(w, 1, 1, "f", "", 0);
+    forget_lines(w);
+    world_run(w, 200);
+    expect(w, "a1 start i2 f\n");
+    SCALE(w, ARG("buffer", "50"), ARG("max", "50"));
+    world_run(w, 200);
+    for (unsigned k = 2; k <= 9; k++) {
+        agent_ready(w, 1, k);
+    }
+    world_run(w, 200);
+    said(w, "start i10 f");
+    user_query(w, 9, "why", "f");
+    expect_records(w, "scaling.buffer is 50, with 1 busy");
+    expect_records(w, "no free capacity");
+    assert_null(strstr(w->records, "no node fits"));
+}
+
 static void bad_values_are_refused(void **state)
 {
     struct world *w = *state;
@@ -178,6 +228,8 @@ int main(void)
         CASE(overrides_outlive_deploys_and_rollbacks_and_max_wins),
         CASE(a_new_leader_ends_an_override_from_a_raft_snapshot),
         CASE(a_lower_max_stops_instances_once_they_are_idle),
+        CASE(a_buffer_stays_while_there_is_work),
+        CASE(a_buffer_stays_within_max_and_free_capacity),
         CASE(bad_values_are_refused),
         cmocka_unit_test_setup_teardown(an_older_cluster_refuses_it, world_setup_led,
                                         world_teardown),
