@@ -36,6 +36,7 @@ struct model_instance {
     bool broken, kill;
     struct instance_report report; /* owns report.gpus */
     int64_t ordered_us, start_us;
+    struct start_phase fetch;
     struct agenda_alarm alarm; /* the end of the start, or of the stop */
     struct start_turn turn;
     struct agenda_alarm turn_alarm; /* reports that the start waits, or no longer does */
@@ -241,13 +242,20 @@ static void instance_end(struct model_instance *i, enum status_code code)
     mem_free(i);
 }
 
+static bool is_restored(const struct model_instance *i)
+{
+    return i->function->keys.snapshot != 0 && strcmp(i->report.origin, "cold") != 0;
+}
+
 static void snapshot_ready(const struct model_instance *i)
 {
     const struct instance_usage usage = {
         .instance = i->id,
         .memory_bytes = (uint64_t)((double)i->report.memory_bytes * MODEL_RESTORED_SHARE)};
     model_snapshots_ready(i->node->snapshots, &i->report.revision);
-    CHECK(status_is_ok(buffer_append(&i->node->usages, &usage, sizeof usage)));
+    if (is_restored(i)) {
+        CHECK(status_is_ok(buffer_append(&i->node->usages, &usage, sizeof usage)));
+    }
 }
 
 static void instance_ring(void *data)
@@ -318,15 +326,18 @@ static void on_start(struct model_node *n, const struct start *m)
             model_snapshots_start(n->snapshots, &m->revision, f, i->tally);
         i->report.origin = start.origin;
         i->start_us = start.us;
+        i->fetch = (struct start_phase){.name = "fetch", .us = (uint64_t)start.fetch_us};
+        i->report.phases = &i->fetch;
+        i->report.phases_count = 1;
     } else {
         i->start_us = (int64_t)(f->keys.start * 1000);
         i->tally->start_s += f->keys.start / 1000;
     }
-    const bool restores = f->keys.snapshot != 0 && strcmp(i->report.origin, "cold") != 0;
     i->tally->starts++;
     count(i, TALLY_INSTANCES, 1);
     if (n->keys->starts == 0 ||
-        start_line_enter(&n->line, &i->turn, restores ? START_COST_RESTORE : START_COST_COLD)) {
+        start_line_enter(&n->line, &i->turn,
+                         is_restored(i) ? START_COST_RESTORE : START_COST_COLD)) {
         start_begin(i);
     } else {
         turn_tell(i, TURN_WAITS);

@@ -137,7 +137,7 @@ struct model_start model_snapshots_start(struct model_snapshots *t, const struct
                                      .alarm = {.ring = follow, .data = s}};
         HASH_ADD(hh, t->snapshots, revision, sizeof s->revision, s);
     }
-    struct model_start start = {"cold", (int64_t)(f->keys.start * 1000)};
+    struct model_start start = {"cold", (int64_t)(f->keys.start * 1000), 0};
     if (s->exists) {
         if (!is_open(s)) {
             disk_read(s);
@@ -145,8 +145,8 @@ struct model_start model_snapshots_start(struct model_snapshots *t, const struct
         use(s);
         const int64_t wait_us = is_busy(s) ? s->open_us - t->agenda->now_us : 0;
         start = s->standby && wait_us == 0
-                    ? (struct model_start){"standby", STANDBY_START_US}
-                    : (struct model_start){"restored", wait_us + SNAPSHOT_RESTORE_US};
+                    ? (struct model_start){"standby", STANDBY_START_US, 0}
+                    : (struct model_start){"restored", wait_us + SNAPSHOT_RESTORE_US, wait_us};
     }
     tally->start_s += s->exists ? SNAPSHOT_RESTORE_US / 1e6 : (double)start.us / 1e6;
     s->instances++;

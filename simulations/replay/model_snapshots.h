@@ -22,6 +22,7 @@ struct model_snapshots;
 struct model_start {
     const char *origin; /* as in instance_report */
     int64_t us;
+    int64_t fetch_us; /* the part of it that waits for the disk */
 };
 
 /* Both are borrowed. */
