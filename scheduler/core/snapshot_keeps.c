@@ -62,17 +62,20 @@ void snapshot_keeps_plan(struct core *c, struct core_time now, const struct inst
         return;
     }
     const struct snapshot_report *s = node_snapshot_find(n, &i->side->id);
-    if (s == NULL || s->state != SNAPSHOT_OFFERED || !is_last_on_node(i)) {
+    if (s == NULL || (s->state != SNAPSHOT_OFFERED && s->state != SNAPSHOT_MAKING) ||
+        !is_last_on_node(i)) {
         return;
     }
     struct tier_plan plan = {0};
     if (instance_is_current(i)) {
+        const uint64_t bytes =
+            s->memory_bytes != 0 ? s->memory_bytes : f->current->spec.memory_bytes;
         plan = tier_plan_of(
             &f->warm->rule,
             &(struct tier_view){.now_us = now.mono_us,
                                 .used_us = i->used_us,
                                 .schedule_us = keep_warm_schedule_us(c, now, f),
-                                .snapshot_bytes = s->memory_bytes,
+                                .snapshot_bytes = bytes,
                                 .shares_memory = !isolation_is_gvisor(&f->current->spec)});
         plan_tell(c, now, i, &plan.open);
     }
