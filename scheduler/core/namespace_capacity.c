@@ -12,7 +12,7 @@ static bool is_active(const struct namespace_state *n)
     return f != NULL;
 }
 
-static uint64_t active_weight(const struct core *c)
+uint64_t namespace_active_weight(const struct core *c)
 {
     uint64_t sum = 0;
     for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
@@ -57,11 +57,17 @@ static struct namespace_capacity describe(const struct core *c, const char *spac
     return out;
 }
 
-struct namespace_capacity namespace_capacity_of(const struct core *c, const char *space)
+struct namespace_capacity namespace_capacity_among(const struct core *c, const char *space,
+                                                   uint64_t active_weight)
 {
     const struct namespace_state *n;
     HASH_FIND_STR(c->namespaces, space, n);
-    return describe(c, space, n, active_weight(c));
+    return describe(c, space, n, active_weight);
+}
+
+struct namespace_capacity namespace_capacity_of(const struct core *c, const char *space)
+{
+    return namespace_capacity_among(c, space, namespace_active_weight(c));
 }
 
 struct status namespace_capacity_each(const struct core *c,
@@ -69,7 +75,7 @@ struct status namespace_capacity_each(const struct core *c,
                                                           const struct namespace_capacity *n),
                                       void *data)
 {
-    const uint64_t weights = active_weight(c);
+    const uint64_t weights = namespace_active_weight(c);
     const struct namespace_state *n = c->leader ? c->namespaces : NULL;
     for (; n != NULL; n = n->hh.next) {
         if (n->functions != NULL) {

@@ -24,6 +24,10 @@ struct namespace_capacity {
 };
 
 struct namespace_capacity namespace_capacity_of(const struct core *c, const char *space);
+/* The same for a list: the sum of the weights takes a pass over all functions, so compute it once. */
+uint64_t namespace_active_weight(const struct core *c);
+struct namespace_capacity namespace_capacity_among(const struct core *c, const char *space,
+                                                   uint64_t active_weight);
 /* Visits the namespaces that have functions, until fn fails. Visits none on a follower. */
 NODISCARD struct status
 namespace_capacity_each(const struct core *c,

@@ -104,6 +104,11 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "calls failures cold_starts p50_us p99_us lately_ms lately_calls lately_failures "
                   "failed_ms scale_max durable_waiting no_room_ms",
         BOOLS = "start_fails never_fits"},
+    [SHAPE_NAMESPACE] = {.name = "Namespace",
+        TEXTS = "namespace owners",
+        NUMBERS = "functions created_ms weight? share_percent? fair_share_percent? "
+                  "cpu_reserved_millis? cpu_quota_millis? memory_reserved_bytes? "
+                  "memory_quota_bytes? gpu_reserved_millis? gpu_quota_millis?"},
     [SHAPE_USAGE] = {.name = "Usage", TEXTS = "resource", NUMBERS = "used limit"},
     [SHAPE_WHOAMI] = {.name = "Whoami", .states = "active suspended revoked",
         TEXTS = "user kind state roles mode", NUMBERS = "seen_ms"},

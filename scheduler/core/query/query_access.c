@@ -234,9 +234,8 @@ static void put_quota(struct table *t, const char *key, uint64_t limit)
     }
 }
 
-static void put_capacity(const struct core *c, struct table *t, const char *space)
+static void put_capacity(struct table *t, struct namespace_capacity n)
 {
-    const struct namespace_capacity n = namespace_capacity_of(c, space);
     put_number(t, "weight", n.weight);
     put_number(t, "share_percent", (n.share_milli + 5) / 10);
     put_number(t, "fair_share_percent", (n.fair_share_milli + 5) / 10);
@@ -278,15 +277,14 @@ struct status ask_namespaces(const struct core *c, const struct query *q, struct
                            b->user->name);
         }
     }
+    const uint64_t active_weight = namespace_active_weight(c);
     for (k = all; k != NULL; k = k->hh.next) {
         row_begin(t);
         put(t, "namespace", VALUE_TEXT, k->space.text);
         put(t, "owners", VALUE_TEXT, k->owners);
         put_number(t, "functions", k->functions);
         put_number(t, "created_ms", k->time_ms);
-        if (q->name[0] != '\0') {
-            put_capacity(c, t, k->space.text);
-        }
+        put_capacity(t, namespace_capacity_among(c, k->space.text, active_weight));
     }
     HASH_CLEAR(hh, all);
     return status_ok();

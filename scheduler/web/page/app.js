@@ -11,6 +11,7 @@ import { cluster, whoami } from "./page_cluster.js";
 import { eventList } from "./page_events.js";
 import { functionList, matching, oneFunction } from "./page_functions.js";
 import { invocationList, oneInvocation } from "./page_invocations.js";
+import { namespaceList } from "./page_namespaces.js";
 import { nodeList, oneNode } from "./page_nodes.js";
 import { overview } from "./page_overview.js";
 import { command, heading, quiet } from "./parts.js";
@@ -24,6 +25,7 @@ const PAGES = [
   { page: "", title: "Overview", all: overview, icon: "M3 3h6v8H3zM13 3h4v4h-4zM13 11h4v6h-4zM3 15h6v2H3z" },
   { page: "functions", title: "Functions", all: functionList, one: oneFunction, icon: "M7 5l-5 5 5 5M13 5l5 5-5 5" },
   { page: "invocations", title: "Invocations", all: invocationList, one: oneInvocation, icon: "M3 5h14M3 10h14M3 15h8" },
+  { page: "namespaces", title: "Namespaces", all: namespaceList, icon: "M10 2.5a7.5 7.5 0 1 0 .01 0zM10 2.5V10h7.5M10 10l-5.3 5.3" },
   { page: "nodes", title: "Nodes", all: nodeList, one: oneNode, icon: "M3 3h14v5H3zM3 12h14v5H3zM6 5.5h0M6 14.5h0" },
   { page: "events", title: "Events", all: eventList, icon: "M10 2.5a7.5 7.5 0 1 0 .01 0zM10 6v4l3 2" },
   { page: "cluster", title: "Cluster", all: cluster, icon: "M8 2h4v4H8zM2 13h4v4H2zM14 13h4v4h-4zM8 8l-3 3M12 8l3 3M8.5 15h3" },

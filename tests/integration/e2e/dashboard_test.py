@@ -32,6 +32,8 @@ class Dashboard(ClusterCase):
         with open(os.path.join(os.path.dirname(cluster.contexts), "web.json"), encoding="utf-8") as f:
             cls.web = json.load(f)
         cluster.skep("namespace", "create", "team")
+        cluster.skep("setting", "set", "namespace.team.weight", "3")
+        cluster.skep("setting", "set", "namespace.team.memory", "4Gi")
         for name in ("mailer", "team/report"):
             cluster.deploy_python(name, CODE, retries="{max: 0}", scaling="{idle: 1h}", resources="{cpu: 100m}")
             cluster.skep("spawn", name, "--data", json.dumps(MARKUP), "--key", MARKUP, "--wait", check=False)
@@ -75,6 +77,7 @@ class Dashboard(ClusterCase):
             "#/functions/mailer": [f"got {MARKUP}", "current"],
             "#/invocations": [f"ValueError: {MARKUP}"],
             f"#/invocations/{dead}": [f"ValueError: {MARKUP}", f"Key{MARKUP}", f"got {MARKUP}"],
+            "#/namespaces": ["weight 3"],
             "#/nodes": [MARKUP],
             "#/nodes/n2": [MARKUP, "skep node uncordon n2"],
             "#/events": [MARKUP],
@@ -138,6 +141,15 @@ class Dashboard(ClusterCase):
         b.click(f"{ROWS} a")
         b.shows("main", "Last error: FAILED")
 
+    def test_namespaces_show_share_use_and_quota(self) -> None:
+        b = self.browser
+        b.click(".side a", "Namespaces")
+        b.shows("[aria-label=team]", "weight 3", "/ 75 %", "/ 4 GiB")
+        b.shows("[aria-label=default]", "weight 1", "/ 25 %", "no quota")
+        self.cluster.skep("setting", "set", "namespace.team.gpus", "7")
+        self.addCleanup(self.cluster.skep, "setting", "unset", "namespace.team.gpus")
+        b.shows("[aria-label=team]", "GPUs", "0 / 7")
+
     def test_paused_or_hidden_it_has_no_stream_and_catches_up_afterwards(self) -> None:
         b = self.browser
         b.click(".side a", "Nodes")
@@ -197,6 +209,9 @@ class Dashboard(ClusterCase):
         wait_for(lambda: "Nodes" not in b.text(".side"), "no link to the nodes")
         b.click(".need a", "team/report")
         b.shows("main", "current", "lacks the permission log.read")
+        self.go("#/namespaces")
+        b.shows("main", "team", "weight 3")
+        self.assertNotIn("default", b.text("main"))
         self.go("#/nodes")
         b.shows("main", "lacks the permission cluster.read")
         self.cluster.skep("token", "end", "team")

@@ -162,6 +162,8 @@ class WebTest(WebCase):
 
         for path in ("/invocations", "/instances", "/nodes", "/isolation", "/cluster", "/why", "/why?subject=hello", "/whoami", "/namespaces/default/usage"):
             wait_for(lambda: api.ok("GET", path)["items"], path)
+        self.assertEqual(api.ok("GET", "/namespaces?limit=1")["items"][0]["weight"], 1)
+        self.assertEqual(api.ok("GET", "/namespaces/default")["namespace"], "default")
         self.assertEqual(len(api.ok("GET", "/why?limit=2")["items"]), 2)
         self.assertEqual(api.ok("GET", "/nodes/n1")["state"], "ready")
         self.assertEqual(api.ok("GET", "/gpus?node=n1")["items"], [])
