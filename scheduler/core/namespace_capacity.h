@@ -24,7 +24,7 @@ struct namespace_capacity {
 };
 
 struct namespace_capacity namespace_capacity_of(const struct core *c, const char *space);
-/* The same for a list: the sum of the weights takes a pass over all functions, so compute it once. */
+/* The same for a list, whose rows share one sum of the weights: it takes a pass over functions. */
 uint64_t namespace_active_weight(const struct core *c);
 struct namespace_capacity namespace_capacity_among(const struct core *c, const char *space,
                                                    uint64_t active_weight);

@@ -147,7 +147,7 @@ class Dashboard(ClusterCase):
         b.shows("[aria-label=team]", "weight 3", "/ 75 %", "/ 4 GiB")
         b.shows("[aria-label=default]", "weight 1", "/ 25 %", "no quota")
         self.cluster.skep("setting", "set", "namespace.team.gpus", "7")
-        self.addCleanup(self.cluster.skep, "setting", "unset", "namespace.team.gpus")
+        self.addCleanup(self.cluster.skep, "setting", "set", "namespace.team.gpus", "")
         b.shows("[aria-label=team]", "GPUs", "0 / 7")
 
     def test_paused_or_hidden_it_has_no_stream_and_catches_up_afterwards(self) -> None:
