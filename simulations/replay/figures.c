@@ -1,6 +1,7 @@
 #include "simulations/replay/figures.h"
 
 #include "proto/snapshot_costs.h"
+#include "scheduler/state/settings.h"
 #include "simulations/replay/model_snapshots.h"
 
 #include <inttypes.h>
@@ -189,11 +190,45 @@ size_t *figures_namespace_firsts(const struct workload *w)
     return firsts;
 }
 
+/* The last value that the workload sets for namespace.SPACE.WORD. */
+static const char *setting_of(const struct workload *w, const struct name *space, const char *word,
+                              const char *unset)
+{
+    char key[WORKLOAD_SETTING_BYTES_MAX + 1];
+    (void)snprintf(key, sizeof key, NAMESPACE_SETTINGS "%s.%s", space->text, word);
+    for (size_t i = w->actions_count; i-- > 0;) {
+        const struct workload_action *a = &w->actions[i];
+        if (a->verb == WORKLOAD_SET && strcmp(a->name, key) == 0) {
+            return a->value[0] != '\0' ? a->value : unset;
+        }
+    }
+    return unset;
+}
+
+static void namespace_row(const struct workload *w, const struct replay_run *run,
+                          const struct name *space, const struct sums *s, struct sheet *out)
+{
+    const double cpu_s = s->cpus * w->seconds * (double)run->seeds_count;
+    sheet_add(out, "%s", space->text);
+    sheet_add(out, "%.2f", s->cpus);
+    sheet_add(out, "%.2f", s->gpus);
+    sheet_add(out, "%.2f", s->work_gib);
+    sheet_add(out, "%.2f", s->idle_gib);
+    sheet_add(out, "%.1f", run->cpu_s > 0 ? 100 * cpu_s / run->cpu_s : 0);
+    sheet_add(out, "%s", setting_of(w, space, "weight", "1"));
+    sheet_add(out, "%s", setting_of(w, space, "cpu", "-"));
+    sheet_add(out, "%s", setting_of(w, space, "memory", "-"));
+    sheet_add(out, "%s", setting_of(w, space, "gpus", "-"));
+}
+
 void figures_namespaces(const struct figures *all, struct sheet *out)
 {
     const struct workload *w = all->workload;
     size_t *firsts = figures_namespace_firsts(w);
-    header(all, "namespace cpus gpus work_gib idle_gib", out);
+    header(all,
+           "namespace cpus gpus work_gib idle_gib cpu_at_work_pct weight cpu_quota memory_quota "
+           "gpu_quota",
+           out);
     for (const struct replay_run *run = all->runs; run < all->runs + all->runs_count; run++) {
         struct sums *sums = mem_must(mem_zalloc(w->functions_count, sizeof *sums));
         for (size_t i = 0; i < w->functions_count; i++) {
@@ -206,11 +241,7 @@ void figures_namespaces(const struct figures *all, struct sheet *out)
             struct name space;
             qname_namespace(w->functions[i]->name.text, &space);
             row_begin(all, run, out);
-            sheet_add(out, "%s", space.text);
-            sheet_add(out, "%.2f", sums[i].cpus);
-            sheet_add(out, "%.2f", sums[i].gpus);
-            sheet_add(out, "%.2f", sums[i].work_gib);
-            sheet_add(out, "%.2f", sums[i].idle_gib);
+            namespace_row(w, run, &space, &sums[i], out);
         }
         mem_free(sums);
     }

@@ -68,6 +68,15 @@ class ReplayTest(unittest.TestCase):
         point = self.rows("timeline")[60]
         self.assertEqual([float(point[key]) for key in ("waiting", "instances", "cpus", "gpus")], [3, 2, 2, 2])
 
+    def test_namespaces_show_their_weights_quotas_and_shares(self):
+        self.replay("seconds 60\nnode cpu=8000\nset namespace.b.weight 5\nset namespace.c.cpu 1\nset namespace.c.memory 4Gi\n"
+                    "fn a/job backlog=20 ms=500\nfn b/job backlog=20 ms=500\nfn c/job backlog=20 ms=500\n", "--set", "namespace.a.weight=2")
+        rows = self.rows("namespaces")
+        self.assertEqual([[row[key] for key in ("weight", "cpu_quota", "memory_quota", "gpu_quota")] for row in rows],
+                         [["2", "-", "-", "-"], ["5", "-", "-", "-"], ["1", "1", "4Gi", "-"]])
+        for row, cpus in zip(rows, (2, 5, 1)):
+            self.assertAlmostEqual(float(row["cpu_at_work_pct"]), 100 * cpus / 8, delta=3)
+
     def test_a_node_runs_only_so_many_starts_at_once(self):
         self.replay("seconds 30\nnode cpu=4000 starts=1\nfn f copies=3 start=2000 burst=1\n")
         self.assertAlmostEqual(self.summary("waited_s")[0], 2 + 4 + 6, delta=0.4)
