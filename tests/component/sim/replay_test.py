@@ -53,6 +53,14 @@ class ReplayTest(unittest.TestCase):
                 self.assertAlmostEqual(got, want, delta=delta, msg=figure)
         self.assertAlmostEqual(self.summary("last_to_this_waited_s")[0], 0.5, delta=0.03)
 
+    def test_auto_unloads_a_snapshot_between_periodic_calls(self):
+        calls = "".join(f"f,{600 * k},1\n" for k in range(10))
+        self.replay("function,time,duration\n" + calls, "--idle", "60s,auto", "--fn", "snapshot=1 memory=1024")
+        self.assertEqual(self.summary("snapshot_disk_reads")[0], 0)
+        self.assertGreater(self.summary("snapshot_disk_reads")[1], 5)
+        self.assertLess(self.summary("last_to_this_idle_gib")[0], 0.7)
+        self.assertLess(self.summary("waited_s")[1], 8)  # A read takes 1.8 s, and most come in advance.
+
     def test_a_cluster_that_is_too_small_misses_its_want(self):
         self.replay("seconds 60\nnode cpu=1000\nfn api calls=4 ms=500 timeout=5000 want=99\n", "--nodes", "1,8", code=1)
         small, large = self.rows()
