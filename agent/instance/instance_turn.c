@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 enum {
@@ -47,6 +48,19 @@ static bool wanted_us(int pid, uint64_t *us)
     return true;
 }
 
+/* schedstat counts a wait for a processor only when it ends. So on an overloaded machine, only the
+ * state tells a process that is starved from one that sleeps. */
+static bool is_runnable(int pid)
+{
+    char path[64], text[128];
+    (void)snprintf(path, sizeof path, "/proc/%d/stat", pid);
+    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t size = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
+    text[size > 0 ? size : 0] = '\0';
+    const char *name_end = strrchr(text, ')');
+    return name_end != NULL && strncmp(name_end, ") R", 3) == 0;
+}
+
 static bool is_asleep(struct instance *i, uint64_t now_us)
 {
     uint64_t us;
@@ -57,7 +71,7 @@ static bool is_asleep(struct instance *i, uint64_t now_us)
     bool asleep = i->looked_us != 0 && us - i->wanted_us < past_us / TURN_BUSY_PART;
     i->looked_us = now_us;
     i->wanted_us = us;
-    return asleep;
+    return asleep && !is_runnable(i->runner_pid);
 }
 
 static void tell(const struct instance *i, enum instance_turn turn)
