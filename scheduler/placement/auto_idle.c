@@ -54,21 +54,22 @@ void auto_idle_close(struct auto_idle *a)
 
 void auto_idle_note_invocation(struct auto_idle *a, uint64_t now_us)
 {
-    if (!a->active && a->invoked) {
+    const bool ends_gap = !a->active && a->invoked;
+    a->active = a->invoked = true;
+    if (ends_gap) {
         idle_gaps_add(&a->gaps, now_us - a->quiet_us);
     }
-    a->active = a->invoked = true;
 }
 
 void auto_idle_note_load(struct auto_idle *a, uint32_t needed, uint64_t now_us)
 {
-    if (needed != a->levels.in_use) {
-        load_levels_set(&a->levels, needed, now_us);
-    }
     if (needed == 0 && a->active) {
         a->active = false;
         a->quiet_us = now_us;
         a->prewarmed_until_us = 0;
+    }
+    if (needed != a->levels.in_use) {
+        load_levels_set(&a->levels, needed, now_us);
     }
 }
 

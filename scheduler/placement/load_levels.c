@@ -4,6 +4,9 @@
 
 #include <stdbool.h>
 
+/* A shorter absence would hold a level for less than any floor. */
+enum { ABSENCE_US_MIN = 500000 };
+
 void load_levels_close(struct load_levels *l)
 {
     mem_free(l->levels);
@@ -52,11 +55,9 @@ static void level_return(const struct load_levels *l, struct load_level *k, int6
     }
 }
 
-void load_levels_set(struct load_levels *l, uint32_t in_use, uint64_t now_us)
+__attribute__((noinline)) static void levels_raise(struct load_levels *l, uint32_t in_use,
+                                                   uint64_t now_us)
 {
-    while (l->in_use > in_use) {
-        l->levels[--l->in_use].left_us = now_us;
-    }
     for (; l->in_use < in_use; l->in_use++) {
         if (l->in_use < l->reached) {
             struct load_level *k = &l->levels[l->in_use];
@@ -64,6 +65,20 @@ void load_levels_set(struct load_levels *l, uint32_t in_use, uint64_t now_us)
         } else if (!level_add(l)) {
             return;
         }
+    }
+}
+
+/* Each warm call passes here twice, and rarely needs levels_raise. */
+void load_levels_set(struct load_levels *l, uint32_t in_use, uint64_t now_us)
+{
+    while (l->in_use > in_use) {
+        l->levels[--l->in_use].left_us = now_us;
+    }
+    if (in_use == l->in_use + 1 && in_use <= l->reached &&
+        now_us - l->levels[l->in_use].left_us < ABSENCE_US_MIN) {
+        l->in_use = in_use;
+    } else if (in_use > l->in_use) {
+        levels_raise(l, in_use, now_us);
     }
 }
 
