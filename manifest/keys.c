@@ -370,7 +370,7 @@ const struct manifest_key manifest_keys[] = {
      .help = "Invocations that an instance serves concurrently."},
     {NUMBER("scaling.idle", idle_ms, DURATION, 100, DAY), .stored = {100, 30 * DAY},
      .default_number = 60 * SECOND, .default_text = "auto", .flags = KEY_TEXT_OPTIONAL,
-     .text_field = "idle", .show_text = idle_show,
+     .text_field = "idle_setting", .show_text = idle_show,
      .help = "Idle time after which an instance may stop. `auto` learns the time from the "
              "function's load."},
     {TEXT("scaling.warm", warm), WORDS("low", "normal", "high"), .default_text = "normal",

@@ -123,7 +123,13 @@ static struct status revision_find(struct plan *p)
 /* Whether the deploy turns scaling.idle: auto on or off, which does not change the revision. */
 static bool idle_changes(struct plan *p)
 {
-    bool was_auto = strcmp(record_value(p->current, "idle"), "auto") == 0;
+    struct records shown;
+    struct errmsg ignored = {.text = ""};
+    const struct query query = {.what = "function", .name = p->spec.name};
+    if (!status_is_ok(ask(p, query, &shown, &ignored))) {
+        return false;
+    }
+    bool was_auto = strcmp(record_value(shown.rows, "idle_setting"), "auto") == 0;
     if (p->spec.idle_auto && !was_auto &&
         deployment_cluster_is_older(p->deployment, IDLE_AUTO_VERSION)) {
         p->spec.idle_auto = false;
@@ -250,8 +256,12 @@ static void text_print(const struct plan *p)
         (void)printf("no changes: function %s stays at revision %.12s\n", s->name, p->revision);
         return;
     }
-    (void)printf("change function %s: revision %.12s -> %.12s\n", s->name,
-                 record_value(p->current, "revision"), p->revision);
+    const char *before = record_value(p->current, "revision");
+    if (strcmp(before, p->revision) == 0) {
+        (void)printf("change function %s: it stays at revision %.12s\n", s->name, before);
+    } else {
+        (void)printf("change function %s: revision %.12s -> %.12s\n", s->name, before, p->revision);
+    }
     for (const struct manifest_change *c = p->changes; c != NULL; c = c->next) {
         change_print(p, c);
     }

@@ -549,6 +549,7 @@ static void step_deploy(struct core_world *w, uint8_t a, uint8_t b)
                                  .scale_max = 4,
                                  .concurrency = (b & 2) != 0 ? 3 : 1,
                                  .idle_ms = 1000,
+                                 .idle_auto = (a & 8) != 0,
                                  .queue_max = 3,
                                  .timeout_ms = 2000,
                                  .startup_timeout_ms = 5000,

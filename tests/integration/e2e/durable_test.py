@@ -398,7 +398,8 @@ class Durable(ClusterCase):
     def test_a_schedule_plans_a_prewarm(self):
         self.cluster.deploy_python("yearly", ECHO, schedules='[{name: tick, cron: "@yearly"}]', scaling="{warm: low}")
         (shown,) = self.cluster.rows("function", "show", "yearly")
-        self.assertEqual((shown["idle"], shown["warm"]), ("auto", "low"))
+        self.assertEqual((shown["idle_setting"], shown["warm"]), ("auto", "low"))
+        self.assertIn(b"no changes", self.cluster.skep("deploy", os.path.join(self.cluster.folder, "code", "yearly"), "--plan").stdout)
         self.assertIn(b"an instance will be pre-warmed in", self.cluster.skep("why", "yearly").stdout)
         self.cluster.skep("function", "delete", "yearly", "--yes")
 

@@ -274,7 +274,7 @@ class FromTheVersionBefore(Rolling):
             self.assertIn(b"scaling.idle: 1m -> auto", self.skep_of(BIN, "deploy", newer, "--plan"))
             self.skep_of(BIN, "deploy", newer)
             (auto,) = cluster.rows("function", "show", "newer")
-            self.assertEqual((fixed["idle"], auto["idle"], auto["revision"]), ("1m", "auto", fixed["revision"]))
+            self.assertEqual((fixed["idle_setting"], auto["idle_setting"], auto["revision"]), ("1m", "auto", fixed["revision"]))
             self.skep_of(BIN, "token", "create", "turned")
             self.skep_of(BIN, "token", "rotate", "turned")
             cluster.transfer(self.others()[1][0])
