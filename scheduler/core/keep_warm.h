@@ -47,7 +47,7 @@ bool keep_warm_is_forecast(const struct core *c, struct core_time now, const str
 
 /* Plans the prewarm of an awake function that has no instance. */
 void keep_warm_round(struct core *c, struct core_time now, struct function_state *f);
-/* Starts the prewarms that are due. */
+/* Starts the prewarms that are due, after allocation_round. */
 void keep_warm_tick(struct core *c, struct core_time now);
 
 /* Describes what is kept beyond the floor, or the next prewarm. False: there is neither. */

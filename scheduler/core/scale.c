@@ -177,8 +177,7 @@ struct instance *scale_prewarm(struct core *c, struct core_time now, struct func
     if (f->side->failures > 0 || start_backs_off(c, now, f)) {
         return NULL;
     }
-    if (c->allocation.waiting > 0 || HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX ||
-        !place_find(c, now, f, &choice) ||
+    if (HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX || !place_find(c, now, f, &choice) ||
         !secret_updates_start_fits(c, &f->current->spec, fleet_node_owner(choice.node))) {
         decisions_of(c, now, ABOUT(.function = f->name),
                      "no instance is pre-warmed: there is no free capacity for it");

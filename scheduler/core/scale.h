@@ -18,8 +18,8 @@ uint32_t scale_wanted(const struct core *c, struct core_time now, const struct f
 bool scale_fits(struct core *c, struct core_time now, const struct function_state *f);
 /* Starts one instance in free capacity. */
 enum scale_outcome scale_start(struct core *c, struct core_time now, struct function_state *f);
-/* Starts an instance that no work waits for, in capacity that no other function waits for. NULL:
- * there is none, or the function's last start failed. */
+/* Starts an instance that no work waits for, in free capacity. The caller has offered that capacity
+ * to the functions that wait. NULL: there is none, or the function's last start failed. */
 struct instance *scale_prewarm(struct core *c, struct core_time now, struct function_state *f,
                                const char *why);
 

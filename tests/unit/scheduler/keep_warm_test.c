@@ -215,6 +215,16 @@ static void a_prewarm_evicts_nothing(void **state)
     expect_why(l, f, "no instance is pre-warmed: there is no free capacity for it");
 }
 
+static void a_function_that_waits_prevents_no_prewarm_in_what_it_cannot_use(void **state)
+{
+    struct workload *l = *state;
+    workload_add(l, (struct load){.name = "batch", .cpu = 600, .backlog = 5});
+    struct load *f = add_auto(l, (struct load){.name = "api", .cpu = 100});
+    call_every_100_s(l, f, 2);
+    assert_int_equal(workload_held(l, f), 1);
+    expect_why(l, f, "pre-warm an instance on n1");
+}
+
 static void a_deploy_keeps_the_rhythm_and_a_deletion_ends_it(void **state)
 {
     struct workload *l = *state;
@@ -267,6 +277,7 @@ int main(void)
         TEST(held_schedules_get_no_instance),
         TEST(a_prewarmed_instance_yields_to_the_lowest_priority),
         TEST(a_prewarm_evicts_nothing),
+        TEST(a_function_that_waits_prevents_no_prewarm_in_what_it_cannot_use),
         TEST(a_deploy_keeps_the_rhythm_and_a_deletion_ends_it),
         TEST(a_deploy_of_the_same_revision_changes_the_rule_and_keeps_the_instance),
     };
