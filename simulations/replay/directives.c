@@ -70,6 +70,7 @@ static const struct key function_table[] = {
     FN(priority, "", WHOLE, 1, 9),
     FN(min, "", WHOLE, 0, COUNT_MAX),
     FN(max, "", WHOLE, 1, COUNT_MAX),
+    FN(buffer, "", WHOLE, 0, COUNT_MAX),
     FN(slots, "", WHOLE, 1, COUNT_MAX),
     FN(queue, "", WHOLE, 1, COUNT_MAX),
     FN(idle, "", IDLE, 0, 0),
@@ -301,35 +302,47 @@ static struct status text_store(char out[WORKLOAD_SETTING_BYTES_MAX + 1], const 
     return status_ok();
 }
 
-struct status directives_set(struct workload *w, struct workload_place place, char *text,
-                             struct errmsg *msg)
+static struct status read_setting(struct workload *w, struct workload_place place, double at_s,
+                                  char *text, struct errmsg *msg)
 {
     static const char form[] = "write the setting's key and one value";
-    struct workload_action a = {.verb = WORKLOAD_SET, .place = place};
+    struct workload_action a = {.verb = WORKLOAD_SET, .place = place, .at_s = at_s};
     TRY(text_store(a.name, word_take(&text, BLANKS "="), form, msg));
     TRY(text_store(a.value, word_take(&text, BLANKS "="), form, msg));
     TRY(end_check(text, form, msg));
     return workload_action_add(w, &a, msg);
 }
 
+struct status directives_set(struct workload *w, struct workload_place place, char *text,
+                             struct errmsg *msg)
+{
+    return read_setting(w, place, 0, text, msg);
+}
+
 static struct status read_at(struct workload *w, struct workload_place place, char *rest,
                              struct errmsg *msg)
 {
     static const char form[] =
-        "write `at SECOND deploy|break FUNCTION` or `at SECOND drain|uncordon NODE`";
-    static const char *const verbs[] = {[WORKLOAD_DEPLOY] = "deploy",
-                                        [WORKLOAD_BREAK] = "break",
-                                        [WORKLOAD_DRAIN] = "drain",
-                                        [WORKLOAD_UNCORDON] = "uncordon"};
+        "write `at SECOND deploy|break FUNCTION`, `at SECOND drain|uncordon NODE`, "
+        "`at SECOND set KEY VALUE` or `at SECOND failover`";
+    static const char *const verbs[] = {
+        [WORKLOAD_SET] = "set",           [WORKLOAD_DEPLOY] = "deploy",
+        [WORKLOAD_BREAK] = "break",       [WORKLOAD_DRAIN] = "drain",
+        [WORKLOAD_UNCORDON] = "uncordon", [WORKLOAD_FAILOVER] = "failover"};
     struct workload_action a = {.place = place};
     TRY(workload_number("at (seconds)", word_take(&rest, BLANKS), 0, FOREVER_S, &a.at_s, msg));
     const char *verb = word_take(&rest, BLANKS);
-    for (a.verb = WORKLOAD_DEPLOY; strcmp(verb, verbs[a.verb]) != 0; a.verb++) {
-        if (a.verb == WORKLOAD_UNCORDON) {
+    for (a.verb = WORKLOAD_SET; strcmp(verb, verbs[a.verb]) != 0; a.verb++) {
+        if (a.verb == WORKLOAD_FAILOVER) {
             return unknown("unknown action", verb, form, msg);
         }
     }
-    TRY(text_store(a.name, word_take(&rest, BLANKS), form, msg));
+    if (a.verb == WORKLOAD_SET) {
+        return read_setting(w, place, a.at_s, rest, msg);
+    }
+    if (a.verb != WORKLOAD_FAILOVER) {
+        TRY(text_store(a.name, word_take(&rest, BLANKS), form, msg));
+    }
     TRY(end_check(rest, form, msg));
     return workload_action_add(w, &a, msg);
 }

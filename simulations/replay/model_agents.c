@@ -15,6 +15,7 @@ struct model_node {
     const struct node_keys *keys;
     struct agenda_alarm alarm; /* the registration, then each heartbeat */
     bool registered;
+    uint64_t term;          /* of the leader that it follows */
     struct start_line line; /* unused with starts=0 */
     struct model_snapshots *snapshots;
     struct buffer usages; /* struct instance_usage, for the next heartbeat */
@@ -360,6 +361,36 @@ static void on_stop(struct model_node *n, const struct stop *m)
 
 /* ---- Nodes ---- */
 
+/* Lists the node's instances and attempts, in the arena. */
+static void node_list(const struct model_node *n, struct arena *arena, struct node_register *r)
+{
+    size_t instances = 0, attempts = 0;
+    for (const struct model_instance *i = n->agents->instances; i != NULL; i = i->hh.next) {
+        instances += i->node == n;
+        attempts += i->node == n ? i->report.inflight : 0;
+    }
+    r->instances = mem_must(arena_zalloc(arena, instances + 1, sizeof *r->instances));
+    r->attempts = mem_must(arena_zalloc(arena, attempts + 1, sizeof *r->attempts));
+    for (const struct model_instance *i = n->agents->instances; i != NULL; i = i->hh.next) {
+        if (i->node != n) {
+            continue;
+        }
+        struct instance_report *said = &r->instances[r->instances_count++];
+        *said = i->report;
+        said->state = i->state == MODEL_STOPPING ? INSTANCE_STOPPING
+                      : i->state == MODEL_READY  ? INSTANCE_READY
+                                                 : INSTANCE_STARTING;
+        for (const struct model_attempt *a = i->attempts; a != NULL; a = a->next) {
+            r->attempts[r->attempts_count++] =
+                (struct attempt_report){.invocation = a->result.invocation,
+                                        .attempt = a->result.attempt,
+                                        .instance = i->id,
+                                        .attempt_term = a->result.attempt_term,
+                                        .durable = a->result.durable};
+        }
+    }
+}
+
 static void node_ring(void *data)
 {
     struct model_node *n = data;
@@ -385,18 +416,22 @@ static void node_ring(void *data)
     }
     n->registered = true;
     const uint32_t processors = n->keys->legacy != 0 ? 0 : (uint32_t)n->keys->starts;
-    report(n, &(struct message){.type = MESSAGE_NODE_REGISTER,
-                                .node_register = {.boot = 1,
-                                                  .cpu_millis = (uint32_t)n->keys->cpu,
-                                                  .memory_bytes = (uint64_t)n->keys->memory << 20,
-                                                  .processors = processors,
-                                                  .gpu = &n->inventory,
-                                                  .gpu_count = inventories,
-                                                  .gvisor = "",
-                                                  .gvisor_why = "",
-                                                  .no_images = "",
-                                                  .address = "",
-                                                  .idle_frees_cpu = n->keys->legacy == 0}});
+    struct message m = {.type = MESSAGE_NODE_REGISTER,
+                        .node_register = {.boot = 1,
+                                          .cpu_millis = (uint32_t)n->keys->cpu,
+                                          .memory_bytes = (uint64_t)n->keys->memory << 20,
+                                          .processors = processors,
+                                          .gpu = &n->inventory,
+                                          .gpu_count = inventories,
+                                          .gvisor = "",
+                                          .gvisor_why = "",
+                                          .no_images = "",
+                                          .address = "",
+                                          .idle_frees_cpu = n->keys->legacy == 0}};
+    struct arena arena = {0};
+    node_list(n, &arena, &m.node_register);
+    report(n, &m);
+    arena_close(&arena);
 }
 
 void model_agents_add(struct model_agents *agents, size_t node, const struct node_keys *keys)
@@ -444,7 +479,9 @@ void model_agents_receive(struct model_agents *agents, size_t node, const struct
         model_snapshots_keep(n->snapshots, &m->snapshot_keep);
     } else if (m->type == MESSAGE_CANCEL) {
         on_cancel(n, &m->cancel);
-    } else if (m->type == MESSAGE_LEAD && !n->registered) {
+    } else if (m->type == MESSAGE_LEAD && m->term != n->term) {
+        n->term = m->term;
+        n->registered = false;
         alarm_in(n, &n->alarm, 0);
     }
 }

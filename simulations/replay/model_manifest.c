@@ -83,6 +83,9 @@ static struct status yaml_write(const struct workload_function *f, const struct 
         yaml,
         "scaling:\n  min: %.0f\n  max: %.0f\n  concurrency: %.0f\n  queue: %.0f\n  idle: %s\n",
         k->min, k->max, k->slots, k->queue, idle));
+    if (k->buffer > 0) {
+        TRY(buffer_printf(yaml, "  buffer: %.0f\n", k->buffer));
+    }
     if (strcmp(idle, "auto") == 0) {
         TRY(buffer_printf(yaml, "  warm: %s\n", k->warm));
     }

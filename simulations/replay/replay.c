@@ -15,7 +15,6 @@
 #define MIDNIGHT_MS INT64_C(1798761600000) /* the wall clock at time 0 */
 
 enum {
-    TERM = 1,
     USER_PEER = 1,
     FIRST_NODE_PEER = 2,
     MONOTONIC_US = 60000000, /* the monotonic clock at time 0 */
@@ -52,7 +51,7 @@ struct proposed {
 struct replay {
     const struct workload *workload;
     struct replay_run *run;
-    uint64_t seed, random, log_index, requests, revisions;
+    uint64_t seed, random, term, log_index, requests, revisions;
     FILE *warnings;
     struct core *core;
     struct agenda agenda;
@@ -105,7 +104,12 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
         return; /* The calls that core_free ends have not failed. */
     }
     if (peer != USER_PEER) {
-        model_agents_receive(r->agents, peer - FIRST_NODE_PEER, m);
+        struct message order = *m;
+        if (r->run->probe != NULL) {
+            r->run->probe->ordered(r->run->probe->data, r->agenda.now_us, peer - FIRST_NODE_PEER,
+                                   &order);
+        }
+        model_agents_receive(r->agents, peer - FIRST_NODE_PEER, &order);
         return;
     }
     const struct workload_function *f =
@@ -139,6 +143,9 @@ static struct status on_propose(void *data, uint64_t ticket, const struct comman
         cmd.command_spawn.payload_bytes = sizeof input;
         tally_of(r, f)->jobs.asked++;
         open_change(r, f, 1);
+    }
+    if (r->run->probe != NULL) {
+        r->run->probe->proposed(r->run->probe->data, &cmd);
     }
     r->proposed = mem_must(
         mem_grow(r->proposed, r->proposed_count, &r->proposed_capacity, sizeof *r->proposed));
@@ -175,7 +182,10 @@ static void on_report(void *data, size_t node, const struct message *report)
 {
     struct replay *r = data;
     struct message m = *report;
-    m.term = TERM;
+    m.term = r->term;
+    if (r->run->probe != NULL) {
+        r->run->probe->reported(r->run->probe->data, r->agenda.now_us, node, &m);
+    }
     r->open_count -= m.type == MESSAGE_RESULT && m.result.durable && m.result.code == STATUS_OK;
     core_receive(r->core, now(r), FIRST_NODE_PEER + node, &m);
     commit(r);
@@ -269,6 +279,11 @@ static struct status act(struct replay *r, const struct workload_action *a)
     bool scheduled;
     if (a->verb == WORKLOAD_SET) {
         return setting_apply(r, a);
+    }
+    if (a->verb == WORKLOAD_FAILOVER) {
+        core_role(r->core, now(r), true, ++r->term, "s1", ""); /* It drops its soft state. */
+        commit(r);
+        return status_ok();
     }
     if (a->verb == WORKLOAD_DRAIN || a->verb == WORKLOAD_UNCORDON) {
         return admin(r, a->verb == WORKLOAD_DRAIN ? "node.drain" : "node.uncordon", a->name,
@@ -383,6 +398,9 @@ static void tick_ring(void *data)
         }
         round_checks_tick_unchecked(r->core, now(r));
         commit(r);
+        if (r->run->probe != NULL) {
+            r->run->probe->ticked(r->run->probe->data, r->agenda.now_us, r->core);
+        }
     }
     agenda_set(&r->agenda, &r->tick, r->agenda.now_us + TICK_US);
 }
@@ -452,7 +470,7 @@ static struct status cluster_begin(struct replay *r)
                                     .time_ms = now(r).unix_ms,
                                     .by = "",
                                     .command_cluster_version = {.version = VERSION_LATEST}};
-    core_role(r->core, now(r), true, TERM, "s1", "");
+    core_role(r->core, now(r), true, ++r->term, "s1", "");
     TRY(core_apply(r->core, now(r), ++r->log_index, &version, r->msg));
     peer_open(r, USER_PEER, ROLE_USER, USER);
     nodes_plan(r);
@@ -464,7 +482,7 @@ static struct status cluster_begin(struct replay *r)
     for (size_t i = 0; i < w->actions_count; i++) {
         const struct workload_action *a = &w->actions[i];
         r->actions[i] = (struct event){.replay = r, .index = i};
-        if (a->verb == WORKLOAD_SET) {
+        if (a->verb == WORKLOAD_SET && a->at_s == 0) {
             TRY(workload_blame(a->place, act(r, a), r->msg));
         } else {
             event_set(&r->actions[i], action_ring, (int64_t)(a->at_s * 1e6));

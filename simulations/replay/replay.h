@@ -5,10 +5,21 @@
 #ifndef SIMULATIONS_REPLAY_REPLAY_H
 #define SIMULATIONS_REPLAY_REPLAY_H
 
+#include "scheduler/core/core.h"
 #include "simulations/replay/tally.h"
 #include "simulations/replay/workload.h"
 
 #include <stdio.h>
+
+/* Sees what passes between the parts, and may change its own copy of it. Times are the agenda's. */
+struct replay_probe {
+    void *data;
+    /* by the leader */
+    void (*ordered)(void *data, int64_t now_us, size_t node, struct message *m);
+    void (*reported)(void *data, int64_t now_us, size_t node, struct message *m); /* by an agent */
+    void (*proposed)(void *data, struct command *cmd);
+    void (*ticked)(void *data, int64_t now_us, struct core *c);
+};
 
 /* One variant of a workload, and the sum of its seeds. */
 struct replay_run {
@@ -16,7 +27,8 @@ struct replay_run {
     char idle[UNIT_STRING_BYTES]; /* of every function; empty: as the workload says */
     size_t nodes_count;           /* the node lines keep their proportions */
     bool timers_as_calls;
-    bool legacy; /* every node has legacy=1 */
+    bool legacy;                      /* every node has legacy=1 */
+    const struct replay_probe *probe; /* may be NULL */
 
     uint64_t seeds_count;
     double cpu_s, gpu_s;   /* the cluster's capacity, integrated over time */

@@ -61,9 +61,11 @@ static const char help[] =
     "  fn NAME copies=1 cpu=1000 memory=256 gpus=0 share=0 priority=5 min=0 max=100\n"
     "          slots=1 queue=1000 idle=60000 warm=normal start=500 ms=1000 sigma=0.5\n"
     "          calls=0 spawns=0 backlog=0 burst=0 repeat=1 timeout=60000 snapshot=0\n"
-    "          from=0 to=SECOND period=SECONDS on=SECONDS want=0\n"
+    "          from=0 to=SECOND period=SECONDS on=SECONDS buffer=0 want=0\n"
     "  at SECOND deploy|break FUNCTION\n"
-    "  at SECOND drain|uncordon NODE\n\n"
+    "  at SECOND drain|uncordon NODE\n"
+    "  at SECOND set KEY VALUE\n"
+    "  at SECOND failover\n\n"
     "A trace of your own has the columns function,time,duration, in seconds.\n"
     "Exit code 0: every want= is met; 1: one is missed; 2: bad input.\n"
     "The manual has the details: /usr/share/skep/docs/reference/replay.md\n";

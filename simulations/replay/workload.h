@@ -38,6 +38,7 @@ struct node_keys {
 /* The keys of a `fn` line. */
 struct function_keys {
     double copies, cpu, memory, gpus, share, priority, min, max, slots, queue, start, snapshot;
+    double buffer;
     double calls, spawns, backlog, burst, repeat, ms, sigma, timeout, from, to, period, on, want;
     char idle[UNIT_STRING_BYTES]; /* as scaling.idle in a manifest */
     const char *warm;             /* as scaling.warm; a constant */
@@ -70,13 +71,14 @@ enum workload_verb {
     WORKLOAD_DEPLOY,
     WORKLOAD_BREAK,
     WORKLOAD_DRAIN,
-    WORKLOAD_UNCORDON
+    WORKLOAD_UNCORDON,
+    WORKLOAD_FAILOVER
 };
 
 struct workload_action {
     enum workload_verb verb;
     struct workload_place place;
-    double at_s; /* settings apply before the first deploy */
+    double at_s; /* settings of second 0 apply before the first deploy */
     char name[WORKLOAD_SETTING_BYTES_MAX + 1], value[WORKLOAD_SETTING_BYTES_MAX + 1];
 };
 

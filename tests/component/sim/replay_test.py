@@ -103,6 +103,15 @@ class ReplayTest(unittest.TestCase):
         self.replay(SMALL + "at 0 drain n1\n", code=1)
         self.replay(SMALL + "at 0 drain n1\nat 5 uncordon n1\n")
 
+    def test_a_failover_keeps_instances_and_durable_attempts(self):
+        self.replay("seconds 60\nnode cpu=1000\nfn f backlog=1 ms=25000 sigma=0\nat 10 failover\n")
+        self.assertEqual((self.summary("starts"), self.rows()[0]["done"]), ([1], "2"))
+        self.replay("seconds 20\nnode cpu=1000\nfn f burst=1 from=1 ms=10000 sigma=0 want=100\nat 5 failover\n", code=1)
+
+    def test_a_setting_takes_effect_at_its_second(self):
+        self.replay("seconds 60\nnode cpu=1000\nfn f backlog=1 ms=10000 sigma=0\nat 25 set work.hold test\n")
+        self.assertEqual(self.rows()[0]["done"], "3")
+
     def test_settings_take_effect_or_are_reported(self):
         jobs = "seconds 20\nnode cpu=1000\nfn f backlog=1 ms=100\n"
         self.assertIn("input:4: warning: this build has no setting no.such;", self.replay(jobs + "set no.such 1\n").stderr)
