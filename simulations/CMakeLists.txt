@@ -28,6 +28,12 @@ skep_library(simulation
     backups.c
     checks.c
     clients.c
+    contention.c
+    contention_bugs.c
+    contention_evictions.c
+    contention_ledger.c
+    contention_load.c
+    contention_progress.c
     errands.c
     faults.c
     forgetting.c
@@ -51,7 +57,11 @@ skep_library(simulation
     tamper.c
     versions.c
     world.c
-  LINK sim_raft scheduler_core agent_core skep_store skep_proto skep_common PkgConfig::libuv)
+  LINK sim_raft replay scheduler_core agent_core skep_store skep_proto skep_common PkgConfig::libuv)
+# contention.c learns from these two calls for whom instances are evicted.
+foreach(name claim_grant claim_withdraw)
+  target_link_options(simulation INTERFACE LINKER:--wrap=${name},--undefined=__wrap_${name})
+endforeach()
 
 add_subdirectory(replay)
 

@@ -7,6 +7,7 @@
 #include "simulations/agents.h"
 #include "simulations/backups.h"
 #include "simulations/checks.h"
+#include "simulations/contention.h"
 #include "simulations/faults.h"
 #include "simulations/forgetting.h"
 #include "simulations/keepers.h"
@@ -576,7 +577,7 @@ static const struct scenario *find_scenario(const char *name, uint64_t seed)
 bool simulation_known(const char *scenario)
 {
     return strcmp(scenario, "raft") == 0 || strcmp(scenario, "disks") == 0 ||
-           find_scenario(scenario, 0) != NULL;
+           strcmp(scenario, "contention") == 0 || find_scenario(scenario, 0) != NULL;
 }
 
 struct status simulation_run(const struct simulation_options *options,
@@ -588,6 +589,9 @@ struct status simulation_run(const struct simulation_options *options,
     }
     if (strcmp(name, "disks") == 0) {
         return run_disks(options, out);
+    }
+    if (strcmp(name, "contention") == 0) {
+        return contention_run(options, out);
     }
     struct world w = {.scenario = find_scenario(name, options->seed)};
     if (w.scenario == NULL) {
@@ -641,6 +645,7 @@ void simulation_list(FILE *to)
     }
     (void)fprintf(to, "  %-15s %s\n", "mix", "each seed runs another one of these, but for fleet");
     (void)fprintf(to, "  %-15s %s\n", forgetting_scenario.name, forgetting_scenario.text);
+    (void)fprintf(to, "  %-15s %s\n", "contention", "functions compete for a full cluster");
     (void)fprintf(to, "  %-15s %s\n", "raft", "bare replicas under chaos; takes no bugs");
     (void)fprintf(to, "  %-15s %s\n", "disks",
                   "a majority restarts with empty disks; takes no bugs");

@@ -59,7 +59,20 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(NO_GPUS, "no-gpus", "GPUs are lost on the way to the leader")                                \
     X(NO_AFFINITY, "no-affinity", "anti-affinities are lost on the way into the log")              \
     X(NO_SPREAD, "no-spread", "placement.spread is lost on the way into the log")                  \
-    X(SHORT_REPORT, "short-report", "the last leader overlooks one instance of each node")
+    X(SHORT_REPORT, "short-report", "the last leader overlooks one instance of each node")         \
+    X(LARGE_REQUEST, "large-request", "the leader takes each instance for twice its size")         \
+    X(SMALL_REQUEST, "small-request", "the leader takes each instance for half its size")          \
+    X(OTHER_WEIGHT, "other-weight",                                                                \
+      "each namespace gets the weight 2 in place of 1, and 1 otherwise")                           \
+    X(KILL_CALLS, "kill-calls", "an order to stop reaches another instance, as a kill")            \
+    X(RECLAIM_EARLY, "reclaim-early", "placement.reclaim_after is always a second")                \
+    X(LOW_PRIORITY, "low-priority", "the leader gives large functions the lowest priority")        \
+    X(FORGET_STARTS, "forget-starts", "the leader forgets how long starts take")                   \
+    X(WEIGHTS_FLAP, "weights-flap", "the leader's weights change every few seconds")               \
+    X(FALSE_MIN, "false-min", "the leader adds 3 to scaling.min")                                  \
+    X(NO_QUOTA, "no-quota", "quotas are lost on the way into the log")                             \
+    X(LOST_HOLDING, "lost-holding", "a new leader overlooks one instance of each node")            \
+    X(LOW_MAX, "low-max", "the leader gives backlogs of one namespace a scaling.max of 1")
 
 enum simulation_bug {
 #define SIMULATION_BUG_ENUM(upper, name, text) SIMULATION_BUG_##upper,

@@ -18,9 +18,11 @@ sim_seeds(sim_seeds mix 25 976)
 sim_seeds(sim_raft_seeds raft 1 300)
 sim_seeds(sim_disks_seeds disks 61 400)
 sim_seeds(sim_fleet_seeds fleet 1 8)
+sim_seeds(sim_contention_seeds contention 1 40)
 # Fixed seeds find only what is new in the code. A new seed that fails needs a directed test for the fault that it found.
 sim_seeds(sim_new_seeds mix new 100)
 sim_seeds(sim_more_new_seeds mix new 1000)
+sim_seeds(sim_contention_new_seeds contention new 2000)
 
 foreach(arguments "--scenario no-such" "--scenario no-such --seeds 1..2 --jobs 2" "--scenario raft --bug zombie")
   string(MAKE_C_IDENTIFIER "sim_usage ${arguments}" name)

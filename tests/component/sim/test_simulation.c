@@ -159,6 +159,16 @@ static void bare_replicas_hold_under_chaos(void **state)
     }
 }
 
+static void a_full_cluster_is_shared_by_the_rule(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        const struct simulation_result r = run("contention", seed);
+        assert_true(r.done > 40);
+        assert_int_equal(run("contention", seed).hash, r.hash);
+    }
+}
+
 /* Seeds that once found a bug. The scenarios grow, so a seed may take another course by now: each
  * comment names the directed test that fails without the bug's fix. */
 static void seeds_that_found_something_hold(void **state)
@@ -257,6 +267,18 @@ static const struct {
     {SIMULATION_BUG_NO_AFFINITY, "fleet", "against an anti-affinity"},
     {SIMULATION_BUG_NO_SPREAD, "fleet", "is not spread"},
     {SIMULATION_BUG_SHORT_REPORT, "fleet", "though nothing is missing"},
+    {SIMULATION_BUG_LARGE_REQUEST, "contention", "needlessly"},
+    {SIMULATION_BUG_SMALL_REQUEST, "contention", "does not fit after"},
+    {SIMULATION_BUG_OTHER_WEIGHT, "contention", "which then comes first"},
+    {SIMULATION_BUG_KILL_CALLS, "contention", "a call of"},
+    {SIMULATION_BUG_RECLAIM_EARLY, "contention", "without a right"},
+    {SIMULATION_BUG_LOW_PRIORITY, "contention", "has had work and no instance"},
+    {SIMULATION_BUG_FORGET_STARTS, "contention", "within its time slice"},
+    {SIMULATION_BUG_WEIGHTS_FLAP, "contention", "still evicts"},
+    {SIMULATION_BUG_FALSE_MIN, "contention", "needs no instance"},
+    {SIMULATION_BUG_NO_QUOTA, "contention", "exceeds its quota"},
+    {SIMULATION_BUG_LOST_HOLDING, "contention", "a recount gives"},
+    {SIMULATION_BUG_LOW_MAX, "contention", "comes before an instance"},
 };
 
 enum { BUGS = sizeof bugs / sizeof bugs[0] };
@@ -353,6 +375,7 @@ int main(void)
         cmocka_unit_test(no_call_is_lost_by_broken_revisions_and_drains),
         cmocka_unit_test(who_was_away_forgets_too),
         cmocka_unit_test(bare_replicas_hold_under_chaos),
+        cmocka_unit_test(a_full_cluster_is_shared_by_the_rule),
         cmocka_unit_test(seeds_that_found_something_hold),
         cmocka_unit_test(an_unknown_scenario_is_refused),
         cmocka_unit_test(every_deliberate_bug_is_listed),

@@ -1,0 +1,147 @@
+#include "simulations/contention_evictions.h"
+
+#include <string.h>
+
+enum { SPARE_IDLE_US = 5000000, STARVATION_US = 60000000, FORFEIT_IDLE_US = 1000000 };
+
+static bool taker_fits(const struct ledger *l, const struct eviction *e, bool with_leaving)
+{
+    return e->for_quota ? ledger_fits_quota(l, e->taker, with_leaving)
+                        : ledger_fits_node(l, e->taker, e->node);
+}
+
+static void check_size(struct ledger *l, const struct eviction *e)
+{
+    if (!taker_fits(l, e, false)) {
+        ledger_fail(l, INVARIANT_FITS, "%s does not fit after its %zu evictions", e->taker->name,
+                    e->count);
+    }
+    for (size_t k = 0; k < e->count; k++) {
+        struct ledger_instance *i = e->victims[k];
+        i->gone = false;
+        if (taker_fits(l, e, true)) {
+            ledger_fail(l, INVARIANT_FITS, "%s evicts %s on n%zu needlessly", e->taker->name,
+                        i->function->name, i->node + 1);
+        }
+        i->gone = true;
+    }
+}
+
+static bool is_idle(const struct ledger *l, const struct ledger_instance *i, int64_t for_us)
+{
+    return i->calls + i->jobs == 0 && l->now_us - i->used_us >= for_us &&
+           ledger_waiting(l, i->function) == 0;
+}
+
+/* An instance that only a forecast or a buffer keeps is spare at once. */
+static bool is_spare(const struct ledger *l, const struct ledger_instance *i)
+{
+    const struct function_keys *k = i->function->keys;
+    const bool forecast = strcmp(k->idle, "auto") == 0 || k->buffer > 0;
+    return is_idle(l, i, forecast ? 0 : SPARE_IDLE_US) &&
+           (double)ledger_instances(l, i->function, true) >= k->min;
+}
+
+/* The taker has no instance, and the victim's function has the same priority. */
+static void check_turn(struct ledger *l, const struct eviction *e, const struct ledger_instance *i)
+{
+    struct ledger_function *f = e->taker;
+    const struct ledger_function *g = i->function;
+    const bool earlier = ledger_precedes(l, g, f);
+    if (earlier && l->now_us - f->content_us < STARVATION_US) {
+        ledger_fail(l, INVARIANT_ORDER, "%s evicts %s, which comes first, after a short wait",
+                    f->name, g->name);
+    }
+    for (size_t k = 0; earlier && k < l->functions_count; k++) {
+        if (l->functions[k].space == f->space) {
+            l->functions[k].preceded |= 1u << (f - l->functions);
+        }
+    }
+}
+
+static void check_time_slice(struct ledger *l, const struct eviction *e,
+                             const struct ledger_instance *i)
+{
+    const struct ledger_function *g = i->function;
+    size_t lost = 0;
+    for (size_t k = 0; k < e->count; k++) {
+        lost += e->victims[k]->function == g;
+    }
+    if (lost == 1 && !g->mistimed && ledger_instances(l, g, true) == 0 &&
+        !is_idle(l, i, FORFEIT_IDLE_US) && l->now_us - i->started_us < ledger_time_slice_us(g)) {
+        ledger_fail(l, INVARIANT_CHURN, "%s evicts the only instance of %s within its time slice",
+                    e->taker->name, g->name);
+    }
+}
+
+static void check_victim(struct ledger *l, const struct eviction *e,
+                         const struct ledger_instance *i)
+{
+    const struct ledger_function *f = e->taker, *g = i->function;
+    if (i->leaving || is_spare(l, i)) {
+        return;
+    }
+    const bool equal = g->keys->priority == f->keys->priority;
+    if (equal) {
+        check_time_slice(l, e, i);
+    }
+    if (equal && ledger_instances(l, f, true) == 0) {
+        check_turn(l, e, i);
+    } else if (g == f || ledger_precedes(l, g, f)) {
+        ledger_fail(l, INVARIANT_ORDER, "%s evicts %s, which then comes first", f->name, g->name);
+    }
+}
+
+void eviction_check(struct ledger *l, const struct eviction *e)
+{
+    for (size_t k = 0; k < e->count; k++) {
+        e->victims[k]->gone = true;
+    }
+    check_size(l, e);
+    for (size_t k = 0; k < e->count; k++) {
+        check_victim(l, e, e->victims[k]);
+    }
+    for (size_t k = 0; k < e->count; k++) {
+        e->victims[k]->gone = false;
+    }
+}
+
+void eviction_check_kill(struct ledger *l, const struct eviction *e,
+                         const struct ledger_instance *i)
+{
+    const struct ledger_function *f = e->taker, *g = i->function;
+    if (i->calls > 0) {
+        ledger_fail(l, INVARIANT_WORK, "a call of %s is interrupted", g->name);
+    }
+    if (i->jobs == 0 || (f != NULL && f->keys->priority > g->keys->priority)) {
+        return;
+    }
+    if (f == NULL || l->reclaim_us == 0 || f->space == g->space ||
+        f->keys->priority < g->keys->priority || l->now_us - f->content_us < l->reclaim_us) {
+        ledger_fail(l, INVARIANT_WORK,
+                    "a durable attempt of %s is interrupted for %s without a right", g->name,
+                    f == NULL ? "nobody" : f->name);
+    }
+}
+
+void eviction_check_start(struct ledger *l, const struct ledger_function *f, size_t node)
+{
+    if (!ledger_fits_node(l, f, node)) {
+        ledger_fail(l, INVARIANT_FITS, "%s starts on n%zu, where it does not fit", f->name,
+                    node + 1);
+    }
+    struct ledger_instance *replaced = l->instances;
+    while (replaced != NULL &&
+           !(replaced->function == f && replaced->leaving && ledger_holds(replaced))) {
+        replaced = replaced->next;
+    }
+    if (replaced != NULL) {
+        replaced->gone = true;
+    }
+    if (!ledger_fits_quota(l, f, true)) {
+        ledger_fail(l, INVARIANT_QUOTAS, "a start of %s exceeds its quota", f->name);
+    }
+    if (replaced != NULL) {
+        replaced->gone = false;
+    }
+}

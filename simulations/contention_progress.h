@@ -1,0 +1,24 @@
+/* Judges the cluster over time: who waits and for how long, what the leader's claims and sums
+ * hold, and where steady backlogs come to rest. */
+#ifndef SIMULATIONS_CONTENTION_PROGRESS_H
+#define SIMULATIONS_CONTENTION_PROGRESS_H
+
+#include "simulations/contention_evictions.h"
+
+/* All zeros at first. */
+struct progress {
+    int64_t started_us; /* the last start */
+    int64_t upset_us;   /* the last event after which capacity may move again */
+    int64_t starts;     /* since the load has settled */
+};
+
+/* Each is called before the ledger records the event. */
+void progress_start(struct progress *p, const struct ledger *l);
+void progress_eviction(struct progress *p, struct ledger *l, const struct eviction *e);
+/* An instance stops for another reason than an eviction. */
+void progress_stop(struct progress *p, const struct ledger *l);
+/* Called a few times a second. */
+void progress_sample(struct progress *p, struct ledger *l);
+void progress_end(const struct progress *p, struct ledger *l);
+
+#endif
