@@ -95,6 +95,9 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     instance_changed(c, i);
     if (r->state == INSTANCE_READY) {
         trial_ready(c, i);
+        if (r->startup_us > 0 && r->startup_us <= (uint64_t)CORE_TIMEOUT_MS_MAX * 1000) {
+            run_times_note_start(&f->times, (int64_t)r->startup_us); /* for its time slice */
+        }
     } else if (i->state == INSTANCE_STARTING) {
         wave_note_turn(c, i, r->turn);
     }
