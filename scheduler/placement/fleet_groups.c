@@ -103,9 +103,12 @@ static struct shape shape_of(struct tags *t, const struct function_spec *spec)
 static struct ask ask_of(struct tags *t, const struct function_spec *spec,
                          const struct digest *revision, const struct digest *image)
 {
-    /* Agents do not read schedules, so a schedule excludes no older agent. */
+    /* Agents do not read schedules or these scaling keys, so they exclude no older agent. */
     struct function_spec read = *spec;
     read.schedules_count = 0;
+    read.idle_auto = false;
+    read.warm = "";
+    read.scale_buffer = 0;
     struct ask a = {.shape = shape_of(t, spec),
                     .version = function_spec_need(&read).version,
                     .revision = *revision};

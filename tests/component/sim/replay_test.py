@@ -108,6 +108,9 @@ class ReplayTest(unittest.TestCase):
         self.assertEqual((self.summary("starts"), self.rows()[0]["done"]), ([1], "2"))
         self.replay("seconds 20\nnode cpu=1000\nfn f burst=1 from=1 ms=10000 sigma=0 want=100\nat 5 failover\n", code=1)
 
+    def test_an_older_agent_runs_functions_with_the_newer_scaling_keys(self):
+        self.replay("seconds 20\nnode cpu=4000 legacy=1\nfn f idle=auto warm=high buffer=1 burst=2 ms=10 timeout=5000 want=100\n")
+
     def test_a_time_slice_outlasts_a_failover(self):
         self.replay("seconds 90\nnode cpu=1000\nfn a backlog=2 start=10000\nfn b backlog=2 from=20\nat 15 failover\n")
         self.assertEqual(self.summary("starts"), [1])
