@@ -1,10 +1,12 @@
 #include "scheduler/core/keep_warm.h"
 
+#include "proto/snapshot_costs.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/keep_warm_texts.h"
+#include "scheduler/core/node_snapshots.h"
 #include "scheduler/core/node_snapshots.h"
 #include "scheduler/core/scale.h"
 #include "scheduler/core/schedules.h"
@@ -164,6 +166,16 @@ static struct auto_idle_view view_of(const struct core *c, struct core_time now,
                                    .instances = function_staying(f) + f->side->starting};
 }
 
+/* Otherwise the first, cold instance would be kept for its slow start, and no restore measured. */
+static void restore_assume(struct auto_idle *rule, const struct instance *i)
+{
+    if (!rule->restored && node_offers_snapshot(i->node, i->function->current)) {
+        auto_idle_note_start(rule, &(struct auto_idle_start){.ready_us = rule->ready_us,
+                                                             .start_us = SNAPSHOT_RESTORE_US,
+                                                             .restored = true});
+    }
+}
+
 bool keep_warm_stops(const struct core *c, struct core_time now, struct instance *i,
                      char why[REASON_BYTES_MAX])
 {
@@ -172,6 +184,7 @@ bool keep_warm_stops(const struct core *c, struct core_time now, struct instance
         return false;
     }
     keep_warm_load(now, i->function);
+    restore_assume(rule, i);
     if (i->usage.memory_bytes != 0) {
         auto_idle_note_memory(rule, i->usage.memory_bytes);
     }

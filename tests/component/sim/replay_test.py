@@ -61,6 +61,11 @@ class ReplayTest(unittest.TestCase):
         self.assertLess(self.summary("last_to_this_idle_gib")[0], 0.7)
         self.assertLess(self.summary("waited_s")[1], 8)  # A read takes 1.8 s, and most come in advance.
 
+    def test_auto_keeps_no_cold_instance_once_there_is_a_snapshot(self):
+        calls = "".join(f"f,{30 * k},1\n" for k in range(10))
+        self.replay("function,time,duration\n" + calls, "--idle", "auto", "--fn", "snapshot=1")
+        self.assertLess(self.summary("idle_instance_s")[0], 150)
+
     def test_a_cluster_that_is_too_small_misses_its_want(self):
         self.replay("seconds 60\nnode cpu=1000\nfn api calls=4 ms=500 timeout=5000 want=99\n", "--nodes", "1,8", code=1)
         small, large = self.rows()
