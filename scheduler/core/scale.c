@@ -18,6 +18,7 @@
 
 enum {
     CALLS_ROOM_WAIT_MS = 1000, /* for room towards a node, until another instance is asked for */
+    FULL_WAVES_SKIPPED_MAX = 32,
 };
 
 static void start_send(struct core *c, struct instance *i, struct text *gpus)
@@ -116,6 +117,41 @@ static bool place_find(struct core *c, struct core_time now, const struct functi
     return found;
 }
 
+/* Whether waiting for a wave on `first` is better than a start on `other`. */
+static bool is_worse(const struct fleet_choice *other, const struct fleet_choice *first)
+{
+    const struct node *a = fleet_node_owner(other->node), *b = fleet_node_owner(first->node);
+    return other->avoided || (first->snapshot && !other->snapshot) ||
+           (a->gpu.gpus_count > 0 && b->gpu.gpus_count == 0);
+}
+
+/* The wave of the chosen node is full. A slow node must not hold up the starts on all others, so
+ * the start is ordered if the wave of a comparable node admits it. It moves to that node, unless
+ * the manifest or the packing of GPUs chose the first. False: the start has to wait. */
+static bool full_wave_pass(struct core *c, struct core_time now, const struct function_state *f,
+                           struct fleet_choice *choice)
+{
+    struct fleet_node *skipped[FULL_WAVES_SKIPPED_MAX];
+    struct fleet_choice other = *choice;
+    size_t count = 0;
+    bool comparable = !choice->avoided, admitted = false;
+    while (comparable && !admitted && count < FULL_WAVES_SKIPPED_MAX) {
+        skipped[count++] = other.node;
+        fleet_group_avoid(c->fleet, f->group, other.node, UINT64_MAX);
+        comparable = place_find(c, now, f, &other) && !is_worse(&other, choice);
+        admitted = comparable && wave_admits(fleet_node_owner(other.node), f);
+    }
+    while (count > 0) {
+        fleet_group_avoid(c->fleet, f->group, skipped[--count], 0);
+    }
+    const struct function_spec *spec = &f->current->spec;
+    if (admitted && spec->gpu_count == 0 && spec->prefer_count == 0 &&
+        (spec->spread == NULL || spec->spread[0] == '\0')) {
+        *choice = other;
+    }
+    return admitted;
+}
+
 static uint32_t starts_wanted(const struct core *c, struct core_time now,
                               const struct function_state *f)
 {
@@ -160,10 +196,12 @@ enum scale_outcome scale_start(struct core *c, struct core_time now, struct func
         return SCALE_NO_CAPACITY;
     }
     f->pending_us = 0;
-    struct node *n = fleet_node_owner(choice.node);
+    const struct node *n = fleet_node_owner(choice.node);
     /* Capacity that was freed for the function must not lie unused. */
-    const bool admitted = wave_admits(n, f) || (n->scope.granted && n->scope.holder == f);
-    if (!admitted || !secret_updates_start_fits(c, &f->current->spec, n)) {
+    const bool admitted = wave_admits(n, f) || (n->scope.granted && n->scope.holder == f) ||
+                          full_wave_pass(c, now, f, &choice);
+    if (!admitted ||
+        !secret_updates_start_fits(c, &f->current->spec, fleet_node_owner(choice.node))) {
         return SCALE_DEFERRED;
     }
     start_for_demand(c, now, f, &choice);

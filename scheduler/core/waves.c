@@ -15,13 +15,18 @@ enum {
 };
 
 /* The starts of other functions count half. So a function that comes second still fills the node's
- * line, and all functions together order two waves at most, apart from their first starts. */
+ * line, and all functions together order two waves at most, apart from their first starts.
+ * Another function's start that fetches its code or image needs no processor yet. */
 static bool is_full(const struct node *n, const struct function_state *f)
 {
     const uint64_t halves_max = UINT64_C(2) * WAVE_COST_PER_PROCESSOR * n->processors;
     uint64_t halves = 0;
     for (const struct instance *i = n->wave; i != NULL && halves < halves_max; i = i->wave.next) {
-        halves += i->function == f ? 2 * i->wave.cost : i->wave.cost;
+        if (i->function == f) {
+            halves += UINT64_C(2) * i->wave.cost;
+        } else if (i->fetch_bytes == 0) {
+            halves += i->wave.cost;
+        }
     }
     return n->processors > 0 && halves >= halves_max;
 }

@@ -147,6 +147,51 @@ static void an_adopted_start_counts_in_the_wave(void **state)
     assert_int_equal(core_stats(w->core).instances, 2);
 }
 
+static void second_node_up(struct world *w, uint32_t processors)
+{
+    agent_open(w, 2);
+    agent_register(w, 2, &(struct node_register){.processors = processors});
+    world_run(w, 100);
+    forget_lines(w);
+}
+
+static void a_full_wave_does_not_hold_up_other_nodes(void **state)
+{
+    struct world *w = *state;
+    second_node_up(w, 3);
+    calls(w, 1, "herd", 12);
+    world_run(w, 100);
+    expect(w, "a1 start i1 herd\na2 start i2 herd\na1 start i3 herd\na2 start i4 herd\n"
+              "a2 start i5 herd\na2 start i6 herd\na2 start i7 herd\na2 start i8 herd\n");
+}
+
+static void a_full_wave_neither_stops_nor_skews_a_spread(void **state)
+{
+    struct world *w = *state;
+    w->spec.spread = "node";
+    world_deploy(w, "even", 3);
+    second_node_up(w, 3);
+    calls(w, 1, "even", 6);
+    world_run(w, 100);
+    expect(w, "a1 start i1 even\na2 start i2 even\na1 start i3 even\na2 start i4 even\n"
+              "a1 start i5 even\na2 start i6 even\n");
+}
+
+static void the_fetches_of_one_function_leave_the_wave_to_others(void **state)
+{
+    struct world *w = *state;
+    w->spec.memory_bytes = 100;
+    world_deploy(w, "f", 1);
+    struct instance_report found[] = {report_n(w, 1, INSTANCE_STARTING),
+                                      report_n(w, 2, INSTANCE_STARTING)};
+    found[0].fetch_bytes = found[1].fetch_bytes = 1 << 30;
+    node_returns(
+        w, &(struct node_register){.processors = 1, .instances = found, .instances_count = 2});
+    calls(w, 1, "herd", 5);
+    world_run(w, 100);
+    assert_int_equal(core_stats(w->core).instances, 4);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -159,6 +204,9 @@ int main(void)
         TEST(waiting_starts_are_canceled_when_the_queue_is_empty),
         TEST(the_starts_of_scaling_min_are_not_canceled),
         TEST(an_adopted_start_counts_in_the_wave),
+        TEST(a_full_wave_does_not_hold_up_other_nodes),
+        TEST(a_full_wave_neither_stops_nor_skews_a_spread),
+        TEST(the_fetches_of_one_function_leave_the_wave_to_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
