@@ -66,7 +66,7 @@ static const struct key function_table[] = {
     FN(cpu, " (thousandths of a CPU)", WHOLE, 10, AMOUNT_MAX),
     FN(memory, " (MiB)", WHOLE, 1, AMOUNT_MAX),
     FN(gpus, "", WHOLE, 0, WORKLOAD_GPUS_MAX),
-    FN(share, " (thousandths of a GPU)", WHOLE, 0, 999),
+    FN(share, " (thousandths of a GPU)", WHOLE, 0, 1000),
     FN(priority, "", WHOLE, 1, 9),
     FN(min, "", WHOLE, 0, COUNT_MAX),
     FN(max, "", WHOLE, 1, COUNT_MAX),

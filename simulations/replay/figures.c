@@ -18,7 +18,7 @@ static double cpus_of_slot(const struct function_keys *k)
 
 static double gpus_of_slot(const struct function_keys *k)
 {
-    return (k->share > 0 ? k->share / 1000 : k->gpus) / k->slots;
+    return (k->share > 0 ? fmax(k->gpus, 1) * k->share / 1000 : k->gpus) / k->slots;
 }
 
 static double instance_gib(const struct function_keys *k)
@@ -77,7 +77,8 @@ size_t figures_missed(const struct workload *w, const struct replay_run *run)
 
 /* The figures of one function, or their sum over several. */
 struct sums {
-    double asked, done, failed, calls, calls_failed, large_jobs, large_jobs_done, worst_p99_ms;
+    double asked, done, failed, calls, calls_failed, large_jobs, large_jobs_done, worst_p99_ms,
+        starved;
     double starts, disk_reads, start_cpu_s, killed_cpu_s, waited_s, idle_instance_s;
     double cpus, gpus, work_gib, held_gib, idle_gib; /* means over time */
 };
@@ -100,6 +101,8 @@ static void sums_add(struct sums *s, const struct workload *w, const struct repl
     if (t->calls.asked > 0) {
         s->worst_p99_ms = fmax(s->worst_p99_ms, (double)t->wait_p99_us / 1000);
     }
+    s->starved += t->calls.asked + t->jobs.asked > 0 && t->seconds[TALLY_RUNNING] == 0 &&
+                  t->calls.done + t->jobs.done == 0;
     s->starts += (double)t->starts / seeds;
     s->start_cpu_s += t->start_s * k->cpu / 1000 / seeds;
     s->disk_reads += (double)t->disk_reads / seeds;
@@ -258,7 +261,7 @@ static double unused_gib(const struct sums *s)
     return fmax(0, s->held_gib - s->work_gib);
 }
 
-enum { SUMMARY_ROWS = 22, RATIO_ROWS = 4 };
+enum { SUMMARY_ROWS = 23, RATIO_ROWS = 4 };
 
 struct summary {
     struct {
@@ -300,6 +303,7 @@ static struct summary summary_of(const struct workload *w, const struct replay_r
         {"idle_gib", 3, s.idle_gib},
         {"unused_gib", 3, unused_gib(&s)},
         {"waited_s", 1, s.waited_s},
+        {"functions_starved", 0, s.starved},
         {"wants_missed", 0, (double)figures_missed(w, run)},
         {"last_to_this_idle_instance_s", 3, ratio(last->idle_instance_s, s.idle_instance_s)},
         {"last_to_this_idle_gib", 3, ratio(last->idle_gib, s.idle_gib)},

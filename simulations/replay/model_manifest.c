@@ -91,11 +91,11 @@ static struct status yaml_write(const struct workload_function *f, const struct 
     }
     TRY(k->snapshot != 0 ? buffer_printf(yaml, "snapshot: memory\n") : status_ok());
     TRY(buffer_printf(yaml, "resources:\n  cpu: %.0fm\n  memory: %.0fMi\n", k->cpu, k->memory));
-    if (k->share > 0) {
+    if (k->share > 0 && k->share < 1000) {
         TRY(buffer_printf(yaml, "  gpu: {count: %.0f, share: %.0fm}\n", fmax(k->gpus, 1),
                           k->share));
-    } else if (k->gpus > 0) {
-        TRY(buffer_printf(yaml, "  gpu: {count: %.0f}\n", k->gpus));
+    } else if (k->gpus > 0 || k->share > 0) {
+        TRY(buffer_printf(yaml, "  gpu: {count: %.0f}\n", fmax(k->gpus, 1)));
     }
     return f->timer && v->schedules ? schedules_write(f, yaml) : status_ok();
 }

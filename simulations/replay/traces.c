@@ -198,25 +198,28 @@ static struct status row_alibaba(struct trace *t, struct errmsg *msg)
     return call_add(t, name, call, msg);
 }
 
-/* The minutes follow the column Trigger. */
+/* The minutes follow the column Trigger. A function has a row for each of its triggers. */
 static struct status row_azure_minutes(struct trace *t, struct errmsg *msg)
 {
     char name[NAME_BYTES_MAX + 1];
     size_t first = t->columns[2] + 1;
-    struct workload_function *f;
     if (first == t->columns_count) {
         return status_fail(msg, STATUS_INVALID, "no column of minutes follows Trigger");
     }
     name_join(cell(t, 0), cell(t, 1), name);
-    TRY(function_add(t, name, &f, msg));
-    f->timer = strcasecmp(cell(t, 2), "timer") == 0;
-    f->minutes_count = t->columns_count - first;
-    f->minutes = mem_must(mem_zalloc(f->minutes_count, sizeof *f->minutes));
+    struct workload_function *f = workload_function_find(t->workload, qname_strip_default(name));
+    if (f == NULL || f->index < t->first_function) {
+        TRY(function_add(t, name, &f, msg));
+        f->timer = true;
+        f->minutes_count = t->columns_count - first;
+        f->minutes = mem_must(mem_zalloc(f->minutes_count, sizeof *f->minutes));
+    }
+    f->timer = f->timer && strcasecmp(cell(t, 2), "timer") == 0;
     for (size_t i = 0; i < f->minutes_count; i++) {
         double count;
         TRY(workload_number("invocations in a minute", t->cells[first + i], 0,
-                            TRACE_CALLS_PER_MINUTE_MAX, &count, msg));
-        f->minutes[i] = (uint32_t)count;
+                            TRACE_CALLS_PER_MINUTE_MAX - f->minutes[i], &count, msg));
+        f->minutes[i] += (uint32_t)count;
     }
     t->workload->traced_seconds = fmax(t->workload->traced_seconds, 60 * (double)f->minutes_count);
     return status_ok();

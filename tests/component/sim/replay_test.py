@@ -142,6 +142,18 @@ class ReplayTest(unittest.TestCase):
         self.replay(trace, "--timers", "calls", "--seconds", "300")
         self.assertEqual(self.summary("calls"), [34])
 
+    def test_the_rows_of_a_functions_triggers_are_added(self):
+        self.replay("HashApp,HashFunction,Trigger,1,2\na,f,http,3,0\na,f,timer,1,1\n", "--seconds", "200")
+        self.assertEqual(self.summary("calls"), [5])
+
+    def test_a_share_of_1000_is_a_whole_gpu(self):
+        whole = "seconds 20\nnode cpu=4000 gpus=2\nfn f gpus=1 backlog=5"
+        self.assertEqual(self.replay(whole + " share=1000").stdout, self.replay(whole).stdout)
+
+    def test_a_function_that_never_runs_shows_in_the_summary(self):
+        self.replay(SMALL + "fn huge cpu=8000 backlog=1\nfn unused\n")
+        self.assertEqual(self.summary("functions_starved"), [1])
+
     def test_files_as_people_save_them(self):
         plain = self.replay(SMALL).stdout
         edited = SMALL.replace(" ", "\t").replace("\n", " # é\r\n\r\n").rstrip()
