@@ -86,7 +86,7 @@ class ReplayTest(unittest.TestCase):
                     "fn a/job backlog=20 ms=500\nfn b/job backlog=20 ms=500\nfn c/job backlog=20 ms=500\n", "--set", "namespace.a.weight=2")
         rows = self.rows("namespaces")
         self.assertEqual([[row[key] for key in ("weight", "cpu_quota", "memory_quota", "gpu_quota")] for row in rows],
-                         [["2", "-", "-", "-"], ["5", "-", "-", "-"], ["1", "1", "4Gi", "-"]])
+                         [["2", "", "", ""], ["5", "", "", ""], ["1", "1", "4Gi", ""]])
         for row, cpus in zip(rows, (2, 5, 1)):
             self.assertAlmostEqual(float(row["cpu_at_work_pct"]), 100 * cpus / 8, delta=3)
 
