@@ -12,6 +12,7 @@
 #include "scheduler/core/keep_warm.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/rollout.h"
+#include "scheduler/core/scale_changes.h"
 #include "scheduler/placement/autoscale.h"
 
 static uint64_t start_due_us(const struct instance *i)
@@ -74,8 +75,9 @@ static const char *stop_reason(const struct core *c, struct core_time now, struc
     const struct function_state *f = i->function;
     bool current = instance_is_current(i);
     if (i->excess != EXCESS_NONE) {
-        return i->excess == EXCESS_QUOTA ? "its namespace exceeds its quota"
-                                         : "the CPU of its node is overbooked";
+        return i->excess == EXCESS_QUOTA  ? "its namespace exceeds its quota"
+               : i->excess == EXCESS_NODE ? "the CPU of its node is overbooked"
+                                          : SCALE_MAX_EXCEEDED;
     }
     if (rollout_is_of(i) && !rollout_serves(i)) {
         return current && i->rotation.outdated ? "it has an old secret"

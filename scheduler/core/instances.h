@@ -23,7 +23,7 @@ enum shelf {
 
 /* The limit that an instance exceeds. It then takes no new work, and stops as soon as it is
  * idle. */
-enum excess { EXCESS_NONE, EXCESS_QUOTA, EXCESS_NODE };
+enum excess { EXCESS_NONE, EXCESS_QUOTA, EXCESS_NODE, EXCESS_MAX };
 
 /* What an instance is: STARTING -> READY -> STOPPING -> ENDED (then it is gone); any state ->
  * ENDED. */

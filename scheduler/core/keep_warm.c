@@ -44,6 +44,7 @@ void keep_warm_follow(struct core *c, struct core_time now, struct function_stat
     const struct auto_idle_config config = {.floor_us = spec->idle_ms * 1000,
                                             .warm = spec->warm,
                                             .memory_bytes = spec->memory_bytes,
+                                            .instances_max = f->bounds.max,
                                             .gpus = spec->gpu_count > 0,
                                             .schedules = spec->schedules_count > 0};
     if (f->warm == NULL) {

@@ -131,6 +131,11 @@ void rounds_tick(struct core *c, struct core_time now)
     instance_watch_round(c, now);
     functions_serve(c, now); /* Before scaling: work that finds a slot needs no instance. */
     allocation_round(c, now);
+    for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
+        if (f->bounds.buffer > 0) {
+            scale_buffer_fill(c, now, f);
+        }
+    }
     keep_warm_tick(c, now);
     CHECK_SLOW((core_check(c), true));
 }

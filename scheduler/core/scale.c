@@ -217,8 +217,9 @@ struct instance *scale_prewarm(struct core *c, struct core_time now, struct func
     }
     if (HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX || !place_find(c, now, f, &choice) ||
         !secret_updates_start_fits(c, &f->current->spec, fleet_node_owner(choice.node))) {
-        decisions_of(c, now, ABOUT(.function = f->name),
-                     "no instance is pre-warmed: there is no free capacity for it");
+        decisions_of(c, now, ABOUT(.function = f->name), "no instance is pre-warmed: %s",
+                     quota_allows(f) ? "there is no free capacity for it"
+                                     : "it would exceed a quota of its namespace");
         return NULL;
     }
     struct instance *i = start(c, now, f, &choice);

@@ -61,6 +61,11 @@ void scale_buffer_round(struct core *c, struct core_time now, struct function_st
         b->next = (struct busy_peak){0};
     }
     scale_buffer_note(c, now, f);
+}
+
+void scale_buffer_fill(struct core *c, struct core_time now, struct function_state *f)
+{
+    struct scale_buffer *b = &f->buffer;
     if (!lacks(f) || now.mono_us < b->again_us || rollout_is_unproven(f) || !core_settled(c, now)) {
         return;
     }

@@ -26,7 +26,9 @@ void scale_buffer_note(struct core *c, struct core_time now, struct function_sta
 uint32_t scale_buffer_target(const struct function_state *f);
 /* The target, or scaling.min if that is more. */
 uint32_t scale_buffer_floor(const struct function_state *f);
-/* Starts the instances that the target lacks. */
+/* Forgets a peak that is older than scaling.idle. */
 void scale_buffer_round(struct core *c, struct core_time now, struct function_state *f);
+/* Starts the instances that the target lacks, after allocation_round. */
+void scale_buffer_fill(struct core *c, struct core_time now, struct function_state *f);
 
 #endif

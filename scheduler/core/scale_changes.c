@@ -99,7 +99,16 @@ void scale_changes_trim(struct core *c, struct core_time now, struct function_st
 {
     for (struct instance *i = f->instances; i != NULL && scale_changes_exceed(f); i = i->next) {
         if (i->state == INSTANCE_READY && i->inflight + i->foreign == 0) {
-            instance_retire(c, now, i, "the function has more instances than scaling.max");
+            instance_retire(c, now, i, SCALE_MAX_EXCEEDED);
+        }
+    }
+    /* attempt_place bounds the slots. With a concurrency of 1 that leaves instances idle. Otherwise
+     * a backlog can keep some slots busy on every instance. */
+    for (struct instance *i = f->instances;
+         i != NULL && scale_changes_exceed(f) && f->current->spec.concurrency > 1; i = i->next) {
+        if (i->counted == INSTANCE_READY && !instance_is_leaving(i)) {
+            i->excess = EXCESS_MAX;
+            instance_changed(c, i);
         }
     }
 }

@@ -37,6 +37,7 @@ static void worth_update(struct auto_idle *a)
 void auto_idle_configure(struct auto_idle *a, const struct auto_idle_config *config)
 {
     a->config = *config;
+    a->levels.instances_max = config->instances_max;
     a->levels.floor_ms = (uint32_t)earlier(config->floor_us / 1000, UINT32_MAX);
     worth_update(a);
 }

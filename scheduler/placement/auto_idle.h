@@ -25,6 +25,7 @@ struct auto_idle_config {
     uint64_t floor_us;
     const char *warm;      /* scaling.warm; borrowed until the next configuration */
     uint64_t memory_bytes; /* of an instance, until one is measured */
+    uint32_t instances_max;
     bool gpus, schedules;
 };
 

@@ -25,7 +25,8 @@ static int64_t larger(int64_t a, int64_t b)
 
 static bool level_add(struct load_levels *l)
 {
-    if (l->reached == LOAD_LEVELS_MAX) {
+    if (l->reached == LOAD_LEVELS_MAX ||
+        (l->instances_max != 0 && l->reached >= l->instances_max)) {
         return false;
     }
     if (l->reached == l->capacity) {

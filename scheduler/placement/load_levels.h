@@ -24,8 +24,9 @@ struct load_levels {
     struct load_level *levels;
     uint32_t in_use, reached, capacity;
     /* The owner sets these. */
-    uint32_t floor_ms; /* every instance may idle for so long anyway */
-    uint32_t worth_ms; /* warm_tier_worth_us of an instance */
+    uint32_t instances_max; /* higher levels are not recorded; 0: LOAD_LEVELS_MAX */
+    uint32_t floor_ms;      /* every instance may idle for so long anyway */
+    uint32_t worth_ms;      /* warm_tier_worth_us of an instance */
 };
 
 struct load_levels_held {

@@ -129,6 +129,17 @@ static void bursts_that_come_back_keep_their_instances(void **state)
     expect_why(l, f, "the recent load needs 1 instance");
 }
 
+static void no_level_above_the_maximum_is_recorded(void **state)
+{
+    struct workload *l = *state;
+    struct load *f = add_auto(l, (struct load){.name = "api", .cpu = 100, .max = 2});
+    for (unsigned k = 0; k < 2; k++) {
+        burst(l, f, 20);
+        run_s(l, 100, SMALL_MIB);
+    }
+    expect_why(l, f, "2 idle instances are kept: the load has repeatedly come back to 2 instances");
+}
+
 static void the_minimum_stays(void **state)
 {
     struct workload *l = *state;
@@ -225,6 +236,19 @@ static void a_function_that_waits_prevents_no_prewarm_in_what_it_cannot_use(void
     expect_why(l, f, "pre-warm an instance on n1");
 }
 
+static void a_prewarm_names_the_quota_that_prevents_it(void **state)
+{
+    struct workload *l = *state;
+    struct load *f = add_auto(l, (struct load){.name = "team/api", .cpu = 100});
+    call_every_100_s(l, f, 1);
+    workload_call(l, f);
+    run_s(l, 70, LARGE_MIB);
+    workload_set(l, "namespace.team.cpu", "1m");
+    run_s(l, 30, LARGE_MIB);
+    assert_int_equal(f->starts, 2);
+    expect_why(l, f, "no instance is pre-warmed: it would exceed a quota of its namespace");
+}
+
 static void a_deploy_keeps_the_rhythm_and_a_deletion_ends_it(void **state)
 {
     struct workload *l = *state;
@@ -270,6 +294,7 @@ int main(void)
         TEST(a_rhythm_is_prewarmed_from_its_third_call),
         TEST(an_abandoned_rhythm_is_prewarmed_once),
         TEST(bursts_that_come_back_keep_their_instances),
+        TEST(no_level_above_the_maximum_is_recorded),
         TEST(the_minimum_stays),
         TEST(a_schedule_gets_an_instance_just_in_time),
         TEST(a_frequent_schedule_keeps_its_instance),
@@ -278,6 +303,7 @@ int main(void)
         TEST(a_prewarmed_instance_yields_to_the_lowest_priority),
         TEST(a_prewarm_evicts_nothing),
         TEST(a_function_that_waits_prevents_no_prewarm_in_what_it_cannot_use),
+        TEST(a_prewarm_names_the_quota_that_prevents_it),
         TEST(a_deploy_keeps_the_rhythm_and_a_deletion_ends_it),
         TEST(a_deploy_of_the_same_revision_changes_the_rule_and_keeps_the_instance),
     };

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/scheduler/world.h"
+#include "tests/unit/scheduler/workload.h"
 
 #include <string.h>
 
@@ -140,6 +140,53 @@ static void a_lower_max_stops_instances_once_they_are_idle(void **state)
     expect(w, "");
 }
 
+static void a_lower_max_holds_under_a_backlog(void **state)
+{
+    struct world *w = *state;
+    w->spec.concurrency = 2;
+    w->spec.scale_max = 2;
+    w->spec.queue_max = 6;
+    world_deploy(w, "f", 2);
+    for (unsigned k = 1; k <= 6; k++) {
+        user_call(w, 1, k, "f", "", 0);
+    }
+    world_run(w, 100);
+    agent_ready(w, 1, 1);
+    agent_ready(w, 1, 2);
+    SCALE(w, ARG("max", "1"));
+    forget_lines(w);
+    world_run(w, 100);
+    expect(w, "");
+    agent_result(w, 1, 1, 1, 1, STATUS_OK, "");
+    agent_result(w, 1, 3, 1, 2, STATUS_OK, "");
+    agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
+    world_run(w, 100);
+    said(w, "stop i1 the function has more instances than scaling.max");
+}
+
+/* One round finds both a buffer that lacks instances and a backlog that may have more. */
+static void waiting_work_gets_free_capacity_before_a_buffer(void **state)
+{
+    struct workload *l = *state;
+    struct load *f = workload_add(
+        l, (struct load){.name = "f", .cpu = 250, .ms = LONG_MS, .priority = 9, .backlog = 1});
+    struct load *batch = workload_add(
+        l, (struct load){.name = "batch", .cpu = 250, .ms = LONG_MS, .max = 1, .backlog = 3});
+    workload_run(l, 1000);
+    SCALE(l->world, ARG("buffer", "2"));
+    const struct command more = {
+        .type = COMMAND_FUNCTION_SCALE,
+        .by = "",
+        .command_function_scale = {.name = "batch",
+                                   .overrides =
+                                       &(struct scale_override){.bound = SCALE_MAX, .value = 3},
+                                   .overrides_count = 1}};
+    assert_int_equal(world_apply(l->world, &more).code, STATUS_OK);
+    workload_run(l, 1000);
+    assert_int_equal(workload_held(l, batch), 3);
+    assert_int_equal(f->starts, 1);
+}
+
 static void a_buffer_stays_while_there_is_work(void **state)
 {
     struct world *w = *state;
@@ -228,6 +275,9 @@ int main(void)
         CASE(overrides_outlive_deploys_and_rollbacks_and_max_wins),
         CASE(a_new_leader_ends_an_override_from_a_raft_snapshot),
         CASE(a_lower_max_stops_instances_once_they_are_idle),
+        CASE(a_lower_max_holds_under_a_backlog),
+        cmocka_unit_test_setup_teardown(waiting_work_gets_free_capacity_before_a_buffer,
+                                        workload_setup, workload_teardown),
         CASE(a_buffer_stays_while_there_is_work),
         CASE(a_buffer_stays_within_max_and_free_capacity),
         CASE(bad_values_are_refused),
