@@ -38,7 +38,8 @@
  * failures for good. 4: shares of GPUs, the keys of placement beside require. 5: namespaces,
  * access, tokens, the audit log, retention, secrets. 6: the cluster ID, limits per namespace,
  * certificate holders, token names per namespace, scopes in audit records, releasing outputs, the
- * backup schedule. 7: which revisions have served, token rotation. */
+ * backup schedule. 7: which revisions have served, a function's creation time, token rotation,
+ * irregular time zones, weights and quotas, scaling overrides, scaling.idle: auto, warm, buffer. */
 enum { VERSION_LATEST = 7 };
 
 struct version_range {
