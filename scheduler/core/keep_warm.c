@@ -7,7 +7,6 @@
 #include "scheduler/core/instances.h"
 #include "scheduler/core/keep_warm_texts.h"
 #include "scheduler/core/node_snapshots.h"
-#include "scheduler/core/node_snapshots.h"
 #include "scheduler/core/scale.h"
 #include "scheduler/core/schedules.h"
 
