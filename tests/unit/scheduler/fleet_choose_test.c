@@ -64,8 +64,11 @@ static void abilities_are_needed_only_where_they_are_asked_for(void **state)
     f->spec.isolation = "cell";
     f->spec.image = f->spec.spread = f->spec.gpu_model = "";
     struct schedule_spec schedule = {.timezone = "Asia/Gaza", .zone_exceptions = "1/2/0"};
-    f->spec.schedules = &schedule; /* Only schedulers read it. */
+    f->spec.schedules = &schedule; /* Only schedulers read these keys. */
     f->spec.schedules_count = 1;
+    f->spec.idle_auto = true;
+    f->spec.warm = "high";
+    f->spec.scale_buffer = 1;
     yard_ask(f);
     assert_string_equal(yard_where(f), "a");
 }
