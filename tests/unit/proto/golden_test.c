@@ -315,6 +315,58 @@ static void a_state_of_version_6_keeps_its_bytes(void **state)
     buffer_close(&job);
 }
 
+static void commands_of_version_7_keep_their_bytes(void **state)
+{
+    (void)state;
+    struct scale_override override = {.bound = 1, .value = 2, .until_ms = 3};
+    const struct digest digest = {{1}};
+    const struct command scale = {
+        .type = COMMAND_FUNCTION_SCALE,
+        .command_function_scale = {
+            .name = "a", .reset = true, .overrides = &override, .overrides_count = 1}};
+    const struct command record = {
+        .type = COMMAND_REVISION_RECORD,
+        .command_revision_record = {
+            .name = "a", .revision = digest, .proof = 2, .finished_order = 3}};
+    const struct command rotate = {
+        .type = COMMAND_API_TOKEN_ROTATE,
+        .command_api_token_rotate = {
+            .name = "a", .scope = "b", .hash = digest, .for_ms = 2, .overlap_ms = 3}};
+    command_is(&scale, golden_command_function_scale);
+    command_is(&record, golden_command_revision_record);
+    command_is(&rotate, golden_command_api_token_rotate);
+}
+
+/* Only the fields that version 7 added. */
+static void a_state_of_version_7_keeps_its_bytes(void **state)
+{
+    (void)state;
+    struct schedule_spec schedule = {.zone_exceptions = "b"};
+    struct function_spec spec = {.idle_auto = true,
+                                 .warm = "a",
+                                 .scale_buffer = 6,
+                                 .schedules = &schedule,
+                                 .schedules_count = 1};
+    struct state_revision revision = {.spec = &spec, .proof = 3, .order = 5, .rolled_back = true};
+    struct scale_override override = {.bound = 1, .value = 3, .until_ms = 4};
+    struct state_function function = {.revisions = &revision,
+                                      .revisions_count = 1,
+                                      .finished_order = 1,
+                                      .created_ms = 2,
+                                      .overrides = &override,
+                                      .overrides_count = 1};
+    struct state_api_token api_token = {.replaced = true};
+    const struct state s = {.cluster_version = 7,
+                            .functions = &function,
+                            .functions_count = 1,
+                            .api_tokens = &api_token,
+                            .api_tokens_count = 1};
+    struct buffer made = {0};
+    assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
+    expect_bytes(&made, golden_state_7);
+    buffer_close(&made);
+}
+
 /* The numbers of an envelope of nothing but a hello, as the protobuf specification says they
  * are. */
 static void a_plain_hello_is_as_the_specification_says(void **state)
@@ -354,6 +406,8 @@ int main(void)
         cmocka_unit_test(a_state_of_version_2_says_so_and_is_the_same_otherwise),
         cmocka_unit_test(commands_of_version_6_keep_their_bytes),
         cmocka_unit_test(a_state_of_version_6_keeps_its_bytes),
+        cmocka_unit_test(commands_of_version_7_keep_their_bytes),
+        cmocka_unit_test(a_state_of_version_7_keeps_its_bytes),
         cmocka_unit_test(a_plain_hello_is_as_the_specification_says),
     };
     return cmocka_run_group_tests_name("proto golden bytes", tests, NULL, NULL);

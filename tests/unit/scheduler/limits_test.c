@@ -116,6 +116,24 @@ static void totals_of_all_namespaces_rise_with_version_6(void **state)
     assert_int_equal(namespaces_users_max(&six), 100000);
 }
 
+static bool override_fits(enum scale_bound bound, uint32_t value)
+{
+    struct scale_overrides all = {.count = 0};
+    const struct scale_override override = {.bound = bound, .value = value};
+    return status_is_ok(scale_overrides_put(&all, &override, 1, NULL));
+}
+
+static void limits_of_version_7_stay(void **state)
+{
+    (void)state;
+    assert_int_equal(ACCESS_TOKEN_VALUES_MAX, 4);
+    assert_int_equal(SCALE_BOUNDS_COUNT, 3);
+    assert_true(override_fits(SCALE_MIN, 1000) && !override_fits(SCALE_MIN, 1001));
+    assert_true(override_fits(SCALE_MAX, 1) && !override_fits(SCALE_MAX, 0));
+    assert_true(override_fits(SCALE_MAX, 10000) && !override_fits(SCALE_MAX, 10001));
+    assert_true(override_fits(SCALE_BUFFER, 1000) && !override_fits(SCALE_BUFFER, 1001));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -126,6 +144,7 @@ int main(void)
         cmocka_unit_test(limits_of_access_stay),
         cmocka_unit_test(limits_of_version_6_stay),
         cmocka_unit_test(totals_of_all_namespaces_rise_with_version_6),
+        cmocka_unit_test(limits_of_version_7_stay),
     };
     return cmocka_run_group_tests_name("limits of the state", tests, NULL, NULL);
 }
