@@ -133,16 +133,20 @@ class Rolling(ClusterCase):
         folder = os.path.join(self.cluster.data, name, "data", "raft")
         return {f for f in os.listdir(folder) if re.fullmatch(r"snapshot-\d+-\d+-\d+", f)}
 
-    def write(self, name, programs):
-        """A function of that name, and a batch that makes snapshots due everywhere; returns the outputs to be, by id."""
-        before = {scheduler: self.snapshots(scheduler) for scheduler in self.NAMES}
+    def write_code(self, name, keys, programs):
+        """Deploys a function that returns its name, with further manifest keys."""
         folder = os.path.join(self.cluster.folder, "code", name)
         os.makedirs(folder)
-        for path, text in (("skep.yaml", f"name: {name}\nruntime: python\nhandler: main.py:handle\n"),
+        for path, text in (("skep.yaml", f"name: {name}\nruntime: python\nhandler: main.py:handle\n{keys}"),
                            ("main.py", f"def handle(p):\n    return '{name}'\n")):
             with open(os.path.join(folder, path), "w", encoding="utf-8") as f:
                 f.write(text)
         self.skep_of(programs, "deploy", folder)
+
+    def write(self, name, programs):
+        """A function of that name, and a batch that makes snapshots due everywhere; returns the outputs to be, by id."""
+        before = {scheduler: self.snapshots(scheduler) for scheduler in self.NAMES}
+        self.write_code(name, "", programs)
         lines = "".join(f"{name}{i}\n" for i in range(BATCH)).encode()
         ids = self.skep_of(programs, "spawn", "hello", "--each", input=lines).decode().split()
         self.assertEqual(len(set(ids)), BATCH)
@@ -266,6 +270,13 @@ class FromTheVersionBefore(Rolling):
                             ("user", "remove", "leaver", "--yes"), ("setting", "set", "namespaces.queued", "100000"))
             for command in of_version_6:
                 self.refused(USAGE, *command, says="needs cluster version 6.*skep cluster (finalize|status)")
+            of_version_7 = (("function", "scale", "newer", "--max", "5"), ("setting", "set", "placement.reclaim_after", "1h"),
+                            ("setting", "set", "namespace.default.weight", "2"), ("setting", "set", "namespace.default.memory", "64GiB"))
+            for command in of_version_7:
+                self.refused(USAGE, *command, says="needs cluster version 7.*skep cluster (finalize|status)")
+            for key, value in (("warm", "high"), ("buffer", 1)):
+                self.refused(USAGE, "deploy", self.placed(f"scaling: {{{key}: {value}}}"),
+                             says=f"scaling.{key} needs cluster version 7, this cluster has 1: run `skep cluster finalize`")
             self.refused(USAGE, "token", "rotate", "turned", says="needs cluster version")
             newer = os.path.join(cluster.folder, "code", "newer")
             self.assertIn(b"no changes", self.skep_of(BIN, "deploy", newer, "--plan"))
@@ -286,7 +297,7 @@ class FromTheVersionBefore(Rolling):
             self.skep_of(BIN, "setting", "set", "placement.policy", "fgd")
             self.skep_of(BIN, *secret)
             self.skep_of(BIN, "access", "grant", "leaver", "invoker", "--in", "default")
-            for command in of_version_6:
+            for command in of_version_6 + of_version_7:
                 self.skep_of(BIN, *command)
             # A name that was revoked before is given anew.
             gone = {**cluster.environ, "SKEP_CONTEXTS": os.path.join(cluster.folder, "gone", "contexts.yaml")}
@@ -299,6 +310,10 @@ class FromTheVersionBefore(Rolling):
             self.assertEqual(cluster.rows("backup", "schedule")[0]["to"], f"file:{cluster.folder}/backups")
             self.refused(FAILED, "result", released, says="released")
             self.assertIn("turned", [row["token"] for row in cluster.rows("token", "list") if row["overlap_until_ms"]])
+            self.assertEqual(cluster.rows("function", "show", "newer")[0]["effective_max"], 5)
+            (space,) = cluster.rows("namespace", "show", "default")
+            self.assertEqual((space["weight"], space["memory_quota_bytes"]), (2, 64 << 30))
+            self.assertEqual([row["state"] for row in cluster.rows("function", "history", "tuned")], ["served"])
             self.assertNotIn("leaver", [row["user"] for row in cluster.rows("access", "list")])
             self.assertRegex(cluster.skep("setting", "list").stdout.decode(), r"namespaces\.queued +100000")
             self.assertEqual(self.skep_of(BIN, "cluster", "finalize"),
@@ -395,7 +410,7 @@ class Files(unittest.TestCase):
     in 2090, so that the results in it do not expire."""
 
     VERSION, CLUSTER, SEAL = 0, "", ""
-    FUNCTIONS, SETTINGS = ("greet",), ()
+    FUNCTIONS, SETTINGS, SCHEDULES = ("greet",), (), ("0 0 1 1 *",)
     STATES = ("done", "done", "done", "delayed")
 
     def setUp(self):
@@ -457,7 +472,7 @@ class Files(unittest.TestCase):
         self.assertEqual([job["state"] for job in jobs], list(self.STATES))
         self.assertEqual([self.skep("result", job["invocation"]) for job in jobs[:3]], ['"hello, one"', '"hello, two"', '"hello, three"'])
         self.assertEqual([row["name"] for row in self.rows("function", "list")], list(self.FUNCTIONS))
-        self.assertEqual([row["cron"] for row in self.rows("schedule", "list")], ["0 0 1 1 *"])
+        self.assertEqual([row["cron"] for row in self.rows("schedule", "list")], list(self.SCHEDULES))
         settings = {row["key"]: row["value"] for row in self.rows("setting", "list") if not row["key"].startswith("backup.")}
         self.assertEqual(settings, {"tenant.dev.weight": "3", "isolation.interval": interval, **dict(self.SETTINGS)})
         # Its key still names the invocation.
@@ -568,6 +583,32 @@ class FilesOfVersionSix(FilesOfVersionFive):
         self.assertEqual(result.returncode, FAILED)
         self.assertIn(b"released", result.stderr)
         self.assertIn("its name was revoked", self.skep("ca", "list"))
+
+
+class FilesOfVersionSeven(FilesOfVersionSix):
+    """They also have a revision that was rolled back, a rotated token, scaling overrides, a weight and quotas, the new scaling keys, and a
+    time zone with exceptions."""
+
+    VERSION = 7
+    FUNCTIONS = (*FilesOfVersionSix.FUNCTIONS, "team/tuned")
+    SCHEDULES = (*FilesOfVersionSix.SCHEDULES, "30 9 15 8 *")
+    SETTINGS = (*FilesOfVersionSix.SETTINGS, ("namespace.team.weight", "4"), ("namespace.team.cpu", "8"), ("namespace.team.memory", "16Gi"),
+                ("namespace.team.gpus", "2"), ("placement.reclaim_after", "1h"))
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        (shown,) = self.rows("function", "show", "team/tuned")
+        self.assertEqual([shown[key] for key in ("idle_setting", "warm", "scale_buffer", "effective_buffer", "effective_max")],
+                         ["auto", "high", 1, 2, 7])
+        self.assertEqual([row["token"] for row in self.rows("token", "list") if row.get("overlap_until_ms")], ["ci"])
+        history = self.rows("function", "history", "team/tuned")
+        self.assertEqual([(row["current"], row["state"], row["rolled_back"]) for row in history], [(True, "untried", False), (False, "untried", True)])
+        self.assertEqual([row["state"] for row in self.rows("function", "history", "greet")], ["served"])
+        self.assertEqual(self.rows("schedule", "list")[-1]["timezone"], "Africa/Casablanca")
+
+
+class FromVersionSix(Files):
+    VERSION, CLUSTER, SEAL = FilesOfVersionSix.VERSION, FilesOfVersionSix.CLUSTER, FilesOfVersionSix.SEAL
 
     def test_a_rollback_reaches_a_revision_from_before_the_switch(self) -> None:
         os.mkdir(os.path.join(self.folder, "next"))

@@ -35,6 +35,19 @@ def fill_version_6(cluster: Cluster) -> None:
     cluster.skep("release", invocation)
 
 
+def fill_version_7(cluster: Cluster) -> None:
+    keys = {"scaling": "{idle: auto, warm: high, buffer: 1}", "schedules": '[{name: zoned, cron: "30 9 15 8 *", timezone: Africa/Casablanca}]'}
+    cluster.deploy_python("team/tuned", GREET, **keys)
+    cluster.deploy_python("team/tuned", GREET + "# the second revision\n", **keys)
+    cluster.skep("function", "rollback", "team/tuned")
+    cluster.skep("function", "scale", "team/tuned", "--max", "7")
+    cluster.skep("function", "scale", "team/tuned", "--buffer", "2", "--for", "48h")
+    for word, value in (("weight", "4"), ("cpu", "8"), ("memory", "16Gi"), ("gpus", "2")):
+        cluster.skep("setting", "set", f"namespace.team.{word}", value)
+    cluster.skep("setting", "set", "placement.reclaim_after", "1h")
+    cluster.skep("token", "rotate", "ci", "--in", "team", "--overlap", "48h")
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -52,6 +65,7 @@ def fill(cluster: Cluster) -> None:
         cluster.skep("spawn", "greet", "--data", json.dumps({"name": name}), "--key", f"key-{name}", "--wait")
     cluster.skep("spawn", "greet", "--data", BIG, "--delay", "144h")
     fill_version_6(cluster)
+    fill_version_7(cluster)
     # More commands than make a state snapshot due. They repeat a value, so the audit log only counts them.
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda _: cluster.skep("setting", "set", "isolation.interval", "60s"), range(1600)))
