@@ -51,10 +51,10 @@ void client_on_wait(struct client *c, client_waits fn, void *data);
 typedef bool (*client_explains)(const struct client *c, char *out, size_t out_size);
 void client_on_refused(struct client *c, client_explains fn);
 
-/* Sends m (its request number is set here) and waits for its answer, which lives in the arena. An
- * answer that says NOT_LEADER is followed. The status is of the exchange; what the answer says is
- * in the answer. UNAVAILABLE: nobody could be reached; UNKNOWN: sent, and lost or not answered in
- * time; TIMEOUT: the same of one that only reads. */
+/* Sends m (its request number is set here) and waits for its answer, which replaces all that
+ * the arena held. An answer that says NOT_LEADER is followed. The status is of the exchange; what
+ * the answer says is in the answer. UNAVAILABLE: nobody could be reached; UNKNOWN: sent, and lost
+ * or not answered in time; TIMEOUT: the same of one that only reads. */
 NODISCARD struct status client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
                                    struct arena *a, struct message *answer, struct errmsg *msg);
 

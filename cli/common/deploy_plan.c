@@ -16,6 +16,7 @@
 struct plan {
     const struct deployment *deployment;
     struct arena arena;
+    struct arena answer; /* client_ask replaces its contents */
     struct function_spec spec;
     const struct record *current;
     char revision[DIGEST_STRING_BYTES];
@@ -25,13 +26,13 @@ struct plan {
     struct errmsg unknown; /* why the changes are not known; empty: they are */
 };
 
-/* The answer's first row is there on success. */
+/* The answer's first row is there on success. It is valid until the next question. */
 static struct status ask(struct plan *p, struct query query, struct records *out,
                          struct errmsg *msg)
 {
     struct message answer;
     const struct message m = {.type = MESSAGE_QUERY, .query = query};
-    TRY(client_ask(p->deployment->client, &m, CLIENT_REQUEST_MS, &p->arena, &answer, msg));
+    TRY(client_ask(p->deployment->client, &m, CLIENT_REQUEST_MS, &p->answer, &answer, msg));
     if (answer.type != MESSAGE_RECORDS || answer.records.code != STATUS_OK ||
         answer.records.rows_count == 0) {
         return status_fail(msg, STATUS_UNAVAILABLE, "%s",
@@ -291,6 +292,7 @@ struct status deploy_plan_revision(const struct deployment *d, char out[DIGEST_S
     struct status s = revision_find(&p);
     memcpy(out, p.revision, sizeof p.revision);
     arena_close(&p.arena);
+    arena_close(&p.answer);
     return s;
 }
 
@@ -310,5 +312,6 @@ int deploy_plan(const struct deployment *d, const struct record *current)
     }
     json_decref(missing_secrets);
     arena_close(&p.arena);
+    arena_close(&p.answer);
     return code;
 }

@@ -86,6 +86,19 @@ class Secrets(ClusterCase):
         call = json.loads(result.stdout)
         return json.loads(call["output"]), call
 
+    def test_a_plan_keeps_its_changes_while_it_checks_secrets(self) -> None:
+        set_secret(self.cluster, "planned", value(1))
+        self.deploy("planned", "[planned]")
+        folder = os.path.join(self.cluster.folder, "code", "planned")
+        with open(os.path.join(folder, "skep.yaml"), "w", encoding="utf-8") as f:
+            env = ", ".join(f"{'K' * 100}{i}: v" for i in range(60))
+            f.write(f"name: planned\nruntime: python\nhandler: main.py:other\nsecrets: [planned]\nenv: {{{env}}}\n")
+        # The settings fill several blocks of an arena, and glibc overwrites a block when it is freed.
+        plan = self.cluster.skep("deploy", folder, "--plan", env={**self.cluster.environ, "MALLOC_PERTURB_": "165"})
+        self.assertIn(b"  handler: main.py:handle -> main.py:other\n", plan.stdout)
+        self.cluster.skep("function", "delete", "planned", "--yes")
+        self.cluster.skep("secret", "delete", "planned", "--yes")
+
     def wait_current(self, name: str, version: int) -> None:
         def current() -> bool:
             rows = [r for r in self.cluster.rows("secret", "status", name) if r["wanted"] == version]
