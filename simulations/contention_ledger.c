@@ -293,8 +293,9 @@ static double line_of(const struct ledger *l, const struct ledger_function *f, b
          g++) {
         if (g != f && g->space == f->space && g->keys->priority == f->keys->priority) {
             const double instances = first ? 1 : fmax(g->keys->min, 1);
-            total +=
-                fmin(share_held(l, g, gpus, true), instances * share_of(g->request, gpus) + level);
+            const double filled = instances * share_of(g->request, gpus) + level;
+            total += fmin(share_held(l, g, gpus, true),
+                          first && !gpus ? fmin(filled, share_of(f->request, gpus)) : filled);
         }
     }
     return total / f->space->weight;

@@ -185,7 +185,8 @@ void namespace_share_close(struct namespace_share *s)
 /* ---- Ranks ---- */
 
 /* The namespace is charged only for what comes before this instance. So a small function does not
- * pay for a backlog beside it, and splitting a backlog into several functions gains nothing. */
+ * pay for a backlog beside it, and splitting a backlog into several functions gains nothing. In CPU
+ * and memory, first instances fill evenly too, so that a small one does not pay for a large one. */
 struct rank fair_share_rank(const struct core *c, const struct function_state *f,
                             struct resources before, enum share_kind kind)
 {
@@ -196,9 +197,12 @@ struct rank fair_share_rank(const struct core *c, const struct function_state *f
         level = total - (base_count(f) - 1) * share_of(c, function_request(f), kind);
         level = level > 0 ? level : 1;
     }
-    if (sums != NULL) {
-        total += before.instances == 0 ? sums->first - own.first : sums->base - own.base;
-        total += level == 0 ? 0 : share_sums_filled(sums, level, own.surplus);
+    if (sums != NULL && before.instances == 0) {
+        const int64_t size = kind == SHARE_GPU ? SHARE_MAX : share_of(c, function_request(f), kind);
+        total += share_tree_filled(&sums->first, size, own.first);
+    } else if (sums != NULL) {
+        total += sums->base - own.base;
+        total += level == 0 ? 0 : share_tree_filled(&sums->surplus, level, own.surplus);
     }
     return (struct rank){.priority = f->priority,
                          .space = f->space,

@@ -157,6 +157,11 @@ static void pause_victims(struct core *c, const struct claimant *k, struct funct
         }
         i->pause_renewed = i->pause_renewed || i->paused_for == f;
     }
+}
+
+/* Resumes the instances that no plan has paused since the last call. */
+static void resume_others(struct core *c, struct function_state *f)
+{
     for (struct instance *i = f->claim.paused, *next; i != NULL; i = next) {
         next = i->paused_next;
         if (!i->pause_renewed) {
@@ -179,18 +184,23 @@ static void plan_await(struct core *c, struct core_time now, struct function_sta
     pause_victims(c, &k, f, p);
 }
 
-/* The claim keeps its target unless another scope is twice as near, since moving wastes the
- * pauses. */
-static void search_await(struct core *c, struct core_time now, struct function_state *f,
-                         const struct preemption_search *s)
+/* The claim keeps its scope unless another is twice as near, since moving wastes the pauses. */
+static struct preemption_plan *plan_to_await(const struct function_state *f,
+                                             struct preemption_plan *plans, size_t count)
 {
-    const struct preemption_plan *best = &s->plans[0];
-    for (size_t k = 1; k < s->count; k++) {
-        if (s->plans[k].scope == f->claim.target &&
-            s->plans[k].ready_us <= 2 * s->plans[0].ready_us + TARGET_MARGIN_US) {
-            best = &s->plans[k];
+    for (size_t k = 0; k < count; k++) {
+        if ((plans[k].scope == f->claim.target || plans[k].scope->holder == f) &&
+            plans[k].ready_us <= 2 * plans[0].ready_us + TARGET_MARGIN_US) {
+            return &plans[k];
         }
     }
+    return &plans[0];
+}
+
+static void search_await(struct core *c, struct core_time now, struct function_state *f,
+                         struct preemption_search *s)
+{
+    const struct preemption_plan *best = plan_to_await(f, s->plans, s->count);
     claim_unwatch(f);
     claim_watch(c, f, best->scope);
     for (size_t k = 0; k < s->count && f->claim.watches_count < CLAIM_WATCHES_MAX; k++) {
@@ -199,6 +209,32 @@ static void search_await(struct core *c, struct core_time now, struct function_s
         }
     }
     plan_await(c, now, f, best);
+    resume_others(c, f);
+}
+
+/* The first plan is for the quota, and the others are for nodes. */
+static bool needs_quota_and_node(const struct preemption_search *s)
+{
+    return s->count > 1 && s->plans[0].scope->node == NULL;
+}
+
+static bool search_is_ready(const struct preemption_search *s)
+{
+    return s->plans[0].ready_us == 0 && (!needs_quota_and_node(s) || s->plans[1].ready_us == 0);
+}
+
+/* The victims of both plans stop together, so each plan waits as long as the later one. */
+static void search_await_both(struct core *c, struct core_time now, struct function_state *f,
+                              struct preemption_search *s)
+{
+    struct preemption_plan *quota = &s->plans[0];
+    struct preemption_plan *node = plan_to_await(f, s->plans + 1, s->count - 1);
+    quota->ready_us = node->ready_us = larger(quota->ready_us, node->ready_us);
+    claim_unwatch(f);
+    claim_watch(c, f, node->scope);
+    plan_await(c, now, f, quota);
+    plan_await(c, now, f, node);
+    resume_others(c, f);
 }
 
 /* ---- Searching ---- */
@@ -248,10 +284,10 @@ void preemption_search(struct core *c, struct core_time now, struct function_sta
     }
     if (s.count == 0) {
         search_failed(c, now, f, s.steps);
-    } else if (s.plans[0].ready_us == 0) {
+    } else if (search_is_ready(&s)) {
         search_execute(c, now, f, &s);
     } else {
-        search_await(c, now, f, &s);
+        (needs_quota_and_node(&s) ? search_await_both : search_await)(c, now, f, &s);
         f->claim.search_us = now.mono_us + SEARCH_EVERY_US;
     }
     effort_spend(&c->effort, s.steps);
@@ -275,6 +311,7 @@ static void offer_to(struct core *c, struct core_time now, struct function_state
             plan_execute(c, now, f, &plan);
         } else if (f->claim.target == scope) {
             plan_await(c, now, f, &plan); /* The idle instance may replace a busy victim. */
+            resume_others(c, f);
         }
         preemption_plan_close(&plan);
     }

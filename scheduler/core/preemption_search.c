@@ -162,6 +162,41 @@ static bool any_node(struct preemption_search *s, const struct claimant *k,
     return found;
 }
 
+static void plan_on_nodes(struct preemption_search *s, const struct claimant *k,
+                          const struct sample *sample)
+{
+    const size_t first = s->count;
+    for (size_t n = 0; n < sample->count; n++) {
+        plan_on(s, k, &sample->nodes[n]->scope);
+    }
+    qsort(s->plans + first, s->count - first, sizeof s->plans[0], preemption_plan_compare);
+}
+
+static bool evicts_an_only_instance(const struct preemption_plan *p)
+{
+    for (size_t k = 0; k < p->count; k++) {
+        if (p->victims[k].verdict.rule == PREEMPT_TIME_SLICE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Several victims on a node may take long to become idle. A function that lost its only instance
+ * for the quota would be down for all that time. */
+static void plan_on_quota(struct preemption_search *s, const struct claimant *k,
+                          const struct sample *sample, bool has_node)
+{
+    plan_on(s, k, &k->function->space->scope);
+    if (has_node || s->count == 0 || !evicts_an_only_instance(&s->plans[0])) {
+        return;
+    }
+    plan_on_nodes(s, k, sample);
+    while (s->count > 1 && s->plans[1].count <= 1) {
+        preemption_plan_close(&s->plans[--s->count]);
+    }
+}
+
 void preemption_search_open(struct preemption_search *s, struct core *c, struct core_time now,
                             struct function_state *f)
 {
@@ -176,15 +211,13 @@ void preemption_search_open(struct preemption_search *s, struct core *c, struct 
         k.spares_own = false;
     }
     if (quota_allows(f)) {
-        for (size_t n = 0; n < sample.count; n++) {
-            plan_on(s, &k, &sample.nodes[n]->scope);
-        }
-        qsort(s->plans, s->count, sizeof s->plans[0], preemption_plan_compare);
+        plan_on_nodes(s, &k, &sample);
         return;
     }
     struct fleet_choice choice;
-    if (fleet_choose(c->fleet, f->group, now.mono_us, &choice) || any_node(s, &k, &sample)) {
-        plan_on(s, &k, &f->space->scope);
+    const bool has_node = fleet_choose(c->fleet, f->group, now.mono_us, &choice);
+    if (has_node || any_node(s, &k, &sample)) {
+        plan_on_quota(s, &k, &sample, has_node);
     }
 }
 

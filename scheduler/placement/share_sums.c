@@ -10,41 +10,46 @@ static unsigned bucket_of(int64_t share)
     return 1 + 8 * shift + (unsigned)(share >> shift);
 }
 
-void share_sums_add(struct share_sums *s, struct share_parts parts, int64_t times)
+static void tree_add(struct share_tree *t, int64_t part, int64_t times)
 {
-    s->first += parts.first * times;
-    s->base += parts.base * times;
-    if (parts.surplus == 0) {
+    if (part == 0) {
         return;
     }
-    s->surplus_count += times;
-    for (unsigned k = bucket_of(parts.surplus); k < SHARE_BUCKETS; k += k & -k) {
-        s->surplus[k].count += times;
-        s->surplus[k].sum += parts.surplus * times;
+    t->count += times;
+    for (unsigned k = bucket_of(part); k < SHARE_BUCKETS; k += k & -k) {
+        t->buckets[k].count += times;
+        t->buckets[k].sum += part * times;
     }
 }
 
-/* The total of the buckets 1 to last, without the surplus own. */
-static struct share_bucket total_through(const struct share_sums *s, unsigned last, int64_t own)
+void share_sums_add(struct share_sums *s, struct share_parts parts, int64_t times)
+{
+    s->base += parts.base * times;
+    tree_add(&s->first, parts.first, times);
+    tree_add(&s->surplus, parts.surplus, times);
+}
+
+/* The total of the buckets 1 to last, without the part own. */
+static struct share_bucket total_through(const struct share_tree *t, unsigned last, int64_t own)
 {
     struct share_bucket total = {0};
     if (own > 0 && bucket_of(own) <= last) {
         total = (struct share_bucket){.count = -1, .sum = -own};
     }
     for (unsigned k = last; k > 0; k -= k & -k) {
-        total.count += s->surplus[k].count;
-        total.sum += s->surplus[k].sum;
+        total.count += t->buckets[k].count;
+        total.sum += t->buckets[k].sum;
     }
     return total;
 }
 
-int64_t share_sums_filled(const struct share_sums *s, int64_t level, int64_t own)
+int64_t share_tree_filled(const struct share_tree *t, int64_t level, int64_t own)
 {
     const unsigned bucket = bucket_of(level);
-    const struct share_bucket below = total_through(s, bucket - 1, own);
-    const struct share_bucket through = total_through(s, bucket, own);
+    const struct share_bucket below = total_through(t, bucket - 1, own);
+    const struct share_bucket through = total_through(t, bucket, own);
     const int64_t near_sum = through.sum - below.sum;
     const int64_t near_max = (through.count - below.count) * level;
-    const int64_t above = s->surplus_count - (own > 0) - through.count;
+    const int64_t above = t->count - (own > 0) - through.count;
     return below.sum + (near_sum < near_max ? near_sum : near_max) + above * level;
 }

@@ -266,7 +266,8 @@ static void reclaim_after_interrupts_only_other_namespaces_above_their_share(voi
 static void a_function_is_not_starved_by_the_share_of_its_namespace(void **state)
 {
     struct workload *l = *state;
-    struct load *big = ADD("a/big", .cpu = 500, .min = 1);
+    struct load *one = ADD("a/one", .cpu = 250, .min = 1),
+                *two = ADD("a/two", .cpu = 250, .min = 1);
     workload_run(l, 200);
     ADD("b/batch", .cpu = 250, .backlog = 10);
     struct load *late = ADD("a/late", .cpu = 250);
@@ -276,7 +277,38 @@ static void a_function_is_not_starved_by_the_share_of_its_namespace(void **state
     assert_int_equal(late->done, 0);
     workload_run(l, 3000);
     assert_int_equal(late->done, 1);
-    assert_int_equal(big->starts, 1);
+    assert_int_equal(one->starts + two->starts, 2);
+}
+
+static void a_small_function_does_not_pay_for_a_large_one_of_its_namespace(void **state)
+{
+    struct workload *l = *state;
+    struct load *large = ADD("a/large", .cpu = 600, .max = 1, .backlog = 2);
+    struct load *api = ADD("a/api", .cpu = 100, .max = 1, .ms = 50, .call_every_ms = 500);
+    workload_run(l, 1000);
+    ADD("b/batch", .cpu = 100, .backlog = 20);
+    workload_run(l, 19000);
+    assert_int_equal(api->done, 40);
+    assert_int_equal(api->starts + large->starts, 2);
+}
+
+static void an_only_instance_keeps_its_quota_until_the_claimant_has_a_node(void **state)
+{
+    struct workload *l = *state;
+    workload_set(l, "namespace.a.cpu", "500m");
+    struct load *api = ADD("a/api", .cpu = 100, .max = 1, .ms = 50, .call_every_ms = 500);
+    workload_run(l, 1000);
+    struct load *batch = ADD("b/batch", .cpu = 100, .backlog = 20, .long_attempts = 9);
+    workload_run(l, 1000);
+    struct load *large = ADD("a/large", .cpu = 500);
+    workload_spawn(l, large);
+    workload_run(l, 18000);
+    assert_int_equal(api->done, 40);
+    assert_int_equal(api->starts, 1);
+    batch->long_attempts = 0;
+    workload_run(l, 3000);
+    assert_int_equal(large->done, 1);
+    assert_int_equal(workload_interrupted(l), 0);
 }
 
 static void the_settings_need_version_7(void **state)
@@ -521,6 +553,8 @@ int main(void)
         LOADED(a_revision_larger_than_a_quota_is_refused),
         LOADED(reclaim_after_interrupts_only_other_namespaces_above_their_share),
         LOADED(a_function_is_not_starved_by_the_share_of_its_namespace),
+        LOADED(a_small_function_does_not_pay_for_a_large_one_of_its_namespace),
+        LOADED(an_only_instance_keeps_its_quota_until_the_claimant_has_a_node),
         cmocka_unit_test_setup_teardown(the_settings_need_version_7, world_setup_led,
                                         world_teardown),
         LOADED(a_broken_revision_costs_one_old_instance_at_most),

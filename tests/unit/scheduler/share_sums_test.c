@@ -28,7 +28,8 @@ static void a_level_is_overestimated_by_an_eighth_at_most(void **state)
         for (int k = 0; k < FUNCTIONS; k++) {
             exact += k == own ? 0 : surplus_of(k) < level ? surplus_of(k) : level;
         }
-        assert_in_range(share_sums_filled(&s, level, surplus_of(own)), exact, exact + exact / 8);
+        assert_in_range(share_tree_filled(&s.surplus, level, surplus_of(own)), exact,
+                        exact + exact / 8);
     }
 }
 
@@ -38,8 +39,8 @@ static void the_largest_share_is_added_and_removed(void **state)
     struct share_sums s = {0};
     const struct share_parts parts = {.first = 1, .base = 2, .surplus = SHARE_MAX};
     share_sums_add(&s, parts, 1);
-    assert_int_equal(share_sums_filled(&s, SHARE_MAX, 0), SHARE_MAX);
-    assert_int_equal(share_sums_filled(&s, SHARE_MAX, SHARE_MAX), 0);
+    assert_int_equal(share_tree_filled(&s.surplus, SHARE_MAX, 0), SHARE_MAX);
+    assert_int_equal(share_tree_filled(&s.surplus, SHARE_MAX, SHARE_MAX), 0);
     share_sums_add(&s, parts, -1);
     assert_memory_equal(&s, &(struct share_sums){0}, sizeof s);
 }
