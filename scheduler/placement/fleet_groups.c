@@ -103,7 +103,7 @@ static struct shape shape_of(struct tags *t, const struct function_spec *spec)
 static struct ask ask_of(struct tags *t, const struct function_spec *spec,
                          const struct digest *revision, const struct digest *image)
 {
-    /* Agents do not read schedules or these scaling keys, so they exclude no older agent. */
+    /* An agent need not know schedules or these scaling keys, so they exclude no older agent. */
     struct function_spec read = *spec;
     read.schedules_count = 0;
     read.idle_auto = false;
