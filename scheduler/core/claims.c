@@ -6,6 +6,8 @@
 #include "scheduler/core/nodes.h"
 #include "scheduler/placement/preemption_policy.h"
 
+enum { OVERDUE_WINDOW_US = 15000000 };
+
 /* ---- Reservations ---- */
 
 void scope_release(struct capacity_scope *s)
@@ -96,13 +98,34 @@ static bool can_backfill(struct core_time now, const struct capacity_scope *s,
     return run_times_fit(&f->times, f->times.start_us, window_us);
 }
 
+/* Whether f has long had no instance, and expects capacity soon. */
+static bool is_overdue(struct core_time now, const struct function_state *f, uint64_t until_us)
+{
+    return holdings_total(f->share.held).instances == 0 && f->claim.since_us != 0 &&
+           now.mono_us >= f->claim.since_us + PREEMPTION_STARVATION_US &&
+           until_us <= now.mono_us + OVERDUE_WINDOW_US;
+}
+
+/* An overdue claim comes first within its priority. Otherwise functions that rank earlier could
+ * begin one time slice after another, and a large function would never find them all ended. */
+bool scope_yields(const struct core *c, struct core_time now, const struct capacity_scope *s,
+                  const struct function_state *f, uint64_t until_us)
+{
+    const bool overdue = is_overdue(now, f, until_us),
+               holder_overdue = is_overdue(now, s->holder, s->until_us);
+    if (f->priority != s->holder->priority || (!overdue && !holder_overdue)) {
+        return fair_share_precedes(c, f, s->holder);
+    }
+    return overdue && (!holder_overdue || f->claim.since_us < s->holder->claim.since_us);
+}
+
 bool scope_excludes(const struct core *c, struct core_time now, const struct capacity_scope *s,
                     const struct function_state *f)
 {
     if (s->holder == NULL || s->holder == f || f->priority > s->holder->priority) {
         return false;
     }
-    return s->granted || (!fair_share_precedes(c, f, s->holder) && !can_backfill(now, s, f));
+    return s->granted || (!scope_yields(c, now, s, f, now.mono_us) && !can_backfill(now, s, f));
 }
 
 static bool fits_slack(const struct capacity_scope *s, const struct function_state *f)

@@ -88,6 +88,9 @@ void claim_pause(struct core *c, struct function_state *f, struct instance *i);
 /* Does nothing unless the instance is paused. */
 void claim_resume(struct core *c, struct instance *i);
 
+/* Whether f, which expects its capacity at until_us, comes before the scope's holder. */
+bool scope_yields(const struct core *c, struct core_time now, const struct capacity_scope *s,
+                  const struct function_state *f, uint64_t until_us);
 /* Whether another function's reservation keeps f from evicting instances in the scope. */
 bool scope_excludes(const struct core *c, struct core_time now, const struct capacity_scope *s,
                     const struct function_state *f);

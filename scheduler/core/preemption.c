@@ -130,6 +130,17 @@ static bool must_keep_serving(const struct claimant *k, const struct instance *i
             f->current->spec.timeout_ms > LAST_OLD_BUSY_US / 1000);
 }
 
+/* Such an instance may never become idle, so a reservation for it could last forever. */
+static bool is_open_ended(const struct claimant *k, const struct preemption_plan *p)
+{
+    for (size_t n = 0; n < p->count && k->waited_us >= LAST_OLD_BUSY_US; n++) {
+        if (must_keep_serving(k, p->victims[n].instance)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Work that ends well before the plan is ready does not delay it. */
 static bool should_pause(const struct claimant *k, const struct preemption_plan *p,
                          const struct victim *v)
@@ -177,9 +188,11 @@ static void plan_await(struct core *c, struct core_time now, struct function_sta
     struct capacity_scope *s = p->scope;
     const struct claimant k = claimant_of(c, now, f);
     f->claim.target = s;
-    if (s->holder == NULL ||
-        (!s->granted && (s->holder == f || fair_share_precedes(c, f, s->holder)))) {
-        claim_reserve(f, s, p->freed, now.mono_us + (uint64_t)p->ready_us);
+    const uint64_t until_us = now.mono_us + (uint64_t)p->ready_us;
+    if (!is_open_ended(&k, p) &&
+        (s->holder == NULL ||
+         (!s->granted && (s->holder == f || scope_yields(c, now, s, f, until_us))))) {
+        claim_reserve(f, s, p->freed, until_us);
     }
     pause_victims(c, &k, f, p);
 }
@@ -341,6 +354,9 @@ static void offer_in(struct core *c, struct core_time now, struct instance *i,
 
 void preemption_offer(struct core *c, struct core_time now, struct instance *i)
 {
-    offer_in(c, now, i, &i->node->scope);
-    offer_in(c, now, i, &i->function->space->scope);
+    struct capacity_scope *node = &i->node->scope, *quota = &i->function->space->scope;
+    const bool quota_first = quota->holder != NULL && node->holder != NULL &&
+                             fair_share_precedes(c, quota->holder, node->holder);
+    offer_in(c, now, i, quota_first ? quota : node);
+    offer_in(c, now, i, quota_first ? node : quota);
 }

@@ -5,6 +5,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/keep_warm.h"
+#include "scheduler/core/nodes.h"
 
 enum { UNKNOWN_ATTEMPT_US_MIN = 1000000 };
 
@@ -114,6 +115,16 @@ static void wait_for_attempts(const struct claimant *k, struct victim *v)
     }
 }
 
+/* A GPU function that lacks only CPU or memory must also come first by those. Otherwise three
+ * functions could evict each other in a circle: two of them by GPUs, and the third by CPU. */
+static bool is_kept_by_compute(const struct claimant *k, const struct instance *i)
+{
+    const uint32_t gpu_checks = 1u << FLEET_CHECK_GPU | 1u << FLEET_CHECK_GPU_DIRTY;
+    return !k->starved && quota_allows(k->function) &&
+           (fleet_failing(k->function->group, i->node->placed, NULL, 0) & gpu_checks) == 0 &&
+           rank_compare(fair_share_rank_of(k->core, i, SHARE_COMPUTE), k->next[SHARE_COMPUTE]) <= 0;
+}
+
 struct victim victim_assess(const struct claimant *k, struct instance *i)
 {
     struct victim v = {.instance = i, .verdict = {.rule = PREEMPT_STOPPING}};
@@ -125,6 +136,9 @@ struct victim victim_assess(const struct claimant *k, struct instance *i)
         const enum share_kind kind = victim_share_kind(k, i);
         const struct rank rank = fair_share_rank_of(k->core, i, kind);
         view.rank_order = rank_compare(rank, k->next[kind]);
+        if (kind == SHARE_GPU && view.rank_order > 0 && is_kept_by_compute(k, i)) {
+            view.rank_order = 0;
+        }
         v.outranked = view.rank_order > 0;
         v.excess = rank.namespace_share;
     }

@@ -116,6 +116,27 @@ class ReplayTest(unittest.TestCase):
     def test_an_older_agent_runs_functions_with_the_newer_scaling_keys(self):
         self.replay("seconds 20\nnode cpu=4000 legacy=1\nfn f idle=auto warm=high buffer=1 burst=2 ms=10 timeout=5000 want=100\n")
 
+    def test_a_rollout_that_cannot_finish_does_not_stop_time_slices(self):
+        self.replay("seconds 300\nnode cpu=2000\nfn old slots=3 max=1 backlog=18 ms=300 start=30000\nfn a backlog=5 max=1\n"
+                    "fn b calls=0.1 from=150 want=70\nat 40 deploy old\n")
+
+    def test_gpu_and_cpu_shares_do_not_evict_in_a_circle(self):
+        load = ("node cpu=5000 memory=12000 gpus=4\nfn cpu cpu=500 backlog=16 ms=2000\nfn whole cpu=500 gpus=1 backlog=16 ms=2000\n"
+                "fn part cpu=1000 share=250 backlog=16 ms=2000\n")
+        self.replay(load, "--seconds", "100")
+        starts = self.summary("starts")
+        self.replay(load, "--seconds", "200")
+        self.assertEqual(self.summary("starts"), starts)
+
+    def test_a_claim_on_a_quota_gets_its_turn_among_claims_on_a_node(self):
+        self.replay("seconds 200\nnode cpu=2000\nset namespace.t.memory 4000Mi\nfn t/a cpu=2000 backlog=8\nfn t/b cpu=2000 backlog=8\n"
+                    "fn t/large cpu=500 memory=4000 burst=1 from=30 want=100\n")
+
+    def test_a_whole_node_job_is_not_passed_over_forever(self):
+        self.replay("seconds 300\nnode cpu=4000\nset namespace.one.weight 4\nfn one/f copies=4 cpu=2000 backlog=8 start=700\n"
+                    "fn two/f copies=3 cpu=1000 backlog=8 start=1100\nfn two/whole cpu=4000 burst=1 from=30 timeout=150000 want=100\n",
+                    "--seeds", "1..5")
+
     def test_a_time_slice_outlasts_a_failover(self):
         self.replay("seconds 90\nnode cpu=1000\nfn a backlog=2 start=10000\nfn b backlog=2 from=20\nat 15 failover\n")
         self.assertEqual(self.summary("starts"), [1])
