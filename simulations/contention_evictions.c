@@ -48,7 +48,14 @@ static void check_turn(struct ledger *l, const struct eviction *e, const struct 
     struct ledger_function *f = e->taker;
     const struct ledger_function *g = i->function;
     const bool earlier = ledger_precedes(l, g, f);
-    if (earlier && l->now_us - f->content_us < STARVATION_US) {
+    for (size_t k = 0; k < e->count; k++) {
+        e->victims[k]->gone = e->victims[k] == i;
+    }
+    const bool earlier_alone = ledger_precedes(l, g, f);
+    for (size_t k = 0; k < e->count; k++) {
+        e->victims[k]->gone = true;
+    }
+    if (earlier_alone && l->now_us - f->content_us < STARVATION_US) {
         ledger_fail(l, INVARIANT_ORDER, "%s evicts %s, which comes first, after a short wait",
                     f->name, g->name);
     }

@@ -2,6 +2,7 @@
 
 #include "scheduler/core/instances.h"
 #include "scheduler/state/catalog.h"
+#include "simulations/replay/arrivals.h"
 #include "simulations/replay/model_manifest.h"
 
 #include <math.h>
@@ -76,8 +77,9 @@ void ledger_command(struct ledger *l, const struct command *cmd)
         setting_note(l, cmd->command_setting.key, strtod(cmd->command_setting.value, NULL));
     } else if (cmd->type == COMMAND_DEPLOY) {
         const struct function_spec *spec = cmd->command_deploy.spec;
-        ledger_function_get(l, spec->name)->broken =
-            strcmp(spec->handler, MODEL_HANDLER_BROKEN) == 0;
+        struct ledger_function *f = ledger_function_get(l, spec->name);
+        f->starved_us = l->now_us; /* A new revision waits anew. */
+        f->broken = strcmp(spec->handler, MODEL_HANDLER_BROKEN) == 0;
     }
 }
 
@@ -104,6 +106,11 @@ void ledger_order(struct ledger *l, size_t node, const struct message *m)
         i->stopped = true;
     } else if (m->type == MESSAGE_INVOKE &&
                (i = ledger_instance_find(l, m->invoke.instance)) != NULL) {
+        struct arrival input;
+        memcpy(&input, m->invoke.payload.data, sizeof input);
+        if (input.at_us < l->now_us) {
+            i->function->needed_us = l->now_us; /* The wait may have been between two samples. */
+        }
         i->jobs += m->invoke.durable;
         i->calls += !m->invoke.durable;
     } else if (m->type == MESSAGE_LEAD && m->term != l->term) {
@@ -122,8 +129,9 @@ void ledger_report(struct ledger *l, const struct message *m)
     if (m->type == MESSAGE_RESULT && (i = ledger_instance_find(l, m->result.instance)) != NULL) {
         i->jobs -= m->result.durable;
         i->calls -= !m->result.durable;
-        i->orphans -= !m->result.durable && m->result.attempt_term != l->term;
-        i->used_us = l->now_us;
+        const bool orphan = !m->result.durable && m->result.attempt_term != l->term;
+        i->orphans -= orphan;
+        i->used_us = orphan ? i->used_us : l->now_us;
     } else if (m->type == MESSAGE_INSTANCE_EVENT) {
         i = ledger_instance_find(l, m->instance_event.report->instance);
         if (m->instance_event.report->state == INSTANCE_READY) {
@@ -216,6 +224,16 @@ static bool fits_device(const struct ledger *l, const struct ledger_function *f,
     return used <= 1000;
 }
 
+bool ledger_fits_gpus(const struct ledger *l, const struct ledger_function *f, size_t node)
+{
+    double gpu = f->request[AMOUNT_GPU];
+    for (uint32_t device = 0; gpu > 0 && device < (uint32_t)l->workload->groups[node].gpus;
+         device++) {
+        gpu -= fits_device(l, f, node, device) ? 1000 : 0;
+    }
+    return gpu <= 0;
+}
+
 bool ledger_fits_node(const struct ledger *l, const struct ledger_function *f, size_t node)
 {
     const struct node_keys *n = &l->workload->groups[node];
@@ -226,11 +244,7 @@ bool ledger_fits_node(const struct ledger *l, const struct ledger_function *f, s
             memory += i->function->request[AMOUNT_MEMORY];
         }
     }
-    double gpu = f->request[AMOUNT_GPU];
-    for (uint32_t device = 0; gpu > 0 && device < (uint32_t)n->gpus; device++) {
-        gpu -= fits_device(l, f, node, device) ? 1000 : 0;
-    }
-    return cpu <= n->cpu && memory <= n->memory && gpu <= 0;
+    return cpu <= n->cpu && memory <= n->memory && ledger_fits_gpus(l, f, node);
 }
 
 bool ledger_fits_quota(const struct ledger *l, const struct ledger_function *f, bool with_leaving)
@@ -304,7 +318,12 @@ static double line_of(const struct ledger *l, const struct ledger_function *f, b
 bool ledger_precedes(const struct ledger *l, const struct ledger_function *g,
                      const struct ledger_function *f)
 {
-    const bool gpus = f->request[AMOUNT_GPU] > 0 && g->request[AMOUNT_GPU] > 0;
+    return ledger_precedes_by(l, g, f, f->request[AMOUNT_GPU] > 0 && g->request[AMOUNT_GPU] > 0);
+}
+
+bool ledger_precedes_by(const struct ledger *l, const struct ledger_function *g,
+                        const struct ledger_function *f, bool gpus)
+{
     if (g->keys->priority != f->keys->priority) {
         return g->keys->priority > f->keys->priority;
     }

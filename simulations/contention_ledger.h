@@ -98,11 +98,15 @@ int64_t ledger_waiting(const struct ledger *l, const struct ledger_function *f);
 int64_t ledger_time_slice_us(const struct ledger_function *f);
 /* Whether the node is not drained. */
 bool ledger_node_open(const struct ledger *l, size_t node);
+bool ledger_fits_gpus(const struct ledger *l, const struct ledger_function *f, size_t node);
 bool ledger_fits_node(const struct ledger *l, const struct ledger_function *f, size_t node);
 bool ledger_fits_quota(const struct ledger *l, const struct ledger_function *f, bool with_leaving);
 /* Whether g's next instance clearly comes before f's. Instances that are leaving count for g
  * only. */
 bool ledger_precedes(const struct ledger *l, const struct ledger_function *g,
                      const struct ledger_function *f);
+/* The same by GPUs, or else by CPU and memory, whatever the two request. */
+bool ledger_precedes_by(const struct ledger *l, const struct ledger_function *g,
+                        const struct ledger_function *f, bool gpus);
 
 #endif

@@ -213,8 +213,11 @@ static void check_rest(struct ledger *l, const struct ledger_function *f)
         if (i->gone || i->function == f) {
             continue;
         }
+        const bool lacks_gpus = !ledger_fits_gpus(l, f, i->node);
         i->gone = true;
-        if (ledger_precedes(l, f, i->function) && fits_somewhere(l, f, true)) {
+        if (ledger_precedes(l, f, i->function) &&
+            (lacks_gpus || ledger_precedes_by(l, f, i->function, false)) &&
+            fits_somewhere(l, f, true)) {
             ledger_fail(l, INVARIANT_REST, "at rest, %s comes before an instance of %s on n%zu",
                         f->name, i->function->name, i->node + 1);
         }
@@ -233,7 +236,8 @@ void progress_end(const struct progress *p, struct ledger *l)
     {
         const double instances = (double)ledger_instances(l, f, true);
         const bool lasts = f->keys->backlog > 0 && f->keys->to > LOAD_SECONDS;
-        if (lasts && !f->broken && instances < f->keys->max &&
+        const struct capacity_scope *quota = &function_state_find(l->core, f->name)->space->scope;
+        if (lasts && !quota->granted && !f->broken && instances < f->keys->max &&
             has_passed(l, f->served_us, REST_S)) {
             check_rest(l, f);
         }
