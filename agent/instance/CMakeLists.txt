@@ -2,6 +2,7 @@
 skep_library(agent_instance
   SOURCES
     attempt_file.c
+    cpu_demand.c
     ended_log.c
     ended_log_shares.c
     gvisor_probe.c

@@ -5,17 +5,10 @@
  * nobody from starting: it gives its turn back, and so does one that takes very long. */
 #include "agent/instance/instance.h"
 
-#include "common/cleanup.h"
-
-#include <fcntl.h>
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
+#include "agent/instance/cpu_demand.h"
 
 enum {
     TURN_LOOK_MS = 100, /* from one look at those that start to the next, while others wait */
-    TURN_BUSY_PART = 4, /* one that wants a processor for less than this part of the time sleeps */
     TURN_TIME_PART = 4, /* of startup_timeout, after which the next may start beside it */
 };
 
@@ -28,50 +21,19 @@ static void turns_soon(struct instance_table *t, uint64_t ms)
     }
 }
 
-/* How long a process has run, or waited for a processor: /proc/PID/schedstat. False: the kernel
- * does not say. */
-static bool wanted_us(int pid, uint64_t *us)
-{
-    char path[64], text[64];
-    (void)snprintf(path, sizeof path, "/proc/%d/schedstat", pid);
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t size = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
-    uint64_t ran_ns, waited_ns;
-    if (size <= 0) {
-        return false;
-    }
-    text[size] = '\0';
-    if (sscanf(text, "%" SCNu64 " %" SCNu64, &ran_ns, &waited_ns) != 2) {
-        return false;
-    }
-    *us = (ran_ns + waited_ns) / 1000;
-    return true;
-}
-
-/* schedstat counts a wait for a processor only when it ends. So on an overloaded machine, only the
- * state tells a process that is starved from one that sleeps. */
-static bool is_runnable(int pid)
-{
-    char path[64], text[128];
-    (void)snprintf(path, sizeof path, "/proc/%d/stat", pid);
-    AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t size = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
-    text[size > 0 ? size : 0] = '\0';
-    const char *name_end = strrchr(text, ')');
-    return name_end != NULL && strncmp(name_end, ") R", 3) == 0;
-}
-
 static bool is_asleep(struct instance *i, uint64_t now_us)
 {
-    uint64_t us;
-    if (i->gvisor || i->runner_pid == 0 || !wanted_us(i->runner_pid, &us)) {
+    struct cpu_demand demand;
+    if (i->gvisor || i->runner_pid == 0 ||
+        !cpu_demand_read("/proc", i->process.pid, i->runner_pid, &demand)) {
         return false; /* Of a sandbox's many threads one says nothing. */
     }
-    uint64_t past_us = now_us - i->looked_us;
-    bool asleep = i->looked_us != 0 && us - i->wanted_us < past_us / TURN_BUSY_PART;
+    const struct cpu_demand before = {.wanted_us = i->wanted_us};
+    const bool asleep =
+        i->looked_us != 0 && cpu_demand_is_asleep(before, demand, now_us - i->looked_us);
     i->looked_us = now_us;
-    i->wanted_us = us;
-    return asleep && !is_runnable(i->runner_pid);
+    i->wanted_us = demand.wanted_us;
+    return asleep;
 }
 
 static void tell(const struct instance *i, enum instance_turn turn)

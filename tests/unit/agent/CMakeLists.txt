@@ -14,6 +14,7 @@ skep_test(test_instance_fetch SOURCES test_instance_fetch.c LINK agent_edge skep
 skep_test(test_start_line SOURCES test_start_line.c LINK agent_core)
 skep_test(test_log_keys SOURCES test_log_keys.c LINK agent_edge)
 skep_test(test_log_ages SOURCES test_log_ages.c LINK agent_instance skep_function_files)
+skep_test(test_cpu_demand SOURCES test_cpu_demand.c LINK agent_instance skep_function_files)
 skep_test(test_log_select SOURCES test_log_select.c LINK agent_edge skep_config)
 skep_test(test_ended_logs SOURCES test_ended_logs.c LINK agent_edge skep_config)
 skep_test(test_runner_channel SOURCES test_runner_channel.c LINK agent_edge skep_config)
