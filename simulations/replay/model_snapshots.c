@@ -16,6 +16,7 @@ struct model_snapshot {
     uint32_t instances;
     int64_t open_us; /* when reading it from the disk ends */
     uint64_t started_ms;
+    uint64_t used; /* the node's count of starts at its last start */
     struct cached_snapshot cached;
     struct keep_plan open_plan, standby_plan;
     struct agenda_alarm alarm;
@@ -27,7 +28,8 @@ struct model_snapshots {
     bool legacy, changed;
     struct model_snapshot *snapshots;
     struct snapshot_cache cache;
-    uint32_t standbys;
+    uint32_t standbys, existing;
+    uint64_t starts;
     struct snapshot_inventory inventory;
 };
 
@@ -150,15 +152,37 @@ struct model_start model_snapshots_start(struct model_snapshots *t, const struct
     }
     tally->start_s += s->exists ? SNAPSHOT_RESTORE_US / 1e6 : (double)start.us / 1e6;
     s->instances++;
+    s->used = ++t->starts;
     s->open_plan = s->standby_plan = (struct keep_plan){.given = false};
     recount(s, false);
     return start;
+}
+
+/* An agent that has SNAPSHOTS_MAX snapshots forgets the longest unused to make another. */
+static void oldest_forget(struct model_snapshots *t)
+{
+    struct model_snapshot *oldest = NULL;
+    for (struct model_snapshot *s = t->snapshots; s != NULL; s = s->hh.next) {
+        if (s->exists && (oldest == NULL || s->used < oldest->used)) {
+            oldest = s;
+        }
+    }
+    CHECK(oldest != NULL);
+    oldest->exists = false;
+    t->existing--;
+    snapshot_cache_remove(&t->cache, &oldest->cached);
+    agenda_cancel(t->agenda, &oldest->alarm);
+    recount(oldest, false);
 }
 
 void model_snapshots_ready(struct model_snapshots *t, const struct digest *revision)
 {
     struct model_snapshot *s = find(t, revision);
     if (!s->exists && bytes_of_snapshot(s) <= t->cache.bytes_max) {
+        if (t->existing == SNAPSHOTS_MAX) {
+            oldest_forget(t);
+        }
+        t->existing++;
         s->exists = t->changed = true;
         cache_enter(s);
     }
@@ -177,6 +201,9 @@ void model_snapshots_keep(struct model_snapshots *t, const struct snapshot_keep 
 {
     struct model_snapshot *s = find(t, &m->revision);
     CHECK(s != NULL && !t->legacy);
+    if (!s->exists) {
+        return;
+    }
     s->open_plan = keep_plan_of(m->open, m->open_count, now_ms(t));
     s->standby_plan = keep_plan_of(m->standby, m->standby_count, now_ms(t));
     s->in_window = true;

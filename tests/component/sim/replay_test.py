@@ -66,6 +66,12 @@ class ReplayTest(unittest.TestCase):
         self.replay("function,time,duration\n" + calls, "--idle", "auto", "--fn", "snapshot=1")
         self.assertLess(self.summary("idle_instance_s")[0], 150)
 
+    def test_a_node_forgets_its_oldest_snapshot_beyond_256(self):
+        self.replay("seconds 3600\nnode cpu=512000 memory=262144\nfn first snapshot=1 idle=auto memory=64 start=100 burst=1 from=3000\n"
+                    "fn more copies=300 snapshot=1 idle=auto memory=64 start=2000\n")
+        self.assertAlmostEqual(float(self.rows()[0]["wait_p50_ms"]), 100, delta=4)  # a cold start
+        self.assertEqual(float(self.rows("timeline")[-1]["idle_gib"]) // 1, 0)  # The leader has a plan for every snapshot.
+
     def test_a_cluster_that_is_too_small_misses_its_want(self):
         self.replay("seconds 60\nnode cpu=1000\nfn api calls=4 ms=500 timeout=5000 want=99\n", "--nodes", "1,8", code=1)
         small, large = self.rows()
