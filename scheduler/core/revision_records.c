@@ -2,6 +2,7 @@
 
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/rounds.h"
 
 #include <string.h>
 
@@ -108,7 +109,7 @@ void revision_records_due(struct core *c, struct function_state *f)
 {
     if (c->leader && core_cluster_version(c) >= REVISION_HISTORY_VERSION) {
         f->records.due = true;
-        c->round_soon = true;
+        rounds_hasten(c);
         function_wake(c, f);
     }
 }

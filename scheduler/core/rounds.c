@@ -24,6 +24,9 @@
 
 enum {
     ROUND_US = 50000,
+    ROUND_US_PER_AWAKE = 20, /* A round walks all awake functions, so many make rounds rarer. */
+    /* Rarer rounds would leave effort to the searches that can wait, at the cost of the others. */
+    ROUND_US_MAX = EFFORT_DEBT_MAX / 2 / EFFORT_STEPS_A_MS * 1000,
     AT_ONCE_MAX = 64, /* awake functions that are served without waiting for the next round */
 };
 
@@ -110,10 +113,16 @@ static void policy_follow(struct core *c)
     }
 }
 
+static uint64_t period_us(const struct core *c)
+{
+    const uint64_t us = (uint64_t)c->awake_count * ROUND_US_PER_AWAKE;
+    return us < ROUND_US ? ROUND_US : us > ROUND_US_MAX ? ROUND_US_MAX : us;
+}
+
 void rounds_tick(struct core *c, struct core_time now)
 {
     fleet_tick(c->fleet);
-    if (!c->round_soon && now.mono_us - c->round_us < ROUND_US) {
+    if (!c->round_soon && now.mono_us - c->round_us < period_us(c)) {
         return;
     }
     effort_refill(&c->effort, now.mono_us - c->round_us);

@@ -1,4 +1,5 @@
-/* What the leader decides by time: every 50 ms, and sooner when capacity has come free. */
+/* What the leader decides by time: every 50 ms, or up to 100 ms with thousands of awake functions,
+ * and sooner when capacity has come free. */
 #ifndef SCHEDULER_CORE_ROUNDS_H
 #define SCHEDULER_CORE_ROUNDS_H
 
