@@ -1,7 +1,8 @@
 /* What the leader's core alone costs, against the number of nodes:
  *
- *     core_bench [--only PART] [NODES...]        PART: start, rest, waiting, nodes, leader, replay
+ *     core_bench [--only PART] [NODES...]
  *
+ * PART: call, start, rest, waiting, nodes, leader, replay, or full, which runs only when named.
  * Prints core_ROW_NODES lines, in the processor time of this thread. The clock of the cluster is
  * virtual, agents are played by this file and obey at once, and proposals commit at once. Under
  * callgrind each row is a dump of its instructions, which core_bench.py compares.
@@ -17,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <uthash.h>
 #include <valgrind/callgrind.h>
 
 enum {
@@ -40,6 +42,11 @@ enum {
     CPU_MILLIS_NOWHERE = 1000 * 1000,
     MEMORY_BYTES = 256 << 20,
     HOUR_MS = 3600 * 1000,
+    FULL_NODE_INSTANCES = 4,
+    FULL_NAMESPACES = 100,
+    FULL_START_TICKS = TICKS_A_SECOND / 2,
+    FULL_JOB_TICKS = 10 * TICKS_A_SECOND, /* the mean */
+    FULL_PHASE_TICKS = 20 * TICKS_A_SECOND,
 };
 
 struct played_instance {
@@ -59,6 +66,22 @@ struct log_entry {
     struct buffer bytes;
 };
 
+/* An instance of the part `full`, whose agent takes time to obey. */
+struct timed_instance {
+    struct played_instance played;
+    size_t node, function;
+    bool stopped;
+    UT_hash_handle hh;
+};
+
+struct timed_order {
+    struct timed_instance *instance;
+    uint32_t type;
+    struct id128 invocation;
+    uint32_t attempt;
+    struct timed_order *next; /* that is done in the same tick */
+};
+
 static struct bench {
     struct core *core;
     struct core_time now;
@@ -69,7 +92,15 @@ static struct bench {
     size_t instance_nodes[INSTANCES_MAX];
     size_t started, confirmed; /* of instances */
     struct log_entry log[LOG_MAX];
-    size_t logged, applied;
+    size_t logged, applied, compacted;
+    struct message invoke; /* the last one; its pointers are not valid */
+    uint64_t invoke_peer;
+    struct {
+        bool on;
+        struct timed_instance *instances;
+        struct timed_order *orders[2 * FULL_JOB_TICKS];
+        uint32_t queued[NODES_MAX], held[NODES_MAX]; /* by function */
+    } full;
 } bench;
 
 /* ---- Measuring ---- */
@@ -145,9 +176,64 @@ static void meter_init(void)
 
 /* ---- The core's environment ---- */
 
+static uint64_t env_random(void *data)
+{
+    (void)data;
+    bench.random = bench.random * UINT64_C(6364136223846793005) + 1;
+    return bench.random ^ (bench.random >> 32);
+}
+
+static void order_add(struct timed_order order, uint64_t ticks)
+{
+    struct timed_order **due = &bench.full.orders[(bench.ticks + ticks) % (2 * FULL_JOB_TICKS)];
+    order.next = *due;
+    *due = mem_must(mem_alloc(sizeof order));
+    **due = order;
+}
+
+static void order_take(size_t node, const struct message *m)
+{
+    struct timed_instance *i;
+    if (m->type == MESSAGE_START) {
+        const char *name = m->start.spec->name;
+        i = mem_must(mem_alloc(sizeof *i));
+        *i = (struct timed_instance){
+            .played = {.id = m->start.instance, .revision = m->start.revision},
+            .node = node,
+            .function = strtoul(strchr(name, '/') + 2, NULL, 10)};
+        memcpy(i->played.function, name, strlen(name) + 1);
+        HASH_ADD(hh, bench.full.instances, played.id, sizeof i->played.id, i);
+        bench.full.held[i->function]++;
+        order_add((struct timed_order){.instance = i, .type = m->type}, FULL_START_TICKS);
+    } else if (m->type == MESSAGE_STOP) {
+        HASH_FIND(hh, bench.full.instances, &m->stop.instance, sizeof m->stop.instance, i);
+        CHECK(i != NULL && !i->stopped);
+        i->stopped = true;
+        bench.full.held[i->function]--;
+        order_add((struct timed_order){.instance = i, .type = m->type}, 2);
+    } else if (m->type == MESSAGE_INVOKE) {
+        HASH_FIND(hh, bench.full.instances, &m->invoke.instance, sizeof m->invoke.instance, i);
+        CHECK(i != NULL);
+        bench.full.queued[i->function]--;
+        order_add((struct timed_order){.instance = i,
+                                       .type = m->type,
+                                       .invocation = m->invoke.invocation,
+                                       .attempt = m->invoke.attempt},
+                  FULL_JOB_TICKS / 2 + env_random(NULL) % FULL_JOB_TICKS);
+    }
+}
+
 static void env_send(void *data, uint64_t peer, const struct message *m)
 {
     (void)data;
+    if (bench.full.on) {
+        order_take(peer - AGENTS, m);
+        return;
+    }
+    if (m->type == MESSAGE_INVOKE) {
+        bench.invoke = *m;
+        bench.invoke_peer = peer;
+    }
     if (m->type != MESSAGE_START) {
         return;
     }
@@ -168,13 +254,6 @@ static struct status env_propose(void *data, uint64_t ticket, const struct comma
     return command_encode(c, &e->bytes);
 }
 
-static uint64_t env_random(void *data)
-{
-    (void)data;
-    bench.random = bench.random * UINT64_C(6364136223846793005) + 1;
-    return bench.random ^ (bench.random >> 32);
-}
-
 /* ---- The log ---- */
 
 static void log_commit(void)
@@ -186,19 +265,29 @@ static void log_commit(void)
         struct errmsg msg = {.text = ""};
         CHECK(
             status_is_ok(command_decode(bytes_of(e->bytes.data, e->bytes.size), &arena, &c, &msg)));
-        struct status s = core_apply(bench.core, bench.now, bench.applied, &c, &msg);
+        const uint64_t index = bench.compacted + bench.applied;
+        struct status s = core_apply(bench.core, bench.now, index, &c, &msg);
         CHECK(status_is_ok(s) || e->ticket != 0);
         if (e->ticket != 0) {
-            core_proposed(bench.core, bench.now, e->ticket, status_ok(), bench.applied);
+            core_proposed(bench.core, bench.now, e->ticket, status_ok(), index);
         }
         arena_close(&arena);
     }
 }
 
-static void log_deploys(const char *stem, size_t count, uint32_t min, uint32_t cpu_millis)
+static void log_compact(void)
+{
+    for (size_t k = 0; k < bench.logged; k++) {
+        buffer_close(&bench.log[k].bytes);
+        bench.log[k] = (struct log_entry){0};
+    }
+    bench.compacted += bench.logged;
+    bench.logged = bench.applied = 0;
+}
+
+static void log_deploy(const char *name, uint32_t min, uint32_t cpu_millis, bool idle_auto)
 {
     static const uint8_t chunk[DIGEST_BYTES];
-    char name[NAME_BYTES_MAX + 1];
     struct function_spec spec = {.name = name,
                                  .runtime = "c",
                                  .handler = "./f",
@@ -208,7 +297,8 @@ static void log_deploys(const char *stem, size_t count, uint32_t min, uint32_t c
                                  .scale_min = min,
                                  .scale_max = CALLS,
                                  .concurrency = 1,
-                                 .idle_ms = HOUR_MS,
+                                 .idle_ms = idle_auto ? 60 * 1000 : HOUR_MS,
+                                 .idle_auto = idle_auto,
                                  .queue_max = CALLS,
                                  .timeout_ms = HOUR_MS,
                                  .startup_timeout_ms = HOUR_MS,
@@ -218,10 +308,16 @@ static void log_deploys(const char *stem, size_t count, uint32_t min, uint32_t c
                         .by = "user",
                         .time_ms = bench.now.unix_ms,
                         .command_deploy.spec = &spec};
+    memcpy(c.command_deploy.revision.v, &bench.logged, sizeof bench.logged);
+    CHECK(status_is_ok(env_propose(NULL, 0, &c)));
+}
+
+static void log_deploys(const char *stem, size_t count, uint32_t min, uint32_t cpu_millis)
+{
+    char name[NAME_BYTES_MAX + 1];
     for (size_t k = 0; k < count; k++) {
         (void)snprintf(name, sizeof name, "%s%zu", stem, k);
-        memcpy(c.command_deploy.revision.v, &bench.logged, sizeof bench.logged);
-        CHECK(status_is_ok(env_propose(NULL, 0, &c)));
+        log_deploy(name, min, cpu_millis, false);
     }
 }
 
@@ -249,7 +345,7 @@ static void node_connect(size_t n)
     core_agent_speaks(bench.core, AGENTS + n, VERSION_LATEST);
 }
 
-/* Nodes have four sizes. */
+/* Nodes have four sizes, except in the part `full`. */
 static void node_register(size_t n)
 {
     enum { REPORTS_MAX = 256 };
@@ -262,6 +358,10 @@ static void node_register(size_t n)
                                           .memory_bytes = UINT64_C(32) << (30 + n % 4),
                                           .instances = reports,
                                           .unix_ms = bench.now.unix_ms}};
+    if (bench.full.on) {
+        m.node_register.cpu_millis = FULL_NODE_INSTANCES * CPU_MILLIS;
+        m.node_register.processors = FULL_NODE_INSTANCES;
+    }
     for (const struct played_instance *i = bench.nodes[n].instances; i != NULL; i = i->next) {
         CHECK(m.node_register.instances_count < REPORTS_MAX);
         reports[m.node_register.instances_count++] = instance_ready(i);
@@ -352,8 +452,7 @@ static void scheduler_lead(void)
     core_role(bench.core, bench.now, true, ++bench.term, "s1", "127.0.0.1:1");
 }
 
-/* A leader with so many nodes, and as many instances, spread over so many functions. */
-static void cluster_open(size_t nodes, size_t functions)
+static void cluster_open_empty(size_t nodes)
 {
     const struct command version = {.type = COMMAND_CLUSTER_VERSION,
                                     .by = "user",
@@ -369,6 +468,12 @@ static void cluster_open(size_t nodes, size_t functions)
         node_register(n);
         log_commit();
     }
+}
+
+/* A leader with so many nodes, and as many instances, spread over so many functions. */
+static void cluster_open(size_t nodes, size_t functions)
+{
+    cluster_open_empty(nodes);
     log_deploys("warm", functions, (uint32_t)(nodes / functions), CPU_MILLIS);
     ticks_run(SETTLE_TICKS);
     CHECK(core_stats(bench.core).instances_ready == nodes / functions * functions);
@@ -379,13 +484,49 @@ static void cluster_close(void)
 {
     CALLGRIND_STOP_INSTRUMENTATION;
     core_free(bench.core);
-    for (size_t k = 0; k < bench.logged; k++) {
-        buffer_close(&bench.log[k].bytes);
-    }
+    log_compact();
     memset(&bench, 0, sizeof bench);
 }
 
 /* ---- The parts ---- */
+
+/* One call a millisecond, so that the rounds which calls cause are counted too. */
+static void calls_measure(const char *function, const char *row)
+{
+    struct message call = {.type = MESSAGE_CALL, .call = {.function = function}};
+    const uint64_t ok = core_stats(bench.core).calls_ok;
+    for (size_t k = 0; k < CALLS; k++) {
+        call.request = k + 1;
+        span_begin();
+        core_receive(bench.core, bench.now, USER, &call);
+        const struct message result = {.type = MESSAGE_RESULT,
+                                       .term = bench.term,
+                                       .result = {.invocation = bench.invoke.invoke.invocation,
+                                                  .attempt = bench.invoke.invoke.attempt,
+                                                  .instance = bench.invoke.invoke.instance,
+                                                  .attempt_term = bench.term,
+                                                  .message = ""}};
+        core_receive(bench.core, bench.now, bench.invoke_peer, &result);
+        span_end();
+        if (k % CORE_TICK_MS == 0) {
+            ticks_measure(1);
+        }
+    }
+    CHECK(core_stats(bench.core).calls_ok == ok + CALLS);
+    row_end(row, CALLS);
+}
+
+/* From a call that finds an idle instance to its answer. */
+static void part_call(size_t nodes)
+{
+    cluster_open(nodes, 100);
+    log_deploy("fixed", 1, CPU_MILLIS, false);
+    log_deploy("auto", 1, CPU_MILLIS, true);
+    ticks_run(TICKS_A_SECOND / 5);
+    calls_measure("fixed", "call");
+    calls_measure("auto", "call_auto");
+    cluster_close();
+}
 
 /* From the call to its START, with the tick if the start waits for one. */
 static void part_start(size_t nodes)
@@ -523,18 +664,133 @@ static void part_replay(size_t deploys)
     cluster_close();
 }
 
+/* ---- A full cluster ---- */
+
+static void order_obey(const struct timed_order *o)
+{
+    const struct timed_instance *i = o->instance;
+    struct instance_report report = instance_ready(&i->played);
+    struct message m = {
+        .type = MESSAGE_INSTANCE_EVENT, .term = bench.term, .instance_event.report = &report};
+    if (o->type == MESSAGE_STOP) {
+        report.state = INSTANCE_ENDED;
+    } else if (o->type == MESSAGE_INVOKE) {
+        m.type = MESSAGE_RESULT;
+        m.result = (struct result){.invocation = o->invocation,
+                                   .attempt = o->attempt,
+                                   .instance = i->played.id,
+                                   .attempt_term = bench.term,
+                                   .durable = true,
+                                   .message = ""};
+    } else if (i->stopped) {
+        return;
+    }
+    core_receive(bench.core, bench.now, AGENTS + i->node, &m);
+}
+
+static void full_name(size_t function, char out[NAME_BYTES_MAX + 1])
+{
+    (void)snprintf(out, NAME_BYTES_MAX + 1, "s%zu/f%zu", function % FULL_NAMESPACES, function);
+}
+
+/* The first tenth of the functions has enough work to fill the cluster. */
+static void backlog_fill(size_t function)
+{
+    char name[NAME_BYTES_MAX + 1];
+    full_name(function, name);
+    const struct message m = {
+        .type = MESSAGE_SPAWN, .request = 1, .spawn = {.function = name, .key = ""}};
+    const uint32_t backlog = function < bench.nodes_count / 10 ? 50 : 8;
+    while (bench.full.queued[function] < backlog) {
+        bench.full.queued[function]++;
+        core_receive(bench.core, bench.now, USER, &m);
+        log_commit();
+    }
+}
+
+/* Returns how many of the functions with a backlog have no instance afterwards. */
+static size_t full_phase(size_t functions, const char *row)
+{
+    for (size_t tick = 0; tick < FULL_PHASE_TICKS; tick++) {
+        for (size_t k = tick % TICKS_A_SECOND; k < functions; k += TICKS_A_SECOND) {
+            backlog_fill(k);
+        }
+        struct timed_order **due = &bench.full.orders[bench.ticks % (2 * FULL_JOB_TICKS)];
+        for (struct timed_order *o; (o = *due) != NULL; mem_free(o)) {
+            *due = o->next;
+            order_obey(o);
+        }
+        ticks_measure(1);
+        log_commit();
+        log_compact();
+    }
+    row_end(row, FULL_PHASE_TICKS / TICKS_A_SECOND);
+    CHECK(core_stats(bench.core).spawns_limit == 0);
+    size_t without = 0;
+    for (size_t k = 0; k < functions; k++) {
+        without += bench.full.held[k] == 0;
+    }
+    return without;
+}
+
+static void full_close(void)
+{
+    for (size_t k = 0; k < 2 * FULL_JOB_TICKS; k++) {
+        for (struct timed_order *o; (o = bench.full.orders[k]) != NULL; mem_free(o)) {
+            bench.full.orders[k] = o->next;
+        }
+    }
+    struct timed_instance *i = bench.full.instances, *next;
+    HASH_CLEAR(hh, bench.full.instances);
+    for (; i != NULL; i = next) {
+        next = i->hh.next;
+        mem_free(i);
+    }
+    cluster_close();
+}
+
+/* As many functions as nodes. A tenth of them fill the cluster with durable invocations, and then
+ * all others get a backlog too. The rows are the ticks of one second. */
+static void part_full(size_t nodes)
+{
+    char name[NAME_BYTES_MAX + 1];
+    const struct command put = {.type = COMMAND_NAMESPACE_PUT,
+                                .by = "user",
+                                .command_namespace_put = {.name = name, .owner = "user"}};
+    bench.full.on = true;
+    cluster_open_empty(nodes);
+    for (size_t k = 0; k < FULL_NAMESPACES; k++) {
+        (void)snprintf(name, sizeof name, "s%zu", k);
+        CHECK(status_is_ok(env_propose(NULL, 0, &put)));
+    }
+    for (size_t k = 0; k < nodes; k++) {
+        full_name(k, name);
+        log_deploy(name, 0, CPU_MILLIS, true);
+    }
+    ticks_run(SETTLE_TICKS);
+    CALLGRIND_START_INSTRUMENTATION;
+    CHECK(full_phase(nodes / 10, "full_filling") == 0);
+    CHECK(core_stats(bench.core).instances == nodes * FULL_NODE_INSTANCES);
+    show("full_arriving_without", (double)full_phase(nodes, "full_arriving"), "functions");
+    const size_t without = full_phase(nodes, "full_sharing");
+    show("full_sharing_without", (double)without, "functions");
+    CHECK(without == 0);
+    full_close();
+}
+
 static const struct part {
     const char *name;
     void (*run)(size_t nodes);
-} parts[] = {{"start", part_start}, {"rest", part_rest},     {"waiting", part_waiting},
-             {"nodes", part_nodes}, {"leader", part_leader}, {"replay", part_replay}};
+} parts[] = {{"call", part_call},       {"start", part_start}, {"rest", part_rest},
+             {"waiting", part_waiting}, {"nodes", part_nodes}, {"leader", part_leader},
+             {"replay", part_replay},   {"full", part_full}};
 
 /* False: there is no such part. */
 static bool parts_run(const char *only, size_t nodes)
 {
     bool found = false;
     for (size_t k = 0; k < sizeof parts / sizeof parts[0]; k++) {
-        if (only == NULL || strcmp(only, parts[k].name) == 0) {
+        if (only == NULL ? parts[k].run != part_full : strcmp(only, parts[k].name) == 0) {
             parts[k].run(nodes);
             found = true;
         }
@@ -555,7 +811,7 @@ int main(int argc, char **argv)
     }
     if (!good) {
         (void)fprintf(stderr,
-                      "usage: core_bench [--only start|rest|waiting|nodes|leader|replay] "
+                      "usage: core_bench [--only call|start|rest|waiting|nodes|leader|replay|full] "
                       "[NODES...], each from %d to %d\n",
                       NODES_MIN, NODES_MAX);
     }
