@@ -160,7 +160,8 @@ if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL "Release"
   set_tests_properties(bench_core bench_core_full PROPERTIES TIMEOUT 900 LABELS bench)
 endif()
 if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
-  add_test(NAME bench_scaling COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/scaling_bench.py $<TARGET_FILE:skep-sim>)
+  add_test(NAME bench_scaling COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/scaling_bench.py $<TARGET_FILE:skep-sim>
+    --only "^(one herd|steady|bursts|ramp|on and off|a herd every 120 s|two herds within)") # All loads take minutes.
   set_tests_properties(bench_scaling PROPERTIES TIMEOUT 900 LABELS bench)
 endif()
 add_subdirectory(fleet)
