@@ -59,7 +59,7 @@ static void an_overlap_extends_no_value(void **state)
 static void further_rotations_keep_older_values_up_to_a_limit(void **state)
 {
     (void)state;
-    for (uint8_t hash = 1; hash < ACCESS_TOKEN_VALUES_MAX; hash++) {
+    for (uint8_t hash = 1; hash < (uint8_t)ACCESS_TOKEN_VALUES_MAX; hash++) {
         IS(OK, rotate("olga", hash, MINUTE_MS));
     }
     IS(LIMIT, rotate("olga", 9, MINUTE_MS));
