@@ -119,9 +119,26 @@ bool scope_yields(const struct core *c, struct core_time now, const struct capac
     return overdue && (!holder_overdue || f->claim.since_us < s->holder->claim.since_us);
 }
 
+/* Whether an overdue claim waits for the quota that f's next instance would use. */
+static bool quota_is_awaited(const struct core *c, struct core_time now,
+                             const struct function_state *f)
+{
+    const struct capacity_scope *s = &f->space->scope;
+    if (s->holder == NULL || s->holder == f || s->granted || f->claim.granted > 0 ||
+        !is_overdue(now, s->holder, s->until_us) || scope_yields(c, now, s, f, now.mono_us)) {
+        return false;
+    }
+    const struct resources nothing[HOLDINGS] = {{0}};
+    const enum quota_resource lacking = quota_exceeded(s->holder, nothing);
+    return lacking != QUOTA_RESOURCES && quota_amount(function_request(f), lacking) > 0;
+}
+
 bool scope_excludes(const struct core *c, struct core_time now, const struct capacity_scope *s,
                     const struct function_state *f)
 {
+    if (s->node != NULL && quota_is_awaited(c, now, f)) {
+        return true;
+    }
     if (s->holder == NULL || s->holder == f || f->priority > s->holder->priority) {
         return false;
     }
@@ -143,7 +160,8 @@ static bool fits_slack(const struct capacity_scope *s, const struct function_sta
 bool node_is_reserved(const struct core *c, struct core_time now, const struct node *n,
                       const struct function_state *f)
 {
-    return scope_excludes(c, now, &n->scope, f) && !fits_slack(&n->scope, f);
+    return scope_excludes(c, now, &n->scope, f) &&
+           (quota_is_awaited(c, now, f) || !fits_slack(&n->scope, f));
 }
 
 /* ---- Watches ---- */
@@ -206,6 +224,10 @@ void claim_resume(struct core *c, struct instance *i)
     if (i->paused_for != NULL) {
         DL_DELETE2(i->paused_for->claim.paused, i, paused_prev, paused_next);
         i->paused_for = NULL;
+        const struct function_state *f = i->function;
+        if (f->queued + f->jobs->waiting > 0 && i->used_us < c->round_us) {
+            i->used_us = c->round_us; /* It was kept from that work, and is not spare. */
+        }
         instance_refile(c, i);
     }
 }

@@ -252,6 +252,21 @@ static void search_await_both(struct core *c, struct core_time now, struct funct
 
 /* ---- Searching ---- */
 
+/* The node comes first, because its victims may free the quota too. */
+static void search_execute_both(struct core *c, struct core_time now, struct function_state *f,
+                                struct preemption_search *s)
+{
+    const struct claimant k = claimant_of(c, now, f); /* as it is without the node */
+    struct preemption_plan quota;
+    plan_execute(c, now, f, &s->plans[1]);
+    if (preemption_plan_open(&quota, &k, s->plans[0].scope, &s->steps)) {
+        if (quota.ready_us == 0) {
+            plan_execute(c, now, f, &quota);
+        }
+        preemption_plan_close(&quota);
+    }
+}
+
 /* Each plan after the first is made again, because the evictions before it have changed ranks. */
 static void search_execute(struct core *c, struct core_time now, struct function_state *f,
                            struct preemption_search *s)
@@ -298,7 +313,7 @@ void preemption_search(struct core *c, struct core_time now, struct function_sta
     if (s.count == 0) {
         search_failed(c, now, f, s.steps);
     } else if (search_is_ready(&s)) {
-        search_execute(c, now, f, &s);
+        (needs_quota_and_node(&s) ? search_execute_both : search_execute)(c, now, f, &s);
     } else {
         (needs_quota_and_node(&s) ? search_await_both : search_await)(c, now, f, &s);
         f->claim.search_us = now.mono_us + SEARCH_EVERY_US;

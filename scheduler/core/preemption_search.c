@@ -132,7 +132,8 @@ static bool is_as_large(const struct function_state *f, const struct function_st
 bool preemption_may_plan(const struct claimant *k, const struct capacity_scope *scope)
 {
     if (scope->holder == k->function) {
-        return !scope->granted || scope->node == NULL;
+        return scope->node == NULL ||
+               (!scope->granted && !scope_excludes(k->core, k->now, scope, k->function));
     }
     if (scope->holder != NULL && !scope->granted && k->core->allocation.reclaim_after_us > 0 &&
         scope->holder->priority == k->function->priority &&
@@ -182,17 +183,60 @@ static bool evicts_an_only_instance(const struct preemption_plan *p)
     return false;
 }
 
+static bool plan_has(const struct preemption_plan *p, const struct instance *i)
+{
+    for (size_t n = 0; n < p->count; n++) {
+        if (p->victims[n].instance == i) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void exclude_victims(const struct claimant *k, const struct preemption_plan *p, bool gone)
+{
+    for (size_t n = 0; n < p->count; n++) {
+        fair_share_exclude(k->core, p->victims[n].instance, gone);
+    }
+}
+
+/* Whether a victim on the node could no longer be evicted once the quota's victims are gone. */
+static bool quota_plan_protects(const struct claimant *k, const struct preemption_plan *quota,
+                                const struct preemption_plan *node)
+{
+    bool protects = false;
+    exclude_victims(k, quota, true);
+    for (size_t n = 0; n < node->count; n++) {
+        struct instance *i = node->victims[n].instance;
+        if (!plan_has(quota, i)) {
+            protects = protects || victim_assess(k, i).ready_us == PREEMPTION_NEVER;
+            fair_share_exclude(k->core, i, true);
+        }
+    }
+    for (size_t n = 0; n < node->count; n++) {
+        if (!plan_has(quota, node->victims[n].instance)) {
+            fair_share_exclude(k->core, node->victims[n].instance, false);
+        }
+    }
+    exclude_victims(k, quota, false);
+    return protects;
+}
+
 /* Several victims on a node may take long to become idle. A function that lost its only instance
- * for the quota would be down for all that time. */
+ * for the quota would be down for all that time. So the node's plans stay in the search then, and
+ * also if evicting for the quota first would make them impossible. */
 static void plan_on_quota(struct preemption_search *s, const struct claimant *k,
                           const struct sample *sample, bool has_node)
 {
     plan_on(s, k, &k->function->space->scope);
-    if (has_node || s->count == 0 || !evicts_an_only_instance(&s->plans[0])) {
+    if (has_node || s->count == 0) {
         return;
     }
     plan_on_nodes(s, k, sample);
-    while (s->count > 1 && s->plans[1].count <= 1) {
+    const bool together =
+        s->count > 1 && ((s->plans[1].count > 1 && evicts_an_only_instance(&s->plans[0])) ||
+                         quota_plan_protects(k, &s->plans[0], &s->plans[1]));
+    while (s->count > 1 && !together) {
         preemption_plan_close(&s->plans[--s->count]);
     }
 }

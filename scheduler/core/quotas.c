@@ -100,7 +100,8 @@ enum quota_resource quota_exceeded(const struct function_state *f,
     const enum quota_resource lasting = first_exceeded(&n->quota, after, request);
     after = resources_add(after, n->share.held[HOLDING_LEAVING], 1);
     after = resources_add(after, freed[HOLDING_LEAVING], -1);
-    if (f->share.held[HOLDING_LEAVING].instances > 0) {
+    /* An extra instance would undo a grant, whose holder would then evict again. */
+    if (f->share.held[HOLDING_LEAVING].instances > 0 && reserved_against(f).instances == 0) {
         after = resources_add(after, request, -1);
     }
     return lasting != QUOTA_RESOURCES ? lasting : first_exceeded(&n->quota, after, request);

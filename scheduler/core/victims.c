@@ -32,10 +32,17 @@ enum share_kind victim_share_kind(const struct claimant *k, const struct instanc
     return i->gpus > 0 && k->function->current->spec.gpu_count > 0 ? SHARE_GPU : SHARE_COMPUTE;
 }
 
+/* An instance that was resumed in this round is about to get the waiting jobs. Until then its free
+ * slot hides them from function_demand. */
+static bool awaits_dispatch(const struct core *c, const struct function_state *f)
+{
+    return f->jobs->waiting > 0 && f->free != NULL && f->free->used_us >= c->round_us;
+}
+
 static bool is_idle(const struct core *c, const struct instance *i)
 {
     return i->state == INSTANCE_READY && i->inflight + i->foreign == 0 &&
-           function_demand(c, i->function) == 0;
+           function_demand(c, i->function) == 0 && !awaits_dispatch(c, i->function);
 }
 
 static bool is_stopping(const struct instance *i)
@@ -69,7 +76,8 @@ static struct preemption_view view_of(const struct claimant *k, const struct ins
                                 .start_us = g->times.start_us,
                                 .age_us = since(k->now, i->created_us),
                                 .idle_us = is_idle(k->core, i) ? since(k->now, i->used_us) : 0,
-                                .forecast = keep_warm_is_forecast(k->core, k->now, i),
+                                .forecast = keep_warm_is_forecast(k->core, k->now, i) &&
+                                            !awaits_dispatch(k->core, g),
                                 .waited_us = k->waited_us,
                                 .starved = k->starved,
                                 .starvation_wait_us = -since(k->now, f->space->starvation_next_us)};

@@ -143,6 +143,19 @@ class ReplayTest(unittest.TestCase):
                     "fn two/f copies=3 cpu=1000 backlog=8 start=1100\nfn two/whole cpu=4000 burst=1 from=30 timeout=150000 want=100\n",
                     "--seeds", "1..5")
 
+    def test_quota_is_freed_where_it_also_frees_a_node(self):
+        self.replay("seconds 100\nnode count=2 cpu=2000\nset namespace.t.cpu 3\nfn t/small cpu=500 min=2 backlog=20\n"
+                    "fn t/large cpu=2000 burst=1 from=10 timeout=30000 want=100\n", "--seeds", "1..10")
+
+    def test_a_rollout_does_not_take_quota_that_was_freed_for_another(self):
+        self.replay("seconds 60\nnode cpu=1000 gpus=1\nnode cpu=9000\nset namespace.t.cpu 5\nfn gpu gpus=1 backlog=2 start=10000\n"
+                    "fn t/rolling max=4 backlog=15\nfn t/gpu gpus=1 backlog=2 from=15\nat 10 deploy t/rolling\nat 20 deploy t/rolling\n")
+        self.assertLess(self.summary("starts")[0], 25)
+
+    def test_an_overdue_claim_keeps_its_quota_from_smaller_functions(self):
+        self.replay("seconds 200\nnode cpu=3000 gpus=3\nnode cpu=4000\nset namespace.t.cpu 4\nfn t/f copies=7 gpus=1 backlog=8 start=700\n"
+                    "fn t/large cpu=4000 burst=1 from=30 timeout=100000 want=100\n", "--seeds", "1..5")
+
     def test_a_time_slice_outlasts_a_failover(self):
         self.replay("seconds 90\nnode cpu=1000\nfn a backlog=2 start=10000\nfn b backlog=2 from=20\nat 15 failover\n")
         self.assertEqual(self.summary("starts"), [1])

@@ -6,6 +6,9 @@
 
 #include <cmocka.h>
 
+#include "scheduler/core/functions.h"
+#include "scheduler/core/instances.h"
+#include "scheduler/core/victims.h"
 #include "tests/unit/scheduler/workload.h"
 
 #include <string.h>
@@ -71,6 +74,28 @@ static void a_large_instance_gets_its_victims_together(void **state)
     assert_int_equal(HELD(a), 1);
     assert_int_equal(HELD(b), 1);
     assert_int_equal(a->starts + b->starts, 8);
+}
+
+static void paused_instances_are_not_spare_when_one_resumes(void **state)
+{
+    struct workload *l = *state;
+    struct core *c = l->world->core;
+    ADD("batch", .cpu = 250, .ms = 4000, .backlog = 10, .long_attempts = 1);
+    workload_run(l, 1000);
+    workload_call(l, ADD("large", .cpu = 1000, .timeout_ms = 60000));
+    workload_run(l, 10000);
+    struct function_state *large = function_state_find(c, "large");
+    struct instance *idle[2] = {NULL, NULL};
+    for (struct instance *i = large->claim.paused; i != NULL; i = i->paused_next) {
+        if (i->inflight == 0 && l->world->now.mono_us - i->used_us > 5000000) {
+            idle[idle[0] != NULL] = i;
+        }
+    }
+    assert_non_null(idle[1]);
+    claim_resume(c, idle[0]);
+    const struct claimant k = claimant_of(c, l->world->now, large);
+    assert_int_equal(victim_assess(&k, idle[0]).verdict.rule, PREEMPT_OVER_SHARE);
+    assert_int_equal(victim_assess(&k, idle[1]).verdict.rule, PREEMPT_OVER_SHARE);
 }
 
 static void more_functions_than_places_take_turns(void **state)
@@ -540,6 +565,7 @@ int main(void)
         LOADED(backlogs_even_out_and_then_start_nothing),
         LOADED(the_first_idle_instance_is_evicted_not_the_longest_job),
         LOADED(a_large_instance_gets_its_victims_together),
+        LOADED(paused_instances_are_not_spare_when_one_resumes),
         LOADED(more_functions_than_places_take_turns),
         LOADED(new_capacity_goes_to_the_function_that_holds_least),
         LOADED(a_short_queue_interrupts_nothing_but_a_lasting_one_does),
