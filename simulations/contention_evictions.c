@@ -42,24 +42,32 @@ static bool is_spare(const struct ledger *l, const struct ledger_instance *i)
            (double)ledger_instances(l, i->function, true) >= k->min;
 }
 
-/* The taker has no instance, and the victim's function has the same priority. */
-static void check_turn(struct ledger *l, const struct eviction *e, const struct ledger_instance *i)
+/* Whether the victim ranks before the taker, which is charged for what its namespace holds now.
+ * alone: the other victims still count for their namespaces. */
+static bool ranks_earlier(const struct ledger *l, const struct eviction *e,
+                          const struct ledger_instance *i, bool alone)
 {
-    struct ledger_function *f = e->taker;
-    const struct ledger_function *g = i->function;
-    const bool earlier = ledger_precedes(l, g, f);
     for (size_t k = 0; k < e->count; k++) {
-        e->victims[k]->gone = e->victims[k] == i;
+        struct ledger_instance *other = e->victims[k];
+        other->gone = other == i || (!alone && other->function->space != e->taker->space);
     }
-    const bool earlier_alone = ledger_precedes(l, g, f);
+    const bool earlier = ledger_precedes(l, i->function, e->taker);
     for (size_t k = 0; k < e->count; k++) {
         e->victims[k]->gone = true;
     }
-    if (earlier_alone && l->now_us - f->content_us < STARVATION_US) {
-        ledger_fail(l, INVARIANT_ORDER, "%s evicts %s, which comes first, after a short wait",
-                    f->name, g->name);
+    return earlier;
+}
+
+/* A namespace may evict instances that rank earlier once a minute, so its other functions then wait
+ * longer. */
+static void starvation_note(struct ledger *l, const struct eviction *e,
+                            const struct ledger_instance *i)
+{
+    const struct ledger_function *f = e->taker;
+    if (l->now_us - f->content_us < STARVATION_US || !ranks_earlier(l, e, i, false)) {
+        return;
     }
-    for (size_t k = 0; earlier && k < l->functions_count; k++) {
+    for (size_t k = 0; k < l->functions_count; k++) {
         if (l->functions[k].space == f->space) {
             l->functions[k].preceded |= 1u << (f - l->functions);
         }
@@ -85,15 +93,22 @@ static void check_victim(struct ledger *l, const struct eviction *e,
                          const struct ledger_instance *i)
 {
     const struct ledger_function *f = e->taker, *g = i->function;
+    const bool equal = g->keys->priority == f->keys->priority;
+    const bool turn = equal && ledger_instances(l, f, true) == 0;
+    if (turn) {
+        starvation_note(l, e, i);
+    }
     if (i->leaving || is_spare(l, i)) {
         return;
     }
-    const bool equal = g->keys->priority == f->keys->priority;
     if (equal) {
         check_time_slice(l, e, i);
     }
-    if (equal && ledger_instances(l, f, true) == 0) {
-        check_turn(l, e, i);
+    if (turn) {
+        if (l->now_us - f->content_us < STARVATION_US && ranks_earlier(l, e, i, true)) {
+            ledger_fail(l, INVARIANT_ORDER, "%s evicts %s, which comes first, after a short wait",
+                        f->name, g->name);
+        }
     } else if (g == f || ledger_precedes(l, g, f)) {
         ledger_fail(l, INVARIANT_ORDER, "%s evicts %s, which then comes first", f->name, g->name);
     }

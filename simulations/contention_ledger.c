@@ -150,6 +150,9 @@ void ledger_refresh(struct ledger *l)
         const struct instance *known = instance_find(l->core, i->id);
         i->idle_cpu = known != NULL && known->cpu_released && i->calls + i->jobs == 0;
         i->leaving = known != NULL && instance_is_leaving(known);
+        if (i->leaving && !i->stopped) {
+            i->function->needed_us = l->now_us; /* for a replacement */
+        }
     }
 }
 
@@ -306,10 +309,10 @@ static double line_of(const struct ledger *l, const struct ledger_function *f, b
     for (const struct ledger_function *g = l->functions; g < l->functions + l->functions_count;
          g++) {
         if (g != f && g->space == f->space && g->keys->priority == f->keys->priority) {
-            const double instances = first ? 1 : fmax(g->keys->min, 1);
-            const double filled = instances * share_of(g->request, gpus) + level;
+            const double one = share_of(g->request, gpus);
+            const double first_part = gpus ? one : fmin(one, share_of(f->request, gpus));
             total += fmin(share_held(l, g, gpus, true),
-                          first && !gpus ? fmin(filled, share_of(f->request, gpus)) : filled);
+                          first ? first_part : fmax(g->keys->min, 1) * one + level);
         }
     }
     return total / f->space->weight;
