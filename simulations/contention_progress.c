@@ -168,7 +168,9 @@ void progress_stop(struct progress *p, const struct ledger *l)
 
 void progress_eviction(struct progress *p, struct ledger *l, const struct eviction *e)
 {
-    bool upsets = ledger_instances(l, e->taker, true) == 0;
+    /* A plan is the soonest set of victims, so a valid set of several may be found only late. */
+    bool upsets = ledger_instances(l, e->taker, true) == 0 ||
+                  (e->count > 1 && has_passed(l, p->started_us, MOVES_S_MAX));
     for (size_t k = 0; k < e->count; k++) {
         upsets = upsets || ledger_waiting(l, e->victims[k]->function) == 0;
     }
