@@ -25,6 +25,7 @@ void ledger_init(struct ledger *l, const struct workload *w, const struct replay
         const double gpu = f->keys.share > 0 ? f->keys.share : 1000 * f->keys.gpus;
         l->functions[k] = (struct ledger_function){.name = f->name.text,
                                                    .keys = &f->keys,
+                                                   .content_us = -SECOND_US / 10, /* its deploy */
                                                    .space = &l->spaces[f->name.text[1] - '0'],
                                                    .request = {f->keys.cpu, f->keys.memory, gpu}};
     }
