@@ -128,16 +128,20 @@ static bool is_as_large(const struct function_state *f, const struct function_st
 }
 
 /* A reservation protects a claim from smaller ones, which would take its capacity piece by piece.
- * It does not keep others from reclaiming what the holder has no right to interrupt. */
+ * It does not keep others from reclaiming what the holder has no right to interrupt. Nothing is
+ * reclaimed within a quota, and a claim that ranks earlier needs no such exception: only an overdue
+ * holder excludes it. */
 bool preemption_may_plan(const struct claimant *k, const struct capacity_scope *scope)
 {
     if (scope->holder == k->function) {
         return scope->node == NULL ||
                (!scope->granted && !scope_excludes(k->core, k->now, scope, k->function));
     }
-    if (scope->holder != NULL && !scope->granted && k->core->allocation.reclaim_after_us > 0 &&
+    if (scope->node != NULL && scope->holder != NULL && !scope->granted &&
+        k->core->allocation.reclaim_after_us > 0 &&
         scope->holder->priority == k->function->priority &&
-        is_as_large(k->function, scope->holder)) {
+        is_as_large(k->function, scope->holder) &&
+        !fair_share_precedes(k->core, k->function, scope->holder)) {
         return true;
     }
     return !scope_excludes(k->core, k->now, scope, k->function);

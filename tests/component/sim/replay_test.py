@@ -156,6 +156,11 @@ class ReplayTest(unittest.TestCase):
         self.replay("seconds 200\nnode cpu=3000 gpus=3\nnode cpu=4000\nset namespace.t.cpu 4\nfn t/f copies=7 gpus=1 backlog=8 start=700\n"
                     "fn t/large cpu=4000 burst=1 from=30 timeout=100000 want=100\n", "--seeds", "1..5")
 
+    def test_reclaim_after_does_not_let_larger_functions_pass_an_overdue_claim(self):
+        self.replay("seconds 200\nnode cpu=2000 memory=4000\nset placement.reclaim_after 4s\nfn a/f cpu=2000 backlog=9 ms=8000 sigma=0.3\n"
+                    "fn b/f cpu=2000 backlog=9 ms=8000 sigma=0.3\nfn c/idle cpu=10 min=1\n"
+                    "fn c/f cpu=500 burst=1 from=30 timeout=100000 want=100\n", "--seeds", "1..5")
+
     def test_a_time_slice_outlasts_a_failover(self):
         self.replay("seconds 90\nnode cpu=1000\nfn a backlog=2 start=10000\nfn b backlog=2 from=20\nat 15 failover\n")
         self.assertEqual(self.summary("starts"), [1])
