@@ -27,10 +27,20 @@ static void check_size(struct ledger *l, const struct eviction *e)
     }
 }
 
+/* During a rolling update, old instances may use all the slots that scaling.max allows. */
+static bool has_startable_work(const struct ledger *l, const struct ledger_function *f)
+{
+    double running = 0;
+    for (const struct ledger_instance *i = l->instances; i != NULL; i = i->next) {
+        running += i->function == f ? i->calls + i->jobs : 0;
+    }
+    return ledger_waiting(l, f) > 0 && running < f->keys->max * f->keys->slots;
+}
+
 static bool is_idle(const struct ledger *l, const struct ledger_instance *i, int64_t for_us)
 {
     return i->calls + i->jobs == 0 && l->now_us - i->used_us >= for_us &&
-           ledger_waiting(l, i->function) == 0;
+           !has_startable_work(l, i->function);
 }
 
 /* An instance that only a forecast or a buffer keeps is spare at once. */
