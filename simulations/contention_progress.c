@@ -135,6 +135,12 @@ void progress_sample(struct progress *p, struct ledger *l)
     if (!has_passed(l, 0, SETTLED_S)) {
         p->upset_us = l->now_us;
     }
+    for (const struct ledger_instance *i = l->instances; i != NULL; i = i->next) {
+        if (i->jobs > 0 && i->function->keys->to < LOAD_SECONDS &&
+            ledger_waiting(l, i->function) == 0) {
+            p->upset_us = l->now_us; /* A backlog runs out. */
+        }
+    }
     EACH_FUNCTION(l, f)
     {
         check_wait(l, f);
