@@ -271,6 +271,15 @@ static struct cluster *start_quiet(size_t count)
     return c;
 }
 
+static uint64_t most_snapshots(const struct cluster *c)
+{
+    uint64_t most = 0;
+    for (size_t i = 0; i < c->count; i++) {
+        most = c->nodes[i].snapshots > most ? c->nodes[i].snapshots : most;
+    }
+    return most;
+}
+
 /* One snapshot may be under way when the command comes; the next closes the command's segment, and
  * the two after it may keep and must remove that. The last one counted need not be stored yet. */
 static void an_entry_leaves_all_disks_though_nothing_follows(void **state)
@@ -278,13 +287,18 @@ static void an_entry_leaves_all_disks_though_nothing_follows(void **state)
     (void)state;
     struct cluster *c = start_quiet(3);
     uint64_t ticket;
-    assert_true(status_is_ok(node_propose(cluster_wait_leader(c), MARKER, 64, &ticket)));
-    WAIT(c, all_agree, 1);
-    uint64_t before = 0;
+    struct node *leader = cluster_wait_leader(c);
+    uint64_t at_proposal[3];
     for (size_t i = 0; i < c->count; i++) {
-        assert_true(log_holds_marker(&c->nodes[i]));
-        before = c->nodes[i].snapshots > before ? c->nodes[i].snapshots : before;
+        at_proposal[i] = c->nodes[i].snapshots;
     }
+    assert_true(status_is_ok(node_propose(leader, MARKER, 64, &ticket)));
+    WAIT(c, all_agree, 1);
+    for (size_t i = 0; i < c->count; i++) {
+        /* While one replica lags, the snapshots of the others may already remove the entry. */
+        assert_true(log_holds_marker(&c->nodes[i]) || c->nodes[i].snapshots >= at_proposal[i] + 2);
+    }
+    const uint64_t before = most_snapshots(c);
     WAIT(c, have_encoded, before + 5);
     for (size_t i = 0; i < c->count; i++) {
         assert_false(log_holds_marker(&c->nodes[i]));
