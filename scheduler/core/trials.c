@@ -216,7 +216,9 @@ static void on_back(void *data, struct status s, const char *message, uint64_t i
                      "back to revision %.*s, which served before: %.*s did not start: %s", SHOWN,
                      to, SHOWN, from, f->trial.words);
     } else if (f != NULL) {
-        bool again = s.code == STATUS_LIMIT || s.code == STATUS_UNKNOWN;
+        /* NOT_LEADER: a transfer of leadership is under way, and may fail. */
+        bool again =
+            s.code == STATUS_LIMIT || s.code == STATUS_UNKNOWN || s.code == STATUS_NOT_LEADER;
         f->trial.undoing = false;
         f->trial.stays = !again;
         decisions_of(c, c->applying, ABOUT(.function = w->function),

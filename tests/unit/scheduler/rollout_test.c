@@ -483,6 +483,24 @@ static void a_deploy_is_not_undone_while_old_instances_serve(void **state)
     expect_function(w, " revision=09ab");
 }
 
+static void a_rollback_is_retried_after_a_failed_transfer_of_leadership(void **state)
+{
+    struct world *w = *state;
+    have_idle(w, 1);
+    world_deploy(w, "f", 2);
+    for (unsigned n = 2; n <= 4; n++) {
+        fail_next(w, n, STATUS_FAILED);
+    }
+    w->propose_code = STATUS_NOT_LEADER;
+    agent_ended(w, 1, 1, STATUS_CRASHED, "gone");
+    user_call(w, 1, 3, "f", "a", 0);
+    world_run(w, 50);
+    expect_function(w, " revision=02ab");
+    w->propose_code = STATUS_OK;
+    world_run(w, 50);
+    expect_function(w, " revision=09ab");
+}
+
 static void a_deploy_is_undone_when_the_old_instances_are_too_few(void **state)
 {
     struct world *w = *state;
@@ -548,6 +566,7 @@ int main(void)
         LED(a_first_deploy_is_not_undone),
         LED(a_node_s_fault_undoes_no_deploy),
         LED(a_deploy_is_not_undone_while_old_instances_serve),
+        LED(a_rollback_is_retried_after_a_failed_transfer_of_leadership),
         LED(a_deploy_is_undone_when_the_old_instances_are_too_few),
         LED(a_deploy_on_its_way_is_not_undone),
     };
