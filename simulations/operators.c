@@ -7,6 +7,8 @@
 
 #include <string.h>
 
+enum { PATIENT_QUEUE_MAX = 50 };
+
 enum { STEPS_MAX = 256, RETRY_MS = 200, PATIENCE_MS = 6000, MEMBER_PATIENCE_MS = 20000 };
 
 enum step_kind {
@@ -143,6 +145,11 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
     struct arena a = {0};
     struct function_spec spec;
     function_spec(s->function, s->version, &a, &spec);
+    /* Where every call must succeed, the queue holds what arrives while a function that has its
+     * share waits for capacity. */
+    if (!o->world->scenario->wild_instances && spec.queue_max < PATIENT_QUEUE_MAX) {
+        spec.queue_max = PATIENT_QUEUE_MAX;
+    }
     spec.data_class = s->function->phi && o->world->scenario->payloads ? "phi" : spec.data_class;
     const struct command cmd = {
         .type = COMMAND_DEPLOY,
