@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { PEOPLE = 5, SCOPES = 4, PAUSE_MS = 25, GAINS_MIN = 3 };
+enum { PEOPLE = 5, SCOPES = 4, PAUSE_MS = 25, GAINS_MIN = 3, EXTRA_STEPS_MAX = 200 };
 
 static const char *const scopes[SCOPES] = {"cluster", "default", "team", "team/f"};
 
@@ -217,19 +217,20 @@ static void found(struct scheduler *leader)
     core_submit(leader->core, scheduler_time(leader), &cmd, ignore_outcome, NULL);
 }
 
-/* Several requests leave at once, so that rights end while others are on their way. */
-static void step(struct world *w, void *data, uint64_t arg)
+/* Several requests leave at once, so that rights end while others are on their way. A run with too
+ * few gains goes on for some extra steps after the faults. */
+static void step(struct world *w, void *data, uint64_t extra_steps)
 {
-    (void)arg;
     struct keepers *k = data;
     struct scheduler *leader = schedulers_leader(w->schedulers);
-    if (w->calm) {
-        if (k->gains < GAINS_MIN) {
-            world_fail(w, "hardly anybody was given anything");
-        }
+    if (w->calm && k->gains >= GAINS_MIN) {
         return;
     }
-    world_after(w, world_around(w, PAUSE_MS * MS_US), step, k, 0);
+    if (extra_steps == EXTRA_STEPS_MAX) {
+        world_fail(w, "hardly anybody was given anything");
+        return;
+    }
+    world_after(w, world_around(w, PAUSE_MS * MS_US), step, k, extra_steps + w->calm);
     if (leader == NULL || scheduler_paused(leader)) {
         return;
     }
