@@ -288,6 +288,8 @@ class FromTheVersionBefore(Rolling):
             self.assertEqual((fixed["idle_setting"], auto["idle_setting"], auto["revision"]), ("1m", "auto", fixed["revision"]))
             self.skep_of(BIN, "token", "create", "turned")
             self.skep_of(BIN, "token", "rotate", "turned")
+            cluster.deploy_python("tuned", "def handle(): return 7", scaling="{warm: high, buffer: 1}")
+            self.assertEqual(cluster.call("tuned"), b"7")
             cluster.transfer(self.others()[1][0])
             self.assertEqual(wait_for(self.version, "the version"), (LATEST, LATEST))
             self.skep_of(BIN, "deploy", self.patient())
@@ -313,7 +315,7 @@ class FromTheVersionBefore(Rolling):
             self.assertEqual(cluster.rows("function", "show", "newer")[0]["effective_max"], 5)
             (space,) = cluster.rows("namespace", "show", "default")
             self.assertEqual((space["weight"], space["memory_quota_bytes"]), (2, 64 << 30))
-            self.assertEqual([row["state"] for row in cluster.rows("function", "history", "tuned")], ["served"])
+            wait_for(lambda: [row["state"] for row in cluster.rows("function", "history", "tuned")] == ["served"], "it has served")
             self.assertNotIn("leaver", [row["user"] for row in cluster.rows("access", "list")])
             self.assertRegex(cluster.skep("setting", "list").stdout.decode(), r"namespaces\.queued +100000")
             self.assertEqual(self.skep_of(BIN, "cluster", "finalize"),
