@@ -24,11 +24,11 @@
 #include <linux/rseq.h>
 
 enum {
-    ROUNDS_MAX = 64,   /* looks at the list of threads that find new ones */
-    LOOKS_MAX = 10000, /* all looks, a pause between them */
-    STOP_YIELDS = 200, /* looks at once: most threads stand within some microseconds */
-    STOP_MS_MAX = 1000,
-    STOPS_MAX = 64, /* signals that come before the stop we asked for */
+    ROUNDS_MAX = 64,     /* looks at the list of threads that find new ones */
+    LOOKS_MAX = 10000,   /* all looks, a pause between them */
+    STOP_YIELDS = 200,   /* looks at once: most threads stand within some microseconds */
+    STOP_MS_MAX = 10000, /* On a busy node, a cell can wait for a CPU for seconds. */
+    STOPS_MAX = 64,      /* signals that come before the stop we asked for */
     OPTIONS = PTRACE_O_TRACESYSGOOD,
     SYSCALL_STOP = SIGTRAP | 0x80, /* PTRACE_O_TRACESYSGOOD */
 };
