@@ -15,7 +15,7 @@ from web import Api
 
 UNPACKED = "/var/cache/skep-proxies/usr/sbin"
 SAMPLES = pathlib.Path(__file__).resolve().parents[3] / "deploy/proxies"
-CALL = "/api/v1/functions/work/call"
+CALL = "/api/v1/functions/task/call"
 CODE = HOLD + """
 def handle(payload, context):
     word = payload[:40].decode(errors="replace")
@@ -57,7 +57,7 @@ class Proxies(ClusterCase):
             (own / "config.yaml").write_text(re.sub(r"(?m)^data: .*", f"data: {own}/data", config)
                                              + f"http: {{listen: '127.0.0.1:{port}', shutdown_timeout: 1h}}\n")
             cluster.adopt("web", name, cluster.spawn_daemon("web", name), port)
-        cluster.deploy_python("work", CODE, scaling="{min: 1, max: 1, concurrency: 16}", retries="{max: 0}", resources="{cpu: 100m, memory: 256Mi}")
+        cluster.deploy_python("task", CODE, scaling="{min: 1, max: 1, concurrency: 16}", retries="{max: 0}", resources="{cpu: 100m, memory: 256Mi}")
 
         run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=proxy", "-addext",
              "subjectAltName=IP:127.0.0.1", "-keyout", folder / "privkey.pem", "-out", folder / "fullchain.pem"]).check_returncode()
@@ -111,7 +111,7 @@ class Proxies(ClusterCase):
         wait_for(lambda: all(self.health(name) == 200 and self.haproxy_sees(name) == "UP" for name in self.gateways), "both gateways are up")
 
     def printed(self, line):
-        return self.cluster.skep("logs", "work", check=False).stdout.count(line.encode())
+        return self.cluster.skep("logs", "task", check=False).stdout.count(line.encode())
 
     def begin(self, api, word):
         connection = api.send("POST", CALL, word.encode())
@@ -125,7 +125,7 @@ class Proxies(ClusterCase):
         for name, api in self.apis.items():
             with self.subTest(name):
                 self.assertTrue(api.ask("POST", CALL, b"x" + payload[1:]).body == b"x" + payload[1:])
-                made = api.ok("POST", "/functions/work/spawns", {"items": [item] * 256})["items"]
+                made = api.ok("POST", "/functions/task/spawns", {"items": [item] * 256})["items"]
                 self.assertEqual([row["code"] for row in made], ["OK"] * 256)
                 curl = run(["curl", "-sS", "--noproxy", "*", "--cacert", self.folder / "fullchain.pem", "-w", " %{http_version}", f"{api.url}/healthz"])
                 self.assertEqual(curl.stdout, b'{"code":"OK"} 2')
@@ -158,7 +158,7 @@ class Proxies(ClusterCase):
             for name, api in self.apis.items():
                 self.assertEqual([api.ask("POST", CALL, b"x").body for _ in range(4)], [b"x"] * 4, name)
             for name, api in self.apis.items():
-                self.cluster.release("work", f"hold-{name}-{gateway}")
+                self.cluster.release("task", f"hold-{name}-{gateway}")
                 self.assertEqual(api.receive(held[name], "POST", CALL).body, f"hold-{name}-{gateway}".encode())
             wait_for(lambda: not pid_alive(pid), "it ends after its last call")
             self.cluster.restart(gateway)
