@@ -385,7 +385,7 @@ class Cluster:
     @contextlib.contextmanager
     def first_start_by_call(self, name):
         """A deploy of `name` with snapshot: memory inside starts no instance, so that the function's first call is certainly cold."""
-        nodes = [node for node, row in self.nodes().items() if row["state"] == "ready"]
+        nodes = [node for node, row in self.nodes().items() if row["state"] not in ("cordoned", "draining")]
         for node in nodes:
             self.skep("node", "cordon", node)
         try:

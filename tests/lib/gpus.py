@@ -27,9 +27,10 @@ class GpuCase(ClusterCase):
         return row
 
     def showing(self, node, condition, what):
+        """Until a restarted agent has registered, its node's row still has the report of the previous agent."""
         def shown():
             row = self.show(node)
-            return row if condition(row) else None
+            return row if row["state"] not in ("suspect", "joining") and condition(row) else None
 
         return wait_for(shown, what)
 

@@ -370,7 +370,8 @@ class Adopting(unittest.TestCase):
         deploy = ("deploy", os.path.join(ROOT, "docs/examples/wordcount"), "--at-once")
         self.assertIn("access: off", self.skep("alice", "cluster", "status"))
         self.assertNotIn("enforce", self.skep("bob", *deploy))
-        wait_for(lambda: re.search(r"\nbob +developer +default +function.deploy ", self.skep("alice", *look)), "bob's deploy is noted", 60)
+        noted = r"\nbob +developer +default +function.read,function.deploy "  # A deploy also reads the function's scale override.
+        wait_for(lambda: re.search(noted, self.skep("alice", *look)), "bob's deploy is noted", 60)
         self.assertNotIn("bob", self.skep("alice", "access", "list"))
         self.assertRegex(self.skep("alice", *apply), r"granted (\d+) of \1\n")
         self.assertIn("needs 2 break-glass users", self.skep("alice", *enforce, code=FAILED))
