@@ -211,11 +211,12 @@
  * outside_index: where the log has the members, when the receiver is none of them; 0: it is one.
  * keys: for one that has no vote: the wrapped data keys of a sealed cluster, as DATA/keys has them.
  * The log may have them as a cluster key wrapped them that is gone.
+ * has_calls: the sender is a former leader whose calls still run.
  * From a scheduler to any peer: cluster, at most one.
  * From an agent: boot, as in node_register; term: of the last leader that this process obeyed. */
 #define FIELDS_hello(F, L, M)                                                                      \
     F(U32, version_min) F(U32, version_max) F(STR, build) F(STR, address) F(U64, outside_index)    \
-    F(BYTES, keys) L(cluster_id, cluster) F(U64, boot) F(U64, term)
+    F(BYTES, keys) L(cluster_id, cluster) F(U64, boot) F(U64, term) F(BOOL, has_calls)
 /* The answer to whatever has no answer of its own. leader: where to ask instead, when code is
  * NOT_LEADER. */
 #define FIELDS_reply(F, L, M)                                                                      \
@@ -388,16 +389,19 @@
  * isolation_check. no_images: why the node cannot mount images; empty when it can, and of agents of
  * before, who do not say. address: where other agents get memory snapshots from this one; empty:
  * nowhere. processors: how many the machine has, whatever capacity.cpu says; 0: an older agent.
- * idle_frees_cpu: the agent does not count the CPU of idle instances against a start. */
+ * idle_frees_cpu: the agent does not count the CPU of idle instances against a start.
+ * answers_former: the result of a call goes to the scheduler that sent it, even after that
+ * scheduler has lost leadership. */
 #define FIELDS_node_register(F, L, M)                                                              \
     F(U64, boot) F(U32, cpu_millis) F(U64, memory_bytes) L(pair, labels)                           \
     L(instance_report, instances) L(attempt_report, attempts) L(gpu_inventory, gpu)                \
     F(BOOL, walls_said) L(text, walls_not_needed) F(BOOL, egress) F(STR, gvisor)                   \
     F(STR, gvisor_why) F(BOOL, probe) L(snapshot_inventory, snapshots) F(STR, no_images)           \
     F(STR, address) F(U64, unix_ms) L(attempt_report, finished) F(U32, processors)                 \
-    F(BOOL, idle_frees_cpu)
+    F(BOOL, idle_frees_cpu) F(BOOL, answers_former)
 /* leased: a leader has answered the agent within the lease. refusal: why the agent does not obey
- * the receiver, which leads another cluster; else empty. */
+ * the receiver, which leads another cluster; else empty. stopping: the agent is about to exit, and
+ * asks for no more work. */
 #define FIELDS_heartbeat(F, L, M)                                                                  \
     F(U64, sequence)                                                                               \
     F(U32, cpu_used_millis)                                                                        \
@@ -416,7 +420,8 @@
     F(U32, results_kept)                                                                           \
     F(U64, unix_ms)                                                                                \
     F(BOOL, leased)                                                                                \
-    F(STR, refusal)
+    F(STR, refusal)                                                                                \
+    F(BOOL, stopping)
 #define FIELDS_instance_event(F, L, M) M(instance_report, report) F(U32, code)
 #define FIELDS_result(F, L, M)                                                                     \
     F(ID, invocation)                                                                              \

@@ -28,6 +28,7 @@ struct peer {
     uint32_t calls;              /* held for this peer */
     struct attempt *called;      /* his calls, the oldest first */
     struct waiter *waiters;      /* the peer's waits for outcomes */
+    struct former_call *former;  /* that the peer has made, or that it runs as an agent */
     bool by_token;               /* he has shown the one of this hash, and no certificate */
     struct digest token;
     bool notices;  /* he reads them */
@@ -96,8 +97,11 @@ struct core {
     struct effort effort;
     struct attempt *attempts;
     struct call_load calls;
-    uint64_t payload_bytes_max; /* of calls */
-    uint64_t work_bytes_max;    /* as memory_room.c counts */
+    struct former_calls *former; /* NULL until a call outlasts this scheduler's leadership */
+    uint64_t stop_us;            /* when the scheduler was told to stop; 0: it was not */
+    bool refuses_work;           /* it is about to stop: shutdown.h */
+    uint64_t payload_bytes_max;  /* of calls */
+    uint64_t work_bytes_max;     /* as memory_room.c counts */
     struct wheel wheel;
     uint64_t ticket_last;
     struct proposal *proposals;

@@ -22,7 +22,9 @@ struct node {
     uint64_t peer;   /* 0: not connected */
     bool registered; /* has reported under this term */
     bool lost;
-    uint32_t reads; /* the highest version that its agent speaks; 0: not known */
+    bool agent_stops;    /* its agent has announced its exit */
+    bool answers_former; /* as in node_register */
+    uint32_t reads;      /* the highest version that its agent speaks; 0: not known */
     uint64_t boot;
     uint64_t seen_us;     /* when its lease began */
     bool admitted;        /* the catalog has it */

@@ -72,6 +72,7 @@ struct session {
     int64_t renewed_until_s; /* the end of the certificate that was signed for it here */
     uint64_t told_index;     /* a scheduler: the last outside_index that it was told here */
     bool told_keys;
+    bool has_calls;            /* as its last hello says */
     bool outside;              /* it says that this scheduler is no member */
     struct cluster_id cluster; /* of a scheduler's last hello */
     bool foreign;              /* a scheduler of another cluster */
@@ -209,6 +210,8 @@ struct server {
     struct making *makings; /* backups that are being made */
     uint64_t random[RANDOM_POOL];
     size_t random_left;
+    struct stopping *stop; /* NULL until server_stop */
+    bool told_has_calls;
     bool stopping, closing;
     unsigned timers_closed;
     uint16_t port;

@@ -52,6 +52,10 @@ static void message_is(enum message_type type, const char *hex)
         }
         m.node_register.processors = 0;
         m.node_register.idle_frees_cpu = false;
+        m.node_register.answers_former = false;
+    }
+    if (type == MESSAGE_HELLO) {
+        m.hello.has_calls = false;
     }
     if (type == MESSAGE_CALL_REPLY) {
         m.call_reply.function = "";
