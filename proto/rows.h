@@ -309,7 +309,8 @@
 
 /* ---- Joining and renewal ---- */
 #define FIELDS_join(F, L, M) F(STR, role) F(STR, name) F(STR, csr) F(STR, address)
-/* keys: of a scheduler: the wrapped data keys of a sealed cluster, as DATA/keys has them. */
+/* keys: of a scheduler: the wrapped data keys of a sealed cluster, as DATA/keys has them. pool: of
+ * a pool's machine, whose name the cluster has chosen. */
 #define FIELDS_join_reply(F, L, M)                                                                 \
     F(U32, code)                                                                                   \
     F(STR, message)                                                                                \
@@ -318,7 +319,8 @@
     F(STR, ca)                                                                                     \
     F(STR, ca_key)                                                                                 \
     L(pair, schedulers)                                                                            \
-    F(BYTES, keys)
+    F(BYTES, keys)                                                                                 \
+    F(STR, pool)
 #define FIELDS_renew(F, L, M) F(STR, csr)
 
 /* ---- Leader to agent; the envelope's term fences them ---- */
@@ -327,6 +329,8 @@
 #define FIELDS_lead(F, L, M)                                                                       \
     F(STR, leader) F(U32, lease_ms) L(pair, schedulers) L(text, revoked) F(U64, retention_ms)      \
     L(cluster_id, cluster) F(BOOL, empty)
+/* One more entry for lead.revoked, in place of any earlier entry of that name. Since version 7. */
+#define FIELDS_revocation(F, L, M) F(STR, text)
 /* image_lists, image_bytes: of the image that spec names; empty without. gpus: the uuids of the
  * devices that the instance gets, spec's gpu_count of them. sources: other nodes that have a memory
  * snapshot of the revision, and their addresses; none when the node has one itself. image_sources:
@@ -595,12 +599,18 @@
 #define FIELDS_command_node_admit(F, L, M) F(STR, name)
 #define FIELDS_command_node_set(F, L, M) F(STR, name) F(U32, mode) F(STR, reason)
 #define FIELDS_command_node_remove(F, L, M) F(STR, name)
+/* A label with an empty value is removed; labels that are not listed stay. */
+#define FIELDS_command_node_label(F, L, M) F(STR, name) L(pair, labels)
 /* grant: ROLE@SCOPE, which the person who joins is given; empty: nothing. family: of the creator's
- * certificate. */
+ * certificate. pool: the token is for the ordered machine `name`, or without a name for up to
+ * `uses` new machines of that pool. */
 #define FIELDS_command_token_create(F, L, M)                                                       \
-    F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, grant) F(STR, family)
-/* family: of the joiner's certificate, whose others are revoked; empty: none of them is. */
-#define FIELDS_command_token_use(F, L, M) F(STR, id) F(STR, role) F(STR, name) F(STR, family)
+    F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, grant) F(STR, family)           \
+    F(STR, pool) F(U32, uses)
+/* family: of the joiner's certificate, whose others are revoked; empty: none of them is.
+ * join_key: a digest of the token's id and the certificate request, the same in a repeated join. */
+#define FIELDS_command_token_use(F, L, M)                                                          \
+    F(STR, id) F(STR, role) F(STR, name) F(STR, family) F(STR, join_key)
 #define FIELDS_command_revoke(F, L, M) F(STR, what) F(STR, reason)
 #define FIELDS_command_setting(F, L, M) F(STR, key) F(STR, value)
 #define FIELDS_command_scheduler_put(F, L, M) F(STR, name) F(STR, address)
@@ -734,10 +744,13 @@
 #define FIELDS_state_function(F, L, M)                                                             \
     F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions)                     \
     F(U64, finished_order) F(U64, created_ms) L(scale_override, overrides)
-#define FIELDS_state_node(F, L, M) F(STR, name) F(U32, mode) F(U64, index) F(STR, reason)
+#define FIELDS_state_node(F, L, M)                                                                 \
+    F(STR, name) F(U32, mode) F(U64, index) F(STR, reason) L(pair, labels)
 #define FIELDS_state_token(F, L, M)                                                                \
     F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by)             \
-    F(STR, grant) F(STR, family) F(STR, ended)
+    F(STR, grant) F(STR, family) F(STR, ended) F(STR, pool) F(U32, uses) F(U32, uses_max)
+/* scheduler/state/pool_certificates.h explains these. */
+#define FIELDS_state_pool_certificate(F, L, M) F(STR, name) F(U64, family) F(STR, join_key)
 #define FIELDS_state_revoked(F, L, M) F(STR, what) F(STR, reason) F(U64, time_ms)
 /* A durable invocation. In a snapshot these follow the state, one frame each. A repeated key is
  * compared by input_tag; by key_check when the invocation is older than the tag. gone_ms: when all
@@ -796,6 +809,8 @@
     L(state_schedule, schedules) L(state_key, keys) F(U64, jobs_count) F(U64, jobs_late)           \
     L(state_image, images) F(U64, collect_index) F(U64, collect_before_ms) F(U32, cluster_version) \
     F(BYTES, input_secret) L(pair, given) F(U32, access_mode) F(BOOL, access_inherit)              \
+    L(state_pool_certificate, pool_certificates) F(U64, pool_family_first)                         \
+    F(U64, pool_family_next)                                                                       \
     F(U64, access_lowered_ms) L(pair, token_users) L(state_namespace, namespaces)                  \
     L(state_role, roles) L(state_binding, bindings) L(state_user, users)                           \
     L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets)                     \
@@ -849,6 +864,7 @@
     P(state_function, StateFunction)                                                               \
     P(state_node, StateNode)                                                                       \
     P(state_token, StateToken)                                                                     \
+    P(state_pool_certificate, StatePoolCertificate)                                                \
     P(state_revoked, StateRevoked)                                                                 \
     P(state_image, StateImage)                                                                     \
     P(state, State)
@@ -919,7 +935,8 @@
     X(retention_check, RetentionCheck, RETENTION_CHECK)                                            \
     X(retention_report, RetentionReport, RETENTION_REPORT)                                         \
     X(backup_section, BackupSection, BACKUP_SECTION)                                               \
-    X(snapshot_keep, SnapshotKeep, SNAPSHOT_KEEP)
+    X(snapshot_keep, SnapshotKeep, SNAPSHOT_KEEP)                                                  \
+    X(revocation, Revocation, REVOCATION)
 
 /* Replicated commands: names in snake, camel and upper case. */
 #define COMMANDS(X)                                                                                \
@@ -967,6 +984,7 @@
     X(command_backup_schedule, CommandBackupSchedule, COMMAND_BACKUP_SCHEDULE)                     \
     X(command_revision_record, CommandRevisionRecord, COMMAND_REVISION_RECORD)                     \
     X(command_api_token_rotate, CommandApiTokenRotate, COMMAND_API_TOKEN_ROTATE)                   \
+    X(command_node_label, CommandNodeLabel, COMMAND_NODE_LABEL)                                    \
     X(command_function_scale, CommandFunctionScale, COMMAND_FUNCTION_SCALE)
 
 #endif

@@ -42,6 +42,7 @@
     A(state_function, 4)                                                                           \
     A(state_node, 4)                                                                               \
     A(state_token, 5)                                                                              \
+    N(state_pool_certificate, 3, 7, "a node pool")                                                 \
     A(state_revoked, 3)                                                                            \
     A(state_image, 3)                                                                              \
     N(state_namespace, 2, 5, "a namespace")                                                        \
@@ -59,6 +60,7 @@
     A(command_node_admit, 1)                                                                       \
     A(command_node_set, 3)                                                                         \
     A(command_node_remove, 1)                                                                      \
+    N(command_node_label, 2, 7, "skep node label")                                                 \
     A(command_token_create, 4)                                                                     \
     A(command_token_use, 3)                                                                        \
     A(command_revoke, 2)                                                                           \
@@ -113,6 +115,16 @@
     F(STR, command_token_create, family, 6, "revoking join tokens")                                \
     F(STR, state_token, family, 6, "revoking join tokens")                                         \
     F(STR, state_token, ended, 6, "revoking join tokens")                                          \
+    F(STR, command_token_create, pool, 7, "a join token for a pool")                               \
+    F(U32, command_token_create, uses, 7, "a join token for a pool")                               \
+    F(STR, command_token_use, join_key, 7, "a join token for a pool")                              \
+    F(STR, state_token, pool, 7, "a join token for a pool")                                        \
+    F(U32, state_token, uses, 7, "a join token for a pool")                                        \
+    F(U32, state_token, uses_max, 7, "a join token for a pool")                                    \
+    L(state, pool_certificates, 7, "a node pool")                                                  \
+    F(U64, state, pool_family_first, 7, "a node pool")                                             \
+    F(U64, state, pool_family_next, 7, "a node pool")                                              \
+    L(state_node, labels, 7, "skep node label")                                                    \
     F(U64, state_user, holder_ms, 6, "the list of certificate holders")                            \
     F(U64, state_user, since_ms, 6, "the list of certificate holders")                             \
     F(STR, state_user, family, 6, "the list of certificate holders")                               \

@@ -49,6 +49,7 @@ struct instance {
     bool reported;      /* the registration being taken names it */
     /* set while its READY event is handled: calls that it gets meanwhile have waited for it */
     bool just_ready;
+    uint64_t misplaced_us; /* since when its node lacks a required label; 0: it has them all */
     enum holding holding;
     enum excess excess;
     enum shelf shelf;

@@ -18,6 +18,7 @@
 #include "scheduler/core/node_snapshots.h"
 #include "scheduler/core/reports.h"
 #include "scheduler/core/rounds.h"
+#include "scheduler/state/revoked_list.h"
 
 #include <stdio.h>
 #include <string.h>

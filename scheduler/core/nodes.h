@@ -41,9 +41,10 @@ struct node {
     struct node *skipped_next; /* while scale.c looks for a node that is not reserved */
     uint32_t cpu_millis;
     uint64_t memory_bytes;
-    struct arena labels_arena;
-    struct pair *labels;
-    size_t labels_count;
+    struct arena claims_arena, labels_arena;
+    struct pair *claims; /* the labels that its agent reports */
+    struct pair *labels; /* the labels that count: label_updates.h */
+    size_t claims_count, labels_count;
     uint32_t processors;    /* of its machine; 0: its agent does not say */
     struct instance *wave;  /* the starts that need those processors */
     bool idle_frees_cpu;    /* its agent starts instances in the CPU of idle ones */

@@ -15,6 +15,7 @@
 #include "scheduler/server/payload_adapter.h"
 #include "scheduler/server/seals.h"
 #include "scheduler/server/server_internal.h"
+#include "scheduler/state/revoked_list.h"
 
 #include <openssl/rand.h>
 

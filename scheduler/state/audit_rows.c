@@ -77,6 +77,13 @@ static void by_joiner(struct audit_record *t, const struct command_token_use *m)
     t->who = t->id;
 }
 
+static void with_labels(struct audit_record *t, const struct command_node_label *m)
+{
+    for (size_t i = 0; i < m->labels_count; i++) {
+        with(t, m->labels[i].key, m->labels[i].value[0] == '\0' ? "(removed)" : m->labels[i].value);
+    }
+}
+
 static const char *node_action(uint32_t mode)
 {
     return mode == NODE_MODE_DRAINING   ? "node.drain"
@@ -220,6 +227,7 @@ ROW(command_revision_record, NO_RECORD) /* No user asks for it. */
 ROW(command_node_admit, tell(t, "node.admit", m->name))
 ROW(command_node_set, tell(t, node_action(m->mode), m->name), t->redundant = node_is(c, m))
 ROW(command_node_remove, tell(t, "node.remove", m->name))
+ROW(command_node_label, tell(t, "node.label", m->name), with_labels(t, m))
 ROW(command_token_create, tell(t, "token.create", m->name), with(t, "role", m->role),
     with(t, "grant", m->grant), with_number(t, "expires_ms", m->expires_ms),
     with(t, "token", c == NULL ? "" : m->id))

@@ -79,6 +79,8 @@ struct catalog_node {
     uint32_t mode; /* enum node_mode */
     uint64_t index;
     char reason[CATALOG_TEXT_BYTES_MAX]; /* of the mode; may be empty */
+    struct text_pair *labels;            /* set by operators, sorted by key: node_labels.h */
+    size_t labels_count;
     UT_hash_handle hh;
 };
 
@@ -92,6 +94,9 @@ struct catalog_token {
     char grant[CATALOG_TEXT_BYTES_MAX];    /* ROLE@SCOPE for who joins; may be empty */
     char family[SERIAL_FAMILY_DIGITS + 1]; /* of its creator's certificate; may be empty */
     char ended[CATALOG_TEXT_BYTES_MAX];    /* why it can no longer be used; empty: it can */
+    /* With a name, the token is for that machine of the pool; without, for uses_max new ones. */
+    char pool[NAME_BYTES_MAX + 1];
+    uint32_t uses, uses_max;
     UT_hash_handle hh;
 };
 
@@ -124,6 +129,13 @@ struct catalog {
     struct catalog_node *nodes;
     struct catalog_token *tokens;
     struct catalog_revoked *revoked;
+    /* The entry that the command at revoked_index added or replaced, as a text of
+     * common/net/revocations.h; empty if it changed more. Not part of the state. */
+    char revoked_change[CATALOG_TEXT_BYTES_MAX + SERIAL_FAMILY_DIGITS + 1];
+    struct pool_certificate *pool_certificates; /* pool_certificates.h */
+    uint64_t pool_family_first, pool_family_next;
+    struct label_key *label_keys; /* of the nodes' labels; derived from them */
+    uint64_t label_keys_index;    /* as chunks_index, for changes of label_keys */
     struct catalog_setting *settings;
     struct catalog_setting *schedulers;
     uint32_t schedulers_most;   /* the most schedulers that the cluster had before a removal */
@@ -164,9 +176,6 @@ struct catalog_revoked *catalog_revoked_find(const struct catalog *c, const char
 /* Returns the family of a person whose name was given anew, for his next machine. Empty: it needs a
  * new one; also once a certificate of the family was revoked, for none of it is taken then. */
 const char *catalog_family_of(const struct catalog *c, const char *user);
-/* Returns all revocations as texts of common/net/revocations.h, which borrow from c and the arena.
- * Out of memory ends the process. */
-const char **catalog_revoked_texts(const struct catalog *c, struct arena *a);
 
 /* The whole state as plain structs that borrow from c and live in the arena. NOMEM. */
 NODISCARD struct status catalog_export(const struct catalog *c, struct arena *a, struct state *out);

@@ -2,6 +2,7 @@
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/revoked_list.h"
 
 #include <inttypes.h>
 #include <stdio.h>

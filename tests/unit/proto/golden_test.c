@@ -277,7 +277,11 @@ static void commands_of_version_6_keep_their_bytes(void **state)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct arena a = {0};
-        const struct command c = value_command(&a, rows[i].type);
+        struct command c = value_command(&a, rows[i].type);
+        if (c.type == COMMAND_TOKEN_CREATE) { /* Version 7 added these. */
+            c.command_token_create.pool = "";
+            c.command_token_create.uses = 0;
+        }
         command_is(&c, rows[i].hex);
         arena_close(&a);
     }

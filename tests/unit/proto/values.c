@@ -302,6 +302,9 @@ struct state value_state_first(struct arena *a)
         }
         clear_later(&s.functions[i], PART_state_function);
     }
+    for (size_t i = 0; i < s.nodes_count; i++) {
+        clear_later(&s.nodes[i], PART_state_node);
+    }
     for (size_t i = 0; i < s.tokens_count; i++) {
         clear_later(&s.tokens[i], PART_state_token);
     }

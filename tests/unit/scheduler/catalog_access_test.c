@@ -1,3 +1,4 @@
+#include "scheduler/state/revoked_list.h"
 #include "tests/unit/scheduler/catalog_kit.h"
 
 #include <stdio.h>
