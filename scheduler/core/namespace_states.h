@@ -42,6 +42,9 @@ struct namespace_state {
     struct namespace_share share;
     struct capacity_scope scope; /* of its quota */
     uint64_t starvation_next_us; /* no eviction by PREEMPT_STARVATION for it before */
+    /* Since when the function that is first in line for that rule has waited, and when this
+     * expires unless the function's next search renews it. */
+    uint64_t starved_since_us, starved_expires_us;
     UT_hash_handle hh;
 };
 

@@ -16,6 +16,7 @@ enum {
     START_US_MIN = 250000,
     TARGET_MARGIN_US = 1000000,
     LAST_OLD_BUSY_US = 30000000,
+    STARVED_EXPIRES_US = 5000000,
 };
 
 static int64_t larger(int64_t a, int64_t b)
@@ -182,6 +183,21 @@ static void resume_others(struct core *c, struct function_state *f)
     }
 }
 
+static void starvation_line_up(struct core_time now, const struct function_state *f,
+                               const struct preemption_plan *p)
+{
+    struct namespace_state *s = f->space;
+    if (now.mono_us < s->starved_expires_us && s->starved_since_us < f->claim.since_us) {
+        return;
+    }
+    for (size_t n = 0; n < p->count; n++) {
+        if (p->victims[n].verdict.rule == PREEMPT_STARVATION) {
+            s->starved_since_us = f->claim.since_us;
+            s->starved_expires_us = now.mono_us + STARVED_EXPIRES_US;
+        }
+    }
+}
+
 static void plan_await(struct core *c, struct core_time now, struct function_state *f,
                        const struct preemption_plan *p)
 {
@@ -195,6 +211,7 @@ static void plan_await(struct core *c, struct core_time now, struct function_sta
         claim_reserve(f, s, p->freed, until_us);
     }
     pause_victims(c, &k, f, p);
+    starvation_line_up(now, f, p);
 }
 
 /* The claim keeps its scope unless another is twice as near, since moving wastes the pauses. */

@@ -63,6 +63,20 @@ static void view_own(const struct claimant *k, const struct instance *i, struct 
     v->prefers_others = needed && !f->claim.no_other_victims;
 }
 
+/* The namespace's function that has waited longest gets a head start. A large function needs time
+ * to drain its victims, in which a small function would take every turn. */
+static int64_t starvation_wait_us(const struct claimant *k)
+{
+    const struct namespace_state *s = k->function->space;
+    uint64_t next_us = s->starvation_next_us;
+    if (k->now.mono_us < s->starved_expires_us &&
+        s->starved_since_us < k->function->claim.since_us) {
+        const uint64_t due_us = s->starved_since_us + PREEMPTION_STARVATION_US;
+        next_us = (due_us > next_us ? due_us : next_us) + PREEMPTION_STARVATION_US;
+    }
+    return -since(k->now, next_us);
+}
+
 static struct preemption_view view_of(const struct claimant *k, const struct instance *i)
 {
     const struct function_state *f = k->function, *g = i->function;
@@ -80,7 +94,7 @@ static struct preemption_view view_of(const struct claimant *k, const struct ins
                                             !awaits_dispatch(k->core, g),
                                 .waited_us = k->waited_us,
                                 .starved = k->starved,
-                                .starvation_wait_us = -since(k->now, f->space->starvation_next_us)};
+                                .starvation_wait_us = starvation_wait_us(k)};
     if (f == g) {
         view_own(k, i, &v);
     }

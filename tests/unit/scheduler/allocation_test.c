@@ -305,6 +305,31 @@ static void a_function_is_not_starved_by_the_share_of_its_namespace(void **state
     assert_int_equal(one->starts + two->starts, 2);
 }
 
+static void the_function_that_has_starved_longest_is_first(void **state)
+{
+    struct workload *l = *state;
+    ADD("a/one", .cpu = 250, .min = 1);
+    ADD("a/two", .cpu = 250, .min = 1);
+    ADD("b/slow", .cpu = 250, .ms = 8000, .max = 2, .backlog = 10);
+    workload_run(l, 1000);
+    agent_up(l->world, 2);
+    ADD("a/three", .cpu = 250, .min = 1);
+    ADD("a/four", .cpu = 250, .min = 1);
+    ADD("b/long", .cpu = 250, .ms = LONG_MS, .backlog = 1);
+    ADD("b/fast", .cpu = 250, .max = 1, .backlog = 10);
+    struct load *large = ADD("a/large", .cpu = 500), *small = ADD("a/small", .cpu = 250);
+    workload_run(l, 4000);
+    workload_spawn(l, large);
+    workload_run(l, 500);
+    workload_spawn(l, small);
+    workload_run(l, 59000);
+    assert_int_equal(large->done + small->done, 0);
+    workload_run(l, 12000);
+    assert_int_equal(large->done, 1);
+    workload_run(l, 70000);
+    assert_int_equal(small->done, 1);
+}
+
 static void a_small_function_does_not_pay_for_a_large_one_of_its_namespace(void **state)
 {
     struct workload *l = *state;
@@ -579,6 +604,7 @@ int main(void)
         LOADED(a_revision_larger_than_a_quota_is_refused),
         LOADED(reclaim_after_interrupts_only_other_namespaces_above_their_share),
         LOADED(a_function_is_not_starved_by_the_share_of_its_namespace),
+        LOADED(the_function_that_has_starved_longest_is_first),
         LOADED(a_small_function_does_not_pay_for_a_large_one_of_its_namespace),
         LOADED(an_only_instance_keeps_its_quota_until_the_claimant_has_a_node),
         cmocka_unit_test_setup_teardown(the_settings_need_version_7, world_setup_led,
