@@ -3,10 +3,12 @@
 # control groups of its own and lives in memory, so that nothing is left when it ends, however it ends.
 #
 #     tests/clean/root.sh [--run] [--network] [--share PATH] bookworm|trixie FOLDER COMMAND [ARGUMENT...]
+#     tests/clean/root.sh --archive bookworm|trixie PACKAGE...
 #
 # The files in FOLDER are copied into the root first. --run: with the packages of `deploy/install-deps.sh --run`, curl, and the program by which
 # packages make users. --network: the machine's network instead of loopback alone. --share: a folder of the machine that is there, too. Packages come from
 # where this machine's apt gets its own. Roots are kept in /var/cache/skep-roots.
+# --archive runs nothing: it prints the path of a root's tar archive, with the packages of `deploy/install-deps.sh --run` and those that you name.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=deploy/debian_sources.sh
@@ -52,7 +54,7 @@ make_base() {
     env ${proxy:+"http_proxy=$proxy"} debootstrap --variant=minbase "$1" "$root" "$mirror"
 }
 
-# add_packages SUITE
+# add_packages SUITE PACKAGE...
 add_packages() {
     local packages
     mapfile -t packages < <(SKEP_OS_RELEASE=$root/etc/os-release deploy/install-deps.sh --run --list)
@@ -60,21 +62,23 @@ add_packages() {
     cp -L /etc/resolv.conf /etc/hosts "$root/etc"
     mount -t proc proc "$root/proc"
     mount --bind /dev "$root/dev"
+    install /dev/stdin "$root/usr/sbin/policy-rc.d" <<<$'#!/bin/sh\nexit 101' # no package starts its service
     chroot "$root" env -i "${environment[@]}" sh -ec 'apt-get -q update; apt-get -y -q install --no-install-recommends "$@"; apt-get clean' - \
-        "${packages[@]}" "${beside_run[@]}"
+        "${packages[@]}" "${@:2}"
+    rm "$root/usr/sbin/policy-rc.d"
     umount "$root/dev" "$root/proc"
     # Each use gets the machine's configuration anew; passwords are not kept.
     rm -rf "$root"/etc/apt/{auth.conf*,apt.conf.d/90machine,sources.list} "$root"/var/lib/apt/lists/*
 }
 
-# make_root SUITE FROM ARCHIVE: from debootstrap, or with packages from the archive FROM.
+# make_root SUITE FROM ARCHIVE PACKAGE...: from debootstrap, or with packages from the archive FROM.
 make_root() {
     mount -t tmpfs -o mode=755,size=4g root "$root"
     if [ -z "$2" ]; then
         make_base "$1"
     else
         tar -x -f "$2" -C "$root"
-        add_packages "$1"
+        add_packages "$1" "${@:4}"
     fi
     tar -c -f "$3" -C "$root" --exclude './var/cache/apt/archives/*.deb' --exclude './proc/*' --exclude './sys/*' --exclude './dev/*' .
 }
@@ -148,11 +152,13 @@ if [ "${1:-}" = --inside ]; then
 fi
 
 with_run=false
+only_archive=false
 shared=
 net=(--net)
 while [[ "${1:-}" == --* ]]; do
     case "$1" in
     --run) with_run=true ;;
+    --archive) with_run=true only_archive=true ;;
     --network) net=() ;;
     --share)
         shared=$2
@@ -162,7 +168,12 @@ while [[ "${1:-}" == --* ]]; do
     esac
     shift
 done
-[ "$#" -ge 3 ] || fail "usage: tests/clean/root.sh [--run] [--network] bookworm|trixie FOLDER COMMAND..."
+if $only_archive; then
+    [ "$#" -ge 2 ] || fail "usage: tests/clean/root.sh --archive bookworm|trixie PACKAGE..."
+    beside_run=("${@:2}")
+else
+    [ "$#" -ge 3 ] || fail "usage: tests/clean/root.sh [--run] [--network] bookworm|trixie FOLDER COMMAND..."
+fi
 suite=$1
 [ "$(id -u)" -eq 0 ] || fail "needs root"
 
@@ -191,9 +202,9 @@ kept() {
     exec 9>"$cache/$suite.lock"
     flock 9
     if [ ! -f "$archive" ]; then
-        echo "clean root: making $archive"
+        echo "clean root: making $archive" >&2
         new=$archive.$$
-        isolated make_root "$suite" "$2" "$new" >"$cache/$1.log" 2>&1 || {
+        isolated make_root "$suite" "$2" "$new" "${beside_run[@]}" >"$cache/$1.log" 2>&1 || {
             tail -n 20 "$cache/$1.log" >&2
             fail "could not make a root of $suite; see $cache/$1.log"
         }
@@ -211,6 +222,10 @@ if $with_run; then
     list=$({ sed -n '/^run_packages=/,/^)/p' deploy/install-deps.sh && echo "${beside_run[@]}"; } | sha256sum | cut -c1-12)
     kept "$suite-$list" "$archive"
     archive=$cache/$suite-$list.tar
+fi
+if $only_archive; then
+    echo "$archive"
+    exit 0
 fi
 for path in "${control_groups[@]}"; do
     mkdir "$path/$group"
