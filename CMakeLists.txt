@@ -28,6 +28,7 @@ find_program(PROTOC_C protoc-c REQUIRED)
 
 include(CompilerCache.cmake)
 include(ProjectOptions.cmake)
+include(BuildStamp.cmake)
 
 enable_testing()
 add_subdirectory(common)

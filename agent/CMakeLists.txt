@@ -23,4 +23,4 @@ skep_library(agent_edge
 
 skep_program(skep-agent
   SOURCES main.c
-  LINK agent_edge skep_join PkgConfig::popt)
+  LINK agent_edge skep_join skep_build_stamp PkgConfig::popt)

@@ -1,6 +1,7 @@
 #include "agent/agent_metrics.h"
 
 #include "agent/gpu/gpu_metrics.h"
+#include "common/build_version.h"
 #include "common/mem.h"
 
 struct agent_metrics {
@@ -197,6 +198,9 @@ static void rows_register(struct agent_metrics *s)
 
 struct status agent_metrics_open(struct agent_metrics **out)
 {
+    static const struct metric_def build = {
+        "skep_build_info", "Always 1; the label names the daemon's build." /* by version */, 1,
+        NULL, 0};
     struct agent_metrics *s = mem_zalloc(1, sizeof *s);
     if (s == NULL) {
         return status_of(STATUS_NOMEM);
@@ -211,6 +215,7 @@ struct status agent_metrics_open(struct agent_metrics **out)
         return status;
     }
     rows_register(s);
+    gauge_set(metrics_gauge(s->metrics, &build, METRIC_LABELS({"version", build_version})), 1);
     metrics_gauge_callback(s->metrics, &promised_def, METRIC_NO_LABELS, read_cores,
                            &s->counts.core.cpu_millis_used);
     metrics_gauge_callback(s->metrics, &capacity_def, METRIC_NO_LABELS, read_cores,

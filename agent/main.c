@@ -11,6 +11,7 @@
 #include "agent/instance/instance_table.h"
 #include "agent/isolation/bait.h"
 #include "agent/isolation/walls_check.h"
+#include "common/build_version.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/descriptors.h"
@@ -215,7 +216,7 @@ static int run_daemon(const struct options *o, const struct agent_config *config
     struct status s = agent_open(&d.agent, &d.loop, config, &paths, &msg);
     if (status_is_ok(s)) {
         LOG_INFO("agent runs", LOG_STR("node", config->name.text),
-                 LOG_STR("cluster", config->cluster.text), LOG_STR("build", SKEP_VERSION));
+                 LOG_STR("cluster", config->cluster.text), LOG_STR("build", build_version));
         signals_open(&d);
     }
     (void)uv_run(&d.loop, UV_RUN_DEFAULT);
@@ -377,7 +378,7 @@ static const struct {
 static int dispatch(poptContext context, const struct options *o)
 {
     if (o->version != 0) {
-        (void)printf("skep-agent %s\n", SKEP_VERSION);
+        (void)printf("skep-agent %s\n", build_version);
         return EXIT_DONE;
     }
     const char *verb = poptGetArg(context);

@@ -71,7 +71,7 @@ skep_library(skep_cli
     syntax_rows.c
   LINK skep_image skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     skep_manifest_load PkgConfig::jansson)
-skep_program(skep SOURCES main.c LINK skep_cli)
+skep_program(skep SOURCES main.c LINK skep_cli skep_build_stamp)
 
 # Man pages, and what shells complete its words by, come from the program's own tables of verbs and options.
 include(GNUInstallDirs)

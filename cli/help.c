@@ -1,5 +1,6 @@
 /* What skep prints about itself: help from the command table, and the version. */
 #include "cli/syntax.h"
+#include "common/build_version.h"
 
 #include <string.h>
 
@@ -106,6 +107,7 @@ void help_command(FILE *to, const struct verb_row *v)
 
 int verb_version(struct cli *cli)
 {
-    struct pair version = {.key = "version", .value = SKEP_VERSION};
-    return output_done(cli, &version, 1, "skep " SKEP_VERSION);
+    struct pair fields[] = {{.key = "version", .value = SKEP_VERSION},
+                            {.key = "build", .value = build_version}};
+    return output_done(cli, fields, 2, "skep %s", build_version);
 }

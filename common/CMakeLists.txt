@@ -3,6 +3,8 @@ skep_library(skep_common
   SOURCES
     arena.c
     buffer.c
+    build_stamp.c
+    build_version.c
     check.c
     clock.c
     dates.c

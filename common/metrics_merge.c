@@ -43,17 +43,12 @@ static const struct {
     const char *begin;
     bool agent, scheduler;
 } owners[] = {
-    {"skep_agent_", true, false},
-    {"skep_node_", true, false},
-    {"skep_gpu_", true, false},
-    {"skep_link_dialled_", true, false},
-    {"skep_link_frames_", true, false},
-    {"skep_link_accepted_", false, true},
-    {"skep_link_refused_", false, true},
-    {"skep_link_", true, true},
-    {"skep_metrics_", true, true},
-    {"skep_certificate_", true, true},
-    {"", false, true},
+    {"skep_agent_", true, false},        {"skep_node_", true, false},
+    {"skep_gpu_", true, false},          {"skep_link_dialled_", true, false},
+    {"skep_link_frames_", true, false},  {"skep_link_accepted_", false, true},
+    {"skep_link_refused_", false, true}, {"skep_link_", true, true},
+    {"skep_metrics_", true, true},       {"skep_certificate_", true, true},
+    {"skep_build_info", true, true},     {"", false, true},
 };
 
 static bool may_tell(bool agent, const char *name)

@@ -1,5 +1,7 @@
 #include "proto/version.h"
 
+#include "common/build_version.h"
+
 #include <stdio.h>
 
 void version_text(struct version_range r, char out[VERSION_TEXT_BYTES])
@@ -26,8 +28,8 @@ struct status version_check(const char *own, const char *peer, const struct hell
     return status_fail(msg, STATUS_UNSUPPORTED,
                        "upgrade %.80s first: %.80s speaks protocol %s (Skep %.20s), %.80s %s (Skep "
                        "%.20s), and they have none in common",
-                       theirs.max < version_own.min ? peer : own, own, we, SKEP_VERSION, peer, they,
-                       hello->build);
+                       theirs.max < version_own.min ? peer : own, own, we, build_version, peer,
+                       they, hello->build);
 }
 
 struct status version_check_member(uint32_t cluster_version, const char *peer,

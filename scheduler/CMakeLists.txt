@@ -9,4 +9,5 @@ add_subdirectory(web)
 
 skep_program(skep-scheduler
   SOURCES join_scheduler.c main.c recover_scheduler.c
-  LINK scheduler_server scheduler_replica skep_join skep_seal skep_config skep_common PkgConfig::popt PkgConfig::libuv PkgConfig::openssl)
+  LINK scheduler_server scheduler_replica skep_join skep_seal skep_config skep_common skep_build_stamp
+    PkgConfig::popt PkgConfig::libuv PkgConfig::openssl)

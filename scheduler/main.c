@@ -1,6 +1,7 @@
 /* skep-scheduler: reads its configuration, opens the server and runs the loop until SIGTERM or
  * SIGINT. Its exit code is 0 after an orderly stop, 1 after a failure to start or a fatal error, 2
  * for wrong usage. */
+#include "common/build_version.h"
 #include "common/config/config.h"
 #include "common/descriptors.h"
 #include "common/log.h"
@@ -78,7 +79,7 @@ static int run(const struct scheduler_config *config)
     }
     LOG_INFO("started", LOG_STR("id", config->id.text), LOG_STR("cluster", config->cluster.text),
              LOG_STR("advertise", config->advertise), LOG_UINT("port", server_port(d.server)),
-             LOG_STR("version", SKEP_VERSION));
+             LOG_STR("version", build_version));
     (void)uv_run(&loop, UV_RUN_DEFAULT);
     (void)uv_loop_close(&loop);
     return EXIT_SUCCESS;
@@ -168,7 +169,7 @@ static int main_run(const struct options *o)
 static int dispatch(poptContext context, const struct options *o)
 {
     if (o->version != 0) {
-        (void)puts("skep-scheduler " SKEP_VERSION);
+        (void)printf("skep-scheduler %s\n", build_version);
         return EXIT_SUCCESS;
     }
     const char *verb = poptGetArg(context);

@@ -1,5 +1,6 @@
 #include "agent/exchange/agent_link.h"
 
+#include "common/build_version.h"
 #include "common/net/link.h"
 #include "common/store/chunks.h"
 #include "proto/codec.h"
@@ -25,7 +26,7 @@ bool agent_link_greet(struct link *l, struct buffer *encode)
         .type = MESSAGE_HELLO,
         .hello = {.version_min = version_own.min,
                   .version_max = version_own.max,
-                  .build = SKEP_VERSION},
+                  .build = build_version},
     };
     return agent_link_send(l, &m, encode);
 }

@@ -1,5 +1,6 @@
 #include "agent/link/uplink.h"
 
+#include "common/build_version.h"
 #include "common/check.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -252,7 +253,7 @@ static void on_open(void *data, struct link *l)
         .type = MESSAGE_HELLO,
         .hello = {.version_min = version_own.min,
                   .version_max = version_own.max,
-                  .build = SKEP_VERSION,
+                  .build = build_version,
                   .boot = u->boot,
                   .term = u->term},
     };

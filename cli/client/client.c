@@ -3,6 +3,7 @@
  * Connection lost: send again when that does no harm, UNKNOWN otherwise. */
 #include "cli/client/client_internal.h"
 
+#include "common/build_version.h"
 #include "common/check.h"
 #include "common/hash.h"
 #include "common/mem.h"
@@ -318,7 +319,7 @@ static void on_open(void *data, struct link *l)
     const struct message hello = {.type = MESSAGE_HELLO,
                                   .hello = {.version_min = version_own.min,
                                             .version_max = version_own.max,
-                                            .build = SKEP_VERSION}};
+                                            .build = build_version}};
     if (!status_is_ok(client_send_to(c, s, &hello))) {
         link_close(l, false, "cannot send");
     }

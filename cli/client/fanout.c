@@ -1,5 +1,6 @@
 #include "cli/client/fanout.h"
 
+#include "common/build_version.h"
 #include "common/check.h"
 #include "common/net/link.h"
 #include "proto/codec.h"
@@ -77,7 +78,7 @@ static void on_open(void *data, struct link *l)
     send_message(l, &(struct message){.type = MESSAGE_HELLO,
                                       .hello = {.version_min = version_own.min,
                                                 .version_max = version_own.max,
-                                                .build = SKEP_VERSION}});
+                                                .build = build_version}});
 }
 
 static void on_message(void *data, struct link *l, struct bytes payload)

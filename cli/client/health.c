@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { EXTRA_FIELDS = 3 };
+enum { EXTRA_FIELDS = 4 };
 
 const char *health_name(enum health_state state)
 {
@@ -127,6 +127,9 @@ static void make_rows(struct health *h, const struct fanout_scheduler *view)
                 set(to, own[k], p->value, p->value_kind);
             }
         }
+        const struct record *best = said != NULL ? said : from;
+        /* An older scheduler has only the field skep. */
+        set(to, "build", value(best, field(best, "build") != NULL ? "build" : "skep"), 0);
         set(to, "answered", said != NULL ? "true" : "false", 2);
     }
 }

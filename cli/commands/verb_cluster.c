@@ -75,6 +75,16 @@ static void print_encryption(const struct record *r)
     }
 }
 
+static void print_web(const struct record *r)
+{
+    const char *builds = record_value(r, "web_builds");
+    if (builds[0] != '\0') {
+        (void)fputs("skep-web: ", stdout);
+        output_text(stdout, builds);
+        (void)putchar('\n');
+    }
+}
+
 static void print_hold(const struct record *r)
 {
     const char *why = record_value(r, "work_hold");
@@ -140,11 +150,13 @@ static int print_status(struct cli *cli, const struct health *h)
                                           "term",
                                           "commit=commit_index",
                                           "applied=applied_index",
+                                          "build",
                                           NULL};
     int code = output_records(stdout, cli->json, &h->rows, columns);
     if (!cli->json && h->rows.rows_count > 0) {
         print_version(&h->rows.rows[0]);
         print_ids(&h->rows);
+        print_web(&h->rows.rows[0]);
         print_access(&h->rows.rows[0]);
         print_encryption(&h->rows.rows[0]);
         print_hold(&h->rows.rows[0]);

@@ -1,5 +1,6 @@
 #include "common/join/join.h"
 
+#include "common/build_version.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
@@ -222,7 +223,7 @@ static void on_open(void *data, struct link *l)
                 .type = MESSAGE_HELLO,
                 .hello = {.version_min = version_own.min,
                           .version_max = version_own.max,
-                          .build = SKEP_VERSION},
+                          .build = build_version},
             };
             (void)send_message(l, &m);
             return;

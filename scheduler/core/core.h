@@ -141,6 +141,8 @@ void core_peer_open(struct core *c, struct core_time now, uint64_t peer,
 /* What the agent behind the peer said in its hello: functions that need more (proto/need.h) are not
  * placed there. Without it, all are. */
 void core_agent_speaks(struct core *c, uint64_t peer, uint32_t version_max);
+/* The build that the agent's hello names. */
+void core_agent_build(struct core *c, uint64_t peer, const char *build);
 void core_peer_close(struct core *c, struct core_time now, uint64_t peer);
 /* What this scheduler knows of a member of the cluster, by its hello. */
 struct core_member {

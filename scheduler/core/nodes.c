@@ -209,6 +209,14 @@ void core_agent_speaks(struct core *c, uint64_t peer, uint32_t version_max)
     }
 }
 
+void core_agent_build(struct core *c, uint64_t peer, const char *build)
+{
+    struct node *n = node_of_peer(c, peer);
+    if (n != NULL) {
+        build_version_copy(n->build, build);
+    }
+}
+
 void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer)
 {
     struct node *n = node_of_peer(c, peer);

@@ -2,6 +2,7 @@
 #ifndef SCHEDULER_CORE_NODES_H
 #define SCHEDULER_CORE_NODES_H
 
+#include "common/build_version.h"
 #include "common/wall.h"
 #include "scheduler/core/claims.h"
 #include "scheduler/core/drain.h"
@@ -22,9 +23,10 @@ struct node {
     uint64_t peer;   /* 0: not connected */
     bool registered; /* has reported under this term */
     bool lost;
-    bool agent_stops;    /* its agent has announced its exit */
-    bool answers_former; /* as in node_register */
-    uint32_t reads;      /* the highest version that its agent speaks; 0: not known */
+    bool agent_stops;                /* its agent has announced its exit */
+    bool answers_former;             /* as in node_register */
+    uint32_t reads;                  /* the highest version that its agent speaks; 0: not known */
+    char build[BUILD_VERSION_BYTES]; /* of its last agent; empty: not known */
     uint64_t boot;
     uint64_t seen_us;     /* when its lease began */
     bool admitted;        /* the catalog has it */

@@ -14,20 +14,21 @@
 #ifndef SCHEDULER_CORE_UPGRADE_H
 #define SCHEDULER_CORE_UPGRADE_H
 
+#include "common/build_version.h"
 #include "common/ids.h"
 #include "common/status.h"
 #include "proto/message.h"
 
 #include <stdint.h>
 
-enum { UPGRADE_MEMBERS_MAX = 16, UPGRADE_BUILD_BYTES = 32 };
+enum { UPGRADE_MEMBERS_MAX = 16 };
 
 struct core;
 struct core_time;
 
 struct upgrade_member {
     char name[NAME_BYTES_MAX + 1];
-    char build[UPGRADE_BUILD_BYTES];
+    char build[BUILD_VERSION_BYTES];
     uint32_t reads; /* up to this version; 0: not heard since this scheduler started */
     bool connected;
 };

@@ -27,6 +27,7 @@ static void hold(struct server *s, struct session *p)
     p->agent.standby = false;
     core_peer_open(s->core, server_now(s), p->handle, &p->who);
     core_agent_speaks(s->core, p->handle, p->speaks.max);
+    core_agent_build(s->core, p->handle, p->build);
 }
 
 static void stand_by(struct server *s, struct session *p, const struct session *holder)

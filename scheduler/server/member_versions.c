@@ -77,7 +77,8 @@ void versions_tell(struct server *s)
     size_t count = replica_members(s->replica, members);
     for (size_t i = 0; i < count; i++) {
         if (members[i].id == member_id_of(s->config->id.text)) {
-            told[i] = (struct core_member){s->config->id.text, SKEP_VERSION, version_own.max, true};
+            told[i] =
+                (struct core_member){s->config->id.text, build_version, version_own.max, true};
             continue;
         }
         const char *name = members_name(s, members[i].id);

@@ -21,18 +21,19 @@ static void protocol_text(const struct version_range *r, char out[VERSION_TEXT_B
     }
 }
 
-enum { ROW_FIELDS = 19 };
+enum { ROW_FIELDS = 21, WEB_BUILDS_BYTES = 2048 };
 
 /* What all rows have in common, as text. */
 struct shared {
     char term[24], version[24], possible[24];
     struct core_upgrade upgrade;
     const char *hold;
+    char web_builds[WEB_BUILDS_BYTES];
 };
 
 struct row {
     struct pair fields[ROW_FIELDS];
-    char protocol[VERSION_TEXT_BYTES];
+    char protocol[VERSION_TEXT_BYTES], release[BUILD_VERSION_BYTES];
     char commit[24], applied[24];
     char cluster_id[ID_STRING_BYTES];
 };
@@ -87,6 +88,8 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
     protocol_text(self ? &version_own : to == NULL ? NULL : &to->speaks, out->protocol);
     progress_put(s, m->id, out);
     const char *log = log_put(s, m->id, out);
+    const char *build = self ? build_version : to == NULL ? "" : to->build;
+    build_version_release(out->release, build);
     const struct pair fields[ROW_FIELDS] = {
         {"name", members_name(s, m->id), 0},
         {"address", m->address, 0},
@@ -96,11 +99,9 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"term", all->term, 1},
         {"commit_index", out->commit, 1},
         {"applied_index", out->applied, 1},
-        {"skep",
-         self         ? SKEP_VERSION
-         : to == NULL ? ""
-                      : to->build,
-         0},
+        {"skep", out->release, 0},
+        {"build", build, 0},
+        {"web_builds", all->web_builds, 0},
         {"protocol", out->protocol, 0},
         {"cluster_version", all->version, 1},
         {"cluster_version_possible", all->possible, 1},
@@ -112,6 +113,23 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"log", log, 0},
         {"answered", truth(self), 2}};
     memcpy(out->fields, fields, sizeof fields);
+}
+
+/* Lists each skep-web that is connected to this scheduler, as "NAME=BUILD,NAME=BUILD". */
+static void web_builds_put(const struct server *s, char out[WEB_BUILDS_BYTES])
+{
+    size_t used = 0;
+    for (const struct session *p = s->sessions; p != NULL; p = p->hh.next) {
+        if (!p->hello || p->who.role != ROLE_WEB) {
+            continue;
+        }
+        char entry[NAME_BYTES_MAX + BUILD_VERSION_BYTES + 2];
+        size_t size = (size_t)snprintf(entry, sizeof entry, "%s=%s", p->who.name.text, p->build);
+        if (used + size + 1 < WEB_BUILDS_BYTES) {
+            used += (size_t)snprintf(out + used, WEB_BUILDS_BYTES - used, "%s%s",
+                                     used == 0 ? "" : ",", entry);
+        }
+    }
 }
 
 void members_status(struct server *s, struct session *from, const struct message *m)
@@ -128,6 +146,7 @@ void members_status(struct server *s, struct session *from, const struct message
         return;
     }
     core_upgrade(s->core, server_now(s), &all.upgrade);
+    web_builds_put(s, all.web_builds);
     (void)snprintf(all.term, sizeof all.term, "%" PRIu64, replica_status(s->replica).term);
     (void)snprintf(all.version, sizeof all.version, "%u", all.upgrade.version);
     (void)snprintf(all.possible, sizeof all.possible, "%u", all.upgrade.possible);

@@ -3,6 +3,7 @@
 #ifndef SCHEDULER_SERVER_SERVER_INTERNAL_H
 #define SCHEDULER_SERVER_SERVER_INTERNAL_H
 
+#include "common/build_version.h"
 #include "common/config/config.h"
 #include "common/digests.h"
 #include "common/hash.h"
@@ -67,7 +68,7 @@ struct session {
     struct outbound *outbound; /* when this scheduler dialled it */
     bool hello;
     struct version_range speaks;                /* the versions of its hello */
-    char build[32];                             /* and its version of Skep */
+    char build[BUILD_VERSION_BYTES];            /* and its version of Skep */
     char address[CONFIG_ADDRESS_BYTES_MAX + 1]; /* where a scheduler says that it is reached */
     int64_t renewed_until_s; /* the end of the certificate that was signed for it here */
     uint64_t told_index;     /* a scheduler: the last outside_index that it was told here */
@@ -99,7 +100,7 @@ struct outbound {
 /* What a scheduler, member or not, said of itself in its last hello. */
 struct heard {
     char name[NAME_BYTES_MAX + 1]; /* empty: free */
-    char build[32];
+    char build[BUILD_VERSION_BYTES];
     struct version_range speaks;
 };
 

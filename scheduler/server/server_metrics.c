@@ -1,4 +1,5 @@
 /* What a scheduler counts, for Prometheus: callbacks that read the counters where they are kept. */
+#include "common/build_version.h"
 #include "common/log.h"
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/server/audit_files.h"
@@ -309,6 +310,9 @@ static void access_open(struct server *s)
 struct status server_metrics_open(struct server *s, struct errmsg *msg)
 {
     static const struct metric_def leader = {"skep_raft_leader", "1 on the leader.", 1, NULL, 0};
+    static const struct metric_def build = {
+        "skep_build_info", "Always 1; the label names the daemon's build." /* by version */, 1,
+        NULL, 0};
     struct status status = metrics_open(&s->metrics, 0);
     s->own_metrics = status_is_ok(status) ? mem_zalloc(1, sizeof *s->own_metrics) : NULL;
     if (s->own_metrics == NULL) {
@@ -326,6 +330,7 @@ struct status server_metrics_open(struct server *s, struct errmsg *msg)
         }
     }
     access_open(s);
+    gauge_set(metrics_gauge(s->metrics, &build, METRIC_LABELS({"version", build_version})), 1);
     metrics_gauge_callback(s->metrics, &leader, METRIC_NO_LABELS, read_leader, s);
     return status_ok();
 }

@@ -3,6 +3,7 @@
  * role may send -> the link closes -> everybody forgets the session. Failures: no common version,
  * or a message before hello, or one the role may not send: an answer that says so, then the link is
  * closed. */
+#include "common/build_version.h"
 #include "common/config/config.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -90,7 +91,7 @@ void session_hello(struct server *s, struct session *p, uint64_t outside_index, 
     const struct message m = {.type = MESSAGE_HELLO,
                               .hello = {.version_min = version_own.min,
                                         .version_max = version_own.max,
-                                        .build = SKEP_VERSION,
+                                        .build = build_version,
                                         .address = s->config->advertise,
                                         .outside_index = outside_index,
                                         .keys = keys,
@@ -144,7 +145,7 @@ static void take_hello(struct server *s, struct session *p, const struct message
     (void)snprintf(own, sizeof own, "scheduler %s", s->own.name.text);
     (void)snprintf(peer, sizeof peer, "%s %s", role_name(who->role), who->name.text);
     p->speaks = (struct version_range){.min = m->hello.version_min, .max = m->hello.version_max};
-    (void)snprintf(p->build, sizeof p->build, "%s", m->hello.build);
+    build_version_copy(p->build, m->hello.build);
     if (who->role == ROLE_SCHEDULER && status_is_ok(address_check(m->hello.address, 1, NULL))) {
         (void)snprintf(p->address, sizeof p->address, "%s", m->hello.address);
     }

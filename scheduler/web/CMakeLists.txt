@@ -29,5 +29,5 @@ skep_program(skep-web
     shapes.c
     web.c
     ${CMAKE_CURRENT_BINARY_DIR}/page_files.c
-  LINK scheduler_web_upstream scheduler_web_json skep_http skep_join skep_manifest skep_net skep_pki skep_proto skep_config skep_common
+  LINK skep_build_stamp scheduler_web_upstream scheduler_web_json skep_http skep_join skep_manifest skep_net skep_pki skep_proto skep_config skep_common
     PkgConfig::popt PkgConfig::libuv PkgConfig::openssl)

@@ -1,5 +1,6 @@
 /* skep-web: the HTTPS API and the dashboard. Its exit code is 0 after an orderly stop, 1 after a
  * failure, 2 for wrong usage. */
+#include "common/build_version.h"
 #include "common/descriptors.h"
 #include "common/folders.h"
 #include "common/join/join_config.h"
@@ -59,7 +60,7 @@ static struct status on_listening(void *data, uint16_t port, struct errmsg *msg)
     TRY(folders_make(c->data, msg));
     TRY(pki_write(path, false, text, msg));
     LOG_INFO("started", LOG_STR("name", c->name.text), LOG_STR("cluster", c->cluster.text),
-             LOG_UINT("port", port), LOG_STR("version", SKEP_VERSION));
+             LOG_UINT("port", port), LOG_STR("version", build_version));
     return status_ok();
 }
 
@@ -157,7 +158,7 @@ static int main_join(const struct options *o)
 static int dispatch(poptContext context, const struct options *o)
 {
     if (o->version != 0) {
-        (void)puts("skep-web " SKEP_VERSION);
+        (void)printf("skep-web %s\n", build_version);
         return EXIT_SUCCESS;
     }
     const char *verb = poptGetArg(context);

@@ -1,5 +1,6 @@
 /* What skep-web answers by itself: its health, the API's description, the page, and its own metrics
  * behind the cluster's. */
+#include "common/build_version.h"
 #include "common/metrics.h"
 #include "scheduler/web/openapi.h"
 #include "scheduler/web/page_files.h"
@@ -129,39 +130,56 @@ static struct status own_metrics_print(const struct front *f, struct buffer *out
     return status_ok();
 }
 
-/* Appends the cluster's metrics with this gateway's certificates among the other daemons': the
- * series of a metric must follow each other. */
-static struct status cluster_metrics_print(const struct front *f, struct bytes text,
-                                           struct buffer *out)
+/* Appends `text` with `series` among the other daemons' series of the gauge: the series of a metric
+ * must follow each other. */
+static struct status series_insert(struct bytes text, const struct metric_def *gauge,
+                                   const char *series, struct buffer *out)
 {
-    static const struct own_metric expiry = {
-        "skep_certificate_expiry_time_seconds",
-        "Unix time a certificate expires." /* by certificate (cluster, http) */,
-        "gauge",
-        NULL,
-        NULL,
-        NULL,
-        0};
-    if (f->own_token != NULL) {
-        return buffer_append(out, text.data, text.size);
-    }
     char type[128];
-    size_t size = (size_t)snprintf(type, sizeof type, "\n# TYPE %s %s\n", expiry.name, expiry.type);
+    size_t size = (size_t)snprintf(type, sizeof type, "\n# TYPE %s gauge\n", gauge->name);
     const uint8_t *found = text.size > 0 ? memmem(text.data, text.size, type, size) : NULL;
     size_t before = found != NULL ? (size_t)(found - text.data) + size : text.size;
     TRY(buffer_append(out, text.data, before));
     if (found == NULL) {
-        TRY(buffer_printf(out, "# HELP %s %s%s", expiry.name, expiry.help, type));
+        TRY(buffer_printf(out, "# HELP %s %s%s", gauge->name, gauge->help, type));
+    }
+    TRY(buffer_printf(out, "%s", series));
+    return found != NULL ? buffer_append(out, found + size, text.size - before) : status_ok();
+}
+
+/* Appends the cluster's metrics with this gateway's certificates and build. */
+static struct status cluster_metrics_print(const struct front *f, struct bytes text,
+                                           struct buffer *out)
+{
+    static const struct metric_def expiry = {
+        "skep_certificate_expiry_time_seconds",
+        "Unix time a certificate expires." /* by certificate (cluster, http) */, 1, NULL, 0};
+    static const struct metric_def build = {
+        "skep_build_info", "Always 1; the label names the daemon's build." /* by version */, 1,
+        NULL, 0};
+    if (f->own_token != NULL) {
+        return buffer_append(out, text.data, text.size);
     }
     const struct {
         const char *label;
         int64_t s;
     } ends[] = {{"cluster", f->identity->not_after_s}, {"http", f->http_expiry_s}};
+    char series[2 * (NAME_BYTES_MAX + 128)] = "";
     for (size_t i = 0; i < sizeof ends / sizeof ends[0] && ends[i].s != 0; i++) {
-        TRY(buffer_printf(out, "%s{daemon=\"%s\",certificate=\"%s\"} %" PRId64 "\n", expiry.name,
-                          f->name, ends[i].label, ends[i].s));
+        size_t used = strlen(series);
+        (void)snprintf(series + used, sizeof series - used,
+                       "%s{daemon=\"%s\",certificate=\"%s\"} %" PRId64 "\n", expiry.name, f->name,
+                       ends[i].label, ends[i].s);
     }
-    return found != NULL ? buffer_append(out, found + size, text.size - before) : status_ok();
+    struct buffer with_expiry = {0};
+    struct status s = series_insert(text, &expiry, series, &with_expiry);
+    (void)snprintf(series, sizeof series, "%s{daemon=\"%s\",version=\"%s\"} 1\n", build.name,
+                   f->name, build_version);
+    if (status_is_ok(s)) {
+        s = series_insert(bytes_of(with_expiry.data, with_expiry.size), &build, series, out);
+    }
+    buffer_close(&with_expiry);
+    return s;
 }
 
 static void on_metrics(struct upstream_request *e, const struct message *m)

@@ -63,7 +63,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         .lists = {{"errors", SHAPE_OUTCOME_ERROR}}},
 
     [SHAPE_NODE] = {.name = "Node", .states = "joining ready cordoned draining suspect lost",
-        TEXTS = "name state reason gpu_model",
+        TEXTS = "name state reason gpu_model build?",
         NUMBERS = "instances cpu_millis cpu_reserved_millis cpu_used_millis memory_bytes "
                   "memory_reserved_bytes memory_used_bytes instances_left instances_forced "
                   "gpu_count",
@@ -83,7 +83,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "node isolation checks failed why node_state",
         NUMBERS = "held breached not_applicable not_run time_ms round interval_ms"},
     [SHAPE_SCHEDULER] = {.name = "Scheduler",
-        TEXTS = "name address role skep protocol cluster_version_why work_hold access_mode? "
+        TEXTS = "name address role skep build? web_builds? protocol cluster_version_why "
+                "work_hold access_mode? "
             "cluster_id? log?",
         NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible",
         BOOLS = "leader connected answered encrypted?"},

@@ -1,5 +1,6 @@
 #include "scheduler/web/upstream.h"
 
+#include "common/build_version.h"
 #include "common/check.h"
 #include "common/config/config.h"
 #include "common/log.h"
@@ -521,7 +522,7 @@ static void on_open(void *data, struct link *l)
     const struct message m = {.type = MESSAGE_HELLO,
                               .hello = {.version_min = version_own.min,
                                         .version_max = version_own.max,
-                                        .build = SKEP_VERSION}};
+                                        .build = build_version}};
     if (!send_now(u, l, NULL, &m)) {
         link_close(l, false, "cannot send");
     }

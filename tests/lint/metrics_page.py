@@ -52,7 +52,7 @@ DAEMONS = [
         Table("Payloads", "payloads"),
         Table("Backups", "backup"),
         Table("Security", "access|audit|isolation|retention|certificate"),
-        Table("Cluster and Raft", "cluster|raft|daemon|link|messages"),
+        Table("Cluster and Raft", "build|cluster|raft|daemon|link|messages"),
     ]),
     Daemon("Agents", ["agent/agent_metrics.c", "agent/gpu/gpu_metrics.c"], [
         Table("Egress", "agent_egress"),
@@ -60,10 +60,10 @@ DAEMONS = [
         Table("Results", "agent_results"),
         Table("Connections", "link|certificate|agent_(fenced|messages|term|lease|schedulers)"),
         Table("Instances and attempts", "agent"),
-        Table("Hosts", "node"),
+        Table("Hosts", "node|build"),
         Table("GPUs", "gpu", "All but the last two have the label `gpu`."),
     ]),
-    Daemon("skep-web", ["scheduler/web/serve_own.c"], [Table("", "web|certificate")]),
+    Daemon("skep-web", ["scheduler/web/serve_own.c"], [Table("", "web|certificate|build")]),
 ]
 
 

@@ -69,6 +69,7 @@ static void node_row(const struct core *c, struct table *t, const struct catalog
     put_bool(t, "drained", draining && drain_is_over(n));
     put_number(t, "instances_left", draining ? n->instances_count : 0);
     put_number(t, "instances_forced", draining ? n->drain.forced : 0);
+    put(t, "build", VALUE_TEXT, n == NULL ? "" : n->build);
 }
 
 struct status ask_nodes(const struct core *c, const struct query *q, struct table *t,

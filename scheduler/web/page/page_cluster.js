@@ -19,7 +19,7 @@ function schedulersCard(members) {
     { title: "State", cell: state },
     { title: "Role", cell: (m) => m.role },
     { title: "Address", class: "wide", cell: (m) => h("span.mono", m.address) },
-    { title: "Skep", class: "wide", cell: (m) => m.skep || format.NOTHING },
+    { title: "Build", class: "wide", cell: (m) => m.build || m.skep || format.NOTHING },
     { title: "Entries behind", class: "number", cell: (m) => format.count(newest - m.commit_index) },
   ], members.toSorted((a, b) => a.name.localeCompare(b.name)), (m) => m.name));
 }
@@ -64,6 +64,7 @@ export function cluster({ needs }) {
           ["Term", any.term],
           ["Entries", format.count(Math.max(...topic.rows.map((m) => m.commit_index)))],
           ["Cluster version", any.cluster_version],
+          ["skep-web", any.web_builds?.replaceAll("=", " ").replaceAll(",", ", ")],
           ["Upgrade", any.cluster_version_why],
           ["Access mode", any.access_mode],
           ["Encryption", any.encrypted === undefined ? "" : any.encrypted ? "on" : "off"],

@@ -97,6 +97,7 @@ export function oneNode({ name, needs }) {
         parts.card("Machine", null, parts.facts([
           ["In use", `${format.number(n.cpu_used_millis / 1000)} CPUs, ${format.bytes(n.memory_used_bytes)}`],
           ["Free disk", n.disk_free_bytes > 0 && format.bytes(n.disk_free_bytes)],
+          ["Build", n.build],
           ["Labels", n.labels],
           ["Isolation layers", n.walls],
           ["Checks", isolationText(rounds().get(n.name))],

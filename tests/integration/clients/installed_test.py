@@ -83,7 +83,7 @@ class Installed(ClusterCase):
             shutil.copy(ROOT / name, cls.checkout)
         for args in (["init"], ["add", "."], ["-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "-m", "clients"]):
             cls.succeeds(["git", *args], cls.checkout)
-        cls.version = cls.cluster.skep("--version").stdout.decode().split()[1]
+        cls.version = cls.cluster.skep("--version").stdout.decode().split()[1].partition("+")[0]
 
     @classmethod
     def succeeds(cls, args: list[str], folder: pathlib.Path, **more: str) -> str:

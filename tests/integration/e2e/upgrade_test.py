@@ -230,7 +230,7 @@ class FromTheVersionBefore(Rolling):
             cluster.transfer(others[0])
             upgraded = cluster.context("upgraded", os.path.join(cluster.data, "user"), (others[0],))
             self.assertEqual(wait_for(lambda: self.version(upgraded), "the version"), (1, LATEST))
-            older = rf"upgrade scheduler ({leader}|{others[1]}) \(Skep [\d.]+\), upgrade scheduler ({leader}|{others[1]}) \(Skep [\d.]+\)"
+            older = rf"upgrade scheduler ({leader}|{others[1]}) \(Skep \d\S+\), upgrade scheduler ({leader}|{others[1]}) \(Skep \d\S+\)"
             self.refused(FAILED, "cluster", "finalize", says=rf"the cluster keeps version 1: {older} first")
             self.assertRegex(self.skep_of(BIN, "cluster", "status", env=upgraded).decode(),
                              rf"cluster version 1, {LATEST} is possible: {older}, then run `skep cluster finalize`")
@@ -358,7 +358,7 @@ class ToTheNextVersion(Rolling):
             cluster.transfer(others[0])
             needs = rf"env\.MADE_UP needs cluster version {LATEST + 1}, this cluster has {LATEST}: "
             self.refused(USAGE, "deploy", self.made_up(),
-                         says=rf"{needs}upgrade scheduler {leader} \(Skep [\d.]+\), then run `skep cluster finalize`")
+                         says=rf"{needs}upgrade scheduler {leader} \(Skep \d\S+\), then run `skep cluster finalize`")
             self.replace_scheduler(leader, NEXT)
             self.refused(USAGE, "deploy", self.made_up(), says=rf"{needs}run `skep cluster finalize`")
             # The version rises by itself once all members have read more for a while.
@@ -396,7 +396,7 @@ class ToTheNextVersion(Rolling):
 
         refused = join(BEFORE)
         self.assertNotEqual(refused.returncode, DONE)
-        says = r"upgrade scheduler s7 first: it speaks protocol version 1 \(Skep [\d.]+\), and the cluster has version \d"
+        says = r"upgrade scheduler s7 first: it speaks protocol version 1 \(Skep \d\S+\), and the cluster has version \d"
         self.assertRegex(refused.stderr.decode(), says)
         joined = join(NEXT)
         self.assertEqual(joined.returncode, DONE, joined.stderr)
