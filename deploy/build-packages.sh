@@ -1,23 +1,50 @@
 #!/usr/bin/env bash
 # Makes the Debian packages skep, skep-scheduler, skep-agent and libskep-runner-dev. Those made on Debian 12 install on 12 and 13.
 #
-#     deploy/build-packages.sh [DIR]            installs what is needed, builds, and puts them into DIR (build/packages)
-#     deploy/build-packages.sh --no-build [DIR] packs build/release as it is
+#     deploy/build-packages.sh [OPTION...] [DIR]
+#
+# Installs what is needed, builds, and makes DIR (build/packages) a signed apt repository of the packages.
+#
+#     --no-build         packs build/release as it is
+#     --from BUILD_DIR   packs another build directory as it is
+#     --version VERSION  gives the packages and their programs this version, for example to tell uncommitted changes apart
+#     --key FILE         the secret signing key; see deploy/apt-repository.sh
 #
 # DEBFULLNAME and DEBEMAIL name the packages' maintainer. Only missing tools need root, and sudo is asked for them.
 set -euo pipefail
 umask 022
 
-build=true
-if [ "${1:-}" = --no-build ]; then
-    build=false
-    shift
-fi
-if [ "$#" -gt 1 ] || [[ "${1:-}" == -* ]]; then
-    echo "usage: deploy/build-packages.sh [--no-build] [DIR]" >&2
+fail() {
+    echo "build-packages: $*" >&2
+    exit 1
+}
+
+usage() {
+    echo "usage: deploy/build-packages.sh [--no-build | --from BUILD_DIR] [--version VERSION] [--key FILE] [DIR]" >&2
     exit 2
-fi
+}
+
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+build=true
+from=$root/build/release
+version=
+key=
+while [[ "${1:-}" == -* ]]; do
+    [ "$1" = --no-build ] || [ -n "${2:-}" ] || usage
+    case "$1" in
+    --no-build) build=false ;;
+    --from) build=false from=$(realpath -m "$2") && shift ;;
+    --version) version=$2 && shift ;;
+    --key) key=$(realpath -m "$2") && shift ;;
+    *) usage ;;
+    esac
+    shift
+done
+[ "$#" -le 1 ] || usage
+# The length is limited by BUILD_VERSION_BYTES.
+[[ -z "$version" || "$version" =~ ^[0-9][A-Za-z0-9.+~]{0,46}$ ]] ||
+    fail "--version $version: use a digit, then at most 46 letters, digits and the characters .+~"
+[ -z "$key" ] || [ -r "$key" ] || fail "--key: cannot read $key"
 out=$(realpath -m "${1:-$root/build/packages}")
 cd "$root"
 
@@ -25,19 +52,20 @@ if $build; then
     deploy/install-deps.sh --packages
     cmake --preset release
     cmake --build --preset release --target {agent,cli,common,deploy,proto,scheduler,simulations}/all
-elif [ ! -x build/release/bin/skep ]; then
-    echo "build-packages: $root/build/release has no programs: run this without --no-build" >&2
-    exit 1
 fi
 
-# The commit's time is part of the version, so that apt takes a later commit for an upgrade.
-version=$(sed -n 's/^CMAKE_PROJECT_VERSION:STATIC=//p' build/release/CMakeCache.txt)
-if [ -e .git ] && commit=$(git log -1 --format='%ct %h'); then
-    read -r seconds commit <<<"$commit"
-    version+=+$(date -u -d "@$seconds" +%Y%m%d.%H%M%S).$commit
-else
-    seconds=$(date +%s)
+# The packages take their version from the programs (common/build_version.h).
+built=
+for program in skep skep-scheduler skep-agent skep-web; do
+    [ -x "$from/bin/$program" ] || fail "$from has no $program: build it first"
+    read -r _ said < <("$from/bin/$program" --version)
+    [ "${built:=$said}" = "$said" ] || fail "$from has skep $built but $program $said: build all programs again"
+done
+seconds=$(date +%s)
+if [[ "$built" =~ \+([0-9]{8})\.(..)(..)(..)\. ]]; then
+    seconds=$(date -u -d "${BASH_REMATCH[1]} ${BASH_REMATCH[2]}:${BASH_REMATCH[3]}:${BASH_REMATCH[4]}" +%s)
 fi
+: "${version:=$built}"
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -56,15 +84,17 @@ skep ($version) unstable; urgency=medium
 
  -- $maintainer  $(date -u -R -d "@$seconds")
 END
+printf %s "$version" >debian/version
+truncate --size 48 debian/version
 
-if ! SKEP_BUILD=$root/build/release DEB_RULES_REQUIRES_ROOT=no debian/rules binary >"$work/log" 2>&1; then
+if ! SKEP_BUILD=$from DEB_RULES_REQUIRES_ROOT=no debian/rules binary >"$work/log" 2>&1; then
     tail -n 30 "$work/log" >&2
-    echo "build-packages: debhelper failed" >&2
-    exit 1
+    fail "debhelper failed"
 fi
 
 mkdir -p "$out"
 # Those of an earlier version would be matched by the same patterns.
 rm -f "$out"/{skep,skep-scheduler,skep-agent,libskep-runner-dev}_*.deb
 mv "$work"/*.deb "$out"
+"$root/deploy/apt-repository.sh" "$out" ${key:+"$key"}
 ls "$out"/*skep*_"$version"_*.deb

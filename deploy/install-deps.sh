@@ -100,7 +100,7 @@ build_packages=(
     python3 python3-pil openssl iproute2 erofs-utils
     "${raft_packages[@]}"
 )
-packaging_packages=(debhelper git)
+packaging_packages=(debhelper git apt-utils gpg gpg-agent)
 dev_packages=(
     "${packaging_packages[@]}"
     clang llvm libclang-rt-dev shellcheck flake8 procps ccache
@@ -111,7 +111,7 @@ dev_packages=(
     nghttp2-client python3-numpy busybox git sqlite3 zsh fish
     mypy python3-pip nodejs node-typescript
     chromium chromium-driver fonts-inter
-    qemu-system-x86 kmod e2fsprogs systemd debootstrap
+    qemu-system-x86 kmod e2fsprogs systemd debootstrap systemd-container openssh-client
     libpcre2-8-0 "libopentracing-c-wrapper0$t64" "${haproxy_libraries[@]}" # for the unpacked nginx and HAProxy
     "${release_dev_packages[@]}"
 )

@@ -38,7 +38,7 @@ after=
 case "${1:-}" in
 run)
     DESTDIR=$folder/root cmake --install build/release >/dev/null
-    deploy/build-packages.sh --no-build "$folder/root/packages" >/dev/null
+    XDG_STATE_HOME=$folder deploy/build-packages.sh --no-build "$folder/root/packages" >/dev/null
     cp tests/clean/packages.sh "$folder/root/packages"
     options=(--run)
     after='

@@ -29,7 +29,7 @@ USERS = (
     (r"tests/bench/", ("--dev", "--bench")),
     (r"(tests|simulations|\.ci)/|deploy/install-deps\.sh$", ("--dev",)),
     (r"docs/examples/(go|rust|node|java|chromium|libreoffice)/", ("--examples",)),
-    (r"deploy/(build-packages\.sh$|debian/)", ("--packages",)),
+    (r"deploy/((build-packages|apt-repository)\.sh$|debian/)", ("--packages",)),
     (r"deploy/|docs/", ()),
     (r"", ("--run", "--gvisor")),
 )
