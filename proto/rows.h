@@ -8,6 +8,8 @@
 #ifndef PROTO_ROWS_H
 #define PROTO_ROWS_H
 
+#include "proto/state_rows.h"
+
 /* clang-format takes these tables for expressions, and never settles on a layout. */
 /* clang-format off */
 
@@ -201,6 +203,18 @@
 #define FIELDS_scale_override(F, L, M) F(U32, bound) F(U32, value) F(U64, until_ms)
 /* A span of time, counted from the arrival of its message. */
 #define FIELDS_keep_window(F, L, M) F(U64, from_ms) F(U64, to_ms)
+
+/* What a machine of a pool offers. cpu_millis or memory_bytes 0: not known. gpu_memory_bytes: of
+ * each GPU. labels: those that its node claims. */
+#define FIELDS_machine_size(F, L, M)                                                               \
+    F(U32, cpu_millis) F(U64, memory_bytes) F(U32, gpu_count) F(STR, gpu_model)                    \
+    F(U64, gpu_memory_bytes) F(BOOL, gvisor) F(BOOL, no_images) F(BOOL, egress) L(pair, labels)
+/* A node pool, as its operator set it (scheduler/state/pools.h). managed: the leader sizes it,
+ * between min and max. spare_milli, boot_max_ms, idle_ms 0: the default. max_age_ms 0: no limit.
+ * options: for the provider. */
+#define FIELDS_pool_spec(F, L, M)                                                                  \
+    F(STR, name) F(BOOL, managed) F(U32, min) F(U32, max) F(U32, spare_milli) F(U64, boot_max_ms)  \
+    F(U64, idle_ms) F(U64, max_age_ms) M(machine_size, size) L(pair, labels) L(pair, options)
 
 /* Which bootstrap a scheduler's log comes from: proto/cluster_id.h. kind: enum cluster_id_kind.
  * recovered_ms: when `skep cluster recover` was last run on that log; 0: never. */
@@ -601,6 +615,16 @@
 #define FIELDS_command_node_remove(F, L, M) F(STR, name)
 /* A label with an empty value is removed; labels that are not listed stay. */
 #define FIELDS_command_node_label(F, L, M) F(STR, name) L(pair, labels)
+/* check_index: of the pool's last change; 0: the pool is new. */
+#define FIELDS_command_pool_put(F, L, M) M(pool_spec, spec) F(U64, check_index)
+/* change: enum pool_change of scheduler/state/pools.h. */
+#define FIELDS_command_pool_change(F, L, M) F(STR, name) F(U32, change)
+/* The size of a node whose machine was added with the pool's options of that generation. */
+#define FIELDS_command_pool_learn(F, L, M) F(STR, name) F(U64, generation) M(machine_size, size)
+/* Moves a machine to a state (enum machine_state), unless its record has had other than `moves`
+ * moves; 0: it has no record. id: the provider's. failed: the machine never joined. */
+#define FIELDS_command_machine_move(F, L, M)                                                       \
+    F(STR, name) F(STR, pool) F(U32, state) F(U64, moves) F(STR, id) F(STR, why) F(BOOL, failed)
 /* grant: ROLE@SCOPE, which the person who joins is given; empty: nothing. family: of the creator's
  * certificate. pool: the token is for the ordered machine `name`, or without a name for up to
  * `uses` new machines of that pool. */
@@ -718,104 +742,6 @@
     F(STR, name) F(STR, scope) F(DIGEST, hash) F(U64, for_ms) F(U64, overlap_ms)
 #define FIELDS_command_access_used(F, L, M) L(state_use, uses)
 
-/* ---- The state machine's snapshot ---- */
-/* Access (scheduler/state/access.h). */
-#define FIELDS_state_namespace(F, L, M) F(STR, name) F(U64, time_ms)
-#define FIELDS_state_role(F, L, M) F(STR, name) L(text, may)
-/* id: the index of the command that made it. until_ms 0: no end. */
-#define FIELDS_state_binding(F, L, M)                                                              \
-    F(U64, id)                                                                                     \
-    F(STR, user)                                                                                   \
-    F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(STR, reason) F(U64, time_ms)
-#define FIELDS_state_user(F, L, M)                                                                 \
-    F(STR, name) F(BOOL, emergency) F(BOOL, suspended) F(U64, seen_ms) F(U64, holder_ms)           \
-    F(U64, since_ms) F(STR, family) F(STR, invited_by) F(U64, emergency_ms)                        \
-    F(STR, emergency_reason)
-/* replaced: an older value of the token of that name, which is listed before it. */
-#define FIELDS_state_api_token(F, L, M)                                                            \
-    F(STR, name) F(DIGEST, hash) F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by)            \
-    F(U64, time_ms) F(U64, used_ms) F(STR, short_name) F(BOOL, delegated) F(BOOL, replaced)
-/* A user has made use of a permission. Without one: he was there. */
-#define FIELDS_state_use(F, L, M) F(STR, user) F(STR, scope) F(STR, permission) F(U64, time_ms)
-#define FIELDS_state_image(F, L, M) M(image_spec, spec) F(U64, index) F(U64, time_ms)
-#define FIELDS_state_revision(F, L, M)                                                             \
-    F(DIGEST, revision) M(function_spec, spec) F(U64, index) F(U64, time_ms) F(U32, proof)         \
-    F(U64, order) F(BOOL, rolled_back)
-#define FIELDS_state_function(F, L, M)                                                             \
-    F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions)                     \
-    F(U64, finished_order) F(U64, created_ms) L(scale_override, overrides)
-#define FIELDS_state_node(F, L, M)                                                                 \
-    F(STR, name) F(U32, mode) F(U64, index) F(STR, reason) L(pair, labels)
-#define FIELDS_state_token(F, L, M)                                                                \
-    F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by)             \
-    F(STR, grant) F(STR, family) F(STR, ended) F(STR, pool) F(U32, uses) F(U32, uses_max)
-/* scheduler/state/pool_certificates.h explains these. */
-#define FIELDS_state_pool_certificate(F, L, M) F(STR, name) F(U64, family) F(STR, join_key)
-#define FIELDS_state_revoked(F, L, M) F(STR, what) F(STR, reason) F(U64, time_ms)
-/* A durable invocation. In a snapshot these follow the state, one frame each. A repeated key is
- * compared by input_tag; by key_check when the invocation is older than the tag. gone_ms: when all
- * of it is to be gone; 0: it was spawned before the cluster had such a limit. */
-#define FIELDS_state_job(F, L, M)                                                                  \
-    F(ID, invocation)                                                                              \
-    F(STR, function)                                                                               \
-    F(STR, tenant)                                                                                 \
-    F(STR, key)                                                                                    \
-    F(BYTES, payload)                                                                              \
-    F(DIGEST, payload_ref)                                                                         \
-    F(U64, payload_bytes)                                                                          \
-    F(U32, priority)                                                                               \
-    F(U64, not_before_ms)                                                                          \
-    F(U64, deadline_at_ms)                                                                         \
-    F(U64, ttl_ms)                                                                                 \
-    F(U32, timeout_ms)                                                                             \
-    F(U64, index)                                                                                  \
-    F(U64, created_ms)                                                                             \
-    F(U32, state)                                                                                  \
-    F(U32, attempts)                                                                               \
-    F(U32, crashes)                                                                                \
-    F(U64, ended_ms)                                                                               \
-    F(U64, expires_ms)                                                                             \
-    F(U32, code)                                                                                   \
-    F(STR, message)                                                                                \
-    F(BYTES, output)                                                                               \
-    F(DIGEST, output_ref)                                                                          \
-    F(U64, output_bytes)                                                                           \
-    F(U64, run_us)                                                                                 \
-    F(STR, node)                                                                                   \
-    F(U64, key_check)                                                                              \
-    F(U32, failures)                                                                               \
-    F(U64, patience_ms)                                                                            \
-    F(BYTES, input_tag)                                                                            \
-    F(U64, gone_ms)                                                                                \
-    F(U32, release)
-#define FIELDS_state_secret_version(F, L, M)                                                       \
-    F(U32, version) F(BYTES, value) F(U64, index) F(U64, time_ms) F(STR, by)
-/* versions: the oldest first. */
-#define FIELDS_state_secret(F, L, M) F(STR, name) L(state_secret_version, versions)
-/* Records of the audit log that are not in the files of a majority yet. */
-#define FIELDS_state_audit_segment(F, L, M) F(BYTES, lines) F(BOOL, closed)
-/* number and head: of the newest record. first: the oldest that is kept. */
-#define FIELDS_state_audit(F, L, M)                                                                \
-    F(U64, number) F(DIGEST, head) F(U64, first) L(state_audit_segment, segments)
-#define FIELDS_state_schedule(F, L, M) F(STR, function) F(STR, name) F(U64, fired_ms)
-#define FIELDS_state_key(F, L, M)                                                                  \
-    F(U32, key) F(BYTES, wrapped) F(STR, wrapped_by) F(U64, time_ms) F(U64, index)
-/* cluster_version 0: version 1, whose states do not have the field. input_secret: the key of all
- * input_tags, from the first spawn that brought one; empty before. given: the revoked names that
- * were given anew, each with the family that has it. */
-#define FIELDS_state(F, L, M)                                                                      \
-    F(U64, index) F(U64, time_ms) L(state_function, functions) L(state_node, nodes)                \
-    L(state_token, tokens) L(state_revoked, revoked) L(pair, settings) L(pair, schedulers)         \
-    L(state_schedule, schedules) L(state_key, keys) F(U64, jobs_count) F(U64, jobs_late)           \
-    L(state_image, images) F(U64, collect_index) F(U64, collect_before_ms) F(U32, cluster_version) \
-    F(BYTES, input_secret) L(pair, given) F(U32, access_mode) F(BOOL, access_inherit)              \
-    L(state_pool_certificate, pool_certificates) F(U64, pool_family_first)                         \
-    F(U64, pool_family_next)                                                                       \
-    F(U64, access_lowered_ms) L(pair, token_users) L(state_namespace, namespaces)                  \
-    L(state_role, roles) L(state_binding, bindings) L(state_user, users)                           \
-    L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets)                     \
-    L(state_audit, audit) L(backup_spec, backup) F(U32, schedulers_most)
-
 /* Nested types first, in an order in which each is complete before it is used. Names in snake and
  * camel case. */
 #define PARTS(P)                                                                                   \
@@ -831,6 +757,8 @@
     P(function_spec, FunctionSpec)                                                                 \
     P(image_spec, ImageSpec)                                                                       \
     P(backup_spec, BackupSpec)                                                                     \
+    P(machine_size, MachineSize)                                                                   \
+    P(pool_spec, PoolSpec)                                                                         \
     P(start_phase, StartPhase)                                                                     \
     P(instance_report, InstanceReport)                                                             \
     P(attempt_report, AttemptReport)                                                               \
@@ -861,6 +789,8 @@
     P(state_key, StateKey)                                                                         \
     P(state_secret_version, StateSecretVersion)                                                    \
     P(state_secret, StateSecret)                                                                   \
+    P(state_pool, StatePool)                                                                       \
+    P(state_machine, StateMachine)                                                                 \
     P(state_function, StateFunction)                                                               \
     P(state_node, StateNode)                                                                       \
     P(state_token, StateToken)                                                                     \
@@ -985,6 +915,10 @@
     X(command_revision_record, CommandRevisionRecord, COMMAND_REVISION_RECORD)                     \
     X(command_api_token_rotate, CommandApiTokenRotate, COMMAND_API_TOKEN_ROTATE)                   \
     X(command_node_label, CommandNodeLabel, COMMAND_NODE_LABEL)                                    \
-    X(command_function_scale, CommandFunctionScale, COMMAND_FUNCTION_SCALE)
+    X(command_function_scale, CommandFunctionScale, COMMAND_FUNCTION_SCALE)                        \
+    X(command_pool_put, CommandPoolPut, COMMAND_POOL_PUT)                                          \
+    X(command_pool_change, CommandPoolChange, COMMAND_POOL_CHANGE)                                 \
+    X(command_pool_learn, CommandPoolLearn, COMMAND_POOL_LEARN)                                    \
+    X(command_machine_move, CommandMachineMove, COMMAND_MACHINE_MOVE)
 
 #endif

@@ -30,6 +30,10 @@
     A(function_spec, 38)                                                                           \
     A(image_spec, 7)                                                                               \
     N(backup_spec, 13, 6, "a backup schedule")                                                     \
+    N(machine_size, 9, 7, "a node pool")                                                           \
+    N(pool_spec, 11, 7, "a node pool")                                                             \
+    N(state_pool, 9, 7, "a node pool")                                                             \
+    N(state_machine, 11, 7, "a node pool")                                                         \
     N(audit_entry, 8, 5, "the audit log")                                                          \
     N(state_audit_segment, 2, 5, "the audit log")                                                  \
     N(state_audit, 4, 5, "the audit log")                                                          \
@@ -64,6 +68,10 @@
     A(command_token_create, 4)                                                                     \
     A(command_token_use, 3)                                                                        \
     A(command_revoke, 2)                                                                           \
+    N(command_pool_put, 2, 7, "a node pool")                                                       \
+    N(command_pool_change, 2, 7, "a node pool")                                                    \
+    N(command_pool_learn, 3, 7, "a node pool")                                                     \
+    N(command_machine_move, 7, 7, "a node pool")                                                   \
     A(command_setting, 2)                                                                          \
     A(command_scheduler_put, 2)                                                                    \
     A(command_scheduler_remove, 1)                                                                 \
@@ -146,6 +154,8 @@
     F(STR, command_restore, hold, 3, "a restore that holds the work")                              \
     L(state, given, 3, "reusing a name")                                                           \
     L(state, audit, 5, "the audit log")                                                            \
+    L(state, pools, 7, "a node pool")                                                              \
+    L(state, machines, 7, "a node pool")                                                           \
     L(state, backup, 6, "a backup schedule")                                                       \
     F(U32, state, schedulers_most, 6, "the alert no_redundancy")                                   \
     F(STR, command_token_use, family, 3, "reusing a name")                                         \

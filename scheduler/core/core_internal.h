@@ -78,6 +78,8 @@ struct core {
     uint32_t nodes_admitted, nodes_reported; /* in the catalog; and registered, too */
     uint64_t node_changes;                   /* registrations, and what nodes have gained */
     struct wheel leases, node_looks;
+    struct pool_states *pools;    /* pool_states.h; NULL until the leader has a pool */
+    struct pool_sizings *sizings; /* pool_sizing.h */
     struct fleet *fleet;
     enum fleet_policy policy;
     uint64_t fleet_changes; /* of nodes, and of what is held on them */

@@ -30,7 +30,10 @@ skep_library(scheduler_state
     jobs_tag.c
     jobs_usage.c
     keys.c
+    machines.c
     namespace_limits.c
+    pools.c
+    pools_snapshot.c
     revision_history.c
     scale_overrides.c
     secrets.c

@@ -8,6 +8,7 @@
 #include "common/hex.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/pools.h"
 #include "scheduler/state/settings.h"
 
 #include <inttypes.h>
@@ -112,6 +113,39 @@ static void with_overrides(struct audit_record *t, const struct command_function
         with(t, scale_bound_name(m->overrides[i].bound), number(t, m->overrides[i].value));
     }
     with_number(t, "until_ms", m->overrides_count == 0 ? 0 : m->overrides[0].until_ms);
+}
+
+static const char *pool_action(uint32_t change)
+{
+    return change == POOL_PAUSE    ? "pool.pause"
+           : change == POOL_RESUME ? "pool.resume"
+           : change == POOL_END    ? NULL
+                                   : "pool.delete";
+}
+
+/* An option's value may be a credential, so only its key is recorded. */
+static void with_pool(struct audit_record *t, const struct pool_spec *spec)
+{
+    with_number(t, "min", spec->min);
+    with(t, "max", spec->managed ? number(t, spec->max) : "none");
+    for (size_t i = 0; i < spec->labels_count; i++) {
+        with(t, "label", spec->labels[i].key);
+        with(t, "value", spec->labels[i].value);
+    }
+    for (size_t i = 0; i < spec->options_count; i++) {
+        with(t, "option", spec->options[i].key);
+    }
+}
+
+static const char *machine_action(const struct catalog *c, const struct command_machine_move *m)
+{
+    const struct catalog_machine *known = c == NULL ? NULL : catalog_machine_find(c, m->name);
+    const bool external = known != NULL && known->external;
+    return m->state == MACHINE_WANTED                                 ? "machine.add"
+           : m->state == MACHINE_LEAVING                              ? "node.drain"
+           : m->state == MACHINE_JOINED                               ? "node.uncordon"
+           : m->state == (external ? MACHINE_GONE : MACHINE_REMOVING) ? "machine.remove"
+                                                                      : NULL;
 }
 
 static const char *mode_name(uint32_t mode)
@@ -228,6 +262,11 @@ ROW(command_node_admit, tell(t, "node.admit", m->name))
 ROW(command_node_set, tell(t, node_action(m->mode), m->name), t->redundant = node_is(c, m))
 ROW(command_node_remove, tell(t, "node.remove", m->name))
 ROW(command_node_label, tell(t, "node.label", m->name), with_labels(t, m))
+ROW(command_pool_put, tell(t, "pool.set", m->spec->name), with_pool(t, m->spec))
+ROW(command_pool_change, tell(t, pool_action(m->change), m->name),
+    with(t, "force", m->change == POOL_FORGET ? "yes" : ""))
+ROW(command_pool_learn, NO_RECORD)
+ROW(command_machine_move, tell(t, machine_action(c, m), m->name), with(t, "pool", m->pool))
 ROW(command_token_create, tell(t, "token.create", m->name), with(t, "role", m->role),
     with(t, "grant", m->grant), with_number(t, "expires_ms", m->expires_ms),
     with(t, "token", c == NULL ? "" : m->id))

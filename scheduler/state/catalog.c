@@ -5,6 +5,7 @@
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
 
@@ -107,6 +108,7 @@ void catalog_close(struct catalog *c)
     while (c->functions != NULL) {
         function_remove(c, c->functions);
     }
+    pools_close(c);
     REMOVE_ALL(c->nodes, catalog_node);
     REMOVE_ALL(c->tokens, catalog_token);
     REMOVE_ALL(c->revoked, catalog_revoked);
@@ -332,10 +334,12 @@ static struct status apply_node_admit(struct catalog *c, const struct command *c
     }
     struct name name;
     TRY(name_parse("node name", text, strlen(text), &name, msg));
+    TRY(machines_admit_check(c, text, msg));
     struct catalog_node *n = mem_must(mem_zalloc(1, sizeof *n));
     memcpy(n->name, name.text, sizeof n->name);
     n->index = c->index;
     HASH_ADD_STR(c->nodes, name, n);
+    machines_follow_node(c, text);
     return status_ok();
 }
 
@@ -358,6 +362,7 @@ static struct status apply_node_set(struct catalog *c, const struct command *cmd
     n->mode = set->mode;
     n->index = c->index;
     (void)snprintf(n->reason, sizeof n->reason, "%s", reason);
+    machines_follow_node(c, n->name);
     return status_ok();
 }
 
@@ -625,6 +630,10 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_NODE_ADMIT] = apply_node_admit,
         [COMMAND_NODE_SET] = apply_node_set,
         [COMMAND_NODE_REMOVE] = catalog_apply_node_remove,
+        [COMMAND_POOL_PUT] = pools_apply_put,
+        [COMMAND_POOL_CHANGE] = pools_apply_change,
+        [COMMAND_POOL_LEARN] = pools_apply_learn,
+        [COMMAND_MACHINE_MOVE] = machines_apply_move,
         [COMMAND_TOKEN_CREATE] = catalog_apply_token_create,
         [COMMAND_TOKEN_USE] = catalog_apply_token_use,
         [COMMAND_REVOKE] = catalog_apply_revoke,

@@ -127,6 +127,8 @@ struct catalog {
     uint64_t spec_bytes;    /* of all revisions; follows from them */
     struct catalog_function *functions;
     struct catalog_node *nodes;
+    struct catalog_pool *pools; /* pools.h, like the next */
+    struct catalog_machine *machines;
     struct catalog_token *tokens;
     struct catalog_revoked *revoked;
     /* The entry that the command at revoked_index added or replaced, as a text of

@@ -2,6 +2,7 @@
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revoked_list.h"
 
 #include <inttypes.h>
@@ -143,21 +144,30 @@ struct status catalog_user_revoke(struct catalog *c, const char *name, const cha
     return status_ok();
 }
 
+struct status catalog_node_forget(struct catalog *c, const char *name, struct errmsg *msg)
+{
+    if (catalog_cluster_version(c) >= CATALOG_VERSION_NAMES) {
+        char who[CATALOG_TEXT_BYTES_MAX];
+        who_format(role_name(ROLE_AGENT), name, who);
+        TRY(revoked_put(c, who, "node removed", "", msg));
+    }
+    struct catalog_node *n = catalog_node_find(c, name);
+    if (n != NULL) {
+        HASH_DEL(c->nodes, n);
+        mem_free(n);
+    }
+    return status_ok();
+}
+
 struct status catalog_apply_node_remove(struct catalog *c, const struct command *cmd,
                                         struct errmsg *msg)
 {
-    struct catalog_node *n = catalog_node_find(c, cmd->command_node_remove.name);
-    if (n == NULL) {
-        return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s",
-                           cmd->command_node_remove.name);
+    const char *name = cmd->command_node_remove.name;
+    if (catalog_node_find(c, name) == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s", name);
     }
-    if (catalog_cluster_version(c) >= CATALOG_VERSION_NAMES) {
-        char who[CATALOG_TEXT_BYTES_MAX];
-        who_format(role_name(ROLE_AGENT), n->name, who);
-        TRY(revoked_put(c, who, "node removed", "", msg));
-    }
-    HASH_DEL(c->nodes, n);
-    mem_free(n);
+    TRY(catalog_node_forget(c, name, msg));
+    machines_follow_node(c, name);
     return status_ok();
 }
 

@@ -3,6 +3,7 @@
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/state_hash.h"
 
@@ -39,6 +40,11 @@ ROW_DIGESTER(secret_use)
 #define ROW_DIGEST_DIGEST(name) h = state_hash(h, &m->name, sizeof m->name);
 ROW_DIGESTER(function_spec)
 ROW_DIGESTER(image_spec)
+#define ROW_DIGEST_M(type, name) h = digest_##type(h, m->name);
+ROW_DIGESTER(machine_size)
+ROW_DIGESTER(pool_spec)
+ROW_DIGESTER(state_pool)
+ROW_DIGESTER(state_machine)
 
 /* The number of entries comes first: one table cannot pass for the next. */
 static uint64_t hash_count(uint64_t h, unsigned count)
@@ -51,6 +57,19 @@ static uint64_t hash_settings(uint64_t h, const struct catalog_setting *table)
     h = hash_count(h, HASH_COUNT(table));
     for (const struct catalog_setting *s = table; s != NULL; s = s->hh.next) {
         h = hash_text(hash_text(h, s->key), s->value);
+    }
+    return h;
+}
+
+static uint64_t hash_pools(uint64_t h, const struct catalog *c)
+{
+    for (struct catalog_pool *p = c->pools; p != NULL; p = p->hh.next) {
+        const struct state_pool record = pool_record(p);
+        h = digest_state_pool(h, &record);
+    }
+    for (const struct catalog_machine *m = c->machines; m != NULL; m = m->hh.next) {
+        const struct state_machine record = machine_record(m);
+        h = digest_state_machine(h, &record);
     }
     return h;
 }
@@ -114,6 +133,7 @@ uint64_t catalog_digest(const struct catalog *c)
     const uint64_t collects[] = {c->images.collect_index, c->images.collect_before_ms};
     h = state_hash(h, collects, sizeof collects);
     h = audit_chain_digest(&c->audit, h);
+    h = hash_pools(h, c);
     h = access_digest(h, &c->access);
     h = secrets_digest(&c->secrets, h);
     h = hash_count(backup_spec_digest(c, h), c->schedulers_most);

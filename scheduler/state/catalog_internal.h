@@ -19,6 +19,8 @@ void catalog_revision_put(struct catalog *c, struct catalog_function *f, const s
 void catalog_version_put(struct catalog *c, uint32_t version);
 
 /* catalog_access.c */
+/* Revokes the certificates of that name, and deletes the node if there is one. LIMIT. */
+struct status catalog_node_forget(struct catalog *c, const char *name, struct errmsg *msg);
 struct status catalog_apply_node_remove(struct catalog *c, const struct command *cmd,
                                         struct errmsg *msg);
 struct status catalog_apply_token_create(struct catalog *c, const struct command *cmd,

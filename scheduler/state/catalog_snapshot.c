@@ -3,6 +3,7 @@
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
 
 #include <stdio.h>
@@ -116,6 +117,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     TRY(access_export(&c->access, a, out));
     TRY(images_export(&c->images, a, out));
     TRY(secrets_export(&c->secrets, a, out));
+    TRY(pools_export(c, a, out));
     backup_spec_export(c, out);
     out->schedulers_most = c->schedulers_most;
     TRY(export_texts(c->settings, a, &out->settings, &out->settings_count));
@@ -244,6 +246,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     TRY(images_import(&c->images, s, msg));
     TRY(access_import(&c->access, s, msg));
     TRY(secrets_import(&c->secrets, s, msg));
+    TRY(pools_import(c, s, msg));
     TRY(backup_spec_import(c, s, msg));
     c->schedulers_most = s->schedulers_most;
     for (size_t i = 0; i < s->schedulers_count; i++) {
@@ -298,4 +301,5 @@ void catalog_adopt(struct catalog *c, const struct state *s)
     }
     c->time_ms = s->time_ms > c->time_ms ? s->time_ms : c->time_ms;
     c->chunks_index = c->index;
+    pools_adopt(c, s);
 }

@@ -156,9 +156,9 @@ static void refusals_that_take_no_permission_are_counted(void **state)
 /* Each text of these commands begins with its field's name, and all their bytes with 00 ff. */
 static void only_these_texts_of_commands_reach_a_record(void **state)
 {
-    static const char *const named[] = {"name",  "what",   "key",   "value", "address",
-                                        "role",  "grant",  "owner", "text",  "user",
-                                        "scope", "reason", "by",    "to",    "endpoint"};
+    static const char *const named[] = {"name",  "what",  "key",      "value", "address", "role",
+                                        "grant", "owner", "text",     "user",  "scope",   "reason",
+                                        "by",    "to",    "endpoint", "pool"};
     struct arena a = {0};
     struct catalog c = {.cluster_version = AUDIT_VERSION};
     (void)state;
