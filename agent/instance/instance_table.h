@@ -131,6 +131,7 @@ struct instance_found {
     struct text gpus[GPUS_MAX]; /* uuids of the devices that it holds */
     size_t gpus_count;
     uint32_t gpu_share_millis;
+    const char *origin; /* "cold", or "restored", also for a former standby instance */
 };
 struct instance_table_adoption {
     void *data;

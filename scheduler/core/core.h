@@ -165,6 +165,7 @@ uint32_t core_version_needed(const struct core *c);
 struct core_upgrade {
     uint32_t version, possible; /* the cluster's; the highest that a member reads */
     char why[400];              /* how to get from one to the other; empty: they are the same */
+    bool bootstrapping;         /* a new cluster still lacks its version or its roots */
 };
 void core_upgrade(const struct core *c, struct core_time now, struct core_upgrade *out);
 
