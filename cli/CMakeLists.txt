@@ -25,6 +25,7 @@ skep_library(skep_cli
     commands/verb_logs.c
     commands/verb_metrics.c
     commands/verb_node.c
+    commands/verb_pool.c
     commands/verb_recover.c
     commands/verb_restore.c
     commands/verb_result.c
@@ -67,6 +68,8 @@ skep_library(skep_cli
     help.c
     manual.c
     parse.c
+    pool/provider.c
+    pool/provider_process.c
     syntax.c
     syntax_rows.c
   LINK skep_image skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt

@@ -146,6 +146,14 @@ static int number_take(const struct option_field *f, const char *text, struct op
 /* Stores the option that popt has just read. */
 static int option_take(struct parsed *p, const struct verb_option *o, size_t at)
 {
+    if (o->send == SEND_EACH) {
+        if (p->repeats_count == PARSE_REPEATS_MAX) {
+            return cli_usage("--%s: more than %d repeated options", o->name, PARSE_REPEATS_MAX);
+        }
+        p->repeats[p->repeats_count++] =
+            (struct pair){.key = o->name, .value = poptGetOptArg(p->context)};
+        return CLI_DONE;
+    }
     if (o->arg != NULL) {
         free(p->texts[at]);
         p->texts[at] = poptGetOptArg(p->context);
@@ -198,6 +206,9 @@ static int sent_collect(struct parsed *p, const struct verb_row *v)
             p->sent[p->cli.sent_count++] =
                 (struct pair){.key = o->name, .value = value == NULL ? "" : value};
         }
+    }
+    for (size_t i = 0; i < p->repeats_count; i++) {
+        p->sent[p->cli.sent_count++] = p->repeats[i];
     }
     if (v->request.action != NULL && p->cli.argc > 1) {
         p->sent[p->cli.sent_count++] = (struct pair){.key = "value", .value = p->cli.args[1]};
@@ -320,6 +331,9 @@ void parse_close(struct parsed *p)
     poptFreeContext(p->context);
     for (size_t i = 0; i < PARSE_OPTIONS_MAX; i++) {
         free(p->texts[i]);
+    }
+    for (size_t i = 0; i < p->repeats_count; i++) {
+        free((char *)(uintptr_t)p->repeats[i].value);
     }
     context_config_close(p->cli.contexts);
 }

@@ -8,7 +8,7 @@
 
 #include <popt.h>
 
-enum { PARSE_OPTIONS_MAX = 24 }; /* of one command */
+enum { PARSE_OPTIONS_MAX = 24, PARSE_REPEATS_MAX = 128 }; /* of one command */
 
 struct parsed {
     const struct verb_row *verb; /* NULL: nothing is to run */
@@ -17,7 +17,9 @@ struct parsed {
     poptContext context;
     struct poptOption table[PARSE_OPTIONS_MAX + 4];
     char *texts[PARSE_OPTIONS_MAX];
-    struct pair sent[PARSE_OPTIONS_MAX];
+    struct pair sent[PARSE_OPTIONS_MAX + PARSE_REPEATS_MAX];
+    struct pair repeats[PARSE_REPEATS_MAX]; /* the values of SEND_EACH options, which it owns */
+    size_t repeats_count;
     char title[VERB_NAME_BYTES + 8];
 };
 

@@ -16,10 +16,10 @@ struct option_field {
 };
 
 /* An option of one command. An option that is sent becomes the action's argument of the same name
- * and needs no field. */
+ * and needs no field. With SEND_EACH it may be repeated, and each value is an argument. */
 struct verb_option {
     const char *name, *arg, *help; /* arg NULL: a flag */
-    enum { SEND_NEVER, SEND_OR_EMPTY, SEND_IF_GIVEN } send;
+    enum { SEND_NEVER, SEND_OR_EMPTY, SEND_IF_GIVEN, SEND_EACH } send;
     const char *flag_value; /* what a flag sends */
     const char *missing;    /* the usage error without this option; NULL: it is optional */
 };

@@ -47,6 +47,8 @@ static const struct option_field fields[] = {
 #define OPTIONS(...) .options = (const struct verb_option[]){__VA_ARGS__, {.name = NULL}}
 #define OPT(n, a, ...) {.name = (n), .arg = (a), .help = __VA_ARGS__}
 #define SENT(n, a, ...) {.send = SEND_OR_EMPTY, .name = (n), .arg = (a), .help = __VA_ARGS__}
+#define GIVEN(n, a, text) OPT(n, a, text, .send = SEND_IF_GIVEN)
+#define EACH(n, a, text) OPT(n, a, text, .send = SEND_EACH)
 /* A query that prints one record; a query that prints a table; an action. */
 #define SHOW(what) .request.query = (what)
 #define LIST(what, empty, ...) SHOW(what), .request.listing.none = (empty),                        \
@@ -326,6 +328,37 @@ static const struct verb_row verbs[] = {
 {"node", "remove", "NAME", PROMPTS, "Remove a node and revoke its certificates", "n1",
  .details = "Another machine can then join under the same name.",
  .confirm = "Remove node %s? Its certificate is revoked permanently.", .run = verb_node_remove},
+{"pool", "set", "NAME", ASKS, "Create a node pool, or change the given settings",
+ "cpu --min 1 --max 20 --option type=m7i.xlarge", .run = verb_pool_set, ACTION("pool.set", "set"),
+ .details = "With --max, the leader sizes the pool, and skep pool run starts and removes its "
+            "machines. The size options describe a machine until a node reports its size.",
+ OPTIONS(GIVEN("min", "N", "Fewest machines (default 0)"),
+         GIVEN("max", "N", "Most machines; none: the leader does not size the pool"),
+         GIVEN("spare", "PERCENT", "Share of load increases to be ready for (default 95%)"),
+         GIVEN("idle", "TIME", "Time for which a surplus machine is kept (default auto)"),
+         GIVEN("boot-max", "TIME", "Time within which a machine must join (default auto)"),
+         GIVEN("max-age", "TIME", "Age at which a machine is replaced (default none)"),
+         EACH("label", "KEY=VALUE", "A label of the pool's nodes; KEY= removes it"),
+         EACH("option", "KEY=VALUE", "An option for the provider; KEY= removes it"),
+         GIVEN("cpu", "CPUS", "Size: CPUs"), GIVEN("memory", "BYTES", "Size: memory"),
+         GIVEN("gpus", "N", "Size: GPUs"), GIVEN("gpu-model", "MODEL", "Size: GPU model"),
+         GIVEN("gpu-memory", "BYTES", "Size: memory of each GPU"),
+         GIVEN("gvisor", "yes|no", "Size: whether gVisor is available"),
+         GIVEN("images", "yes|no", "Size: whether images are available"),
+         GIVEN("egress", "yes|no", "Size: whether egress is available"))},
+{"pool", "list", "", LISTS, "List node pools", "--watch",
+ LIST("pools", "no pools", "name", "kind", "state", "min", "max", "wanted", "machines", "ready",
+      "?booting", "?leaving", "?lost", "?outdated", "?problem")},
+{"pool", "show", "NAME", SHOWS, "Show a node pool with its machines", "cpu", .run = verb_pool_show},
+{"pool", "pause", "NAME", ASKS, "Stop adding and removing a pool's machines", "cpu",
+ ACTION("pool.pause", "paused")},
+{"pool", "resume", "NAME", ASKS, "Resume a paused pool, and end its backoff", "cpu",
+ ACTION("pool.resume", "resumed")},
+{"pool", "delete", "NAME", PROMPTS, "Drain and remove a pool's machines, then delete it", "cpu",
+ .details = "Returns at once. Keep skep pool run running until the pool is gone.",
+ .confirm = "Delete pool %s?", ACTION("pool.delete", "deleting"),
+ OPTIONS(OPT("force", NULL, "Delete the pool now, and leave its machines running as plain nodes",
+             .send = SEND_IF_GIVEN, .flag_value = "true"))},
 {"setting", "list", "", LISTS, "List cluster settings", "-o json",
  LIST("settings", "no settings", "key", "value")},
 {"setting", "set", "KEY VALUE", ASKS, "Change a setting; an empty value removes it",

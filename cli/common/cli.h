@@ -243,6 +243,8 @@ int verb_metrics(struct cli *cli);
 int verb_node_drain(struct cli *cli);
 int verb_node_remove(struct cli *cli);
 int verb_node_show(struct cli *cli);
+int verb_pool_set(struct cli *cli);
+int verb_pool_show(struct cli *cli);
 int verb_result(struct cli *cli);
 int verb_retention_status(struct cli *cli);
 int verb_retention_verify(struct cli *cli);

@@ -233,7 +233,7 @@ class Words(unittest.TestCase):
         self.assertEqual(list(words.check_words("a.md", "# A\n\nThe Folder.\n")), ["a.md:3: Folder -> directory"])
 
     def test_phrases_are_found_across_lines(self):
-        self.assertEqual(self.found("a.md", "```\nx\n```\nIt gives\nway to his pool.\n"), ["a.md:4: gives way", "a.md:5: his", "a.md:5: pool"])
+        self.assertEqual(self.found("a.md", "```\nx\n```\nIt gives\nway to his cell pool.\n"), ["a.md:4: gives way", "a.md:5: his", "a.md:5: cell pool"])
         self.assertEqual(self.found("cli/a.c", 'f("the control "\n  "group has no room");'), ["cli/a.c:1: control group", "cli/a.c:2: room"])
 
     def test_code_and_link_targets_are_not_prose(self):
@@ -246,7 +246,7 @@ class Words(unittest.TestCase):
     def test_standard_terms_pass(self):
         page = "The wall clock, a node pool, a canary release, the certificate authority, a quorum (a majority), the theme, headroom."
         self.assertEqual(self.found("a.md", page), [])
-        self.assertEqual(self.found("a.md", "A wall, a pool, a canary, the authority."), ["a.md:1: " + w for w in ("wall", "pool", "canary", "authority")])
+        self.assertEqual(self.found("a.md", "A wall, a cell pool, a canary, the authority."), ["a.md:1: " + w for w in ("wall", "cell pool", "canary", "authority")])
 
     def test_names_of_interfaces_pass(self):
         for literal in ("marker", "set cells.pool or seal.cluster_key", "give --walls-not-needed", "run skep-canary", "kind no_room", "see skep-agent walls",

@@ -56,7 +56,7 @@ REFUSED = (
     ("handovers?", "rolling update"),
     ("errands?", "upstream request"),
     ("canary|canaries", "isolation probe"),
-    ("pools?", "pre-warmed cells, address range"),
+    ("(?:cell|address|warm) pools?", "pre-warmed cells, address range"),
     ("he|him|his|himself", "you, they"),
 )
 

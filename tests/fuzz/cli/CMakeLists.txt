@@ -7,3 +7,7 @@ skep_fuzz(cli_web_file_fuzz
   SOURCES web_file_fuzz.c ${CMAKE_SOURCE_DIR}/cli/common/web_file.c
   LINK skep_config skep_proto skep_common PkgConfig::jansson
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_web_file_fuzz)
+skep_fuzz(cli_provider_answer_fuzz
+  SOURCES provider_answer_fuzz.c ${CMAKE_SOURCE_DIR}/cli/pool/provider.c
+  LINK skep_proto skep_common PkgConfig::jansson
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_provider_answer_fuzz)

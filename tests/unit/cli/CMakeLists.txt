@@ -42,3 +42,6 @@ foreach(shell bash zsh fish)
   add_test(NAME cli_completion_${shell} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/completion.sh $<TARGET_FILE:skep> ${shell})
   set_tests_properties(cli_completion_${shell} PROPERTIES LABELS unit)
 endforeach()
+skep_test(cli_provider_test
+  SOURCES provider_test.c ${CMAKE_SOURCE_DIR}/cli/pool/provider.c ${CMAKE_SOURCE_DIR}/cli/pool/provider_process.c
+  LINK skep_proto skep_common PkgConfig::jansson)

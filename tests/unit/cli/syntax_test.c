@@ -225,6 +225,7 @@ static void options_and_a_second_argument_become_arguments_of_the_action(void **
         {"skep snapshot renew f", ""},
         {"skep snapshot renew f --node n1", "node=n1;"},
         {"skep setting set key ''", "value=;"},
+        {"skep pool set p --option a=1 --max 2 --option b=", "max=2;option=a=1;option=b=;"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct parsed p;
