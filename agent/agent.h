@@ -13,7 +13,7 @@
 
 #include <uv.h>
 
-enum { AGENT_HEARTBEAT_MS = 1000, AGENT_HEARTBEAT_MS_MIN = 100 };
+enum { AGENT_HEARTBEAT_MS = 1000, AGENT_HEARTBEAT_MS_MIN = 100, AGENT_EXIT_STEP_MS = 50 };
 
 /* Paths of Skep's other programs. */
 struct agent_paths {
@@ -33,6 +33,9 @@ struct agent;
 NODISCARD struct status agent_open(struct agent **out, uv_loop_t *loop,
                                    const struct agent_config *config,
                                    const struct agent_paths *paths, struct errmsg *msg);
+/* Prepares a stop that loses no invoke and no result. Call it every AGENT_EXIT_STEP_MS until it
+ * returns true, then call agent_stop. */
+bool agent_may_stop(struct agent *a);
 /* Stops the agent. on_stopped is called from the loop, once the agent is freed. */
 void agent_stop(struct agent *a, void (*on_stopped)(void *data), void *data);
 

@@ -64,6 +64,15 @@ static void beat(struct agent *a)
     dispatch_arm(a);
 }
 
+bool agent_may_stop(struct agent *a)
+{
+    const enum agent_exit step = agent_core_exit(a->core, agent_now_us());
+    if (step == AGENT_EXIT_NOTIFY) {
+        beat(a);
+    }
+    return step == AGENT_EXIT_NOW;
+}
+
 static void on_beat(uv_timer_t *timer)
 {
     beat(timer->data);

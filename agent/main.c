@@ -75,7 +75,8 @@ struct daemon {
     struct agent *agent;
     uv_signal_t terminate;
     uv_signal_t interrupt;
-    bool stopping;
+    uv_timer_t exit_step;
+    unsigned signals;
 };
 
 static void on_stopped(void *data)
@@ -85,15 +86,26 @@ static void on_stopped(void *data)
     uv_close((uv_handle_t *)&d->interrupt, NULL);
 }
 
+/* A second signal ends the wait. */
+static void on_exit_step(uv_timer_t *timer)
+{
+    struct daemon *d = timer->data;
+    if (d->signals > 1 || agent_may_stop(d->agent)) {
+        uv_close((uv_handle_t *)timer, NULL);
+        agent_stop(d->agent, on_stopped, d);
+    }
+}
+
 static void on_signal(uv_signal_t *handle, int number)
 {
     struct daemon *d = handle->data;
-    if (d->stopping) {
+    if (d->signals++ > 0) {
         return;
     }
-    d->stopping = true;
     LOG_INFO("stopping; instances keep running", LOG_INT("signal", number));
-    agent_stop(d->agent, on_stopped, d);
+    CHECK(uv_timer_init(&d->loop, &d->exit_step) == 0);
+    d->exit_step.data = d;
+    CHECK(uv_timer_start(&d->exit_step, on_exit_step, 0, AGENT_EXIT_STEP_MS) == 0);
 }
 
 static void signals_open(struct daemon *d)

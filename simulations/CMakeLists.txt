@@ -38,6 +38,7 @@ skep_library(simulation
     faults.c
     forgetting.c
     functions.c
+    handovers.c
     instances.c
     keepers.c
     linear.c

@@ -57,16 +57,8 @@ static uint32_t results_kept(const struct agent *a)
     return (uint32_t)(1 + stats.results_kept + stats.results_held);
 }
 
-static void on_beat(struct world *w, void *data, uint64_t epoch)
+static void beat(struct agent *a)
 {
-    struct agent *a = data;
-    if (a->core == NULL || a->endpoint->epoch != epoch) {
-        return;
-    }
-    if (agent_paused(a)) {
-        world_at(w, a->endpoint->paused_until_us, on_beat, a, epoch);
-        return;
-    }
     struct instance_usage usages[USAGES_MAX];
     size_t count = 0;
     struct instance_run *i;
@@ -91,7 +83,29 @@ static void on_beat(struct world *w, void *data, uint64_t epoch)
                                 .results_kept = results_kept(a)};
     agent_core_heartbeat(a->core, now_of(a), &h);
     arm(a);
+}
+
+static void on_beat(struct world *w, void *data, uint64_t epoch)
+{
+    struct agent *a = data;
+    if (a->core == NULL || a->endpoint->epoch != epoch) {
+        return;
+    }
+    if (agent_paused(a)) {
+        world_at(w, a->endpoint->paused_until_us, on_beat, a, epoch);
+        return;
+    }
+    beat(a);
     world_after(w, HEARTBEAT_US + world_below(w, 20 * MS_US), on_beat, a, epoch);
+}
+
+bool agent_exits(struct agent *a)
+{
+    const enum agent_exit step = agent_core_exit(a->core, now_of(a));
+    if (step == AGENT_EXIT_NOTIFY) {
+        beat(a);
+    }
+    return step == AGENT_EXIT_NOW;
 }
 
 /* ---- The core's environment ---- */

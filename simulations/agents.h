@@ -86,6 +86,8 @@ void agents_free(struct agents *a);
 void agents_start(struct agents *a);
 /* The process starts and adopts what is there. A lost machine comes back empty. */
 void agent_start(struct agent *a);
+/* A step of an orderly exit. True: the process may end. */
+bool agent_exits(struct agent *a);
 void agent_crash(struct agent *a);
 void agent_lose(struct agent *a);
 /* The process stands still: its instances go on. */

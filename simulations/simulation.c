@@ -10,6 +10,7 @@
 #include "simulations/contention.h"
 #include "simulations/faults.h"
 #include "simulations/forgetting.h"
+#include "simulations/handovers.h"
 #include "simulations/keepers.h"
 #include "simulations/lost_disks.h"
 #include "simulations/operators.h"
@@ -492,6 +493,9 @@ static void begin(struct world *w, void *data, uint64_t arg)
     if (w->keepers != NULL) {
         keepers_start(w->keepers);
     }
+    if (w->scenario == &handovers_scenario) {
+        handovers_plan(w);
+    }
     if (w->scenario->releases) {
         releases_plan(w);
     }
@@ -571,6 +575,9 @@ static const struct scenario *find_scenario(const char *name, uint64_t seed)
     if (strcmp(name, forgetting_scenario.name) == 0) {
         return &forgetting_scenario;
     }
+    if (strcmp(name, handovers_scenario.name) == 0) {
+        return &handovers_scenario;
+    }
     return strcmp(name, "mix") == 0 ? &scenarios[seed % SCENARIOS_MIXED] : NULL;
 }
 
@@ -645,6 +652,7 @@ void simulation_list(FILE *to)
     }
     (void)fprintf(to, "  %-15s %s\n", "mix", "each seed runs another one of these, but for fleet");
     (void)fprintf(to, "  %-15s %s\n", forgetting_scenario.name, forgetting_scenario.text);
+    (void)fprintf(to, "  %-15s %s\n", handovers_scenario.name, handovers_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", "contention", "functions compete for a full cluster");
     (void)fprintf(to, "  %-15s %s\n", "raft", "bare replicas under chaos; takes no bugs");
     (void)fprintf(to, "  %-15s %s\n", "disks",

@@ -27,6 +27,9 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(DROP_RESULT, "drop-result", "every fiftieth result vanishes between agent and scheduler")    \
     X(NO_ADOPT, "no-adopt", "a restarted agent does not adopt what it finds")                      \
     X(FALSE_OUTPUT, "false-output", "every fiftieth result carries another call's output")         \
+    X(CUT_CALLS, "cut-calls", "a former leader gives its running calls up")                        \
+    X(HASTY_STOP, "hasty-stop", "a scheduler stops without waiting for its calls")                 \
+    X(HASTY_EXIT, "hasty-exit", "an agent exits without telling the leader")                       \
     X(DOUBLE_ACCEPT, "double-accept", "an invocation's last success counts, not its first")        \
     X(ACK_EARLY, "ack-early", "a spawn is acknowledged before it is committed")                    \
     X(EXPIRE_EARLY, "expire-early", "what expires is found by a clock that is a day ahead")        \

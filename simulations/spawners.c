@@ -248,6 +248,9 @@ static void on_answer(struct spawner *p, uint64_t handle, const struct message *
                    number, r->errand->number);
         return;
     }
+    if (a.code == STATUS_UNKNOWN && !all->world->scenario->wild_instances) {
+        world_fail(all->world, "a request ended UNKNOWN though nothing failed");
+    }
     if (a.code == STATUS_UNKNOWN) {
         request_unknown(r, a.message);
     } else if (a.code == STATUS_NOT_LEADER || a.code == STATUS_LIMIT ||

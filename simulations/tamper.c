@@ -101,6 +101,9 @@ static void misread_node(const struct scheduler *s, struct node_register *r)
         r->cpu_millis *= 2;
         r->memory_bytes *= 2;
     }
+    if (is(s, SIMULATION_BUG_CUT_CALLS)) {
+        r->answers_former = false;
+    }
     if (is(s, SIMULATION_BUG_NO_GPUS)) {
         r->gpu_count = 0;
     }

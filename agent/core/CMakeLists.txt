@@ -9,5 +9,6 @@ skep_library(agent_core
     keep_plan.c
     snapshot_cache.c
     start_line.c
+    core_exit.c
     core_results.c
   LINK skep_message)

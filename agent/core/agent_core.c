@@ -125,6 +125,7 @@ static struct status node_register(struct agent_core *c, const struct core_peer 
                           .memory_bytes = c->config.memory_bytes,
                           .processors = c->config.processors,
                           .idle_frees_cpu = true,
+                          .answers_former = true,
                           .labels = c->config.labels,
                           .labels_count = c->config.labels_count,
                           .instances = instances,
@@ -158,6 +159,11 @@ static struct core_peer *peer_find(const struct agent_core *c, uint64_t handle)
     struct core_peer *p;
     HASH_FIND(hh, c->peers, &handle, sizeof handle, p);
     return p;
+}
+
+bool core_is_former_leader(const struct agent_core *c, uint64_t origin, uint64_t term)
+{
+    return term != c->term && origin != 0 && origin != c->leader && peer_find(c, origin) != NULL;
 }
 
 /* How soon a registration that could not be sent is tried again. */
@@ -310,6 +316,7 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     bool other = newer || c->leader != peer;
     c->term = m->term;
     c->leader = peer;
+    c->unsettled = c->sequence;
     uint32_t lease_ms = m->lead.lease_ms;
     if (lease_ms == 0) {
         lease_ms = AGENT_LEASE_MS_DEFAULT;
@@ -349,6 +356,7 @@ static void reply_take(struct agent_core *c, uint64_t now_us, uint64_t peer,
         return;
     }
     c->lease_seen_us = now_us;
+    c->answered = sequence;
     allegiance_confirm(&c->allegiance);
     core_results_flush(c, now_us);
 }
@@ -379,7 +387,8 @@ void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
         c->stats.messages_unexpected++;
         return;
     }
-    if (m->term == 0 || m->term != c->term || peer != c->leader) {
+    bool own_call = m->type == MESSAGE_CANCEL && core_call_is_from(c, peer, &m->cancel);
+    if (!own_call && (m->term == 0 || m->term != c->term || peer != c->leader)) {
         command_refuse(c, peer, m);
         return;
     }
@@ -423,6 +432,7 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
     m.heartbeat.gvisor = c->gvisor;
     m.heartbeat.gvisor_why = c->gvisor_why;
     m.heartbeat.unix_ms = own_clock_ms(c);
+    m.heartbeat.stopping = c->notice_us != 0;
     m.heartbeat.leased = agent_core_has_lease(c, now_us);
     for (const struct core_peer *p = c->peers; p != NULL; p = p->hh.next) {
         m.heartbeat.refusal = p->refusal;

@@ -9,6 +9,7 @@
  * by `lead` and when it comes over the connection that announced it. Lease: an agent that has
  * not heard from its leader for lease_ms takes no new attempts, lets running ones finish, and keeps
  * the results for the next leader. Terms count within one cluster: see allegiance.h.
+ * A former leader still gets the results of the calls that it has sent, and may cancel them.
  *
  * Durable attempts (invoke.durable): their results are kept until a leader acknowledges them, and
  * sent again to a new leader, over a new connection, and every RESULT_AGAIN_MS (core_results.c).
@@ -53,6 +54,8 @@ enum {
     STOP_GRACE_MS = 10 * 1000, /* from a stop with nothing running until the instance is killed */
     TERM_HEARD_MS = 10 * 1000, /* how long term_heard counts against an older leader */
     HEARTBEATS_UNANSWERED_MAX = 64, /* answers to older heartbeats say nothing */
+    EXIT_CALLS_MS = 60 * 1000,      /* how long an exit waits for the calls of former leaders */
+    EXIT_NOTICE_MS = 3000,          /* and then for the leader to take all results */
 };
 
 /* Requests of heartbeats have this bit, so that they never meet the numbers that the edge gives
@@ -223,6 +226,16 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
 void agent_core_tick(struct agent_core *c, uint64_t now_us);
 /* Returns the time of the next work for agent_core_tick; UINT64_MAX: none without another event. */
 uint64_t agent_core_next_us(const struct agent_core *c);
+
+/* The steps of an orderly exit. Running attempts do not delay it: the next agent process adopts
+ * them. */
+enum agent_exit {
+    AGENT_EXIT_SERVE,  /* former leaders wait for results, which only this process can send them */
+    AGENT_EXIT_NOTIFY, /* send a heartbeat now: it asks the leader for no more work */
+    AGENT_EXIT_NOW,    /* the leader sends no more work and has all results, or the time is up */
+};
+/* Begins an orderly exit, or goes on with it. Call it again until it returns AGENT_EXIT_NOW. */
+enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us);
 
 /* True while this agent takes attempts and starts: its leader has answered within the lease. */
 bool agent_core_has_lease(const struct agent_core *c, uint64_t now_us);

@@ -34,7 +34,6 @@ static struct core_attempt *durable_find(const struct agent_core *c, struct id12
     return a;
 }
 
-/* attempt_term is not looked at for attempts of calls. */
 static struct status attempt_new(struct agent_core *c, struct core_instance *i,
                                  const struct attempt_report *r, struct core_attempt **out)
 {
@@ -81,14 +80,14 @@ static void attempt_free(struct agent_core *c, struct core_attempt *a)
 }
 
 static void result_deliver(struct agent_core *c, uint64_t now_us, const struct result *r,
-                           const char *function)
+                           const char *function, uint64_t origin)
 {
     c->stats.results++;
     c->stats.results_failed += r->code != STATUS_OK;
     if (r->durable) {
         core_kept_put(c, now_us, r, function);
     } else {
-        core_held_put(c, now_us, r, function);
+        core_held_put(c, now_us, r, function, origin);
     }
 }
 
@@ -235,6 +234,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i)
         return;
     }
     c->stats.invokes++;
+    a->origin = i->durable ? 0 : c->leader;
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, filled.timeout_ms);
     core_due(c, a->due_us);
@@ -270,6 +270,12 @@ static void attempt_give_up(struct agent_core *c, struct core_attempt *a, enum s
     c->env.cancel(c->env.data, a->instance->id, a->key.invocation, (uint32_t)a->key.attempt);
 }
 
+bool core_call_is_from(const struct agent_core *c, uint64_t peer, const struct cancel *x)
+{
+    const struct core_attempt *a = attempt_find(c, x->invocation, x->attempt);
+    return a != NULL && a->origin == peer;
+}
+
 /* The caller has given up. An instance that does not let go is killed only when it runs no
  * other attempt; otherwise the attempt's own timeout ends it. */
 void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
@@ -282,7 +288,7 @@ void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
                                  .instance = x->instance,
                                  .code = STATUS_CANCELED,
                                  .message = "the attempt is not running on this node"};
-        result_deliver(c, now_us, &r, "");
+        result_deliver(c, now_us, &r, "", 0);
         return;
     }
     if (a->verdict != STATUS_OK) {
@@ -312,8 +318,9 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
         r->output = (struct bytes){0};
     }
     const char *function = a->instance->function.text;
+    const uint64_t origin = a->origin;
     attempt_free(c, a);
-    result_deliver(c, now_us, r, function);
+    result_deliver(c, now_us, r, function, origin);
 }
 
 void agent_core_result(struct agent_core *c, uint64_t now_us, const struct result *r)

@@ -1,5 +1,5 @@
 /* State and functions that the files of the agent's core share: agent_core.c (peers, leadership),
- * instances.c, attempts.c, core_results.c. Private to this folder.
+ * instances.c, attempts.c, core_results.c, core_exit.c. Private to this folder.
  *
  * Thread: the owner's. */
 #ifndef AGENT_CORE_CORE_INTERNAL_H
@@ -76,6 +76,7 @@ struct core_attempt {
     struct core_instance *instance;
     bool durable; /* of a durable invocation: its result is kept until it is acknowledged */
     uint64_t attempt_term; /* the term of the leader that sent it */
+    uint64_t origin;       /* the connection that a call came over; 0: not known, or durable */
     uint64_t begun_us;
     uint64_t due_us; /* running: its timeout; given up: the instance's death */
     /* TIMEOUT or CANCELED once it is given up, with verdict_text; OK before. */
@@ -90,6 +91,7 @@ struct core_attempt {
 struct core_held {
     struct result r;
     struct core_result_share *share;
+    uint64_t origin; /* as in core_attempt; 0 once that scheduler has the result */
     uint64_t put_us;
     size_t bytes;
     struct core_held *prev, *next;
@@ -119,7 +121,12 @@ struct agent_core {
     uint64_t lease_us;
     uint64_t lease_seen_us; /* when the leader last confirmed */
     uint64_t sequence;      /* of heartbeats */
-    uint64_t next_us;       /* nothing is due before this time; may be too early, never too late */
+    uint64_t answered;      /* the last heartbeat that the leader has answered */
+    /* the last heartbeat before a result, a lead or the notice of the exit */
+    uint64_t unsettled;
+    uint64_t stop_us;   /* when the agent was told to stop; 0: it was not */
+    uint64_t notice_us; /* since when heartbeats announce the exit; 0: they do not */
+    uint64_t next_us;   /* nothing is due before this time; may be too early, never too late */
     uint64_t memory_bytes_used;
     uint64_t gpu_changes;
     struct agent_core_stats stats;
@@ -140,6 +147,8 @@ static inline void core_due(struct agent_core *c, uint64_t due_us)
 
 /* agent_core.c */
 void core_send_all(struct agent_core *c, const struct message *m);
+/* Whether a call of that term came from a scheduler that no longer leads and is still connected. */
+bool core_is_former_leader(const struct agent_core *c, uint64_t origin, uint64_t term);
 
 /* instances.c */
 struct core_instance *core_instance_find(const struct agent_core *c, struct id128 id);
@@ -178,6 +187,8 @@ void core_gpus_let_go(struct agent_core *c, struct core_instance *i);
 /* attempts.c */
 void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i);
 void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x);
+/* Whether the peer has sent that call, which it may cancel even after it has lost leadership. */
+bool core_call_is_from(const struct agent_core *c, uint64_t peer, const struct cancel *x);
 /* Refuses an invoke of that term by a result to the peer that sent it. */
 void core_invoke_refuse(struct agent_core *c, uint64_t peer, uint64_t term, const struct invoke *i,
                         enum status_code code, const char *message);
@@ -193,9 +204,9 @@ uint64_t core_attempts_tick(struct agent_core *c, uint64_t now_us);
 void core_attempts_free(struct agent_core *c);
 
 /* core_results.c */
-/* Sends the result of a call, or holds it until a leader takes it. */
+/* Sends the result of a call, or holds it until a leader takes it. origin: as in core_attempt. */
 void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r,
-                   const char *function);
+                   const char *function, uint64_t origin);
 /* Whether the function's namespace may start another call, given the held results. */
 bool core_held_admits(const struct agent_core *c, const char *function);
 /* Delivers held results while a leader takes them. */

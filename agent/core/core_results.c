@@ -1,4 +1,7 @@
 /* Results on their way to the leader. That of a call is held until a leader's connection takes it.
+ * If leadership has moved meanwhile, the caller still waits at the former leader: that scheduler
+ * gets the result first, and the new leader a copy without the output, which frees the slot.
+ *
  * That of a durable attempt is kept until a leader says that its end is committed:
  *
  *     made -> unsent -> sent -> acknowledged (gone)
@@ -92,10 +95,11 @@ static bool is_below(uint64_t own, uint64_t total, uint64_t max)
     return own < max / FLOOR_PART || own + total < 2 * max;
 }
 
-static bool result_send(struct agent_core *c, const struct result *r)
+static bool result_send(struct agent_core *c, uint64_t peer, const struct result *r)
 {
     const struct message m = {.type = MESSAGE_RESULT, .result = *r};
-    return c->env.send(c->env.data, c->leader, &m);
+    c->unsettled = c->sequence;
+    return c->env.send(c->env.data, peer, &m);
 }
 
 /* Copies the result's text and output to `tail`. */
@@ -146,7 +150,7 @@ static struct core_held *held_victim(const struct agent_core *c, bool by_bytes)
 }
 
 static void held_add(struct agent_core *c, uint64_t now_us, const struct result *r,
-                     const char *function)
+                     const char *function, uint64_t origin)
 {
     size_t bytes = sizeof(struct core_held) + strlen(r->message) + 1 + r->output.size;
     while (c->held != NULL && (c->stats.results_held >= RESULTS_HELD_MAX ||
@@ -162,8 +166,11 @@ static void held_add(struct agent_core *c, uint64_t now_us, const struct result 
         c->stats.results_held_dropped++;
         return;
     }
-    *h = (struct core_held){
-        .r = result_copy(r, (uint8_t *)(h + 1)), .share = share, .put_us = now_us, .bytes = bytes};
+    *h = (struct core_held){.r = result_copy(r, (uint8_t *)(h + 1)),
+                            .share = share,
+                            .origin = origin,
+                            .put_us = now_us,
+                            .bytes = bytes};
     DL_APPEND(c->held, h);
     c->stats.results_held++;
     c->stats.results_held_bytes += bytes;
@@ -177,29 +184,47 @@ static bool held_passes(const struct agent_core *c, const struct result *r)
 }
 
 void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r,
-                   const char *function)
+                   const char *function, uint64_t origin)
 {
     bool lease = agent_core_has_lease(c, now_us);
-    if (lease && held_passes(c, r) && result_send(c, r)) {
+    bool former = core_is_former_leader(c, origin, r->attempt_term);
+    if (!former && lease && held_passes(c, r) && result_send(c, c->leader, r)) {
         return;
     }
-    held_add(c, now_us, r, function);
-    if (lease) {
+    held_add(c, now_us, r, function, origin);
+    if (former) {
+        core_due(c, now_us);
+    } else if (lease) {
         core_due(c, after_ms(now_us, RETRY_MS));
     }
 }
 
+/* A connection that takes nothing now holds up only its own results. */
 void core_held_flush(struct agent_core *c, uint64_t now_us)
 {
-    if (!agent_core_has_lease(c, now_us)) {
-        return;
-    }
-    while (c->held != NULL) {
-        if (!result_send(c, &c->held->r)) {
-            core_due(c, after_ms(now_us, RETRY_MS));
-            return;
+    bool leader_takes = agent_core_has_lease(c, now_us), again = false;
+    uint64_t full = 0; /* a former leader's connection */
+    struct core_held *h, *next;
+    DL_FOREACH_SAFE(c->held, h, next) {
+        if (core_is_former_leader(c, h->origin, h->r.attempt_term)) {
+            if (h->origin == full || !result_send(c, h->origin, &h->r)) {
+                full = h->origin;
+                again = true;
+                continue;
+            }
+            h->origin = 0;
+            h->r.output = bytes_of(NULL, 0);
+            h->r.run_us = 0; /* The run is counted once. */
         }
-        core_held_drop(c, c->held);
+        if (leader_takes && result_send(c, c->leader, &h->r)) {
+            core_held_drop(c, h);
+        } else if (leader_takes) {
+            leader_takes = false;
+            again = true;
+        }
+    }
+    if (again) {
+        core_due(c, after_ms(now_us, RETRY_MS));
     }
 }
 
@@ -262,7 +287,7 @@ static void kept_send(struct agent_core *c, uint64_t now_us)
 {
     while (c->kept_unsent != NULL) {
         struct core_kept *k = c->kept_unsent;
-        if (!result_send(c, &k->r)) {
+        if (!result_send(c, c->leader, &k->r)) {
             core_due(c, after_ms(now_us, RETRY_MS));
             return;
         }

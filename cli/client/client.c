@@ -11,6 +11,7 @@
 #include "common/net/tls.h"
 #include "common/pki/pki.h"
 #include "proto/codec.h"
+#include "proto/farewell.h"
 #include "proto/version.h"
 
 #include <stdio.h>
@@ -375,6 +376,20 @@ static void on_notice(struct client *c, const char *text)
     (void)fputc('\n', stderr);
 }
 
+/* The unanswered calls and spawns of that connection have had no effect. */
+static void on_farewell(struct client *c, struct server_slot *s, const struct message *m)
+{
+    s->ready = false;
+    const struct ask *asks = c->load != NULL ? c->asks : &c->single;
+    for (uint32_t i = 0; i < (c->load != NULL ? c->load->outstanding : 1); i++) {
+        if (asks[i].request != 0 && asks[i].to == s && farewell_covers(asks[i].message.type)) {
+            struct message refusal = *m;
+            refusal.request = asks[i].request;
+            on_answer(c, s, &refusal);
+        }
+    }
+}
+
 static void on_message(void *data, struct link *l, struct bytes payload)
 {
     struct client *c = data;
@@ -390,6 +405,8 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         on_hello(c, s, &m);
     } else if (m.type == MESSAGE_NOTICE) {
         on_notice(c, m.notice.text);
+    } else if (farewell_is(&m)) {
+        on_farewell(c, s, &m);
     } else {
         on_answer(c, s, &m);
     }

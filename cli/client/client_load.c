@@ -115,16 +115,13 @@ static void ask_later(struct client *c, struct ask *a, uint32_t after_ms)
 static bool load_repeats(struct client *c, struct ask *a, const struct message *m)
 {
     uint32_t after_ms = RETRY_MS;
-    if (c->load->give_up_ms == 0 || !client_repeatable(&a->message)) {
-        return false;
-    }
     const char *text, *leader;
     if (client_answer_status(m, &text, &leader).code == STATUS_NOT_LEADER) {
         bool ready = leader[0] != '\0' && c->servers[c->preferred].ready;
         ask_later(c, a, ready ? 0 : RETRY_MS);
         return true;
     }
-    if (!client_answer_passes(&a->message, m, &after_ms)) {
+    if (c->load->give_up_ms == 0 || !client_answer_passes(&a->message, m, &after_ms)) {
         return false;
     }
     client_refusal_keep(c, a, m);
@@ -146,7 +143,7 @@ void client_load_answer(struct client *c, const struct message *m)
     if (!load_repeats(c, a, m)) {
         a->request = 0;
         c->inflight--;
-        c->load->done(c->load->data, at, m, client_now_us() - a->sent_us);
+        c->load->done(c->load->data, at, m, client_now_us() - a->made_us);
     }
     client_load_fill(c);
 }

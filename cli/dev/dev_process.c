@@ -165,12 +165,11 @@ bool dev_process_stop_all(const struct dev *d)
     bool all = true;
     for (size_t i = d->count; i > 0; i--) {
         const struct daemon *k = &d->daemons[i - 1];
-        if (strcmp(k->kind, "web") == 0 && dev_alive(k)) {
+        if (strcmp(k->kind, "scheduler") != 0 && dev_alive(k)) {
             (void)kill(k->pid, SIGINT); /* A second signal ends its wait for requests. */
             process_end(k, SIGTERM);
         }
         if (strcmp(k->kind, "agent") == 0) {
-            process_end(k, SIGTERM);
             all = stop_instances(d, k) && all;
         }
     }

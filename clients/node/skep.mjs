@@ -38,6 +38,7 @@ const ANSWER_MS = 30_000; // beyond the time that a request asks the server to w
 const GRACE_MS = 1000; // the silence that ends a request once the caller's timeout has passed
 const WAIT_GRACE_MS = 200; // the same for a wait for a result, where a missed answer does no harm
 const RECONNECT_MS = 10_000; // for a server that restarts, where `patience` does not apply
+const RESTART_MS = 30_000; // the same for a server that was reached before: it gives running calls 20 s before it restarts
 const LONG_WAIT_MS = 20_000;
 const SHARED_WAIT_MS = 1000; // on a connection that other waits may need
 const WRITE_BYTES_MAX = 64 << 10; // of a body at once, so that a slow upload shows progress
@@ -936,7 +937,7 @@ class Link {
   #retryMs(request, error, doubted) {
     if (!passes(error)) return 0;
     if (request.repeatable && (doubted || this.#reachedAt > -Infinity)) return this.patience;
-    return error[UNSENT] ? Math.min(this.patience, RECONNECT_MS) : 0;
+    return error[UNSENT] ? Math.min(this.patience, this.#reachedAt > -Infinity ? RESTART_MS : RECONNECT_MS) : 0;
   }
 
   // Sends the request, and again while that is safe and may help.

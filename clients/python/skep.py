@@ -73,6 +73,7 @@ _ANSWER_S = 30.0  # beyond the time that a request asks the server to wait
 _GRACE_S = 1.0  # the silence that ends a request once the caller's timeout has passed
 _WAIT_GRACE_S = 0.2  # the same for a wait for a result, where a missed answer does no harm
 _RECONNECT_S = 10.0  # for a server that restarts, where `patience` does not apply
+_RESTART_S = 30.0  # the same for a server that was reached before: it gives running calls 20 s before it restarts
 _LONG_WAIT_S = 20.0
 _SHARED_WAIT_S = 1.0  # on a connection that other waits may need
 _SHORT_WAIT_S = 0.05
@@ -1204,7 +1205,7 @@ class Client:
             return 0.0
         if request.repeatable and (doubt or self._reached_at > -math.inf):
             return self._patience
-        return min(self._patience, _RECONNECT_S) if error._unsent else 0.0
+        return min(self._patience, _RESTART_S if self._reached_at > -math.inf else _RECONNECT_S) if error._unsent else 0.0
 
     async def _request(self, waiter: _Waiter, request: _Request) -> _Answer:
         """Sends the request, and again while that is safe and may help."""

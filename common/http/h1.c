@@ -468,7 +468,7 @@ static void h1_answer(struct http_exchange *x, const struct http_head *head, str
 {
     struct http_session *s = x->session;
     struct h1 *h = s->state;
-    h->last |= s->stopping || (!x->whole && !x->discard);
+    h->last |= s->stopping || s->shared->stopping || (!x->whole && !x->discard);
     char line[] = "HTTP/1.1 000 ";
     line[9] = (char)('0' + head->status / 100);
     line[10] = (char)('0' + head->status / 10 % 10);

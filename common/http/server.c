@@ -199,6 +199,13 @@ static void stop_step(struct http_server *s)
         while (s->listeners_count > 0) {
             uv_close((uv_handle_t *)&s->listeners[--s->listeners_count]->tcp, on_listener_closed);
         }
+        s->shared.stopping = true;
+        s->grace_ms = s->shared.now_ms + s->tick_ms;
+    }
+    /* A client may be sending a request on a connection that looks idle. It would not know whether
+     * the request was run, so connections stay for a moment, and their answers announce the end. */
+    if (s->shared.now_ms > s->grace_ms) {
+        s->grace_ms = INT64_MAX;
         each(s, http_conn_stop);
         flush_all(s);
     }

@@ -80,6 +80,7 @@ struct http_server {
     unsigned tick_ms;
     unsigned handles; /* that libuv has not given back */
     int64_t stop_ms;  /* when the wait ends */
+    int64_t grace_ms; /* after it, a stop ends idle connections and streams */
     void (*done)(void *data);
     uint8_t wire[HTTP_READ_BYTES], plain[HTTP_READ_BYTES];
 };

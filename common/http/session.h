@@ -35,6 +35,7 @@ struct http_shared {
     struct http_config config; /* with the defaults filled in */
     struct http_stats stats;
     int64_t now_ms;
+    bool stopping; /* the server: each answer is the last of its connection */
     void (*wake)(struct http_session *s);
     struct http_exchange *uploads; /* that hold a part of a body, the oldest first */
     time_t date_s;

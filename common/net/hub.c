@@ -447,9 +447,7 @@ void link_hub_close(struct link_hub *hub, void (*cb)(void *data), void *data)
     hub->closing = true;
     hub->close_cb = cb;
     hub->close_data = data;
-    for (struct listener *li = hub->listeners; li != NULL; li = li->next) {
-        listener_stop(li);
-    }
+    link_hub_unlisten(hub);
     for (struct dialer *d = hub->dialers; d != NULL; d = d->next) {
         dialer_stop(d);
     }

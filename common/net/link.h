@@ -98,6 +98,9 @@ void link_hub_close(struct link_hub *hub, void (*cb)(void *data), void *data);
 NODISCARD struct status link_hub_listen(struct link_hub *hub, const char *address,
                                         uint16_t *port_out, struct errmsg *msg);
 
+/* Closes all ports. Connections stay. */
+void link_hub_unlisten(struct link_hub *hub);
+
 /* Keeps a connection to address: dials, redials with jittered back-off. expect limits who may
  * answer (role, and name when not empty; NULL: any member of our cluster). tag is returned by
  * link_tag for connections of this dialer. */

@@ -312,7 +312,6 @@ void listener_letter_take(struct slot *slot);
 /* Makes a link of the slot's stream, and accepts the next one. */
 void listener_slot_serve(struct slot *slot);
 int64_t listener_tick(struct listener *li, int64_t now_ms);
-void listener_stop(struct listener *li);
 /* STOPPED and all came back: freed by the caller of this. */
 bool listener_idle(const struct listener *li);
 void listener_free(struct listener *li);

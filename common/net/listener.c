@@ -188,13 +188,20 @@ int64_t listener_tick(struct listener *li, int64_t now_ms)
     return li->retry_ms;
 }
 
-void listener_stop(struct listener *li)
+static void listener_stop(struct listener *li)
 {
     if (li->state != LISTENER_STOPPED) {
         li->state = LISTENER_STOPPED;
         if (li->nng != NULL) {
             nng_stream_listener_close(li->nng);
         }
+    }
+}
+
+void link_hub_unlisten(struct link_hub *hub)
+{
+    for (struct listener *li = hub->listeners; li != NULL; li = li->next) {
+        listener_stop(li);
     }
 }
 

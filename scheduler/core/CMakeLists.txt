@@ -29,6 +29,7 @@ skep_library(scheduler_core
     evictions.c
     fair_share.c
     finishing.c
+    former_calls.c
     function_names.c
     functions.c
     gate.c
@@ -86,6 +87,7 @@ skep_library(scheduler_core
     scale_changes.c
     schedules.c
     secret_updates.c
+    shutdown.c
     snapshot_keeps.c
     snapshot_orders.c
     snapshot_starts.c

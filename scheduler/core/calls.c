@@ -6,6 +6,7 @@
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/dispatch.h"
+#include "scheduler/core/former_calls.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
@@ -79,7 +80,7 @@ static void call_free(struct core *c, struct attempt *a)
     attempt_free(c, a);
 }
 
-static void count_end(struct core *c, enum status_code code)
+void calls_count_end(struct core *c, enum status_code code)
 {
     uint64_t *counter = code == STATUS_OK        ? &c->stats.calls_ok
                         : code == STATUS_TIMEOUT ? &c->stats.calls_timeout
@@ -94,7 +95,7 @@ static void call_end(struct core *c, struct core_time now, struct attempt *a,
                      const struct call_reply *reply)
 {
     const struct usage_end end = {.code = (enum status_code)reply->code, .since_us = a->arrived_us};
-    count_end(c, end.code);
+    calls_count_end(c, end.code);
     usage_ended(c, now, a->function, &end);
     struct message answer = {
         .type = MESSAGE_CALL_REPLY, .request = a->request, .call_reply = *reply};
@@ -200,7 +201,7 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
 
 void calls_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
-    if (!c->leader) {
+    if (!c->leader || c->refuses_work) {
         send_not_leader(c, peer, m);
         return;
     }
@@ -272,7 +273,9 @@ void calls_refused(struct core *c, struct core_time now, struct attempt *a, cons
 {
     a->refused += r->code != STATUS_LIMIT;
     if (a->refused >= REFUSALS_MAX) {
-        calls_fail(c, now, a, STATUS_UNAVAILABLE, r->message);
+        /* An agent may know of a new leader before this scheduler does. */
+        calls_fail(c, now, a, r->code == STATUS_CONFLICT ? STATUS_NOT_LEADER : STATUS_UNAVAILABLE,
+                   r->message);
         return;
     }
     if (a->function->current == NULL) {
@@ -293,10 +296,14 @@ void calls_lost(struct core *c, struct core_time now, struct attempt *a)
     if (a->state == ATTEMPT_QUEUED) {
         leave_queue(a);
         calls_fail(c, now, a, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
+        return;
+    }
+    bool kept = former_calls_keep(c, now, a);
+    attempt_leave(a);
+    if (kept) {
+        call_free(c, a);
     } else {
-        attempt_leave(a);
-        calls_fail(c, now, a, STATUS_UNKNOWN,
-                   "leadership was lost while the call ran; it may have been done");
+        calls_fail(c, now, a, STATUS_UNKNOWN, CALLS_LOST_TEXT);
     }
 }
 

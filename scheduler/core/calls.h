@@ -4,6 +4,8 @@
 
 #include "scheduler/core/parts.h"
 
+#define CALLS_LOST_TEXT "leadership was lost while the call ran; it may have been done"
+
 void calls_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
 /* Sends the first queued call of f to a free slot. False: no node has room for its payload now. */
 bool calls_run(struct core *c, struct core_time now, struct function_state *f);
@@ -18,9 +20,11 @@ void calls_expire(struct core *c, struct core_time now, struct attempt *a);
 /* Answers a call that has left its instance or queue, and frees it. */
 void calls_fail(struct core *c, struct core_time now, struct attempt *a, enum status_code code,
                 const char *message);
-/* Leadership is lost. A queued call certainly did not run: the client asks the new leader. One that
- * ran may have been done. */
+/* Leadership is lost. A queued call certainly did not run: the client asks the new leader. A
+ * running call goes on (former_calls.h), or else may have been done. */
 void calls_lost(struct core *c, struct core_time now, struct attempt *a);
+/* Counts an answered call in the core's statistics. */
+void calls_count_end(struct core *c, enum status_code code);
 void calls_fail_queue(struct core *c, struct core_time now, struct function_state *f,
                       enum status_code code, const char *message);
 /* The peer is gone: nobody waits for its calls any more. */

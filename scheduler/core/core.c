@@ -10,6 +10,7 @@
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/durable.h"
+#include "scheduler/core/former_calls.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/isolation.h"
@@ -69,6 +70,7 @@ void core_free(struct core *c)
     audit_close(&c->audit);
     submit_close(c);
     dispatch_fail_all(c, (struct core_time){0});
+    former_calls_close(c, CALLS_LOST_TEXT);
     durable_role_lost(c, (struct core_time){0});
     snapshot_orders_forget_peer(c, 0);
     instances_clear(c);
@@ -172,6 +174,7 @@ void core_peer_close(struct core *c, struct core_time now, uint64_t peer)
         snapshot_orders_forget_peer(c, peer);
     }
     audit_forget(c, peer, 0);
+    former_calls_peer_close(c, peer);
     if (p->calls > 0) {
         (void)outcomes_forget_peer(c, peer, 0);
         calls_forget_peer(c, peer, 0);
@@ -204,6 +207,7 @@ static void take_cancel(struct core *c, uint64_t peer, uint64_t request)
         audit_forget(c, peer, request);
         if (!outcomes_forget_peer(c, peer, request)) {
             calls_forget_peer(c, peer, request);
+            former_calls_cancel(c, peer, request);
         }
     }
 }
@@ -224,6 +228,7 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
         outcomes_receive(c, now, peer, m);
         break;
     case MESSAGE_RESULT:
+        former_calls_result(c, peer, &m->result);
         take_result(c, now, peer, &m->result);
         break;
     case MESSAGE_HEARTBEAT:
@@ -430,6 +435,7 @@ void core_tick(struct core *c, struct core_time now)
     audit_tick(c, now);
     namespace_deletions_tick(c, now);
     quotes_tick(c, now);
+    former_calls_tick(c, now);
     if (!c->leader) {
         return;
     }

@@ -21,12 +21,7 @@
 #include "scheduler/core/rollout.h"
 #include "scheduler/core/start_phases.h"
 
-enum {
-    CALLS_PER_JOB = 3, /* when both wait, calls take this many slots for each durable attempt */
-    /* The agent's own answer to a timeout says more; the scheduler waits this much longer for
-     * it. */
-    TIMEOUT_GRACE_US = 1500000,
-};
+enum { CALLS_PER_JOB = 3 }; /* when both wait, calls take so many slots for each durable attempt */
 
 /* ---- Slots ---- */
 
@@ -202,15 +197,15 @@ void dispatch_expire(struct core *c, struct core_time now)
         struct attempt *a = WHEEL_OWNER(e, struct attempt, deadline);
         if (a->state == ATTEMPT_QUEUED) {
             calls_expire(c, now, a);
-        } else if (now.mono_us < a->due_us + TIMEOUT_GRACE_US) {
-            wheel_add(&c->wheel, e, a->due_us + TIMEOUT_GRACE_US);
+        } else if (now.mono_us < a->due_us + DISPATCH_TIMEOUT_GRACE_US) {
+            wheel_add(&c->wheel, e, a->due_us + DISPATCH_TIMEOUT_GRACE_US);
         } else if (a->unsent) {
             attempt_abandon(c, a, "its input was not sent in time");
             durable_refused(c, now, a);
         } else if (a->job != NULL && a->instance->ending) {
             /* The agent answers once its process is gone: until then it would run beside the next
              * attempt. */
-            wheel_add(&c->wheel, e, now.mono_us + TIMEOUT_GRACE_US);
+            wheel_add(&c->wheel, e, now.mono_us + DISPATCH_TIMEOUT_GRACE_US);
         } else if (a->job != NULL) {
             const char *node = a->instance->node->name;
             attempt_abandon(c, a, "deadline");

@@ -10,6 +10,9 @@ enum {
     DISPATCH_ENDS_MAX = 2000,   /* calls, attempts or waits that time out or fail together */
 };
 
+/* The agent's own answer to a timeout says more; the scheduler waits this much longer for it. */
+enum { DISPATCH_TIMEOUT_GRACE_US = 1500000 };
+
 /* Gives free slots of f to the calls and durable invocations that wait for them. */
 void dispatch(struct core *c, struct core_time now, struct function_state *f);
 /* The invocation waits in its lane: it gets a free slot, or a first instance is started. */

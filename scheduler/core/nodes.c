@@ -23,6 +23,8 @@
 #include <stdio.h>
 #include <string.h>
 
+/* How long running attempts wait for an agent that has announced its exit to come back. */
+enum { RESTART_LEASE_MS = 15 * 1000 };
 enum { SOURCES_TRIED = 16 }; /* Some nodes have no address for others. */
 /* A crowd of new nodes leaves room for other changes; who waits is admitted with a heartbeat. */
 enum { ADMISSIONS_PENDING_MAX = CORE_PENDING_MAX / 2 };
@@ -36,7 +38,7 @@ struct node *node_find(const struct core *c, const char *name)
 
 bool node_ready(const struct node *n)
 {
-    return n->peer != 0 && n->registered && !n->lost;
+    return n->peer != 0 && n->registered && !n->lost && !n->agent_stops;
 }
 
 size_t nodes_with(const struct core *c, enum fleet_stock kind, const struct digest *id,
@@ -166,11 +168,25 @@ static struct node *node_new(struct core *c, const char *name)
     return n;
 }
 
-static void lease_renew(struct core *c, struct core_time now, struct node *n)
+static void lease_set(struct core *c, struct core_time now, struct node *n, uint32_t lease_ms)
 {
     n->seen_us = now.mono_us;
     wheel_remove(&n->lease);
-    wheel_add(&c->leases, &n->lease, now.mono_us + (uint64_t)c->config.lease_ms * 1000 + 1);
+    wheel_add(&c->leases, &n->lease, now.mono_us + (uint64_t)lease_ms * 1000 + 1);
+}
+
+static void lease_renew(struct core *c, struct core_time now, struct node *n)
+{
+    lease_set(c, now, n, c->config.lease_ms);
+}
+
+static bool runs_attempts(const struct node *n)
+{
+    const struct instance *i = n->instances;
+    while (i != NULL && i->attempts == NULL) {
+        i = i->node_next;
+    }
+    return i != NULL;
 }
 
 /* The node has become ready, or is no longer. */
@@ -190,6 +206,8 @@ void nodes_peer_open(struct core *c, struct core_time now, uint64_t peer, const 
     }
     n->peer = peer;
     n->reads = 0;
+    n->agent_stops = false;
+    n->answers_former = false;
     n->registered = false;
     lease_renew(c, now, n);
     state_changed(c, n);
@@ -223,14 +241,16 @@ void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer)
     if (n == NULL) {
         return; /* A newer connection of the same node has taken its place. */
     }
+    const uint32_t lease_ms =
+        n->agent_stops && runs_attempts(n) ? RESTART_LEASE_MS : c->config.lease_ms;
     n->peer = 0;
     n->registered = false;
-    lease_renew(c, now, n);
+    lease_set(c, now, n, lease_ms);
     state_changed(c, n);
     node_look_at(c, n, 0);
     if (c->leader) {
         decisions_add(c, now, n->name, "connection closed; lost in %u ms unless it returns",
-                      c->config.lease_ms);
+                      lease_ms);
     }
 }
 
@@ -349,6 +369,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     lease_renew(c, now, n);
     n->processors = m->node_register.processors;
     n->idle_frees_cpu = m->node_register.idle_frees_cpu;
+    n->answers_former = m->node_register.answers_former;
     n->egress = m->node_register.egress;
     clock_heard(n, now, m->node_register.unix_ms);
     (void)snprintf(n->address, sizeof n->address, "%s",
@@ -408,6 +429,11 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     }
     lease_renew(c, now, n);
     clock_heard(n, now, m->heartbeat.unix_ms);
+    if (m->heartbeat.stopping && !n->agent_stops) {
+        n->agent_stops = true;
+        state_changed(c, n);
+        decisions_add(c, now, n->name, "its agent is stopping; the node gets no new work");
+    }
     if (n->admission_waits) {
         admit(c, now, n);
     }

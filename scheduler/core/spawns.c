@@ -182,7 +182,7 @@ struct status core_spawn_check(struct core *c, struct core_time now, uint64_t pe
 void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     const struct id128 none = {0};
-    if (!c->leader) {
+    if (!c->leader || c->refuses_work) {
         send_not_leader(c, peer, m);
         return;
     }

@@ -337,6 +337,20 @@ static bool step_begin(struct changes *c, struct raft *raft, struct guard *guard
     return true;
 }
 
+bool changes_transfer_waits(struct changes *c, const struct raft *raft, struct guard *guard)
+{
+    struct change *ch = c->first;
+    if (ch == NULL || ch->running ||
+        (ch->kind != CHANGE_TRANSFER && (ch->kind != CHANGE_REMOVE || ch->member.id != raft->id))) {
+        return false;
+    }
+    const uint64_t now_ms = guard->io.time(&guard->io);
+    if (ch->waits_until_ms == 0) {
+        ch->waits_until_ms = now_ms + raft->election_timeout;
+    }
+    return now_ms < ch->waits_until_ms;
+}
+
 bool changes_step(struct changes *c, struct raft *raft, struct guard *guard, bool ready)
 {
     struct change *ch = c->first;

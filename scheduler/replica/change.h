@@ -31,9 +31,10 @@ struct change {
     bool running;
     bool stepped; /* libraft has answered, with step_code */
     int step_code;
-    uint64_t deadline_ms; /* 0 until the change is first looked at */
-    uint64_t tried_tick;  /* guard tick of the last try plus one: one try a tick */
-    uint64_t target;      /* the member that takes over in a running transfer; 0 otherwise */
+    uint64_t deadline_ms;    /* 0 until the change is first looked at */
+    uint64_t tried_tick;     /* guard tick of the last try plus one: one try a tick */
+    uint64_t waits_until_ms; /* see changes_transfer_waits; 0: it has not waited */
+    uint64_t target;         /* the member that takes over in a running transfer; 0 otherwise */
     struct raft_change req;
     struct raft_transfer *transfer; /* freed in the turn, never reused */
 };
@@ -58,5 +59,9 @@ void changes_drop(struct changes *c);
 
 /* Translates one of libraft's codes. */
 struct status status_from_raft(int code);
+
+/* Whether the next change gives leadership away and may still wait for proposals in flight. Its
+ * wait begins with the first such question. */
+bool changes_transfer_waits(struct changes *c, const struct raft *raft, struct guard *guard);
 
 #endif

@@ -378,13 +378,20 @@ static void tell_applied(struct replica *r)
     }
 }
 
+/* A transfer lets the proposals in flight commit first, and no others begin: their outcome would be
+ * unknown. Without a quorum it waits no longer than an election timeout. */
+static bool transfer_waits(struct replica *r)
+{
+    return r->proposals.in_flight > 0 && changes_transfer_waits(&r->changes, &r->raft, &r->guard);
+}
+
 /* Group commit: what comes while a batch is being written here travels in the next one. It costs a
  * proposal at most one write, and saves a message to each member, a write on each disk and a
  * wake-up of each thread on the way for every batch that is not made. */
-static bool gathers(const struct replica *r)
+static bool gathers(struct replica *r)
 {
-    return r->guard.unfinished > 0 && r->proposals.in_flight > 0 &&
-           r->proposals.queued < REPLICA_GATHER_MAX;
+    return transfer_waits(r) || (r->guard.unfinished > 0 && r->proposals.in_flight > 0 &&
+                                 r->proposals.queued < REPLICA_GATHER_MAX);
 }
 
 static void submit(struct replica *r)
@@ -431,7 +438,7 @@ static bool round_once(struct replica *r)
     tick(r);
     follow_pressure(r);
     follow_leadership(r);
-    bool again = changes_step(&r->changes, &r->raft, &r->guard, is_ready(r));
+    bool again = changes_step(&r->changes, &r->raft, &r->guard, is_ready(r) && !transfer_waits(r));
     submit(r);
     if (!outbox_is_empty(&r->outbox)) {
         outbox_ship(&r->outbox, &r->events);

@@ -45,6 +45,7 @@ skep_library(scheduler_server
     server.c
     server_metrics.c
     sessions.c
+    stopping.c
     survey_own.c
     surveys.c
   LINK scheduler_core scheduler_payloads scheduler_replica scheduler_backup skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store

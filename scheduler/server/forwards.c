@@ -9,6 +9,7 @@
 #include "common/store/digest.h"
 #include "proto/token_refusal.h"
 #include "scheduler/core/audit.h"
+#include "scheduler/core/shutdown.h"
 #include "scheduler/server/answers.h"
 #include "scheduler/server/roles.h"
 #include "scheduler/server/server_internal.h"
@@ -58,6 +59,22 @@ static void refusal_count(struct server *s, struct session *carrier, const struc
     audit_count(s->core, who, "api_token.use", k != NULL ? k->scope.text : "", STATUS_DENIED);
 }
 
+/* A former leader may still have calls of the token's session, which can be canceled. */
+static void former_cancel(struct server *s, struct session *carrier, const struct forward *f)
+{
+    const struct bytes shown = bytes_of(f->credential, strlen(f->credential));
+    struct digest hash;
+    struct session *p = NULL;
+    struct message inner;
+    if (shutdown_former_calls(s->core) > 0 && status_is_ok(digest_of(&shown, 1, &hash))) {
+        HASH_FIND(by_token, carrier->carried, &hash, sizeof hash, p);
+    }
+    if (p != NULL && status_is_ok(message_decode(f->message, &s->decode, &inner, NULL)) &&
+        inner.type == MESSAGE_CALL_CANCEL) {
+        core_receive(s->core, server_now(s), p->handle, &inner);
+    }
+}
+
 void forwards_receive(struct server *s, struct session *from, const struct message *m)
 {
     struct message inner;
@@ -65,6 +82,7 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
     struct digest hash;
     const struct bytes shown = bytes_of(m->forward.credential, strlen(m->forward.credential));
     if (!core_is_leader(s->core)) {
+        former_cancel(s, from, &m->forward);
         session_reply(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
         return;
     }

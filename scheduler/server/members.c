@@ -4,6 +4,7 @@
 #include "common/units.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/recovery_watch.h"
+#include "scheduler/core/shutdown.h"
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/server/audit_files.h"
 #include "scheduler/server/backups.h"
@@ -15,7 +16,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { REMOVAL_WAITS_MS = 30 * 1000 }; /* for payloads; clients wait a minute */
+enum { REMOVAL_WAITS_MS = 30 * 1000 }; /* for payloads and calls; clients wait a minute */
 
 /* Before the log is applied the catalog is empty; whoever is connected has proven its name. */
 const char *members_name(struct server *s, uint64_t id)
@@ -119,6 +120,29 @@ static void record_members(struct server *s)
     record(s, s->config->id.text, s->config->advertise);
 }
 
+/* A removal would cut this scheduler off from the agents that run its calls, so the other members
+ * hear whether there are any. */
+static void calls_tell(struct server *s)
+{
+    const bool any = shutdown_former_calls(s->core) > 0;
+    if (any == s->told_has_calls) {
+        return;
+    }
+    s->told_has_calls = any;
+    for (struct session *p = s->schedulers; p != NULL; p = p->scheduler_next) {
+        session_hello(s, p, p->told_index, bytes_of(NULL, 0));
+    }
+}
+
+static bool has_calls(const struct server *s, const char *name)
+{
+    const struct session *p = s->schedulers;
+    while (p != NULL && !(p->has_calls && strcmp(p->who.name.text, name) == 0)) {
+        p = p->scheduler_next;
+    }
+    return p != NULL;
+}
+
 void members_role(struct server *s)
 {
     struct replica_status st = replica_status(s->replica);
@@ -126,6 +150,7 @@ void members_role(struct server *s)
     LOG_INFO("role", LOG_BOOL("leader", st.leader), LOG_UINT("term", st.term),
              LOG_STR("leader_name", name));
     core_role(s->core, server_now(s), st.leader, st.term, name, members_leader_address(s));
+    calls_tell(s);
     versions_tell(s); /* A new cluster gets its version before anything else is written. */
     if (st.leader) {
         record_members(s);
@@ -192,6 +217,7 @@ void members_maintain(struct server *s)
     versions_tell(s);
     core_voters(s->core, voters_count(s));
     nonmembers_tick(s);
+    calls_tell(s);
     removals_step(s);
     if (core_is_leader(s->core)) {
         /* What was refused is tried again: the disk may have been full. */
@@ -295,14 +321,20 @@ static void remove_now(struct change_job *job)
     }
 }
 
+static bool calls_delay(const struct change_job *job)
+{
+    return !job->force && has_calls(job->server, job->name);
+}
+
 /* Who is removed may be the last to have a payload or audit records: this scheduler fetches what it
- * lacks first. One that is not connected gives nothing any more. */
+ * lacks first. A former leader finishes its calls first. One that is not connected gives nothing
+ * any more. */
 static void remove_member(struct change_job *job)
 {
     struct server *s = job->server;
     uint64_t id = member_id_of(job->name);
     if (id != member_id_of(s->config->id.text) && members_is_connected(s, id) &&
-        (payloads_fetching(s->payloads) || audit_files_fetching(s))) {
+        (payloads_fetching(s->payloads) || audit_files_fetching(s) || calls_delay(job))) {
         job->until_us = server_now(s).mono_us + (uint64_t)REMOVAL_WAITS_MS * 1000;
         DL_APPEND(s->removals, job);
     } else {
@@ -320,7 +352,7 @@ static void removals_step(struct server *s)
     uint64_t now_us = server_now(s).mono_us;
     struct change_job *job, *next;
     DL_FOREACH_SAFE(s->removals, job, next) {
-        if (leads && fetching && now_us < job->until_us) {
+        if (leads && (fetching || calls_delay(job)) && now_us < job->until_us) {
             continue;
         }
         DL_DELETE(s->removals, job);
@@ -334,6 +366,13 @@ static void removals_step(struct server *s)
                            "try again when its %s is 0",
                            job->name, payloads ? "a payload" : "audit records",
                            payloads ? "skep_payloads_missing" : "skep_audit_records_missing");
+            change_done(job, status_of(STATUS_UNAVAILABLE), text);
+        } else if (calls_delay(job)) {
+            char text[ERRMSG_BYTES_MAX];
+            (void)snprintf(text, sizeof text,
+                           "calls that %s took as the leader still run; try again when they have "
+                           "ended, or give --force to fail them",
+                           job->name);
             change_done(job, status_of(STATUS_UNAVAILABLE), text);
         } else {
             remove_now(job);

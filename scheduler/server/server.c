@@ -15,6 +15,7 @@
 #include "scheduler/server/payload_adapter.h"
 #include "scheduler/server/seals.h"
 #include "scheduler/server/server_internal.h"
+#include "scheduler/server/stopping.h"
 #include "scheduler/server/surveys.h"
 
 #include <errno.h>
@@ -44,15 +45,17 @@ uint64_t member_id_of(const char *name)
 
 /* ---- Opening ---- */
 
+static void close_now(struct server *s);
+
 static void on_tick(uv_timer_t *timer)
 {
     struct server *s = timer->data;
     answers_tick(s);
-    if (s->stopping) {
-        return;
-    }
     core_tick(s->core, server_now(s));
     payloads_tick(s->payloads);
+    if (s->stopping && stopping_step(s)) {
+        close_now(s);
+    }
 }
 
 static void on_maintenance(uv_timer_t *timer)
@@ -183,6 +186,7 @@ static struct status open_replica(struct server *s, struct errmsg *msg)
 
 static void server_free(struct server *s)
 {
+    stopping_close(s);
     backups_close(s);
     members_close(s);
     core_free(s->core);
@@ -252,8 +256,7 @@ uint16_t server_port(const struct server *s)
     return s->port;
 }
 
-/* ---- Stopping: counts are committed -> leadership is handed over -> links -> replica -> payloads
- * -> timers -> free ---- */
+/* ---- Stopping: stopping.c -> links -> replica -> payloads -> timers -> free ---- */
 
 static void on_timer_closed(uv_handle_t *handle)
 {
@@ -309,45 +312,14 @@ static void on_hub_closed(void *data)
 
 static void close_now(struct server *s)
 {
-    if (!s->closing) {
-        s->closing = true;
-        (void)uv_timer_stop(&s->tick);
-        link_hub_close(s->hub, on_hub_closed, s);
-    }
-}
-
-static void on_handed_over(void *data, struct status status, const char *message)
-{
-    LOG_INFO("leadership handed over", LOG_STR("outcome", status_name(status.code)),
-             LOG_STR("why", message));
-    close_now(data);
-}
-
-enum { FLUSH_MS = 5000 };
-
-static void hand_over(struct server *s)
-{
+    s->closing = true;
+    (void)uv_timer_stop(&s->tick);
     (void)uv_timer_stop(&s->maintenance);
-    if (replica_status(s->replica).leader && members_majority(s) > 1) {
-        replica_transfer(s->replica, 0, on_handed_over, s);
-    } else {
-        close_now(s);
-    }
-}
-
-/* Followers with stalled disks answer heartbeats and store nothing: the wait would not end. */
-static void on_flush_late(uv_timer_t *timer)
-{
-    LOG_WARN("the audit log's last counts were not committed", LOG_UINT("waited_ms", FLUSH_MS));
-    audit_files_flush_end(timer->data);
+    link_hub_close(s->hub, on_hub_closed, s);
 }
 
 void server_stop(struct server *s)
 {
-    if (s->stopping) {
-        return;
-    }
     s->stopping = true;
-    CHECK(uv_timer_start(&s->maintenance, on_flush_late, FLUSH_MS, 0) == 0);
-    audit_files_flush(s, hand_over);
+    stopping_begin(s);
 }

@@ -26,7 +26,8 @@ struct server_events {
 NODISCARD struct status server_open(struct server **out, struct uv_loop_s *loop,
                                     const struct scheduler_config *config,
                                     const struct server_events *events, struct errmsg *msg);
-/* Hands leadership over if it has it, closes connections and the replica, then calls on_stopped. */
+/* Transfers leadership if it has it, lets running calls finish, closes connections and the replica,
+ * then calls on_stopped. A second call ends the wait for calls. */
 void server_stop(struct server *s);
 /* A scheduler's name as a member id. */
 uint64_t member_id_of(const char *name);

@@ -95,6 +95,7 @@ void session_hello(struct server *s, struct session *p, uint64_t outside_index, 
                                         .address = s->config->advertise,
                                         .outside_index = outside_index,
                                         .keys = keys,
+                                        .has_calls = s->told_has_calls,
                                         .cluster = &s->origin.record.cluster,
                                         .cluster_count = 1}};
     session_send(s, p, &m);
@@ -158,6 +159,7 @@ static void take_hello(struct server *s, struct session *p, const struct message
         session_refuse(s, p, m->request, STATUS_UNSUPPORTED, msg.text);
         return;
     }
+    p->has_calls = m->hello.has_calls;
     if (p->hello) {
         nonmembers_hear(s, p, &m->hello);
         return;

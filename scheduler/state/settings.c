@@ -96,6 +96,15 @@ static struct status reclaim_check(const char *value, struct errmsg *msg)
                : status_fail(msg, STATUS_INVALID, "%s is not between 1s and 168h, 7 days", value);
 }
 
+static struct status stop_timeout_check(const char *value, struct errmsg *msg)
+{
+    uint64_t ms;
+    TRY(unit_parse(UNIT_DURATION, value, strlen(value), &ms, msg));
+    return ms <= STOP_TIMEOUT_MS_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "%s is more than 1h", value);
+}
+
 /* Billionths a second. A number without "/s" is a rate too, that of a second. */
 static struct status rate_parse(const char *value, uint64_t *nano, struct errmsg *msg)
 {
@@ -168,6 +177,7 @@ static const struct {
     {RETENTION_SETTING, retention_check, UNIT_DURATION},
     {"schedulers.dead_after", duration_check, UNIT_DURATION},
     {SCHEDULERS_EXPECTED_SETTING, count_check, UNIT_COUNT},
+    {STOP_TIMEOUT_SETTING, stop_timeout_check, UNIT_DURATION},
     {TENANT_ANY "isolation", isolation_value_check, UNIT_COUNT},
     {TENANT_ANY "queued", count_check, UNIT_COUNT},
     {TENANT_ANY "rate", rate_check, UNIT_RATE},

@@ -49,6 +49,11 @@ bool setting_subject(const char *key, const char *prefix, struct name *out);
 #define BACKUP_STORED_SETTING "backup.stored"
 /* How many voting schedulers the alert no_redundancy expects. */
 #define SCHEDULERS_EXPECTED_SETTING "schedulers.expected"
+/* How long a scheduler that is told to stop waits for running calls. The unit's TimeoutStopSec is
+ * above the maximum. */
+#define STOP_TIMEOUT_SETTING "schedulers.stop_timeout"
+#define STOP_TIMEOUT_DEFAULT "5m"
+enum { STOP_TIMEOUT_MS_MAX = 3600 * 1000 };
 /* A date that is further ahead is in the future, not an effect of clock skew. */
 enum { SETTING_FUTURE_MS_MAX = 60 * 1000 };
 

@@ -7,6 +7,7 @@
 #include "common/mem.h"
 #include "common/net/link.h"
 #include "proto/codec.h"
+#include "proto/farewell.h"
 #include "proto/token_refusal.h"
 #include "proto/version.h"
 
@@ -494,6 +495,19 @@ static void answer_take(struct upstream *u, struct upstream_scheduler *from,
     r->answered(r, m);
 }
 
+/* The unanswered calls and spawns of that connection have had no effect. */
+static void farewell_take(struct upstream *u, struct upstream_scheduler *from,
+                          const struct message *m)
+{
+    LOG_INFO("scheduler stops", LOG_STR("address", from->address));
+    from->ready = false;
+    for (struct upstream_request *r = u->by_request; r != NULL; r = r->hh.next) {
+        if (r->to == from && farewell_covers(r->type)) {
+            leader_follow(r, m->reply.leader);
+        }
+    }
+}
+
 static void hello_take(struct upstream *u, struct upstream_scheduler *from, const struct hello *h)
 {
     struct errmsg msg = {.text = ""};
@@ -538,6 +552,8 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         link_close(l, false, msg.text);
     } else if (m.type == MESSAGE_HELLO) {
         hello_take(u, from, &m.hello);
+    } else if (farewell_is(&m)) {
+        farewell_take(u, from, &m);
     } else if (m.request == REQUEST_LEADER_CHECK) {
         leader_check_take(u, from, &m);
     } else {

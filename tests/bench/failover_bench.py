@@ -1,20 +1,24 @@
 #!/usr/bin/env python3
-"""The leader is killed under load: how long until something succeeds again that was asked for afterwards.
+"""The leader changes under load: the longest time in which nothing succeeds.
 
-    tests/bench/failover_bench.py BUILD [--runs N] [--outstanding N] [--what spawn|call] [--folder DIR]
+    tests/bench/failover_bench.py BUILD [--runs N] [--outstanding N] [--what spawn|call] [--how kill|transfer|stop] [--folder DIR]
 
 Three schedulers, one agent. Each run kills the leader with SIGKILL under load, and takes the time from the kill to the first
 acknowledgement of a request that was sent after it; then the killed one is started again, and the next run begins when it has
 caught up. Prints failover_* lines, the election timeout among them (the default: followers wait one to two of it).
+
+With --how transfer or stop (SIGTERM) the change is planned. A run then takes the longest gap between two successes, and any request
+that fails or has an unknown outcome fails the benchmark.
 """
 import argparse
 import os
+import signal
 import statistics
 import sys
 import tempfile
 import time
 
-from benchlib import Cluster, show, wait_for
+from benchlib import Cluster, numbers, show, wait_for
 
 ELECTION_TIMEOUT_MS = 500  # CONFIG_ELECTION_TIMEOUT_MS_DEFAULT
 SCHEDULERS = ("s1", "s2", "s3")
@@ -48,18 +52,33 @@ class Journal:
         wait_for(look, "something succeeds", seconds)
         return min(came)
 
+    def longest_gap(self, begun, ended):
+        """Between two successes, from the moment `begun` until a request succeeds that was sent after `ended`."""
+        rows = []
+
+        def look():
+            rows.extend(self.new())
+            return any(sent > ended for sent, _ in rows)
+
+        wait_for(look, "something succeeds")
+        times = [begun] + sorted(done for _, done in rows if done > begun)
+        return max(later - earlier for earlier, later in zip(times, times[1:]))
+
 
 def caught_up(cluster):
     applied = [cluster.metric("skep_raft_applied_index", name, check=False) for name in SCHEDULERS]
     return min(applied) > 0 and max(applied) - min(applied) < 5000
 
 
-def one_run(cluster, journal):
+def one_run(cluster, journal, how):
     leader = wait_for(cluster.leader, "a leader")
     journal.first_sent_after(time.monotonic())
     at = time.monotonic()
-    cluster.kill(leader)
-    took = journal.first_sent_after(at) - at
+    if how == "transfer":
+        cluster.skep("cluster", "transfer")
+        return journal.longest_gap(at, time.monotonic())
+    cluster.kill(leader, signal.SIGKILL if how == "kill" else signal.SIGTERM)
+    took = journal.first_sent_after(at) - at if how == "kill" else journal.longest_gap(at, time.monotonic())
     cluster.restart(leader)
     wait_for(lambda: caught_up(cluster), f"{leader} has caught up")
     return took
@@ -71,6 +90,7 @@ def main():
     parser.add_argument("--runs", type=int, default=20)
     parser.add_argument("--outstanding", type=int, default=16)
     parser.add_argument("--what", choices=("spawn", "call"), default="spawn")
+    parser.add_argument("--how", choices=("kill", "transfer", "stop"), default="kill")
     parser.add_argument("--folder", default=tempfile.gettempdir())
     options = parser.parse_args()
     print(f"# load average {os.getloadavg()[0]:.1f}, {os.cpu_count()} processors")
@@ -83,11 +103,11 @@ def main():
         try:
             journal = Journal(path, options.what)
             for _ in range(options.runs):
-                took.append(one_run(cluster, journal) * 1000)
+                took.append(one_run(cluster, journal, options.how) * 1000)
         finally:
             load.terminate()
             text = load.communicate()[0]
-        if load.returncode != 0:
+        if load.returncode != 0 or (options.how != "kill" and numbers(text)["unknown"] > 0):
             sys.exit(text)
         lost = cluster.check_load("failover", path) if options.what == "spawn" else {}
     show("failover_election_timeout", ELECTION_TIMEOUT_MS, "ms")

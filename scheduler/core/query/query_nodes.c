@@ -16,7 +16,7 @@ static const char *node_state(const struct core *c, const struct catalog_node *k
     if (n == NULL || n->lost) {
         return "lost";
     }
-    if (n->peer == 0) {
+    if (n->peer == 0 || n->agent_stops) {
         return "suspect";
     }
     if (!n->registered) {

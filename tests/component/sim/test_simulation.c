@@ -151,6 +151,12 @@ static void no_call_is_lost_by_broken_revisions_and_drains(void **state)
     run_seeds("releases", 1, SEEDS);
 }
 
+static void no_call_fails_in_planned_handovers(void **state)
+{
+    (void)state;
+    run_seeds("handover", 1, SEEDS);
+}
+
 static void bare_replicas_hold_under_chaos(void **state)
 {
     (void)state;
@@ -260,6 +266,9 @@ static const struct {
     {SIMULATION_BUG_KEEP_LOG, "retention", "that outlives the limit"},
     {SIMULATION_BUG_KEEP_RESULTS, "retention", "keeps a result for"},
     {SIMULATION_BUG_READY_LIE, "releases", "ended CRASHED: instance ended"},
+    {SIMULATION_BUG_CUT_CALLS, "handover", "answered OK though nothing failed"},
+    {SIMULATION_BUG_HASTY_STOP, "handover", "answered OK though nothing failed"},
+    {SIMULATION_BUG_HASTY_EXIT, "handover", "answered OK though nothing failed"},
     {SIMULATION_BUG_LOCK_OUT, "access", "fewer than two"},
     {SIMULATION_BUG_GIVE_ANY, "access", "the giver did not have"},
     {SIMULATION_BUG_LARGE_NODE, "fleet", "above its capacity"},
@@ -373,6 +382,7 @@ int main(void)
         cmocka_unit_test(payload_stores_may_fill_and_lose),
         cmocka_unit_test(backups_made_under_load_bring_all_back),
         cmocka_unit_test(no_call_is_lost_by_broken_revisions_and_drains),
+        cmocka_unit_test(no_call_fails_in_planned_handovers),
         cmocka_unit_test(who_was_away_forgets_too),
         cmocka_unit_test(bare_replicas_hold_under_chaos),
         cmocka_unit_test(a_full_cluster_is_shared_by_the_rule),

@@ -1,8 +1,11 @@
 """Schedulers die: no answer is wrong, calls go on with a new leader, and the dead come back."""
 
+import os
+import signal
+import subprocess
 import time
 
-from cluster import DONE, FAILED, UNKNOWN, UNREACHABLE, Caller, ClusterCase, wait_for
+from cluster import DONE, FAILED, HOLD, UNKNOWN, UNREACHABLE, Caller, ClusterCase, pid_alive, wait_for
 
 SERVES_AGAIN_SECONDS = 10
 APPLIED = "skep_raft_applied_index "
@@ -85,12 +88,31 @@ class Failover(ClusterCase):
         for name in killed:
             self.catches_up(name)
 
-    def test_leadership_is_handed_over(self):
+    def test_planned_changes_fail_no_call(self):
         cluster = self.cluster
-        with Caller(cluster, "hello", "c", b"hello, c\n") as c:
-            wait_for(lambda: c.good > 2, "calls succeed")
-            cluster.transfer(cluster.followers()[0])
+        cluster.deploy_python("long", HOLD + "def handle(gate):\n    hold(gate)\n    return gate\n", timeout="10m")
+
+        def begin(gate):
+            call = cluster.start_skep("call", "long", "--data", f'"{gate}"', stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+            wait_for(lambda: cluster.holding("long", gate), "the long call runs")
+            return call
+
+        def end(call, gate):
             at = time.monotonic()
-            wait_for(lambda: c.last_good > at, "calls succeed again")
-        self.assertEqual(c.wrong, [])
-        self.assertLessEqual({code for _, code, _ in c.failed}, {UNKNOWN}, c.failed)
+            wait_for(lambda: short.last_good > at, "the long call holds up no other")
+            cluster.release("long", gate)
+            self.assertEqual(call.communicate(), (f'"{gate}"'.encode(), b""))
+            self.assertEqual(wait_for(lambda: cluster.holding("long", gate), "its log"), 1)
+
+        with Caller(cluster, "hello", "c", b"hello, c\n") as short:
+            call = begin("transfer")
+            cluster.transfer(cluster.followers()[0])
+            end(call, "transfer")
+
+            call, leader = begin("stop"), cluster.elected()
+            os.kill(cluster.pid(leader), signal.SIGTERM)
+            wait_for(lambda: "waiting for running calls" in cluster.log(leader), "the scheduler waits")
+            end(call, "stop")
+            wait_for(lambda: not pid_alive(cluster.pid(leader)), "the scheduler ends after its last call")
+            cluster.restart(leader)
+        self.assertEqual(short.wrong + short.failed, [])

@@ -441,7 +441,7 @@ static void a_refused_attempt_is_tried_again_up_to_the_limit(void **state)
     agent_result(w, 1, 2, 3, 1, STATUS_CONFLICT, "busy");
     agent_result(w, 1, 2, 4, 1, STATUS_CONFLICT, "busy");
     expect(w, "a1 invoke v2.4 i1 x\na1 invoke v2.5 i1 x\n");
-    agent_result(w, 1, 2, 5, 1, STATUS_CONFLICT, "the instance is busy");
+    agent_result(w, 1, 2, 5, 1, STATUS_UNAVAILABLE, "the instance is busy");
     expect(w, "u1 call_reply 7 UNAVAILABLE the instance is busy\n");
     assert_int_equal(core_stats(w->core).calls_requeued, 5);
 }
@@ -608,6 +608,7 @@ static void a_caller_without_calls_goes_quietly(void **state)
     expect(w, "");
 }
 
+/* The agent is of an older version, which sends results only to the leader. */
 static void lost_leadership_answers_queued_and_running_calls_apart(void **state)
 {
     struct world *w = *state;

@@ -130,7 +130,8 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
             "isolation.required, namespace.NAME.cpu|gpus|memory|queued|running|weight, "
             "namespaces.queued, namespaces.running, "
             "placement.policy, placement.reclaim_after, retention.payloads, schedulers.dead_after, "
-            "schedulers.expected, tenant.NAME.isolation|queued|rate|running|weight, work.hold",
+            "schedulers.expected, schedulers.stop_timeout, "
+            "tenant.NAME.isolation|queued|rate|running|weight, work.hold",
             keys[i]);
         refused(keys[i], "1", why);
     }

@@ -1,0 +1,31 @@
+/* An orderly exit loses no invoke and no result. A connection keeps its order, so the leader's
+ * answer to a heartbeat proves two things: the leader has every result that was sent before the
+ * heartbeat, and the agent has every invoke that was sent before the leader heard of the exit. */
+#include "agent/core/core_internal.h"
+
+static bool owes_former_leader(const struct agent_core *c)
+{
+    for (const struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
+        if (core_is_former_leader(c, a->origin, a->attempt_term)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
+{
+    if (c->stop_us == 0) {
+        c->stop_us = now_us;
+    }
+    if (c->notice_us == 0) {
+        if (owes_former_leader(c) && now_us < after_ms(c->stop_us, EXIT_CALLS_MS)) {
+            return AGENT_EXIT_SERVE;
+        }
+        c->notice_us = now_us;
+        c->unsettled = c->sequence;
+    }
+    bool settled = c->answered > c->unsettled && c->held == NULL && c->kept == NULL;
+    bool late = now_us >= after_ms(c->notice_us, EXIT_NOTICE_MS);
+    return settled || late || !agent_core_has_lease(c, now_us) ? AGENT_EXIT_NOW : AGENT_EXIT_NOTIFY;
+}

@@ -1,0 +1,142 @@
+/* Results for a former leader, and the orderly exit. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/agent/recording.h"
+
+#include <string.h>
+
+/* Call v1 of peer 1 runs in instance i1, and peer 2 has taken over. */
+static void have_former(struct recording *r)
+{
+    have_ready(r, 1, 2);
+    receive_invoke(r, 1, 5, 1, 1, 3600000);
+    assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 2)));
+    receive_lead(r, 2, 6, 3600000);
+    recording_clear(r);
+}
+
+/* Sends heartbeat `sequence`, which the leader answers. */
+static void beat(struct recording *r, uint64_t sequence)
+{
+    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+    heartbeat_answer(r, agent_core_leader(r->core), sequence, STATUS_OK);
+}
+
+static enum agent_exit exit_step(struct recording *r)
+{
+    return agent_core_exit(r->core, r->now_us);
+}
+
+static void the_former_leader_gets_the_output_and_the_leader_the_slot(void **state)
+{
+    struct recording *r = *state;
+    have_former(r);
+    result_of(r, 1, STATUS_OK, "out");
+    tick_at(r, r->now_us);
+    recording_expect(r, "send 1 result v1.1 OK out\nsend 2 result v1.1 OK \n");
+}
+
+static void a_result_that_was_held_goes_to_the_former_leader_too(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 1);
+    receive_invoke(r, 1, 5, 1, 1, 0);
+    r->send_fails = true;
+    result_of(r, 1, STATUS_OK, "out");
+    r->send_fails = false;
+    assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 2)));
+    receive_lead(r, 2, 6, 1000);
+    assert_non_null(strstr(r->text, "send 1 result v1.1 OK out\nsend 2 result v1.1 OK \n"));
+}
+
+static void without_the_former_leader_the_leader_gets_the_result(void **state)
+{
+    struct recording *r = *state;
+    have_former(r);
+    agent_core_peer_close(r->core, r->now_us, 1);
+    result_of(r, 1, STATUS_OK, "out");
+    recording_expect(r, "send 2 result v1.1 OK out\n");
+}
+
+static void a_former_leader_cancels_only_its_own_calls(void **state)
+{
+    struct recording *r = *state;
+    have_former(r);
+    receive_invoke(r, 2, 6, 2, 1, 0);
+    recording_clear(r);
+    receive_cancel(r, 1, 5, 2);
+    receive_cancel(r, 1, 5, 1);
+    recording_expect(r, "send 1 reply 43 CONFLICT term=6\ncancel v1.1 i1\n");
+}
+
+static void an_exit_waits_until_the_leader_has_heard_of_it(void **state)
+{
+    struct recording *r = *state;
+    agent_core_heartbeat(r->core, r->now_us, &(struct heartbeat){0});
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);
+    heartbeat_answer(r, 1, 1, STATUS_OK);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);
+    beat(r, 2);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOW);
+}
+
+static void an_exit_waits_for_results_and_not_for_attempts(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 2);
+    have_ready(r, 2, 1);
+    receive_invoke(r, 1, 5, 1, 1, 0);
+    receive_invoke(r, 1, 5, 2, 1, 0);
+    receive_job(r, 1, 5, 3, 1, 2);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);
+    beat(r, 1);
+    result_of(r, 1, STATUS_OK, "out");
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);
+    result_of(r, 3, STATUS_OK, "out");
+    beat(r, 2);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);
+    receive_ack(r, 1, 3, 1, 5);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOW);
+}
+
+static void an_exit_without_a_leader_does_not_wait(void **state)
+{
+    struct recording *r = *state;
+    agent_core_peer_close(r->core, r->now_us, 1);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOW);
+}
+
+static void an_exit_waits_a_bounded_time_for_former_and_silent_leaders(void **state)
+{
+    struct recording *r = *state;
+    have_former(r);
+    assert_int_equal(exit_step(r), AGENT_EXIT_SERVE);
+    r->now_us += EXIT_CALLS_MS * UINT64_C(1000) - 1;
+    assert_int_equal(exit_step(r), AGENT_EXIT_SERVE);
+    r->now_us++;
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);
+    r->now_us += EXIT_NOTICE_MS * UINT64_C(1000);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOW);
+}
+
+#define LED(name) cmocka_unit_test_setup_teardown(name, recording_setup_led, recording_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        LED(the_former_leader_gets_the_output_and_the_leader_the_slot),
+        LED(a_result_that_was_held_goes_to_the_former_leader_too),
+        LED(without_the_former_leader_the_leader_gets_the_result),
+        LED(a_former_leader_cancels_only_its_own_calls),
+        LED(an_exit_waits_until_the_leader_has_heard_of_it),
+        LED(an_exit_waits_for_results_and_not_for_attempts),
+        LED(an_exit_without_a_leader_does_not_wait),
+        LED(an_exit_waits_a_bounded_time_for_former_and_silent_leaders),
+    };
+    return cmocka_run_group_tests_name("handover", tests, NULL, NULL);
+}
