@@ -43,6 +43,7 @@ skep_library(scheduler_core
     limit_turns.c
     log_owners.c
     log_stream.c
+    machine_life.c
     memory_room.c
     namespace_capacity.c
     namespace_states.c
@@ -55,6 +56,15 @@ skep_library(scheduler_core
     obstacles.c
     outcomes.c
     pending_shares.c
+    pool_alerts.c
+    pool_changes.c
+    pool_machines.c
+    pool_moves.c
+    pool_orders.c
+    pool_resize.c
+    pool_rounds.c
+    pool_sizing.c
+    pool_states.c
     preemption.c
     preemption_plan.c
     preemption_search.c
@@ -67,6 +77,7 @@ skep_library(scheduler_core
     query/query_limits.c
     query/query_nodes.c
     query/query_placement.c
+    query/query_pools.c
     query/query_recent.c
     query/query_scale.c
     query/query_secrets.c

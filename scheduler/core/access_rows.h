@@ -87,6 +87,10 @@
     A("nodes", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_nodes))                                      \
     A("node", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_node))                                        \
     A("drain", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_drain))                                      \
+    A("pools", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_pools))                                      \
+    A("pool", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_pool))                                        \
+    A("machines", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_machines))                                \
+    A("pool_orders", NODE_CHANGE, CLUSTER, NONE, CORE(pool_orders_query))                          \
     A("gpus", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_gpus))                                        \
     A("isolation", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_isolation))                              \
     A("isolation_checks", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_isolation_checks))                \
@@ -131,6 +135,11 @@
     A("node.uncordon", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_uncordon))                 \
     A("node.drain", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_drain))                       \
     A("node.remove", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_remove))                     \
+    A("pool.set", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_pool_set))                           \
+    A("pool.delete", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_pool_delete))                     \
+    A("pool.pause", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_pool_pause))                       \
+    A("pool.resume", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_pool_resume))                     \
+    A("pool.report", NODE_CHANGE, CLUSTER, NONE, CORE(pool_orders_report))                         \
     A("isolation.run", NODE_CHANGE, CLUSTER, NOTED, CORE(admin_isolation_run))                     \
     A("alert.take", NODE_CHANGE, CLUSTER, NOTED, CORE(alerts_take))                                \
     A("setting.set", SETTING_CHANGE, SETTING, APPLIED, COMMAND(make_setting_set))                  \

@@ -7,6 +7,7 @@
 #include "scheduler/core/memory_room.h"
 #include "scheduler/core/namespace_usage.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/pool_rounds.h"
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/unstored.h"
 #include "scheduler/core/work_bounds.h"
@@ -121,6 +122,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     conflicts_alert(c, now);
     retention_watch_alert(c, now);
     recovery_watch_alert(c, now);
+    pool_alerts_raise(c, now);
 }
 
 /* ---- Nodes ---- */

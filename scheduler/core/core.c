@@ -17,6 +17,8 @@
 #include "scheduler/core/namespace_deletions.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/outcomes.h"
+#include "scheduler/core/pool_rounds.h"
+#include "scheduler/core/pool_states.h"
 #include "scheduler/core/quotes.h"
 #include "scheduler/core/rounds.h"
 #include "scheduler/core/schedules.h"
@@ -75,6 +77,7 @@ void core_free(struct core *c)
     snapshot_orders_forget_peer(c, 0);
     instances_clear(c);
     function_states_clear(c);
+    pool_states_clear(c);
     nodes_clear(c);
     fleet_free(c->fleet);
     struct peer *p, *next_peer;
@@ -339,7 +342,10 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         node_sync(c, node_of(cmd));
     }
     if (cmd->type == COMMAND_NODE_REMOVE && status_is_ok(s)) {
-        node_removed(c, now, cmd->command_node_remove.name);
+        node_removed(c, now, cmd->command_node_remove.name, "removed by an operator");
+    }
+    if (status_is_ok(s)) {
+        pool_rounds_applied(c, now, cmd);
     }
     if (cmd->type == COMMAND_NAMESPACE_END && status_is_ok(s)) {
         decisions_forget(c, cmd->command_namespace_end.name);
@@ -402,6 +408,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     if (c->leader) {
         c->leader = false;
         alerts_clear(c);
+        pool_states_clear(c);
         dispatch_fail_all(c, now);
         durable_role_lost(c, now);
         snapshot_orders_forget_peer(c, 0);

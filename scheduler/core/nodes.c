@@ -18,6 +18,7 @@
 #include "scheduler/core/node_snapshots.h"
 #include "scheduler/core/reports.h"
 #include "scheduler/core/rounds.h"
+#include "scheduler/state/pools.h"
 #include "scheduler/state/revoked_list.h"
 
 #include <stdio.h>
@@ -137,7 +138,9 @@ static void follow_catalog(struct core *c, struct node *n)
     c->nodes_admitted -= n->admitted;
     n->admitted = known != NULL;
     c->nodes_admitted += n->admitted;
-    n->mode = known == NULL ? NODE_MODE_NORMAL : known->mode;
+    n->mode = known != NULL                             ? known->mode
+              : machine_bars_work(&c->catalog, n->name) ? NODE_MODE_CORDONED
+                                                        : NODE_MODE_NORMAL;
     node_describe(c, n);
     node_look_at(c, n, 0);
 }
@@ -557,12 +560,12 @@ void nodes_round(struct core *c, struct core_time now)
     }
 }
 
-void node_removed(struct core *c, struct core_time now, const char *name)
+void node_removed(struct core *c, struct core_time now, const char *name, const char *why)
 {
     struct node *n = node_find(c, name);
     if (n != NULL && c->leader && !n->lost) {
         node_lose(c, n);
-        node_write_off(c, now, n, "removed by an operator");
+        node_write_off(c, now, n, why);
     }
 }
 

@@ -103,7 +103,7 @@ void nodes_begin(struct core *c, struct core_time now);
 void nodes_lead(struct core *c);
 /* Tells every connected agent where the leader is, when that is known. */
 void nodes_follow(struct core *c);
-void node_removed(struct core *c, struct core_time now, const char *name);
+void node_removed(struct core *c, struct core_time now, const char *name, const char *why);
 void nodes_clear(struct core *c);
 /* Lists up to max ready nodes from which others can fetch it: name and address, borrowed from the
  * nodes. turn spreads who is first. Returns how many. */

@@ -12,6 +12,7 @@
 #include "scheduler/core/keep_warm.h"
 #include "scheduler/core/limit_turns.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/pool_rounds.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/core/scale_changes.h"
 #include "scheduler/core/snapshot_orders.h"
@@ -146,5 +147,6 @@ void rounds_tick(struct core *c, struct core_time now)
         }
     }
     keep_warm_tick(c, now);
+    pool_rounds_tick(c, now);
     CHECK_SLOW((core_check(c), true));
 }

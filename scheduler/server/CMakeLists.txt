@@ -34,6 +34,7 @@ skep_library(scheduler_server
     origins.c
     own_certificate.c
     payload_adapter.c
+    pool_metrics.c
     relay_logs.c
     relay_metrics.c
     relays.c

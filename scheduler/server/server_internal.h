@@ -368,6 +368,8 @@ void metrics_gather_tick(struct server *s, uint64_t now_us);
 /* function_metrics.c: appends the families by function. NOMEM; what was appended stays. */
 NODISCARD struct status function_metrics_print(const struct core *c, struct core_time now,
                                                struct buffer *out);
+/* pool_metrics.c: the same by pool. */
+NODISCARD struct status pool_metrics_print(const struct core *c, struct buffer *out);
 /* namespace_metrics.c: the same by namespace. */
 NODISCARD struct status namespace_metrics_print(const struct core *c, struct buffer *out);
 

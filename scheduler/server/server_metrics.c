@@ -403,5 +403,6 @@ struct status server_metrics_print(struct server *s, struct buffer *out)
     s->own_metrics->links = link_hub_stats(s->hub);
     TRY(metrics_print(s->metrics, out));
     TRY(namespace_metrics_print(s->core, out));
+    TRY(pool_metrics_print(s->core, out));
     return function_metrics_print(s->core, server_now(s), out);
 }

@@ -204,22 +204,22 @@ void pools_close(struct catalog *c)
 
 /* ---- Commands ---- */
 
-static bool options_equal(const struct pool_spec *a, const struct pool_spec *b)
+static bool pairs_equal(const struct pair *a, size_t a_count, const struct pair *b, size_t b_count)
 {
-    bool same = a->options_count == b->options_count;
-    for (size_t i = 0; same && i < a->options_count; i++) {
-        same = strcmp(a->options[i].key, b->options[i].key) == 0 &&
-               strcmp(a->options[i].value, b->options[i].value) == 0;
+    bool same = a_count == b_count;
+    for (size_t i = 0; same && i < a_count; i++) {
+        same = strcmp(a[i].key, b[i].key) == 0 && strcmp(a[i].value, b[i].value) == 0;
     }
     return same;
 }
 
-static bool sizes_equal(const struct machine_size *a, const struct machine_size *b)
+bool machine_sizes_equal(const struct machine_size *a, const struct machine_size *b)
 {
     return a->cpu_millis == b->cpu_millis && a->memory_bytes == b->memory_bytes &&
            a->gpu_count == b->gpu_count && a->gpu_memory_bytes == b->gpu_memory_bytes &&
            strcmp(or_empty(a->gpu_model), or_empty(b->gpu_model)) == 0 && a->gvisor == b->gvisor &&
-           a->no_images == b->no_images && a->egress == b->egress;
+           a->no_images == b->no_images && a->egress == b->egress &&
+           pairs_equal(a->labels, a->labels_count, b->labels, b->labels_count);
 }
 
 static struct status change_check(const struct catalog_pool *p, const struct pool_spec *spec,
@@ -256,8 +256,9 @@ struct status pools_apply_put(struct catalog *c, const struct command *cmd, stru
         return status_ok();
     }
     TRY(change_check(p, spec, msg));
-    const bool same_options = options_equal(&p->spec, spec);
-    if (!same_options || !sizes_equal(p->spec.size, spec->size)) {
+    const bool same_options =
+        pairs_equal(p->spec.options, p->spec.options_count, spec->options, spec->options_count);
+    if (!same_options || !machine_sizes_equal(p->spec.size, spec->size)) {
         pool_learn(p, NULL);
     }
     p->generation += !same_options;

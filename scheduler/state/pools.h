@@ -91,6 +91,7 @@ NODISCARD struct status pool_or_fail(const struct catalog *c, const char *name,
 
 /* The learned size, else the operator's. Never NULL; without CPU or memory it is not known. */
 const struct machine_size *pool_size(const struct catalog_pool *p);
+bool machine_sizes_equal(const struct machine_size *a, const struct machine_size *b);
 /* How long a machine may take to join. */
 uint64_t pool_boot_max_ms(const struct catalog_pool *p);
 /* INVALID or LIMIT, naming the field. */

@@ -5,6 +5,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/pool_orders.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/access_holders.h"
 
@@ -196,4 +197,12 @@ void alerts_query(struct core *c, struct core_time now, uint64_t peer, const str
     struct errmsg msg = {.text = ""};
     alerts_list(c, &t);
     answer(c, peer, m, &t, status_ok(), &msg);
+}
+
+/* Likewise, since an order that is given out is noted. */
+void pool_orders_query(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
+{
+    struct table t = {.now = now};
+    struct errmsg msg = {.text = ""};
+    answer(c, peer, m, &t, pool_orders_fill(c, &m->query, &t, &msg), &msg);
 }
