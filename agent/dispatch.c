@@ -136,6 +136,14 @@ static void cluster_change_log(struct agent *a, const struct cluster_id *to)
     a->cluster_changes = agent_core_cluster_changes(a->core);
 }
 
+static void revoked_agents_close(struct agent *a)
+{
+    snapshot_exchange_revoke(a->exchange);
+    if (a->chunks.fetcher != NULL) {
+        image_fetcher_revoke(a->chunks.fetcher);
+    }
+}
+
 static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)
 {
     struct agent *a = data;
@@ -156,10 +164,7 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
     sweeper_limit(a->sweeper, l->retention_ms);
     a->retention_ms = l->retention_ms;
     uplink_revoke(a->uplink, l->revoked, l->revoked_count);
-    snapshot_exchange_revoke(a->exchange);
-    if (a->chunks.fetcher != NULL) {
-        image_fetcher_revoke(a->chunks.fetcher);
-    }
+    revoked_agents_close(a);
     /* An empty cluster may be an accident: the former cluster's schedulers stay in the list. */
     if (!l->empty || a->cluster_changes == 0) {
         uplink_learn(a->uplink, l->schedulers, l->schedulers_count);
@@ -379,6 +384,14 @@ static void snapshot_keep_take(struct agent *a, uint64_t peer, const struct mess
     }
 }
 
+static void revocation_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (is_leaders(a, peer, m)) {
+        uplink_revoke_one(a->uplink, m->revocation.text);
+        revoked_agents_close(a);
+    }
+}
+
 static void core_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     agent_core_receive(a->core, agent_now_us(), peer, m);
@@ -441,6 +454,7 @@ static const struct route {
     {MESSAGE_RETENTION_CHECK, retention_check_take},
     {MESSAGE_METRICS_QUERY, metrics_answer},
     {MESSAGE_LEAD, lead_take},
+    {MESSAGE_REVOCATION, revocation_take},
     {MESSAGE_START, start_take},
     {MESSAGE_REPLY, reply_take},
 };

@@ -1,7 +1,7 @@
 /* skep-agent: one on each node.
  *
  *     skep-agent --config FILE                 runs; SIGTERM and SIGINT end it, its instances go on
- *     skep-agent join --token-file F --name NAME --data DIR --config-out FILE
+ *     skep-agent join --token-file F [--name NAME] --data DIR --config-out FILE
  *     skep-agent stop-instances --data DIR     ends what a stopped agent left running
  *     skep-agent walls [--config FILE]         shows which walls of cells this machine can build
  *
@@ -61,7 +61,7 @@ static int usage(const char *what)
         stderr,
         "skep-agent: %s\n"
         "usage: skep-agent --config FILE [--cell FILE] [--runners DIR]\n"
-        "       skep-agent join --token-file FILE --name NAME --data DIR --config-out FILE\n"
+        "       skep-agent join --token-file FILE [--name NAME] --data DIR --config-out FILE\n"
         "       skep-agent stop-instances --data DIR\n"
         "       skep-agent walls [--config FILE]\n",
         what);
@@ -271,7 +271,9 @@ static struct status join_into(struct config_edit *e, const struct join_request 
         s = config_edit_write(e, msg);
     }
     if (status_is_ok(s)) {
-        (void)printf("joined %s as agent %s", result.identity.cluster.text, request->name);
+        (void)unlink(request->pending);
+        (void)printf("joined %s as agent %s", result.identity.cluster.text,
+                     result.identity.name.text);
     }
     join_result_close(&result);
     return s;
@@ -286,8 +288,13 @@ static struct status join_and_write(const struct options *o, const struct pki_to
     if (realpath(o->data, data) == NULL) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", o->data, strerror(errno));
     }
-    const struct join_request request = {
-        .token = token, .role = ROLE_AGENT, .name = o->name, .address = ""};
+    char pending[PATH_BYTES_MAX + 16];
+    (void)snprintf(pending, sizeof pending, "%s/join.pending", data);
+    const struct join_request request = {.token = token,
+                                         .role = ROLE_AGENT,
+                                         .name = o->name == NULL ? "" : o->name,
+                                         .address = "",
+                                         .pending = pending};
     struct config_edit *edit = NULL;
     TRY(config_edit_open(&edit, o->config_out, msg));
     struct status s = join_into(edit, &request, data, msg);
@@ -301,12 +308,13 @@ static struct status join_and_write(const struct options *o, const struct pki_to
 
 static int main_join(const struct options *o)
 {
-    if (o->token_file == NULL || o->name == NULL || o->data == NULL || o->config_out == NULL) {
-        return usage("join needs --token-file, --name, --data and --config-out");
+    if (o->token_file == NULL || o->data == NULL || o->config_out == NULL) {
+        return usage("join needs --token-file, --data and --config-out");
     }
     struct errmsg msg = {{0}};
     struct name name;
-    if (!status_is_ok(name_parse("name", o->name, strlen(o->name), &name, &msg))) {
+    if (o->name != NULL &&
+        !status_is_ok(name_parse("name", o->name, strlen(o->name), &name, &msg))) {
         return fail(&msg);
     }
     log_open("skep-agent", LOG_LEVEL_WARN, LOG_FORMAT_KV, STDERR_FILENO);

@@ -11,6 +11,7 @@ skep_library(skep_cli
     commands/verb_backup_schedule.c
     commands/verb_bench.c
     commands/verb_ca.c
+    commands/verb_ca_token.c
     commands/verb_call.c
     commands/verb_cancel.c
     commands/verb_cluster.c
@@ -39,6 +40,7 @@ skep_library(skep_cli
     common/backup_file.c
     common/backup_source.c
     common/cells.c
+    common/cloud_init.c
     common/deploy_plan.c
     common/deploy_warnings.c
     common/deployment.c

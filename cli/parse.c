@@ -241,7 +241,7 @@ static int args_take(struct parsed *p, const struct verb_row *v)
     if (v->verb == NULL && max == 0 && cli->argc > 0) { /* such as skep dev staus */
         return refuse_verb(v->noun, cli->args[0]);
     }
-    if (cli->argc < min || cli->argc > max) {
+    if (cli->argc < min || (cli->argc > max && strstr(v->args, "...") == NULL)) {
         return cli_usage("usage: %s%s%s; see --help", p->title, max == 0 ? "" : " ", v->args);
     }
     if ((v->flags & QUALIFIED) != 0 && cli->argc > 0) {

@@ -2,6 +2,7 @@
 #include "cli/syntax.h"
 
 #include "scheduler/core/core.h"
+#include "scheduler/state/pool_joins.h"
 
 #include <limits.h>
 #include <stddef.h>
@@ -27,6 +28,8 @@ static const struct option_field fields[] = {
     TEXT("to", 0, to), TEXT("token-file", 0, token_file), TEXT("ttl", 0, ttl),
     TEXT("until", 0, until), TEXT("url", 0, url), TEXT("user", 0, user), TEXT("valid", 0, valid),
     TEXT("walls-not-needed", 0, walls_not_needed),
+    TEXT("apt-key", 0, apt_key), TEXT("apt-url", 0, apt_url), TEXT("pool", 0, pool),
+    FLAG("cloud-init", 0, cloud_init), NUMBER("uses", 0, uses, 1, POOL_TOKEN_USES_MAX),
     TEXT("credentials", 0, credentials), TEXT("endpoint", 0, endpoint), TEXT("every", 0, every),
     TEXT("endpoint-ca", 0, endpoint_ca), TEXT("keep", 0, keep), TEXT("region", 0, region),
     FLAG("no-payloads", 0, no_payloads),
@@ -316,6 +319,10 @@ static const struct verb_row verbs[] = {
  .request.listing.tell = cells_of_nodes},
 {"node", "show", "NAME", SHOWS, "Show a node with its labels and GPUs", "n1",
  .run = verb_node_show},
+{"node", "label", "NAME KEY=VALUE|KEY-...", ASKS, "Set or remove a node's labels",
+ "n1 data=phi rack-", .run = verb_node_label,
+ .details = "While any node or pool has a key set this way, no agent.yaml can set that key. "
+            "Instances move off a node that lacks a label they require."},
 {"node", "cordon", "NAME", ASKS, "Stop placing new instances on a node", "n1 --reason 'disk swap'",
  ACTION("node.cordon", "cordoned"), OPTIONS(SENT("reason", "TEXT", "Reason to record"))},
 {"node", "drain", "NAME", ASKS, "Cordon a node and move its instances away",
@@ -521,13 +528,18 @@ static const struct verb_row verbs[] = {
          OPT("dir", "DIR", "Directory of the CA (required)"),
          OPT("out", "DIR", "Output directory (required)"),
          OPT("valid", "TIME", "Lifetime of the certificate (default 168h)"))},
-{"ca", "token", "", ASKS, "Create a single-use join token",
+{"ca", "token", "", ASKS, "Create a join token",
  "--role user --name bob --grant developer@shop > token", .run = verb_ca_token,
  .details = "If stdout is a file, the file becomes readable only by its owner.",
  OPTIONS(OPT("role", "ROLE", "scheduler, agent, web or user (required)"),
          OPT("name", "NAME", "The only name that can join with the token"),
-         OPT("valid", "TIME", "Lifetime of the join token (default 15m, maximum 24h)"),
-         OPT("grant", "ROLE@SCOPE", "Role binding for the user who joins"))},
+         OPT("valid", "TIME", "Lifetime (default 15m; at most 24h, or a year with --pool)"),
+         OPT("grant", "ROLE@SCOPE", "Role binding for the user who joins"),
+         OPT("pool", "NAME", "Join new agents to this external pool, which names them"),
+         OPT("uses", "N", "Number of agents that can join, with --pool (default 1)"),
+         OPT("cloud-init", NULL, "Print user data that joins a new machine as an agent"),
+         OPT("apt-url", "URL", "Repository from which the machine installs the cluster's build"),
+         OPT("apt-key", "FILE", "Public key of that repository"))},
 {"ca", "revoke", "SERIAL|ROLE/NAME", PROMPTS, "Revoke certificates, also on open connections",
  "user/bob --reason 'laptop lost'", .confirm = "Revoke %s? A revocation cannot be undone.",
  .details = "SERIAL revokes one certificate; ROLE/NAME revokes all certificates of that name.",

@@ -463,6 +463,16 @@ void uplink_revoke(struct uplink *u, const struct text *items, size_t count)
     link_hub_each(u->hub, close_revoked, u);
 }
 
+void uplink_revoke_one(struct uplink *u, const char *what)
+{
+    if (!status_is_ok(revocations_add(u->revoked, what))) {
+        LOG_ERROR("cannot save a revocation", LOG_STR("what", what));
+        return;
+    }
+    u->revoked_count++;
+    link_hub_each(u->hub, close_revoked, u);
+}
+
 /* ---- The rest ---- */
 
 uint64_t uplink_queued(const struct uplink *u, uint64_t peer)

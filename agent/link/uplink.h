@@ -58,6 +58,8 @@ void uplink_learn(struct uplink *u, const struct pair *schedulers, size_t count)
 void uplink_introduce(struct uplink *u, uint64_t boot, uint64_t term);
 /* Sets the revocations, and applies them to live connections. */
 void uplink_revoke(struct uplink *u, const struct text *items, size_t count);
+/* The same for one more entry. */
+void uplink_revoke_one(struct uplink *u, const char *what);
 
 /* Whether the peer is revoked, by the leader's last list. */
 bool uplink_revoked(const struct uplink *u, const struct identity *peer);

@@ -1,4 +1,4 @@
-/* Certificates: the authority of a new cluster, certificates without a cluster, tokens, joining,
+/* Certificates: the authority of a new cluster, certificates without a cluster, lists, joining,
  * renewal. */
 #include "cli/common/cli.h"
 #include "cli/common/renewal.h"
@@ -168,33 +168,11 @@ int verb_ca_issue(struct cli *cli)
 
 /* ---- On a cluster ---- */
 
-int verb_ca_token(struct cli *cli)
-{
-    struct errmsg msg = {.text = ""};
-    uint64_t valid_ms = 0;
-    struct status s = duration_of("--valid", cli->options.valid, 15 * 60 * 1000, &valid_ms, &msg);
-    if (!status_is_ok(s)) {
-        return cli_fail(s, msg.text);
-    }
-    if (cli->options.role == NULL) {
-        return cli_usage(
-            "--role scheduler, agent, web or user is required: the role that the token grants");
-    }
-    output_keep_private();
-    char seconds[24];
-    (void)snprintf(seconds, sizeof seconds, "%llu", (unsigned long long)(valid_ms / 1000));
-    struct pair args[] = {{.key = "role", .value = cli->options.role},
-                          {.key = "valid_s", .value = seconds},
-                          {.key = "grant", .value = cli->options.grant}};
-    return cli_admin(cli, "token.create", cli->options.name == NULL ? "" : cli->options.name, args,
-                     cli->options.grant == NULL ? 2 : 3, "");
-}
-
 int verb_ca_list(struct cli *cli)
 {
-    static const char *const tokens[] = {"token",   "role", "name",   "expires=expires_ms",
-                                         "used_by", "?by",  "?grant", "?state",
-                                         "?why",    NULL};
+    static const char *const tokens[] = {
+        "token", "role",  "name",  "expires=expires_ms", "used_by", "?by", "?grant", "?state",
+        "?why",  "?pool", "?uses", "?max_uses=uses_max", NULL};
     static const char *const revoked[] = {"revoked", "reason", "time=time_ms", "?except_family",
                                           NULL};
     int code = cli_query(cli, "tokens", "",

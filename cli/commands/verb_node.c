@@ -1,6 +1,7 @@
-/* skep node show and remove. */
+/* skep node show, label and remove. */
 #include "cli/common/cli.h"
 
+#include "common/function/labels.h"
 #include "common/mem.h"
 #include "scheduler/state/catalog.h"
 
@@ -35,6 +36,25 @@ int verb_node_show(struct cli *cli)
     arena_close(&a);
     arena_close(&gpus_arena);
     client_close(c);
+    return code;
+}
+
+int verb_node_label(struct cli *cli)
+{
+    const size_t count = (size_t)cli->argc - 1;
+    struct arena a = {0};
+    struct label_change *changes = mem_must(arena_zalloc(&a, count, sizeof *changes));
+    struct pair *labels = mem_must(arena_zalloc(&a, count, sizeof *labels));
+    struct errmsg msg = {.text = ""};
+    struct status s = status_ok();
+    for (size_t i = 0; i < count && status_is_ok(s); i++) {
+        s = label_change_parse(cli->args[i + 1], &changes[i], &msg);
+        labels[i] = (struct pair){.key = changes[i].key.text, .value = changes[i].value};
+    }
+    const int code = status_is_ok(s)
+                         ? cli_admin(cli, "node.label", cli->args[0], labels, count, "labeled")
+                         : cli_fail(s, msg.text);
+    arena_close(&a);
     return code;
 }
 

@@ -31,6 +31,8 @@ struct options {
     long long check_index; /* -1: not given */
     int watch, times, all, lines;
     char *sort, *since, *until, *user, *object, *action, *to;
+    char *apt_url, *apt_key, *pool;
+    int uses, cloud_init;
     int no_browser, no_web;
     char *in, *lasting, *overlap, *grant, *url;
     int save, apply, days;
@@ -241,6 +243,7 @@ int verb_logs(struct cli *cli);
 int verb_manual(struct cli *cli);
 int verb_metrics(struct cli *cli);
 int verb_node_drain(struct cli *cli);
+int verb_node_label(struct cli *cli);
 int verb_node_remove(struct cli *cli);
 int verb_node_show(struct cli *cli);
 int verb_pool_set(struct cli *cli);

@@ -31,6 +31,24 @@ struct status label_check(const char *key, const char *value, struct errmsg *msg
     return status_ok();
 }
 
+struct status label_change_parse(const char *text, struct label_change *out, struct errmsg *msg)
+{
+    const char *equals = strchr(text, '=');
+    const size_t size = strlen(text);
+    if (equals == NULL && (size == 0 || text[size - 1] != '-')) {
+        char quoted[QUOTE_STRING_BYTES];
+        text_quote(text, size, quoted);
+        return status_fail(msg, STATUS_INVALID,
+                           "\"%s\": write KEY=VALUE, or KEY- to remove a label", quoted);
+    }
+    struct label_change change = {.value = equals == NULL ? "" : equals + 1};
+    TRY(name_parse("label", text, equals == NULL ? size - 1 : (size_t)(equals - text), &change.key,
+                   msg));
+    TRY(change.value[0] == '\0' ? status_ok() : label_check(change.key.text, change.value, msg));
+    *out = change;
+    return status_ok();
+}
+
 void text_pairs_close(struct text_pair *pairs, size_t count)
 {
     for (size_t i = 0; i < count; i++) {

@@ -3,6 +3,7 @@
 #include "common/build_version.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/join/join_key.h"
 #include "common/mem.h"
 #include "common/net/link.h"
 #include "common/net/tls.h"
@@ -89,8 +90,9 @@ static struct status reply_check(struct joining *j, const struct join_reply *r,
     if (status_is_ok(s)) {
         s = pki_identity_of(r->cert, who, j->msg);
     }
-    if (status_is_ok(s) &&
-        (who->role != j->request->role || strcmp(who->name.text, j->request->name) != 0)) {
+    const bool any_name = j->request->name[0] == '\0' || r->pool[0] != '\0';
+    if (status_is_ok(s) && (who->role != j->request->role ||
+                            (!any_name && strcmp(who->name.text, j->request->name) != 0))) {
         s = status_fail(j->msg, STATUS_INVALID,
                         "join: the certificate is for a different identity");
     }
@@ -354,7 +356,7 @@ struct status join_run(const struct join_request *request, struct join_result *o
     if (!status_is_ok(s)) {
         s = status_prefix(j->msg, s, "join token");
     } else {
-        s = pki_request_create(&j->csr_pem, &j->key_pem, j->msg);
+        s = join_key_get(request->pending, request->token->id, &j->csr_pem, &j->key_pem, j->msg);
     }
     if (status_is_ok(s)) {
         s = join_on_loop(j, j->msg);

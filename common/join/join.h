@@ -17,10 +17,13 @@ enum { JOIN_SCHEDULERS_MAX = 64, JOIN_TIMEOUT_MS_DEFAULT = 30 * 1000 };
 
 struct join_request {
     const struct pki_token *token;
-    enum role role; /* agent, scheduler or user */
-    const char *name;
+    enum role role;      /* agent, scheduler or user */
+    const char *name;    /* empty: the token's. A pool's token overrides it. */
     const char *address; /* of a scheduler: where others reach it; empty otherwise */
     uint32_t timeout_ms; /* 0: JOIN_TIMEOUT_MS_DEFAULT */
+    /* A file that keeps the key between attempts, so that a pool's machine that lost the answer
+     * gets the same name again; may be NULL. Delete it once the result is stored. */
+    const char *pending;
 };
 
 struct join_result {

@@ -4,8 +4,9 @@
  *     SERIAL              that certificate and its family (common/pki/identity.h)
  *     ROLE/NAME           all certificates of that name
  *     ROLE/NAME#FAMILY    all but those of that family: the name was given anew
+ *     FAMILY-FAMILY       all certificates of the families in that range, both ends included
  *
- * Agents of before do not know the last form, and refuse nobody by it.
+ * Older agents do not know the last two forms.
  *
  * Thread: the loop's. */
 #ifndef COMMON_NET_REVOCATIONS_H
@@ -22,6 +23,8 @@ void revocations_free(struct revocations *r);
 /* Replaces the whole set, by texts of these forms. NOMEM; unchanged then. */
 NODISCARD struct status revocations_set(struct revocations *r, const char *const *what,
                                         size_t count);
+/* Adds one text, in place of an earlier one of that name. NOMEM; unchanged then. */
+NODISCARD struct status revocations_add(struct revocations *r, const char *what);
 bool revocations_hit(const struct revocations *r, const struct identity *peer);
 
 #endif

@@ -40,6 +40,7 @@ skep_library(scheduler_core
     isolation.c
     keep_warm.c
     keep_warm_texts.c
+    label_updates.c
     limit_turns.c
     log_owners.c
     log_stream.c

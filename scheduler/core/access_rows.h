@@ -134,6 +134,7 @@
     A("node.cordon", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_cordon))                     \
     A("node.uncordon", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_uncordon))                 \
     A("node.drain", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_drain))                       \
+    A("node.label", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_label))                       \
     A("node.remove", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_remove))                     \
     A("pool.set", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_pool_set))                           \
     A("pool.delete", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_pool_delete))                     \
@@ -153,6 +154,7 @@
     A("backup.schedule", BACKUP_READ, RETENTION, APPLIED, SERVER(backup_settings_set))             \
     A("backup.unschedule", BACKUP_READ, RETENTION, APPLIED, SERVER(backup_settings_end))           \
     A("token.create", MEMBER_JOIN, JOINER, APPLIED, SERVER(token_create))                          \
+    A("pool.token", MEMBER_JOIN, JOINER, APPLIED, SERVER(pool_token_create))                       \
     A("ca.revoke", ACCESS_CHANGE, CLUSTER, APPLIED, CHECKED(names_check_revoke, make_ca_revoke))   \
     A("namespace.create", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_namespace_create))         \
     A("namespace.delete", ACCESS_CHANGE, CLUSTER, APPLIED, CORE(namespace_deletions_begin))        \

@@ -291,18 +291,13 @@ static const char *node_of(const struct command *cmd)
         return cmd->command_node_admit.name;
     case COMMAND_NODE_SET:
         return cmd->command_node_set.name;
+    case COMMAND_NODE_LABEL:
+        return cmd->command_node_label.name;
     case COMMAND_NODE_REMOVE:
         return cmd->command_node_remove.name;
     default:
         return NULL;
     }
-}
-
-/* Of the command that was applied last. */
-static bool changes_what_agents_know(const struct core *c, enum command_type type)
-{
-    return type == COMMAND_SCHEDULER_PUT || type == COMMAND_SCHEDULER_REMOVE ||
-           c->catalog.revoked_index == c->catalog.index;
 }
 
 struct status core_apply(struct core *c, struct core_time now, uint64_t index,
@@ -338,7 +333,9 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         decisions_follow(c, command_function(cmd));
         function_state_sync(c, now, command_function(cmd));
     }
-    if (node_of(cmd) != NULL) {
+    if (c->catalog.label_keys_index == index || cmd->type == COMMAND_RESTORE) {
+        nodes_sync(c);
+    } else if (node_of(cmd) != NULL) {
         node_sync(c, node_of(cmd));
     }
     if (cmd->type == COMMAND_NODE_REMOVE && status_is_ok(s)) {
@@ -364,10 +361,12 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     if (j != NULL) {
         dispatch_job(c, now, j);
     }
-    if (c->leader &&
-        (changes_what_agents_know(c, cmd->type) || c->catalog.jobs.retention_ms != retention_ms ||
-         conflicts_cluster_is_empty(c) != was_empty)) {
+    if (c->leader && (cmd->type == COMMAND_SCHEDULER_PUT || cmd->type == COMMAND_SCHEDULER_REMOVE ||
+                      c->catalog.jobs.retention_ms != retention_ms ||
+                      conflicts_cluster_is_empty(c) != was_empty)) {
         nodes_lead(c);
+    } else if (c->leader && c->catalog.revoked_index == index) {
+        nodes_revoke(c);
     }
     return s;
 }

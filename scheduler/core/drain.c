@@ -69,14 +69,14 @@ void drain_look(struct core *c, struct core_time now, struct node *n)
 
 /* ---- Instances ---- */
 
-static bool waits_in_vain(struct core_time now, const struct instance *i)
+bool drain_waits_in_vain(struct core_time now, const struct instance *i, uint64_t since_us)
 {
     const struct function_state *f = i->function;
     if (f->current == NULL) {
         return true;
     }
     uint64_t start_us = (f->current->spec.startup_timeout_ms + START_GUARD_MS) * UINT64_C(1000);
-    return now.mono_us - i->node->drain.since_us > start_us ||
+    return now.mono_us - since_us > start_us ||
            (f->pending_us != 0 &&
             (f->pending_for_good || now.mono_us - f->pending_us > NO_ROOM_US));
 }
@@ -105,7 +105,7 @@ void drain_instance(struct core *c, struct core_time now, struct instance *i)
         return;
     }
     bool due = d->deadline_us != 0 && now.mono_us >= d->deadline_us;
-    if (!i->given_up && (due || waits_in_vain(now, i))) {
+    if (!i->given_up && (due || drain_waits_in_vain(now, i, d->since_us))) {
         i->given_up = true;
         instance_refile(c, i);
     }

@@ -24,6 +24,8 @@ void drain_look(struct core *c, struct core_time now, struct node *n);
 /* Looks at an instance on a draining node: whether it waits for another one in vain, and whether
  * its time is up. */
 void drain_instance(struct core *c, struct core_time now, struct instance *i);
+/* Whether an instance that has waited since then for its replacement should stop waiting. */
+bool drain_waits_in_vain(struct core_time now, const struct instance *i, uint64_t since_us);
 /* An instance runs on the node, or has ended there: its agent must say anew that it holds
  * nothing. */
 void drain_changed(struct node *n);

@@ -62,7 +62,7 @@ struct function_state {
     struct instance *instances;
     uint32_t instances_count;
     uint32_t draining; /* instances on draining nodes */
-    uint32_t outdated; /* instances that cannot have a secret as it is now */
+    uint32_t outdated; /* instances with an old secret, plus those that are misplaced */
     struct function_share share;
     struct instance *free;
     struct instance *kept;  /* idle instances that scaling.min keeps */

@@ -10,6 +10,7 @@
 #include "scheduler/core/idle_cpu.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/keep_warm.h"
+#include "scheduler/core/label_updates.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/rollout.h"
 #include "scheduler/core/scale_changes.h"
@@ -80,10 +81,11 @@ static const char *stop_reason(const struct core *c, struct core_time now, struc
                                           : SCALE_MAX_EXCEEDED;
     }
     if (rollout_is_of(i) && !rollout_serves(i)) {
-        return current && i->rotation.outdated ? "it has an old secret"
-               : current                       ? "the node is draining"
-               : core_settled(c, now)          ? "its revision is not current"
-                                               : NULL;
+        return current && i->rotation.outdated   ? "it has an old secret"
+               : current && i->misplaced_us != 0 ? LABEL_MISSING
+               : current                         ? "the node is draining"
+               : core_settled(c, now)            ? "its revision is not current"
+                                                 : NULL;
     }
     const struct function_spec *spec = &f->current->spec;
     const struct autoscale_view view = {.queued = function_demand(c, f),
@@ -114,12 +116,15 @@ static void look(struct core *c, struct core_time now, struct instance *i)
 {
     try_withheld(c, now, i);
     drain_instance(c, now, i);
+    label_updates_instance(c, now, i);
     secret_updates_look(c, now, i);
     if (i->state == INSTANCE_STOPPING && now.mono_us >= stop_due_us(i)) {
         i->stop_sent_us = now.mono_us;
         instance_send_stop(c, i->node->peer, i->id, true, "again");
     } else if (i->state == INSTANCE_STARTING && i->node->drain.on) {
         instance_retire(c, now, i, "the node is draining");
+    } else if (i->state == INSTANCE_STARTING && i->misplaced_us != 0) {
+        instance_retire(c, now, i, LABEL_MISSING);
     } else if (i->state == INSTANCE_STARTING && now.mono_us >= start_due_us(i)) {
         instance_send_stop(c, i->node->peer, i->id, true, "did not become ready in time");
         i->unheard = true;

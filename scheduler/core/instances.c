@@ -252,6 +252,7 @@ static void instance_remove(struct core *c, struct instance *i)
     f->instances_count--;
     f->draining -= n->drain.on;
     f->outdated -= i->rotation.outdated;
+    f->outdated -= i->misplaced_us != 0;
     n->instances_count--;
     drain_changed(n);
     mem_free(i);

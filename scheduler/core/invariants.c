@@ -67,6 +67,7 @@ static void check_function(const struct function_state *f)
         instances++;
         draining += i->node->drain.on;
         outdated += i->rotation.outdated;
+        outdated += i->misplaced_us != 0;
     }
     for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
         check_revision_state(f, s);

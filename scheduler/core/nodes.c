@@ -12,6 +12,7 @@
 #include "scheduler/core/idle_cpu.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/isolation.h"
+#include "scheduler/core/label_updates.h"
 #include "scheduler/core/namespace_deletions.h"
 #include "scheduler/core/node_gpus.h"
 #include "scheduler/core/node_images.h"
@@ -56,11 +57,18 @@ size_t nodes_with(const struct core *c, enum fleet_stock kind, const struct dige
     return count;
 }
 
-/* Borrows from c and the arena. */
-static struct message lead_make(const struct core *c, struct arena *a)
+/* Until its version is known, an agent gets the short list of revocations. */
+static bool reads_ranges(const struct node *n)
 {
-    size_t schedulers = HASH_COUNT(c->catalog.schedulers), revoked = HASH_COUNT(c->catalog.revoked);
-    const char **texts = catalog_revoked_texts(&c->catalog, a);
+    return n->reads == 0 || n->reads >= REVOKED_RANGES_VERSION;
+}
+
+/* The message for agents of the same kind as n's. Borrows from c and the arena. */
+static struct message lead_make(const struct core *c, const struct node *n, struct arena *a)
+{
+    size_t schedulers = HASH_COUNT(c->catalog.schedulers), revoked;
+    const char **texts =
+        revoked_list(&c->catalog, reads_ranges(n) ? REVOKED_RANGES_VERSION : n->reads, a, &revoked);
     struct message m = {.type = MESSAGE_LEAD, .term = c->term};
     m.lead.leader = c->leader_name;
     m.lead.lease_ms = c->config.lease_ms;
@@ -88,12 +96,12 @@ static struct message lead_make(const struct core *c, struct arena *a)
 }
 
 /* ask: the agent registers again, whatever it has told us before. */
-static void send_lead(struct core *c, uint64_t peer, bool ask)
+static void send_lead(struct core *c, const struct node *n, bool ask)
 {
     struct arena a = {0};
-    struct message m = lead_make(c, &a);
+    struct message m = lead_make(c, n, &a);
     m.request = ask ? 1 : 0;
-    c->env.send(c->env.data, peer, &m);
+    c->env.send(c->env.data, n->peer, &m);
     arena_close(&a);
 }
 
@@ -141,6 +149,7 @@ static void follow_catalog(struct core *c, struct node *n)
     n->mode = known != NULL                             ? known->mode
               : machine_bars_work(&c->catalog, n->name) ? NODE_MODE_CORDONED
                                                         : NODE_MODE_NORMAL;
+    label_updates_follow(c, n);
     node_describe(c, n);
     node_look_at(c, n, 0);
 }
@@ -215,7 +224,7 @@ void nodes_peer_open(struct core *c, struct core_time now, uint64_t peer, const 
     lease_renew(c, now, n);
     state_changed(c, n);
     if (c->leader) {
-        send_lead(c, peer, false);
+        send_lead(c, n, false);
     } else if (c->leader_address[0] != '\0') {
         send_elsewhere(c, peer);
     }
@@ -227,6 +236,9 @@ void core_agent_speaks(struct core *c, uint64_t peer, uint32_t version_max)
     if (n != NULL) {
         n->reads = version_max;
         node_describe(c, n);
+        if (c->leader && !reads_ranges(n) && c->catalog.pool_family_next != 0) {
+            send_lead(c, n, false);
+        }
     }
 }
 
@@ -271,16 +283,35 @@ void nodes_begin(struct core *c, struct core_time now)
     nodes_lead(c);
 }
 
-void nodes_lead(struct core *c)
+/* change: the only revocation that is new, for the agents that take changes; may be empty. */
+static void lead_or_change_send(struct core *c, const char *change)
 {
     struct arena a = {0};
-    const struct message m = lead_make(c, &a);
+    struct message leads[2] = {{.type = MESSAGE_NONE}, {.type = MESSAGE_NONE}};
+    const struct message single = {
+        .type = MESSAGE_REVOCATION, .term = c->term, .revocation = {.text = change}};
     for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
-        if (n->peer != 0) {
-            c->env.send(c->env.data, n->peer, &m);
+        if (n->peer != 0 && change[0] != '\0' && n->reads >= REVOKED_RANGES_VERSION) {
+            c->env.send(c->env.data, n->peer, &single);
+        } else if (n->peer != 0) {
+            struct message *m = &leads[reads_ranges(n)];
+            if (m->type == MESSAGE_NONE) {
+                *m = lead_make(c, n, &a);
+            }
+            c->env.send(c->env.data, n->peer, m);
         }
     }
     arena_close(&a);
+}
+
+void nodes_lead(struct core *c)
+{
+    lead_or_change_send(c, "");
+}
+
+void nodes_revoke(struct core *c)
+{
+    lead_or_change_send(c, c->catalog.revoked_change);
 }
 
 void nodes_follow(struct core *c)
@@ -313,16 +344,16 @@ static void admit(struct core *c, struct core_time now, struct node *n)
     core_submit(c, now, &cmd, ignore_outcome, NULL);
 }
 
-static void keep_labels(struct node *n, const struct node_register *r)
+static void keep_claims(struct node *n, const struct node_register *r)
 {
-    arena_reset(&n->labels_arena);
-    n->labels_count = 0;
-    n->labels = mem_must(arena_zalloc(&n->labels_arena, r->labels_count, sizeof n->labels[0]));
+    arena_reset(&n->claims_arena);
+    n->claims_count = 0;
+    n->claims = mem_must(arena_zalloc(&n->claims_arena, r->labels_count, sizeof n->claims[0]));
     for (size_t k = 0; k < r->labels_count; k++) {
         const struct pair *from = &r->labels[k];
-        n->labels[n->labels_count++] = (struct pair){
-            .key = mem_must(arena_text(&n->labels_arena, from->key, strlen(from->key))),
-            .value = mem_must(arena_text(&n->labels_arena, from->value, strlen(from->value)))};
+        n->claims[n->claims_count++] = (struct pair){
+            .key = mem_must(arena_text(&n->claims_arena, from->key, strlen(from->key))),
+            .value = mem_must(arena_text(&n->claims_arena, from->value, strlen(from->value)))};
     }
 }
 
@@ -379,7 +410,8 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
                    m->node_register.address == NULL ? "" : m->node_register.address);
     const char *no_images = m->node_register.no_images;
     (void)snprintf(n->no_images, sizeof n->no_images, "%s", no_images == NULL ? "" : no_images);
-    keep_labels(n, &m->node_register);
+    keep_claims(n, &m->node_register);
+    label_updates_follow(c, n);
     keep_walls(n, &m->node_register);
     keep_gvisor(n, m->node_register.gvisor, m->node_register.gvisor_why);
     node_describe(c, n);
@@ -427,7 +459,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     if (!n->registered) {
         /* Lost for its silence, yet its connection has survived: it must say again what runs
          * there. */
-        send_lead(c, peer, true);
+        send_lead(c, n, true);
         return;
     }
     lease_renew(c, now, n);
@@ -515,6 +547,7 @@ static void node_free(struct core *c, struct node *n)
     fleet_node_remove(c->fleet, n->placed);
     c->fleet_changes++;
     HASH_DEL(c->nodes, n);
+    arena_close(&n->claims_arena);
     arena_close(&n->labels_arena);
     arena_close(&n->gpu_arena);
     arena_close(&n->snapshots_arena);
@@ -554,6 +587,7 @@ void nodes_round(struct core *c, struct core_time now)
             node_free(c, n);
         } else {
             drain_look(c, now, n);
+            label_updates_look(c, now, n);
             isolation_look(c, now, n);
             idle_cpu_look_node(c, now, n);
         }

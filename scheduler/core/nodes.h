@@ -101,6 +101,8 @@ void nodes_sync(struct core *c);
 void nodes_begin(struct core *c, struct core_time now);
 /* Tells every connected agent who leads, who the schedulers are and what is revoked. */
 void nodes_lead(struct core *c);
+/* Tells them how the last command changed the revocations. */
+void nodes_revoke(struct core *c);
 /* Tells every connected agent where the leader is, when that is known. */
 void nodes_follow(struct core *c);
 void node_removed(struct core *c, struct core_time now, const char *name, const char *why);

@@ -14,7 +14,8 @@
  *
  * In the same way instances elsewhere take over from those on a draining node, as many as were busy
  * or scaling.min asks for; drain.c says when nobody waits for them any longer. So do new instances
- * from those with an old secret (secret_updates.c).
+ * from those with an old secret (secret_updates.c), or whose node has lost a required label
+ * (label_updates.c).
  *
  * All together never use more slots than scaling.max allows (attempt_place). */
 #include "scheduler/core/rollout.h"
@@ -42,7 +43,7 @@ static bool could_serve(const struct instance *i)
 
 static bool leaves(const struct instance *i)
 {
-    return i->node->drain.on || i->rotation.outdated;
+    return i->node->drain.on || i->rotation.outdated || i->misplaced_us != 0;
 }
 
 bool rollout_is_of(const struct instance *i)

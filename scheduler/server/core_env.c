@@ -122,16 +122,24 @@ static void close_if_revoked(void *arg, struct link *l)
     }
 }
 
+static struct status revocations_load(struct server *s)
+{
+    struct arena a = {0};
+    size_t count;
+    const char **texts = revoked_list(core_catalog(s->core), REVOKED_RANGES_VERSION, &a, &count);
+    const struct status set = revocations_set(s->revocations, texts, count);
+    arena_close(&a);
+    return set;
+}
+
 /* The list has changed: whoever is on it now loses his connections. */
 static void revocations_refresh(struct server *s)
 {
-    const struct catalog *c = core_catalog(s->core);
-    struct arena a = {0};
-    if (!status_is_ok(revocations_set(s->revocations, catalog_revoked_texts(c, &a),
-                                      HASH_COUNT(c->revoked)))) {
+    const char *change = core_catalog(s->core)->revoked_change;
+    if (!status_is_ok(change[0] != '\0' ? revocations_add(s->revocations, change)
+                                        : revocations_load(s))) {
         s->on_fatal(s->data, "out of memory for the revocation list");
     }
-    arena_close(&a);
     if (!s->closing) {
         link_hub_each(s->hub, close_if_revoked, s);
     }

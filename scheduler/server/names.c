@@ -7,6 +7,7 @@
 #include "common/nearest.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/server/server_internal.h"
+#include "scheduler/state/pools.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -25,6 +26,11 @@ static bool each_durable(const struct catalog *c, enum role role, name_visit vis
     } else if (role == ROLE_AGENT) {
         for (const struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
             if (visit(arg, n->name)) {
+                return true;
+            }
+        }
+        for (const struct catalog_machine *m = c->machines; m != NULL; m = m->hh.next) {
+            if (visit(arg, m->name)) {
                 return true;
             }
         }

@@ -34,7 +34,11 @@ skep_library(scheduler_state
     namespace_limits.c
     pools.c
     pools_snapshot.c
+    node_labels.c
+    pool_certificates.c
+    pool_joins.c
     revision_history.c
+    revoked_list.c
     scale_overrides.c
     secrets.c
     settings.c

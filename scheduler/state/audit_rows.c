@@ -8,6 +8,7 @@
 #include "common/hex.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools.h"
 #include "scheduler/state/settings.h"
 
@@ -195,6 +196,7 @@ static void with_join_token(struct audit_record *t, const struct catalog *c, con
         with(t, "token", k->id);
         with(t, "role", k->role);
         with(t, "grant", k->grant);
+        with(t, "pool", k->pool);
         with(t, "by", k->by);
     }
 }
@@ -269,9 +271,11 @@ ROW(command_pool_learn, NO_RECORD)
 ROW(command_machine_move, tell(t, machine_action(c, m), m->name), with(t, "pool", m->pool))
 ROW(command_token_create, tell(t, "token.create", m->name), with(t, "role", m->role),
     with(t, "grant", m->grant), with_number(t, "expires_ms", m->expires_ms),
-    with(t, "token", c == NULL ? "" : m->id))
+    with(t, "token", c == NULL ? "" : m->id), with(t, "pool", c == NULL ? "" : m->pool),
+    with_number(t, "uses", m->uses))
 ROW(command_token_use, tell(t, "token.use", m->name), by_joiner(t, m),
-    with_join_token(t, c, m->id))
+    with_join_token(t, c, m->id),
+    t->redundant = c != NULL && pool_certificate_of_join(c, m->join_key) != NULL)
 ROW(command_revoke, tell(t, "ca.revoke", m->what))
 ROW(command_setting, tell(t, m->value[0] == '\0' ? "setting.remove" : "setting.set", m->key),
     with(t, "value", strcmp(m->key, HOLD_SETTING) == 0 ? "" : m->value),

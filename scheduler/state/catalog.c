@@ -5,6 +5,8 @@
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/node_labels.h"
+#include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
@@ -109,6 +111,10 @@ void catalog_close(struct catalog *c)
         function_remove(c, c->functions);
     }
     pools_close(c);
+    for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
+        node_labels_clear(c, n);
+    }
+    pool_certificates_close(c);
     REMOVE_ALL(c->nodes, catalog_node);
     REMOVE_ALL(c->tokens, catalog_token);
     REMOVE_ALL(c->revoked, catalog_revoked);
@@ -629,6 +635,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_REVISION_RECORD] = revision_history_apply,
         [COMMAND_NODE_ADMIT] = apply_node_admit,
         [COMMAND_NODE_SET] = apply_node_set,
+        [COMMAND_NODE_LABEL] = node_labels_apply,
         [COMMAND_NODE_REMOVE] = catalog_apply_node_remove,
         [COMMAND_POOL_PUT] = pools_apply_put,
         [COMMAND_POOL_CHANGE] = pools_apply_change,

@@ -2,6 +2,8 @@
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/node_labels.h"
+#include "scheduler/state/pool_joins.h"
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revoked_list.h"
 
@@ -42,23 +44,6 @@ const char *catalog_family_of(const struct catalog *c, const char *user)
     return name == NULL ? "" : name->kept;
 }
 
-const char **catalog_revoked_texts(const struct catalog *c, struct arena *a)
-{
-    enum { TEXT_BYTES = CATALOG_TEXT_BYTES_MAX + SERIAL_FAMILY_DIGITS + 1 };
-    const char **texts = mem_must(arena_zalloc(a, HASH_COUNT(c->revoked), sizeof *texts));
-    size_t count = 0;
-    for (const struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
-        const char *text = r->what;
-        if (r->kept[0] != '\0') {
-            char *given = mem_must(arena_alloc(a, TEXT_BYTES));
-            (void)snprintf(given, TEXT_BYTES, "%s#%s", r->what, r->kept);
-            text = given;
-        }
-        texts[count++] = text;
-    }
-    return texts;
-}
-
 /* The oldest goes, once no certificate can live that schedulers signed before. Certificates that
  * people issue may live longer: nothing goes before its place is needed. */
 static struct status revoked_make_room(struct catalog *c, struct errmsg *msg)
@@ -83,6 +68,7 @@ static struct status revoked_make_room(struct catalog *c, struct errmsg *msg)
                            "needed: try again in %" PRIu64 " hours",
                            CATALOG_REVOKED_MAX, (ends_ms - c->time_ms + HOUR_MS - 1) / HOUR_MS);
     }
+    revoked_list_entry_removed(c);
     HASH_DEL(c->revoked, oldest);
     mem_free(oldest);
     return status_ok();
@@ -101,7 +87,7 @@ static struct status revoked_put(struct catalog *c, const char *what, const char
         TRY(revoked_make_room(c, msg));
         known = mem_must(mem_dup(&r, sizeof r));
         HASH_ADD_STR(c->revoked, what, known);
-        c->revoked_index = c->index;
+        revoked_list_entry_put(c, known);
         return status_ok();
     }
     if (strcmp(known->kept, kept) != 0) {
@@ -109,7 +95,7 @@ static struct status revoked_put(struct catalog *c, const char *what, const char
             memcpy(known->reason, r.reason, sizeof known->reason);
         }
         memcpy(known->kept, r.kept, sizeof known->kept);
-        c->revoked_index = c->index;
+        revoked_list_entry_put(c, known);
     }
     if (catalog_cluster_version(c) >= CATALOG_VERSION_NAMES) {
         known->time_ms = r.time_ms;
@@ -146,13 +132,14 @@ struct status catalog_user_revoke(struct catalog *c, const char *name, const cha
 
 struct status catalog_node_forget(struct catalog *c, const char *name, struct errmsg *msg)
 {
-    if (catalog_cluster_version(c) >= CATALOG_VERSION_NAMES) {
+    if (!pool_certificate_end(c, name) && catalog_cluster_version(c) >= CATALOG_VERSION_NAMES) {
         char who[CATALOG_TEXT_BYTES_MAX];
         who_format(role_name(ROLE_AGENT), name, who);
         TRY(revoked_put(c, who, "node removed", "", msg));
     }
     struct catalog_node *n = catalog_node_find(c, name);
     if (n != NULL) {
+        node_labels_clear(c, n);
         HASH_DEL(c->nodes, n);
         mem_free(n);
     }
@@ -179,7 +166,7 @@ void catalog_scheduler_left(struct catalog *c, const char *name)
     if (r != NULL && r->kept[0] != '\0' && strcmp(r->reason, given_anew) == 0) {
         HASH_DEL(c->revoked, r);
         mem_free(r);
-        c->revoked_index = c->index;
+        revoked_list_entry_removed(c);
     }
 }
 
@@ -189,6 +176,10 @@ static void tokens_expire(struct catalog *c)
 {
     struct catalog_token *t, *next;
     HASH_ITER(hh, c->tokens, t, next) {
+        const bool spent = token_is_reusable(t) && (t->uses >= t->uses_max || t->ended[0] != '\0');
+        if (spent && t->expires_ms > c->time_ms + POOL_TOKEN_LISTED_MS) {
+            t->expires_ms = c->time_ms + POOL_TOKEN_LISTED_MS;
+        }
         if (t->expires_ms < c->time_ms) {
             HASH_DEL(c->tokens, t);
             mem_free(t);
@@ -196,23 +187,34 @@ static void tokens_expire(struct catalog *c)
     }
 }
 
+static struct status token_fits(const struct catalog *c, const char *grant, struct errmsg *msg)
+{
+    TRY(namespace_fits(c, STORED_JOIN_TOKENS, namespace_of_grant(grant).text, 1, msg));
+    uint64_t count = 0;
+    for (const struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
+        count += !token_is_of_machine(t);
+    }
+    return count < namespaces_total_max(c, STORED_JOIN_TOKENS)
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "%d join tokens are outstanding, which is the limit",
+                             CATALOG_TOKENS_MAX);
+}
+
 struct status catalog_apply_token_create(struct catalog *c, const struct command *cmd,
                                          struct errmsg *msg)
 {
     const struct command_token_create *create = &cmd->command_token_create;
     tokens_expire(c);
-    TRY(namespace_fits(c, STORED_JOIN_TOKENS, namespace_of_grant(create->grant).text, 1, msg));
-    if (HASH_COUNT(c->tokens) >= namespaces_total_max(c, STORED_JOIN_TOKENS)) {
-        return status_fail(msg, STATUS_LIMIT, "%d join tokens are outstanding, which is the limit",
-                           CATALOG_TOKENS_MAX);
-    }
-    if (catalog_token_find(c, create->id) != NULL) {
-        return status_fail(msg, STATUS_EXISTS, "token %.40s exists", create->id);
-    }
     struct catalog_token t = {.expires_ms = create->expires_ms};
     TRY(catalog_take_text("token id", create->id, t.id, sizeof t.id, msg));
     TRY(catalog_take_text("token role", create->role, t.role, sizeof t.role, msg));
     TRY(catalog_take_text("token name", create->name, t.name, sizeof t.name, msg));
+    TRY(pool_token_describe(c, create, &t, msg));
+    TRY(token_is_of_machine(&t) ? status_ok() : token_fits(c, create->grant, msg));
+    if (catalog_token_find(c, create->id) != NULL) {
+        return status_fail(msg, STATUS_EXISTS, "token %.40s exists", create->id);
+    }
     TRY(access_invite_check(c, cmd, msg));
     if (catalog_cluster_version(c) >= ACCESS_VERSION) {
         TRY(catalog_take_text("token's creator", access_actor(cmd), t.by, sizeof t.by, msg));
@@ -261,10 +263,28 @@ static struct status name_give(struct catalog *c, const struct command_token_use
     return revoked_put(c, who, given_anew, use->family, msg);
 }
 
+/* The same for a pool's machine, whose family the state chooses. */
+static struct status machine_name_give(struct catalog *c, const struct command_token_use *use,
+                                       struct errmsg *msg)
+{
+    uint64_t number;
+    TRY(pool_family_next(c, use->family, &number, msg));
+    char family[SERIAL_FAMILY_DIGITS + 1];
+    family_format(number, family);
+    const struct command_token_use numbered = {
+        .role = use->role, .name = use->name, .family = family};
+    TRY(name_give(c, &numbered, false, msg));
+    pool_certificate_put(c, use->name, number, use->join_key);
+    return status_ok();
+}
+
 struct status catalog_apply_token_use(struct catalog *c, const struct command *cmd,
                                       struct errmsg *msg)
 {
     const struct command_token_use *use = &cmd->command_token_use;
+    if (pool_certificate_of_join(c, use->join_key) != NULL) {
+        return status_ok(); /* The joiner did not get the answer, and asks again. */
+    }
     struct catalog_token *t = catalog_token_find(c, use->id);
     if (t == NULL || t->expires_ms < c->time_ms) {
         return status_fail(msg, STATUS_DENIED, "join token %.40s is not known or has expired",
@@ -288,7 +308,13 @@ struct status catalog_apply_token_use(struct catalog *c, const struct command *c
     TRY(access_welcome_check(c, t, use->name, msg));
     bool holder = access_tracks_holders(c) && strcmp(t->role, role_name(ROLE_USER)) == 0;
     bool newcomer = holder && (t->name[0] == '\0' || access_name_vacant(c, use->name, c->time_ms));
-    TRY(name_give(c, use, newcomer, msg));
+    TRY(pool_join_check(c, t, use->name, msg));
+    bool numbered = t->pool[0] != '\0' || pool_join_is_numbered(c, use->role, use->name);
+    TRY(numbered ? machine_name_give(c, use, msg) : name_give(c, use, newcomer, msg));
+    if (t->pool[0] != '\0') {
+        pool_join_record(c, t, use->name);
+        return status_ok();
+    }
     if (holder) {
         access_holder_join(c, t, use, newcomer);
     }

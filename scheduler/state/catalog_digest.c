@@ -1,8 +1,10 @@
 /* The digest by which replicas are compared: all that a state snapshot holds goes into it. */
 #include "scheduler/state/catalog_internal.h"
 
+#include "common/function/labels.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/state_hash.h"
@@ -107,14 +109,19 @@ uint64_t catalog_digest(const struct catalog *c)
         h = state_hash(h, &n->mode, sizeof n->mode);
         h = state_hash(h, &n->index, sizeof n->index);
         h = hash_text(h, n->reason);
+        for (size_t i = 0; i < n->labels_count; i++) {
+            h = hash_text(hash_text(h, n->labels[i].key), n->labels[i].value);
+        }
     }
     h = hash_count(h, HASH_COUNT(c->tokens));
     for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
         h = hash_text(hash_text(hash_text(h, t->id), t->role), t->name);
         h = hash_text(hash_text(hash_text(h, t->used_by), t->by), t->grant);
         h = hash_text(hash_text(h, t->family), t->ended);
+        h = hash_count(hash_count(hash_text(h, t->pool), t->uses), t->uses_max);
         h = state_hash(h, &t->expires_ms, sizeof t->expires_ms);
     }
+    h = pool_certificates_digest(c, h);
     h = hash_count(h, HASH_COUNT(c->revoked));
     for (struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
         h = hash_text(hash_text(hash_text(h, r->what), r->reason), r->kept);

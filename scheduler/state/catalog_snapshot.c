@@ -3,6 +3,8 @@
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/node_labels.h"
+#include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
 
@@ -75,8 +77,9 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     i = 0;
     EXPORT_BEGIN(nodes, nodes)
     for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
-        out->nodes[i++] = (struct state_node){
+        out->nodes[i] = (struct state_node){
             .name = n->name, .mode = n->mode, .index = n->index, .reason = n->reason};
+        TRY(node_labels_export(n, a, &out->nodes[i++]));
     }
     i = 0;
     EXPORT_BEGIN(tokens, tokens)
@@ -89,7 +92,10 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
                                                 .by = t->by,
                                                 .grant = t->grant,
                                                 .family = t->family,
-                                                .ended = t->ended};
+                                                .ended = t->ended,
+                                                .pool = t->pool,
+                                                .uses = t->uses,
+                                                .uses_max = t->uses_max};
     }
     i = 0;
     EXPORT_BEGIN(given, revoked)
@@ -112,6 +118,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     }
     out->jobs_count = HASH_COUNT(c->jobs.jobs);
     out->jobs_late = c->jobs.late;
+    TRY(pool_certificates_export(c, a, out));
     TRY(keys_export(&c->keys, a, out));
     TRY(audit_chain_export(&c->audit, a, out));
     TRY(access_export(&c->access, a, out));
@@ -171,13 +178,14 @@ static struct status import_node(struct catalog *c, const struct state_node *fro
     n->index = from->index;
     (void)snprintf(n->reason, sizeof n->reason, "%s", from->reason);
     HASH_ADD_STR(c->nodes, name, n);
-    return status_ok();
+    return node_labels_put(c, n, from->labels, from->labels_count, msg);
 }
 
 static struct status import_token(struct catalog *c, const struct state_token *from,
                                   struct errmsg *msg)
 {
-    struct catalog_token t = {.expires_ms = from->expires_ms};
+    struct catalog_token t = {
+        .expires_ms = from->expires_ms, .uses = from->uses, .uses_max = from->uses_max};
     TRY(catalog_take_text("token id", from->id, t.id, sizeof t.id, msg));
     TRY(catalog_take_text("token role", from->role, t.role, sizeof t.role, msg));
     TRY(catalog_take_text("token name", from->name, t.name, sizeof t.name, msg));
@@ -186,6 +194,7 @@ static struct status import_token(struct catalog *c, const struct state_token *f
     TRY(catalog_take_text("token's grant", from->grant, t.grant, sizeof t.grant, msg));
     TRY(catalog_take_text("token's family", from->family, t.family, sizeof t.family, msg));
     TRY(catalog_take_text("token's end", from->ended, t.ended, sizeof t.ended, msg));
+    TRY(catalog_take_text("token's pool", from->pool, t.pool, sizeof t.pool, msg));
     struct catalog_token *kept = mem_must(mem_dup(&t, sizeof t));
     HASH_ADD_STR(c->tokens, id, kept);
     return status_ok();
@@ -241,6 +250,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     }
     c->jobs.late = s->jobs_late;
     TRY(status_prefix(msg, jobs_secret_take(&c->jobs, s->input_secret), "secret of inputs"));
+    TRY(pool_certificates_import(c, s, msg));
     TRY(keys_import(&c->keys, s, msg));
     TRY(audit_chain_import(&c->audit, s, msg));
     TRY(images_import(&c->images, s, msg));
@@ -273,9 +283,30 @@ struct status catalog_import(struct catalog *c, const struct state *s, struct er
     return status_ok();
 }
 
+/* Without the labels of a backup, agents could claim their keys again. A node that this cluster has
+ * not seen yet is recorded now, and counts as lost until it returns. */
+static void adopt_labels(struct catalog *c, const struct state_node *from)
+{
+    struct catalog_node *n = catalog_node_find(c, from->name);
+    struct status put = status_ok();
+    if (n != NULL) {
+        put = node_labels_put(c, n, from->labels, from->labels_count, NULL);
+    } else if (from->labels_count > 0) {
+        struct state_node fresh = *from;
+        fresh.index = c->index;
+        fresh.mode = NODE_MODE_NORMAL;
+        fresh.reason = "";
+        put = import_node(c, &fresh, NULL);
+    }
+    CHECK(status_is_ok(put) || put.code == STATUS_LIMIT);
+}
+
 void catalog_adopt(struct catalog *c, const struct state *s)
 {
     CHECK(HASH_COUNT(c->functions) == 0);
+    for (size_t i = 0; i < s->nodes_count; i++) { /* before the pools, which look for their nodes */
+        adopt_labels(c, &s->nodes[i]);
+    }
     access_adopt(&c->access, s);
     access_token_users_adopt(c, s);
     struct status images = images_import(&c->images, s, NULL);

@@ -4,6 +4,8 @@
 
 #include "common/mem.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/pool_certificates.h"
+#include "scheduler/state/pool_joins.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -59,18 +61,6 @@ bool machine_bars_work(const struct catalog *c, const char *name)
 
 /* ---- Records ---- */
 
-/* Each repeated `add` made a token. A second machine of the name must not join with a spare one. */
-static void tokens_delete(struct catalog *c, const char *name)
-{
-    struct catalog_token *t, *next;
-    HASH_ITER(hh, c->tokens, t, next) {
-        if (strcmp(t->name, name) == 0 && strcmp(t->role, role_name(ROLE_AGENT)) == 0) {
-            HASH_DEL(c->tokens, t);
-            mem_free(t);
-        }
-    }
-}
-
 static void state_set(struct catalog *c, struct catalog_machine *m, enum machine_state state,
                       const char *why)
 {
@@ -82,7 +72,7 @@ static void state_set(struct catalog *c, struct catalog_machine *m, enum machine
         m->joined_ms = c->time_ms;
     }
     if (!m->external && (state == MACHINE_JOINED || state == MACHINE_REMOVING)) {
-        tokens_delete(c, m->name);
+        machine_tokens_delete(c, m->name);
     }
 }
 
@@ -224,16 +214,12 @@ static struct status machine_create(struct catalog *c, struct catalog_pool *p,
     return status_ok();
 }
 
-/* A machine that has no node may have a certificate, and could register at any time. */
+/* A machine that has no node may have a certificate, and could register at any time. The
+ * certificates of a backup's machines are not recorded. */
 static bool may_have_certificate(const struct catalog *c, const struct catalog_machine *m)
 {
-    for (const struct catalog_token *t = c->tokens; t != NULL && m->state == MACHINE_WANTED;
-         t = t->hh.next) {
-        if (strcmp(t->used_by, m->name) == 0) {
-            return true;
-        }
-    }
-    return m->state != MACHINE_WANTED && (m->external || machine_name_is_of(m->name, m->pool));
+    return pool_certificate_find(c, m->name) != NULL || catalog_node_find(c, m->name) != NULL ||
+           m->external || (m->state == MACHINE_STRAY && machine_name_is_of(m->name, m->pool));
 }
 
 static void node_mode_set(struct catalog *c, const char *name, uint32_t mode, const char *reason)

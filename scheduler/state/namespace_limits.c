@@ -2,6 +2,7 @@
 
 #include "common/function/manifest_limits.h"
 #include "proto/codec.h"
+#include "scheduler/state/pool_joins.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -100,7 +101,8 @@ static void tally_access(const struct catalog *c, enum stored kind, struct tally
         }
     } else {
         for (const struct catalog_token *k = c->tokens; k != NULL; k = k->hh.next) {
-            tally_add(t, namespace_of_grant(k->grant), k->expires_ms >= c->time_ms);
+            tally_add(t, namespace_of_grant(k->grant),
+                      k->expires_ms >= c->time_ms && !token_is_of_machine(k));
         }
     }
 }

@@ -4,6 +4,7 @@
 #include "common/function/labels.h"
 #include "common/mem.h"
 #include "common/units.h"
+#include "scheduler/state/pool_joins.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -188,6 +189,7 @@ static void pool_free(struct catalog *c, struct catalog_pool *p)
     while (p->machines != NULL) {
         machine_free(c, p->machines);
     }
+    pool_tokens_end(c, p->name);
     HASH_DEL(c->pools, p);
     arena_close(&p->arena);
     arena_close(&p->learned_arena);

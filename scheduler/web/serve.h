@@ -16,6 +16,7 @@ void serve_invocations(struct exchange *x);
 void serve_action(struct exchange *x);
 void serve_scale(struct exchange *x);
 void serve_scale_reset(struct exchange *x);
+void serve_labels(struct exchange *x);
 
 /* serve_work.c */
 void serve_call(struct exchange *x);

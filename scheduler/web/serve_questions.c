@@ -1,4 +1,5 @@
 /* Routes that are one question or one action. */
+#include "common/function/labels.h"
 #include "scheduler/web/etags.h"
 #include "scheduler/web/serve.h"
 
@@ -372,7 +373,7 @@ void serve_action(struct exchange *x)
     exchange_ask(x, &m, on_conditions);
 }
 
-static void scale_send(struct exchange *x, struct pair *args, size_t count)
+static void args_send(struct exchange *x, struct pair *args, size_t count)
 {
     const struct message m = {
         .type = MESSAGE_ADMIN,
@@ -397,10 +398,51 @@ void serve_scale(struct exchange *x)
             count++;
         }
     }
-    scale_send(x, args, count);
+    args_send(x, args, count);
 }
 
 void serve_scale_reset(struct exchange *x)
 {
-    scale_send(x, &(struct pair){.key = "reset", .value = "true"}, 1);
+    args_send(x, &(struct pair){.key = "reset", .value = "true"}, 1);
+}
+
+static struct status labels_read(struct exchange *x, struct pair **out, size_t *count,
+                                 struct errmsg *msg)
+{
+    const struct json_in *body = NULL;
+    TRY(exchange_body(x, &body, msg));
+    const struct json_in *list = body->first;
+    if (list != NULL && (!json_in_is(list, "labels") || list->next != NULL)) {
+        return exchange_member_refuse(json_in_is(list, "labels") ? list->next : list, "labels",
+                                      msg);
+    }
+    if (list == NULL || list->kind != JSON_IN_LIST || list->count > EXCHANGE_ITEMS_MAX) {
+        return status_fail(msg, STATUS_INVALID, "labels: a list of at most %d is expected",
+                           EXCHANGE_ITEMS_MAX);
+    }
+    *out = arena_zalloc(&x->arena, list->count, sizeof **out);
+    for (const struct json_in *k = list->first; k != NULL && *out != NULL; k = k->next) {
+        const char *text = (const char *)k->text.data;
+        struct label_change *change = arena_alloc(&x->arena, sizeof *change);
+        struct status s = change == NULL ? status_of(STATUS_NOMEM)
+                          : k->kind == JSON_IN_STRING && strlen(text) == k->text.size
+                              ? label_change_parse(text, change, msg)
+                              : status_fail(msg, STATUS_INVALID, "a string is expected");
+        TRY(status_prefix(msg, s, "labels[%zu]", *count));
+        (*out)[(*count)++] = (struct pair){.key = change->key.text, .value = change->value};
+    }
+    return *out != NULL ? status_ok() : status_of(STATUS_NOMEM);
+}
+
+void serve_labels(struct exchange *x)
+{
+    struct errmsg msg = {.text = ""};
+    struct pair *labels = NULL;
+    size_t count = 0;
+    const struct status s = labels_read(x, &labels, &count, &msg);
+    if (status_is_ok(s)) {
+        args_send(x, labels, count);
+    } else {
+        exchange_fail(x, s, msg.text);
+    }
 }

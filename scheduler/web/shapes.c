@@ -70,9 +70,10 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "drained"},
     [SHAPE_NODE_WHOLE] = {.name = "NodeWhole", .base = SHAPE_NODE,
         TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
-                "gpu_cuda?",
+                "label_sources? gpu_cuda?",
         NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes?",
         BOOLS = "egress? images? gpu_shared?"},
+    [SHAPE_LABELS] = {.name = "Labels", .fields[SHAPE_IS_TEXTS] = "labels"},
     [SHAPE_GPU] = {.name = "Gpu",
         TEXTS = "node gpu uuid parent model mig_profile pci health why used_by dirty",
         NUMBERS = "memory_bytes? memory_used_bytes? busy_percent? temperature_c? power_w? "

@@ -8,6 +8,7 @@
 #include "scheduler/core/pool_orders.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/pool_joins.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -114,7 +115,8 @@ struct status ask_tokens(const struct core *c, const struct query *q, struct tab
         put(t, "name", VALUE_TEXT, k->name);
         put_number(t, "expires_ms", k->expires_ms);
         put(t, "used_by", VALUE_TEXT, k->used_by);
-        const bool used = k->used_by[0] != '\0', expired = k->expires_ms < core_wall_ms(c, t->now);
+        const bool used = token_is_reusable(k) ? k->uses >= k->uses_max : k->used_by[0] != '\0';
+        const bool expired = k->expires_ms < core_wall_ms(c, t->now);
         const char *ended = used                             ? NULL
                             : expired && k->ended[0] == '\0' ? NULL
                                                              : access_join_ended(&c->catalog, k);
@@ -126,6 +128,9 @@ struct status ask_tokens(const struct core *c, const struct query *q, struct tab
             : expired       ? "expired"
                             : "open");
         put(t, "why", VALUE_TEXT, ended == NULL ? "" : ended);
+        put(t, "pool", VALUE_TEXT, k->pool);
+        put_number(t, "uses", k->uses);
+        put_number(t, "uses_max", k->uses_max);
     }
     return status_ok();
 }

@@ -6,6 +6,7 @@
 #include "scheduler/core/node_gpus.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/query/query_internal.h"
+#include "scheduler/state/node_labels.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -93,6 +94,45 @@ static void put_walls(struct table *t, const struct node *n)
     put(t, "walls", VALUE_TEXT, n->walls_said ? text : "unknown");
 }
 
+static void list_add(struct buffer *b, const char *separator, const struct node_label *l,
+                     const char *note)
+{
+    const struct status added =
+        buffer_printf(b, "%s%s=%s%s", b->size == 0 ? "" : separator, l->key, l->value, note);
+    (void)mem_must(status_is_ok(added) ? b : NULL);
+}
+
+static void put_buffer(struct table *t, const char *key, struct buffer *b)
+{
+    (void)mem_must(status_is_ok(buffer_append(b, "", 1)) ? b : NULL);
+    put(t, key, VALUE_TEXT, (const char *)b->data);
+    buffer_close(b);
+}
+
+/* The labels that count, and all labels with who set them. n may be NULL. */
+static void put_labels(const struct core *c, struct table *t, const char *name,
+                       const struct node *n)
+{
+    static const char *const sources[] = {[LABEL_OF_OPERATOR] = " (operator)",
+                                          [LABEL_OF_POOL] = " (pool)",
+                                          [LABEL_OF_AGENT] = " (agent)",
+                                          [LABEL_IGNORED] = " (agent, ignored)"};
+    struct arena a = {0};
+    struct buffer labels = {0}, sourced = {0};
+    size_t count;
+    const struct node_label *all = node_labels_list(&c->catalog, name, n == NULL ? NULL : n->claims,
+                                                    n == NULL ? 0 : n->claims_count, &a, &count);
+    for (const struct node_label *l = all; l < all + count; l++) {
+        list_add(&sourced, ", ", l, sources[l->source]);
+        if (l->source != LABEL_IGNORED) {
+            list_add(&labels, ",", l, "");
+        }
+    }
+    put_buffer(t, "labels", &labels);
+    put_buffer(t, "label_sources", &sourced);
+    arena_close(&a);
+}
+
 struct status ask_node(const struct core *c, const struct query *q, struct table *t,
                        struct errmsg *msg)
 {
@@ -104,6 +144,7 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
     node_row(c, t, k);
     const struct node *n = node_find(c, k->name);
     if (n == NULL) {
+        put_labels(c, t, k->name, n);
         put_gpus(t, n);
         return status_ok();
     }
@@ -112,13 +153,7 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
     put_number(t, "psi_memory_milli", n->beat.psi_memory_milli);
     put_number(t, "psi_io_milli", n->beat.psi_io_milli);
     put_number(t, "disk_free_bytes", n->beat.disk_free_bytes);
-    char labels[REASON_BYTES_MAX] = "";
-    size_t used = 0;
-    for (size_t i = 0; i < n->labels_count && used < sizeof labels; i++) {
-        used += (size_t)snprintf(labels + used, sizeof labels - used, "%s%s=%s", i == 0 ? "" : ",",
-                                 n->labels[i].key, n->labels[i].value);
-    }
-    put(t, "labels", VALUE_TEXT, labels);
+    put_labels(c, t, k->name, n);
     put_walls(t, n);
     put_bool(t, "egress", n->egress);
     put(t, "gvisor", VALUE_TEXT, n->gvisor[0] != '\0' ? n->gvisor : "none");

@@ -9,6 +9,7 @@ target_compile_definitions(cli_command_test PRIVATE SKEP_PROGRAM="$<TARGET_FILE:
 
 skep_test(cli_syntax_test SOURCES syntax_test.c LINK skep_cli)
 skep_test(cli_user_files_test SOURCES user_files_test.c LINK skep_cli)
+skep_test(cli_cloud_init_test SOURCES cloud_init_test.c LINK skep_cli)
 skep_test(cli_web_file_test
   SOURCES web_file_test.c ${CMAKE_SOURCE_DIR}/cli/common/web_file.c
   LINK skep_config skep_proto skep_common PkgConfig::jansson)

@@ -86,9 +86,9 @@ static void expect_revoked(const struct fixture *f, const char *expected)
 {
     struct arena a = {0};
     char text[1024] = "";
-    size_t used = 0;
-    const char **texts = catalog_revoked_texts(&f->catalog, &a);
-    for (size_t i = 0; i < HASH_COUNT(f->catalog.revoked); i++) {
+    size_t used = 0, count;
+    const char **texts = revoked_list(&f->catalog, REVOKED_RANGES_VERSION, &a, &count);
+    for (size_t i = 0; i < count; i++) {
         used +=
             (size_t)snprintf(text + used, sizeof text - used, "%s%s", i == 0 ? "" : " ", texts[i]);
     }

@@ -140,6 +140,18 @@ static void note_start(struct world *w, const struct start *s)
     note(w, "\n");
 }
 
+static void note_lead(struct world *w, const struct message *m)
+{
+    note(w, "lead term=%llu", (unsigned long long)m->term);
+    for (size_t k = 0; k < m->lead.schedulers_count; k++) {
+        note(w, " %s=%s", m->lead.schedulers[k].key, m->lead.schedulers[k].value);
+    }
+    for (size_t k = 0; k < m->lead.revoked_count; k++) {
+        note(w, " -%s", m->lead.revoked[k].text);
+    }
+    note(w, "%s\n", m->request != 0 ? " ask" : "");
+}
+
 static void on_send(void *data, uint64_t peer, const struct message *m)
 {
     struct world *w = data;
@@ -187,14 +199,10 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
              m->records.message[0] == '\0' ? "" : " ", m->records.message);
         break;
     case MESSAGE_LEAD:
-        note(w, "lead term=%llu", (unsigned long long)m->term);
-        for (size_t k = 0; k < m->lead.schedulers_count; k++) {
-            note(w, " %s=%s", m->lead.schedulers[k].key, m->lead.schedulers[k].value);
-        }
-        for (size_t k = 0; k < m->lead.revoked_count; k++) {
-            note(w, " -%s", m->lead.revoked[k].text);
-        }
-        note(w, "%s\n", m->request != 0 ? " ask" : "");
+        note_lead(w, m);
+        break;
+    case MESSAGE_REVOCATION:
+        note(w, "revocation %s\n", m->revocation.text);
         break;
     case MESSAGE_START:
         note_start(w, &m->start);

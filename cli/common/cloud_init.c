@@ -1,0 +1,152 @@
+#include "cli/common/cloud_init.h"
+
+#include "cli/common/cli.h"
+
+#include <openssl/evp.h>
+#include <string.h>
+
+/* With the token, the script must fit the 16 KiB that EC2 allows for user data. */
+enum { KEY_BYTES_MAX = 8 << 10, URL_BYTES_MAX = 1024, ARMOR_LINE_BYTES = 48 };
+
+#define KEY_BEGIN "-----BEGIN PGP PUBLIC KEY BLOCK-----"
+#define KEY_END "-----END PGP PUBLIC KEY BLOCK-----"
+#define KEY_PATH "/etc/apt/keyrings/skep.asc"
+#define DELIMITER "SKEP_END"
+#define ALNUM "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+
+static bool is_given(const char *text)
+{
+    return text != NULL && text[0] != '\0';
+}
+
+static bool consists_of(const char *text, const char *allowed)
+{
+    return text[strspn(text, allowed)] == '\0';
+}
+
+static struct status terminate(struct buffer *b)
+{
+    TRY(buffer_append(b, "", 1));
+    b->size--;
+    return status_ok();
+}
+
+/* ---- The repository's key ---- */
+
+/* The first byte of a public-key packet, in the old and the new format (RFC 4880, 4.2). */
+static bool is_binary_key(struct bytes b)
+{
+    return b.size > 0 && ((b.data[0] & 0xFC) == 0x98 || b.data[0] == 0xC6);
+}
+
+static bool is_armored_key(const char *text)
+{
+    return strncmp(text, KEY_BEGIN, strlen(KEY_BEGIN)) == 0 && strstr(text, KEY_END) != NULL &&
+           strstr(text, "PRIVATE KEY") == NULL && strstr(text, DELIMITER) == NULL;
+}
+
+static struct status armor(struct bytes key, struct buffer *out)
+{
+    TRY(buffer_printf(out, KEY_BEGIN "\n\n"));
+    for (size_t at = 0; at < key.size; at += ARMOR_LINE_BYTES) {
+        unsigned char line[ARMOR_LINE_BYTES / 3 * 4 + 1];
+        const size_t size = key.size - at < ARMOR_LINE_BYTES ? key.size - at : ARMOR_LINE_BYTES;
+        (void)EVP_EncodeBlock(line, key.data + at, (int)size);
+        TRY(buffer_printf(out, "%s\n", (const char *)line));
+    }
+    return buffer_printf(out, KEY_END "\n");
+}
+
+struct status cloud_init_key_read(const char *path, struct buffer *out, struct errmsg *msg)
+{
+    struct buffer file = {0};
+    struct status s = input_read(path, KEY_BYTES_MAX, &file, msg);
+    const struct bytes key = bytes_of(file.data, file.size);
+    if (status_is_ok(s)) {
+        s = is_binary_key(key) ? armor(key, out) : buffer_append(out, key.data, key.size);
+    }
+    buffer_close(&file);
+    TRY(status_prefix(msg, s, "--apt-key"));
+    TRY(terminate(out));
+    return is_armored_key((const char *)out->data)
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "--apt-key: %.200s is not a public OpenPGP key; write one with "
+                             "gpg --export",
+                             path);
+}
+
+/* ---- The script ---- */
+
+static bool is_url(const char *text)
+{
+    static const char *const schemes[] = {"http://", "https://", "file:/"};
+    bool known = false;
+    for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
+        const size_t size = strlen(schemes[i]);
+        known = known || (strncmp(text, schemes[i], size) == 0 && text[size] != '\0');
+    }
+    return known && strlen(text) <= URL_BYTES_MAX && consists_of(text, ALNUM "-._~:/@%+=,[]");
+}
+
+struct status cloud_init_check(const struct cloud_init *c, struct errmsg *msg)
+{
+    if (is_given(c->apt_url) != is_given(c->apt_key)) {
+        return status_fail(msg, STATUS_INVALID, "give both --apt-url and --apt-key, or neither");
+    }
+    if (!is_given(c->apt_url)) {
+        return status_ok();
+    }
+    if (!is_url(c->apt_url)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--apt-url: give an http://, https:// or file:/ URL, with special "
+                           "characters percent-encoded");
+    }
+    if (!is_armored_key(c->apt_key)) {
+        return status_fail(msg, STATUS_INVALID, "--apt-key: not a public OpenPGP key");
+    }
+    return !is_given(c->build) || consists_of(c->build, ALNUM ".+~:-")
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "the cluster's build is not a package version");
+}
+
+/* At first boot the network may be late, and another apt may hold the lock. */
+static struct status install_format(const struct cloud_init *c, struct buffer *out)
+{
+    const char *equals = is_given(c->build) ? "=" : "", *build = is_given(c->build) ? c->build : "";
+    return buffer_printf(
+        out,
+        "install -d -m 0755 /etc/apt/keyrings\n"
+        "cat > " KEY_PATH " <<'" DELIMITER "'\n%s%s" DELIMITER "\n"
+        "echo 'deb [signed-by=" KEY_PATH "] %s ./' > /etc/apt/sources.list.d/skep.list\n"
+        "export DEBIAN_FRONTEND=noninteractive\n"
+        "tries=0\n"
+        "until apt-get update; apt-get install -y --allow-downgrades skep%s%s skep-agent%s%s; do\n"
+        "    tries=$((tries + 1))\n"
+        "    [ \"$tries\" -lt 30 ] || exit 1\n"
+        "    sleep 10\n"
+        "done\n",
+        c->apt_key, c->apt_key[strlen(c->apt_key) - 1] == '\n' ? "" : "\n", c->apt_url, equals,
+        build, equals, build);
+}
+
+struct status cloud_init_format(const struct cloud_init *c, struct buffer *out, struct errmsg *msg)
+{
+    TRY(cloud_init_check(c, msg));
+    if (!is_given(c->token) || !consists_of(c->token, ALNUM "-_.")) {
+        return status_fail(msg, STATUS_INVALID, "the cluster sent no join token");
+    }
+    TRY(buffer_printf(out, "#!/bin/sh\n"
+                           "# Joins this machine to a Skep cluster. The token below is a secret.\n"
+                           "set -eu\n"
+                           "umask 022\n"));
+    TRY(is_given(c->apt_url) ? install_format(c, out) : status_ok());
+    TRY(buffer_printf(out,
+                      "mkdir -p /etc/skep\n"
+                      "install -m 0600 /dev/null /etc/skep/join.token.new\n"
+                      "echo '%s' > /etc/skep/join.token.new\n"
+                      "mv /etc/skep/join.token.new /etc/skep/join.token\n"
+                      "systemctl start --no-block skep-join.service\n",
+                      c->token));
+    return terminate(out);
+}

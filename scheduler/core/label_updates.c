@@ -1,0 +1,94 @@
+#include "scheduler/core/label_updates.h"
+
+#include "scheduler/core/access_rows.h"
+#include "scheduler/core/core_internal.h"
+#include "scheduler/core/decisions.h"
+#include "scheduler/core/functions.h"
+#include "scheduler/core/instances.h"
+#include "scheduler/core/nodes.h"
+#include "scheduler/state/node_labels.h"
+
+#include <string.h>
+
+/* Each argument is a label; an empty value removes it. */
+struct status make_node_label(const struct action *a, struct command *out)
+{
+    if (a->admin->args_count == 0) {
+        return status_fail(a->msg, STATUS_INVALID, "give labels: KEY=VALUE, or KEY- to remove one");
+    }
+    out->type = COMMAND_NODE_LABEL;
+    out->command_node_label = (struct command_node_label){
+        .name = a->admin->name, .labels = a->admin->args, .labels_count = a->admin->args_count};
+    return status_ok();
+}
+
+void label_updates_follow(const struct core *c, struct node *n)
+{
+    struct arena *a = &n->labels_arena;
+    arena_reset(a);
+    size_t count;
+    const struct node_label *all =
+        node_labels_list(&c->catalog, n->name, n->claims, n->claims_count, a, &count);
+    n->labels = mem_must(arena_zalloc(a, count, sizeof n->labels[0]));
+    n->labels_count = 0;
+    for (const struct node_label *l = all; l < all + count; l++) {
+        if (l->source != LABEL_IGNORED) {
+            n->labels[n->labels_count++] =
+                (struct pair){.key = mem_must(arena_text(a, l->key, strlen(l->key))),
+                              .value = mem_must(arena_text(a, l->value, strlen(l->value)))};
+        }
+    }
+}
+
+static bool has_label(const struct node *n, const struct pair *label)
+{
+    for (size_t k = 0; k < n->labels_count; k++) {
+        if (strcmp(n->labels[k].key, label->key) == 0 &&
+            strcmp(n->labels[k].value, label->value) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* NULL: the instance's node has every required label. */
+static const struct pair *label_missing(const struct core *c, const struct instance *i)
+{
+    const struct function_spec *spec = secret_updates_spec(c, i);
+    for (size_t k = 0; spec != NULL && k < spec->require_count; k++) {
+        if (!has_label(i->node, &spec->require[k])) {
+            return &spec->require[k];
+        }
+    }
+    return NULL;
+}
+
+void label_updates_look(struct core *c, struct core_time now, struct node *n)
+{
+    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        const struct pair *missing = label_missing(c, i);
+        if ((missing != NULL) == (i->misplaced_us != 0)) {
+            continue;
+        }
+        if (missing != NULL) {
+            i->misplaced_us = now.mono_us > 0 ? now.mono_us : 1;
+            i->function->outdated++;
+            decisions_of(c, now, ABOUT(.function = i->function->name),
+                         "an instance on %s is replaced: the node lacks the label %s=%s", n->name,
+                         missing->key, missing->value);
+        } else {
+            i->misplaced_us = 0;
+            i->function->outdated--;
+            i->given_up = i->given_up && (n->drain.on || i->rotation.outdated);
+        }
+        instance_changed(c, i);
+    }
+}
+
+void label_updates_instance(struct core *c, struct core_time now, struct instance *i)
+{
+    if (i->misplaced_us != 0 && !i->given_up && drain_waits_in_vain(now, i, i->misplaced_us)) {
+        i->given_up = true;
+        instance_refile(c, i);
+    }
+}
