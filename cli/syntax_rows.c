@@ -161,8 +161,9 @@ static const struct verb_row verbs[] = {
  LIST("instances", "no instances", "instance", "function", "node", "state", "origin",
       "calls=running", "memory=memory_bytes"), .request.listing.tell = cells_of_instances},
 {"why", NULL, "[NAME]", LISTS | QUALIFIED, "Explain the scheduler's decisions", "greet",
- .details = "NAME is a function, node, instance or invocation. A repeated decision is one line "
-            "with a count. For an instance that cannot be placed, shows what each node lacks.",
+ .details = "NAME is a function, node, instance, invocation or pool/NAME. A repeated decision is "
+            "one line with a count. For an instance that cannot be placed, shows what each node "
+            "lacks.",
  LIST("why", "no decisions", "time=time_ms", "subject", "decision"),
  .request.listing.tell = cells_of_decisions},
 

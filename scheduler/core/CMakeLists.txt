@@ -58,7 +58,9 @@ skep_library(scheduler_core
     outcomes.c
     pending_shares.c
     pool_alerts.c
+    pool_census.c
     pool_changes.c
+    pool_fit.c
     pool_machines.c
     pool_moves.c
     pool_orders.c
@@ -78,6 +80,7 @@ skep_library(scheduler_core
     query/query_limits.c
     query/query_nodes.c
     query/query_placement.c
+    query/query_pool_why.c
     query/query_pools.c
     query/query_recent.c
     query/query_scale.c

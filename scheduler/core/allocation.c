@@ -220,7 +220,7 @@ void allocation_start_failed(struct function_state *f, struct node *n)
 
 bool allocation_is_short(const struct function_state *f)
 {
-    if (f->pending_us == 0 || f->current == NULL) {
+    if (f->pending_us == 0 || f->current == NULL || f->obstacles.booting) {
         return false;
     }
     const int64_t held = f->share.held[HOLDING_STAYING].instances;

@@ -250,6 +250,12 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
     enter_queue(c, a, false);
     keep_warm_queued(now, f);
     allocation_request(c, now, f);
+    if (m->call.timeout_ms == 0 && f->pending_us != 0 && f->obstacles.boot_ms != 0) {
+        /* The function's timeouts allow for the start of an instance, not of a machine. */
+        a->due_us += f->obstacles.boot_ms * 1000;
+        wheel_remove(&a->deadline);
+        wheel_add(&c->wheel, &a->deadline, a->due_us);
+    }
 }
 
 /* ---- Ends ---- */

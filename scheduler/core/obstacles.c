@@ -7,6 +7,7 @@
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/pool_fit.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -147,18 +148,28 @@ static bool explain(struct core *c, struct core_time now, struct function_state 
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         count(&s, n, f);
     }
+    const struct pool_prospect pools = pool_prospect_of(c, f);
+    s.possible = s.possible || pools.fits;
     effort_spend(&c->effort, nodes);
     uint64_t pause_us = nodes > EFFORT_STEPS_FREE ? (uint64_t)nodes * AGAIN_US_A_NODE : 0;
     f->obstacles = (struct obstacles){.known = true,
-                                      .never = !s.possible && nodes > 0,
+                                      .never = !s.possible && (nodes > 0 || pools.some),
+                                      .booting = pools.booting,
+                                      .boot_ms = pools.wait_ms,
                                       .changes = c->fleet_changes,
                                       .next_us = now.mono_us + pause_us};
     f->pending_for_good = s.reserved + s.first[FLEET_CHECK_READY] + s.first[FLEET_CHECK_CPU] +
-                              s.first[FLEET_CHECK_MEMORY] + s.first[FLEET_CHECK_GPU] +
-                              s.first[FLEET_CHECK_GPU_DIRTY] + s.first[FLEET_CHECK_ANTI_AFFINITY] ==
-                          0;
+                                  s.first[FLEET_CHECK_MEMORY] + s.first[FLEET_CHECK_GPU] +
+                                  s.first[FLEET_CHECK_GPU_DIRTY] +
+                                  s.first[FLEET_CHECK_ANTI_AFFINITY] ==
+                              0 &&
+                          pools.wait_ms == 0;
     char text[REASON_BYTES_MAX];
     line_write(&s, nodes, &f->current->spec, text);
+    if (pools.some) {
+        const size_t used = strlen(text);
+        (void)snprintf(text + used, sizeof text - used, "; %.*s", REASON_BYTES_MAX - 3, pools.text);
+    }
     bool other = strcmp(text, f->pending_why) != 0;
     memcpy(f->pending_why, text, sizeof text);
     return other;

@@ -9,8 +9,10 @@
 /* Of function_state.pending_why. */
 struct obstacles {
     bool known;
-    bool never;       /* no node would take it even if it were empty, ready and in use */
+    bool never;       /* no node or pool's machine would take it, even if empty, ready and in use */
     bool quota;       /* the obstacle is the quota of its namespace, not the nodes */
+    bool booting;     /* a pool is booting a machine that would take it */
+    uint64_t boot_ms; /* how long a pool may take to add such a machine; 0: none can now */
     uint64_t changes; /* core.fleet_changes when the nodes were gone through */
     uint64_t next_us; /* they are not gone through again before */
 };

@@ -5,6 +5,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/node_snapshots.h"
+#include "scheduler/core/pool_fit.h"
 #include "scheduler/core/scale.h"
 
 static bool starts_anyway(const struct core *c, const struct function_state *f)
@@ -36,6 +37,10 @@ void snapshot_start_round(struct core *c, struct core_time now, struct function_
     }
     const bool started =
         HASH_COUNT(c->instances) < CORE_INSTANCES_MAX && scale_start(c, now, f) == SCALE_STARTED;
+    if (!started && fleet_totals(c->fleet).nodes == 0 && pool_prospect_of(c, f).wait_ms != 0) {
+        f->snapshot_start.due = true; /* The pool adds a machine for it. */
+        return;
+    }
     if (started) {
         f->snapshot_start.instance = f->instances->prev->id;
     }

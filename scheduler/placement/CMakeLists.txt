@@ -23,6 +23,8 @@ skep_library(scheduler_placement
     load_levels.c
     node_tree.c
     packer.c
+    pool_forecast.c
+    pool_packing.c
     preemption_policy.c
     run_times.c
     share_sums.c

@@ -158,6 +158,13 @@ uint32_t fleet_failing(const struct fleet_group *g, const struct fleet_node *n,
 /* The same as if nothing were held on the node, and its devices were clean. */
 uint32_t fleet_failing_empty(const struct fleet_group *g, const struct fleet_node *n);
 
+/* Whether an anti-affinity names the group, or the group has one. */
+bool fleet_group_is_exclusive(const struct fleet_group *g);
+/* Whether instances of the two groups, which may be the same, exclude each other from a node. */
+bool fleet_groups_clash(const struct fleet_group *a, const struct fleet_group *b);
+/* How many of the node's GPUs can be given to instances. */
+uint32_t fleet_node_gpus(const struct fleet_node *n);
+
 /* Compares all indexes and counters with a full scan; aborts at a difference. */
 void fleet_check(const struct fleet *f);
 

@@ -69,19 +69,29 @@ static bool shuns(const struct fleet_group *g, const struct fleet_group *other)
     return false;
 }
 
+bool fleet_group_is_exclusive(const struct fleet_group *g)
+{
+    return g->shuns.count > 0 || g->name->shunned > 0;
+}
+
+bool fleet_groups_clash(const struct fleet_group *a, const struct fleet_group *b)
+{
+    return shuns(a, b) || shuns(b, a);
+}
+
 /* A function that names itself lets another revision be, so that a deploy can start beside it. */
 static bool clashes(const struct fleet_group *g, const struct fleet_hold *h)
 {
     if (h->group->name == g->name) {
         return shuns(g, g) && digest_compare(&h->revision, &g->ask.revision) == 0;
     }
-    return shuns(g, h->group) || shuns(h->group, g);
+    return fleet_groups_clash(g, h->group);
 }
 
 static uint32_t failing_company(const struct fleet_group *g, const struct fleet_node *n,
                                 const struct gone *gone)
 {
-    if (g->shuns.count == 0 && g->name->shunned == 0) {
+    if (!fleet_group_is_exclusive(g)) {
         return 0;
     }
     const struct fleet_hold *h;

@@ -27,6 +27,11 @@ struct fleet_use fleet_node_use(const struct fleet_node *n)
     return n->use;
 }
 
+uint32_t fleet_node_gpus(const struct fleet_node *n)
+{
+    return n->devices.count;
+}
+
 const struct tag *fleet_node_label(const struct fleet_node *n, const struct tag *key)
 {
     for (size_t i = 0; i < n->labels_count; i++) {

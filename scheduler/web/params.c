@@ -25,7 +25,7 @@ const struct param_row param_rows[PARAMS_COUNT] = {
     [PARAM_FUNCTION] = {"function", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "NAME or NS/NAME.", NULL},
     [PARAM_NODE] = {"node", PARAM_IS_TEXT, 0, NAME_BYTES_MAX, "A node's name.", NULL},
     [PARAM_SUBJECT] = {"subject", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX,
-                       "A function, node, instance or invocation.", NULL},
+                       "A function, node, instance, invocation or pool/NAME.", NULL},
     [PARAM_TOPICS] =
         {"topics", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
          "Comma-separated: functions, nodes, alerts, cluster, instances, invocations, why.", NULL},

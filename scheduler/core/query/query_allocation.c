@@ -247,7 +247,7 @@ void why_allocation(const struct core *c, const struct function_state *f, const 
         line_say(&l, "%s", f->pending_why);
         row_unless_empty(t, subject, "quota", &l);
     }
-    if (f->obstacles.never || f->pending_for_good) {
+    if (f->obstacles.never || f->pending_for_good || c->nodes == NULL) {
         return;
     }
     const struct claimant k = claimant_of(c, t->now, f);

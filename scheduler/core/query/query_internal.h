@@ -33,6 +33,12 @@ void why_allocation(const struct core *c, const struct function_state *f, const 
  * another, or for NULL. */
 void why_no_place(const struct core *c, const struct function_state *f, const char *subject,
                   struct table *t);
+/* query_pool_why.c: rows of `why` for the subject pool/NAME; none for another. */
+void why_pool(const struct core *c, const char *subject, struct table *t);
+bool why_names_pool(const char *subject);
+/* Adds a row for what each pool can do for f's next instance. */
+void why_pools_for(const struct core *c, const struct function_state *f, const char *subject,
+                   struct table *t);
 /* query_limits.c: rows of `why` for the limits that hold back f's work, or only the invocation that
  * subject names; none for NULL. */
 void why_limits(const struct core *c, const struct function_state *f, const char *subject,

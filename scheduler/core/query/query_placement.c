@@ -1,10 +1,11 @@
 /* Why a function's next instance has no place: every check that each node fails, nodes that fail
  * alike in one row, and the cheapest change that would place it. The answer is made when somebody
- * asks, and has at most GROUPS_SHOWN + 3 rows. */
+ * asks, and has at most GROUPS_SHOWN + 3 rows, and a row for each pool. */
 #include "common/units.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/obstacles.h"
+#include "scheduler/core/pool_fit.h"
 #include "scheduler/core/query/query_internal.h"
 
 #include <stdarg.h>
@@ -321,7 +322,8 @@ void why_no_place(const struct core *c, const struct function_state *f, const ch
     qsort(m->groups, m->groups_count, sizeof m->groups[0], by_interest);
     /* An admitted node that this leader has not heard of may have anything. */
     uint32_t unheard = HASH_COUNT(c->catalog.nodes) - c->nodes_admitted;
-    bool never = m->possible == 0 && m->nodes > 0;
+    const struct pool_prospect pools = pool_prospect_of(c, f);
+    bool never = m->possible == 0 && !pools.fits && (m->nodes > 0 || pools.some);
     struct line l = {.text = ""};
     line_say(&l, "the next instance of %s %s: %u of %u nodes could take it later", f->name,
              never ? "never fits" : "does not fit now", m->possible, m->nodes);
@@ -344,6 +346,9 @@ void why_no_place(const struct core *c, const struct function_state *f, const ch
         line_row(t, subject, "nodes_other", &l);
         put_number(t, "nodes_count", rest);
     }
-    change_row(t, subject, m->cheapest, f);
+    why_pools_for(c, f, subject, t);
+    if (pools.wait_ms == 0 && (m->nodes > 0 || !pools.some)) {
+        change_row(t, subject, m->cheapest, f);
+    }
     mem_free(m);
 }

@@ -328,6 +328,9 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
     if (shows) {
         why_no_snapshot(c, q->name, t);
     }
+    if (all) {
+        why_pool(c, q->name, t);
+    }
     if (all && strcmp(q->name, "cluster") == 0) {
         alerts_explain(c, q->name, t);
     }
@@ -336,7 +339,11 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
     why_limits(c, waiting, q->name, t);
     why_allocation(c, waiting, q->name, t);
     why_no_place(c, waiting, q->name, t);
-    return t->count > 0 || q->name[0] == '\0' || subject_is_known(c, q->name)
-               ? status_ok()
+    if (t->count > 0 || q->name[0] == '\0' || subject_is_known(c, q->name)) {
+        return status_ok();
+    }
+    return all && why_names_pool(q->name)
+               ? status_fail(msg, STATUS_NOT_FOUND,
+                             "no pool or function is named %.80s; see skep pool list", q->name)
                : function_unknown(c, q->name, SEE_FUNCTION_LIST, msg);
 }

@@ -1,0 +1,381 @@
+#include "scheduler/placement/pool_packing.h"
+
+#include "common/mem.h"
+#include "scheduler/placement/devices.h"
+
+/* After so many machines of a pool that cannot be emptied, the fuller ones are not tried. */
+enum { FAILURES_MAX = 32 };
+
+enum stage { STAGE_BEGIN, STAGE_LACKING, STAGE_SPARE, STAGE_SHRINK, STAGE_DONE };
+
+/* Instances of one need on one bin. */
+struct packing_item {
+    struct packing_need *need;
+    struct packing_bin *bin;
+    int64_t count;
+    struct resources used;
+    struct packing_item *next;   /* of the bin */
+    struct packing_item *before; /* the placement before this one */
+};
+
+static int64_t smaller(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+
+static int64_t larger(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
+
+static int first_difference(const int64_t *differences, size_t count)
+{
+    size_t k = 0;
+    while (k + 1 < count && differences[k] == 0) {
+        k++;
+    }
+    return (differences[k] > 0) - (differences[k] < 0);
+}
+
+/* What no pool can take comes first, then the largest. */
+static int need_compare(const struct packing_need *a, const struct packing_need *b)
+{
+    const int64_t differences[] = {
+        (a->pools != 0) - (b->pools != 0), b->size.gpu_millis - a->size.gpu_millis,
+        b->size.cpu_millis - a->size.cpu_millis, b->size.memory_bytes - a->size.memory_bytes,
+        (int64_t)a->order - (int64_t)b->order};
+    return first_difference(differences, sizeof differences / sizeof differences[0]);
+}
+
+static int64_t pool_rank(const struct packing_bin *b)
+{
+    return b->pool == PACKING_NO_POOL ? -1 : (int64_t)b->pool;
+}
+
+/* Bins are filled in this order, and given up in the reverse order. */
+static int bin_compare(const struct packing_bin *a, const struct packing_bin *b)
+{
+    const int64_t differences[] = {(int64_t)a->kind - (int64_t)b->kind, pool_rank(a) - pool_rank(b),
+                                   b->load - a->load, (int64_t)a->order - (int64_t)b->order};
+    return first_difference(differences, sizeof differences / sizeof differences[0]);
+}
+
+#define UNUSED_STATIC __attribute__((unused)) static
+RB_GENERATE_INTERNAL(packing_needs, packing_need, entry, need_compare, UNUSED_STATIC)
+RB_GENERATE_INTERNAL(packing_bins, packing_bin, entry, bin_compare, UNUSED_STATIC)
+
+/* ---- What fits ---- */
+
+static int64_t times_within(int64_t left, int64_t size)
+{
+    return size <= 0 ? INT32_MAX : larger(left, 0) / size;
+}
+
+/* How many instances share a GPU; 0: they take whole GPUs, or none. */
+static int64_t sharers(struct resources size)
+{
+    return size.gpu_millis > 0 && size.gpu_millis < DEVICE_MILLIS ? DEVICE_MILLIS / size.gpu_millis
+                                                                  : 0;
+}
+
+/* shares_free: on the GPUs that the function has opened already. */
+static int64_t count_within(struct resources left, struct resources size, int64_t shares_free)
+{
+    const int64_t by_gpus =
+        sharers(size) == 0
+            ? times_within(left.gpu_millis, size.gpu_millis)
+            : times_within(left.gpu_millis, DEVICE_MILLIS) * sharers(size) + shares_free;
+    return smaller(by_gpus, smaller(times_within(left.cpu_millis, size.cpu_millis),
+                                    times_within(left.memory_bytes, size.memory_bytes)));
+}
+
+int64_t packing_per_machine(struct resources machine, struct resources instance)
+{
+    return count_within(machine, instance, 0);
+}
+
+/* Only instances of the same function share a GPU. */
+static int64_t shares_free(const struct packing_bin *b, const struct packing_need *n)
+{
+    const int64_t each = sharers(n->size);
+    int64_t count = 0;
+    for (const struct packing_item *i = b->items; i != NULL && each > 0; i = i->next) {
+        count += i->need == n ? i->count : 0;
+    }
+    return each == 0 ? 0 : (each - count % each) % each;
+}
+
+static int64_t room_on(struct packing *p, const struct packing_bin *b, const struct packing_need *n)
+{
+    const struct packing_env *env = &p->env;
+    p->looks++;
+    const int64_t count =
+        count_within(resources_add(b->capacity, b->used, -1), n->size, shares_free(b, n));
+    if (count == 0 || !env->admits(env->data, n, b)) {
+        return 0;
+    }
+    for (const struct packing_item *i = b->items; i != NULL && n->exclusive; i = i->next) {
+        p->looks++;
+        if (i->need->exclusive && env->clash(env->data, n, i->need)) {
+            return 0;
+        }
+    }
+    return n->exclusive && env->clash(env->data, n, n) ? 1 : count;
+}
+
+/* ---- Placements ---- */
+
+static void put(struct packing *p, struct packing_bin *b, struct packing_need *n, int64_t count)
+{
+    struct packing_item *i = mem_must(arena_alloc(&p->arena, sizeof *i));
+    *i = (struct packing_item){.need = n,
+                               .bin = b,
+                               .count = count,
+                               .used = resources_add((struct resources){0}, n->size, count),
+                               .next = b->items,
+                               .before = p->undo};
+    const int64_t each = sharers(n->size);
+    if (each > 0) {
+        i->used.gpu_millis = (count - shares_free(b, n) + each - 1) / each * DEVICE_MILLIS;
+    }
+    b->used = resources_add(b->used, i->used, 1);
+    b->items = p->undo = i;
+}
+
+static void bin_remove(struct packing *p, struct packing_bin *b)
+{
+    if (p->first_open == b) {
+        p->first_open = RB_NEXT(packing_bins, &p->bins, b);
+    }
+    RB_REMOVE(packing_bins, &p->bins, b);
+    p->pools[b->pool].machines--;
+    p->pools[b->pool].added -= b->kind == BIN_NEW;
+}
+
+static void undo_until(struct packing *p, const struct packing_item *last)
+{
+    for (; p->undo != last; p->undo = p->undo->before) {
+        struct packing_bin *b = p->undo->bin;
+        b->items = p->undo->next;
+        b->used = resources_add(b->used, p->undo->used, -1);
+        if (b->kind == BIN_NEW && b->items == NULL) {
+            bin_remove(p, b);
+        }
+    }
+}
+
+/* Returns how many of the instances find no place. */
+static int64_t fill(struct packing *p, struct packing_need *n, int64_t count,
+                    const struct packing_bin *except)
+{
+    struct packing_bin *b = p->first_open;
+    for (; b != NULL && count > 0; b = RB_NEXT(packing_bins, &p->bins, b)) {
+        const int64_t here = b == except ? 0 : smaller(count, room_on(p, b, n));
+        if (here > 0) {
+            put(p, b, n, here);
+            count -= here;
+        }
+    }
+    return count;
+}
+
+static bool may_grow_for(const struct packing_need *n, uint32_t pool)
+{
+    return (n->pools >> pool & 1) != 0;
+}
+
+/* The same on new machines of the pools that are blocked, or of the others. */
+static int64_t grow(struct packing *p, struct packing_need *n, int64_t count, bool blocked)
+{
+    for (uint32_t k = 0; k < p->pools_count; k++) {
+        struct packing_pool *pool = &p->pools[k];
+        const struct packing_bin empty = {.pool = k, .kind = BIN_NEW, .capacity = pool->size};
+        const bool asked = count > 0 && may_grow_for(n, k) && pool->blocked == blocked;
+        const int64_t each = asked ? room_on(p, &empty, n) : 0;
+        while (each > 0 && count > 0 && pool->machines < pool->max) {
+            struct packing_bin *b = packing_bin_new(p, &empty);
+            packing_bin_offer(p, b);
+            put(p, b, n, smaller(count, each));
+            count -= smaller(count, each);
+            p->looks++;
+        }
+    }
+    return count;
+}
+
+static bool is_full(const struct packing *p, const struct packing_bin *b)
+{
+    return count_within(resources_add(b->capacity, b->used, -1), p->smallest, 0) == 0;
+}
+
+static void skip_full(struct packing *p)
+{
+    while (p->first_open != NULL && is_full(p, p->first_open)) {
+        p->first_open = RB_NEXT(packing_bins, &p->bins, p->first_open);
+        p->looks++;
+    }
+}
+
+/* ---- Growing ---- */
+
+static int64_t quota_allows(const struct packing_need *n)
+{
+    if (n->quota == NULL) {
+        return INT32_MAX;
+    }
+    return smaller(times_within(n->quota->gpu_millis, n->size.gpu_millis),
+                   smaller(times_within(n->quota->cpu_millis, n->size.cpu_millis),
+                           times_within(n->quota->memory_bytes, n->size.memory_bytes)));
+}
+
+static void placements_count(struct packing *p, const struct packing_item *last, bool spare)
+{
+    for (const struct packing_item *i = p->undo; i != last; i = i->before) {
+        if (i->bin->pool == PACKING_NO_POOL) {
+            continue;
+        }
+        struct packing_pool *pool = &p->pools[i->bin->pool];
+        *(spare ? &pool->spare : &pool->lacking) += (uint32_t)i->count;
+        if (!spare && i->bin->kind != BIN_NODE && pool->cause == NULL) {
+            pool->cause = i->need->function;
+        }
+    }
+}
+
+static void need_place(struct packing *p, struct packing_need *n, bool spare)
+{
+    const struct packing_item *last = p->undo;
+    const int64_t count = smaller(spare ? n->spare : n->lacking, quota_allows(n));
+    const int64_t left = grow(p, n, grow(p, n, fill(p, n, count, NULL), false), true);
+    if (n->quota != NULL) {
+        *n->quota = resources_add(*n->quota, n->size, left - count);
+    }
+    placements_count(p, last, spare);
+    for (uint32_t k = 0; k < p->pools_count && left > 0 && !spare; k++) {
+        struct packing_pool *pool = &p->pools[k];
+        if (may_grow_for(n, k)) {
+            pool->refused += (uint32_t)left;
+            pool->cause = pool->cause != NULL ? pool->cause : n->function;
+        }
+    }
+}
+
+/* ---- Shrinking ---- */
+
+/* Work without GPUs must not hold a GPU machine while another pool can add a machine for it. */
+static bool bin_empty(struct packing *p, const struct packing_bin *b)
+{
+    const struct packing_item *last = p->undo;
+    for (const struct packing_item *i = b->items; i != NULL; i = i->next) {
+        int64_t left = fill(p, i->need, i->count, b);
+        if (b->capacity.gpu_millis > 0 && b->used.gpu_millis == 0 &&
+            !may_grow_for(i->need, b->pool)) {
+            left = grow(p, i->need, left, false);
+        }
+        if (left > 0) {
+            undo_until(p, last);
+            return false;
+        }
+    }
+    return true;
+}
+
+static void bin_give_up(struct packing *p, struct packing_bin *b)
+{
+    struct packing_pool *pool = &p->pools[b->pool];
+    const bool tried = pool->machines > pool->min && pool->added + pool->refused == 0 &&
+                       pool->failures < FAILURES_MAX;
+    if (tried && bin_empty(p, b)) {
+        bin_remove(p, b);
+        pool->given_up++;
+        if (b->node != NULL && pool->leavers_count < PACKING_LEAVERS_MAX) {
+            pool->leavers[pool->leavers_count++] = b->node;
+        }
+    } else {
+        pool->failures += tried;
+        pool->emptiest = pool->emptiest != NULL ? pool->emptiest : b->node;
+    }
+}
+
+/* ---- The stages ---- */
+
+static void stage_next(struct packing *p)
+{
+    p->stage++;
+    p->next_need = p->stage < STAGE_SHRINK ? RB_MIN(packing_needs, &p->needs) : NULL;
+    p->next_bin = p->stage == STAGE_SHRINK ? RB_MAX(packing_bins, &p->bins) : NULL;
+}
+
+bool packing_run(struct packing *p, uint64_t looks)
+{
+    for (p->looks = 0; p->stage != STAGE_DONE && p->looks < looks; p->looks++) {
+        struct packing_need *n = p->next_need;
+        struct packing_bin *b = p->next_bin;
+        skip_full(p);
+        if (n != NULL) {
+            p->next_need = RB_NEXT(packing_needs, &p->needs, n);
+            need_place(p, n, p->stage == STAGE_SPARE);
+        } else if (b != NULL) {
+            p->next_bin = RB_PREV(packing_bins, &p->bins, b);
+            if (b->kind != BIN_NEW && b->pool != PACKING_NO_POOL) {
+                bin_give_up(p, b);
+            }
+        } else {
+            stage_next(p);
+        }
+    }
+    return p->stage == STAGE_DONE;
+}
+
+struct packing_need *packing_need_add(struct packing *p, const struct packing_need *need)
+{
+    struct packing_need *n = mem_must(arena_alloc(&p->arena, sizeof *n));
+    const bool first = RB_EMPTY(&p->needs);
+    *n = *need;
+    n->order = p->orders++;
+    RB_INSERT(packing_needs, &p->needs, n);
+    p->smallest = (struct resources){
+        .cpu_millis = smaller(first ? INT64_MAX : p->smallest.cpu_millis, n->size.cpu_millis),
+        .memory_bytes =
+            smaller(first ? INT64_MAX : p->smallest.memory_bytes, n->size.memory_bytes)};
+    return n;
+}
+
+struct packing_bin *packing_bin_new(struct packing *p, const struct packing_bin *bin)
+{
+    struct packing_bin *b = mem_must(arena_alloc(&p->arena, sizeof *b));
+    *b = *bin;
+    return b;
+}
+
+void packing_hold(struct packing *p, struct packing_bin *b, struct packing_need *n)
+{
+    put(p, b, n, 1);
+}
+
+static int64_t milli_of(int64_t part, int64_t all)
+{
+    return all <= 0 ? 0 : smaller(part, all) * 1000 / all;
+}
+
+void packing_bin_offer(struct packing *p, struct packing_bin *b)
+{
+    b->load = larger(milli_of(b->used.gpu_millis, b->capacity.gpu_millis),
+                     larger(milli_of(b->used.cpu_millis, b->capacity.cpu_millis),
+                            milli_of(b->used.memory_bytes, b->capacity.memory_bytes)));
+    b->order = p->orders++;
+    RB_INSERT(packing_bins, &p->bins, b);
+    if (p->first_open == NULL || bin_compare(b, p->first_open) < 0) {
+        p->first_open = b;
+    }
+    if (b->pool != PACKING_NO_POOL) {
+        p->pools[b->pool].machines++;
+        p->pools[b->pool].added += b->kind == BIN_NEW;
+    }
+}
+
+void packing_close(struct packing *p)
+{
+    arena_close(&p->arena);
+    *p = (struct packing){.pools_count = 0};
+}
