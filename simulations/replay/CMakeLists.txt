@@ -12,6 +12,7 @@ skep_library(replay
     html_report.c
     model_agents.c
     model_manifest.c
+    model_pools.c
     model_snapshots.c
     replay.c
     replay_command.c

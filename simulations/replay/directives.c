@@ -10,6 +10,7 @@
 #define FOREVER_S 1e9
 
 enum { RATE_MAX = 100000, COUNT_MAX = 1000000, AMOUNT_MAX = 1 << 30, REPEAT_MAX = 1000 };
+enum { BOOT_S_MAX = 590 }; /* The leader gives up on a first boot after ten minutes. */
 
 const struct function_keys directives_function_defaults = {.copies = 1,
                                                            .cpu = 1000,
@@ -30,6 +31,9 @@ const struct function_keys directives_function_defaults = {.copies = 1,
                                                            .warm = "normal"};
 
 static const struct node_keys node_defaults = {.count = 1, .memory = 1 << 20};
+
+static const struct pool_keys pool_defaults = {
+    .node = {.memory = 1 << 20}, .max = 100, .boot = 60, .spare = 95};
 
 enum key_kind { KEY_NUMBER, KEY_WHOLE, KEY_COPIES, KEY_IDLE, KEY_WARM };
 
@@ -54,6 +58,25 @@ static const struct key node_table[] = {
     NODE(starts, "", WHOLE, 0, COUNT_MAX),
     NODE(legacy, "", WHOLE, 0, 1),
     NODE(cache, " (MiB)", WHOLE, 0, AMOUNT_MAX),
+    {.name = NULL},
+};
+
+#define POOL(name, field, unit, kind, min, max)                                                    \
+    {                                                                                              \
+        name, unit, offsetof(struct pool_keys, field), KEY_##kind, min, max                        \
+    }
+static const struct key pool_table[] = {
+    POOL("count", node.count, "", WHOLE, 0, WORKLOAD_NODES_MAX),
+    POOL("cpu", node.cpu, " (thousandths of a CPU)", WHOLE, 10, 4096000),
+    POOL("memory", node.memory, " (MiB)", WHOLE, 1, AMOUNT_MAX),
+    POOL("gpus", node.gpus, "", WHOLE, 0, WORKLOAD_GPUS_MAX),
+    POOL("starts", node.starts, "", WHOLE, 0, COUNT_MAX),
+    POOL("cache", node.cache, " (MiB)", WHOLE, 0, AMOUNT_MAX),
+    POOL("min", min, "", WHOLE, 0, WORKLOAD_NODES_MAX),
+    POOL("max", max, "", WHOLE, 0, WORKLOAD_NODES_MAX),
+    POOL("boot", boot, " (seconds)", NUMBER, 0, BOOT_S_MAX),
+    POOL("spare", spare, " (percent)", NUMBER, 0, 100),
+    POOL("idle", idle, " (seconds)", WHOLE, 0, FOREVER_S),
     {.name = NULL},
 };
 
@@ -266,6 +289,25 @@ static struct status read_node(struct workload *w, struct workload_place place, 
     return workload_nodes_add(w, &keys, msg);
 }
 
+static struct status read_pool(struct workload *w, struct workload_place place, char *rest,
+                               struct errmsg *msg)
+{
+    const char *name = word_take(&rest, BLANKS);
+    if (name[0] == '\0' || strchr(name, '=') != NULL) {
+        return status_fail(msg, STATUS_INVALID, "write the pool's name after `pool`");
+    }
+    struct workload_pool pool = {.place = place, .keys = pool_defaults};
+    TRY(name_parse("pool", name, strlen(name), &pool.name, msg));
+    TRY(keys_read(pool_table, rest, &pool.keys, msg));
+    if (pool.keys.node.cpu == 0) {
+        return status_fail(msg, STATUS_INVALID, "a pool needs cpu=, such as cpu=16000 for 16 CPUs");
+    }
+    if (fmax(pool.keys.node.count, pool.keys.min) > pool.keys.max) {
+        return status_fail(msg, STATUS_INVALID, "count= and min= must not exceed max=");
+    }
+    return workload_pool_add(w, &pool, msg);
+}
+
 static struct status read_function(struct workload *w, struct workload_place place, char *rest,
                                    struct errmsg *msg)
 {
@@ -353,11 +395,8 @@ static struct status line_read(struct workload *w, struct workload_place place, 
     static const struct {
         const char *word;
         struct status (*read)(struct workload *, struct workload_place, char *, struct errmsg *);
-    } kinds[] = {{"seconds", read_seconds},
-                 {"node", read_node},
-                 {"set", directives_set},
-                 {"fn", read_function},
-                 {"at", read_at}};
+    } kinds[] = {{"seconds", read_seconds}, {"node", read_node},   {"pool", read_pool},
+                 {"set", directives_set},   {"fn", read_function}, {"at", read_at}};
     rest[strcspn(rest, "#")] = '\0';
     const char *word = word_take(&rest, BLANKS);
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
@@ -365,7 +404,8 @@ static struct status line_read(struct workload *w, struct workload_place place, 
             return kinds[i].read(w, place, rest, msg);
         }
     }
-    return unknown("unexpected", word, "a line begins with seconds, node, set, fn or at", msg);
+    return unknown("unexpected", word, "a line begins with seconds, node, pool, set, fn or at",
+                   msg);
 }
 
 struct status directives_read(struct workload *w, struct workload_lines *lines, struct errmsg *msg)

@@ -58,6 +58,15 @@ double figures_point(const struct workload *w, const struct replay_run *run, siz
     return series_of(&w->functions[function]->keys, means, series);
 }
 
+struct machines_point figures_machines(const struct workload *w, const struct replay_run *run,
+                                       size_t point)
+{
+    const double seconds = w->seconds / TALLY_POINTS * (double)run->seeds_count;
+    return (struct machines_point){.ready = run->machines.ready_s[point] / seconds,
+                                   .booting = run->machines.booting_s[point] / seconds,
+                                   .floor = run->machines.floors_s[point] / seconds};
+}
+
 /* A call that is open at the end counts neither way, unless no call of its function has ended. */
 static bool misses(const struct workload_function *f, const struct tally *t)
 {
@@ -79,7 +88,7 @@ size_t figures_missed(const struct workload *w, const struct replay_run *run)
 struct sums {
     double asked, done, failed, calls, calls_failed, large_jobs, large_jobs_done, worst_p99_ms,
         starved;
-    double starts, disk_reads, start_cpu_s, killed_cpu_s, waited_s, idle_instance_s;
+    double calls_late, starts, disk_reads, start_cpu_s, killed_cpu_s, waited_s, idle_instance_s;
     double cpus, gpus, work_gib, held_gib, idle_gib; /* means over time */
 };
 
@@ -93,6 +102,7 @@ static void sums_add(struct sums *s, const struct workload *w, const struct repl
     s->done += (double)(t->calls.done + t->jobs.done);
     s->failed += (double)(t->calls.failed + t->jobs.failed);
     s->calls += (double)(t->calls.done + t->calls.failed);
+    s->calls_late += (double)t->calls_late;
     s->calls_failed += (double)t->calls.failed;
     if (k->spawns > 0 && k->spawns < LARGE_JOB_RATE) {
         s->large_jobs += (double)t->jobs.asked;
@@ -208,6 +218,11 @@ static const char *setting_of(const struct workload *w, const struct name *space
     return unset;
 }
 
+static double capacity_cpu_s(const struct replay_run *run)
+{
+    return run->cpu_s + run->machines.cpu_s;
+}
+
 static void namespace_row(const struct workload *w, const struct replay_run *run,
                           const struct name *space, const struct sums *s, struct sheet *out)
 {
@@ -217,7 +232,7 @@ static void namespace_row(const struct workload *w, const struct replay_run *run
     sheet_add(out, "%.2f", s->gpus);
     sheet_add(out, "%.2f", s->work_gib);
     sheet_add(out, "%.2f", s->idle_gib);
-    sheet_add(out, "%.1f", run->cpu_s > 0 ? 100 * cpu_s / run->cpu_s : 0);
+    sheet_add(out, "%.1f", capacity_cpu_s(run) > 0 ? 100 * cpu_s / capacity_cpu_s(run) : 0);
     sheet_add(out, "%s", setting_of(w, space, "weight", "1"));
     sheet_add(out, "%s", setting_of(w, space, "cpu", "-"));
     sheet_add(out, "%s", setting_of(w, space, "memory", "-"));
@@ -261,7 +276,8 @@ static double unused_gib(const struct sums *s)
     return fmax(0, s->held_gib - s->work_gib);
 }
 
-enum { SUMMARY_ROWS = 23, RATIO_ROWS = 4 };
+/* The rows of pools come first, and those that compare runs last. */
+enum { SUMMARY_ROWS = 27, POOL_ROWS = 4, RATIO_ROWS = 4 };
 
 struct summary {
     struct {
@@ -285,7 +301,12 @@ static struct summary summary_of(const struct workload *w, const struct replay_r
 {
     const struct sums s = run_sums(w, run);
     double seconds = w->seconds * (double)run->seeds_count;
+    const double hours = 3600 * (double)run->seeds_count;
     return (struct summary){{
+        {"node_hours", 2, run->machines.machine_s / hours},
+        {"node_hours_floor", 2, w->pools_count == 1 ? run->machines.floor_s / hours : (double)NAN},
+        {"machines_added", 0, (double)run->machines.boots / (double)run->seeds_count},
+        {"calls_waited_for_machine", 0, s.calls_late},
         {"calls", 0, s.calls},
         {"calls_failed", 0, s.calls_failed},
         {"calls_failed_pct", 2, 100 * ratio(s.calls_failed, s.calls)},
@@ -295,8 +316,8 @@ static struct summary summary_of(const struct workload *w, const struct replay_r
         {"starts", 0, s.starts},
         {"snapshot_disk_reads", 0, s.disk_reads},
         {"killed_cpu_s", 0, s.killed_cpu_s},
-        {"cpu_at_work_pct", 1, 100 * ratio(s.cpus * seconds, run->cpu_s)},
-        {"gpu_at_work_pct", 1, 100 * ratio(s.gpus * seconds, run->gpu_s)},
+        {"cpu_at_work_pct", 1, 100 * ratio(s.cpus * seconds, capacity_cpu_s(run))},
+        {"gpu_at_work_pct", 1, 100 * ratio(s.gpus * seconds, run->gpu_s + run->machines.gpu_s)},
         {"start_cpu_per_work", 3, ratio(s.start_cpu_s, s.cpus * w->seconds)},
         {"memory_held_per_busy", 2, ratio(s.held_gib, s.held_gib - s.idle_gib)},
         {"idle_instance_s", 0, s.idle_instance_s},
@@ -323,7 +344,8 @@ void figures_summary(const struct figures *all, struct sheet *out)
         sheet_add(out, "%s", all->runs[run].label);
     }
     sheet_header(out, 1, "");
-    for (size_t row = 0; row < SUMMARY_ROWS - (all->runs_count > 1 ? 0 : RATIO_ROWS); row++) {
+    for (size_t row = all->workload->pools_count > 0 ? 0 : POOL_ROWS;
+         row < SUMMARY_ROWS - (all->runs_count > 1 ? 0 : RATIO_ROWS); row++) {
         sheet_add(out, "%s", summaries[0].rows[row].name);
         for (size_t run = 0; run < all->runs_count; run++) {
             double value = summaries[run].rows[row].value;
@@ -347,11 +369,19 @@ static void timeline_row(const struct workload *w, const struct replay_run *run,
         }
         sheet_add(out, "%.3f", sum);
     }
+    if (w->pools_count > 0) {
+        const struct machines_point m = figures_machines(w, run, point);
+        sheet_add(out, "%.3f", m.ready);
+        sheet_add(out, "%.3f", m.booting);
+        sheet_add(out, "%.3f", m.floor);
+    }
 }
 
 void figures_timeline(const struct figures *all, struct sheet *out)
 {
-    header(all, "until_s waiting instances cpus gpus held_gib idle_gib", out);
+#define TIMELINE "until_s waiting instances cpus gpus held_gib idle_gib"
+    header(all, all->workload->pools_count > 0 ? TIMELINE " machines booting floor" : TIMELINE,
+           out);
     for (const struct replay_run *run = all->runs; run < all->runs + all->runs_count; run++) {
         for (size_t point = 0; point < TALLY_POINTS; point++) {
             row_begin(all, run, out);

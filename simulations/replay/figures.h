@@ -38,6 +38,12 @@ void figures_timeline(const struct figures *all, struct sheet *out);
 /* Returns a function's mean value during one of the TALLY_POINTS parts of a run. */
 double figures_point(const struct workload *w, const struct replay_run *run, size_t function,
                      enum figures_series series, size_t point);
+struct machines_point {
+    double ready, booting, floor;
+};
+/* Returns the mean numbers of the pools' machines during such a part. */
+struct machines_point figures_machines(const struct workload *w, const struct replay_run *run,
+                                       size_t point);
 /* Returns, for each function, the index of the first function of its namespace. The caller frees
  * the array. */
 size_t *figures_namespace_firsts(const struct workload *w);

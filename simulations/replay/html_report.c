@@ -164,6 +164,56 @@ static size_t bands_count(const struct plots *p)
     return p->named_count + (p->groups_count > p->named_count);
 }
 
+static void figure_begin(const char *caption, FILE *out)
+{
+    (void)fprintf(out,
+                  "<figure><figcaption>%s</figcaption>"
+                  "<svg viewBox='0 0 %d %d' role='img' aria-label='%s over time'>\n",
+                  caption, WIDTH, HEIGHT, caption);
+}
+
+static void band_write(const double values[TALLY_POINTS], double top, const char *color,
+                       const char *name, FILE *out)
+{
+    (void)fprintf(out, "<path fill='%s' d='M%d %d", color, LEFT, BOTTOM);
+    for (size_t point = 0; point < TALLY_POINTS; point++) {
+        (void)fprintf(out, "V%.1fH%.1f", y_of(values[point], top),
+                      LEFT + (RIGHT - LEFT) * (double)(point + 1) / TALLY_POINTS);
+    }
+    (void)fprintf(out, "V%dZ'><title>%s</title></path>\n", BOTTOM, name);
+}
+
+static void key_write(const char *color, const char *name, FILE *out)
+{
+    (void)fprintf(out, "<span class=key><i style='background:%s'></i>%s</span>\n", color, name);
+}
+
+static void machines_write(const struct workload *w, const struct replay_run *run, FILE *out)
+{
+    static const char *const names[] = {"booting", "ready", "floor"};
+    static const char *const fills[] = {"#ef8636", "#9cc0e4", "#3b75af"};
+    double bands[3][TALLY_POINTS], highest = 1;
+    for (size_t point = 0; point < TALLY_POINTS; point++) {
+        const struct machines_point m = figures_machines(w, run, point);
+        bands[0][point] = m.ready + m.booting;
+        bands[1][point] = m.ready;
+        bands[2][point] = m.floor;
+        highest = fmax(highest, fmax(bands[0][point], m.floor));
+    }
+    const size_t count = w->pools_count == 1 ? 3 : 2;
+    const double step = step_for(highest), top = step * ceil(highest / step);
+    figure_begin("Machines of pools", out);
+    for (size_t band = 0; band < count; band++) {
+        band_write(bands[band], top, fills[band], names[band], out);
+    }
+    axes_write(w->seconds, top, step, out);
+    (void)fputs("</svg>", out);
+    for (size_t band = 0; band < count; band++) {
+        key_write(fills[band], names[band], out);
+    }
+    (void)fputs("</figure>\n", out);
+}
+
 /* Each band is drawn down to the axis, the highest first. */
 static void plot_write(const struct plots *p, const struct replay_run *run,
                        enum figures_series series, FILE *out)
@@ -172,18 +222,10 @@ static void plot_write(const struct plots *p, const struct replay_run *run,
     double highest = fmax(p->tops[series], 0.01), step = step_for(highest);
     double top = step * ceil(highest / step);
     stack_fill(p, run, series, &stack);
-    (void)fprintf(out,
-                  "<figure><figcaption>%s</figcaption>"
-                  "<svg viewBox='0 0 %d %d' role='img' aria-label='%s over time'>\n",
-                  captions[series], WIDTH, HEIGHT, captions[series]);
+    figure_begin(captions[series], out);
     for (size_t band = bands_count(p); band-- > 0;) {
-        (void)fprintf(out, "<path fill='%s' d='M%d %d", colors[band], LEFT, BOTTOM);
-        for (size_t point = 0; point < TALLY_POINTS; point++) {
-            (void)fprintf(out, "V%.1fH%.1f", y_of(stack.tops[band][point], top),
-                          LEFT + (RIGHT - LEFT) * (double)(point + 1) / TALLY_POINTS);
-        }
         const struct name name = band_name(p, band);
-        (void)fprintf(out, "V%dZ'><title>%s</title></path>\n", BOTTOM, name.text);
+        band_write(stack.tops[band], top, colors[band], name.text, out);
     }
     axes_write(p->all->workload->seconds, top, step, out);
     (void)fputs("</svg></figure>\n", out);
@@ -203,10 +245,12 @@ static void run_write(const struct plots *p, const struct replay_run *run, FILE 
     (void)fprintf(out, "<h2>%s</h2>\n<p>", run->label);
     for (size_t band = 0; band < bands_count(p); band++) {
         const struct name name = band_name(p, band);
-        (void)fprintf(out, "<span class=key><i style='background:%s'></i>%s</span>\n", colors[band],
-                      name.text);
+        key_write(colors[band], name.text, out);
     }
     (void)fputs("</p><div class=plots>\n", out);
+    if (p->all->workload->pools_count > 0) {
+        machines_write(p->all->workload, run, out);
+    }
     for (enum figures_series series = 0; series < SERIES_COUNT; series++) {
         if (series != SERIES_GPUS || p->tops[series] > 0) {
             plot_write(p, run, series, out);

@@ -466,6 +466,26 @@ void model_agents_add(struct model_agents *agents, size_t node, const struct nod
     }
 }
 
+static void node_close(struct model_node *n)
+{
+    model_snapshots_free(n->snapshots);
+    buffer_close(&n->usages);
+    mem_free(n->inventory.gpus);
+    mem_free(n->gpu_names);
+}
+
+void model_agents_remove(struct model_agents *agents, size_t node)
+{
+    struct model_node *n = &agents->nodes[node];
+    for (const struct model_instance *i = agents->instances; i != NULL; i = i->hh.next) {
+        CHECK(i->node != n); /* The leader drains a machine before it is removed. */
+    }
+    agenda_cancel(agents->env.agenda, &n->alarm);
+    model_snapshots_clear(n->snapshots);
+    node_close(n);
+    *n = (struct model_node){.agents = agents, .index = node};
+}
+
 void model_agents_receive(struct model_agents *agents, size_t node, const struct message *m)
 {
     struct model_node *n = &agents->nodes[node];
@@ -518,10 +538,7 @@ void model_agents_free(struct model_agents *agents)
     }
     attempts_free(agents->refused);
     for (size_t k = 0; k < agents->nodes_count; k++) {
-        model_snapshots_free(agents->nodes[k].snapshots);
-        buffer_close(&agents->nodes[k].usages);
-        mem_free(agents->nodes[k].inventory.gpus);
-        mem_free(agents->nodes[k].gpu_names);
+        node_close(&agents->nodes[k]);
     }
     mem_free(agents->nodes);
     mem_free(agents);

@@ -29,6 +29,8 @@ struct model_agents *model_agents_new(const struct model_agents_env *env, size_t
 void model_agents_free(struct model_agents *agents);
 /* Creates a node, which registers when the leader announces itself. keys is borrowed. */
 void model_agents_add(struct model_agents *agents, size_t node, const struct node_keys *keys);
+/* Ends a node without a word to the leader, so that model_agents_add can use its number again. */
+void model_agents_remove(struct model_agents *agents, size_t node);
 /* Takes a message of the leader. The input of an invocation is a struct arrival. */
 void model_agents_receive(struct model_agents *agents, size_t node, const struct message *m);
 

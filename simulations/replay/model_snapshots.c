@@ -244,6 +244,15 @@ struct model_snapshots *model_snapshots_new(struct agenda *agenda, const struct 
     return t;
 }
 
+void model_snapshots_clear(struct model_snapshots *t)
+{
+    for (struct model_snapshot *s = t->snapshots; s != NULL; s = s->hh.next) {
+        snapshot_cache_remove(&t->cache, &s->cached);
+        agenda_cancel(t->agenda, &s->alarm);
+        recount(s, false);
+    }
+}
+
 void model_snapshots_free(struct model_snapshots *t)
 {
     if (t == NULL) {

@@ -27,6 +27,8 @@ struct model_start {
 
 /* Both are borrowed. */
 struct model_snapshots *model_snapshots_new(struct agenda *agenda, const struct node_keys *keys);
+/* The node ends: its snapshots leave the tallies and the agenda. */
+void model_snapshots_clear(struct model_snapshots *t);
 void model_snapshots_free(struct model_snapshots *t);
 
 /* An instance of the revision is ordered, becomes ready, and ends. */

@@ -17,7 +17,10 @@
 enum {
     USER_PEER = 1,
     FIRST_NODE_PEER = 2,
-    MONOTONIC_US = 60000000, /* the monotonic clock at time 0 */
+    RUNNER_PEER = INT32_MAX,
+    /* for a round of the leader, and for the stop of an evicted instance */
+    START_SLACK_US = 100000,
+    MONOTONIC_US = 60000000, /* the monotonic clock at time 0, without lead_us */
     BOOT_US = -5000000,      /* so that the leader has settled at time 0 */
     DEPLOY_US = -100000,     /* so that scaling.min is placed before the first invocation */
     TICK_US = CORE_TICK_MS * 1000,
@@ -57,6 +60,8 @@ struct replay {
     struct agenda agenda;
     struct agenda_alarm tick;
     struct model_agents *agents;
+    struct model_pools *pools;
+    int64_t lead_us; /* by which the cluster begins earlier, for the first machines of its pools */
     struct source (*sources)[ARRIVALS_KINDS], *copies;
     struct event *joins, *actions;
     size_t *backlogs, backlogs_count; /* the functions with backlog= */
@@ -72,7 +77,7 @@ struct replay {
 static struct core_time now(const struct replay *r)
 {
     int64_t mono_us = MONOTONIC_US + r->agenda.now_us;
-    return (struct core_time){.mono_us = (uint64_t)mono_us,
+    return (struct core_time){.mono_us = (uint64_t)(mono_us + r->lead_us),
                               .unix_ms =
                                   (uint64_t)(MIDNIGHT_MS - MONOTONIC_US / 1000 + mono_us / 1000)};
 }
@@ -103,6 +108,10 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     if (r->closing) {
         return; /* The calls that core_free ends have not failed. */
     }
+    if (peer == RUNNER_PEER) {
+        model_pools_receive(r->pools, m);
+        return;
+    }
     if (peer != USER_PEER) {
         struct message order = *m;
         if (r->run->probe != NULL) {
@@ -119,6 +128,8 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
         bool ok = m->call_reply.code == STATUS_OK;
         t->calls.done += ok;
         t->calls.failed += !ok;
+        t->calls_late +=
+            !ok || (double)m->call_reply.queue_us > f->keys.start * 1000 + START_SLACK_US;
         tally_wait(t, ok ? (int64_t)m->call_reply.queue_us : (int64_t)f->keys.timeout * 1000);
         open_change(r, f, -1);
     } else if (m->type == MESSAGE_SPAWN_REPLY && m->spawn_reply.code != STATUS_OK) {
@@ -302,6 +313,14 @@ static void action_ring(void *data)
 
 enum { LEGACY_VERSION = 6 };
 
+static void node_join(struct replay *r, size_t node, const char *name, const struct node_keys *keys)
+{
+    model_agents_add(r->agents, node, keys);
+    peer_open(r, FIRST_NODE_PEER + node, ROLE_AGENT, name);
+    core_agent_speaks(r->core, FIRST_NODE_PEER + node,
+                      keys->legacy != 0 ? LEGACY_VERSION : VERSION_LATEST);
+}
+
 static void join_ring(void *data)
 {
     const struct event *e = data;
@@ -311,10 +330,31 @@ static void join_ring(void *data)
     r->run->cpu_s += present_s * e->node.cpu / 1000;
     r->run->gpu_s += present_s * e->node.gpus;
     (void)snprintf(name, sizeof name, "n%zu", e->index + 1);
-    model_agents_add(r->agents, e->index, &e->node);
-    peer_open(r, FIRST_NODE_PEER + e->index, ROLE_AGENT, name);
-    core_agent_speaks(r->core, FIRST_NODE_PEER + e->index,
-                      e->node.legacy != 0 ? LEGACY_VERSION : VERSION_LATEST);
+    model_pools_note_node(r->pools, &e->node);
+    node_join(r, e->index, name, &e->node);
+}
+
+/* ---- The pools' provider ---- */
+
+static void on_ask(void *data, const struct message *m)
+{
+    struct replay *r = data;
+    core_receive(r->core, now(r), RUNNER_PEER, m);
+    commit(r);
+}
+
+static void on_join(void *data, size_t slot, const char *name, const struct node_keys *keys)
+{
+    struct replay *r = data;
+    node_join(r, r->run->nodes_count + slot, name, keys);
+}
+
+static void on_end(void *data, size_t slot)
+{
+    struct replay *r = data;
+    core_peer_close(r->core, now(r), FIRST_NODE_PEER + r->run->nodes_count + slot);
+    commit(r);
+    model_agents_remove(r->agents, r->run->nodes_count + slot);
 }
 
 /* ---- The callers ---- */
@@ -474,7 +514,9 @@ static struct status cluster_begin(struct replay *r)
     TRY(core_apply(r->core, now(r), ++r->log_index, &version, r->msg));
     peer_open(r, USER_PEER, ROLE_USER, USER);
     nodes_plan(r);
-    agenda_set(&r->agenda, &r->tick, BOOT_US);
+    agenda_set(&r->agenda, &r->tick, r->agenda.now_us);
+    peer_open(r, RUNNER_PEER, ROLE_USER, USER);
+    TRY(model_pools_start(r->pools, r->msg));
     play_until(r, DEPLOY_US);
     for (size_t i = 0; i < w->functions_count; i++) {
         TRY(workload_blame(w->functions[i]->place, namespace_create(r, w->functions[i]), r->msg));
@@ -499,6 +541,7 @@ static void replay_close(struct replay *r)
     r->closing = true;
     core_free(r->core);
     model_agents_free(r->agents);
+    model_pools_free(r->pools);
     agenda_close(&r->agenda);
     arena_close(&r->arena);
     for (struct source *copy = r->copies, *next; copy != NULL; copy = next) {
@@ -526,7 +569,8 @@ struct status replay_play(const struct workload *w, struct replay_run *run, uint
                        .seed = seed,
                        .random = seed,
                        .warnings = warnings,
-                       .agenda = {.now_us = BOOT_US},
+                       .lead_us = model_pools_lead_us(w),
+                       .agenda = {.now_us = BOOT_US - model_pools_lead_us(w)},
                        .tick = {.ring = tick_ring, .data = &r},
                        .sources = mem_must(mem_zalloc(w->functions_count, sizeof *r.sources)),
                        .joins = mem_must(mem_zalloc(run->nodes_count, sizeof *r.joins)),
@@ -536,7 +580,10 @@ struct status replay_play(const struct workload *w, struct replay_run *run, uint
     const struct model_agents_env agents = {w, &r.agenda, run->tallies, &r, on_report};
     const struct core_env env = {
         .data = &r, .send = on_send, .propose = on_propose, .random = on_random};
-    r.agents = model_agents_new(&agents, run->nodes_count);
+    const struct model_pools_env pools = {w,  &r.agenda, run->tallies, &run->machines,
+                                          &r, on_ask,    on_join,      on_end};
+    r.agents = model_agents_new(&agents, run->nodes_count + w->machines_max);
+    r.pools = model_pools_new(&pools);
     r.core = mem_must(core_new(&env, &(struct core_config){0}));
     r.failure = cluster_begin(&r);
     for (size_t point = 0; point < TALLY_POINTS && status_is_ok(r.failure); point++) {

@@ -6,6 +6,7 @@
 #define SIMULATIONS_REPLAY_REPLAY_H
 
 #include "scheduler/core/core.h"
+#include "simulations/replay/model_pools.h"
 #include "simulations/replay/tally.h"
 #include "simulations/replay/workload.h"
 
@@ -31,7 +32,8 @@ struct replay_run {
     const struct replay_probe *probe; /* may be NULL */
 
     uint64_t seeds_count;
-    double cpu_s, gpu_s;   /* the cluster's capacity, integrated over time */
+    double cpu_s, gpu_s; /* the capacity of the nodes in no pool, integrated over time */
+    struct machine_sums machines;
     struct tally *tallies; /* by the functions' index */
 };
 

@@ -57,6 +57,8 @@ static const char help[] =
     "virtual clock. A workload file has these lines, shown with their defaults:\n\n"
     "  seconds 600\n"
     "  node count=1 cpu=MILLIS memory=1048576 gpus=0 at=0 starts=0 legacy=0 cache=0\n"
+    "  pool NAME count=0 cpu=MILLIS memory=1048576 gpus=0 starts=0 cache=0\n"
+    "          min=0 max=100 boot=60 spare=95 idle=0\n"
     "  set KEY VALUE\n"
     "  fn NAME copies=1 cpu=1000 memory=256 gpus=0 share=0 priority=5 min=0 max=100\n"
     "          slots=1 queue=1000 idle=60000 warm=normal start=500 ms=1000 sigma=0.5\n"
@@ -288,6 +290,9 @@ static struct status run_add(struct command_line *c, const char *idle, const cha
         if (count == 0 || count > WORKLOAD_NODES_MAX) {
             return status_fail(msg, STATUS_INVALID, "--nodes: a cluster has 1 to %d nodes",
                                WORKLOAD_NODES_MAX);
+        }
+        if (c->workload.nodes_count == 0) {
+            return status_fail(msg, STATUS_INVALID, "--nodes: the workload has no node line");
         }
         run.nodes_count = count;
     }

@@ -26,9 +26,10 @@ struct tally_counts {
 struct tally {
     struct tally_counts calls, jobs;
     uint64_t starts, disk_reads;
-    double start_s;  /* of starts, and of reading snapshots from disk */
-    double work_s;   /* of attempts that succeeded, or that still ran at the end */
-    double killed_s; /* of durable attempts that were preempted */
+    uint64_t calls_late; /* that failed, or waited longer than a start takes */
+    double start_s;      /* of starts, and of reading snapshots from disk */
+    double work_s;       /* of attempts that succeeded, or that still ran at the end */
+    double killed_s;     /* of durable attempts that were preempted */
     uint64_t wait_p50_us, wait_p99_us;        /* of the worst seed */
     double seconds[TALLY_GAUGES];             /* each gauge's integral over time */
     float series[TALLY_POINTS][TALLY_GAUGES]; /* the same, for each part of the run */

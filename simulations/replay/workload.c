@@ -70,6 +70,23 @@ struct status workload_nodes_add(struct workload *w, const struct node_keys *key
     return status_ok();
 }
 
+struct status workload_pool_add(struct workload *w, const struct workload_pool *pool,
+                                struct errmsg *msg)
+{
+    for (const struct workload_pool *p = w->pools; p < w->pools + w->pools_count; p++) {
+        if (strcmp(p->name.text, pool->name.text) == 0) {
+            return status_fail(msg, STATUS_INVALID, "pool %s is already defined at %s:%u",
+                               p->name.text, p->place.file, p->place.line);
+        }
+    }
+    if (w->pools_count == WORKLOAD_POOLS_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "more than %d pools", WORKLOAD_POOLS_MAX);
+    }
+    w->pools[w->pools_count++] = *pool;
+    w->machines_max += (size_t)pool->keys.max;
+    return status_ok();
+}
+
 struct status workload_action_add(struct workload *w, const struct workload_action *a,
                                   struct errmsg *msg)
 {
@@ -125,11 +142,11 @@ struct status workload_complete(struct workload *w, const char *file, struct err
         return status_fail(msg, STATUS_INVALID, "%s: no function: add a line such as `%s`", file,
                            "fn api calls=2 ms=100");
     }
-    if (w->nodes_count == 0 && w->traced_seconds == 0) {
+    if (w->nodes_count + w->pools_count == 0 && w->traced_seconds == 0) {
         return status_fail(msg, STATUS_INVALID, "%s: no node: add a line such as `%s`", file,
                            "node count=2 cpu=16000");
     }
-    if (w->nodes_count == 0) {
+    if (w->nodes_count + w->pools_count == 0) {
         TRY(workload_nodes_add(w, &trace_cluster, msg));
     }
     for (size_t i = 0; i < w->actions_count; i++) {

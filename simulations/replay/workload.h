@@ -1,4 +1,4 @@
-/* What `skep-sim replay` plays: nodes, settings, functions with their load, and operator actions.
+/* What `skep-sim replay` plays: nodes, pools, settings, functions with their load, and actions.
  * workload_read is the only decoder of workload files (directives.h) and traces (traces.h).
  *
  *     workload_read for each file -> workload_complete -> directives_override_* -> workload_close
@@ -16,6 +16,7 @@ enum {
     WORKLOAD_FILE_BYTES_MAX = 512 << 20,
     WORKLOAD_FUNCTIONS_MAX = 10000,
     WORKLOAD_NODES_MAX = 10000,
+    WORKLOAD_POOLS_MAX = 16,
     WORKLOAD_GPUS_MAX = 64, /* of a node */
     WORKLOAD_ACTIONS_MAX = 10000,
     WORKLOAD_SETTING_BYTES_MAX = 255,
@@ -33,6 +34,18 @@ struct workload_place {
 /* The keys of a `node` line. docs/reference/replay.md has their units. */
 struct node_keys {
     double count, cpu, memory, gpus, at, starts, legacy, cache;
+};
+
+/* The keys of a `pool` line. node.count: the machines that it has at time 0. */
+struct pool_keys {
+    struct node_keys node;
+    double min, max, boot, spare, idle;
+};
+
+struct workload_pool {
+    struct name name;
+    struct workload_place place;
+    struct pool_keys keys;
 };
 
 /* The keys of a `fn` line. */
@@ -89,6 +102,8 @@ struct workload {
     size_t traced_count;
     struct node_keys *groups;
     size_t groups_count, groups_capacity, nodes_count;
+    struct workload_pool pools[WORKLOAD_POOLS_MAX];
+    size_t pools_count, machines_max; /* the second: of all pools */
     struct workload_function **functions, *by_name;
     size_t functions_count, functions_capacity;
     struct workload_action *actions;
@@ -110,6 +125,8 @@ NODISCARD struct status workload_function_add(struct workload *w, const char *na
                                               struct workload_function **out, struct errmsg *msg);
 NODISCARD struct status workload_nodes_add(struct workload *w, const struct node_keys *keys,
                                            struct errmsg *msg);
+NODISCARD struct status workload_pool_add(struct workload *w, const struct workload_pool *pool,
+                                          struct errmsg *msg);
 NODISCARD struct status workload_action_add(struct workload *w, const struct workload_action *a,
                                             struct errmsg *msg);
 /* Puts the place in front of the message, and returns s. */
