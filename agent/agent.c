@@ -180,7 +180,8 @@ static struct status open_core(struct agent *a, struct errmsg *msg)
         return status_fail(msg, STATUS_INTERNAL, "cannot get random numbers");
     }
     /* Functions below the own group have what it has, whatever the configuration says. */
-    uint64_t most_bytes = a->machine.group[0] != '\0' ? memory_limit() : UINT64_MAX;
+    uint64_t most_bytes =
+        a->machine.group[0] != '\0' ? memory_limit_with(a->machine.group) : UINT64_MAX;
     struct agent_core_config config = {
         .boot = a->boot,
         .cpu_millis = a->config->cpu_millis,

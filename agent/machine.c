@@ -184,7 +184,7 @@ void machine_read(struct machine *p, uint64_t now_us, struct machine_sample *out
     uint64_t available;
     if (file_read("/proc/meminfo", text, sizeof text) &&
         machine_parse_meminfo(text, &total, &available)) {
-        uint64_t limit = p->group[0] != '\0' ? memory_limit() : top_limit();
+        uint64_t limit = p->group[0] != '\0' ? memory_limit_with(p->group) : top_limit();
         machine_memory(out, total, available, limit, limit < total ? group_used(p->group) : 0);
     }
     if (file_read("/proc/loadavg", text, sizeof text)) {

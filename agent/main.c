@@ -17,8 +17,10 @@
 #include "common/descriptors.h"
 #include "common/folders.h"
 #include "common/join/join_config.h"
+#include "common/join/join_data.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/service_ready.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -62,7 +64,7 @@ static int usage(const char *what)
         "skep-agent: %s\n"
         "usage: skep-agent --config FILE [--cell FILE] [--runners DIR]\n"
         "       skep-agent join --token-file FILE [--name NAME] --data DIR --config-out FILE\n"
-        "       skep-agent stop-instances --data DIR\n"
+        "       skep-agent stop-instances --data DIR | --config FILE\n"
         "       skep-agent walls [--config FILE]\n",
         what);
     return EXIT_USAGE;
@@ -230,6 +232,7 @@ static int run_daemon(const struct options *o, const struct agent_config *config
         LOG_INFO("agent runs", LOG_STR("node", config->name.text),
                  LOG_STR("cluster", config->cluster.text), LOG_STR("build", build_version));
         signals_open(&d);
+        service_ready();
     }
     (void)uv_run(&d.loop, UV_RUN_DEFAULT);
     rc = uv_loop_close(&d.loop);
@@ -271,6 +274,9 @@ static struct status join_into(struct config_edit *e, const struct join_request 
         s = config_edit_write(e, msg);
     }
     if (status_is_ok(s)) {
+        s = join_data_finish(data, request->token, msg);
+    }
+    if (status_is_ok(s)) {
         (void)unlink(request->pending);
         (void)printf("joined %s as agent %s", result.identity.cluster.text,
                      result.identity.name.text);
@@ -295,12 +301,22 @@ static struct status join_and_write(const struct options *o, const struct pki_to
                                          .name = o->name == NULL ? "" : o->name,
                                          .address = "",
                                          .pending = pending};
+    if (join_data_repeats(data, o->config_out, token, o->name)) {
+        return status_ok();
+    }
     struct config_edit *edit = NULL;
+    bool running = false;
     TRY(config_edit_open(&edit, o->config_out, msg));
-    struct status s = join_into(edit, &request, data, msg);
+    struct status s =
+        join_data_check_agent(data, config_edit_get(edit, "ca"), token, &running, msg);
+    s = status_is_ok(s) ? join_into(edit, &request, data, msg) : s;
     if (status_is_ok(s)) {
         (void)printf("; configuration in %s\n", o->config_out);
         config_edit_tell(edit);
+    }
+    if (status_is_ok(s) && running) {
+        (void)fputs("skep-agent: restart the running agent, so that it uses the new certificate\n",
+                    stderr);
     }
     config_edit_close(edit);
     return s;
@@ -350,25 +366,40 @@ static struct status lock_wait(const char *data, int *fd, struct errmsg *msg)
     return status_ok();
 }
 
-static int main_stop_instances(const struct options *o)
+static int stop_instances(const char *folder)
 {
-    if (o->data == NULL) {
-        return usage("stop-instances needs --data");
-    }
     struct errmsg msg = {{0}};
     AUTO_CLOSE int fd = -1;
-    if (!status_is_ok(lock_wait(o->data, &fd, &msg))) {
+    if (!status_is_ok(lock_wait(folder, &fd, &msg))) {
         return fail(&msg);
     }
     size_t count;
-    struct status s = instance_table_kill_all(o->data, &count, &msg);
+    struct status s = instance_table_kill_all(folder, &count, &msg);
     char data[PATH_BYTES_MAX];
-    bait_sweep(realpath(o->data, data) != NULL ? data : o->data);
+    bait_sweep(realpath(folder, data) != NULL ? data : folder);
     (void)printf("%zu instances stopped\n", count);
     if (status_is_ok(s)) {
-        s = image_files_unmount_all(o->data, &count, &msg);
+        s = image_files_unmount_all(folder, &count, &msg);
     }
     return status_is_ok(s) ? EXIT_DONE : fail(&msg);
+}
+
+static int main_stop_instances(const struct options *o)
+{
+    if (o->data != NULL) {
+        return stop_instances(o->data);
+    }
+    if (o->config == NULL) {
+        return usage("stop-instances needs --data or --config");
+    }
+    struct errmsg msg = {{0}};
+    struct agent_config *config;
+    if (!status_is_ok(agent_config_load(o->config, &config, &msg))) {
+        return fail(&msg);
+    }
+    int code = stop_instances(config->data);
+    agent_config_close(config);
+    return code;
 }
 
 /* ---- Looking at the machine ---- */

@@ -12,6 +12,7 @@ skep_library(skep_cli
     commands/verb_bench.c
     commands/verb_ca.c
     commands/verb_ca_token.c
+    commands/verb_ca_unpack.c
     commands/verb_call.c
     commands/verb_cancel.c
     commands/verb_cluster.c
@@ -20,6 +21,10 @@ skep_library(skep_cli
     commands/verb_deploy.c
     commands/verb_drain.c
     commands/verb_function.c
+    commands/verb_host_check.c
+    commands/verb_host_init.c
+    commands/verb_host_join.c
+    commands/verb_host_leave.c
     commands/verb_image.c
     commands/verb_isolation.c
     commands/verb_key.c
@@ -68,13 +73,20 @@ skep_library(skep_cli
     dev/dev_web.c
     dev/run_cluster.c
     help.c
+    host/asker.c
+    host/host.c
+    host/host_address.c
+    host/host_config.c
+    host/host_join.c
+    host/membership.c
+    host/recovery_file.c
     manual.c
     parse.c
     pool/provider.c
     pool/provider_process.c
     syntax.c
     syntax_rows.c
-  LINK skep_image skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
+  LINK skep_image skep_join skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     skep_manifest_load PkgConfig::jansson)
 skep_program(skep SOURCES main.c LINK skep_cli skep_build_stamp)
 

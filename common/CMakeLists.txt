@@ -25,6 +25,7 @@ skep_library(skep_common
     process_stat.c
     readable.c
     retention.c
+    service_ready.c
     status.c
     units.c
     utf8.c

@@ -1,5 +1,7 @@
 #include "common/folders.h"
 
+#include "common/cleanup.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -57,4 +59,36 @@ DIR *folders_list(int at, const char *name)
         errno = error;
     }
     return dir;
+}
+
+/* A file with several names may be anybody's. */
+static bool give(int at, const char *name, const struct stat *owner)
+{
+    struct stat st;
+    AUTO_CLOSE int fd = openat(at, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &st) != 0) {
+        return errno == ENOENT;
+    }
+    return st.st_uid == owner->st_uid || (!S_ISDIR(st.st_mode) && st.st_nlink > 1) ||
+           fchownat(fd, "", owner->st_uid, owner->st_gid, AT_EMPTY_PATH) == 0;
+}
+
+struct status folders_give_to_owner(const char *folder, const char *name, struct errmsg *msg)
+{
+    struct stat owner;
+    AUTO_CLOSE int at = geteuid() == 0 ? open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC) : -1;
+    if (at < 0 || fstat(at, &owner) != 0 || owner.st_uid == 0) {
+        return status_ok();
+    }
+    int error = give(at, name, &owner) ? 0 : errno;
+    DIR *dir = folders_list(at, name);
+    for (const struct dirent *e; dir != NULL && error == 0 && (e = readdir(dir)) != NULL;) {
+        error = strcmp(e->d_name, "..") == 0 || give(dirfd(dir), e->d_name, &owner) ? 0 : errno;
+    }
+    if (dir != NULL) {
+        (void)closedir(dir);
+    }
+    return error == 0 ? status_ok()
+                      : status_fail(msg, status_from_errno(error), "chown %s/%s: %s", folder, name,
+                                    strerror(error));
 }

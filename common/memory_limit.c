@@ -108,3 +108,10 @@ uint64_t memory_limit(void)
 {
     return memory_limit_at("/proc", "/sys/fs/cgroup");
 }
+
+uint64_t memory_limit_with(const char *group)
+{
+    char path[PATH_MAX];
+    int size = snprintf(path, sizeof path, "%s/memory.max", group);
+    return lower(memory_limit(), size > 0 && size < PATH_MAX ? limit_read(path) : UINT64_MAX);
+}

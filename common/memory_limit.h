@@ -11,7 +11,10 @@
 /* In bytes. UINT64_MAX: it cannot be told. */
 uint64_t memory_limit(void);
 
-/* The same where /proc and /sys/fs/cgroup lie elsewhere; for tests. */
+/* The lower of that and the limit of the cgroup v2 at this absolute path. */
+uint64_t memory_limit_with(const char *group);
+
+/* As memory_limit, where /proc and /sys/fs/cgroup lie elsewhere; for tests. */
 uint64_t memory_limit_at(const char *proc, const char *cgroups);
 
 #endif

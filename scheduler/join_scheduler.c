@@ -3,6 +3,7 @@
 #include "common/config/config.h"
 #include "common/folders.h"
 #include "common/join/join_config.h"
+#include "common/join/join_data.h"
 #include "common/pki/pki.h"
 #include "common/seal/keys_file.h"
 #include "common/seal/wrap.h"
@@ -49,17 +50,18 @@ static struct status write_all(struct config_edit *e, const struct join_options 
 }
 
 static struct status join_with(struct config_edit *e, const struct join_options *o,
-                               const char *data, struct errmsg *msg)
+                               const struct pki_token *token, const char *data, struct errmsg *msg)
 {
-    struct pki_token token;
+    if (strcmp(config_edit_get(e, "advertise"), o->address) == 0 &&
+        join_data_repeats(data, o->config_out, token, o->name)) {
+        return status_ok();
+    }
     struct join_result result;
-    TRY(join_token_read(o->token_file, &token, msg));
     const struct join_request request = {
-        .token = &token, .role = ROLE_SCHEDULER, .name = o->name, .address = o->address};
-    struct status s = join_run(&request, &result, msg);
-    pki_token_close(&token);
-    TRY(s);
-    s = write_all(e, o, data, &result, msg);
+        .token = token, .role = ROLE_SCHEDULER, .name = o->name, .address = o->address};
+    TRY(join_run(&request, &result, msg));
+    struct status s = write_all(e, o, data, &result, msg);
+    s = status_is_ok(s) ? join_data_finish(data, token, msg) : s;
     if (status_is_ok(s)) {
         (void)printf("joined %s as scheduler %s; configuration in %s\nstart it, then: skep cluster "
                      "add %s --address %s\n",
@@ -92,7 +94,10 @@ struct status join_scheduler(const struct join_options *o, struct errmsg *msg)
     struct config_edit *e = NULL;
     struct status s = config_edit_open(&e, o->config_out, msg);
     if (status_is_ok(s)) {
-        s = join_with(e, o, data, msg);
+        struct pki_token token = {.addresses_count = 0};
+        s = join_token_read(o->token_file, &token, msg);
+        s = status_is_ok(s) ? join_with(e, o, &token, data, msg) : s;
+        pki_token_close(&token);
         config_edit_close(e);
     }
     free(data);

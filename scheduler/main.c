@@ -5,6 +5,7 @@
 #include "common/config/config.h"
 #include "common/descriptors.h"
 #include "common/log.h"
+#include "common/service_ready.h"
 #include "scheduler/join_scheduler.h"
 #include "scheduler/recover_scheduler.h"
 #include "scheduler/server/server.h"
@@ -80,6 +81,7 @@ static int run(const struct scheduler_config *config)
     LOG_INFO("started", LOG_STR("id", config->id.text), LOG_STR("cluster", config->cluster.text),
              LOG_STR("advertise", config->advertise), LOG_UINT("port", server_port(d.server)),
              LOG_STR("version", build_version));
+    service_ready();
     (void)uv_run(&loop, UV_RUN_DEFAULT);
     (void)uv_loop_close(&loop);
     return EXIT_SUCCESS;

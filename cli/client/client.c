@@ -317,6 +317,9 @@ static void on_open(void *data, struct link *l)
     s->link = l;
     s->failed = false;
     link_set_data(l, s);
+    if (c->own.role != ROLE_USER && c->own.role != ROLE_JOIN) {
+        return; /* With a hello, skep host would be taken for this machine's daemon. */
+    }
     const struct message hello = {.type = MESSAGE_HELLO,
                                   .hello = {.version_min = version_own.min,
                                             .version_max = version_own.max,

@@ -263,6 +263,11 @@ struct status config_edit_put(struct config_edit *e, const char *key, const char
     return s;
 }
 
+bool config_edit_changed(const struct config_edit *e)
+{
+    return e->changed.size > 0;
+}
+
 struct status config_edit_write(const struct config_edit *e, struct errmsg *msg)
 {
     return e->changed.size == 0 ? status_ok() : write_file(e, true, msg);

@@ -28,6 +28,8 @@ const char *config_edit_get(const struct config_edit *e, const char *path);
 NODISCARD struct status config_edit_put(struct config_edit *e, const char *key, const char *value,
                                         struct errmsg *msg);
 
+bool config_edit_changed(const struct config_edit *e);
+
 /* Writes the file whole or not at all; one that was there keeps its owner and mode. Nothing is
  * written when nothing has changed. DENIED, IO and others of errno. */
 NODISCARD struct status config_edit_write(const struct config_edit *e, struct errmsg *msg);

@@ -4,5 +4,6 @@ skep_library(skep_join
     certificate.c
     join.c
     join_config.c
+    join_data.c
     join_key.c
   LINK skep_config skep_net skep_pki skep_proto skep_common PkgConfig::libuv)

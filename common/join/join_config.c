@@ -6,8 +6,8 @@
 #include <string.h>
 
 /* All YAML on one line: double quotes are valid in any text that a path or an address can be. */
-static struct status put_text(struct config_edit *e, const char *key, const char *text,
-                              struct errmsg *msg)
+struct status join_config_text(struct config_edit *e, const char *key, const char *text,
+                               struct errmsg *msg)
 {
     char value[2 * CONFIG_PATH_BYTES_MAX];
     size_t used = 0;
@@ -28,7 +28,7 @@ static struct status put_file(struct config_edit *e, const char *key, const char
 {
     char path[CONFIG_PATH_BYTES_MAX + 16];
     (void)snprintf(path, sizeof path, "%s/pki/%s", data, name);
-    return put_text(e, key, path, msg);
+    return join_config_text(e, key, path, msg);
 }
 
 /* One that listens elsewhere than people reach it goes on doing so, while the port stays. */
@@ -40,9 +40,9 @@ static struct status put_addresses(struct config_edit *e, const char *address, s
     const char *port = strrchr(address, ':'),
                *old = strrchr(reached[0] != '\0' ? reached : listen, ':');
     if (!apart || port == NULL || old == NULL || strcmp(old, port) != 0) {
-        TRY(put_text(e, "listen", address, msg));
+        TRY(join_config_text(e, "listen", address, msg));
     }
-    return put_text(e, "advertise", address, msg);
+    return join_config_text(e, "advertise", address, msg);
 }
 
 /* Its own name is not among them, also where it founded the cluster: whoever joins with an empty
@@ -73,7 +73,7 @@ static struct status put_identity(struct config_edit *e, const char *name_key, c
 {
     TRY(config_edit_put(e, "cluster", r->identity.cluster.text, msg));
     TRY(config_edit_put(e, name_key, r->identity.name.text, msg));
-    TRY(put_text(e, "data", data, msg));
+    TRY(join_config_text(e, "data", data, msg));
     TRY(put_file(e, "ca", data, "ca.pem", msg));
     TRY(put_file(e, "cert", data, "cert.pem", msg));
     return put_file(e, "key", data, "key.pem", msg);

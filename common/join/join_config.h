@@ -19,5 +19,8 @@ NODISCARD struct status join_config_agent(struct config_edit *e, const char *dat
 NODISCARD struct status join_config_scheduler(struct config_edit *e, const char *data,
                                               const char *address, const char *cluster_key,
                                               const struct join_result *r, struct errmsg *msg);
+/* Gives a key at the top a path or an address as its value, in quotes. */
+NODISCARD struct status join_config_text(struct config_edit *e, const char *key, const char *text,
+                                         struct errmsg *msg);
 
 #endif

@@ -63,21 +63,39 @@ static void key_format(const struct seal_key *key, char out[KEY_TEXT_BYTES])
     (void)snprintf(out + used, KEY_TEXT_BYTES - (size_t)used, "\n");
 }
 
-struct status cluster_key_create(const char *path, struct errmsg *msg)
+struct status cluster_key_text_create(char **text, struct errmsg *msg)
 {
     AUTO_SEAL_KEY struct seal_key key;
-    char text[KEY_TEXT_BYTES];
+    if (!status_is_ok(seal_key_make(&key))) {
+        return status_fail(msg, STATUS_IO, "cannot get random bytes");
+    }
+    char *made = mem_alloc(KEY_TEXT_BYTES);
+    if (made == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    key_format(&key, made);
+    *text = made;
+    return status_ok();
+}
+
+struct status cluster_key_text_check(const char *text, struct errmsg *msg)
+{
+    AUTO_SEAL_KEY struct seal_key key;
+    return key_parse(text, &key) ? status_ok()
+                                 : status_fail(msg, STATUS_INVALID, "not a cluster key");
+}
+
+struct status cluster_key_create(const char *path, struct errmsg *msg)
+{
+    char *text = NULL;
     if (access(path, F_OK) == 0 || errno != ENOENT) {
         return status_fail(
             msg, STATUS_EXISTS,
             "%s already exists; overwriting it would lose the data encrypted with that key", path);
     }
-    if (!status_is_ok(seal_key_make(&key))) {
-        return status_fail(msg, STATUS_IO, "cannot get random bytes");
-    }
-    key_format(&key, text);
+    TRY(cluster_key_text_create(&text, msg));
     struct status s = pki_write(path, true, text, msg);
-    mem_wipe(text, sizeof text);
+    pki_key_free(text);
     return s;
 }
 

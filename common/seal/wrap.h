@@ -45,6 +45,11 @@ const char *cluster_key_fingerprint(const struct cluster_key *c);
  * overwritten. */
 NODISCARD struct status cluster_key_create(const char *path, struct errmsg *msg);
 
+/* The same as the file's text, which the caller frees with pki_key_free. */
+NODISCARD struct status cluster_key_text_create(char **text, struct errmsg *msg);
+/* INVALID unless the text is a cluster key. */
+NODISCARD struct status cluster_key_text_check(const char *text, struct errmsg *msg);
+
 /* Appends the wrapped key. NOMEM, IO; out is unchanged then. */
 NODISCARD struct status cluster_key_wrap(struct cluster_key *c, uint32_t id,
                                          const struct seal_key *key, struct buffer *out,

@@ -103,6 +103,7 @@ skep_library(scheduler_core
     schedules.c
     secret_updates.c
     shutdown.c
+    shutdown_drain.c
     snapshot_keeps.c
     snapshot_orders.c
     snapshot_starts.c

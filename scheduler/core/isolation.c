@@ -15,6 +15,7 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/core/shutdown_drain.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -255,8 +256,8 @@ static void cordon(struct core *c, struct core_time now, struct node *n)
     const struct catalog_node *k = catalog_node_find(&c->catalog, n->name);
     char reason[CATALOG_TEXT_BYTES_MAX];
     (void)snprintf(reason, sizeof reason, "isolation check %s failed", i->failed);
-    /* One that drains takes nothing new either; one that is cordoned for it stays so. */
-    if (k == NULL || k->mode == NODE_MODE_DRAINING ||
+    /* A draining node takes nothing new either, but it ends a shutdown's drain by itself. */
+    if (k == NULL || (k->mode == NODE_MODE_DRAINING && !shutdown_drain_is_on(k)) ||
         (k->mode == NODE_MODE_CORDONED && strcmp(k->reason, reason) == 0)) {
         i->cordon_due = false;
         return;

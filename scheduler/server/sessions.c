@@ -11,6 +11,7 @@
 #include "scheduler/server/answers.h"
 #include "scheduler/server/backups.h"
 #include "scheduler/server/origins.h"
+#include "scheduler/server/own_requests.h"
 #include "scheduler/server/roles.h"
 #include "scheduler/server/server_internal.h"
 
@@ -191,6 +192,9 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     if (!status_is_ok(decoded)) {
         s->refused_malformed++;
         session_refuse(s, p, 0, decoded.code, msg.text);
+        return;
+    }
+    if (own_requests_take(s, p, &m)) {
         return;
     }
     enum role role = link_peer(l)->role;

@@ -4,6 +4,8 @@
 #include "common/descriptors.h"
 #include "common/folders.h"
 #include "common/join/join_config.h"
+#include "common/join/join_data.h"
+#include "common/service_ready.h"
 #include "scheduler/web/dashboard.h"
 #include "scheduler/web/web.h"
 
@@ -61,6 +63,7 @@ static struct status on_listening(void *data, uint16_t port, struct errmsg *msg)
     TRY(pki_write(path, false, text, msg));
     LOG_INFO("started", LOG_STR("name", c->name.text), LOG_STR("cluster", c->cluster.text),
              LOG_UINT("port", port), LOG_STR("version", build_version));
+    service_ready();
     return status_ok();
 }
 
@@ -111,6 +114,7 @@ static struct status join_into(struct config_edit *e, const struct options *o,
     struct status s = join_result_write(&result, folder, msg);
     s = status_is_ok(s) ? join_config_agent(e, data, &result, msg) : s;
     s = status_is_ok(s) ? config_edit_write(e, msg) : s;
+    s = status_is_ok(s) ? join_data_finish(data, token, msg) : s;
     if (status_is_ok(s)) {
         (void)printf("joined %s as web %s; configuration in %s\n", result.identity.cluster.text,
                      o->name, o->config_out);
@@ -132,6 +136,9 @@ static struct status join_with(const struct options *o, const struct pki_token *
     TRY(folders_make_above(o->config_out, msg));
     if (realpath(o->data, data) == NULL) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", o->data, strerror(errno));
+    }
+    if (join_data_repeats(data, o->config_out, token, o->name)) {
+        return status_ok();
     }
     TRY(config_edit_open(&edit, o->config_out, msg));
     struct status s = join_into(edit, o, token, data, msg);

@@ -198,6 +198,21 @@ bool cgroup_is_handed_over(const char *group, const char *text)
            strncmp(at + line - strlen("/init"), "/init", strlen("/init")) == 0;
 }
 
+void cgroup_follow_apart(char group[CGROUP_MOUNT_BYTES_MAX])
+{
+    char path[CGROUP_MOUNT_BYTES_MAX + 32];
+    const char *last = strrchr(group, '/');
+    (void)snprintf(path, sizeof path, "%s/instances-apart", group);
+    if (last == NULL || access(path, F_OK) != 0) {
+        return;
+    }
+    int size =
+        snprintf(path, sizeof path, "%.*s/skep-instances.service", (int)(last - group), group);
+    if (size < CGROUP_MOUNT_BYTES_MAX && access(path, F_OK) == 0) {
+        memcpy(group, path, (size_t)size + 1);
+    }
+}
+
 static void own_group_take(struct cgroup_mounts *found)
 {
     char text[FILE_BYTES_MAX];
@@ -207,6 +222,7 @@ static void own_group_take(struct cgroup_mounts *found)
         file_read(AT_FDCWD, "/proc/self/cgroup", text, sizeof text) &&
         cgroup_own_parse(text, found->v2, group) &&
         (root ? cgroup_is_handed_over(group, text) : access(group, W_OK) == 0)) {
+        cgroup_follow_apart(group);
         memcpy(found->v2, group, sizeof group);
         found->v2_own = true;
     }

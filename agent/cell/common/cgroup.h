@@ -52,6 +52,9 @@ bool cgroup_own_parse(const char *text, const char *mount, char out[CGROUP_MOUNT
  * systemd.resource-control(5)), and put this process, whose /proc/self/cgroup has that text, into
  * the group "init" below. */
 bool cgroup_is_handed_over(const char *group, const char *text);
+/* Replaces a service's group by its sibling skep-instances.service, if the unit has asked for that
+ * with a child group instances-apart (deploy/systemd/instance-cgroups). */
+void cgroup_follow_apart(char group[CGROUP_MOUNT_BYTES_MAX]);
 /* All of them, from this machine's files: v2 groups are made in the own one if it has been handed
  * over (cgroup-v2.rst, "Delegation"), and by root else below the mount. IO; UNSUPPORTED when there
  * is no cgroup mount at all. */

@@ -11,3 +11,7 @@ skep_fuzz(cli_provider_answer_fuzz
   SOURCES provider_answer_fuzz.c ${CMAKE_SOURCE_DIR}/cli/pool/provider.c
   LINK skep_proto skep_common PkgConfig::jansson
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_provider_answer_fuzz)
+skep_fuzz(cli_recovery_file_fuzz
+  SOURCES recovery_file_fuzz.c
+  LINK skep_cli
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_recovery_file_fuzz)

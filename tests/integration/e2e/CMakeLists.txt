@@ -34,7 +34,7 @@ set(themes smoke tutorials ordinary access audit backup hold disaster durable ex
 if(NOT SKEP_SANITIZE)
   list(APPEND themes image)
 endif()
-list(APPEND themes metrics)
+list(APPEND themes host metrics)
 # These mostly exercise Prometheus, Chromium, nginx and HAProxy.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes prometheus dashboard proxies)

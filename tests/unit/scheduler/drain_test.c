@@ -6,6 +6,8 @@
 
 #include <cmocka.h>
 
+#include "scheduler/core/core_internal.h"
+#include "scheduler/core/shutdown_drain.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>
@@ -301,6 +303,68 @@ static void a_new_leader_finds_out_for_itself(void **state)
     expect_node(w, "drained=false instances_left=1");
 }
 
+/* ---- A host that shuts down ---- */
+
+static void ignore(void *data, struct status s, const char *message, uint64_t index)
+{
+    (void)data;
+    (void)message;
+    (void)index;
+    assert_true(status_is_ok(s));
+}
+
+static void host_asks(struct world *w, bool drains)
+{
+    const struct admin a = {.name = "n1"};
+    struct shutdown_change change;
+    assert_true(status_is_ok(drains ? shutdown_drain_begin(w->core, w->now, &a, &change, NULL)
+                                    : shutdown_drain_end(w->core, &a, &change, NULL)));
+    const struct command cmd = {
+        .type = COMMAND_NODE_SET,
+        .by = "agent/n1",
+        .command_node_set = {.name = "n1", .mode = change.mode, .reason = change.reason}};
+    if (change.needed) {
+        core_submit(w->core, w->now, &cmd, ignore, NULL);
+    }
+    world_run(w, 50);
+    forget_lines(w);
+}
+
+static void a_host_that_returns_ends_its_own_drain(void **state)
+{
+    struct world *w = *state;
+    host_asks(w, true);
+    assert_string_equal(shutdown_drain_state(w->core, "n1"), "draining");
+    beat(w, 0, NULL);
+    assert_string_equal(shutdown_drain_state(w->core, "n1"), "drained");
+    host_asks(w, false);
+    assert_string_equal(shutdown_drain_state(w->core, "n1"), "ready");
+}
+
+static void a_cordon_outlasts_a_shutdown(void **state)
+{
+    struct world *w = *state;
+    user_admin(w, 90, "node.cordon", "n1", "reason", "disk swap");
+    host_asks(w, true);
+    host_asks(w, true);
+    expect_node(w, "state=draining");
+    host_asks(w, false);
+    host_asks(w, false);
+    expect_node(w, "state=cordoned reason=disk swap");
+}
+
+static void a_host_does_not_end_what_an_operator_began_meanwhile(void **state)
+{
+    struct world *w = *state;
+    host_asks(w, true);
+    drain(w, NULL, NULL);
+    host_asks(w, false);
+    expect_node(w, "state=draining");
+    user_admin(w, 90, "node.cordon", "n1", "reason", "host shutdown");
+    host_asks(w, false);
+    expect_node(w, "state=cordoned");
+}
+
 #define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -319,6 +383,9 @@ int main(void)
         LED(a_deadline_that_is_none_drains_nothing),
         LED(a_node_is_drained_when_its_agent_holds_nothing),
         LED(a_new_leader_finds_out_for_itself),
+        LED(a_host_that_returns_ends_its_own_drain),
+        LED(a_cordon_outlasts_a_shutdown),
+        LED(a_host_does_not_end_what_an_operator_began_meanwhile),
     };
     return cmocka_run_group_tests_name("drain", tests, NULL, NULL);
 }

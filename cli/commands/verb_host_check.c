@@ -1,0 +1,272 @@
+/* skep host check: what this host is, and what keeps it from its roles. It changes nothing. The
+ * report is built as JSON, and the text is printed from that. */
+#include "cli/dev/dev_walls.h"
+#include "cli/host/asker.h"
+#include "cli/host/host_address.h"
+#include "cli/host/membership.h"
+
+#include "common/build_version.h"
+#include "common/cleanup.h"
+#include "common/clock.h"
+#include "common/mem.h"
+
+#include <jansson.h>
+#include <openssl/sha.h>
+#include <stdarg.h>
+#include <string.h>
+#include <sys/timex.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+enum { CHECK_LEADER_MS = 3000, OS_VALUE_BYTES = 64 };
+
+struct check {
+    struct host host;
+    json_t *installed, *roles, *ports, *problems, *missing;
+    bool isolation_checked;
+};
+
+__attribute__((format(printf, 2, 3))) static void problem(struct check *c, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    json_t *text = json_vsprintf(format, args);
+    va_end(args);
+    (void)json_array_append_new(c->problems, text != NULL ? text : json_string(format));
+}
+
+static void os_release_value(const char *key, char out[OS_VALUE_BYTES])
+{
+    char line[256];
+    const size_t size = strlen(key);
+    AUTO_FILE FILE *f = fopen("/etc/os-release", "re");
+    out[0] = '\0';
+    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+        if (strncmp(line, key, size) == 0 && line[size] == '=') {
+            const char *value = line + size + 1 + (line[size + 1] == '"');
+            (void)snprintf(out, OS_VALUE_BYTES, "%.*s", (int)strcspn(value, "\"\n"), value);
+        }
+    }
+}
+
+static json_t *system_describe(struct check *c)
+{
+    char os[OS_VALUE_BYTES], version[OS_VALUE_BYTES];
+    struct utsname kernel = {.release = ""};
+    os_release_value("ID", os);
+    os_release_value("VERSION_ID", version);
+    (void)uname(&kernel);
+    if (!host_has_systemd(&c->host)) {
+        problem(c, "systemd does not run on this host");
+    }
+    return json_pack("{s:s, s:s, s:s, s:s, s:b}", "os", os, "version", version, "kernel",
+                     kernel.release, "arch", kernel.machine, "systemd", host_has_systemd(&c->host));
+}
+
+static json_t *clock_describe(void)
+{
+    struct timex kernel = {.modes = 0};
+    int state = adjtimex(&kernel);
+    return json_pack("{s:I, s:b}", "unix_ms", (json_int_t)clock_unix_ms(clock_real()),
+                     "synchronized", state >= 0 && state != TIME_ERROR);
+}
+
+/* Layers that agent.yaml lists as not needed are missing, but no problem. */
+static void isolation_check(struct check *c)
+{
+    const struct host_role *r = &host_roles[HOST_AGENT];
+    struct dev_walls walls;
+    struct agent_config *config = NULL;
+    struct errmsg msg = {.text = ""};
+    if (!status_is_ok(dev_walls_find(host_program(&c->host, r).text, &walls, &msg))) {
+        problem(c, "cannot check the isolation layers: %s", msg.text);
+        return;
+    }
+    c->isolation_checked = true;
+    bool configured = status_is_ok(agent_config_load(host_config(&c->host, r).text, &config, NULL));
+    wall_set blocking = walls.missing & ~(configured ? config->walls_not_needed : 0);
+    agent_config_close(config);
+    for (unsigned i = 0; i < WALLS_COUNT_; i++) {
+        if ((walls.missing & (UINT32_C(1) << i)) != 0) {
+            (void)json_array_append_new(c->missing, json_string(wall_row((enum wall)i)->name));
+        }
+    }
+    if (blocking != 0) {
+        char names[WALLS_TEXT_BYTES];
+        walls_format(blocking, names);
+        problem(c, "isolation layers are missing: %s; see skep-agent walls", names);
+    }
+}
+
+static void port_check(struct check *c, const struct host_role *r, const char *listen)
+{
+    const char *port = strrchr(listen, ':');
+    if (port == NULL) {
+        return;
+    }
+    bool free = host_address_is_free(listen);
+    (void)json_array_append_new(c->ports, json_pack("{s:s, s:i, s:b}", "role", r->name, "port",
+                                                    (int)strtol(port + 1, NULL, 10), "free", free));
+    if (!free) {
+        problem(c, "%s: another program listens on port %s", r->name, port + 1);
+    }
+}
+
+/* What the leader says of this machine. The text lives as long as the asker. */
+static const char *state_check(struct check *c, const struct host_role *r,
+                               const struct membership *m, struct asker *a)
+{
+    static const char *const troubles[] = {"unknown", "absent", "outside", "standby"};
+    struct errmsg msg = m->why;
+    if (m->credentials.cert_pem == NULL && !host_is_privileged(&c->host)) {
+        return "unchecked";
+    }
+    struct status s =
+        m->credentials.cert_pem == NULL ? status_of(STATUS_DENIED) : asker_own(a, &msg);
+    if (!status_is_ok(s)) {
+        problem(c, "%s %s: %s", r->name, m->name.text, msg.text);
+        return s.code == STATUS_DENIED ? "refused" : "unreachable";
+    }
+    if (strcmp(asker_field(a, "clone"), "true") == 0) {
+        problem(c, "agent %s: another host is connected under this name", m->name.text);
+    }
+    for (size_t i = 0; i < sizeof troubles / sizeof troubles[0]; i++) {
+        if (asker_state_is(a, troubles[i])) {
+            problem(c, "%s %s: its state in the cluster is %s", r->name, m->name.text, troubles[i]);
+        }
+    }
+    return asker_field(a, "state");
+}
+
+static void member_check(struct check *c, const struct host_role *r, const struct membership *m)
+{
+    const bool active = host_unit_is_active(&c->host, r->program);
+    struct asker a = {.credentials = &m->credentials, .patience_ms = CHECK_LEADER_MS};
+    char ca[DIGEST_STRING_BYTES] = "";
+    if (m->credentials.ca_pem != NULL) {
+        struct digest digest;
+        (void)SHA256((const uint8_t *)m->credentials.ca_pem, strlen(m->credentials.ca_pem),
+                     digest.v);
+        digest_format(&digest, ca);
+    }
+    if (!active) {
+        problem(c, "%s does not run; see journalctl -u %s", r->program, r->program);
+        port_check(c, r, m->listen);
+    }
+    (void)json_array_append_new(
+        c->roles, json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:s}", "role", r->name, "cluster",
+                            m->cluster.text, "name", m->name.text, "address", m->address, "ca", ca,
+                            "active", active, "state", state_check(c, r, m, &a)));
+    asker_close(&a);
+}
+
+static void role_check(struct check *c, const struct host_role *r, bool wanted)
+{
+    struct membership m;
+    struct errmsg msg = {.text = ""};
+    struct status s = membership_read(&m, &c->host, r, &msg);
+    bool unjoined =
+        s.code == STATUS_NOT_FOUND || (s.code == STATUS_INVALID && host_is_privileged(&c->host) &&
+                                       !host_exists(host_data(&c->host, r, "pki/cert.pem")));
+    if (status_is_ok(s)) {
+        member_check(c, r, &m);
+    } else if (!unjoined) {
+        problem(c, "%s", msg.text);
+    } else if (wanted) {
+        char listen[32];
+        (void)snprintf(listen, sizeof listen, "0.0.0.0:%u", r->port);
+        port_check(c, r, listen);
+    }
+    membership_close(&m);
+    wanted = wanted || !unjoined;
+    if (!status_is_ok(host_need_program(&c->host, r, &msg))) {
+        if (wanted) {
+            problem(c, "%s", msg.text);
+        }
+        return;
+    }
+    (void)json_array_append_new(c->installed, json_string(r->name));
+    if (wanted && r->role == ROLE_AGENT && host_is_privileged(&c->host)) {
+        isolation_check(c);
+    }
+}
+
+/* ---- As text ---- */
+
+static const char *text_of(const json_t *object, const char *key)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+    return text == NULL ? "" : text;
+}
+
+static void print_report(const struct check *c, const json_t *report)
+{
+    const json_t *system = json_object_get(report, "system"), *item;
+    size_t i;
+    (void)printf("%-10s %s %s\n%-10s %s\n%-10s %s %s, Linux %s, %s\n%-10s %s\n", "host",
+                 text_of(report, "hostname"), text_of(report, "address"), "build",
+                 text_of(report, "build"), "system", text_of(system, "os"),
+                 text_of(system, "version"), text_of(system, "kernel"), text_of(system, "arch"),
+                 "clock",
+                 json_is_true(json_object_get(json_object_get(report, "clock"), "synchronized"))
+                     ? "synchronized"
+                     : "not synchronized");
+    json_array_foreach(c->roles, i, item) {
+        (void)printf("%-10s %s of cluster %s: %s, %s\n", text_of(item, "role"),
+                     text_of(item, "name"), text_of(item, "cluster"),
+                     json_is_true(json_object_get(item, "active")) ? "running" : "stopped",
+                     text_of(item, "state"));
+    }
+    if (c->isolation_checked) {
+        (void)printf("%-10s %zu layers missing\n", "isolation", json_array_size(c->missing));
+    }
+    json_array_foreach(c->problems, i, item) {
+        (void)fputs("problem: ", stdout);
+        output_text(stdout, json_string_value(item));
+        (void)putchar('\n');
+    }
+    if (json_array_size(c->problems) == 0) {
+        (void)puts(host_is_privileged(&c->host)
+                       ? "no problems"
+                       : "no problems; certificates and isolation are checked only with sudo");
+    }
+}
+
+int verb_host_check(struct cli *cli)
+{
+    struct check c = {.isolation_checked = false};
+    bool wanted[HOST_ROLES] = {false};
+    struct errmsg msg = {.text = ""};
+    struct status s = host_open(&c.host, NULL, CHECK_LEADER_MS, &msg);
+    s = status_is_ok(s) ? host_roles_parse(cli->options.role, wanted, &msg) : s;
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    json_t **const lists[] = {&c.installed, &c.roles, &c.ports, &c.problems, &c.missing};
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        *lists[i] = mem_must(json_array());
+    }
+    json_t *system = system_describe(&c);
+    for (size_t i = 0; i < HOST_ROLES; i++) {
+        role_check(&c, &host_roles[i], wanted[i]);
+    }
+    char name[NAME_BYTES_MAX + 1];
+    struct host_address address = {.host = ""};
+    host_short_name(name);
+    (void)status_is_ok(host_address_default(host_roles[HOST_SCHEDULER].port, &address, NULL));
+    const bool ok = json_array_size(c.problems) == 0;
+    json_t *report = mem_must(json_pack(
+        "{s:b, s:s, s:s, s:s, s:o?, s:o, s:o, s:{s:b, s:o}, s:o, s:o, s:o}", "ok", ok, "build",
+        build_version, "hostname", name, "address", address.host, "system", system, "installed",
+        c.installed, "roles", c.roles, "isolation", "checked", c.isolation_checked, "missing",
+        c.missing, "ports", c.ports, "clock", clock_describe(), "problems", c.problems));
+    int code = CLI_DONE;
+    if (cli->json) {
+        code = output_json(stdout, report, 0);
+    } else {
+        print_report(&c, report);
+        json_decref(report);
+    }
+    host_close(&c.host);
+    return ok ? code : CLI_FAILED;
+}

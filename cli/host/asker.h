@@ -1,0 +1,33 @@
+/* Asks the leader with a certificate that is in memory, and asks again while no leader answers. All
+ * requests of `skep host` may be repeated. scheduler/server/own_requests.h lists those of machines.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_HOST_ASKER_H
+#define CLI_HOST_ASKER_H
+
+#include "cli/common/cli.h"
+#include "common/pki/pki.h"
+
+struct asker {
+    const struct pki_token *credentials; /* borrowed: certificate, key, CA and addresses */
+    uint64_t patience_ms;                /* how long one request waits for a leader */
+    struct client *client;               /* NULL at first */
+    struct arena arena;
+    struct message answer; /* the last one, until the next request */
+};
+
+void asker_close(struct asker *a);
+
+/* What the leader answers. UNAVAILABLE without a leader, DENIED for a refused certificate,
+ * UNSUPPORTED when the schedulers are too old. */
+NODISCARD struct status asker_admin(struct asker *a, const struct admin *admin, struct errmsg *msg);
+/* The same for the query "own"; asker_field then reads its answer, "" for a missing key. */
+NODISCARD struct status asker_own(struct asker *a, struct errmsg *msg);
+const char *asker_field(const struct asker *a, const char *key);
+bool asker_state_is(const struct asker *a, const char *state);
+
+/* Monotonic time, and the pause between two polls. */
+uint64_t asker_now_ms(void);
+void asker_pause(void);
+
+#endif

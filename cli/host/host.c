@@ -1,0 +1,319 @@
+#include "cli/host/host.h"
+
+#include "common/cleanup.h"
+#include "common/folders.h"
+#include "common/mem.h"
+#include "common/pki/pki.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <jansson.h>
+#include <pwd.h>
+#include <spawn.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+const struct host_role host_roles[HOST_ROLES] = {
+    [HOST_SCHEDULER] = {ROLE_SCHEDULER, "scheduler", "skep-scheduler", "skep-scheduler", "skep",
+                        7400},
+    [HOST_AGENT] = {ROLE_AGENT, "agent", "skep-agent", "skep-agent", NULL, 7401},
+    [HOST_WEB] = {ROLE_WEB, "web", "skep-web", "skep-scheduler", "skep-web", 8443},
+};
+
+static struct status fail_errno(struct errmsg *msg, const char *verb, const char *path)
+{
+    int error = errno;
+    return status_fail(msg, status_from_errno(error), "%s %s: %s", verb, path, strerror(error));
+}
+
+struct status host_open(struct host *h, const char *timeout, uint64_t default_ms,
+                        struct errmsg *msg)
+{
+    *h = (struct host){.lock_fd = -1};
+    const char *root = getenv("SKEP_HOST_ROOT");
+    if (root != NULL && root[0] != '\0' && (root[0] != '/' || strlen(root) >= sizeof h->root)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "SKEP_HOST_ROOT: not an absolute path of less than %zu bytes",
+                           sizeof h->root);
+    }
+    (void)snprintf(h->root, sizeof h->root, "%s", root == NULL ? "" : root);
+    if (readlink("/proc/self/exe", h->bin, sizeof h->bin - 1) <= 0) {
+        return fail_errno(msg, "read", "/proc/self/exe");
+    }
+    *strrchr(h->bin, '/') = '\0';
+    uint32_t given_ms = 0;
+    TRY(timeout_of(timeout, &given_ms, msg));
+    h->timeout_ms = timeout == NULL ? default_ms : given_ms;
+    return status_ok();
+}
+
+void host_close(struct host *h)
+{
+    cleanup_close(&h->lock_fd);
+    h->lock_fd = -1;
+}
+
+bool host_is_privileged(const struct host *h)
+{
+    return geteuid() == 0 || h->root[0] != '\0';
+}
+
+struct status host_need_root(const struct host *h, struct errmsg *msg)
+{
+    return host_is_privileged(h)
+               ? status_ok()
+               : status_fail(msg, STATUS_DENIED, "this command needs root: run it with sudo");
+}
+
+/* ---- Roles and paths ---- */
+
+const struct host_role *host_role_find(const char *name)
+{
+    for (size_t i = 0; i < HOST_ROLES; i++) {
+        if (strcmp(host_roles[i].name, name) == 0) {
+            return &host_roles[i];
+        }
+    }
+    return NULL;
+}
+
+struct status host_roles_parse(const char *list, bool wanted[HOST_ROLES], struct errmsg *msg)
+{
+    for (const char *at = list; at != NULL;) {
+        char name[32];
+        size_t size = strcspn(at, ",");
+        (void)snprintf(name, sizeof name, "%.*s", (int)size, at);
+        const struct host_role *r = host_role_find(name);
+        if (r == NULL) {
+            return status_fail(msg, STATUS_INVALID, "--role: \"%s\" is not scheduler, agent or web",
+                               name);
+        }
+        wanted[r - host_roles] = true;
+        at = at[size] == ',' ? at + size + 1 : NULL;
+    }
+    return status_ok();
+}
+
+void host_short_name(char out[NAME_BYTES_MAX + 1])
+{
+    char name[256] = "";
+    (void)gethostname(name, sizeof name - 1);
+    size_t size = 0;
+    for (; size < NAME_BYTES_MAX && name[size] != '\0' && name[size] != '.'; size++) {
+        out[size] = (char)tolower((unsigned char)name[size]);
+    }
+    out[size] = '\0';
+}
+
+struct host_path host_config(const struct host *h, const struct host_role *r)
+{
+    struct host_path p;
+    (void)snprintf(p.text, sizeof p.text, "%s/etc/skep/%s.yaml", h->root, r->name);
+    return p;
+}
+
+struct host_path host_cluster_key(const struct host *h)
+{
+    struct host_path p;
+    (void)snprintf(p.text, sizeof p.text, "%s/etc/skep/cluster.key", h->root);
+    return p;
+}
+
+struct host_path host_data(const struct host *h, const struct host_role *r, const char *file)
+{
+    struct host_path p;
+    (void)snprintf(p.text, sizeof p.text, "%s/var/lib/skep/%s%s%s", h->root, r->name,
+                   file[0] == '\0' ? "" : "/", file);
+    return p;
+}
+
+struct host_path host_program(const struct host *h, const struct host_role *r)
+{
+    struct host_path p;
+    (void)snprintf(p.text, sizeof p.text, "%s/%s", h->bin, r->program);
+    return p;
+}
+
+bool host_exists(struct host_path path)
+{
+    return access(path.text, F_OK) == 0;
+}
+
+static struct host_path systemctl(const struct host *h)
+{
+    struct host_path p;
+    (void)snprintf(p.text, sizeof p.text, "%s%ssystemctl", h->root, h->root[0] == '\0' ? "" : "/");
+    return p;
+}
+
+bool host_has_systemd(const struct host *h)
+{
+    return h->root[0] != '\0' ? host_exists(systemctl(h))
+                              : access("/run/systemd/system", F_OK) == 0;
+}
+
+struct status host_lock(struct host *h, struct errmsg *msg)
+{
+    TRY(host_need_root(h, msg));
+    if (!host_has_systemd(h)) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "systemd does not run on this host; see \"Run without systemd\" in "
+                           "operate/install.md");
+    }
+    struct host_path etc = host_cluster_key(h);
+    TRY(folders_make_above(etc.text, msg));
+    *strrchr(etc.text, '/') = '\0';
+    h->lock_fd = open(etc.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (h->lock_fd < 0) {
+        return fail_errno(msg, "open", etc.text);
+    }
+    if (flock(h->lock_fd, LOCK_EX | LOCK_NB) == 0) {
+        return status_ok();
+    }
+    (void)fputs("skep: waiting for another skep host command to end\n", stderr);
+    return flock(h->lock_fd, LOCK_EX) == 0 ? status_ok() : fail_errno(msg, "lock", etc.text);
+}
+
+struct status host_need_program(const struct host *h, const struct host_role *r, struct errmsg *msg)
+{
+    return host_exists(host_program(h, r))
+               ? status_ok()
+               : status_fail(msg, STATUS_NOT_FOUND, "the role %s needs the package %s", r->name,
+                             r->package);
+}
+
+/* ---- Owners ---- */
+
+static struct status give(const struct host *h, const struct host_role *r, const char *path,
+                          struct errmsg *msg)
+{
+    if (r->user == NULL || h->root[0] != '\0') {
+        return status_ok();
+    }
+    const struct passwd *user = getpwnam(r->user);
+    if (user == NULL) {
+        return status_fail(msg, STATUS_NOT_FOUND, "the user %s is missing: run systemd-sysusers",
+                           r->user);
+    }
+    return chown(path, user->pw_uid, user->pw_gid) == 0 ? status_ok()
+                                                        : fail_errno(msg, "chown", path);
+}
+
+struct status host_data_prepare(const struct host *h, const struct host_role *r, struct errmsg *msg)
+{
+    const struct host_path data = host_data(h, r, "");
+    TRY(folders_make(data.text, msg));
+    TRY(give(h, r, data.text, msg));
+    TRY(folders_give_to_owner(data.text, "pki", msg));
+    return folders_give_to_owner(data.text, "keys", msg);
+}
+
+static struct status cluster_key_set_aside(const struct host *h, const char *path,
+                                           struct errmsg *msg)
+{
+    char aside[HOST_PATH_BYTES + 32];
+    if (host_unit_is_active(h, host_roles[HOST_SCHEDULER].program)) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "the running scheduler has another cluster key in %s", path);
+    }
+    unsigned number = 0;
+    do {
+        (void)snprintf(aside, sizeof aside, "%s.old%u", path, ++number);
+    } while (access(aside, F_OK) == 0);
+    if (rename(path, aside) != 0) {
+        return fail_errno(msg, "rename", path);
+    }
+    (void)fprintf(stderr, "skep: another cluster key was installed; it is now %s\n", aside);
+    return status_ok();
+}
+
+struct status host_cluster_key_put(const struct host *h, const char *key, struct errmsg *msg)
+{
+    const struct host_path path = host_cluster_key(h);
+    char *old = NULL;
+    bool same = status_is_ok(pki_read(path.text, true, &old, NULL)) &&
+                strcspn(old, "\n") == strcspn(key, "\n") &&
+                strncmp(old, key, strcspn(key, "\n")) == 0;
+    pki_key_free(old);
+    if (!same && host_exists(path)) {
+        TRY(cluster_key_set_aside(h, path.text, msg));
+    }
+    if (!same) {
+        TRY(pki_write(path.text, true, key, msg));
+    }
+    return give(h, &host_roles[HOST_SCHEDULER], path.text, msg);
+}
+
+/* ---- Programs and units ---- */
+
+struct status host_run(const char *const *argv, struct bytes input, struct errmsg *msg)
+{
+    extern char **environ;
+    AUTO_CLOSE int in = memfd_create("input", MFD_CLOEXEC);
+    if (in < 0 ||
+        (input.size > 0 && pwrite(in, input.data, input.size, 0) != (ssize_t)input.size)) {
+        return fail_errno(msg, "run", argv[0]);
+    }
+    posix_spawn_file_actions_t files;
+    pid_t pid = 0;
+    (void)posix_spawn_file_actions_init(&files);
+    int error = posix_spawn_file_actions_adddup2(&files, in, STDIN_FILENO);
+    error = error != 0
+                ? error
+                : posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
+    error = error != 0 ? error
+                       : posix_spawnp(&pid, argv[0], &files, NULL, (char *const *)(uintptr_t)argv,
+                                      environ);
+    (void)posix_spawn_file_actions_destroy(&files);
+    if (error != 0) {
+        return status_fail(msg, STATUS_FAILED, "run %s: %s", argv[0], strerror(error));
+    }
+    int outcome = 0;
+    if (waitpid(pid, &outcome, 0) != pid) {
+        return fail_errno(msg, "wait for", argv[0]);
+    }
+    return outcome == 0 ? status_ok()
+                        : status_fail(msg, STATUS_FAILED, "%s %s failed", argv[0], argv[1]);
+}
+
+struct status host_unit(const struct host *h, const char *verb, const char *unit,
+                        struct errmsg *msg)
+{
+    const struct host_path program = systemctl(h);
+    struct status s = host_run((const char *[]){program.text, verb, "--quiet", unit, NULL},
+                               bytes_of(NULL, 0), NULL);
+    return status_is_ok(s)
+               ? s
+               : status_fail(msg, s.code, "systemctl %s %s failed; see journalctl -u %s", verb,
+                             unit, unit);
+}
+
+bool host_unit_is_active(const struct host *h, const char *unit)
+{
+    return host_has_systemd(h) && status_is_ok(host_unit(h, "is-active", unit, NULL));
+}
+
+struct status host_start(const struct host *h, const struct host_role *r, struct errmsg *msg)
+{
+    TRY(host_unit(h, "enable", r->program, msg));
+    return host_unit(h, "start", r->program, msg);
+}
+
+int host_report(const struct cli *cli, const struct pair *fields, size_t count, const char *text)
+{
+    if (!cli->json) {
+        return output_done(cli, NULL, 0, "%s", text);
+    }
+    json_t *object = mem_must(json_object());
+    for (const struct pair *p = fields; p < fields + count; p++) {
+        (void)json_object_set_new(object, p->key,
+                                  p->value_kind == 2 ? json_boolean(strcmp(p->value, "true") == 0)
+                                                     : json_string(p->value));
+    }
+    return output_json(stdout, object, 0);
+}

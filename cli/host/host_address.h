@@ -1,0 +1,29 @@
+/* The address by which other machines reach a daemon on this host. Nothing here sends a packet,
+ * except to resolve a name.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_HOST_HOST_ADDRESS_H
+#define CLI_HOST_HOST_ADDRESS_H
+
+#include "common/config/config.h"
+
+struct host_address {
+    char host[CONFIG_ADDRESS_BYTES_MAX + 1];    /* IPv6 in brackets */
+    char text[CONFIG_ADDRESS_BYTES_MAX + 16];   /* HOST:PORT */
+    char listen[CONFIG_ADDRESS_BYTES_MAX + 16]; /* all interfaces, unless the host is loopback */
+};
+
+/* Takes HOST or HOST:PORT. INVALID. */
+NODISCARD struct status host_address_parse(const char *text, uint16_t port,
+                                           struct host_address *out, struct errmsg *msg);
+/* This host's address on the route to a peer, given as HOST:PORT. UNAVAILABLE. */
+NODISCARD struct status host_address_towards(const char *peer, uint16_t port,
+                                             struct host_address *out, struct errmsg *msg);
+/* The IPv4 address of the default route's interface, or else the only one besides loopback.
+ * INVALID, asking for --address. */
+NODISCARD struct status host_address_default(uint16_t port, struct host_address *out,
+                                             struct errmsg *msg);
+/* False when another program has the port of a listen address. */
+bool host_address_is_free(const char *listen);
+
+#endif

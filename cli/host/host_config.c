@@ -1,0 +1,97 @@
+#include "cli/host/host_config.h"
+
+#include "common/config/config_edit.h"
+#include "common/join/join_config.h"
+
+#include <string.h>
+
+static struct status address_put(struct config_edit *e, const struct host_role *r,
+                                 const struct host_address *a, struct errmsg *msg)
+{
+    if (r->role != ROLE_WEB) {
+        TRY(join_config_text(e, "listen", a->listen, msg));
+        return join_config_text(e, "advertise", a->text, msg);
+    }
+    static const char *const others[] = {"http.certificate", "http.key", "http.shutdown_timeout"};
+    if (strcmp(config_edit_get(e, "http.listen"), a->listen) == 0) {
+        return status_ok();
+    }
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        if (config_edit_get(e, others[i])[0] != '\0') {
+            return status_fail(msg, STATUS_INVALID,
+                               "--address: web.yaml sets %s; set http.listen there instead",
+                               others[i]);
+        }
+    }
+    char http[sizeof a->listen + 16];
+    (void)snprintf(http, sizeof http, "{listen: \"%s\"}", a->listen);
+    return config_edit_put(e, "http", http, msg);
+}
+
+static bool has_key(const struct text_pair *labels, size_t count, const char *key,
+                    const char *value)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(labels[i].key, key) == 0) {
+            return value == NULL || strcmp(labels[i].value, value) == 0;
+        }
+    }
+    return false;
+}
+
+static struct status labels_format(const struct agent_config *c, const struct host_wish *wish,
+                                   struct buffer *text, struct errmsg *msg)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < c->labels_count + wish->labels_count; i++) {
+        bool old = i < c->labels_count;
+        const struct text_pair *l = old ? &c->labels[i] : &wish->labels[i - c->labels_count];
+        if (!old || !has_key(wish->labels, wish->labels_count, l->key, NULL)) {
+            TRY(buffer_printf(text, "%s%s: \"%s\"", count++ == 0 ? "{" : ", ", l->key, l->value));
+        }
+    }
+    return count <= CONFIG_LABELS_MAX
+               ? buffer_append(text, "}", 2) /* with the NUL */
+               : status_fail(msg, STATUS_INVALID, "--label: a node has at most %d labels",
+                             CONFIG_LABELS_MAX);
+}
+
+static struct status labels_put(struct config_edit *e, const char *path,
+                                const struct host_wish *wish, struct errmsg *msg)
+{
+    struct agent_config *c;
+    struct buffer text = {0};
+    bool all = true;
+    TRY(agent_config_load(path, &c, msg));
+    for (size_t i = 0; i < wish->labels_count; i++) {
+        all =
+            all && has_key(c->labels, c->labels_count, wish->labels[i].key, wish->labels[i].value);
+    }
+    struct status s = all ? status_ok() : labels_format(c, wish, &text, msg);
+    if (!all && status_is_ok(s)) {
+        s = config_edit_put(e, "labels", (const char *)text.data, msg);
+    }
+    buffer_close(&text);
+    agent_config_close(c);
+    return s;
+}
+
+struct status host_config_apply(const struct host *h, const struct host_role *r,
+                                const struct host_address *address, const struct host_wish *wish,
+                                bool *changed, struct errmsg *msg)
+{
+    const struct host_path path = host_config(h, r);
+    struct config_edit *e;
+    TRY(config_edit_open(&e, path.text, msg));
+    struct status s = address == NULL ? status_ok() : address_put(e, r, address, msg);
+    if (status_is_ok(s) && wish->labels_count > 0) {
+        s = labels_put(e, path.text, wish, msg);
+    }
+    if (status_is_ok(s) && config_edit_changed(e)) {
+        *changed = true;
+        s = host_unit(h, "stop", r->program, msg);
+        s = status_is_ok(s) ? config_edit_write(e, msg) : s;
+    }
+    config_edit_close(e);
+    return s;
+}

@@ -1,0 +1,17 @@
+/* What `skep host join` adds to the configuration that a daemon's own join has written.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_HOST_HOST_CONFIG_H
+#define CLI_HOST_HOST_CONFIG_H
+
+#include "cli/host/host_address.h"
+#include "cli/host/host_join.h"
+
+/* Sets the address (NULL: unchanged) and adds the wish's labels. If that changes the file, the unit
+ * is stopped first: an interrupted run then leaves no daemon running with the old file. */
+NODISCARD struct status host_config_apply(const struct host *h, const struct host_role *r,
+                                          const struct host_address *address,
+                                          const struct host_wish *wish, bool *changed,
+                                          struct errmsg *msg);
+
+#endif

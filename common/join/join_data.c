@@ -1,0 +1,91 @@
+#include "common/join/join_data.h"
+
+#include "common/cleanup.h"
+#include "common/folders.h"
+#include "common/mem.h"
+
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <time.h>
+#include <unistd.h>
+
+struct data_path {
+    char text[PATH_MAX + 32];
+};
+
+static struct data_path path_in(const char *data, const char *file)
+{
+    struct data_path p;
+    (void)snprintf(p.text, sizeof p.text, "%s/%s", data, file);
+    return p;
+}
+
+struct status join_data_finish(const char *data, const struct pki_token *token, struct errmsg *msg)
+{
+    TRY(folders_make(path_in(data, "pki").text, msg));
+    TRY(pki_write(path_in(data, "pki/token").text, false, token->id, msg));
+    TRY(folders_give_to_owner(data, "pki", msg));
+    return folders_give_to_owner(data, "keys", msg);
+}
+
+bool join_data_has_token(const char *data, const struct pki_token *token)
+{
+    char *id = NULL;
+    bool same = status_is_ok(pki_read(path_in(data, "pki/token").text, false, &id, NULL)) &&
+                strcmp(id, token->id) == 0;
+    mem_free(id);
+    return same;
+}
+
+void join_data_forget_token(const char *data)
+{
+    (void)unlink(path_in(data, "pki/token").text);
+}
+
+bool join_data_repeats(const char *data, const char *config, const struct pki_token *token,
+                       const char *name)
+{
+    const struct data_path cert = path_in(data, "pki/cert.pem"), key = path_in(data, "pki/key.pem");
+    struct pki_pair pair = {.cert_path = cert.text, .key_path = key.text};
+    struct identity who;
+    bool repeats = join_data_has_token(data, token) && access(config, F_OK) == 0 &&
+                   status_is_ok(pki_pair_read(&pair, token->ca_pem, (int64_t)time(NULL), NULL)) &&
+                   status_is_ok(pki_identity_of(pair.cert_pem, &who, NULL)) &&
+                   (name == NULL || strcmp(who.name.text, name) == 0);
+    pki_pair_close(&pair);
+    if (repeats) {
+        (void)printf("joined already: %s %s of %s; configuration in %s\n", role_name(who.role),
+                     who.name.text, who.cluster.text, config);
+    }
+    return repeats;
+}
+
+bool join_same_ca(const char *a_pem, const char *b_pem)
+{
+    return a_pem[0] != '\0' && b_pem[0] != '\0' &&
+           (strstr(a_pem, b_pem) != NULL || strstr(b_pem, a_pem) != NULL);
+}
+
+struct status join_data_check_agent(const char *data, const char *config_ca,
+                                    const struct pki_token *token, bool *running,
+                                    struct errmsg *msg)
+{
+    AUTO_CLOSE int lock = open(path_in(data, "agent.lock").text, O_RDONLY | O_CLOEXEC);
+    *running = lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) != 0;
+    if (!*running) {
+        return status_ok();
+    }
+    char *ca = NULL;
+    const struct data_path joined = path_in(data, "pki/ca.pem");
+    const char *path = access(joined.text, F_OK) == 0 ? joined.text : config_ca;
+    bool same = status_is_ok(pki_read(path, false, &ca, NULL)) && join_same_ca(ca, token->ca_pem);
+    mem_free(ca);
+    return same ? status_ok()
+                : status_fail(msg, STATUS_CONFLICT,
+                              "%s belongs to a running agent that does not trust this token's CA: "
+                              "stop that agent first, or choose another --data",
+                              data);
+}
