@@ -318,7 +318,7 @@ static const struct verb_row verbs[] = {
          OPT("yes", NULL, "Make this scheduler the only member"))},
 {"node", "list", "", LISTS, "List nodes", "--sort -instances",
  LIST("nodes", "no nodes", "name", "state", "?reason", "instances", "cpu=cpu_reserved_millis",
-      "memory=memory_reserved_bytes", "?gpus=gpu_count", "?gpu_model", "?build"),
+      "memory=memory_reserved_bytes", "?gpus=gpu_count", "?gpu_model", "?pool", "?build"),
  .request.listing.tell = cells_of_nodes},
 {"node", "show", "NAME", SHOWS, "Show a node with its labels and GPUs", "n1",
  .run = verb_node_show},

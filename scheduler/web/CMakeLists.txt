@@ -24,6 +24,7 @@ skep_program(skep-web
     serve_logs.c
     serve_outcomes.c
     serve_own.c
+    serve_pools.c
     serve_questions.c
     serve_work.c
     shapes.c

@@ -37,6 +37,8 @@ const struct param_row param_rows[PARAMS_COUNT] = {
     [PARAM_REASON] = {"reason", PARAM_IS_TEXT, 0, TEXT_BYTES_MAX, "A human-readable reason.", NULL},
     [PARAM_LAZY] = {"lazy", PARAM_IS_BOOL, 0, 1, "Keep the output until its space is needed.",
                     NULL},
+    [PARAM_FORCE] = {"force", PARAM_IS_BOOL, 0, 1,
+                     "Delete the pool now, and leave its machines running as plain nodes.", NULL},
     [PARAM_FOLLOW] = {"follow", PARAM_IS_BOOL, 0, 1, "Keep streaming new lines.", NULL},
     [PARAM_TAIL_BYTES] = {"tail_bytes", PARAM_IS_NUMBER, 0, EXACT_MAX,
                           "Bytes to read from the end of each log; 0 reads all. Default: 65536.",

@@ -26,6 +26,7 @@ enum param {
     PARAM_REVISION,
     PARAM_REASON,
     PARAM_LAZY,
+    PARAM_FORCE,
     PARAM_FOLLOW,
     PARAM_TAIL_BYTES,
     PARAM_TAIL_LINES,
@@ -46,6 +47,7 @@ enum param {
     PARAM_IF_NONE_MATCH,
     PARAMS_COUNT
 };
+_Static_assert(PARAMS_COUNT <= 32, "a set of parameters is an unsigned");
 #define PARAM_BIT(name) (1U << PARAM_##name)
 #define PARAMS_OF_SPAWN                                                                            \
     (PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(PRIORITY) | PARAM_BIT(DELAY_MS) | PARAM_BIT(AT_MS) |        \

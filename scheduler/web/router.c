@@ -102,6 +102,9 @@ static struct status names_take(struct exchange *x, const struct place *p, struc
     if (begins(p->variable, "{node}")) {
         return name_parse("node", (const char *)p->value.data, p->value.size, &x->name, msg);
     }
+    if (begins(p->variable, "{pool}")) {
+        return name_parse("pool", (const char *)p->value.data, p->value.size, &x->name, msg);
+    }
     (void)snprintf(x->name.text, sizeof x->name.text, "%.*s", (int)p->value.size,
                    (const char *)p->value.data);
     return id_parse(x->name.text,

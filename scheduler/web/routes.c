@@ -5,6 +5,7 @@
 
 #define FUNCTION ROUTE_FUNCTIONS "/{function}"
 #define INVOCATION ROUTE_ROOT "/invocations/{invocation}"
+#define POOL ROUTE_ROOT "/pools/{pool}"
 #define PAGED (PARAM_BIT(LIMIT) | PARAM_BIT(AFTER))
 #define OF_LOGS                                                                                    \
     (PARAM_BIT(FOLLOW) | PARAM_BIT(TAIL_BYTES) | PARAM_BIT(TAIL_LINES) | PARAM_BIT(SINCE_MS))
@@ -86,6 +87,20 @@ const struct route routes[] = {
           serve_labels, .what = "node.label", BODY(LABELS), ONE(CHANGE)),
     ROUTE("GET", ROUTE_ROOT "/gpus", "listGpus", "List GPUs",
           serve_list, .what = "gpus", .params = PARAM_BIT(NODE), LIST(GPU)),
+    ROUTE("GET", ROUTE_ROOT "/pools", "listPools", "List node pools",
+          serve_sorted, .what = "pools", .params = PAGED, LIST(POOL)),
+    ROUTE("GET", POOL, "getPool", "Show a node pool",
+          serve_one, .what = "pool", ONE(POOL_WHOLE)),
+    ROUTE("POST", POOL, "setPool", "Create a node pool, or change the given settings",
+          serve_pool_set, .what = "pool.set", BODY(POOL_SETTINGS), ONE(CHANGE)),
+    ROUTE("DELETE", POOL, "deletePool", "Drain and remove a pool's machines, then delete it",
+          serve_action, .what = "pool.delete", .params = PARAM_BIT(FORCE), ONE(CHANGE)),
+    ROUTE("POST", POOL "/pause", "pausePool", "Stop adding and removing a pool's machines",
+          serve_action, .what = "pool.pause", ONE(CHANGE)),
+    ROUTE("POST", POOL "/resume", "resumePool", "Resume a paused pool, and end its backoff",
+          serve_action, .what = "pool.resume", ONE(CHANGE)),
+    ROUTE("GET", POOL "/machines", "listMachines", "List a pool's machines",
+          serve_sorted, .what = "machines", .params = PAGED, LIST(MACHINE)),
     ROUTE("GET", ROUTE_ROOT "/isolation", "listIsolation", "List nodes' last isolation checks",
           serve_sorted, .what = "isolation", .params = PAGED, LIST(ISOLATION)),
     ROUTE("GET", ROUTE_ROOT "/cluster", "listSchedulers", "List the schedulers",

@@ -14,9 +14,14 @@ void serve_list(struct exchange *x);
 void serve_sorted(struct exchange *x);
 void serve_invocations(struct exchange *x);
 void serve_action(struct exchange *x);
+/* Sends the route's action with these arguments, which are borrowed for the call. */
+void serve_action_with(struct exchange *x, struct pair *args, size_t count);
 void serve_scale(struct exchange *x);
 void serve_scale_reset(struct exchange *x);
 void serve_labels(struct exchange *x);
+
+/* serve_pools.c */
+void serve_pool_set(struct exchange *x);
 
 /* serve_work.c */
 void serve_call(struct exchange *x);

@@ -312,6 +312,7 @@ static void action_send(struct exchange *x, const char *index)
         {.key = "revision", .value = params_text(&x->params, PARAM_REVISION)},
         {.key = "reason", .value = params_text(&x->params, PARAM_REASON)},
         {.key = "lazy", .value = x->params.numbers[PARAM_LAZY] != 0 ? "yes" : ""},
+        {.key = "force", .value = x->params.numbers[PARAM_FORCE] != 0 ? "yes" : ""},
         {.key = "if_index", .value = index}};
     struct pair args[sizeof all / sizeof all[0]];
     struct message m = {.type = MESSAGE_ADMIN,
@@ -373,7 +374,7 @@ void serve_action(struct exchange *x)
     exchange_ask(x, &m, on_conditions);
 }
 
-static void args_send(struct exchange *x, struct pair *args, size_t count)
+void serve_action_with(struct exchange *x, struct pair *args, size_t count)
 {
     const struct message m = {
         .type = MESSAGE_ADMIN,
@@ -398,12 +399,12 @@ void serve_scale(struct exchange *x)
             count++;
         }
     }
-    args_send(x, args, count);
+    serve_action_with(x, args, count);
 }
 
 void serve_scale_reset(struct exchange *x)
 {
-    args_send(x, &(struct pair){.key = "reset", .value = "true"}, 1);
+    serve_action_with(x, &(struct pair){.key = "reset", .value = "true"}, 1);
 }
 
 static struct status labels_read(struct exchange *x, struct pair **out, size_t *count,
@@ -441,7 +442,7 @@ void serve_labels(struct exchange *x)
     size_t count = 0;
     const struct status s = labels_read(x, &labels, &count, &msg);
     if (status_is_ok(s)) {
-        args_send(x, labels, count);
+        serve_action_with(x, labels, count);
     } else {
         exchange_fail(x, s, msg.text);
     }

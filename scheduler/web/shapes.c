@@ -63,7 +63,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         .lists = {{"errors", SHAPE_OUTCOME_ERROR}}},
 
     [SHAPE_NODE] = {.name = "Node", .states = "joining ready cordoned draining suspect lost",
-        TEXTS = "name state reason gpu_model build?",
+        TEXTS = "name state reason gpu_model build? pool?",
         NUMBERS = "instances cpu_millis cpu_reserved_millis cpu_used_millis memory_bytes "
                   "memory_reserved_bytes memory_used_bytes instances_left instances_forced "
                   "gpu_count",
@@ -80,6 +80,22 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "processes? ecc_uncorrected? rows_remapped? pages_retired? xid_count? xid? "
                   "xid_time_ms? holders held_millis",
         BOOLS = "mig simulated"},
+    [SHAPE_POOL] = {.name = "Pool", .states = "ok no_runner backoff paused deleting",
+        TEXTS = "name kind state gpu_model size_from problem",
+        NUMBERS = "min max wanted machines ready booting leaving lost outdated cpu_millis "
+                  "memory_bytes gpus"},
+    [SHAPE_POOL_WHOLE] = {.name = "PoolWhole", .base = SHAPE_POOL,
+        TEXTS = "spare labels options",
+        NUMBERS = "boot_ms boot_max_ms idle_ms max_age_ms gpu_memory_bytes",
+        BOOLS = "gvisor images egress"},
+    [SHAPE_POOL_SETTINGS] = {.name = "PoolSettings",
+        TEXTS = "kind? spare? gpu_model?",
+        NUMBERS = "min? max? idle_ms? boot_max_ms? max_age_ms? cpu_millis? memory_bytes? gpus? "
+                  "gpu_memory_bytes?",
+        BOOLS = "gvisor? images? egress?", .fields[SHAPE_IS_TEXTS] = "labels? options?"},
+    [SHAPE_MACHINE] = {.name = "Machine",
+        .states = "wanted booting ready cordoned lost leaving removing stray",
+        TEXTS = "name pool state id reason", NUMBERS = "age_ms instances", BOOLS = "outdated"},
     [SHAPE_ISOLATION] = {.name = "Isolation",
         TEXTS = "node isolation checks failed why node_state",
         NUMBERS = "held breached not_applicable not_run time_ms round interval_ms"},

@@ -7,6 +7,7 @@
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/node_labels.h"
+#include "scheduler/state/pools.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -71,6 +72,10 @@ static void node_row(const struct core *c, struct table *t, const struct catalog
     put_number(t, "instances_left", draining ? n->instances_count : 0);
     put_number(t, "instances_forced", draining ? n->drain.forced : 0);
     put(t, "build", VALUE_TEXT, n == NULL ? "" : n->build);
+    const struct catalog_pool *pool = catalog_pool_of(&c->catalog, k->name);
+    if (pool != NULL) {
+        put(t, "pool", VALUE_TEXT, pool->name);
+    }
 }
 
 struct status ask_nodes(const struct core *c, const struct query *q, struct table *t,

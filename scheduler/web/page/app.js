@@ -14,6 +14,7 @@ import { invocationList, oneInvocation } from "./page_invocations.js";
 import { namespaceList } from "./page_namespaces.js";
 import { nodeList, oneNode } from "./page_nodes.js";
 import { overview } from "./page_overview.js";
+import { onePool, poolList } from "./page_pools.js";
 import { command, heading, quiet } from "./parts.js";
 import * as route from "./route.js";
 import * as usage from "./usage.js";
@@ -27,6 +28,7 @@ const PAGES = [
   { page: "invocations", title: "Invocations", all: invocationList, one: oneInvocation, icon: "M3 5h14M3 10h14M3 15h8" },
   { page: "namespaces", title: "Namespaces", all: namespaceList, icon: "M10 2.5a7.5 7.5 0 1 0 .01 0zM10 2.5V10h7.5M10 10l-5.3 5.3" },
   { page: "nodes", title: "Nodes", all: nodeList, one: oneNode, icon: "M3 3h14v5H3zM3 12h14v5H3zM6 5.5h0M6 14.5h0" },
+  { page: "pools", title: "Pools", all: poolList, one: onePool, icon: "M3 3h5v5H3zM12 3h5v5h-5zM3 12h5v5H3zM14.5 12v5M12 14.5h5" },
   { page: "events", title: "Events", all: eventList, icon: "M10 2.5a7.5 7.5 0 1 0 .01 0zM10 6v4l3 2" },
   { page: "cluster", title: "Cluster", all: cluster, icon: "M8 2h4v4H8zM2 13h4v4H2zM14 13h4v4h-4zM8 8l-3 3M12 8l3 3M8.5 15h3" },
 ];
@@ -77,7 +79,7 @@ function sidebar(shown, needs) {
   const link = ({ page, title, icon: d }) => h("a", { key: page, href: route.to(page), "aria-current": page === shown && "page" },
     icon(d), h("span", title),
     page === "" && needs?.length > 0 && h("b.count", format.count(needs.length), h("span.unseen", needs.length === 1 ? " alert" : " alerts")));
-  const pages = PAGES.filter(({ page }) => page !== "nodes" || !live.topic("nodes").denied);
+  const pages = PAGES.filter(({ page }) => !["nodes", "pools"].includes(page) || !live.topic("nodes").denied);
   return h("div.side", h("a.logo", { href: route.to("") }, logo()), h("nav", { "aria-label": "Pages" }, pages.map(link)));
 }
 

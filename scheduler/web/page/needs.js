@@ -4,7 +4,7 @@
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
-import { command, functionLink, linker, nodeLink } from "./parts.js";
+import { command, functionLink, linker, nodeLink, poolLink } from "./parts.js";
 import * as route from "./route.js";
 import { isFailing, recent } from "./usage.js";
 
@@ -28,6 +28,9 @@ const KINDS = new Map(Object.entries({
   audit_fills_disk: ["bad", "cluster", "The audit log is filling the disk"],
   clock_apart: ["bad", "cluster", "The clocks disagree"],
   node_lost: ["bad", "node", "is lost"],
+  pool_no_runner: ["bad", "pool", "has no runner"],
+  pool_provider_fails: ["bad", "pool", "gets errors from its provider"],
+  pool_join_fails: ["bad", "pool", "has machines that do not join"],
   namespace_full: ["warn", "other", "the namespace has reached a limit"],
   start_fails: ["bad", "function", "does not start"],
   crash_loop: ["bad", "function", "keeps crashing"],
@@ -40,6 +43,8 @@ const KINDS = new Map(Object.entries({
   dead_letters: ["warn", "function", "has dead letters"],
   work_held: ["warn", "cluster", "Durable work is held"],
   drain_waits: ["warn", "node", "is not drained yet"],
+  pool_at_max: ["warn", "pool", "is at its maximum"],
+  pool_paused: ["warn", "pool", "is paused"],
   upgrade_open: ["info", "cluster", "An upgrade is not finalized"],
 }));
 const TONES = ["bad", "warn", "info"];
@@ -115,6 +120,7 @@ function titleOf(need) {
   const object = {
     function: () => functionLink(need.object),
     node: () => nodeLink(need.object),
+    pool: () => ["Pool ", poolLink(need.object.replace(/^pool\//, ""))],
     scheduler: () => h("a.inline", { href: route.to("cluster") }, need.object),
     other: () => `${need.object}:`,
   }[need.about];

@@ -57,7 +57,7 @@ export function nodeList({ filters }) {
     h("ul.nodes", nodes.map((n) => h("li.card", { key: n.name },
       h("div.card-head", h("h2", h("a.name", { href: route.to("nodes", n.name) }, n.name)), state(n)),
       room(n, gpus.filter((g) => g.node === n.name)),
-      h("small", [format.plural(n.instances, "instance"), n.gpu_model, isolationText(checked.get(n.name))].filter(Boolean).join(" · ")),
+      h("small", [format.plural(n.instances, "instance"), n.pool && `pool ${n.pool}`, n.gpu_model, isolationText(checked.get(n.name))].filter(Boolean).join(" · ")),
       n.reason && h("small.warn.toned", n.reason)))),
     pager,
   ];
@@ -97,6 +97,7 @@ export function oneNode({ name, needs }) {
         parts.card("Machine", null, parts.facts([
           ["In use", `${format.number(n.cpu_used_millis / 1000)} CPUs, ${format.bytes(n.memory_used_bytes)}`],
           ["Free disk", n.disk_free_bytes > 0 && format.bytes(n.disk_free_bytes)],
+          ["Pool", n.pool && parts.poolLink(n.pool)],
           ["Build", n.build],
           ["Labels", n.labels],
           ["Isolation layers", n.walls],

@@ -8,6 +8,7 @@ import * as route from "./route.js";
 export const ROWS = 200; // of a list, at once
 
 export const functionLink = (name) => h("a.name", { href: route.to("functions", name) }, name);
+export const poolLink = (name) => h("a.inline", { href: route.to("pools", name) }, name);
 export const badge = (tone, text) => h("span.state", { class: tone }, h("i.dot"), text);
 export const quiet = (...text) => h("p.quiet", text);
 

@@ -38,6 +38,7 @@ class Dashboard(ClusterCase):
             cluster.deploy_python(name, CODE, retries="{max: 0}", scaling="{idle: 1h}", resources="{cpu: 100m}")
             cluster.skep("spawn", name, "--data", json.dumps(MARKUP), "--key", MARKUP, "--wait", check=False)
         cluster.skep("node", "cordon", "n2", "--reason", MARKUP)
+        cluster.skep("pool", "set", "cpu", "--min", "2", "--max", "5", "--cpu", "4", "--memory", "8Gi", "--option", f"type={MARKUP}")
         cls.browser = Browser(os.path.join(cluster.folder, "browser"))
 
     @classmethod
@@ -80,6 +81,8 @@ class Dashboard(ClusterCase):
             "#/namespaces": ["weight 3"],
             "#/nodes": [MARKUP],
             "#/nodes/n2": [MARKUP, "skep node uncordon n2"],
+            "#/pools": ["2 to 5 machines"],
+            "#/pools/cpu": [f"type={MARKUP}"],
             "#/events": [MARKUP],
             "#/cluster": ["leader", "no scheduled backups"],
         }
@@ -150,6 +153,16 @@ class Dashboard(ClusterCase):
         self.addCleanup(self.cluster.skep, "setting", "set", "namespace.team.gpus", "")
         b.shows("[aria-label=team]", "GPUs", "0 / 7")
 
+    def test_a_pool_shows_what_it_wants_and_why_it_does_not_get_it(self) -> None:
+        b = self.browser
+        self.cluster.skep("pool", "pause", "cpu")
+        b.shows(".needs", "Pool cpu is paused", "skep pool resume cpu")
+        b.click(".need a", "cpu")
+        b.shows("main", "paused", "2 to 5 machines", "4 CPUs, 8 GiB", "The pool has no machines")
+        self.cluster.skep("pool", "resume", "cpu")
+        b.click(".side a", "Pools")
+        b.shows("[aria-label=cpu]", "no runner", "0 / 2 wanted")
+
     def test_paused_or_hidden_it_has_no_stream_and_catches_up_afterwards(self) -> None:
         b = self.browser
         b.click(".side a", "Nodes")
@@ -170,7 +183,7 @@ class Dashboard(ClusterCase):
         b = self.browser
         b.screen(360, 740)
         quoted = urllib.parse.quote(MARKUP)
-        typed = {f"#/{page}/{quoted}": ["‹"] for page in ("functions", "nodes", "invocations")}
+        typed = {f"#/{page}/{quoted}": ["‹"] for page in ("functions", "nodes", "pools", "invocations")}
         typed |= {f"#/events?q={quoted}&subject={quoted}": ["Events"], f"#/invocations?function={quoted}": ["Invocations"], f"#/{quoted}": ["No such page"]}
         pages = self.pages()
         for address, texts in (pages | typed).items():

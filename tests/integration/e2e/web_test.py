@@ -181,10 +181,39 @@ class WebTest(WebCase):
         self.assertLessEqual({"s1", "n1", "w1"}, set(re.findall(r'daemon="(\w+)"', metrics)))
         self.assertEqual(api.ask("GET", "/healthz", token="").json, {"code": "OK"})
         api.ok("GET", "/openapi.json", token="")
+        self.a_pool_is_set_shown_and_deleted()
         # ServiceTest has backups.
         self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backups")
         self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backup-schedule")
         self.assertEqual({operation["operationId"] for _, _, operation in api.operations()} - api.served, {"listBackups", "getBackupSchedule"})
+
+    def a_pool_is_set_shown_and_deleted(self):
+        api = self.api
+        settings = {"min": 1, "max": 3, "spare": "90%", "idle_ms": 600000, "boot_max_ms": 240000, "max_age_ms": 86400000, "cpu_millis": 1500,
+                    "memory_bytes": 1 << 30, "gpus": 2, "gpu_model": "A10", "gpu_memory_bytes": 1 << 34, "gvisor": True, "images": False, "egress": True}
+        lists = {"labels": ["zone=a", "disk=ssd"], "options": ["type=large"]}
+        self.assertEqual({*settings, *lists, "kind"}, set(api.document["components"]["schemas"]["PoolSettings"]["properties"]))
+        api.ok("POST", "/pools/cpu", settings | lists)
+        api.ok("POST", "/pools/cpu", {"labels": ["disk="]})
+        pool, expected = api.ok("GET", "/pools/cpu"), settings | {"kind": "managed", "labels": "zone=a", "options": "type=large"}
+        self.assertEqual({key: pool[key] for key in expected}, expected)
+        self.assertEqual(api.ok("GET", "/pools/cpu/machines")["items"], [])  # It has no runner.
+        api.ok("POST", "/pools/cpu/pause")
+        self.assertEqual([(row["name"], row["state"]) for row in api.ok("GET", "/pools")["items"]], [("cpu", "paused")])
+        api.ok("POST", "/pools/cpu/resume")
+        api.ok("POST", "/pools/cpu", {"kind": "external", "min": 0, "max_age_ms": 0})
+        self.assertEqual([api.ok("GET", "/pools/cpu")[key] for key in ("kind", "state")], ["external", "ok"])
+        api.ok("DELETE", "/pools/cpu?force=true")
+        self.refused(404, "NOT_FOUND", "cpu", "GET", "/pools/cpu")
+
+    def test_wrong_pool_settings_are_refused_by_name(self):
+        for body, says in (({"mni": 1}, '"mni"; allowed.* min'), (b'{"min": 1, "min": 2}', "once each"), ({"max": -1}, "max: a whole number"),
+                           ({"max": 1, "kind": "external"}, "has no max"), ({"kind": "managed"}, "kind: only"), ({"gvisor": 1}, "gvisor: true or"),
+                           ({"labels": "a=b"}, "labels: a list"), ({"options": [1]}, "options: a string"), ({"gpu_model": "a\0b"}, "gpu_model: a string"),
+                           ({"labels": ["a=b"] * 257}, "more than 256"), ({"spare": "x"}, "spare: expected"), ({"min": 2, "max": 1}, "min")):
+            self.refused(400, "INVALID", says, "POST", "/pools/wrong", body)
+        self.refused(403, "DENIED", "node.change", "POST", "/pools/wrong", {}, token=self.token("pools", "viewer", "cluster"))
+        self.refused(404, "NOT_FOUND", "wrong", "GET", "/pools/wrong/machines")
 
     # -- Work --
 
@@ -389,11 +418,11 @@ class WebTest(WebCase):
             self.refused(401, "DENIED", "unknown", "POST", path, body, token=NOBODY)
 
     def test_nothing_but_the_open_paths_answers_without_a_good_token(self):
-        bodies = {"spawns": {"items": [{}]}, "outcomes": {"ids": [NO_ID]}, "releases": {"ids": [NO_ID]}}
+        bodies = {"spawns": {"items": [{}]}, "outcomes": {"ids": [NO_ID]}, "releases": {"ids": [NO_ID]}, "cpu": {}}
         for method, path, operation in self.api.operations():
-            path = path.format(namespace="team", function="hello", node="n1", invocation=NO_ID, instance="i" + NO_ID[1:])
+            path = path.format(namespace="team", function="hello", node="n1", pool="cpu", invocation=NO_ID, instance="i" + NO_ID[1:])
             for token in ("", "skep_x", NOBODY):
-                answer = self.api.ask(method, path, bodies.get(path.rpartition("/")[2]), token)
+                answer = self.api.ask(method, path, bodies.get(path.rpartition("/")[2]) if method == "POST" else None, token)
                 self.assertEqual(answer.status, 200 if operation.get("security") == [] else 401, path)
                 self.assertEqual(answer.status == 401, "WWW-Authenticate" in answer.headers)
 
