@@ -8,6 +8,7 @@
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/outcomes.h"
 #include "scheduler/core/rounds.h"
+#include "scheduler/state/pools.h"
 
 static void check_slots(const struct instance *i)
 {
@@ -101,7 +102,7 @@ static void check_node(const struct core *c, const struct node *n)
     CHECK(stopping == n->stopping);
     const struct catalog_node *known = catalog_node_find(&c->catalog, n->name);
     CHECK(n->admitted == (known != NULL));
-    CHECK(n->mode == (known == NULL ? NODE_MODE_NORMAL : known->mode));
+    CHECK(n->mode == catalog_node_mode(&c->catalog, n->name));
     CHECK_IMPLIES(c->leader && !n->lost, n->lease.next != NULL);
     CHECK(n->drain.on == (n->mode == NODE_MODE_DRAINING) || n->look.next != NULL);
 }

@@ -146,9 +146,7 @@ static void follow_catalog(struct core *c, struct node *n)
     c->nodes_admitted -= n->admitted;
     n->admitted = known != NULL;
     c->nodes_admitted += n->admitted;
-    n->mode = known != NULL                             ? known->mode
-              : machine_bars_work(&c->catalog, n->name) ? NODE_MODE_CORDONED
-                                                        : NODE_MODE_NORMAL;
+    n->mode = catalog_node_mode(&c->catalog, n->name);
     label_updates_follow(c, n);
     node_describe(c, n);
     node_look_at(c, n, 0);

@@ -71,12 +71,9 @@ static void size_learn(struct pool_look *k)
 static void want_update(struct pool_look *k)
 {
     struct pool_watch *w = k->watch;
-    if (!k->pool->spec.managed || k->pool->deleting) {
-        w->want = (struct pool_want){.machines = 0};
-    } else if (k->now.mono_us >= w->want_due_us) {
-        w->want = pool_sizing_want(k->core, k->now, k->pool);
-        w->want_due_us = k->now.mono_us + LOOK_EVERY_US;
-    }
+    w->want = k->pool->spec.managed && !k->pool->deleting
+                  ? pool_sizing_want(k->core, k->now, k->pool)
+                  : (struct pool_want){.machines = 0};
     w->at_max_us = !w->want.at_max ? 0 : w->at_max_us != 0 ? w->at_max_us : k->now.mono_us;
 }
 
@@ -144,6 +141,8 @@ void pool_rounds_applied(struct core *c, struct core_time now, const struct comm
 {
     if (cmd->type == COMMAND_MACHINE_MOVE) {
         machine_moved(c, now, &cmd->command_machine_move);
+    } else if (cmd->type == COMMAND_TOKEN_USE) {
+        node_sync(c, cmd->command_token_use.name);
     } else if (cmd->type == COMMAND_NODE_ADMIT) {
         node_admitted(c, now, cmd->command_node_admit.name);
     } else if (cmd->type == COMMAND_POOL_PUT || cmd->type == COMMAND_RESTORE) {

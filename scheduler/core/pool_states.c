@@ -69,7 +69,7 @@ struct pool_watch *pool_watch_get(struct core *c, struct core_time now,
     }
     if (w->index != p->index) {
         w->index = p->index;
-        w->due_us = w->want_due_us = 0;
+        w->due_us = 0;
         pool_watch_retry(w);
     }
     return w;

@@ -68,7 +68,7 @@ struct pool_watch {
     uint64_t due_us;    /* of the next look */
     uint32_t proposals; /* in flight; no look happens meanwhile */
     struct pool_want want;
-    uint64_t want_due_us, at_max_us; /* the second: since when; 0: not so */
+    uint64_t at_max_us; /* since when want.at_max holds; 0: it does not */
     struct pool_runner runners[POOL_RUNNERS_MAX];
     uint64_t polled_us; /* by any runner; 0: never */
     struct pool_order list;

@@ -54,9 +54,12 @@ bool machine_name_is_of(const char *name, const struct catalog_pool *p)
            strspn(name + size + 1, "0123456789abcdefghijklmnopqrstuvwxyz") == MACHINE_SUFFIX_BYTES;
 }
 
-bool machine_bars_work(const struct catalog *c, const char *name)
+uint32_t catalog_node_mode(const struct catalog *c, const char *name)
 {
-    return catalog_machine_find(c, name) != NULL && catalog_node_find(c, name) == NULL;
+    const struct catalog_node *n = catalog_node_find(c, name);
+    return n != NULL                               ? n->mode
+           : catalog_machine_find(c, name) != NULL ? NODE_MODE_CORDONED
+                                                   : NODE_MODE_NORMAL;
 }
 
 /* ---- Records ---- */

@@ -100,8 +100,9 @@ NODISCARD struct status pool_spec_check(const struct pool_spec *spec, struct err
 const char *machine_state_name(enum machine_state state);
 /* Whether the name has the form that the leader gives to the pool's machines. */
 bool machine_name_is_of(const char *name, const struct catalog_pool *p);
-/* Whether the name has a machine record, but no admitted node. Such a node gets no work. */
-bool machine_bars_work(const struct catalog *c, const char *name);
+/* The node's mode. A machine's node is cordoned until it is admitted: the machine may be removed
+ * meanwhile. */
+uint32_t catalog_node_mode(const struct catalog *c, const char *name);
 
 /* Whether a node of that name can join the pool with a reusable token. name NULL: any node.
  * NOT_FOUND, CONFLICT, LIMIT. */
