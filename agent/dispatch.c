@@ -490,6 +490,8 @@ static bool adopt_found(void *data, const struct instance_found *f)
         .gpus = gpus,
         .gpus_count = f->gpus_count,
         .gpu_share_millis = f->gpu_share_millis,
+        .origin = f->origin,
+        .origin_why = "",
     };
     char text[ID_STRING_BYTES];
     id_format(f->instance, INSTANCE_PREFIX, text);

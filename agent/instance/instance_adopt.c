@@ -141,6 +141,7 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
         .startup_ms = attempt_file_startup_ms(&i->attempts),
         .stop_grace_ms = i->meta.stop_grace_ms,
         .gpu_share_millis = i->meta.gpu_share_millis,
+        .origin = i->meta.restored ? "restored" : "cold",
     };
     for (; f.gpus_count < i->meta.gpus_count; f.gpus_count++) {
         f.gpus[f.gpus_count].text = i->meta.gpus[f.gpus_count];

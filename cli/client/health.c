@@ -212,6 +212,9 @@ static void describe(struct health *h, const struct findings *f)
                        h->answering == 1 ? "is" : "are", lost ? cure : "");
         return;
     }
+    if (wrong[0] == '\0' && is_true(&h->rows.rows[0], "bootstrapping")) {
+        (void)snprintf(wrong, sizeof wrong, "still bootstrapping; ");
+    }
     h->state = wrong[0] == '\0' ? HEALTH_GOOD : HEALTH_DEGRADED;
     if (spare == 0) {
         (void)snprintf(h->why, sizeof h->why, "%s%s leads, none may fail", wrong, f->leader);
@@ -259,6 +262,9 @@ void health_judge(struct health *h, uint64_t followed)
     look(h, followed == 0 ? nearly : followed, &f);
     describe(h, &f);
     for (size_t i = 0; i < h->rows.rows_count; i++) {
+        const struct record *r = &h->rows.rows[i];
+        h->trailing |= is_true(r, "answered") &&
+                       number(r, "applied_index") < (followed == 0 ? h->commit : followed);
         set(&h->rows.rows[i], "health", health_name(h->state), 0);
         set(&h->rows.rows[i], "health_why", h->why, 0);
     }

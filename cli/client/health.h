@@ -22,6 +22,7 @@ struct health {
     unsigned members;     /* all that the answers name */
     unsigned answering;   /* of these */
     uint64_t commit;      /* the leader's last committed entry */
+    bool trailing;        /* a member that answers has not applied `followed`, or else `commit` */
     struct fanout survey; /* rows live in its arena */
     struct records rows;  /* the members, with what each said of itself */
 };

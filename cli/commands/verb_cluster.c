@@ -17,7 +17,7 @@ static void print_version(const struct record *r)
         return;
     }
     (void)printf("\ncluster version %s", version);
-    if (strcmp(version, possible) != 0) {
+    if (strcmp(version, possible) != 0 && strcmp(record_value(r, "bootstrapping"), "true") != 0) {
         (void)printf(", %s is possible: ", possible);
         output_text(stdout, why);
     }
@@ -99,6 +99,8 @@ enum {
     STATUS_LEADER_MS = 3000, /* an election is no outage */
     STATUS_WAIT_MS = 60 * 1000,
     STATUS_AGAIN_MS = 200,
+    STATUS_FOLLOW_MS = 50,
+    STATUS_SILENT_MS = 2000,
 };
 
 /* Is that enough to answer with? */
@@ -107,22 +109,48 @@ static bool is_settled(const struct health *h, bool wait)
     return wait ? h->state == HEALTH_GOOD : h->state != HEALTH_NO_LEADER;
 }
 
+static uint64_t now_ms(void)
+{
+    return uv_hrtime() / 1000000;
+}
+
+/* A follower learns of a commit with the next heartbeat. Only one that still lacks the leader's
+ * entries when the time is up is reported as catching up. */
+static void await_followers(struct client *c, uint64_t until_ms, struct health *h)
+{
+    const uint64_t commit = h->commit;
+    while (h->trailing && now_ms() < until_ms) {
+        health_close(h);
+        client_pause(c, STATUS_FOLLOW_MS);
+        health_ask(h, c, HEALTH_ASK_MS, commit);
+    }
+}
+
 /* Looks again until the cluster is as it is waited for, or the time is up. Who follows has
  * everything that had been committed at the look before. */
 static void look(const struct cli *cli, struct client *c, uint64_t timeout_ms, struct health *h)
 {
     bool wait = cli->options.wait != 0;
-    uint64_t until_ms = uv_hrtime() / 1000000 + timeout_ms;
+    uint64_t tell_ms = now_ms() + STATUS_SILENT_MS, until_ms = now_ms() + timeout_ms;
+    char told[sizeof h->why] = "";
     health_ask(h, c, HEALTH_ASK_MS, 0);
     uint64_t commit = h->commit;
     bool sure = !wait;
-    while (!(is_settled(h, wait) && sure) && h->state != HEALTH_DENIED &&
-           uv_hrtime() / 1000000 < until_ms) {
+    while (!(is_settled(h, wait) && sure) && h->state != HEALTH_DENIED && now_ms() < until_ms) {
+        if (wait && h->state != HEALTH_GOOD && now_ms() >= tell_ms && strcmp(told, h->why) != 0) {
+            memcpy(told, h->why, sizeof told);
+            (void)fputs("skep: waiting for a healthy cluster: ", stderr);
+            output_text(stderr, told);
+            (void)fputc('\n', stderr);
+        }
         health_close(h);
         client_pause(c, STATUS_AGAIN_MS);
         health_ask(h, c, HEALTH_ASK_MS, wait ? commit : 0);
         commit = h->commit;
         sure = true;
+    }
+    if (!wait && h->state == HEALTH_GOOD) {
+        await_followers(c, until_ms, h);
     }
 }
 

@@ -187,11 +187,10 @@ bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *d
                 const struct message *m, uint32_t timeout_ms, struct arena *a,
                 struct message *answer, int *code)
 {
+    static const char incomplete[] = "not all chunks of the ";
     for (int moves = 0;; moves++) {
-        char uploaded_to[CONFIG_ADDRESS_BYTES_MAX + 1];
         struct errmsg msg = {.text = ""};
         const char *text = msg.text, *leader;
-        (void)snprintf(uploaded_to, sizeof uploaded_to, "%s", client_server(c));
         if (!upload(data, code)) {
             return false;
         }
@@ -202,7 +201,10 @@ bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *d
         if (status_is_ok(s)) {
             return true;
         }
-        bool moved = s.code == STATUS_CONFLICT && strcmp(uploaded_to, client_server(c)) != 0;
+        /* The address proves nothing: the connection may have gone to another scheduler and
+         * back. */
+        bool moved =
+            s.code == STATUS_CONFLICT && strncmp(text, incomplete, strlen(incomplete)) == 0;
         if (!moved || moves == MOVES_MAX) {
             *code = cli_fail(s, text);
             return false;

@@ -118,6 +118,7 @@ static void look(struct core *c, struct core_time now, struct instance *i)
     drain_instance(c, now, i);
     label_updates_instance(c, now, i);
     secret_updates_look(c, now, i);
+    bool overdue = i->state == INSTANCE_STARTING && now.mono_us >= start_due_us(i);
     if (i->state == INSTANCE_STOPPING && now.mono_us >= stop_due_us(i)) {
         i->stop_sent_us = now.mono_us;
         instance_send_stop(c, i->node->peer, i->id, true, "again");
@@ -125,7 +126,9 @@ static void look(struct core *c, struct core_time now, struct instance *i)
         instance_retire(c, now, i, "the node is draining");
     } else if (i->state == INSTANCE_STARTING && i->misplaced_us != 0) {
         instance_retire(c, now, i, LABEL_MISSING);
-    } else if (i->state == INSTANCE_STARTING && now.mono_us >= start_due_us(i)) {
+    } else if (overdue && !instance_is_current(i)) {
+        instance_kill(c, now, i, "its revision was replaced while it started");
+    } else if (overdue) {
         instance_send_stop(c, i->node->peer, i->id, true, "did not become ready in time");
         i->unheard = true;
         instance_gone(c, now, i, STATUS_TIMEOUT, "it did not become ready in time");

@@ -2,6 +2,7 @@
 
 #include "common/units.h"
 #include "proto/need.h"
+#include "scheduler/core/access_notes.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/core_internal.h"
 
@@ -243,6 +244,7 @@ void core_upgrade(const struct core *c, struct core_time now, struct core_upgrad
     const struct upgrade *u = &c->upgrade;
     *out = (struct core_upgrade){.version = catalog_cluster_version(&c->catalog),
                                  .possible = upgrade_possible(c)};
+    out->bootstrapping = access_founding(c) || (u->founding && out->possible > out->version);
     struct line t = {.out = out->why, .size = sizeof out->why};
     if (out->possible == out->version) {
         return;

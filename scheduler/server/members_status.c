@@ -3,6 +3,7 @@
 #include "common/log.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/server/origins.h"
+#include "scheduler/server/seals.h"
 #include "scheduler/server/server_internal.h"
 #include "scheduler/state/settings.h"
 
@@ -21,7 +22,7 @@ static void protocol_text(const struct version_range *r, char out[VERSION_TEXT_B
     }
 }
 
-enum { ROW_FIELDS = 21, WEB_BUILDS_BYTES = 2048 };
+enum { ROW_FIELDS = 22, WEB_BUILDS_BYTES = 2048 };
 
 /* What all rows have in common, as text. */
 struct shared {
@@ -106,6 +107,7 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"cluster_version", all->version, 1},
         {"cluster_version_possible", all->possible, 1},
         {"cluster_version_why", all->upgrade.why, 0},
+        {"bootstrapping", truth(all->upgrade.bootstrapping || seals_wait(s, COMMAND_SETTING)), 2},
         {"access_mode", access_mode_name(core_access_mode(s->core)), 0},
         {"encrypted", truth(s->seals != NULL), 2},
         {"work_hold", all->hold, 0},

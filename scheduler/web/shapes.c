@@ -101,10 +101,9 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         NUMBERS = "held breached not_applicable not_run time_ms round interval_ms"},
     [SHAPE_SCHEDULER] = {.name = "Scheduler",
         TEXTS = "name address role skep build? web_builds? protocol cluster_version_why "
-                "work_hold access_mode? "
-            "cluster_id? log?",
+                "work_hold access_mode? cluster_id? log?",
         NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible",
-        BOOLS = "leader connected answered encrypted?"},
+        BOOLS = "leader connected answered encrypted? bootstrapping?"},
     [SHAPE_BACKUP] = {.name = "Backup",
         TEXTS = "name time payloads", NUMBERS = "time_ms index bytes"},
     [SHAPE_BACKUP_SCHEDULE] = {.name = "BackupSchedule",

@@ -64,6 +64,7 @@ class Agents(ClusterCase):
         second = cluster.call_json("outlive")
         self.assertEqual((second["instance"], second["output"]), (instance, "2"))
         self.assertEqual(cluster.cell_pid(node, instance), pid)
+        self.assertEqual([row["origin"] for row in cluster.ps("outlive")], ["cold"])
 
     def test_a_cold_call_says_what_it_waited_for(self):
         cluster = self.cluster

@@ -81,9 +81,11 @@ class Failover(ClusterCase):
         status = cluster.skep("cluster", "status", "--timeout", "1s", check=False)
         self.assertEqual(status.returncode, FAILED)
         self.assertIn(b"no leader: 1 of 3 schedulers is reachable", status.stdout)
+        waiting = cluster.start_skep("cluster", "status", "--wait", "--timeout", "5m", stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        self.assertIn(b"waiting for a healthy cluster: ", waiting.stderr.readline())
         for name in killed:
             cluster.restart(name)
-        self.assertIn(b"healthy: ", cluster.skep("cluster", "status", "--wait").stdout)
+        self.assertIn(b"healthy: ", waiting.communicate()[0])
         self.assertEqual(cluster.call("hello", "again"), b"hello, again\n")
         for name in killed:
             self.catches_up(name)

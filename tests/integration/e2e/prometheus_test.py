@@ -115,6 +115,8 @@ class Prometheus(ClusterCase):
         self.assertEqual([(s["metric"]["function"], s["metric"]["kind"]) for s in self.series(query["SkepFunctionNeedsYou"])], [("divide", "dead_letters")])
         self.assertNotIn("dead_letters", [s["metric"]["kind"] for s in self.series(query["SkepNeedsYou"])])
         self.assertCountEqual([s["metric"]["daemon"] for s in self.series("skep_certificate_expiry_time_seconds > time()")], ["s1", "n1", "w1"])
+        build = self.cluster.rows("version")[0]["build"]
+        self.assertEqual({s["metric"]["daemon"]: s["metric"]["version"] for s in self.series("skep_build_info")}, {"s1": build, "n1": build, "w1": build})
         for name in ("SkepNeedsYouNow", "SkepMetricsLeftOut", "SkepCertificateExpires", "SkepPayloadsMissing", "SkepBackupsFail", "SkepBackupOverdue",
                      "SkepNoRedundancy", "SkepGpuGone", "SkepNoNodes", "SkepMostNodesLost", "SkepHttpCertificateExpires"):
             self.assertEqual(self.series(query[name]), [], name)

@@ -50,6 +50,14 @@ class Smoke(unittest.TestCase):
         invocation = self.cluster.skep("spawn", "shout", "--data", '"later"').stdout.decode().strip()
         self.assertEqual(self.cluster.skep("result", invocation, "--wait").stdout, b'"LATER"')
 
+    def test_each_daemon_shows_its_build(self):
+        build = self.cluster.skep("version").stdout.decode().split()[1]
+        members = self.cluster.rows("cluster", "status")
+        self.assertEqual({row["build"] for row in members + self.cluster.rows("node", "list")} - {""}, {build})
+        self.assertEqual(self.cluster.rows("node", "show", "n1")[0]["build"], build)
+        self.assertIn(build.partition("+")[0], [row["skep"] for row in members])
+        wait_for(lambda: self.cluster.rows("cluster", "status")[0]["web_builds"].endswith(f"={build}"), "skep-web is connected to the leader")
+
     def test_a_call_over_https(self):
         with open(os.path.join(os.path.dirname(self.cluster.contexts), "web.json"), encoding="utf-8") as f:
             web = json.load(f)

@@ -163,9 +163,11 @@ static void the_version_is_one_line(void **state)
 {
     (void)state;
     assert_int_equal(run("version", NULL), CLI_DONE);
-    assert_string_equal(out_text, "skep " SKEP_VERSION "\n");
+    assert_memory_equal(out_text, "skep " SKEP_VERSION, strlen("skep " SKEP_VERSION));
+    assert_ptr_equal(strchr(out_text, '\n'), out_text + strlen(out_text) - 1);
     assert_int_equal(run("version", "-o", "json", NULL), CLI_DONE);
     holds(out_text, "\"version\": \"" SKEP_VERSION "\"");
+    holds(out_text, "\"build\": \"" SKEP_VERSION);
 }
 
 static void a_number_is_a_whole_one_in_its_range(void **state)

@@ -130,6 +130,45 @@ static void one_that_has_not_followed_is_named(void **state)
     expect(HEALTH_GOOD, "s1 leads, 1 more may fail");
 }
 
+static void a_member_that_lacks_one_entry_trails(void **state)
+{
+    (void)state;
+    const struct view views[] = {{1, 1, "4", "13", NULL, NULL},
+                                 {2, 1, "4", "13", NULL, NULL},
+                                 {3, 1, "4", "12", NULL, NULL}};
+    judge(views, 0);
+    assert_true(h.trailing);
+    judge(views, 12);
+    assert_false(h.trailing);
+}
+
+static void a_cluster_is_not_healthy_before_its_bootstrap_ends(void **state)
+{
+    (void)state;
+    judge((struct view[]){{1, 1, "2", "3", NULL, NULL},
+                          {2, 1, "2", "3", NULL, NULL},
+                          {3, 1, "2", "3", NULL, NULL}},
+          0);
+    struct record *first = &h.survey.each[0].records.rows[0];
+    first->fields[first->fields_count++] = (struct pair){"bootstrapping", "true", 2};
+    health_judge(&h, 0);
+    expect(HEALTH_DEGRADED, "still bootstrapping; s1 leads, 1 more may fail");
+}
+
+static void an_older_scheduler_names_its_build_in_the_field_skep(void **state)
+{
+    (void)state;
+    judge((struct view[]){{1, 1, "2", "3", NULL, NULL}, {2, 1, "2", "3", NULL, NULL}, {0}}, 0);
+    struct record *older = &h.survey.each[0].records.rows[0];
+    struct record *newer = &h.survey.each[1].records.rows[1];
+    older->fields[older->fields_count++] = (struct pair){"skep", "0.1.0", 0};
+    newer->fields[newer->fields_count++] = (struct pair){"build", "0.1.0+2", 0};
+    health_judge(&h, 0);
+    assert_string_equal(shown(0, "build"), "0.1.0");
+    assert_string_equal(shown(1, "build"), "0.1.0+2");
+    assert_string_equal(shown(2, "build"), "");
+}
+
 static void who_is_silent_or_has_no_vote_is_named(void **state)
 {
     (void)state;
@@ -194,6 +233,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(each_member_tells_its_own_progress, teardown),
         cmocka_unit_test_teardown(one_that_has_not_followed_is_named, teardown),
+        cmocka_unit_test_teardown(a_member_that_lacks_one_entry_trails, teardown),
+        cmocka_unit_test_teardown(a_cluster_is_not_healthy_before_its_bootstrap_ends, teardown),
+        cmocka_unit_test_teardown(an_older_scheduler_names_its_build_in_the_field_skep, teardown),
         cmocka_unit_test_teardown(who_is_silent_or_has_no_vote_is_named, teardown),
         cmocka_unit_test_teardown(a_lost_majority_is_no_leader, teardown),
         cmocka_unit_test_teardown(recovery_is_not_the_first_advice_while_a_member_is_down,

@@ -275,6 +275,18 @@ static void a_start_that_takes_too_long_is_killed(void **state)
     expect(w, "a1 kill i1 not known to the leader\n");
 }
 
+static void a_replaced_start_is_not_reported_as_late(void **state)
+{
+    struct world *w = *state;
+    user_call(w, 1, 1, "f", "", 60000);
+    world_deploy(w, "f", 2);
+    forget_lines(w);
+    world_run(w, 15100);
+    assert_non_null(strstr(w->text, "a1 kill i1 its revision was replaced while it started\n"));
+    assert_null(strstr(w->text, "did not become ready"));
+    forget_lines(w);
+}
+
 /* ---- Stops ---- */
 
 static void an_idle_instance_stops_after_its_time(void **state)
@@ -588,6 +600,7 @@ int main(void)
         LED(an_ending_instance_is_replaced_unless_it_goes_on),
         LED(the_time_for_a_start_begins_with_its_turn),
         LED(a_start_that_takes_too_long_is_killed),
+        LED(a_replaced_start_is_not_reported_as_late),
         LED(an_idle_instance_stops_after_its_time),
         LED(idle_instances_stop_down_to_scale_min),
         LED(a_busy_instance_does_not_stop),

@@ -63,6 +63,13 @@ static void a_new_cluster_has_the_version_before_anything_else(void **state)
     assert_int_equal(core_catalog(w->core)->index, 1);
 }
 
+static bool is_bootstrapping(const struct world *w)
+{
+    struct core_upgrade u;
+    core_upgrade(w->core, w->now, &u);
+    return u.bootstrapping;
+}
+
 static void a_new_cluster_waits_for_its_last_founder(void **state)
 {
     struct world *w = *state;
@@ -72,8 +79,10 @@ static void a_new_cluster_waits_for_its_last_founder(void **state)
     version_is(w, 1);
     world_deploy(w, "f", 1);
     why_is(w, "check that scheduler s3 is connected, then run `skep cluster finalize`");
+    assert_true(is_bootstrapping(w));
     members_are(w, new2, new3);
     version_is(w, 2);
+    assert_false(is_bootstrapping(w));
 }
 
 static void an_earlier_founder_keeps_it_at_what_he_reads(void **state)
@@ -84,6 +93,7 @@ static void an_earlier_founder_keeps_it_at_what_he_reads(void **state)
     members_are(w, new2, old3);
     members_are(w, new2, new3);
     version_is(w, 1); /* An upgrade like any other from here on. */
+    assert_false(is_bootstrapping(w));
 }
 
 /* ---- Asked for ---- */
