@@ -67,6 +67,7 @@ skep_library(skep_cli
     dev/dev_config.c
     dev/dev_context.c
     dev/dev_folder.c
+    dev/dev_pool.c
     dev/dev_process.c
     dev/dev_users.c
     dev/dev_walls.c
@@ -82,6 +83,7 @@ skep_library(skep_cli
     host/recovery_file.c
     manual.c
     parse.c
+    pool/pool_runner.c
     pool/provider.c
     pool/provider_process.c
     syntax.c

@@ -6,6 +6,7 @@
 #   deploy/install-deps.sh --gvisor    also runsc, for functions with isolation: gvisor
 #   deploy/install-deps.sh --bench     also the systems and runtimes that tests/bench works with
 #   deploy/install-deps.sh --examples  also the languages and programs of docs/guides/other-languages.md
+#   deploy/install-deps.sh --ec2       also aws and moto, an imitation of EC2, to test the EC2 provider
 #   deploy/install-deps.sh --packages  also to make Debian packages
 #   deploy/install-deps.sh --run       no more than programs that were built elsewhere need
 # With --list it installs nothing and prints the packages' names, one a line.
@@ -20,7 +21,7 @@ fail() {
 }
 
 usage() {
-    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--packages] [--list]"
+    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--packages] [--list]"
 }
 
 with_build=true
@@ -28,6 +29,7 @@ with_dev=false
 with_gvisor=false
 with_bench=false
 with_examples=false
+with_ec2=false
 with_packaging=false
 only_list=false
 for option in "$@"; do
@@ -37,6 +39,7 @@ for option in "$@"; do
     --gvisor) with_gvisor=true ;;
     --bench) with_bench=true ;;
     --examples) with_examples=true ;;
+    --ec2) with_ec2=true ;;
     --packages) with_packaging=true ;;
     --list) only_list=true ;;
     -h | --help)
@@ -132,6 +135,7 @@ packages=("${run_packages[@]}")
 ! $with_gvisor || packages+=("${gvisor_packages[@]}")
 ! $with_bench || packages+=("${bench_packages[@]}")
 ! $with_examples || packages+=("${examples_packages[@]}")
+! $with_ec2 || packages+=(awscli)
 ! $with_packaging || packages+=("${packaging_packages[@]}")
 if $only_list; then
     printf '%s\n' "${packages[@]}" | sort -u
@@ -304,5 +308,27 @@ if $with_dev && [ ! -x "$rclone" ]; then
         echo "install-deps: without micromamba there is no rclone 1.65 or later: the S3 test is skipped"
     elif ! rclone_from_conda_forge; then
         echo "install-deps: warning: could not install conda-forge's rclone: the S3 test is skipped" >&2
+    fi
+fi
+
+# Debian 12 has no moto. A conda environment cannot be moved, so it is made in place. Without it the test is skipped.
+moto=$cache/skep-moto
+moto_from_conda_forge() {
+    local status=0
+    can_be_root || return
+    need_root "$moto"
+    echo "install-deps: installing conda-forge's moto into $moto"
+    "${as_root[@]}" rm -rf "$moto"
+    "${as_root[@]}" env CONDA_PKGS_DIRS="$moto.packages" timeout 600 "$(command -v micromamba)" \
+        create -y -q -p "$moto" -c conda-forge 'moto>=5' flask flask-cors </dev/null &&
+        "${as_root[@]}" touch "$moto/complete" || status=$?
+    "${as_root[@]}" rm -rf "$moto.packages"
+    return "$status"
+}
+if $with_ec2 && [ ! -e "$moto/complete" ]; then
+    if ! command -v micromamba >/dev/null; then
+        echo "install-deps: without micromamba there is no moto: the EC2 test is skipped"
+    elif ! moto_from_conda_forge; then
+        echo "install-deps: warning: could not install conda-forge's moto: the EC2 test is skipped" >&2
     fi
 fi

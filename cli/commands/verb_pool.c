@@ -1,5 +1,8 @@
-/* skep pool set and show. */
+/* skep pool set, show and run. */
 #include "cli/common/cli.h"
+#include "cli/common/cloud_init.h"
+#include "cli/pool/pool_runner.h"
+#include "cli/pool/provider_process.h"
 #include "common/mem.h"
 
 #include <string.h>
@@ -43,4 +46,24 @@ static int pool_print(struct cli *cli, struct cli_answer *pool)
 int verb_pool_show(struct cli *cli)
 {
     return cli_query_then(cli, "pool", cli->args[0], pool_print, NULL);
+}
+
+int verb_pool_run(struct cli *cli)
+{
+    const struct options *o = &cli->options;
+    struct errmsg msg = {.text = ""};
+    struct buffer key = {0};
+    if (!status_is_ok(provider_process_check(cli->args[1], &msg))) {
+        return cli_usage("%s", msg.text);
+    }
+    struct status s =
+        o->apt_key != NULL ? cloud_init_key_read(o->apt_key, &key, &msg) : status_ok();
+    const struct pool_runner_config config = {
+        .pool = cli->args[0],
+        .provider = cli->args + 1,
+        .script = {.apt_url = o->apt_url, .apt_key = (const char *)key.data}};
+    s = status_is_ok(s) ? cloud_init_check(&config.script, &msg) : s;
+    int code = status_is_ok(s) ? pool_runner_run(cli, &config) : cli_fail(s, msg.text);
+    buffer_close(&key);
+    return code;
 }

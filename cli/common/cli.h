@@ -255,6 +255,7 @@ int verb_node_drain(struct cli *cli);
 int verb_node_label(struct cli *cli);
 int verb_node_remove(struct cli *cli);
 int verb_node_show(struct cli *cli);
+int verb_pool_run(struct cli *cli);
 int verb_pool_set(struct cli *cli);
 int verb_pool_show(struct cli *cli);
 int verb_result(struct cli *cli);

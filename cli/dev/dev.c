@@ -2,15 +2,16 @@
  * certificate and folder (cli/dev/dev_folder.h).
  *
  * Start: walls -> certificates -> configurations -> processes -> wait until the leader sees all
- * nodes ready -> context -> a token for skep-web. Whatever fails before the token, all that was
- * made until then goes again. Stop: the processes (cli/dev/dev_process.h), then the folder and the
- * context.
+ * nodes ready -> node pool -> context -> a token for skep-web. Whatever fails before the token, all
+ * that was made until then goes again. Stop: the processes (cli/dev/dev_process.h), then the folder
+ * and the context.
  *
  * Root has every wall of cells unless --walls-not-needed names it. Another user, who may not make
  * control groups, has those that stand, and is told what is weaker. */
 #include "cli/common/cli.h"
 #include "cli/dev/dev_config.h"
 #include "cli/dev/dev_context.h"
+#include "cli/dev/dev_pool.h"
 #include "cli/dev/dev_process.h"
 #include "cli/dev/dev_web.h"
 
@@ -244,11 +245,12 @@ static void web_tell(const struct dev *d, const struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
     const struct context *k = NULL;
+    const struct daemon *web = &d->daemons[d->schedulers + d->agents];
     if (!d->web) {
         (void)puts("no HTTPS API: there is no skep-web beside skep");
     } else if (status_is_ok(context_find(cli->contexts, d->context, &k, &msg)) &&
-               status_is_ok(dev_web_open(d, &d->daemons[d->count - 1], k, &msg))) {
-        dev_web_print(d, &d->daemons[d->count - 1]);
+               status_is_ok(dev_web_open(d, web, k, &msg))) {
+        dev_web_print(d, web);
     } else {
         (void)fprintf(stderr, "skep: no token for the HTTPS API was saved: %s\n", msg.text);
     }
@@ -268,6 +270,11 @@ static struct status start_all(struct dev *d, struct cli *cli, struct errmsg *ms
     TRY(wait_ready(d, cli, msg));
     if (d->web) {
         TRY(web_wait(d, &d->daemons[d->count - 1], msg));
+    }
+    if (d->pool != NULL) {
+        const struct context *k = NULL;
+        TRY(context_find(cli->contexts, d->context, &k, msg));
+        TRY(dev_pool_start(d, k, msg));
     }
     TRY(contexts_load(&cli->contexts, msg));
     TRY(dev_context_make(d, cli, msg));
@@ -312,13 +319,14 @@ static struct status check_readable(struct dev *d, struct errmsg *msg)
 }
 
 /* The package skep may be installed alone. */
-static struct status check_program(const struct dev *d, const char *name, struct errmsg *msg)
+static struct status check_program(const struct dev *d, const char *name, const char *package,
+                                   struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(path, sizeof path, "%s/%s", d->bin, name);
     if (access(path, F_OK) != 0) {
         return status_fail(msg, STATUS_FAILED, "%.300s: %s; it comes with the package %s", path,
-                           strerror(errno), name);
+                           strerror(errno), package);
     }
     return status_ok();
 }
@@ -327,11 +335,14 @@ static struct status check_program(const struct dev *d, const char *name, struct
  * named: root can put right what keeps one from standing. */
 static struct status check_machine(struct dev *d, struct errmsg *msg)
 {
-    TRY(check_program(d, "skep-scheduler", msg));
-    if (d->agents == 0) {
+    TRY(check_program(d, "skep-scheduler", "skep-scheduler", msg));
+    if (d->agents == 0 && d->pool == NULL) {
         return status_ok(); /* No cell will stand here. */
     }
-    TRY(check_program(d, "skep-agent", msg));
+    TRY(check_program(d, "skep-agent", "skep-agent", msg));
+    if (d->pool != NULL) {
+        TRY(check_program(d, DEV_PROVIDER, "skep-agent", msg));
+    }
     char agent[CONFIG_PATH_BYTES_MAX + 1], text[DEV_WALLS_TEXT_BYTES];
     bool root = geteuid() == 0;
     struct dev_walls walls;
@@ -360,6 +371,10 @@ static struct status check_numbers(struct dev *d, const struct options *o, struc
     d->schedulers = o->schedulers == 0 ? 1 : o->schedulers;
     d->agents = o->agents;
     d->gpus = o->gpus;
+    d->pool = o->pool;
+    if (d->pool != NULL) {
+        TRY(name_parse("--pool", d->pool, strlen(d->pool), &(struct name){{0}}, msg));
+    }
     if (d->schedulers < 1 || d->schedulers > DEV_SCHEDULERS_MAX) {
         return status_fail(msg, STATUS_INVALID, "--schedulers: not between 1 and %d",
                            DEV_SCHEDULERS_MAX);
@@ -501,6 +516,10 @@ int verb_dev(struct cli *cli)
     }
     (void)printf("%d scheduler%s and %d agent%s run; context %s is the current one\n", d.schedulers,
                  d.schedulers == 1 ? "" : "s", d.agents, d.agents == 1 ? "" : "s", d.context);
+    if (d.pool != NULL) {
+        (void)printf("pool %s starts agents when work needs them; see skep pool show %s\n", d.pool,
+                     d.pool);
+    }
     if (cli->options.no_web == 0) {
         web_tell(&d, cli);
     }

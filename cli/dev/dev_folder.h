@@ -7,6 +7,7 @@
  *                              user/authorization and user/web.json the token of the API
  *     DATA/cluster.key         the key that the schedulers seal their disks under
  *     DATA/NAME/               config.yaml, cert.pem, key.pem, ca.crt, log, data/
+ *     DATA/machine.ID/         a machine of the node pool; the local provider owns it
  *
  * Thread: one. */
 #ifndef CLI_DEV_DEV_FOLDER_H
@@ -20,14 +21,15 @@
 enum {
     DEV_SCHEDULERS_MAX = CONFIG_SCHEDULERS_MAX,
     DEV_AGENTS_MAX = 64,
-    DEV_DAEMONS_MAX = DEV_SCHEDULERS_MAX + DEV_AGENTS_MAX + 1,
+    DEV_DAEMONS_MAX = DEV_SCHEDULERS_MAX + DEV_AGENTS_MAX + 2,
 };
 
 /* Of the cluster, of its user, and of its context unless another cluster has that. */
 #define DEV_NAME "dev"
+#define DEV_PROVIDER "skep-provider-local"
 
 struct daemon {
-    char kind[16]; /* scheduler, agent or web */
+    char kind[16]; /* scheduler, agent, web or pool */
     char name[16];
     pid_t pid;
     uint64_t started; /* ticks */
@@ -40,7 +42,8 @@ struct dev {
     struct daemon daemons[DEV_DAEMONS_MAX];
     size_t count;
     int schedulers, agents;
-    bool web;                          /* a skep-web is its last daemon */
+    bool web;                          /* a skep-web follows the agents among the daemons */
+    const char *pool;                  /* the name of its node pool; NULL: none */
     int gpus;                          /* simulated ones of every agent */
     wall_set walls_not_needed;         /* of every agent */
     char weaker[DEV_WALLS_TEXT_BYTES]; /* what it is told about them */

@@ -2,6 +2,7 @@
 
 #include "common/cleanup.h"
 #include "common/clock.h"
+#include "common/mem.h"
 #include "common/process_stat.h"
 
 #include <fcntl.h>
@@ -27,9 +28,9 @@ void dev_process_pause(void)
 
 /* ---- Starting and watching ---- */
 
-static struct status spawn(char *const *argv, const char *log, pid_t *pid, struct errmsg *msg)
+static struct status spawn(const char *const *argv, char *const *env, const char *log, pid_t *pid,
+                           struct errmsg *msg)
 {
-    extern char **environ;
     posix_spawn_file_actions_t files;
     posix_spawnattr_t attributes;
     sigset_t none;
@@ -46,7 +47,9 @@ static struct status spawn(char *const *argv, const char *log, pid_t *pid, struc
                        : posix_spawnattr_setflags(&attributes,
                                                   POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK);
     error = error != 0 ? error : posix_spawnattr_setsigmask(&attributes, &none);
-    error = error != 0 ? error : posix_spawn(pid, argv[0], &files, &attributes, argv, environ);
+    error = error != 0 ? error
+                       : posix_spawn(pid, argv[0], &files, &attributes,
+                                     (char *const *)(uintptr_t)argv, env);
     (void)posix_spawn_file_actions_destroy(&files);
     (void)posix_spawnattr_destroy(&attributes);
     return error == 0
@@ -54,19 +57,58 @@ static struct status spawn(char *const *argv, const char *log, pid_t *pid, struc
                : status_fail(msg, status_from_errno(error), "%s: %s", argv[0], strerror(error));
 }
 
-struct status dev_process_start(const struct dev *d, struct daemon *k, struct errmsg *msg)
+static struct status daemon_spawn(const struct dev *d, struct daemon *k, const char *const *argv,
+                                  char *const *env, struct errmsg *msg)
 {
-    char program[CONFIG_PATH_BYTES_MAX + 1], config[CONFIG_PATH_BYTES_MAX + 1],
-        log[CONFIG_PATH_BYTES_MAX + 1];
-    (void)snprintf(program, sizeof program, "%s/skep-%s", d->bin, k->kind);
-    dev_path(d, k->name, "config.yaml", config);
+    char log[CONFIG_PATH_BYTES_MAX + 1];
     dev_path(d, k->name, "log", log);
-    char option[] = "--config";
-    char *argv[] = {program, option, config, NULL};
-    TRY(spawn(argv, log, &k->pid, msg));
+    TRY(spawn(argv, env, log, &k->pid, msg));
     struct status s = process_start_time(k->pid, &k->started);
     /* One that has ended already is found when the cluster is waited for, with what it said. */
-    return s.code == STATUS_NOT_FOUND ? status_ok() : status_prefix(msg, s, "%s", program);
+    return s.code == STATUS_NOT_FOUND ? status_ok() : status_prefix(msg, s, "%s", argv[0]);
+}
+
+struct status dev_process_start(const struct dev *d, struct daemon *k, struct errmsg *msg)
+{
+    char program[CONFIG_PATH_BYTES_MAX + 1], config[CONFIG_PATH_BYTES_MAX + 1];
+    (void)snprintf(program, sizeof program, "%s/skep-%s", d->bin, k->kind);
+    dev_path(d, k->name, "config.yaml", config);
+    return daemon_spawn(d, k, (const char *[]){program, "--config", config, NULL}, environ, msg);
+}
+
+/* Our environment, with NAME=VALUE in place of any value of that name. Free it with mem_free. */
+static char **environment_with(char *variable)
+{
+    size_t count = 0, used = 0;
+    while (environ[count] != NULL) {
+        count++;
+    }
+    char **env = mem_must(mem_zalloc(count + 2, sizeof *env));
+    env[used++] = variable;
+    for (size_t i = 0; i < count; i++) {
+        if (strncmp(environ[i], variable, strcspn(variable, "=") + 1) != 0) {
+            env[used++] = environ[i];
+        }
+    }
+    return env;
+}
+
+struct status dev_process_start_pool(const struct dev *d, struct daemon *k, struct errmsg *msg)
+{
+    char skep[CONFIG_PATH_BYTES_MAX + 1], provider[CONFIG_PATH_BYTES_MAX + 1];
+    char contexts[CONFIG_PATH_BYTES_MAX + 1], walls[WALLS_TEXT_BYTES];
+    (void)snprintf(skep, sizeof skep, "%s/skep", d->bin);
+    (void)snprintf(provider, sizeof provider, "%s/" DEV_PROVIDER, d->bin);
+    (void)snprintf(contexts, sizeof contexts, "SKEP_CONTEXTS=%s/%s/contexts.yaml", d->data,
+                   k->name);
+    walls_format(d->walls_not_needed, walls);
+    const char *argv[] = {
+        skep,  "pool", "run", d->pool, "--", provider, "--dir", d->data, "--walls-not-needed",
+        walls, NULL};
+    char **env = environment_with(contexts);
+    struct status s = daemon_spawn(d, k, argv, env, msg);
+    mem_free(env);
+    return s;
 }
 
 /* The last line of a log, to say why a daemon ended. */
@@ -135,29 +177,45 @@ static void process_end(const struct daemon *k, int signal_first)
     }
 }
 
+/* Runs a program that ends what the daemon has left running. False, with a message, if it fails. */
+static bool run_cleanup(const struct dev *d, const struct daemon *k, const char *const *argv,
+                        const char *what)
+{
+    char log[CONFIG_PATH_BYTES_MAX + 1];
+    struct errmsg msg = {.text = ""};
+    pid_t pid = 0;
+    int outcome = 0;
+    dev_path(d, k->name, "log", log);
+    if (!status_is_ok(spawn(argv, environ, log, &pid, &msg)) || waitpid(pid, &outcome, 0) != pid ||
+        outcome != 0) {
+        (void)fprintf(stderr, "skep: could not stop the %s of %s; see %s\n", what, k->name, log);
+        return false;
+    }
+    return true;
+}
+
+/* Machines outlive the pool's runner. */
+static bool stop_machines(const struct dev *d, const struct daemon *k)
+{
+    char program[CONFIG_PATH_BYTES_MAX + 1], folder[CONFIG_PATH_BYTES_MAX + 1];
+    (void)snprintf(program, sizeof program, "%s/" DEV_PROVIDER, d->bin);
+    dev_path(d, k->name, "", folder);
+    const char *argv[] = {program, "--dir", d->data, "--remove-all", NULL};
+    return access(folder, F_OK) != 0 || run_cleanup(d, k, argv, "machines");
+}
+
 /* The cells of an agent outlive it: they are ended by its own program, which knows its folder.
  * False, with a message, when some may be left. */
 static bool stop_instances(const struct dev *d, const struct daemon *k)
 {
-    char program[CONFIG_PATH_BYTES_MAX + 1], folder[CONFIG_PATH_BYTES_MAX + 1],
-        log[CONFIG_PATH_BYTES_MAX + 1];
+    char program[CONFIG_PATH_BYTES_MAX + 1], folder[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(program, sizeof program, "%s/skep-agent", d->bin);
     dev_path(d, k->name, "data", folder);
-    dev_path(d, k->name, "log", log);
     if (access(folder, F_OK) != 0) {
         return true; /* A start that was interrupted came not so far. */
     }
-    char verb[] = "stop-instances", option[] = "--data";
-    char *argv[] = {program, verb, option, folder, NULL};
-    struct errmsg msg = {.text = ""};
-    pid_t pid = 0;
-    struct status s = spawn(argv, log, &pid, &msg);
-    int outcome = 0;
-    if (!status_is_ok(s) || waitpid(pid, &outcome, 0) != pid || outcome != 0) {
-        (void)fprintf(stderr, "skep: could not stop the instances of %s; see %s\n", k->name, log);
-        return false;
-    }
-    return true;
+    const char *argv[] = {program, "stop-instances", "--data", folder, NULL};
+    return run_cleanup(d, k, argv, "instances");
 }
 
 bool dev_process_stop_all(const struct dev *d)
@@ -165,6 +223,10 @@ bool dev_process_stop_all(const struct dev *d)
     bool all = true;
     for (size_t i = d->count; i > 0; i--) {
         const struct daemon *k = &d->daemons[i - 1];
+        if (strcmp(k->kind, "pool") == 0) {
+            process_end(k, SIGTERM);
+            all = stop_machines(d, k) && all;
+        }
         if (strcmp(k->kind, "scheduler") != 0 && dev_alive(k)) {
             (void)kill(k->pid, SIGINT); /* A second signal ends its wait for requests. */
             process_end(k, SIGTERM);

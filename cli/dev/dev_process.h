@@ -1,5 +1,6 @@
-/* The processes of a development cluster. They stop in this order: skep-web, each agent and then
- * its instances, the schedulers. A process that does not go when it is asked is killed.
+/* The processes of a development cluster. They stop in this order: the pool's runner and then its
+ * machines, skep-web, each agent and then its instances, the schedulers. A process that does not go
+ * when it is asked is killed.
  *
  * Thread: one, blocking. */
 #ifndef CLI_DEV_DEV_PROCESS_H
@@ -13,6 +14,9 @@ void dev_process_pause(void);
 /* Starts the daemon in a session of its own, writing to its log, and notes its process in k. */
 NODISCARD struct status dev_process_start(const struct dev *d, struct daemon *k,
                                           struct errmsg *msg);
+/* The same for the runner of d->pool, which reads DATA/NAME/contexts.yaml. */
+NODISCARD struct status dev_process_start_pool(const struct dev *d, struct daemon *k,
+                                               struct errmsg *msg);
 /* FAILED, with the last line of its log, when a daemon has ended. */
 NODISCARD struct status dev_process_check_all(const struct dev *d, struct errmsg *msg);
 /* The last lines of a log, but not the very last one if that is told otherwise. */

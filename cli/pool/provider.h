@@ -1,5 +1,5 @@
 /* The contract between `skep pool run` and a provider: one JSON request on the provider's standard
- * input, one JSON answer on its standard output.
+ * input, one JSON answer on its standard output. docs/operate/node-pools.md describes both.
  *
  * Thread: any; no shared state. */
 #ifndef CLI_POOL_PROVIDER_H
@@ -13,8 +13,8 @@ enum {
     PROVIDER_ANSWER_BYTES_MAX = 2 << 20,
     PROVIDER_MACHINES_MAX = 10000,
     PROVIDER_ID_BYTES_MAX = 128,
-    PROVIDER_MESSAGE_BYTES_MAX = 200, /* a longer message is cut */
-    PROVIDER_RETRY_AFTER_S_MAX = 3600 /* a longer time is shortened */
+    PROVIDER_MESSAGE_BYTES_MAX = 200,      /* a longer message is cut */
+    PROVIDER_RETRY_AFTER_S_MAX = 24 * 3600 /* a longer time is shortened */
 };
 
 enum provider_action { PROVIDER_ADD, PROVIDER_REMOVE, PROVIDER_LIST };

@@ -223,10 +223,12 @@ def cgroup_folders(names):
 
 
 class Cluster:
-    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None, gvisor=True):
+    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None, gvisor=True, pool=None):
         """programs: their directory; parent: of the cluster's directory, the temporary directory by default;
         election_timeout: of the schedulers, such as "2s", instead of the product's default;
-        gvisor: whether agents look for gVisor, which takes seconds of CPU time at each of their starts."""
+        gvisor: whether agents look for gVisor, which takes seconds of CPU time at each of their starts;
+        pool: the name of a node pool with the local provider."""
+        self.pool = pool
         self.election_timeout, self.gvisor = election_timeout, gvisor
         self.schedulers, self.agents, self.programs = schedulers, agents, programs
         self.folder = tempfile.mkdtemp(prefix="skep-e2e.", dir=parent)
@@ -249,6 +251,7 @@ class Cluster:
         self._collector = threading.Thread(target=self._collect, daemon=True)
         self._collector.start()
         args = ["dev", "--schedulers", self.schedulers, "--agents", self.agents, "--data", self.data, "--detach"]
+        args += ["--pool", self.pool] if self.pool else []
         command = [os.path.join(self.launcher(), "skep"), *args]
         for _ in range(START_TRIES):
             started = run(command, env=self.environ)
@@ -582,11 +585,12 @@ class ClusterCase(unittest.TestCase):
 
     SCHEDULERS, AGENTS, PROGRAMS = 1, 2, BIN
     ELECTION_TIMEOUT, GVISOR = STABLE_ELECTION_TIMEOUT, False
+    POOL = None
     cluster = None
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(cls.SCHEDULERS, cls.AGENTS, cls.PROGRAMS, gvisor=cls.GVISOR,
+        cls.cluster = Cluster(cls.SCHEDULERS, cls.AGENTS, cls.PROGRAMS, gvisor=cls.GVISOR, pool=cls.POOL,
                               election_timeout=cls.ELECTION_TIMEOUT if cls.SCHEDULERS > 1 else None)
         cls.addClassCleanup(cls._clean)
         cls.cluster.start()

@@ -105,6 +105,15 @@ class InstallDeps(unittest.TestCase):
         self.assertEqual(program.read_text(), "conda")
         self.assertIn("sudo install", self.calls)
 
+    def test_a_failed_installation_of_moto_is_repeated(self):
+        marker = self.root / "cache/skep-moto/complete"
+        self.write("no-conda", "")
+        self.assertIn("the EC2 test is skipped", self.install("--ec2"))
+        self.assertFalse(marker.exists())
+        (self.root / "no-conda").unlink()
+        self.install("--ec2")
+        self.assertTrue(marker.exists())
+
     def test_new_sources_are_not_older_than_an_earlier_build(self):
         self.install()
         self.write("object", "")

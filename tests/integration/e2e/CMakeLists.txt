@@ -34,10 +34,10 @@ set(themes smoke tutorials ordinary access audit backup hold disaster durable ex
 if(NOT SKEP_SANITIZE)
   list(APPEND themes image)
 endif()
-list(APPEND themes host metrics)
-# These mostly exercise Prometheus, Chromium, nginx and HAProxy.
+list(APPEND themes host metrics pools)
+# These mostly exercise Prometheus, Chromium, nginx, HAProxy and aws.
 if(NOT SKEP_SANITIZE)
-  list(APPEND themes prometheus dashboard proxies)
+  list(APPEND themes prometheus dashboard proxies ec2)
 endif()
 foreach(theme ${themes})
   add_test(NAME e2e_${theme}

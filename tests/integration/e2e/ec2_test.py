@@ -1,0 +1,123 @@
+"""The EC2 provider, with Debian's aws against moto. The test process enters a network namespace with loopback alone, and aws gets an
+endpoint there, made-up keys, empty configuration files and no metadata service, so nothing can reach a real cloud.
+
+moto ignores client tokens and has no quotas: pools_test.py checks how the provider translates EC2's errors."""
+
+import base64
+import ctypes
+import os
+import re
+import signal
+import socket
+import subprocess
+import tempfile
+import unittest
+import urllib.parse
+import urllib.request
+
+from cluster import BIN, ClusterCase, free_ports, run, spawn, wait_for
+from provider_contract import ProviderContract
+
+AWS, MOTO = "/usr/bin/aws", "/var/cache/skep-moto"
+CLONE_NEWNET = 0x40000000
+REGION, IMAGE = "us-east-1", "ami-12c6146b"
+ORDER_SECONDS = 180  # Each run of aws takes seconds of CPU time.
+
+
+def setUpModule():
+    if os.geteuid() != 0 or not os.path.exists(AWS) or not os.path.exists(f"{MOTO}/complete"):
+        raise unittest.SkipTest("needs root, aws and moto")
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
+        raise OSError(ctypes.get_errno(), "unshare")
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+
+
+def stop(process):
+    process.terminate()
+    process.wait()
+
+
+class Ec2(ProviderContract, ClusterCase):
+    AGENTS = 0
+    OPTIONS = {"image": IMAGE, "type": "m5.large"}
+
+    @classmethod
+    def prepare(cls):
+        home = cls.enterClassContext(tempfile.TemporaryDirectory())
+        (cls.port,) = free_ports(1)
+        cls.environ = {"PATH": "/usr/bin:/bin", "HOME": home, "SKEP_CONTEXTS": cls.cluster.contexts, "AWS_EC2_METADATA_DISABLED": "true",
+                       "AWS_ACCESS_KEY_ID": "made-up", "AWS_SECRET_ACCESS_KEY": "made-up",
+                       "AWS_CONFIG_FILE": os.devnull, "AWS_SHARED_CREDENTIALS_FILE": os.devnull}
+        cls.command = [os.path.join(BIN, "skep-provider-ec2"), "--aws", AWS, "--region", REGION, "--endpoint-url", f"http://127.0.0.1:{cls.port}"]
+        cls.moto = spawn([f"{MOTO}/bin/moto_server", "-H", "127.0.0.1", "-p", cls.port], env=cls.environ,
+                         stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        cls.addClassCleanup(stop, cls.moto)
+
+        def listens():
+            with socket.socket() as s:
+                return s.connect_ex(("127.0.0.1", cls.port)) == 0
+
+        wait_for(listens, "moto listens", ORDER_SECONDS)
+
+    @classmethod
+    def tearDownClass(cls):
+        stop(cls.moto)  # The cluster's check for leftovers would find it.
+        super().tearDownClass()
+
+    def ec2(self, action, parameters):
+        """Asks moto without the cost of aws, and returns its XML."""
+        request = urllib.request.Request(
+            f"http://127.0.0.1:{self.port}/", urllib.parse.urlencode({"Action": action, "Version": "2016-11-15", **parameters}).encode(),
+            {"Authorization": f"AWS4-HMAC-SHA256 Credential=made-up/20200101/{REGION}/ec2/aws4_request, SignedHeaders=host, Signature=0"})
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=ORDER_SECONDS) as response:
+            return response.read().decode()
+
+    def add_twins(self, machine):
+        parameters = {"ImageId": IMAGE, "MinCount": 2, "MaxCount": 2, "TagSpecification.1.ResourceType": "instance"}
+        for n, (key, value) in enumerate({"cluster": "one", "pool": "cpu", "machine": machine}.items(), 1):
+            parameters |= {f"TagSpecification.1.Tag.{n}.Key": f"skep:{key}", f"TagSpecification.1.Tag.{n}.Value": value}
+        self.ec2("RunInstances", parameters)
+
+    def boot(self, user_data):
+        """Plays the machine: runs its user data in a mount namespace with a directory as /etc, then does what skep-join.service does."""
+        root = os.path.join(self.cluster.folder, "machine")
+        for name in ("etc", "bin"):
+            os.makedirs(f"{root}/{name}")
+        for name, text in (("user-data", user_data), ("bin/systemctl", b'#!/bin/sh\necho "$@"\n')):
+            with open(f"{root}/{name}", "wb") as f:
+                f.write(text)
+            os.chmod(f.name, 0o700)
+        done = run(["unshare", "--mount", "--propagation", "private", "sh", "-ec", 'mount --bind "$0/etc" /etc; exec "$0/user-data"', root],
+                   env={"PATH": f"{root}/bin:/usr/bin:/bin"})
+        self.assertRegex(done.stdout, rb"^start .*skep-join\.service\n", done.stderr)
+
+        folder = os.path.join(self.cluster.data, "ec2")
+        os.mkdir(folder)
+        with open(f"{folder}/config.yaml", "w", encoding="ascii") as f:
+            f.write("gvisor: {enabled: off}\n")
+        done = run([os.path.join(BIN, "skep-agent"), "join", "--token-file", f"{root}/etc/skep/join.token", "--data", f"{folder}/data",
+                    "--config-out", f"{folder}/config.yaml"])
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.cluster.adopt("agent", "ec2", self.cluster.spawn_daemon("agent", "ec2"))
+
+    def test_an_instance_joins_by_its_user_data_and_is_terminated_with_its_pool(self):
+        cluster = self.cluster
+        cluster.skep("pool", "set", "cloud", "--min", 1, "--max", 1, "--option", f"image={IMAGE}", "--option", "type=m5.large")
+        runner = cluster.start_skep("pool", "run", "cloud", "--", *self.command, env=self.environ)
+        self.addCleanup(runner.wait)
+        self.addCleanup(runner.send_signal, signal.SIGTERM)
+        (machine,) = wait_for(lambda: [m for m in cluster.rows("pool", "show", "cloud")[0]["machine_list"] if m["id"]], "an instance", ORDER_SECONDS)
+
+        described = self.ec2("DescribeInstances", {"InstanceId.1": machine["id"]})
+        self.assertIn("<instanceType>m5.large</instanceType>", described)
+        self.assertIn(f"<value>{machine['name']}</value>", described)
+        attribute = self.ec2("DescribeInstanceAttribute", {"InstanceId": machine["id"], "Attribute": "userData"})
+        self.boot(base64.b64decode(re.search(r"<value>([^<]*)</value>", attribute)[1]))
+        wait_for(lambda: cluster.nodes().get(machine["name"], {}).get("state") == "ready", "the machine's node", ORDER_SECONDS)
+        cluster.deploy_python("echo", "def handle(payload):\n    return payload\n")
+        self.assertEqual(cluster.call("echo", '"from EC2"').strip(), b'"from EC2"')
+
+        cluster.skep("pool", "delete", "cloud", "--yes")
+        self.assertEqual(runner.wait(ORDER_SECONDS), 0)
+        self.assertIn("<name>terminated</name>", self.ec2("DescribeInstances", {"InstanceId.1": machine["id"]}))
+        self.assertEqual(cluster.nodes(), {})
