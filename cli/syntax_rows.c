@@ -345,6 +345,8 @@ static const struct verb_row verbs[] = {
             "machines. The size options describe a machine until a node reports its size.",
  OPTIONS(GIVEN("min", "N", "Fewest machines (default 0)"),
          GIVEN("max", "N", "Most machines; none: the leader does not size the pool"),
+         OPT("external", NULL, "Machines join by skep ca token --pool; --max only bounds them",
+             .send = SEND_IF_GIVEN, .flag_value = "true"),
          GIVEN("spare", "PERCENT", "Share of load increases to be ready for (default 95%)"),
          GIVEN("idle", "TIME", "Time for which a surplus machine is kept (default auto)"),
          GIVEN("boot-max", "TIME", "Time within which a machine must join (default auto)"),

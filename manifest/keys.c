@@ -455,7 +455,7 @@ const struct manifest_key manifest_keys[] = {
 
     {LIST("placement.require", PAIRS, require, 0, MANIFEST_REQUIRE_MAX), .check_pair = label_check,
      .flags = KEY_STORED_LOOSE, .text_field = "require",
-     .help = "Labels that a node must have in its [`agent.yaml`](configuration.md), such as "
+     .help = "Labels that a node [must have](../operate/nodes.md#label-a-node), such as "
              "`{zone: a}`."},
     {LIST("placement.prefer", PAIRS, prefer, 0, MANIFEST_PREFER_MAX), .check_pair = label_check,
      .text_field = "prefer",

@@ -291,6 +291,8 @@ static const char *node_of(const struct command *cmd)
         return cmd->command_node_admit.name;
     case COMMAND_NODE_SET:
         return cmd->command_node_set.name;
+    case COMMAND_TOKEN_USE: /* A follower may know the agent before its machine record. */
+        return cmd->command_token_use.name;
     case COMMAND_NODE_LABEL:
         return cmd->command_node_label.name;
     case COMMAND_NODE_REMOVE:
@@ -333,7 +335,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         decisions_follow(c, command_function(cmd));
         function_state_sync(c, now, command_function(cmd));
     }
-    if (c->catalog.label_keys_index == index || cmd->type == COMMAND_RESTORE) {
+    if (c->catalog.label_keys_index == index) {
         nodes_sync(c);
     } else if (node_of(cmd) != NULL) {
         node_sync(c, node_of(cmd));

@@ -12,7 +12,7 @@
 struct draft {
     struct pool_spec spec;
     struct machine_size size;
-    bool images;
+    bool images, external;
     struct pair labels[POOL_PAIRS_MAX], options[POOL_PAIRS_MAX];
     struct arena *arena;
 };
@@ -117,10 +117,11 @@ static struct status number_take(struct draft *d, const struct pair *arg, struct
 static struct status arg_take(struct draft *d, const struct pair *arg, struct errmsg *msg)
 {
     const char *key = arg->key, *text = arg->value;
-    bool *flag = strcmp(key, "gvisor") == 0   ? &d->size.gvisor
-                 : strcmp(key, "egress") == 0 ? &d->size.egress
-                 : strcmp(key, "images") == 0 ? &d->images
-                                              : NULL;
+    bool *flag = strcmp(key, "gvisor") == 0     ? &d->size.gvisor
+                 : strcmp(key, "egress") == 0   ? &d->size.egress
+                 : strcmp(key, "images") == 0   ? &d->images
+                 : strcmp(key, "external") == 0 ? &d->external
+                                                : NULL;
     if (flag != NULL) {
         return flag_parse(text, flag, msg);
     }
@@ -154,6 +155,7 @@ static struct draft *draft_new(const struct action *a, const struct catalog_pool
     if (p != NULL) {
         d->spec = p->spec;
         d->size = *p->spec.size;
+        d->external = !p->spec.managed && p->spec.max != 0; /* Its max can change. */
         memcpy(d->labels, p->spec.labels, p->spec.labels_count * sizeof d->labels[0]);
         memcpy(d->options, p->spec.options, p->spec.options_count * sizeof d->options[0]);
     }
@@ -177,6 +179,10 @@ struct status make_pool_set(const struct action *a, struct command *out)
                                   : status_prefix(a->msg, arg_take(d, arg, a->msg), "%s", key));
     }
     d->size.no_images = !d->images;
+    if (d->external && d->spec.managed && d->spec.max == 0) {
+        return status_fail(a->msg, STATUS_INVALID, "max: at least 1 for an external pool, or none");
+    }
+    d->spec.managed = d->spec.managed && !d->external;
     TRY(pool_spec_check(&d->spec, a->msg));
     out->type = COMMAND_POOL_PUT;
     out->command_pool_put =

@@ -138,7 +138,7 @@ const char *pool_obstacle(const struct core *c, const struct catalog_pool *p,
     const struct pool_watch *w = pool_watch_find(c, p->name);
     const struct core_time now = time_now(c);
     if (!p->spec.managed) {
-        (void)snprintf(out, REASON_BYTES_MAX, "it has no --max, so Skep does not size it");
+        (void)snprintf(out, REASON_BYTES_MAX, "it is external, so Skep does not size it");
     } else if (p->paused) {
         (void)snprintf(out, REASON_BYTES_MAX, "it is paused: skep pool resume %s", p->name);
     } else if (!pool_has_runner(w, now)) {

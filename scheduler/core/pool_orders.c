@@ -145,9 +145,10 @@ struct status pool_orders_fill(struct core *c, const struct query *q, struct tab
     TRY(pool_or_fail(&c->catalog, q->name, &pool, msg));
     if (!pool->spec.managed) {
         return status_fail(msg, STATUS_INVALID,
-                           "pool %s has no --max, so Skep adds no machines to it; first skep "
-                           "pool set %s --max N",
-                           pool->name, pool->name);
+                           "pool %s is external, so Skep adds no machines to it; first skep "
+                           "pool set %s %s",
+                           pool->name, pool->name,
+                           pool->spec.max == 0 ? "--max N" : "--max none, then --max N");
     }
     if (q->state[0] == '\0' || strlen(q->state) > POOL_RUNNER_ID_BYTES_MAX) {
         return status_fail(msg, STATUS_INVALID, "a runner's id has 1 to %d bytes",

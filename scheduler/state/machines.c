@@ -127,9 +127,9 @@ struct status pools_external_check(const struct catalog *c, const char *pool, co
     TRY(pool_or_fail(c, pool, &p, msg));
     if (p->spec.managed) {
         return status_fail(msg, STATUS_CONFLICT,
-                           "pool %s has --max, so skep pool run adds its machines; a reusable "
-                           "token is for a pool without --max",
-                           pool);
+                           "skep pool run adds the machines of pool %s; for a reusable token, "
+                           "first skep pool set %s --external",
+                           pool, pool);
     }
     if (p->deleting) {
         return status_fail(msg, STATUS_CONFLICT, "pool %s is being deleted", pool);
@@ -138,6 +138,11 @@ struct status pools_external_check(const struct catalog *c, const char *pool, co
         return status_ok();
     }
     const struct catalog_pool *other = catalog_pool_of(c, name);
+    if (other == NULL && p->spec.max != 0 && p->machines_count >= p->spec.max) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "pool %s is at its max of %u: raise --max, or remove lost nodes", pool,
+                           p->spec.max);
+    }
     return other == NULL ? room_check(c, p, msg)
            : other == p
                ? status_ok()

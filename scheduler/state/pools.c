@@ -88,10 +88,10 @@ struct status machine_size_check(const struct machine_size *size, struct errmsg 
 
 static struct status bounds_check(const struct pool_spec *spec, struct errmsg *msg)
 {
-    if (!spec->managed && (spec->min != 0 || spec->max != 0 || spec->max_age_ms != 0)) {
+    if (!spec->managed && (spec->min != 0 || spec->max_age_ms != 0)) {
         return status_fail(msg, STATUS_INVALID,
                            "--min and --max-age need --max: Skep adds and replaces no machines in "
-                           "a pool without --max");
+                           "an external pool");
     }
     if (spec->max > POOL_MACHINES_MAX) {
         return status_fail(msg, STATUS_INVALID, "max: at most %d", POOL_MACHINES_MAX);

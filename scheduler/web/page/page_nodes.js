@@ -99,7 +99,7 @@ export function oneNode({ name, needs }) {
           ["Free disk", n.disk_free_bytes > 0 && format.bytes(n.disk_free_bytes)],
           ["Pool", n.pool && parts.poolLink(n.pool)],
           ["Build", n.build],
-          ["Labels", n.labels],
+          ["Labels", n.label_sources ?? n.labels],
           ["Isolation layers", n.walls],
           ["Checks", isolationText(rounds().get(n.name))],
           ["gVisor", n.gvisor],

@@ -299,6 +299,45 @@ class Security(ClusterCase):
             cluster.kill(name, signal.SIGTERM)
         cluster.skep("node", "remove", "n3", "--yes")
 
+    def test_agents_join_a_pool_with_one_token(self):
+        cluster = self.cluster
+        cluster.skep("pool", "set", "asg", "--external", "--max", "2", "--label", "group=asg")
+        token = os.path.join(cluster.folder, "pool.token")
+        script = cluster.skep("ca", "token", "--role", "agent", "--pool", "asg", "--uses", "3", "--valid", "720h", "--cloud-init").stdout
+        with open(token, "wb") as f:
+            f.write(re.search(rb"skep-join-v1\.[\w-]+", script)[0])
+
+        def join(folder):
+            folder = os.path.join(cluster.data if folder == "p1" else cluster.folder, folder)  # Only p1 runs.
+            return run([os.path.join(BIN, "skep-agent"), "join", "--token-file", token, "--data", os.path.join(folder, "data"),
+                        "--config-out", os.path.join(folder, "config.yaml")])
+
+        def joined(folder):
+            result = join(folder)
+            self.assertEqual(result.returncode, 0, result.stderr)
+            return re.search(r"as agent (asg-\w{8});", result.stdout.decode())[1]
+
+        # The first answer cannot be stored, so the join is repeated.
+        obstacle = os.path.join(cluster.data, "p1", "data", "pki")
+        os.makedirs(os.path.dirname(obstacle))
+        open(obstacle, "wb").close()
+        self.assertEqual(join("p1").returncode, FAILED)
+        os.remove(obstacle)
+        name = joined("p1")
+        self.assertNotEqual(joined("p2"), name)
+        self.assertIn(b"its max", join("p3").stderr)
+
+        cluster.adopt("agent", "p1", cluster.spawn_daemon("agent", "p1"))
+        wait_for(lambda: cluster.nodes().get(name, {}).get("state") == "ready", "the pool's node is ready")
+        self.assertIn(b"group=asg (pool)", cluster.skep("node", "show", name).stdout)
+        cluster.skep("node", "remove", name, "--yes")
+        wait_for(lambda: "revoked (removed from the cluster" in cluster.log("p1"), "the removed node is refused")
+        cluster.kill("p1", signal.SIGTERM)
+        self.assertNotIn(name.encode(), cluster.skep("ca", "list").stdout)
+        joined("p3")
+        self.assertIn(b"used up", join("p4").stderr)
+        cluster.skep("pool", "delete", "asg", "--force", "--yes")
+
     def test_a_revoked_persons_name_is_given_anew(self):
         cluster = self.cluster
         first = self.join(self.token("user"), "frank")

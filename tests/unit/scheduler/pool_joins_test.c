@@ -105,6 +105,17 @@ static void a_reusable_token_admits_as_many_as_it_has_uses(void **state)
     refused(f, keyed_join("t", "asg-3", "k"), STATUS_DENIED, "is used up: it had 2 uses");
 }
 
+static void a_reusable_token_admits_nobody_beyond_the_max(void **state)
+{
+    struct fixture *f = have_pools(state, 9);
+    APPLY(f, pool_put("one", false, 1));
+    APPLY(f, pool_token("u", "one", "", 9));
+    APPLY(f, keyed_join("u", "one-1", "k1"));
+    APPLY(f, keyed_join("u", "one-1", "k1"));
+    refused(f, keyed_join("u", "one-2", "k2"), STATUS_LIMIT, "pool one is at its max of 1");
+    refused(f, pool_token("v", "cpu", "", 9), STATUS_CONFLICT, "skep pool set cpu --external");
+}
+
 static void a_repeated_join_takes_no_second_use(void **state)
 {
     struct fixture *f = have_pools(state, 1);
@@ -325,6 +336,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_reusable_token_admits_as_many_as_it_has_uses),
+        TEST(a_reusable_token_admits_nobody_beyond_the_max),
         TEST(a_repeated_join_takes_no_second_use),
         TEST(a_reusable_token_takes_over_no_name_and_no_other_role),
         TEST(a_reusable_token_needs_a_pool_an_agent_and_uses),
