@@ -6,6 +6,7 @@
 #include "common/join/join_key.h"
 #include "common/mem.h"
 #include "common/net/link.h"
+#include "common/net/refusals.h"
 #include "common/net/tls.h"
 #include "proto/codec.h"
 #include "proto/version.h"
@@ -281,6 +282,9 @@ static void on_dial_failed(void *data, const char *address, struct status why, c
     struct joining *j = data;
     (void)why;
     (void)snprintf(j->last, sizeof j->last, "%.80s: %.150s", address, reason);
+    if (!j->done && strncmp(reason, REFUSED_AS_REVOKED, strlen(REFUSED_AS_REVOKED)) == 0) {
+        finish(j, status_fail(j->msg, STATUS_DENIED, "join: the join token was revoked"));
+    }
 }
 
 static void on_timeout(uv_timer_t *timer)

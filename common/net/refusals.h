@@ -57,4 +57,7 @@ void refusal_count(struct link_stats *stats, enum refusal kind);
 bool refusal_log_admit(struct refusal_log *log, uint64_t now_ms, enum refusal kind,
                        const char *address, uint64_t *left_out);
 
+/* How the reason begins when a peer says that our certificate is revoked. */
+#define REFUSED_AS_REVOKED "peer refused our certificate: revoked"
+
 #endif

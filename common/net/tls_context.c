@@ -227,8 +227,8 @@ static const struct alert_row alerts[] = {
     {SSL_AD_HANDSHAKE_FAILURE, "peer refused our certificate: not who it expected"},
     {SSL_AD_BAD_CERTIFICATE, "peer refused our certificate: bad"},
     {SSL_AD_UNSUPPORTED_CERTIFICATE, "peer refused our certificate: not for this use"},
-    {SSL_AD_CERTIFICATE_REVOKED,
-     "peer refused our certificate: revoked (removed from the cluster, or replaced by a later join "
+    {SSL_AD_CERTIFICATE_REVOKED, REFUSED_AS_REVOKED
+     " (removed from the cluster, or replaced by a later join "
      "of the same name); to come back, join again with a token from 'skep ca token'"},
     {SSL_AD_CERTIFICATE_UNKNOWN, "peer refused our certificate"},
     {SSL_AD_UNKNOWN_CA, "peer refused our certificate: not from its cluster's CA"},

@@ -129,8 +129,10 @@ struct status ask_tokens(const struct core *c, const struct query *q, struct tab
                             : "open");
         put(t, "why", VALUE_TEXT, ended == NULL ? "" : ended);
         put(t, "pool", VALUE_TEXT, k->pool);
-        put_number(t, "uses", k->uses);
-        put_number(t, "uses_max", k->uses_max);
+        if (token_is_reusable(k)) {
+            put_number(t, "uses", k->uses);
+            put_number(t, "uses_max", k->uses_max);
+        }
     }
     return status_ok();
 }

@@ -410,6 +410,15 @@ static void a_revoked_scheduler_is_cut_off(void **state)
     FAKE_UNTIL(f, f->link == NULL);
 }
 
+static void a_single_revocation_takes_effect(void **state)
+{
+    struct fake *f = *state;
+    fake_send(f, &(struct message){.type = MESSAGE_REVOCATION,
+                                   .term = f->term,
+                                   .revocation.text = "scheduler/s1"});
+    FAKE_UNTIL(f, f->link == NULL);
+}
+
 static void two_agents_do_not_share_a_folder(void **state)
 {
     struct fake *f = *state;
@@ -449,6 +458,7 @@ int main(void)
         REGISTERED(a_connection_stays_when_its_scheduler_advertises_another_address),
         REGISTERED(a_scheduler_that_left_the_list_is_let_go),
         REGISTERED(a_revoked_scheduler_is_cut_off),
+        REGISTERED(a_single_revocation_takes_effect),
         REGISTERED(two_agents_do_not_share_a_folder),
     };
     if (geteuid() != 0) {

@@ -336,6 +336,8 @@ class Security(ClusterCase):
         self.assertNotIn(name.encode(), cluster.skep("ca", "list").stdout)
         joined("p3")
         self.assertIn(b"used up", join("p4").stderr)
+        cluster.skep("ca", "revoke", re.search(r"(\w{32}) .* asg +3 +3", cluster.skep("ca", "list").stdout.decode())[1], "--yes")
+        self.assertIn(b"the join token was revoked", join("p4").stderr)
         cluster.skep("pool", "delete", "asg", "--force", "--yes")
 
     def test_a_revoked_persons_name_is_given_anew(self):

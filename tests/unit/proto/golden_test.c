@@ -345,6 +345,37 @@ static void commands_of_version_7_keep_their_bytes(void **state)
     command_is(&rotate, golden_command_api_token_rotate);
 }
 
+static void pool_joins_and_labels_keep_their_bytes(void **state)
+{
+    (void)state;
+    struct pair label = {.key = "b", .value = "c"};
+    command_is(
+        &(struct command){.type = COMMAND_NODE_LABEL, .command_node_label = {"a", &label, 1}},
+        "b2040b0a016112060a0162120163");
+    command_is(&(struct command){.type = COMMAND_TOKEN_CREATE,
+                                 .command_token_create = {.pool = "a", .uses = 2}},
+               "b201053a01614002");
+    command_is(&(struct command){.type = COMMAND_TOKEN_USE, .command_token_use = {.join_key = "a"}},
+               "ba01032a0161");
+    struct state_node node = {.labels = &label, .labels_count = 1};
+    struct state_token token = {.pool = "a", .uses = 1, .uses_max = 2};
+    struct state_pool_certificate certificate = {.name = "a", .family = 3, .join_key = "b"};
+    const struct state s = {.cluster_version = 7,
+                            .nodes = &node,
+                            .nodes_count = 1,
+                            .tokens = &token,
+                            .tokens_count = 1,
+                            .pool_certificates = &certificate,
+                            .pool_certificates_count = 1,
+                            .pool_family_first = 3,
+                            .pool_family_next = 4};
+    struct buffer made = {0};
+    assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
+    expect_bytes(&made,
+                 "220852060a01621201632a07520161580160028001079203080a016110031a0162980303a00304");
+    buffer_close(&made);
+}
+
 /* Only the fields that version 7 added. */
 static void a_state_of_version_7_keeps_its_bytes(void **state)
 {
@@ -415,6 +446,7 @@ int main(void)
         cmocka_unit_test(commands_of_version_6_keep_their_bytes),
         cmocka_unit_test(a_state_of_version_6_keeps_its_bytes),
         cmocka_unit_test(commands_of_version_7_keep_their_bytes),
+        cmocka_unit_test(pool_joins_and_labels_keep_their_bytes),
         cmocka_unit_test(a_state_of_version_7_keeps_its_bytes),
         cmocka_unit_test(a_plain_hello_is_as_the_specification_says),
     };
