@@ -89,18 +89,25 @@ static struct status keys_create(struct init *in, struct errmsg *msg)
                          &in->keys.ca_cert, &in->keys.ca_key, msg);
 }
 
+static bool keys_fit(const struct init *in)
+{
+    return strcmp(in->keys.cluster.text, in->cluster.text) == 0;
+}
+
 static struct status keys_for_bootstrap(struct init *in, struct errmsg *msg)
 {
-    const bool restores = in->options->restore != 0;
-    if (!restores && !host_exists(in->pending)) {
-        return keys_create(in, msg);
+    if (in->options->restore != 0) {
+        TRY(recovery_file_read(in->file, &in->keys, msg));
+        return keys_fit(in)
+                   ? status_ok()
+                   : status_fail(msg, STATUS_CONFLICT, "%s has the keys of cluster %s, not %s",
+                                 in->file, in->keys.cluster.text, in->cluster.text);
     }
-    const char *from = restores ? in->file : in->pending.text;
-    TRY(recovery_file_read(from, &in->keys, msg));
-    return strcmp(in->keys.cluster.text, in->cluster.text) == 0
-               ? status_ok()
-               : status_fail(msg, STATUS_CONFLICT, "%s has the keys of cluster %s, not %s", from,
-                             in->keys.cluster.text, in->cluster.text);
+    if (status_is_ok(recovery_file_read(in->pending.text, &in->keys, NULL)) && keys_fit(in)) {
+        return status_ok();
+    }
+    recovery_file_close(&in->keys); /* They have never been used. */
+    return keys_create(in, msg);
 }
 
 /* Writes the recovery file, or checks the one that is there. */
@@ -188,7 +195,8 @@ static struct status bootstrap_prepare(struct init *in, struct errmsg *msg)
 
 static struct status repeat_prepare(struct init *in, struct errmsg *msg)
 {
-    const bool checks_file = in->options->recovery_file != NULL || in->options->restore != 0;
+    const bool checks_file =
+        in->options->recovery_file != NULL || in->options->restore != 0 || host_exists(in->pending);
     TRY(keys_of_scheduler(in, checks_file, msg));
     keys_describe(in);
     if (!checks_file) {
@@ -199,12 +207,24 @@ static struct status repeat_prepare(struct init *in, struct errmsg *msg)
 
 /* ---- The running cluster ---- */
 
-static struct status emergency_users_put(struct init *in, struct errmsg *msg)
+/* As its own only peer, the scheduler would start an empty cluster if it ever lost its log. */
+static struct status bootstrap_forbid(const struct init *in, struct errmsg *msg)
+{
+    struct config_edit *e;
+    TRY(config_edit_open(&e, host_config(&in->host, scheduler).text, msg));
+    struct status s = config_edit_put(e, "bootstrap", "no", msg);
+    s = status_is_ok(s) ? config_edit_write(e, msg) : s;
+    config_edit_close(e);
+    return s;
+}
+
+static struct status bootstrap_finish(struct init *in, struct errmsg *msg)
 {
     for (size_t i = 0; i < in->keys.users_count; i++) {
         const struct admin put = {.action = "user.emergency", .name = in->keys.users[i].text};
         TRY(asker_admin(&in->asker, &put, msg));
     }
+    TRY(bootstrap_forbid(in, msg));
     return unlink(in->pending.text) == 0
                ? status_ok()
                : status_fail(msg, STATUS_IO, "remove %s: %s", in->pending.text, strerror(errno));
@@ -246,7 +266,7 @@ static struct status cluster_finish(struct init *in, struct errmsg *msg)
     in->as_root.addresses_count = 1;
     in->asker = (struct asker){.credentials = &in->as_root, .patience_ms = in->host.timeout_ms};
     if (host_exists(in->pending)) {
-        TRY(emergency_users_put(in, msg));
+        TRY(bootstrap_finish(in, msg));
     }
     if (in->options->web != 0) {
         TRY(gateway_join(in, msg));

@@ -261,15 +261,19 @@ struct status host_run(const char *const *argv, struct bytes input, struct errms
     }
     posix_spawn_file_actions_t files;
     pid_t pid = 0;
+    posix_spawnattr_t attributes;
+    (void)posix_spawnattr_init(&attributes);
+    (void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
     (void)posix_spawn_file_actions_init(&files);
     int error = posix_spawn_file_actions_adddup2(&files, in, STDIN_FILENO);
     error = error != 0
                 ? error
                 : posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
     error = error != 0 ? error
-                       : posix_spawnp(&pid, argv[0], &files, NULL, (char *const *)(uintptr_t)argv,
-                                      environ);
+                       : posix_spawnp(&pid, argv[0], &files, &attributes,
+                                      (char *const *)(uintptr_t)argv, environ);
     (void)posix_spawn_file_actions_destroy(&files);
+    (void)posix_spawnattr_destroy(&attributes);
     if (error != 0) {
         return status_fail(msg, STATUS_FAILED, "run %s: %s", argv[0], strerror(error));
     }

@@ -72,7 +72,8 @@ NODISCARD struct status host_cluster_key_put(const struct host *h, const char *k
                                              struct errmsg *msg);
 
 /* Runs a program, with the input on its stdin. Its stdout is dropped. FAILED when it
- * exits with another code than 0. */
+ * exits with another code than 0. It has a session of its own, so that Ctrl-C cannot end a join
+ * between spending the token and storing the certificate. */
 NODISCARD struct status host_run(const char *const *argv, struct bytes input, struct errmsg *msg);
 
 bool host_unit_is_active(const struct host *h, const char *unit);

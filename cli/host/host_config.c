@@ -95,3 +95,13 @@ struct status host_config_apply(const struct host *h, const struct host_role *r,
     config_edit_close(e);
     return s;
 }
+
+bool host_config_names_key(const struct host *h)
+{
+    struct config_edit *e = NULL;
+    const struct host_path path = host_config(h, &host_roles[HOST_SCHEDULER]);
+    bool names = status_is_ok(config_edit_open(&e, path.text, NULL)) &&
+                 config_edit_get(e, "seal.cluster_key")[0] != '\0';
+    config_edit_close(e);
+    return names;
+}

@@ -14,4 +14,7 @@ NODISCARD struct status host_config_apply(const struct host *h, const struct hos
                                           const struct host_wish *wish, bool *changed,
                                           struct errmsg *msg);
 
+/* Whether scheduler.yaml says where the cluster key is, even if the file is incomplete. */
+bool host_config_names_key(const struct host *h);
+
 #endif

@@ -3,10 +3,12 @@
 #include "cli/host/asker.h"
 #include "cli/host/host_config.h"
 #include "cli/host/membership.h"
+#include "common/cleanup.h"
 #include "common/join/join_data.h"
 
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 struct joiner {
     const struct host *host;
@@ -16,14 +18,14 @@ struct joiner {
     const struct host_role *role;
     /* What the leader says of the token. */
     char token_name[NAME_BYTES_MAX + 1];
-    bool pool, spent;
+    bool pool, spent, unencrypted;
     /* What the host is in that role. */
     struct membership own;
     bool configured, member;
     bool displaced; /* a copy of a node that runs elsewhere */
     bool outside;   /* a scheduler that has yet to be added */
     struct host_address address;
-    bool sets_address;
+    bool sets_address, sets_key;
 };
 
 /* ---- The token ---- */
@@ -43,6 +45,7 @@ static struct status token_ask(struct joiner *j, struct errmsg *msg)
         j->role = host_role_find(asker_field(&a, "role"));
         j->pool = asker_field(&a, "pool")[0] != '\0';
         j->spent = asker_state_is(&a, "spent");
+        j->unencrypted = strcmp(asker_field(&a, "encrypted"), "false") == 0;
         (void)snprintf(j->token_name, sizeof j->token_name, "%s", asker_field(&a, "name"));
     } else if (s.code == STATUS_DENIED && host_exists(host_data(j->host, agent, "join.pending"))) {
         /* A pool's token is deleted by its use, and the answer to that join may have been lost. */
@@ -113,6 +116,17 @@ static struct status refuse_other(const struct joiner *j, const char *advice, st
                        j->role->name, j->own.name.text, j->own.cluster.text, advice, j->role->name);
 }
 
+/* An agent learns the other schedulers from any of them, and a gateway does not. */
+static bool knows_schedulers(const struct joiner *j)
+{
+    size_t known = 0;
+    for (size_t i = 0; i < j->token.addresses_count; i++) {
+        known += membership_knows(&j->own, j->token.addresses[i]);
+    }
+    return j->role->role == ROLE_SCHEDULER ||
+           known >= (j->role->role == ROLE_WEB ? j->token.addresses_count : 1);
+}
+
 /* Sets j->member. fresh: the token may still be used. */
 static struct status own_examine(struct joiner *j, bool fresh, struct errmsg *msg)
 {
@@ -130,10 +144,7 @@ static struct status own_examine(struct joiner *j, bool fresh, struct errmsg *ms
     if (own->cert_pem == NULL) {
         return status_ok();
     }
-    bool finds_cluster = j->role->role == ROLE_SCHEDULER;
-    for (size_t i = 0; i < j->token.addresses_count; i++) {
-        finds_cluster = finds_cluster || membership_knows(&j->own, j->token.addresses[i]);
-    }
+    const bool finds_cluster = knows_schedulers(j);
     for (size_t i = 0; i < j->token.addresses_count; i++) {
         membership_learn(&j->own, j->token.addresses[i]);
     }
@@ -193,14 +204,22 @@ static struct status address_choose(struct joiner *j, struct errmsg *msg)
     return s;
 }
 
-static struct status cluster_key_provide(const struct joiner *j, struct errmsg *msg)
+/* As leader, a scheduler with a key would encrypt the cluster, and those without one would exit. */
+static struct status cluster_key_provide(struct joiner *j, struct errmsg *msg)
 {
+    if (j->wish->cluster_key != NULL && j->unencrypted) {
+        return status_fail(msg, STATUS_INVALID,
+                           "cluster %s is not encrypted: omit --recovery-file and --cluster-key",
+                           j->cluster.text);
+    }
     if (j->wish->cluster_key != NULL) {
+        j->sets_key = true;
         return host_cluster_key_put(j->host, j->wish->cluster_key, msg);
     }
-    if (j->configured) {
+    if (j->member || j->unencrypted || host_config_names_key(j->host)) {
         return status_ok();
     }
+    j->sets_key = true;
     const struct host_path path = host_cluster_key(j->host);
     char *key = NULL;
     if (!host_exists(path)) {
@@ -236,11 +255,13 @@ static struct status daemon_join(const struct joiner *j, struct errmsg *msg)
         argv[count++] = "--address";
         argv[count++] = j->address.text;
     }
-    if (j->role->role == ROLE_SCHEDULER && (j->wish->cluster_key != NULL || !j->configured)) {
+    if (j->sets_key) {
         argv[count++] = "--cluster-key";
         argv[count++] = key;
     }
     join_data_forget_token(data.text);
+    /* The child holds the host's lock too, since it finishes even if this program is killed. */
+    AUTO_CLOSE int lock = dup(j->host->lock_fd);
     struct status s = host_run(argv, j->wish->token, msg);
     return !status_is_ok(s) && j->spent
                ? status_fail(

@@ -1,5 +1,5 @@
 # An agent. Its service starts once /etc/skep/agent.yaml exists.
-# `skep-agent join` gets a certificate and writes that file; this sample shows what you can add.
+# `skep host join` gets a certificate and writes that file; this sample shows what you can add.
 # /usr/share/skep/docs/reference/configuration.md has every key.
 
 # Must match the certificate.

@@ -1,6 +1,6 @@
 # A scheduler that bootstraps a cluster. Its service starts once you save this file as /etc/skep/scheduler.yaml.
 # In /usr/share/skep/docs, operate/install.md explains how to create the certificates, and reference/configuration.md has every key.
-# A scheduler that joins a running cluster needs no sample: `skep-scheduler join` writes its file.
+# `skep host init` and `skep host join` write this file for you.
 
 # Must match the certificate: skep ca issue scheduler s1 --cluster prod
 cluster: prod

@@ -1,5 +1,5 @@
 # skep-web: the HTTPS API and the dashboard. Its service starts once /etc/skep/web.yaml exists.
-# `skep-web join` gets a certificate and writes that file; this sample shows what you can add.
+# `skep host join` gets a certificate and writes that file; this sample shows what you can add.
 # /usr/share/skep/docs/reference/configuration.md has every key.
 
 # Must match the certificate. The name is the host by which clients reach it.

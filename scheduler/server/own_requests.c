@@ -57,7 +57,8 @@ static void token_state(struct server *s, struct session *from, const struct mes
     struct pair fields[] = {{"state", spent ? "spent" : "valid", 0},
                             {"role", t->role, 0},
                             {"name", t->name, 0},
-                            {"pool", t->pool, 0}};
+                            {"pool", t->pool, 0},
+                            {"encrypted", s->seals != NULL ? "true" : "false", 2}};
     send_row(s, from, m, fields, sizeof fields / sizeof fields[0]);
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What vm_systemd runs on a Debian that started with systemd: Skep installed, and a scheduler and an agent as services, as docs/operate/install.md has it.
+# What vm_systemd runs on a Debian that started with systemd: Skep installed, and a scheduler and an agent as services, set up by hand.
 #
 #     tests/vm/service.sh BUILD
 set -euo pipefail
@@ -70,6 +70,8 @@ systemctl restart skep-agent
 same() { test "$(skep ps hello -o json | grep -o 'i-[0-9A-Z]*')" = "$(grep -o 'i-[0-9A-Z]*' <<<"$before")"; }
 tries same
 skep call hello --data again
+test -z "$(journalctl --no-pager -u skep-agent | grep -E 'left-over|remains running')"
+test "$(wc -l </sys/fs/cgroup/system.slice/skep-instances.service/cgroup.procs)" -gt 1 || test -d /sys/fs/cgroup/system.slice/skep-instances.service/skep
 
 echo "== the first scheduled backup"
 saved() { ls /srv/backups/*.skepbackup; }

@@ -120,7 +120,9 @@ class Hosts(unittest.TestCase):
         self.assertEqual(self.json("node", "list"), [])
         self.assertEqual(list((h1 / "var/lib/skep/agent").iterdir()), [])
         self.assertEqual([path.name for path in h1.glob("*.enabled")], ["skep-scheduler.enabled"])
-        self.assertEqual(self.json("host", "leave", "--yes", "--role", "agent", on=h1), {"left": [], "changed": False})
+        self.assertEqual(self.json("host", "leave", "--yes", "--force", on=h1), {"left": ["scheduler"], "changed": True})
+        self.assertEqual(len(list(h1.rglob("*.key"))), 2, "the only copy of a cluster's keys stays")
+        self.assertEqual(self.json("host", "leave", "--yes", on=h1), {"left": [], "changed": False})
 
     def test_schedulers_add_and_remove_themselves_and_a_recovery_file_restores(self):
         h1, h2 = self.first("s1"), self.host("s2")
@@ -133,12 +135,17 @@ class Hosts(unittest.TestCase):
         self.skep("secret", "set", "db", "--file", "-", stdin=b"hunter2")
         self.skep("backup", "create", "prod.skepbackup")
 
+        self.assertIn("bootstrap: no", (h1 / "etc/skep/scheduler.yaml").read_text())
         self.skep("cluster", "transfer", "s2")
         self.skep("host", "leave", "--yes", on=h2)
         self.assertEqual(self.members(), {"s1": "voter"})
         self.assertEqual([path for path in h2.rglob("*.key")], [])
 
-        self.skep("host", "leave", "--yes", "--force", on=h1)
+        self.systemctl(h1, "stop", "skep-scheduler")
+        shutil.rmtree(h1 / "var/lib/skep/scheduler/raft")
+        self.assertEqual(self.systemctl(h1, "start", "skep-scheduler"), DONE)
+        self.assertEqual((h1 / "skep-scheduler.log").read_text().count("empty data directory: bootstrapping"), 1)
+        self.systemctl(h1, "stop", "skep-scheduler")
         h3 = self.host("s3")
         self.assertIn(b"--restore", self.skep("host", "init", "--cluster", "prod", "--root", "alice", "--address", address(), "--name", "s3",
                                               on=h3, code=FAILED))

@@ -95,6 +95,27 @@ static void an_own_group_that_is_not_told_or_too_long_is_none(void **state)
     assert_false(cgroup_own_parse(text, "/c", out));
 }
 
+static void functions_go_to_the_sibling_only_if_the_unit_asks(void **state)
+{
+    (void)state;
+    static const char *const names[] = {"skep-agent.service", "skep-instances.service",
+                                        "skep-agent.service/instances-apart"};
+    char top[] = "/tmp/skep-cgroup.XXXXXX", paths[3][CGROUP_MOUNT_BYTES_MAX];
+    char group[CGROUP_MOUNT_BYTES_MAX];
+    assert_non_null(mkdtemp(top));
+    for (size_t i = 0; i < 3; i++) {
+        (void)snprintf(paths[i], sizeof paths[i], "%s/%s", top, names[i]);
+        assert_int_equal(mkdir(paths[i], 0700), 0);
+        memcpy(group, paths[0], sizeof group);
+        cgroup_follow_apart(group);
+        assert_string_equal(group, paths[i == 2 ? 1 : 0]);
+    }
+    for (size_t i = 3; i-- > 0;) {
+        assert_int_equal(rmdir(paths[i]), 0);
+    }
+    assert_int_equal(rmdir(top), 0);
+}
+
 static void escaped_mount_points_are_read(void **state)
 {
     (void)state;
@@ -255,6 +276,7 @@ int main(void)
         cmocka_unit_test(in_a_hybrid_v1_comes_first),
         cmocka_unit_test(the_own_group_is_the_one_above_init),
         cmocka_unit_test(an_own_group_that_is_not_told_or_too_long_is_none),
+        cmocka_unit_test(functions_go_to_the_sibling_only_if_the_unit_asks),
         cmocka_unit_test(escaped_mount_points_are_read),
         cmocka_unit_test(odd_mount_lines_are_skipped),
         cmocka_unit_test(keyed_values_are_found_by_whole_key),
