@@ -102,15 +102,17 @@ class Ec2(ProviderContract, ClusterCase):
 
     def test_an_instance_joins_by_its_user_data_and_is_terminated_with_its_pool(self):
         cluster = self.cluster
-        cluster.skep("pool", "set", "cloud", "--min", 1, "--max", 1, "--option", f"image={IMAGE}", "--option", "type=m5.large")
+        self.ec2("CreateLaunchTemplate", {"LaunchTemplateName": "nodes", "LaunchTemplateData.ImageId": IMAGE})
+        options = ("launch_template=nodes:1", "type=m5.large", "spot=yes")
+        cluster.skep("pool", "set", "cloud", "--min", 1, "--max", 1, *(f"--option={option}" for option in options))
         runner = cluster.start_skep("pool", "run", "cloud", "--", *self.command, env=self.environ)
         self.addCleanup(runner.wait)
         self.addCleanup(runner.send_signal, signal.SIGTERM)
         (machine,) = wait_for(lambda: [m for m in cluster.rows("pool", "show", "cloud")[0]["machine_list"] if m["id"]], "an instance", ORDER_SECONDS)
 
         described = self.ec2("DescribeInstances", {"InstanceId.1": machine["id"]})
-        self.assertIn("<instanceType>m5.large</instanceType>", described)
-        self.assertIn(f"<value>{machine['name']}</value>", described)
+        for element in (f"<imageId>{IMAGE}<", "<instanceType>m5.large<", "<instanceLifecycle>spot<", f"<value>{machine['name']}<"):
+            self.assertIn(element, described)
         attribute = self.ec2("DescribeInstanceAttribute", {"InstanceId": machine["id"], "Attribute": "userData"})
         self.boot(base64.b64decode(re.search(r"<value>([^<]*)</value>", attribute)[1]))
         wait_for(lambda: cluster.nodes().get(machine["name"], {}).get("state") == "ready", "the machine's node", ORDER_SECONDS)
