@@ -15,7 +15,7 @@ static const struct field {
     const char *argument;
     const char *unit; /* of a number */
 } fields[] = {
-    {"kind", JSON_IN_STRING, "max", ""},
+    {"kind", JSON_IN_STRING, "external", ""},
     {"min", JSON_IN_WHOLE, "min", ""},
     {"max", JSON_IN_WHOLE, "max", ""},
     {"spare", JSON_IN_STRING, "spare", ""},
@@ -40,7 +40,7 @@ struct arguments {
     size_t count;
     char numbers[FIELDS][NUMBER_BYTES];
     bool given[FIELDS];
-    bool has_max;
+    bool has_max, has_kind;
 };
 
 static struct status argument_add(struct arguments *a, const struct field *f, const char *value,
@@ -66,7 +66,7 @@ static struct status text_add(struct arguments *a, const struct field *f, const 
         return argument_add(a, f, text, msg);
     }
     return strcmp(text, "external") == 0
-               ? argument_add(a, f, "none", msg)
+               ? argument_add(a, f, "true", msg)
                : status_fail(msg, STATUS_INVALID,
                              "only \"external\" can be set; max makes a pool managed");
 }
@@ -119,15 +119,14 @@ static struct status body_read(struct exchange *x, struct arguments *a, struct e
         if (at == FIELDS || a->given[at]) {
             return member_refuse(member, msg);
         }
-        const bool sets_max = strcmp(fields[at].argument, "max") == 0;
-        if (sets_max && a->has_max) {
-            return status_fail(msg, STATUS_INVALID, "kind: an external pool has no max");
-        }
         a->given[at] = true;
-        a->has_max = a->has_max || sets_max;
+        a->has_max = a->has_max || json_in_is(member, "max");
+        a->has_kind = a->has_kind || json_in_is(member, "kind");
         TRY(status_prefix(msg, field_add(a, &fields[at], member, msg), "%s", fields[at].name));
     }
-    return status_ok();
+    return a->has_kind && !a->has_max
+               ? argument_add(a, &(struct field){.argument = "max"}, "none", msg)
+               : status_ok();
 }
 
 void serve_pool_set(struct exchange *x)

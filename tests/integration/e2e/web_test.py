@@ -203,12 +203,14 @@ class WebTest(WebCase):
         api.ok("POST", "/pools/cpu/resume")
         api.ok("POST", "/pools/cpu", {"kind": "external", "min": 0, "max_age_ms": 0})
         self.assertEqual([api.ok("GET", "/pools/cpu")[key] for key in ("kind", "state")], ["external", "ok"])
+        api.ok("POST", "/pools/cpu", {"kind": "external", "max": 3})
+        self.assertEqual([api.ok("GET", "/pools/cpu")[key] for key in ("kind", "max")], ["external", 3])
         api.ok("DELETE", "/pools/cpu?force=true")
         self.refused(404, "NOT_FOUND", "cpu", "GET", "/pools/cpu")
 
     def test_wrong_pool_settings_are_refused_by_name(self):
         for body, says in (({"mni": 1}, '"mni"; allowed.* min'), (b'{"min": 1, "min": 2}', "once each"), ({"max": -1}, "max: a whole number"),
-                           ({"max": 1, "kind": "external"}, "has no max"), ({"kind": "managed"}, "kind: only"), ({"gvisor": 1}, "gvisor: true or"),
+                           ({"max": 0, "kind": "external"}, "at least 1"), ({"kind": "managed"}, "kind: only"), ({"gvisor": 1}, "gvisor: true or"),
                            ({"labels": "a=b"}, "labels: a list"), ({"options": [1]}, "options: a string"), ({"gpu_model": "a\0b"}, "gpu_model: a string"),
                            ({"labels": ["a=b"] * 257}, "more than 256"), ({"spare": "x"}, "spare: expected"), ({"min": 2, "max": 1}, "min")):
             self.refused(400, "INVALID", says, "POST", "/pools/wrong", body)
