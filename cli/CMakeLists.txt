@@ -86,6 +86,23 @@ skep_library(skep_cli
     pool/pool_runner.c
     pool/provider.c
     pool/provider_process.c
+    remote/child.c
+    remote/cluster_view.c
+    remote/host_facts.c
+    remote/package_set.c
+    remote/remote_host.c
+    remote/roll_mark.c
+    remote/rolling.c
+    remote/ssh.c
+    remote/test_call.c
+    remote/up_plan.c
+    remote/up_restore.c
+    remote/up_steps.c
+    remote/upgrade_hosts.c
+    remote/upgrade_plan.c
+    remote/verb_cluster_up.c
+    remote/verb_cluster_upgrade.c
+    remote/verb_node_roll.c
     syntax.c
     syntax_rows.c
   LINK skep_image skep_join skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt

@@ -1,6 +1,7 @@
 #include "cli/parse.h"
 
 #include "common/check.h"
+#include "common/mem.h"
 #include "common/nearest.h"
 #include "common/units.h"
 
@@ -143,6 +144,19 @@ static int number_take(const struct option_field *f, const char *text, struct op
     return CLI_DONE;
 }
 
+/* A repeated option replaces its former value, except in a list. */
+static void text_take(const struct verb_option *o, char *text, char **slot)
+{
+    const struct option_field *f = syntax_field(o);
+    char *joined = NULL;
+    if (*slot != NULL && o->send == SEND_NEVER && f != NULL && f->kind == 'l') {
+        joined = mem_must(asprintf(&joined, "%s,%s", *slot, text) < 0 ? NULL : joined);
+        free(text);
+    }
+    free(*slot);
+    *slot = joined != NULL ? joined : text;
+}
+
 /* Stores the option that popt has just read. */
 static int option_take(struct parsed *p, const struct verb_option *o, size_t at)
 {
@@ -155,14 +169,13 @@ static int option_take(struct parsed *p, const struct verb_option *o, size_t at)
         return CLI_DONE;
     }
     if (o->arg != NULL) {
-        free(p->texts[at]);
-        p->texts[at] = poptGetOptArg(p->context);
+        text_take(o, poptGetOptArg(p->context), &p->texts[at]);
     }
     p->sent[at].value = o->arg != NULL ? p->texts[at] : o->flag_value;
     if (o->send != SEND_NEVER) {
         return CLI_DONE;
     }
-    const struct option_field *f = syntax_field(o->name);
+    const struct option_field *f = syntax_field(o);
     CHECK(f != NULL);
     if (f->kind == 'i') {
         return number_take(f, p->texts[at] == NULL ? "" : p->texts[at], &p->cli.options);

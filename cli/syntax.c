@@ -73,8 +73,9 @@ const struct verb_option *syntax_option(const struct verb_row *v, size_t at)
     return NULL;
 }
 
-const struct option_field *syntax_field(const char *name)
+const struct option_field *syntax_field(const struct verb_option *o)
 {
+    const char *name = o->field != NULL ? o->field : o->name;
     for (size_t i = 0; i < skep_syntax.fields_count; i++) {
         if (strcmp(skep_syntax.fields[i].name, name) == 0) {
             return &skep_syntax.fields[i];
@@ -85,7 +86,7 @@ const struct option_field *syntax_field(const char *name)
 
 char syntax_letter(const struct verb_option *o)
 {
-    const struct option_field *f = syntax_field(o->name);
+    const struct option_field *f = syntax_field(o);
     if (f == NULL) {
         return '\0';
     }

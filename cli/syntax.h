@@ -7,7 +7,8 @@
 
 #include "cli/common/cli.h"
 
-/* The field of struct options that an option sets. kind: s text, i number, f flag. */
+/* The field of struct options that an option sets. kind: s text, i number, f flag, l a text that
+ * joins the values of a repeated option with commas. */
 struct option_field {
     const char *name;
     size_t offset;
@@ -22,6 +23,7 @@ struct verb_option {
     enum { SEND_NEVER, SEND_OR_EMPTY, SEND_IF_GIVEN, SEND_EACH } send;
     const char *flag_value; /* what a flag sends */
     const char *missing;    /* the usage error without this option; NULL: it is optional */
+    const char *field;      /* its field's name, where other commands give the name another kind */
 };
 
 enum verb_flag {
@@ -75,7 +77,7 @@ void syntax_name(const struct verb_row *v, char out[VERB_NAME_BYTES]);
 /* The command's own options, then its common options; NULL after the last. */
 const struct verb_option *syntax_option(const struct verb_row *v, size_t at);
 /* NULL for an option that is only sent. */
-const struct option_field *syntax_field(const char *name);
+const struct option_field *syntax_field(const struct verb_option *o);
 /* The option's short form, or 0. */
 char syntax_letter(const struct verb_option *o);
 /* "-t, --timeout TIME" */

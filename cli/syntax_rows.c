@@ -9,6 +9,7 @@
 
 /* clang-format off */
 #define TEXT(name, letter, field) {name, offsetof(struct options, field), 0, 0, letter, 's'}
+#define TEXTS(name, field) {name, offsetof(struct options, field), 0, 0, 0, 'l'}
 #define FLAG(name, letter, field) {name, offsetof(struct options, field), 0, 0, letter, 'f'}
 #define NUMBER(name, letter, field, min, max)                                                      \
     {name, offsetof(struct options, field), min, max, letter, 'i'}
@@ -36,6 +37,13 @@ static const struct option_field fields[] = {
     TEXT("endpoint-ca", 0, endpoint_ca), TEXT("keep", 0, keep), TEXT("region", 0, region),
     FLAG("no-payloads", 0, no_payloads),
     FLAG("all", 0, all), FLAG("apply", 0, apply), FLAG("at-once", 0, at_once),
+    TEXTS("scheduler-hosts", scheduler_hosts), TEXTS("agent-hosts", agent_hosts),
+    TEXTS("web-hosts", web_hosts), TEXTS("advertise", advertise), TEXTS("ssh", ssh),
+    TEXTS("label", label), TEXT("packages", 0, packages), TEXT("parallel", 0, parallel),
+    TEXT("away", 0, away), TEXT("restore-from", 0, restore_from), TEXT("backups", 0, backups),
+    TEXT("backup", 0, backup),
+    FLAG("no-backup", 0, no_backup), FLAG("no-test", 0, no_test), FLAG("no-drain", 0, no_drain),
+    FLAG("no-restart", 0, no_restart),
     FLAG("detach", 0, detach), FLAG("each", 0, each), FLAG("follow", 0, follow),
     FLAG("hold", 0, hold), FLAG("no-browser", 0, no_browser), FLAG("no-hold", 0, no_hold),
     FLAG("no-web", 0, no_web), FLAG("now", 0, now), FLAG("plan", 0, plan), FLAG("save", 0, save),
@@ -94,6 +102,10 @@ static const struct verb_option common[] = {
 #define ON_NODE OPTIONS(OPT("node", "NAME", "Only on this node", .send = SEND_IF_GIVEN)),          \
     .request.timeout_ms = CORE_SNAPSHOT_ORDER_MS + 10000 /* The leader answers for silent nodes. */
 #define OF_NODE OPTIONS(OPT("node", "NAME", "Only on this node")), .run = verb_snapshot_query
+#define OVER_SSH OPT("packages", "DIR", "Directory with the packages to install (required)",      \
+    .missing = "--packages DIR is required: deploy/build-packages.sh makes the packages"),         \
+    OPT("user", "USER", "ssh user of the hosts that name none"),                                   \
+    OPT("plan", NULL, "Check the hosts and print what would be done")
 #define IDS "With - as the ID, the IDs are read from stdin."
 #define WHOLE_BACKLOG OPT("all", NULL, "With --function: do not stop after 1,000")
 #define SCOPES "A scope is cluster, NAMESPACE or NAMESPACE/FUNCTION."
@@ -297,6 +309,32 @@ static const struct verb_row verbs[] = {
  .details = "Any scheduler can answer. Exits with code 1 if there is no leader.",
  OPTIONS(OPT("wait", NULL, "Wait until the cluster is healthy"),
          OPT("timeout", "TIME", "How long to wait (default 3s; 60s with --wait)"))},
+{"cluster", "up", "NAME", JSON, "Install a cluster over ssh, or add what it lacks",
+ "prod --schedulers h1,h2,h3 --agents n1,n2 --packages debs", .run = verb_cluster_up,
+ .details = "HOSTS is a comma-separated list of [NAME=][USER@]HOST. Each host needs Debian, "
+            "systemd, and a login as root or with passwordless sudo. Writes the context NAME.",
+ OPTIONS(OPT("schedulers", "HOSTS", "Hosts of the schedulers", .field = "scheduler-hosts"),
+         OPT("agents", "HOSTS", "Hosts of the agents", .field = "agent-hosts"),
+         OPT("web", "HOSTS", "Hosts of skep-web, named as clients call them", .field = "web-hosts"),
+         OVER_SSH, OPT("root", "USER", "Your user name in the cluster (default: your login)"),
+         OPT("advertise", "NAME=IP,...", "Addresses at which the cluster reaches these hosts"),
+         OPT("recovery-file", "FILE", "Where the cluster's keys are kept (default NAME.recovery)"),
+         OPT("backups", "TARGET", "Schedule backups to file:/PATH or s3://BUCKET/PREFIX"),
+         OPT("restore", "BACKUP", "Restore latest, a name or a file; needs the recovery file",
+             .field = "restore-from"),
+         OPT("hold", NULL, "Pause restored invocations and schedules"), BUCKET,
+         OPT("no-test", NULL, "Omit the test call"))},
+{"cluster", "upgrade", "", ASKS, "Upgrade all hosts over ssh, while the cluster serves",
+ "--packages build/packages --plan", .run = verb_cluster_upgrade,
+ .details = "Stops at the first failure, and skips upgraded hosts when you repeat it. Does not "
+            "finalize the upgrade, and leaves the machines of pools to replacement.",
+ OPTIONS(OVER_SSH, OPT("parallel", "N|N%", "Nodes in a batch (default 10%)"),
+         OPT("ssh", "NAME=HOST,...", "ssh destinations (default: each daemon's name)"),
+         OPT("web", "HOSTS", "Gateways that the leader does not list", .field = "web-hosts"),
+         OPT("backup", "FILE", "Where to write the backup (default: in this directory)"),
+         OPT("no-backup", NULL, "Omit the backup"),
+         OPT("no-test", NULL, "Omit the first node's isolation checks and test call"),
+         OPT("timeout", "TIME", "Time for a host to become healthy (default 5m)"))},
 {"cluster", "add", "NAME", ASKS, "Add a scheduler that has joined", "s4 --address 10.0.0.4:7400",
  ACTION("cluster.add", "added"),
  OPTIONS(SENT("address", "HOST:PORT", "Address of the new scheduler (required)",
@@ -334,6 +372,20 @@ static const struct verb_row verbs[] = {
  OPTIONS(OPT("deadline", "TIME", "Terminate invocations that still run after this time"),
          OPT("now", NULL, "Terminate running invocations immediately"),
          OPT("wait", NULL, "Wait until the node is drained"))},
+{"node", "roll", "COMMAND...", ASKS, "Drain nodes in turn and run a command for each",
+ "--label rack=3 --away 2 -- ./reboot.sh", .run = verb_node_roll,
+ .details = "Put -- before the command. It runs on this machine, with the name in SKEP_NODE. "
+            "The node returns to service when its agent has restarted and its isolation checks "
+            "pass. The first failure stops the roll.",
+ OPTIONS(OPT("label", "KEY=VALUE", "Only nodes with this label; may be repeated"),
+         OPT("pool", "NAME", "Only the nodes of this pool"),
+         OPT("away", "N|N%", "Most of these nodes out of service, whatever the cause (default: "
+                             "one more than now)"),
+         OPT("deadline", "TIME", "Terminate invocations that delay a drain for this long"),
+         OPT("no-drain", NULL, "Leave instances running, as for a restart of the agent"),
+         OPT("no-restart", NULL, "The command does not restart the agent"),
+         OPT("timeout", "TIME", "Time for a node to come back (default 15m)"),
+         OPT("plan", NULL, "Print the nodes in their order, and change nothing"))},
 {"node", "uncordon", "NAME", ASKS, "Return a cordoned or drained node to service", "n1",
  ACTION("node.uncordon", "uncordoned")},
 {"node", "remove", "NAME", PROMPTS, "Remove a node and revoke its certificates", "n1",

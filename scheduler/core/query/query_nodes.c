@@ -9,6 +9,7 @@
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pools.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -153,6 +154,10 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
         put_gpus(t, n);
         return status_ok();
     }
+    /* Differs at each start of the agent. A text, because JSON numbers have fewer bits. */
+    char boot[17];
+    (void)snprintf(boot, sizeof boot, "%016" PRIx64, n->boot);
+    put(t, "boot", VALUE_TEXT, n->boot == 0 ? "" : boot);
     put_number(t, "load1_milli", n->beat.load1_milli);
     put_number(t, "psi_cpu_milli", n->beat.psi_cpu_milli);
     put_number(t, "psi_memory_milli", n->beat.psi_memory_milli);

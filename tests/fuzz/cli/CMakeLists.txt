@@ -15,3 +15,7 @@ skep_fuzz(cli_recovery_file_fuzz
   SOURCES recovery_file_fuzz.c
   LINK skep_cli
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_recovery_file_fuzz)
+skep_fuzz(cli_host_facts_fuzz
+  SOURCES host_facts_fuzz.c
+  LINK skep_cli
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_host_facts_fuzz)

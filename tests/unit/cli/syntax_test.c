@@ -128,7 +128,7 @@ static void each_option_has_a_text_and_takes_effect(void **state)
     for (EACH_ROW(v)) {
         const struct verb_option *o;
         for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
-            const struct option_field *f = syntax_field(o->name);
+            const struct option_field *f = syntax_field(o);
             require(o->help != NULL && o->help[0] != '\0', v, "an option has no text");
             require(o->send != SEND_NEVER
                         ? v->request.action != NULL && (o->arg == NULL) == (o->flag_value != NULL)
@@ -149,7 +149,7 @@ static void each_field_belongs_to_an_option(void **state)
         for (EACH_ROW(v)) {
             const struct verb_option *o;
             for (size_t k = 0; (o = syntax_option(v, k)) != NULL; k++) {
-                used |= o->send == SEND_NEVER && syntax_field(o->name) == &skep_syntax.fields[i];
+                used |= o->send == SEND_NEVER && syntax_field(o) == &skep_syntax.fields[i];
             }
         }
         if (!used) {

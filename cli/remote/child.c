@@ -1,0 +1,192 @@
+#include "cli/remote/child.h"
+
+#include "common/cleanup.h"
+#include "common/mem.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+
+enum { SAID_BYTES = 360, POLL_MS = 10, SIGNALED = 128 };
+
+static struct status memory_file_open(int *fd, struct errmsg *msg)
+{
+    *fd = memfd_create("skep", MFD_CLOEXEC);
+    return *fd >= 0 ? status_ok()
+                    : status_fail(msg, status_from_errno(errno),
+                                  "cannot create a file in memory: %s", strerror(errno));
+}
+
+struct status child_input(struct bytes data, int *fd, struct errmsg *msg)
+{
+    AUTO_CLOSE int made = -1;
+    TRY(memory_file_open(&made, msg));
+    for (size_t at = 0; at < data.size;) {
+        ssize_t written = write(made, data.data + at, data.size - at);
+        if (written < 0) {
+            return status_fail(msg, status_from_errno(errno), "cannot write a file in memory: %s",
+                               strerror(errno));
+        }
+        at += (size_t)written;
+    }
+    *fd = fd_steal(&made);
+    return status_ok();
+}
+
+/* fds: standard input, output and error. The input is opened anew, for an offset of its own. */
+static struct status spawn(struct child *c, char *const *argv, const int fds[3], struct errmsg *msg)
+{
+    char input[40] = "/dev/null";
+    if (fds[0] >= 0) {
+        (void)snprintf(input, sizeof input, "/proc/self/fd/%d", fds[0]);
+    }
+    posix_spawn_file_actions_t files;
+    posix_spawnattr_t attributes;
+    sigset_t ignored_here;
+    (void)posix_spawn_file_actions_init(&files);
+    (void)posix_spawn_file_actions_addopen(&files, STDIN_FILENO, input, O_RDONLY, 0);
+    (void)posix_spawn_file_actions_adddup2(&files, fds[1], STDOUT_FILENO);
+    (void)posix_spawn_file_actions_adddup2(&files, fds[2], STDERR_FILENO);
+    (void)posix_spawnattr_init(&attributes);
+    (void)sigemptyset(&ignored_here);
+    (void)sigaddset(&ignored_here, SIGPIPE);
+    (void)posix_spawnattr_setsigdefault(&attributes, &ignored_here);
+    (void)posix_spawnattr_setflags(
+        &attributes, (short)(POSIX_SPAWN_SETSIGDEF | (c->captured ? POSIX_SPAWN_SETSID : 0)));
+    pid_t pid = 0;
+    int error = posix_spawnp(&pid, argv[0], &files, &attributes, argv, environ);
+    (void)posix_spawnattr_destroy(&attributes);
+    (void)posix_spawn_file_actions_destroy(&files);
+    if (error != 0) {
+        return status_fail(msg, status_from_errno(error), "cannot run %.200s: %s", argv[0],
+                           strerror(error));
+    }
+    c->pid = pid;
+    return status_ok();
+}
+
+struct status child_start(struct child *c, const char *const *argv, int input, struct errmsg *msg)
+{
+    AUTO_CLOSE int output = -1;
+    AUTO_CLOSE int errors = -1;
+    child_close(c);
+    TRY(memory_file_open(&output, msg));
+    TRY(memory_file_open(&errors, msg));
+    c->captured = true;
+    TRY(spawn(c, (char *const *)(uintptr_t)argv, (const int[]){input, output, errors}, msg));
+    c->files[0] = fd_steal(&output);
+    c->files[1] = fd_steal(&errors);
+    return status_ok();
+}
+
+struct status child_start_visible(struct child *c, char *const *argv, int output,
+                                  const char *variable, const char *value, struct errmsg *msg)
+{
+    child_close(c);
+    if (setenv(variable, value, 1) != 0) {
+        return status_of(STATUS_NOMEM);
+    }
+    (void)fflush(stdout);
+    return spawn(c, argv, (const int[]){-1, output, STDERR_FILENO}, msg);
+}
+
+static size_t size_of(int fd)
+{
+    struct stat st;
+    return fstat(fd, &st) == 0 ? (size_t)st.st_size : 0;
+}
+
+static void text_read(struct child *c)
+{
+    size_t size = size_of(c->files[0]);
+    size = size < CHILD_OUTPUT_BYTES_MAX ? size : CHILD_OUTPUT_BYTES_MAX;
+    (void)mem_must(status_is_ok(buffer_reserve(&c->text, size + 1)) ? c : NULL);
+    ssize_t got = pread(c->files[0], c->text.data, size, 0);
+    c->text.size = got > 0 ? (size_t)got : 0;
+    c->text.data[c->text.size] = '\0';
+}
+
+static void said_read(struct child *c)
+{
+    char tail[SAID_BYTES + 1];
+    size_t size = size_of(c->files[1]), from = size > SAID_BYTES ? size - SAID_BYTES : 0;
+    ssize_t got = pread(c->files[1], tail, SAID_BYTES, (off_t)from);
+    tail[got > 0 ? got : 0] = '\0';
+    const char *start = tail, *first_end = strchr(tail, '\n');
+    if (from > 0 && first_end != NULL && first_end[1] != '\0') {
+        start = first_end + 1;
+    }
+    size_t used = 0;
+    while (*start != '\0' && used < sizeof c->said.text) {
+        size_t length = strcspn(start, "\r\n");
+        size_t prefix = strncmp(start, "skep: ", 6) == 0 ? 6 : 0;
+        if (length > 0) {
+            used += (size_t)snprintf(c->said.text + used, sizeof c->said.text - used, "%s%.*s",
+                                     used == 0 ? "" : "; ", (int)(length - prefix), start + prefix);
+        }
+        start += length + strspn(start + length, "\r\n");
+    }
+}
+
+static void ended(struct child *c, int outcome)
+{
+    c->pid = 0;
+    c->code = WIFEXITED(outcome) ? WEXITSTATUS(outcome) : SIGNALED + WTERMSIG(outcome);
+    if (c->captured) {
+        text_read(c);
+        said_read(c);
+        (void)close(c->files[0]);
+        (void)close(c->files[1]);
+    }
+    if (c->said.text[0] == '\0') {
+        (void)status_fail(&c->said, STATUS_FAILED, "%s %d",
+                          WIFEXITED(outcome) ? "exit code" : "ended by signal",
+                          WIFEXITED(outcome) ? c->code : WTERMSIG(outcome));
+    }
+}
+
+bool child_has_ended(struct child *c)
+{
+    if (c->pid == 0) {
+        return true;
+    }
+    if (c->captured && size_of(c->files[0]) + size_of(c->files[1]) > CHILD_OUTPUT_BYTES_MAX) {
+        (void)kill(c->pid, SIGKILL);
+    }
+    int outcome = W_EXITCODE(1, 0); /* stays if the child cannot be waited for */
+    if (waitpid(c->pid, &outcome, WNOHANG) == 0) {
+        return false;
+    }
+    ended(c, outcome);
+    return true;
+}
+
+struct status child_run(struct child *c, const char *const *argv, int input, struct errmsg *msg)
+{
+    TRY(child_start(c, argv, input, msg));
+    while (!child_has_ended(c)) {
+        (void)poll(NULL, 0, POLL_MS);
+    }
+    return c->code == 0 ? status_ok() : status_fail(msg, STATUS_FAILED, "%s", c->said.text);
+}
+
+void child_close(struct child *c)
+{
+    if (c->pid != 0) {
+        int outcome = 0;
+        (void)kill(c->captured ? -c->pid : c->pid, SIGKILL);
+        (void)waitpid(c->pid, &outcome, 0);
+        ended(c, outcome);
+    }
+    if (c->text.data != NULL) {
+        mem_wipe(c->text.data, c->text.size);
+    }
+    buffer_close(&c->text);
+    *c = (struct child){.pid = 0};
+}

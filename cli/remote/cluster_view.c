@@ -1,0 +1,206 @@
+#include "cli/remote/cluster_view.h"
+
+#include "cli/remote/host_facts.h"
+#include "common/check.h"
+#include "common/mem.h"
+
+#include <string.h>
+
+enum {
+    ACT_MS = 2 * 60 * 1000,
+    SETTLE_MS = 5000,
+    AGAIN_MS = 250,
+    COMMAND_WORDS_MAX = 32,
+};
+
+bool record_is(const struct record *r, const char *key, const char *value)
+{
+    return strcmp(record_value(r, key), value) == 0;
+}
+
+const struct record *records_find(const struct records *r, const char *key, const char *value)
+{
+    for (size_t i = 0; i < r->rows_count; i++) {
+        if (record_is(&r->rows[i], key, value)) {
+            return &r->rows[i];
+        }
+    }
+    return NULL;
+}
+
+bool node_is_connected(const struct record *node)
+{
+    return record_is(node, "state", "ready") || record_is(node, "state", "cordoned") ||
+           record_is(node, "state", "draining");
+}
+
+bool cluster_view_open(struct cluster_view *v, struct cli *cli, int *code)
+{
+    *v = (struct cluster_view){.cli = cli, .client = cli_connect(cli, code)};
+    return v->client != NULL;
+}
+
+void cluster_view_close(struct cluster_view *v)
+{
+    arena_close(&v->answer);
+    client_close(v->client);
+    v->client = NULL;
+}
+
+enum step_result step_of_request(struct status s)
+{
+    bool passes = s.code == STATUS_UNAVAILABLE || s.code == STATUS_NOT_LEADER ||
+                  s.code == STATUS_UNKNOWN || s.code == STATUS_TIMEOUT;
+    return passes ? STEP_WAIT : step_of(s);
+}
+
+static struct status exchange(struct cluster_view *v, const struct message *m, uint32_t timeout_ms,
+                              struct message *answer, struct errmsg *msg)
+{
+    const char *text, *leader;
+    TRY(client_ask(v->client, m, timeout_ms, &v->answer, answer, msg));
+    struct status s = client_answer_status(answer, &text, &leader);
+    if (!status_is_ok(s)) {
+        return status_fail(msg, s.code, "%s", text[0] != '\0' ? text : status_text(s.code));
+    }
+    return answer->type == (m->type == MESSAGE_QUERY ? MESSAGE_RECORDS : MESSAGE_REPLY)
+               ? s
+               : status_fail(msg, STATUS_INTERNAL, "unexpected response type");
+}
+
+struct status cluster_view_ask(struct cluster_view *v, const char *what, const char *name,
+                               struct records *out, struct errmsg *msg)
+{
+    struct message answer;
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = name}};
+    TRY(exchange(v, &m, CLIENT_CONNECT_MS, &answer, msg));
+    *out = answer.records;
+    return status_ok();
+}
+
+struct status cluster_view_act(struct cluster_view *v, const struct admin *action,
+                               struct bytes *detail, struct errmsg *msg)
+{
+    struct message answer;
+    const struct message m = {.type = MESSAGE_ADMIN, .admin = *action};
+    uint64_t until_ms = rolling_now_ms() + ACT_MS;
+    struct status s = exchange(v, &m, CLIENT_REQUEST_MS, &answer, msg);
+    while (step_of_request(s) == STEP_WAIT && rolling_now_ms() < until_ms) {
+        client_pause(v->client, AGAIN_MS);
+        s = exchange(v, &m, CLIENT_REQUEST_MS, &answer, msg);
+    }
+    if (status_is_ok(s) && detail != NULL) {
+        *detail = answer.reply.detail;
+    }
+    return s;
+}
+
+struct status cluster_view_command(const struct cli *cli, struct child *c, const char *const *args,
+                                   int input, struct errmsg *msg)
+{
+    const char *argv[COMMAND_WORDS_MAX + 4] = {"/proc/self/exe"};
+    size_t count = 1;
+    if (cli->options.context != NULL) {
+        argv[count++] = "--context";
+        argv[count++] = cli->options.context;
+    }
+    for (size_t i = 0; args[i] != NULL; i++) {
+        CHECK(i < COMMAND_WORDS_MAX);
+        argv[count++] = args[i];
+    }
+    return child_run(c, argv, input, msg);
+}
+
+bool cluster_view_nodes(struct cluster_view *v, struct arena *a, struct records *out, int *code)
+{
+    if (!cli_leader_find(v->client, CLIENT_REQUEST_MS, code)) {
+        return false;
+    }
+    for (uint64_t until_ms = rolling_now_ms() + SETTLE_MS;; client_pause(v->client, AGAIN_MS)) {
+        arena_reset(a);
+        if (!cli_records(v->cli, v->client, "nodes", "", a, out, code)) {
+            return false;
+        }
+        size_t connected = 0;
+        while (connected < out->rows_count && node_is_connected(&out->rows[connected])) {
+            connected++;
+        }
+        if (connected == out->rows_count || rolling_now_ms() >= until_ms) {
+            records_sort_first(out);
+            return true;
+        }
+    }
+}
+
+bool cluster_view_machines(struct cluster_view *v, const char *pool, struct arena *a,
+                           struct records *out, int *code)
+{
+    struct records pools;
+    /* A leader from before node pools does not know the question. */
+    if (pool[0] == '\0' && cluster_view_ask(v, "pools", "", &pools, NULL).code == STATUS_INVALID) {
+        *out = (struct records){.rows_count = 0};
+        return true;
+    }
+    return cli_records(v->cli, v->client, "machines", pool, a, out, code);
+}
+
+struct status cluster_view_ca(struct cli *cli, uint64_t *ca, struct errmsg *msg)
+{
+    char *pem = NULL;
+    TRY(signer_ca_read(cli, &pem, msg));
+    *ca = host_facts_ca(pem, strlen(pem));
+    mem_free(pem);
+    return status_ok();
+}
+
+enum step_result cluster_view_node(struct cluster_view *v, struct rolling_item *item,
+                                   const char *node, const struct record **out)
+{
+    struct records r;
+    struct status s = cluster_view_ask(v, "node", node, &r, &item->why);
+    if (!status_is_ok(s)) {
+        return step_of_request(s);
+    }
+    if (r.rows_count == 0 || !node_is_connected(&r.rows[0])) {
+        return step_because(item, STEP_WAIT, "node %s is %s", node,
+                            r.rows_count == 0 ? "unknown" : record_value(&r.rows[0], "state"));
+    }
+    *out = &r.rows[0];
+    return STEP_DONE;
+}
+
+enum step_result cluster_view_isolation(struct cluster_view *v, struct rolling_item *item,
+                                        const char *node)
+{
+    struct records r;
+    struct status s = cluster_view_ask(v, "isolation", node, &r, &item->why);
+    if (!status_is_ok(s) || r.rows_count == 0) {
+        return s.code == STATUS_NOT_FOUND || status_is_ok(s) ? STEP_WAIT : step_of_request(s);
+    }
+    const struct record *round = &r.rows[0];
+    /* lint: allow words: a value of the JSON field checks */
+    if (record_is(round, "checks", "no canary") || record_is(round, "node_state", "draining")) {
+        return STEP_DONE; /* The leader runs no checks there. */
+    }
+    if (record_is(round, "checks", "running")) {
+        return step_because(item, STEP_WAIT, "the isolation checks are running");
+    }
+    /* Round 0: the leader has changed, and shows at most what an earlier leader asked for. */
+    if (!item->started || record_is(round, "round", "0")) {
+        struct message answer;
+        const struct message m = {.type = MESSAGE_ADMIN,
+                                  .admin = {.action = "isolation.run", .name = node}};
+        s = exchange(v, &m, CLIENT_REQUEST_MS, &answer, &item->why);
+        item->started = status_is_ok(s);
+        return item->started ? step_because(item, STEP_WAIT, "the isolation checks are running")
+                             : step_of_request(s);
+    }
+    if (record_is(round, "checks", "breached")) {
+        return step_because(item, STEP_FAILED, "isolation check %s failed",
+                            record_value(round, "failed"));
+    }
+    return record_is(round, "checks", "held")
+               ? STEP_DONE
+               : step_because(item, STEP_FAILED, "the isolation checks did not run: %s",
+                              record_value(round, "why"));
+}

@@ -1,0 +1,79 @@
+/* The hosts that skep cluster up and upgrade work on, and the steps that both take.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_REMOTE_REMOTE_HOST_H
+#define CLI_REMOTE_REMOTE_HOST_H
+
+#include "cli/remote/package_set.h"
+#include "cli/remote/rolling.h"
+#include "cli/remote/ssh.h"
+
+#define ROLE_BIT(role) (1U << (role))
+
+enum {
+    ROLES_TEXT_BYTES = 32,
+    REMOTE_AT_ONCE = 32, /* hosts that are examined or prepared in parallel */
+    REMOTE_EXAMINE_MS = 2 * 60 * 1000,
+    REMOTE_INSTALL_MS = 30 * 60 * 1000,
+};
+
+struct remote_host {
+    struct rolling_item item; /* its name is this name */
+    char name[NAME_BYTES_MAX + 1];
+    char destination[SSH_DESTINATION_BYTES_MAX + 1];
+    unsigned roles; /* ROLE_BITs */
+    unsigned stage; /* of an upgrade: enum upgrade_stage */
+    bool examined;  /* facts holds the host's answer */
+    struct host_facts facts;
+    int64_t clock_ahead_s;                           /* of ours, at least; negative: behind */
+    char action[96];                                 /* what the plan says, or what was done */
+    char role_names[HOST_ROLES][NAME_BYTES_MAX + 1]; /* in the cluster, for each of its roles */
+};
+
+/* All zeros is an empty list. The items are those of struct remote_host. */
+struct remote_hosts {
+    struct rolling_item **items;
+    size_t count, capacity;
+};
+
+static inline struct remote_host *remote_host_of(struct rolling_item *item)
+{
+    return (struct remote_host *)(void *)item;
+}
+
+/* Adds a host. user: for a destination without one; may be NULL. */
+NODISCARD struct status remote_hosts_add(struct remote_hosts *l, const char *name,
+                                         const char *destination, const char *user,
+                                         struct errmsg *msg);
+/* Adds the hosts of an option's value, [NAME=][USER@]HOST separated by commas, and gives them these
+ * roles. NAME is HOST by default. A name that the list has already must have the same destination.
+ * text may be NULL. */
+NODISCARD struct status remote_hosts_parse(struct remote_hosts *l, const char *text, unsigned roles,
+                                           const char *user, struct errmsg *msg);
+void remote_hosts_remove(struct remote_hosts *l, size_t at);
+/* NULL: there is none. */
+struct remote_host *remote_hosts_find(const struct remote_hosts *l, const char *name);
+void remote_hosts_close(struct remote_hosts *l);
+
+/* A step that runs a script. The call that begins it reads the arguments; input may be empty. */
+enum step_result remote_host_run(struct remote_host *h, const char *script, const char *const *args,
+                                 struct bytes input);
+/* A step that fills facts. */
+enum step_result remote_host_examine(struct remote_host *h, const struct package_set *p);
+/* A step that installs the packages with these PACKAGE_BITs. */
+enum step_result remote_host_install(struct remote_host *h, struct package_set *p, unsigned bits);
+
+/* PACKAGE_BITs: skep, those of the host's roles, and those that it has already. */
+unsigned remote_host_packages(const struct remote_host *h);
+/* Those of them that are not installed in this version. */
+unsigned remote_host_outdated(const struct remote_host *h, const char *version);
+/* Whether the packages can be installed there. */
+NODISCARD struct status remote_host_check(const struct remote_host *h, const struct package_set *p,
+                                          struct errmsg *msg);
+
+/* "scheduler,web" */
+void remote_roles_format(unsigned roles, char text[ROLES_TEXT_BYTES]);
+/* Prints a row for each host, with its action; returns the exit code of printing. */
+int remote_hosts_print(const struct remote_hosts *l, bool json);
+
+#endif

@@ -1,0 +1,101 @@
+#include "cli/remote/ssh.h"
+
+#include "common/mem.h"
+
+#include <string.h>
+
+#define MARK "skep-output-begins"
+
+static const char AS_ROOT[] =
+    "echo " MARK "; [ \"$(id -u)\" = 0 ] || "
+    "set -- sudo -n -- env \"SSH_CONNECTION=$SSH_CONNECTION\" \"$@\"; exec \"$@\"";
+
+struct status ssh_destination_check(const char *destination, struct errmsg *msg)
+{
+    static const char allowed[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-@:";
+    const char *at = strrchr(destination, '@'), *host = at == NULL ? destination : at + 1;
+    const char *colon = strchr(host, ':');
+    size_t size = strlen(destination);
+    if (size > SSH_DESTINATION_BYTES_MAX || strspn(destination, allowed) != size ||
+        host[0] == '\0' || host[0] == '-' || destination[0] == '-' || destination[0] == '@') {
+        return status_fail(msg, STATUS_INVALID, "\"%.80s\" is not an ssh destination: [USER@]HOST",
+                           destination);
+    }
+    if (colon != NULL && strchr(colon + 1, ':') == NULL) {
+        return status_fail(msg, STATUS_INVALID,
+                           "\"%.80s\" has a port: set Port in your ssh configuration", destination);
+    }
+    return status_ok();
+}
+
+static void put(struct buffer *out, const char *text, size_t size)
+{
+    (void)mem_must(status_is_ok(buffer_append(out, text, size)) ? out : NULL);
+}
+
+/* Backslashes stand outside the quotes too, because fish interprets them inside. */
+static void word_put(struct buffer *out, const char *word)
+{
+    put(out, " '", 2);
+    for (const char *at = word; *at != '\0'; at++) {
+        if (*at == '\'' || *at == '\\') {
+            put(out, (const char[]){'\'', '\\', *at, '\''}, 4);
+        } else {
+            put(out, at, 1);
+        }
+    }
+    put(out, "'", 1);
+}
+
+void ssh_command(const char *script, const char *const *args, struct buffer *out)
+{
+    const char *const words[] = {"-c", AS_ROOT, "sh", "sh", "-c", script, "sh"};
+    put(out, "sh", 2);
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        word_put(out, words[i]);
+    }
+    for (size_t i = 0; args[i] != NULL; i++) {
+        word_put(out, args[i]);
+    }
+    put(out, "", 1);
+}
+
+struct status ssh_start(struct child *c, const char *destination, const char *script,
+                        const char *const *args, int input, struct errmsg *msg)
+{
+    TRY(ssh_destination_check(destination, msg));
+    struct buffer command = {0};
+    ssh_command(script, args, &command);
+    const char *const argv[] = {"ssh",
+                                "-T",
+                                "-oBatchMode=yes",
+                                "-oConnectTimeout=20",
+                                "-oServerAliveInterval=15",
+                                "-oRemoteCommand=none",
+                                "--",
+                                destination,
+                                (const char *)command.data,
+                                NULL};
+    struct status s = child_start(c, argv, input, msg);
+    buffer_close(&command);
+    return s;
+}
+
+const char *ssh_output(const struct child *c)
+{
+    const char *mark = c->text.data == NULL ? NULL : strstr((const char *)c->text.data, MARK "\n");
+    return mark == NULL ? "" : mark + strlen(MARK "\n");
+}
+
+struct status ssh_outcome(const struct child *c, const char *destination, struct errmsg *msg)
+{
+    if (c->code == SSH_UNREACHABLE) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "ssh %s failed: %s", destination, c->said.text);
+    }
+    if (c->code != 0 && strstr(c->said.text, "sudo: ") != NULL && ssh_output(c)[0] == '\0') {
+        return status_fail(msg, STATUS_FAILED,
+                           "%s; log in as root, or allow sudo without a password", c->said.text);
+    }
+    return c->code == 0 ? status_ok() : status_fail(msg, STATUS_FAILED, "%s", c->said.text);
+}

@@ -1,0 +1,31 @@
+/* Runs a shell script as root on another host, with the system's ssh and the user's ssh
+ * configuration. Neither ssh nor sudo may prompt. Every word is quoted, so a script sees its
+ * arguments as they are; they appear in process lists, so secrets belong on standard input.
+ *
+ * Thread: one. */
+#ifndef CLI_REMOTE_SSH_H
+#define CLI_REMOTE_SSH_H
+
+#include "cli/remote/child.h"
+
+enum { SSH_DESTINATION_BYTES_MAX = 255, SSH_UNREACHABLE = 255 /* the exit code of ssh itself */ };
+
+/* INVALID unless the text is [USER@]HOST of characters that neither ssh nor a ProxyCommand
+ * interprets. */
+NODISCARD struct status ssh_destination_check(const char *destination, struct errmsg *msg);
+
+/* The line that the remote login shell gets, with a NUL behind it. args ends with NULL. */
+void ssh_command(const char *script, const char *const *args, struct buffer *out);
+
+/* As child_start. */
+NODISCARD struct status ssh_start(struct child *c, const char *destination, const char *script,
+                                  const char *const *args, int input, struct errmsg *msg);
+
+/* What the script wrote, without what login scripts wrote before; lives as long as the child. */
+const char *ssh_output(const struct child *c);
+
+/* The outcome of a child that has ended. UNAVAILABLE: ssh failed; FAILED: sudo or the script. */
+NODISCARD struct status ssh_outcome(const struct child *c, const char *destination,
+                                    struct errmsg *msg);
+
+#endif

@@ -1,0 +1,94 @@
+#include "cli/remote/test_call.h"
+
+#include "common/pki/pki.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* The name of the function, and the key of the label. */
+#define TEST_NAME "skep-test-call"
+#define TEST_INPUT "ping"
+
+static struct status label_set(struct cluster_view *v, const char *node, const char *value)
+{
+    struct pair label = {.key = TEST_NAME, .value = value};
+    const struct admin action = {
+        .action = "node.label", .name = node, .args = &label, .args_count = 1};
+    return cluster_view_act(v, &action, NULL, NULL);
+}
+
+static struct status command(struct cluster_view *v, struct child *c, const char *const *args,
+                             struct errmsg *msg)
+{
+    struct status s = cluster_view_command(v->cli, c, args, -1, msg);
+    return c->code == CLI_DENIED ? status_of(STATUS_DENIED) : s;
+}
+
+static struct status deploy_and_call(struct cluster_view *v, const char *directory,
+                                     struct errmsg *msg)
+{
+    struct child c = {.pid = 0};
+    struct status s = command(v, &c, (const char *[]){"deploy", "--at-once", directory, NULL}, msg);
+    if (status_is_ok(s)) {
+        s = command(v, &c, (const char *[]){"call", TEST_NAME, "--data", TEST_INPUT, NULL}, msg);
+    }
+    if (status_is_ok(s) &&
+        strncmp((const char *)c.text.data, TEST_INPUT, strlen(TEST_INPUT)) != 0) {
+        s = status_fail(msg, STATUS_FAILED, "the function returned \"%.40s\"", c.text.data);
+    }
+    child_close(&c);
+    return s;
+}
+
+/* Also of what an interrupted run has left. */
+static void function_delete(struct cluster_view *v)
+{
+    const struct admin action = {.action = "function.delete", .name = TEST_NAME};
+    (void)status_is_ok(cluster_view_act(v, &action, NULL, NULL));
+}
+
+static struct status run_in(struct cluster_view *v, const char *directory, const char *node,
+                            struct errmsg *msg)
+{
+    char path[PATH_MAX + 16], manifest[512];
+    bool pinned = node != NULL && status_is_ok(label_set(v, node, node));
+    (void)snprintf(path, sizeof path, "%s/skep.yaml", directory);
+    (void)snprintf(manifest, sizeof manifest,
+                   "name: " TEST_NAME "\ncommand: [/bin/cat]\ntimeout: 2m\n"
+                   "resources: {cpu: 100m, memory: 32Mi}\n%s%s%s",
+                   pinned ? "placement: {require: {" TEST_NAME ": \"" : "", pinned ? node : "",
+                   pinned ? "\"}}\n" : "");
+    struct status s = pki_write(path, false, manifest, msg);
+    if (status_is_ok(s)) {
+        function_delete(v);
+        s = deploy_and_call(v, directory, msg);
+        function_delete(v);
+    }
+    (void)unlink(path);
+    if (pinned) {
+        (void)status_is_ok(label_set(v, node, ""));
+    }
+    return s;
+}
+
+struct status test_call_run(struct cluster_view *v, const char *node, struct errmsg *msg)
+{
+    char directory[PATH_MAX];
+    const char *parent = getenv("TMPDIR");
+    (void)snprintf(directory, sizeof directory, "%s/" TEST_NAME ".XXXXXX",
+                   parent != NULL && parent[0] == '/' ? parent : "/tmp");
+    if (mkdtemp(directory) == NULL) {
+        return status_fail(msg, status_from_errno(errno), "%.200s: %s", directory, strerror(errno));
+    }
+    struct status s = run_in(v, directory, node, msg);
+    (void)rmdir(directory);
+    if (!status_is_ok(s) && s.code != STATUS_DENIED) {
+        return status_prefix(msg, s, "test call");
+    }
+    rolling_say(node != NULL ? node : client_cluster(v->client), "test call %s%s",
+                status_is_ok(s) ? "succeeded" : "skipped: ", status_is_ok(s) ? "" : msg->text);
+    return status_ok();
+}

@@ -1,0 +1,14 @@
+/* Deploys a small function, calls it and deletes it again.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_REMOTE_TEST_CALL_H
+#define CLI_REMOTE_TEST_CALL_H
+
+#include "cli/remote/cluster_view.h"
+
+/* node: where the function must run, which takes a temporary label; NULL: anywhere. A cluster
+ * version without node labels places it anywhere. Prints a line of progress; for a user who
+ * may not deploy or call the function, that line is a warning and the result is OK. */
+NODISCARD struct status test_call_run(struct cluster_view *v, const char *node, struct errmsg *msg);
+
+#endif

@@ -1,0 +1,115 @@
+#include "cli/remote/up_restore.h"
+
+#include "cli/common/backup_source.h"
+#include "common/cleanup.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+enum { WORDS_MAX = 20 };
+
+static bool is_bucket(const char *text)
+{
+    return text != NULL && strncmp(text, "s3://", strlen("s3://")) == 0;
+}
+
+struct status up_restore_check(const struct up *u, struct errmsg *msg)
+{
+    const struct options *o = &u->cli->options;
+    bool bucket = is_bucket(o->backups) || is_bucket(o->restore_from);
+    if (!bucket && (o->credentials != NULL || o->endpoint != NULL || o->endpoint_ca != NULL ||
+                    o->region != NULL)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "a bucket's options need s3://... in --backups or --restore");
+    }
+    if (bucket && (o->credentials == NULL || access(o->credentials, R_OK) != 0)) {
+        return status_fail(msg, STATUS_INVALID,
+                           "a bucket needs --credentials with a readable file");
+    }
+    if (o->restore_from == NULL) {
+        return o->hold == 0 ? status_ok()
+                            : status_fail(msg, STATUS_INVALID, "--hold needs --restore");
+    }
+    if (u->recovery.cluster_key == NULL) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--restore needs the lost cluster's recovery file, and %.200s does not "
+                           "exist; give --recovery-file",
+                           u->known.recovery_path);
+    }
+    bool listed = backup_is_listed(o->restore_from);
+    if (listed && o->backups == NULL && u->known.members == NULL) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--restore %.200s needs --backups with the lost cluster's backup target",
+                           o->restore_from);
+    }
+    if (!listed && !is_bucket(o->restore_from) && access(o->restore_from, R_OK) != 0) {
+        return status_fail(msg, STATUS_INVALID, "--restore %.200s: %s", o->restore_from,
+                           strerror(errno));
+    }
+    return status_ok();
+}
+
+/* Runs skep backup with the first count words, and the bucket's options if the object is in one. */
+static struct status backup_command(struct up *u, const char **words, size_t count,
+                                    const char *object, int input, struct errmsg *msg)
+{
+    const struct options *o = &u->cli->options;
+    const char *const bucket[][2] = {{"--credentials", o->credentials},
+                                     {"--endpoint", o->endpoint},
+                                     {"--endpoint-ca", o->endpoint_ca},
+                                     {"--region", o->region}};
+    for (size_t i = 0; is_bucket(object) && i < sizeof bucket / sizeof bucket[0]; i++) {
+        if (bucket[i][1] != NULL) {
+            words[count++] = bucket[i][0];
+            words[count++] = bucket[i][1];
+        }
+    }
+    words[count++] = "--";
+    words[count++] = object;
+    words[count] = NULL;
+    struct child c = {.pid = 0};
+    struct status s = cluster_view_command(u->cli, &c, words, input, msg);
+    if (status_is_ok(s)) {
+        rolling_say(words[1], "%s", (const char *)c.text.data);
+    }
+    child_close(&c);
+    return status_prefix(msg, s, "skep backup %s", words[1]);
+}
+
+/* A schedule to the same target stays as it is, with its interval. */
+static struct status schedule_set(struct up *u, struct errmsg *msg)
+{
+    const char *target = u->cli->options.backups, *words[WORDS_MAX] = {"backup", "schedule"};
+    struct records schedule;
+    if (target == NULL ||
+        (status_is_ok(cluster_view_ask(&u->view, "backup_schedule", "", &schedule, NULL)) &&
+         schedule.rows_count > 0 && record_is(&schedule.rows[0], "to", target) &&
+         record_is(&schedule.rows[0], "active", "true"))) {
+        return status_ok();
+    }
+    return backup_command(u, words, 2, target, -1, msg);
+}
+
+struct status up_restore_run(struct up *u, struct errmsg *msg)
+{
+    const struct options *o = &u->cli->options;
+    TRY(schedule_set(u, msg));
+    if (o->restore_from == NULL) {
+        return status_ok();
+    }
+    struct records functions = {.rows_count = 0};
+    struct status s = cluster_view_ask(&u->view, "functions", "", &functions, msg);
+    if (s.code == STATUS_LIMIT || functions.rows_count > 0) {
+        rolling_say("restore", "skipped: the cluster has functions already");
+        return status_ok();
+    }
+    TRY(s);
+    /* The key reaches the command as a file in memory, which must be private like any key file. */
+    AUTO_CLOSE int key = -1;
+    TRY(child_input(bytes_of(u->recovery.cluster_key, strlen(u->recovery.cluster_key)), &key, msg));
+    (void)fchmod(key, 0600);
+    const char *words[WORDS_MAX] = {"backup",        "restore",    "--yes",
+                                    "--cluster-key", "/dev/stdin", "--hold"};
+    return backup_command(u, words, o->hold != 0 ? 6 : 5, o->restore_from, key, msg);
+}

@@ -1,0 +1,39 @@
+/* What skep cluster up does on the hosts, with the commands skep host check, init and join.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_REMOTE_UP_STEPS_H
+#define CLI_REMOTE_UP_STEPS_H
+
+#include "cli/host/recovery_file.h"
+#include "cli/remote/cluster_view.h"
+#include "cli/remote/up_plan.h"
+
+struct up {
+    struct cli *cli;
+    struct cluster_view view; /* without a client until the cluster answers */
+    struct package_set packages;
+    struct remote_hosts hosts;
+    struct remote_hosts addresses; /* --advertise; a destination is an address */
+    struct up_known known;
+    struct up_plan plan;
+    struct recovery_file recovery; /* zeros: there is none */
+    struct name root;
+    struct buffer cluster_key; /* of a scheduler of the cluster; secret */
+    struct buffer token;       /* the root user's join token, from init; secret */
+    size_t role;               /* that hosts are joining in */
+};
+
+/* Each prints its failures, and is false then. */
+/* Reads the facts of all hosts. */
+bool up_steps_examine(struct up *u);
+/* Installs the packages on all hosts, and has those check themselves that get a role. */
+bool up_steps_prepare(struct up *u);
+/* Runs skep host init on the plan's first host; saves the recovery file, and sets token. */
+bool up_steps_init(struct up *u);
+/* Joins the hosts that lack the role: schedulers one by one, others in parallel. */
+bool up_steps_join(struct up *u, size_t role);
+
+/* Wipes and frees a buffer. */
+void secret_close(struct buffer *b);
+
+#endif

@@ -1,0 +1,197 @@
+"""skep node roll on a real cluster; skep cluster up and upgrade on that cluster too, with stand-ins for its hosts."""
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+
+from cluster import DONE, FAILED, USAGE, ClusterCase, wait_for
+from fake_hosts import Hosts, make_packages, read, write
+
+OLD = "0.0.1"
+SCHEDULERS, NODES = ["s1", "s2", "s3"], ["n1", "n2", "n3"]
+SECONDS = 240
+
+
+class Remote(ClusterCase):
+    SCHEDULERS, AGENTS = 3, 3
+
+    @classmethod
+    def prepare(cls):
+        cls.build = cls.cluster.rows("version")[0]["build"]
+        cls.cluster_version = cls.cluster.rows("cluster", "status", "--wait")[0]["cluster_version"]
+        cls.packages = make_packages(os.path.join(cls.cluster.folder, "new packages"), cls.build, cls.cluster_version)
+
+    def setUp(self):
+        self.folder = tempfile.mkdtemp(dir=self.cluster.folder)
+        self.hosts = Hosts(os.path.join(self.folder, "hosts"), self.cluster.environ)
+        self.options = {"env": self.hosts.environ, "cwd": self.folder, "timeout": SECONDS}
+        for node in NODES:
+            self.cluster.skep("node", "uncordon", node)
+        wait_for(lambda: self.states() == ["ready"] * 3, "three ready nodes")
+
+    def states(self):
+        return [node["state"] for _, node in sorted(self.cluster.nodes().items())]
+
+    def config(self, daemon):
+        return os.path.join(self.cluster.data, daemon, "config.yaml")
+
+    def file_of(self, key):
+        return re.search(rf"\b{key}: [^/]*(/[^'\"}}\n]+)", read(self.config("s1"))).group(1)
+
+    def actions(self, *args):
+        return [(row.get("host") or row["node"], row["action"]) for row in self.cluster.rows(*args, **self.options)]
+
+    # -- node roll --
+
+    def test_a_roll_restarts_each_node_while_drained_and_outlasts_a_leader_change(self):
+        cluster = self.cluster
+        cluster.skep("node", "cordon", "n2", "--reason", "bad fan")
+        # The command names its node, and ends when the test has restarted the agent.
+        command = ["sh", "-c", 'echo "$1" >"$SKEP_NODE.begun"; until [ -e "$SKEP_NODE.ended" ]; do sleep 0.05; done', "sh", "a 'b' $c"]
+        roll = cluster.start_skep("node", "roll", "--deadline", "1h", "--", *command, cwd=self.folder, stdout=subprocess.PIPE,
+                                  stderr=subprocess.PIPE, start_new_session=True)
+        with roll:
+            try:
+                for node in NODES:
+                    wait_for(lambda: os.path.exists(f"{self.folder}/{node}.begun"), f"the command for {node}", SECONDS)
+                    expected = ["draining" if n == node else "cordoned" if n == "n2" else "ready" for n in NODES]
+                    wait_for(lambda: self.states() == expected, f"only {node} drains")
+                    boot = cluster.rows("node", "show", node)[0]["boot"]
+                    cluster.kill(node)
+                    if node == "n1":
+                        cluster.transfer(cluster.followers()[0])
+                    write(f"{self.folder}/{node}.ended", "")
+                    cluster.restart(node)
+                    wait_for(lambda: cluster.rows("node", "show", node)[0].get("boot", "") not in ("", boot), "another boot")
+                said = roll.communicate(timeout=SECONDS)[1]
+            finally:
+                if roll.poll() is None:
+                    os.killpg(roll.pid, signal.SIGKILL)
+        self.assertEqual(roll.returncode, DONE, said)
+        self.assertEqual(read(f"{self.folder}/n1.begun"), "a 'b' $c\n")
+        self.assertEqual(self.states(), ["ready", "cordoned", "ready"])
+        self.assertEqual([node["reason"] for _, node in sorted(cluster.nodes().items())], ["", "bad fan", ""])
+
+    def test_a_roll_stops_at_a_failure_and_continues_there(self):
+        roll = ["node", "roll", "--no-restart", "--", "sh", "-c", 'echo $SKEP_NODE >>ran; [ $SKEP_NODE != n2 ] || [ -e fixed ]']
+        self.fails(FAILED, *roll, says="n2: failed: the command failed: exit code 1", **self.options)
+        self.assertEqual(self.states(), ["ready", "cordoned", "ready"])
+        self.assertIn("the command failed", self.cluster.nodes()["n2"]["reason"])
+        write(f"{self.folder}/fixed", "")
+        self.cluster.skep(*roll, **self.options)
+        self.assertEqual(read(f"{self.folder}/ran").split(), ["n1", "n2", "n2", "n3"])
+        self.assertEqual(self.states(), ["ready"] * 3)
+
+    def test_a_roll_selects_counts_and_waits_for_the_restart(self):
+        cluster = self.cluster
+        cluster.skep("node", "label", "n3", "rack=3", "row=a")
+        cluster.skep("node", "label", "n2", "rack=30", "row=a")
+        wait_for(lambda: "rack" in cluster.rows("node", "show", "n2")[0]["labels"], "the label")
+        plan = cluster.skep("node", "roll", "--label", "rack=3", "--label", "row=a", "--plan", "-o", "json", "--", "false").stdout
+        self.assertEqual([row["node"] for row in json.loads(plan)], ["n3"])
+        self.fails(USAGE, "node", "roll", "--label", "rack", "--", "true", says="not KEY=VALUE")
+        self.fails(FAILED, "node", "roll", "--label", "rack=4", "--", "true", says="no node matches")
+        self.fails(FAILED, "node", "roll", "--label", "rack=3", "--no-drain", "--timeout", "1s", "--", "true", says="has not restarted")
+        cluster.skep("node", "cordon", "n3")
+        self.fails(FAILED, "node", "roll", "--away", "1", "--", "true", says="1 of the 3 nodes are cordoned")
+
+    # -- cluster upgrade --
+
+    def old_hosts(self):
+        """n3 runs beside s3, and the gateway beside s1."""
+        self.hosts.add("s1", OLD, scheduler=self.config("s1"), web=self.config("w1"))
+        self.hosts.add("s2", OLD, scheduler=self.config("s2"))
+        self.hosts.add("s3", OLD, scheduler=self.config("s3"), agent=self.config("n3"))
+        self.hosts.add("n1", OLD, agent=self.config("n1"))
+        self.hosts.add("other", OLD, agent=self.config("n2"))
+        return ["cluster", "upgrade", "--packages", self.packages, "--ssh", "n2=admin@other"]
+
+    def test_an_upgrade_keeps_its_order_stops_at_a_failure_and_skips_what_is_done(self):
+        cluster, hosts, upgrade = self.cluster, self.hosts, self.old_hosts()
+        if cluster.leader() != "s1":
+            cluster.transfer("s1")
+        self.assertEqual(self.actions(*upgrade, "--plan"), [("s2", "upgrade"), ("s3", "upgrade"), ("s1", "hand over, upgrade"),
+                                                            ("n1", "upgrade alone, test"), ("n2", "upgrade in a batch")])
+        self.assertEqual((hosts.events(), os.listdir(self.folder)), ([], ["hosts"]))
+        hosts.put("n1", "fail-install")
+        said = self.fails(FAILED, *upgrade, "--backup", "before", says="(?s)n1: failed: .*on fire.*stopped at n1", **self.options)
+        self.assertEqual(hosts.events(), ["s2 install", "s3 install", "s1 install", "n1 install"])
+        self.assertRegex(said, "(?s)n3: test call succeeded.*s1: handing leadership to s2.*s1: installing")
+        self.assertNotEqual(cluster.leader(), "s1")
+        cluster.skep("backup", "verify", "before", "--cluster-key", self.file_of("cluster_key"), **self.options)
+        hosts.drop("n1", "fail-install")
+        self.assertIn(b"n1: test call succeeded", cluster.skep(*upgrade, "--no-backup", **self.options).stderr)
+        self.assertEqual(hosts.events(), ["n1 install", "other install"])
+        self.assertEqual({action for _, action in self.actions(*upgrade)}, {"up to date"})
+        self.assertEqual((hosts.events(), cluster.rows("function", "list")), ([], []))
+        self.assertNotIn("skep-test-call", cluster.rows("node", "show", "n1")[0]["labels"])
+
+    def test_an_upgrade_refuses_before_it_changes_a_host(self):
+        hosts, upgrade = self.hosts, self.old_hosts()
+        older = make_packages(f"{self.folder}/older", "0.0.0", self.cluster_version - 1)
+        self.fails(USAGE, *upgrade, "--packages", older, says="cannot downgrade to 0.0.0", **self.options)
+        self.fails(USAGE, *upgrade, "--ssh", "n9=other", says="no scheduler, node or connected gateway is named n9", **self.options)
+        self.fails(FAILED, *upgrade[:4], says="n2: failed: .*No route.*--ssh n2=", **self.options)
+        self.fails(FAILED, *upgrade, "--ssh", "n1=s2", says="agent.yaml on s2 is not that of n1", **self.options)
+        hosts.put("s2", "password")
+        self.fails(FAILED, *upgrade, says="s2: failed: .*allow sudo without a password", **self.options)
+        self.assertEqual(hosts.events(), [])
+
+    # -- cluster up --
+
+    def new_hosts(self):
+        """Empty hosts, whose skep host init hands out the running cluster."""
+        cluster, folder = self.cluster, f"{self.hosts.folder}/cluster"
+        write(f"{folder}/token", cluster.skep("ca", "token", "--role", "user", "--name", "alice", "--grant", "root@cluster").stdout.decode())
+        for name in SCHEDULERS + NODES:
+            self.hosts.add(name)
+            shutil.copy(self.config(name), f"{folder}/{name}.yaml")
+        ca, ca_key, key = (read(self.file_of(name)) for name in ("ca", "ca_key", "cluster_key"))
+        write(f"{folder}/recovery", json.dumps({"format": "skep-recovery-v1", "cluster": "dev", "scheduler": cluster.address("s1"),
+                                                "emergency_users": ["safe-1"], "ca_cert": ca, "ca_key": ca_key, "cluster_key": key}))
+        self.hosts.environ["SKEP_CONTEXTS"] = f"{self.folder}/config/contexts.yaml"
+        return ["cluster", "up", "dev", "--root", "alice", "--packages", self.packages], key
+
+    def test_up_checks_all_hosts_first_and_adds_what_is_missing(self):
+        cluster, hosts = self.cluster, self.hosts
+        up, key = self.new_hosts()
+        os.symlink("s1", f"{hosts.folder}/alias")
+        # The real nodes have their names already, so the stand-ins join as the hosts of stopped nodes.
+        for node in ("n1", "n2"):
+            cluster.kill(node)
+            self.addCleanup(cluster.restart, node)
+        everything = [*up, "--schedulers", "s1,admin@s2,s3", "--agents", "n1,n2=alias"]
+        for bad in ("-oProxyCommand=x", "a;b", "$(id)", "s1,,s2", "s1:22", "s1,s1"):
+            self.fails(USAGE, *up, f"--schedulers={bad}", says="--schedulers: ", **self.options)
+        hosts.put("s3", "down")
+        hosts.put("n1", "password")
+        self.fails(FAILED, *everything, says="(?s)(?=.*s3: failed)(?=.*n1: failed).*no host was changed", **self.options)
+        hosts.drop("s3", "down")
+        hosts.drop("n1", "password")
+        self.assertEqual(self.actions(*everything, "--plan"), [("s1", "install, bootstrap, join as agent"), ("s2", "install, join as scheduler"),
+                                                               ("s3", "install, join as scheduler"), ("n1", "install, join as agent")])
+        self.assertEqual(hosts.events(), [])
+
+        hosts.put("n1", "problems", "no landlock")
+        self.fails(FAILED, *everything, says="n1: failed: no landlock", **self.options)
+        self.assertEqual(sorted(hosts.events()), ["n1 install", "s1 install", "s2 install", "s3 install"])
+        hosts.drop("n1", "problems")
+        hosts.put("n1", "fail-join")
+        self.fails(FAILED, *everything, says="n1: failed: join has failed", **self.options)
+        events = hosts.events()
+        self.assertEqual((events[:3], sorted(events[3:])), (["s1 init s1", "s2 join s2", "s3 join s3"], ["n1 join n1", "s1 join n2"]))
+        self.assertEqual(os.stat(f"{self.folder}/dev.recovery").st_mode & 0o777, 0o600)
+        self.assertEqual(read(f"{hosts.folder}/s3/etc/skep/cluster.key"), key)
+        self.assertRegex(read(f"{hosts.folder}/s3/token"), r"^skep-join-\S+\n$")
+        self.assertNotRegex(hosts.ssh_arguments(), f"skep-join-v|{re.escape(key.split()[-1])}")
+
+        hosts.drop("n1", "fail-join")
+        said = cluster.skep(*up, "--schedulers", "s1,s2,s3", "--agents", "n1", **self.options).stderr
+        self.assertEqual(hosts.events(), ["n1 join n1"])
+        self.assertIn(b"test call succeeded", said)
+        self.assertEqual(len(re.findall(r":\d+", read(hosts.environ["SKEP_CONTEXTS"]))), 3)
+        self.fails(FAILED, *up, "--agents", "n3", says="another machine is the agent n3", **self.options)

@@ -1,0 +1,352 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "cli/remote/roll_mark.h"
+#include "cli/remote/up_plan.h"
+#include "cli/remote/upgrade_plan.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define ROW(...)                                                                                   \
+    {                                                                                              \
+        .fields = (struct pair[]){__VA_ARGS__},                                                    \
+        .fields_count = sizeof((struct pair[]){__VA_ARGS__}) / sizeof(struct pair)                 \
+    }
+#define F(k, v)                                                                                    \
+    {                                                                                              \
+        .key = (k), .value = (v)                                                                   \
+    }
+#define RECORDS(array)                                                                             \
+    {                                                                                              \
+        .rows = (array), .rows_count = sizeof(array) / sizeof((array)[0])                          \
+    }
+
+enum { CA = 11, OTHER_CA = 12 };
+
+static struct remote_hosts hosts;
+static struct errmsg msg;
+static struct package_set packages = {.version = "0.1.0+2", .architecture = "amd64", .present = 7};
+
+static int hosts_free(void **state)
+{
+    (void)state;
+    remote_hosts_close(&hosts);
+    return 0;
+}
+
+static struct remote_host *host(const char *name)
+{
+    struct remote_host *h = remote_hosts_find(&hosts, name);
+    assert_non_null(h);
+    return h;
+}
+
+/* Examined hosts without Skep. */
+static void hosts_add(const char *list, size_t role)
+{
+    assert_true(status_is_ok(remote_hosts_parse(&hosts, list, ROLE_BIT(role), NULL, &msg)));
+    for (size_t i = 0; i < hosts.count; i++) {
+        struct remote_host *h = remote_host_of(hosts.items[i]);
+        h->examined = h->facts.systemd = true;
+        h->facts.free_kib = 1 << 20;
+        (void)snprintf(h->facts.architecture, FACT_BYTES, "amd64");
+        (void)snprintf(h->facts.identity, FACT_BYTES, "%s", h->name);
+    }
+}
+
+static void configure(const char *name, size_t role, const char *version)
+{
+    struct host_facts *f = &host(name)->facts;
+    f->roles[role] = (struct role_facts){.cluster = "prod", .ca = CA, .active = true};
+    (void)snprintf(f->roles[role].name, FACT_BYTES, "%s", name);
+    (void)snprintf(f->installed[PACKAGE_CLI], FACT_BYTES, "%s", version);
+    (void)snprintf(f->installed[role == HOST_AGENT ? PACKAGE_AGENT : PACKAGE_SCHEDULER], FACT_BYTES,
+                   "%s", version);
+    f->has_log |= role == HOST_SCHEDULER;
+}
+
+static void refused(struct status s, const char *words)
+{
+    if (status_is_ok(s) || strstr(msg.text, words) == NULL) {
+        fail_msg("expected \"%s\", got %s: %s", words, status_name(s.code), msg.text);
+    }
+}
+
+/* ---- ssh ---- */
+
+static void a_script_gets_its_arguments_as_they_are(void **state)
+{
+    (void)state;
+    const char *word = "a b'c\"d $(exit 1) `exit 1` \\ \\' * ;\n#~";
+    struct buffer command = {0}, line = {0};
+    struct child c = {.pid = 0};
+    ssh_command("printf '[%s]' \"$@\"", (const char *[]){word, "", "-n", NULL}, &command);
+    /* The function stands for the outer shell, which would call sudo. */
+    assert_true(status_is_ok(buffer_printf(&line, "sh() { shift 4; command sh \"$@\"; }; %s%c",
+                                           (const char *)command.data, '\0')));
+    assert_true(status_is_ok(
+        child_run(&c, (const char *[]){"sh", "-c", (const char *)line.data, NULL}, -1, &msg)));
+    char expected[128];
+    (void)snprintf(expected, sizeof expected, "[%s][][-n]", word);
+    assert_string_equal((const char *)c.text.data, expected);
+    child_close(&c);
+    buffer_close(&command);
+    buffer_close(&line);
+}
+
+static void a_child_that_writes_without_end_is_killed(void **state)
+{
+    (void)state;
+    struct child c = {.pid = 0};
+    refused(child_run(&c, (const char *[]){"yes", NULL}, -1, &msg), "signal 9");
+    assert_int_equal(c.text.size, CHILD_OUTPUT_BYTES_MAX);
+    child_close(&c);
+}
+
+static void lists_give_names_and_destinations(void **state)
+{
+    (void)state;
+    assert_true(status_is_ok(
+        remote_hosts_parse(&hosts, "H1.Example,root@h2,s3=10.0.0.3,fd00::4", 1, "admin", &msg)));
+    assert_string_equal(host("h1.example")->destination, "admin@H1.Example");
+    assert_string_equal(host("h2")->destination, "root@h2");
+    assert_string_equal(host("s3")->destination, "admin@10.0.0.3");
+    assert_string_equal(host("fd00--4")->destination, "admin@fd00::4");
+    assert_true(status_is_ok(remote_hosts_parse(&hosts, "s3", 2, NULL, &msg)));
+    assert_int_equal(host("s3")->roles, 3);
+    refused(remote_hosts_parse(&hosts, "s3=h9", 4, NULL, &msg), "is given as");
+    refused(remote_hosts_parse(&hosts, "h9", 4, "-oX=y", &msg), "not an ssh destination");
+    const char *const bad[] = {"", "-x", "a@-x", "@a", "a@", "a b", "a`b`", "a%h", "x=", "a\nb"};
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+        refused(remote_hosts_parse(&hosts, bad[i], 4, NULL, &msg), "not an ssh destination");
+    }
+}
+
+static void facts_count_only_when_whole(void **state)
+{
+    (void)state;
+    struct host_facts f;
+    refused(host_facts_parse("systemd=1\nskep=1.0\n", &f, &msg), "incomplete");
+    assert_true(status_is_ok(host_facts_parse(
+        "noise\nlistens=1CE8\nskep-agent=1.0\nagent.name=n1\nagent.ca=AB CD\nend=1\n", &f, &msg)));
+    assert_true(f.roles[HOST_SCHEDULER].port_in_use && !f.roles[HOST_AGENT].port_in_use);
+    assert_string_equal(f.installed[PACKAGE_AGENT], "1.0");
+    assert_string_equal(f.installed[PACKAGE_CLI], "");
+    assert_string_equal(f.roles[HOST_AGENT].name, "n1");
+    assert_int_equal(f.roles[HOST_AGENT].ca, host_facts_ca("AB\nCD\n", 6));
+}
+
+/* ---- The rolling loop ---- */
+
+static char trace[32];
+
+/* b fails at once, and the others need a second call. */
+static enum step_result step_trace(void *data, struct rolling_item *item)
+{
+    (void)data;
+    trace[strlen(trace)] = item->name[0];
+    enum step_result result = item->name[0] == 'b' ? STEP_FAILED
+                              : item->started      ? STEP_DONE
+                                                   : STEP_WAIT;
+    item->started = true;
+    return result;
+}
+
+static void a_failure_lets_its_batch_finish_and_begins_no_other(void **state)
+{
+    (void)state;
+    const struct rolling_step steps[] = {{step_trace, STEP_NO_LIMIT}, {NULL, 0}};
+    hosts_add("a,b,c,d", HOST_AGENT);
+    assert_false(rolling_run(&(struct rolling){.steps = steps, .batch = 3}, hosts.items, 4));
+    assert_string_equal(trace, "abcac");
+    assert_int_equal(host("c")->item.state, ROLLING_DONE);
+    assert_int_equal(host("d")->item.state, ROLLING_NOT_BEGUN);
+}
+
+static void a_share_is_at_least_one_and_at_most_a_batch(void **state)
+{
+    (void)state;
+    const struct {
+        const char *text;
+        size_t count, share;
+    } good[] = {{"10%", 5, 1}, {"10%", 59, 5}, {"3", 1, 3}, {"100%", 257, ROLLING_BATCH_MAX}};
+    size_t share = 0;
+    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+        assert_true(
+            status_is_ok(rolling_share_parse("--x", good[i].text, good[i].count, &share, &msg)));
+        assert_int_equal(share, good[i].share);
+    }
+    const char *const bad[] = {"", "0", "0%", "101%", "-1", "1.5", "%", "1%%", "99999999999"};
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+        refused(rolling_share_parse("--x", bad[i], 10, &share, &msg), "--x");
+    }
+}
+
+static void a_mark_keeps_the_hold_and_whole_characters(void **state)
+{
+    (void)state;
+    struct roll_mark mark = {.roll = 0xbeef, .hold = ROLL_HOLD_DRAINED}, read;
+    char reason[ROLL_REASON_BYTES];
+    for (size_t i = 0; i + 2 < sizeof mark.text; i += 2) {
+        memcpy(mark.text + i, "\xc3\xa4", 2);
+    }
+    roll_mark_format(&mark, reason);
+    assert_true(roll_mark_parse(reason, &read));
+    assert_true(read.roll == mark.roll && read.hold == mark.hold);
+    assert_true(strlen(read.text) > 200 && strlen(read.text) % 2 == 0);
+    assert_false(roll_mark_parse("node roll tomorrow: ask Bob", &read));
+}
+
+/* ---- up ---- */
+
+static void up_bootstraps_only_without_any_trace_of_a_cluster(void **state)
+{
+    (void)state;
+    struct up_known k = {.cluster = "prod", .recovery_path = "prod.recovery"};
+    struct up_plan plan;
+    hosts_add("h1,h2", HOST_SCHEDULER);
+    hosts_add("n1", HOST_AGENT);
+    assert_true(status_is_ok(up_plan_start(&hosts, &k, &plan, &msg)));
+    assert_true(plan.start == UP_BOOTSTRAP && plan.first == host("h1"));
+    k.context_ca = CA;
+    refused(up_plan_start(&hosts, &k, &plan, &msg), "the context prod exists");
+    k.context_ca = 0;
+    k.recovery_ca = CA;
+    refused(up_plan_start(&hosts, &k, &plan, &msg), "prod.recovery belongs to a cluster");
+    k.recovery_ca = 0;
+    configure("n1", HOST_AGENT, "1");
+    refused(up_plan_start(&hosts, &k, &plan, &msg), "n1 has joined a cluster");
+    k.restore = true;
+    k.recovery_ca = k.context_ca = CA;
+    assert_true(status_is_ok(up_plan_start(&hosts, &k, &plan, &msg)));
+    assert_true(plan.start == UP_BOOTSTRAP && plan.ca == CA);
+}
+
+static void up_finds_the_cluster_behind_a_new_first_host(void **state)
+{
+    (void)state;
+    struct up_known k = {.cluster = "prod", .recovery_path = "prod.recovery"};
+    struct up_plan plan;
+    hosts_add("new,h2", HOST_SCHEDULER);
+    configure("h2", HOST_SCHEDULER, "1");
+    assert_true(status_is_ok(up_plan_start(&hosts, &k, &plan, &msg)));
+    assert_true(plan.start == UP_RECONNECT && plan.first == host("h2"));
+    k.recovery_ca = OTHER_CA;
+    refused(up_plan_start(&hosts, &k, &plan, &msg), "another cluster");
+    k.recovery_ca = k.context_ca = CA;
+    refused(up_plan_start(&hosts, &k, &plan, &msg), "no leader answers");
+    k.restore = true;
+    assert_true(status_is_ok(up_plan_start(&hosts, &k, &plan, &msg)));
+    assert_int_equal(plan.start, UP_RECONNECT);
+}
+
+static void up_repeats_an_interrupted_bootstrap_on_its_host(void **state)
+{
+    (void)state;
+    const struct up_known k = {.cluster = "prod", .recovery_path = "prod.recovery"};
+    struct up_plan plan;
+    hosts_add("h1,h2", HOST_SCHEDULER);
+    configure("h2", HOST_SCHEDULER, "1");
+    host("h2")->facts.has_log = false;
+    assert_true(status_is_ok(up_plan_start(&hosts, &k, &plan, &msg)));
+    assert_true(plan.start == UP_BOOTSTRAP && plan.first == host("h2"));
+    configure("h1", HOST_SCHEDULER, "1");
+    host("h1")->facts.has_log = false;
+    refused(up_plan_start(&hosts, &k, &plan, &msg), "--restore");
+}
+
+static void up_refuses_hosts_that_cannot_take_their_roles(void **state)
+{
+    (void)state;
+    struct record members[] = {ROW(F("name", "h1"), F("role", "voter"), F("connected", "true")),
+                               ROW(F("name", "h2"), F("role", "voter"), F("connected", "false"))};
+    const struct records listed = RECORDS(members), none = {.rows_count = 0};
+    const struct up_known k = {.cluster = "prod", .members = &listed, .nodes = &none};
+    const struct up_plan plan = {.start = UP_EXISTS, .ca = CA};
+    hosts_add("h1,h2,h3", HOST_SCHEDULER);
+    configure("h1", HOST_SCHEDULER, "0.1.0+1");
+    assert_true(status_is_ok(up_plan_host(host("h1"), &plan, &k, &packages, &msg)));
+    assert_string_equal(host("h1")->action, "none (see skep cluster upgrade)");
+    hosts_add("h1", HOST_AGENT);
+    refused(up_plan_host(host("h1"), &plan, &k, &packages, &msg), "runs another build");
+    configure("h1", HOST_SCHEDULER, packages.version);
+    assert_int_equal(up_plan_packages(host("h1"), packages.version), PACKAGE_BIT(PACKAGE_AGENT));
+    host("h1")->facts.roles[HOST_SCHEDULER].ca = OTHER_CA;
+    refused(up_plan_host(host("h1"), &plan, &k, &packages, &msg), "another cluster");
+    refused(up_plan_host(host("h2"), &plan, &k, &packages, &msg), "skep cluster remove h2");
+    host("h3")->clock_ahead_s = -61;
+    refused(up_plan_host(host("h3"), &plan, &k, &packages, &msg), "61 s behind");
+    host("h3")->facts.systemd = false;
+    refused(up_plan_host(host("h3"), &plan, &k, &packages, &msg), "systemd");
+    host("h3")->facts.roles[HOST_SCHEDULER].port_in_use = true;
+    refused(up_plan_host(host("h3"), &plan, &k, &packages, &msg), "port 7400");
+}
+
+/* ---- upgrade ---- */
+
+static void an_upgrade_begins_with_what_is_down_and_ends_with_gateways(void **state)
+{
+    (void)state;
+    struct record members[] = {ROW(F("name", "s1"), F("answered", "true"), F("leader", "true")),
+                               ROW(F("name", "s2"), F("answered", "true")), ROW(F("name", "s3"))};
+    struct record nodes[] = {ROW(F("name", "a"), F("state", "ready")),
+                             ROW(F("name", "n1"), F("state", "cordoned")),
+                             ROW(F("name", "n2"), F("state", "ready"), F("build", "0.1.0+1")),
+                             ROW(F("name", "n3"), F("state", "ready"), F("build", "0.1.0+2"))};
+    hosts_add("a,n1,n2,n3", HOST_AGENT);
+    hosts_add("a", HOST_WEB);
+    hosts_add("s1,s2,s3", HOST_SCHEDULER);
+    configure("n2", HOST_AGENT, packages.version); /* installed, but not restarted */
+    configure("n3", HOST_AGENT, packages.version);
+    upgrade_plan_make(&hosts, &(struct records)RECORDS(members), &(struct records)RECORDS(nodes),
+                      packages.version);
+    const char *const order[] = {"n3", "s3", "s2", "s1", "n2", "n1", "a"};
+    for (size_t i = 0; i < hosts.count; i++) {
+        assert_string_equal(hosts.items[i]->name, order[i]);
+    }
+    assert_int_equal(host("n3")->stage, STAGE_CURRENT);
+    assert_int_equal(host("n2")->stage, STAGE_FIRST_NODE);
+}
+
+static void a_downgrade_to_older_packages_needs_an_open_upgrade(void **state)
+{
+    (void)state;
+    struct record members[] = {
+        ROW(F("name", "s1"), F("cluster_version", "6"), F("protocol", "1-6"))};
+    const struct records listed = RECORDS(members);
+    hosts_add("s1", HOST_SCHEDULER);
+    assert_true(status_is_ok(upgrade_plan_check(&hosts, &listed, &packages, &msg)));
+    host("s1")->facts.has_newer = true;
+    refused(upgrade_plan_check(&hosts, &listed, &packages, &msg), "may not read");
+    members[0].fields[2].value = "1-7";
+    assert_true(status_is_ok(upgrade_plan_check(&hosts, &listed, &packages, &msg)));
+    members[0].fields[1].value = "7";
+    refused(upgrade_plan_check(&hosts, &listed, &packages, &msg), "does not read");
+}
+
+int main(void)
+{
+#define T(test) cmocka_unit_test_teardown(test, hosts_free)
+    const struct CMUnitTest tests[] = {
+        T(a_script_gets_its_arguments_as_they_are),
+        T(a_child_that_writes_without_end_is_killed),
+        T(lists_give_names_and_destinations),
+        T(facts_count_only_when_whole),
+        T(a_failure_lets_its_batch_finish_and_begins_no_other),
+        T(a_share_is_at_least_one_and_at_most_a_batch),
+        T(a_mark_keeps_the_hold_and_whole_characters),
+        T(up_bootstraps_only_without_any_trace_of_a_cluster),
+        T(up_finds_the_cluster_behind_a_new_first_host),
+        T(up_repeats_an_interrupted_bootstrap_on_its_host),
+        T(up_refuses_hosts_that_cannot_take_their_roles),
+        T(an_upgrade_begins_with_what_is_down_and_ends_with_gateways),
+        T(a_downgrade_to_older_packages_needs_an_open_upgrade),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
