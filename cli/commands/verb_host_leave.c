@@ -214,6 +214,9 @@ static struct status scheduler_clear(const struct host *h, const struct membersh
         TRY(folder_delete(m->data, "pki", msg));
         (void)unlink(host_cluster_key(h).text);
     }
+    if (access(m->data, F_OK) != 0) {
+        return status_ok();
+    }
     char aside[32];
     (void)snprintf(aside, sizeof aside, ASIDE "%lld", (long long)time(NULL));
     TRY(data_empty(m->data, aside, msg));

@@ -354,6 +354,10 @@ static struct status join_steps(struct joiner *j, struct host_joined *out, struc
     j->cluster = id.cluster;
     TRY(examine(j, msg));
     TRY(address_choose(j, msg));
+    /* An interrupted run may have left the listen address that skep-scheduler join writes. */
+    j->sets_address =
+        j->sets_address || (j->outside && strcmp(j->own.listen, j->own.address) == 0 &&
+                            !host_unit_is_active(j->host, j->role->program));
     if (j->role->role == ROLE_SCHEDULER) {
         TRY(cluster_key_provide(j, msg));
     }
