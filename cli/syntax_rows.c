@@ -639,7 +639,7 @@ static const struct verb_row verbs[] = {
  .details = "Needs root. The token decides the role. Returns when the daemon is ready.",
  OPTIONS(OPT("token-file", "FILE", "File with the join token; - is stdin (required)"),
          OPT("name", "NAME", "Name (default: the token's, else the host name)"),
-         EACH("label", "KEY=VALUE", "A label of the agent's node"),
+         OPT("label", "KEY=VALUE", "A label of the agent's node; may be repeated"),
          OPT("address", "HOST[:PORT]", "Address for other hosts (default: by the route to them)"),
          OPT("recovery-file", "FILE", "For a scheduler: the recovery file; - is stdin"),
          OPT("cluster-key", "FILE", "For a scheduler: the cluster key instead; - is stdin"),

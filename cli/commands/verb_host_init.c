@@ -212,7 +212,7 @@ static struct status bootstrap_forbid(const struct init *in, struct errmsg *msg)
 {
     struct config_edit *e;
     TRY(config_edit_open(&e, host_config(&in->host, scheduler).text, msg));
-    struct status s = config_edit_put(e, "bootstrap", "no", msg);
+    struct status s = config_edit_put(e, "may_bootstrap", "no", msg);
     s = status_is_ok(s) ? config_edit_write(e, msg) : s;
     config_edit_close(e);
     return s;

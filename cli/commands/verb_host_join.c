@@ -39,12 +39,10 @@ static struct status label_take(struct join_input *in, const char *text, size_t 
 
 static struct status labels_take(const struct cli *cli, struct join_input *in, struct errmsg *msg)
 {
-    for (size_t i = 0; i < cli->sent_count; i++) {
-        for (const char *at = cli->sent[i].value; at != NULL;) {
-            size_t size = strcspn(at, ",");
-            TRY(label_take(in, at, size, msg));
-            at = at[size] == ',' ? at + size + 1 : NULL;
-        }
+    for (const char *at = cli->options.label; at != NULL;) {
+        size_t size = strcspn(at, ",");
+        TRY(label_take(in, at, size, msg));
+        at = at[size] == ',' ? at + size + 1 : NULL;
     }
     return status_ok();
 }

@@ -115,7 +115,7 @@ static const cyaml_schema_field_t scheduler_fields[] = {
     YAMLDOC_REQUIRED_TEXT("cert", struct raw_scheduler, cert),
     YAMLDOC_REQUIRED_TEXT("key", struct raw_scheduler, key),
     YAMLDOC_TEXT("ca_key", struct raw_scheduler, ca_key),
-    YAMLDOC_TEXT("bootstrap", struct raw_scheduler, bootstrap),
+    YAMLDOC_TEXT("may_bootstrap", struct raw_scheduler, bootstrap),
     CYAML_FIELD_SEQUENCE("peers", CYAML_FLAG_POINTER, struct raw_scheduler, peers, &peer_schema, 1,
                          CONFIG_SCHEDULERS_MAX),
     YAMLDOC_PART("raft", struct raw_scheduler, raft, raft_fields),
@@ -337,7 +337,7 @@ static struct status scheduler_fill(const struct yamldoc *d, struct raw_schedule
         TRY(peer_take(d, c, &raw->peers[i], msg));
     }
     bool may_bootstrap = true;
-    TRY(config_bool_take(d, "bootstrap", raw->bootstrap, &may_bootstrap, msg));
+    TRY(config_bool_take(d, "may_bootstrap", raw->bootstrap, &may_bootstrap, msg));
     c->bootstrap = c->bootstrap && may_bootstrap;
     TRY(yamldoc_numbers(d, scheduler_numbers,
                         sizeof scheduler_numbers / sizeof scheduler_numbers[0], raw, c, msg));

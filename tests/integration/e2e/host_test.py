@@ -11,6 +11,7 @@ from pathlib import Path
 import cluster
 from cluster import BIN, BROKEN, DENIED, DONE, FAILED, USAGE, reserve_port, run, wait_for
 
+NOBODY = 65534
 UNITS = ("skep-web", "skep-agent", "skep-scheduler")
 
 
@@ -84,11 +85,11 @@ class Hosts(unittest.TestCase):
 
         (h1 / "etc/skep/agent.yaml").write_text("gvisor: {enabled: off}\nlabels: {disk: nvme}\n")
         token, name = self.token("agent"), f"host{os.getpid()}"
-        options = ["--name", name, "--address", address(), "--label", "zone=a"]
+        options = ["--name", name, "--address", address(), "--label", "zone=a", "--label", "rack=3"]
         self.assertIn(b"only schedulers", self.join(h1, token, *options, "--recovery-file", self.recovery, code=USAGE))
         self.assertEqual(self.join(h1, token, *options)["role"], "agent")
         self.assertEqual(self.node(), ("ready", ""))
-        self.assertRegex(self.skep("node", "show", name).decode(), "disk=nvme.*zone=a")
+        self.assertRegex(self.skep("node", "show", name).decode(), "disk=nvme.*rack=3.*zone=a")
         agent = (h1 / "skep-agent.pid").read_text()
         self.assertFalse(self.join(h1, token, *options)["changed"])
         self.assertFalse(self.join(h1, self.token("agent"), *options)["changed"])
@@ -132,10 +133,18 @@ class Hosts(unittest.TestCase):
         self.join(h2, token, *options, "--cluster-key", "wrong.key", code=FAILED)
         self.join(h2, token, *options, "--recovery-file", self.recovery)
         self.assertEqual(self.members(), {"s1": "voter", "s2": "voter"})
+        data, token = self.folder / "s4", self.token("scheduler")
+        data.mkdir()
+        os.chown(data, NOBODY, NOBODY)
+        join = [f"{BIN}/skep-scheduler", "join", "--token-file", "-", "--name", "s4", "--address", address(), "--data", data,
+                "--config-out", self.folder / "s4.yaml"]
+        self.assertEqual(run(join, input=token).returncode, DONE)
+        self.assertEqual({path.stat().st_uid for path in data.rglob("*")}, {NOBODY})
+        self.assertIn(b"joined already", run(join, input=token).stdout)
         self.skep("secret", "set", "db", "--file", "-", stdin=b"hunter2")
         self.skep("backup", "create", "prod.skepbackup")
 
-        self.assertIn("bootstrap: no", (h1 / "etc/skep/scheduler.yaml").read_text())
+        self.assertIn("may_bootstrap: no", (h1 / "etc/skep/scheduler.yaml").read_text())
         self.skep("cluster", "transfer", "s2")
         self.skep("host", "leave", "--yes", on=h2)
         self.assertEqual(self.members(), {"s1": "voter"})
