@@ -115,3 +115,34 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, daemon: w1, certificate: http}
             exp_annotations: {summary: "http.certificate of w1 expires in 10d 0h 0m 0s: replace its files", command: systemctl reload skep-web}
+
+  - name: a node pool that stays short pages across a leader change
+    interval: 1m
+    input_series:
+      - {series: 'skep_pool_machines_wanted{daemon="s1", role="scheduler", pool="cpu"}', values: 3x19 stale}
+      - {series: 'skep_pool_machines{daemon="s1", role="scheduler", pool="cpu", state="ready"}', values: 1x19 stale}
+      - {series: 'skep_pool_machines_wanted{daemon="s2", role="scheduler", pool="cpu"}', values: _x20 3x30}
+      - {series: 'skep_pool_machines{daemon="s2", role="scheduler", pool="cpu", state="ready"}', values: _x20 1x19 3x10}
+    alert_rule_test:
+      - {alertname: SkepPoolLacksMachines, eval_time: 25m, exp_alerts: []}
+      - alertname: SkepPoolLacksMachines
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: page, pool: cpu}
+            exp_annotations: {summary: "The node pool cpu has lacked machines for 30 minutes, now 2", command: skep why pool/cpu}
+      - {alertname: SkepPoolLacksMachines, eval_time: 45m, exp_alerts: []}
+
+  - name: a node pool at zero pages only when it wants a machine and boots none
+    interval: 1m
+    input_series:
+      - {series: 'skep_nodes_ready{daemon="s1", role="scheduler"}', values: 0x30}
+      - {series: 'skep_pool_machines_wanted{daemon="s1", role="scheduler", pool="cpu"}', values: 0x9 1x20}
+      - {series: 'skep_pool_machines{daemon="s1", role="scheduler", pool="cpu", state="booting"}', values: 0x9 1x9 0x10}
+    alert_rule_test:
+      - {alertname: SkepNoNodes, eval_time: 9m, exp_alerts: []}
+      - {alertname: SkepNoNodes, eval_time: 19m, exp_alerts: []}
+      - alertname: SkepNoNodes
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations: {summary: No node accepts work, command: skep node list}

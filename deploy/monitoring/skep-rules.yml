@@ -10,9 +10,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped: the cluster has no leader, skep-web is down, or the API token has expired"
           command: skep cluster status
-      # Only the leader counts nodes, hence the maximum.
+      # Only the leader counts nodes, hence the maximum. Node pools that want no machine may leave the cluster without nodes.
       - alert: SkepNoNodes
-        expr: max without (daemon, role) (skep_nodes_ready) == 0
+        expr: >
+          max without (daemon, role) (skep_nodes_ready) == 0
+          unless sum without (daemon, role, pool) (skep_pool_machines_wanted) == 0
+          unless sum without (daemon, role, pool, state) (skep_pool_machines{state="booting"}) > 0
         for: 2m
         labels: {severity: page}
         annotations:
@@ -105,6 +108,15 @@ groups:
         annotations:
           summary: The failure of a single scheduler would stop the cluster
           command: skep cluster status
+      - alert: SkepPoolLacksMachines
+        expr: >
+          max without (daemon, role) (skep_pool_machines_wanted)
+          - max without (daemon, role, state) (skep_pool_machines{state="ready"}) > 0
+        for: 30m
+        labels: {severity: page}
+        annotations:
+          summary: "The node pool {{ $labels.pool }} has lacked machines for 30 minutes, now {{ $value }}"
+          command: "skep why pool/{{ $labels.pool }}"
 
   - name: skep-functions
     rules:

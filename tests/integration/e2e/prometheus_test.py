@@ -97,6 +97,9 @@ class Prometheus(ClusterCase):
 
     def test_each_rule_names_what_exists_and_those_that_should_hold_do(self) -> None:
         self.scraped()
+        self.cluster.skep("pool", "set", "cpu", "--max", "0")
+        self.addCleanup(self.cluster.skep, "pool", "delete", "cpu", "--force", "--yes")
+        wait_for(lambda: self.series("skep_pool_machines_wanted"), "the pool's series")
         rules = [rule for group in self.api("rules")["groups"] for rule in group["rules"]]
         self.assertEqual(len(rules), read(MONITORING, "skep-rules.yml").count("- alert:"))
         names = set(self.api("label/__name__/values"))
@@ -118,5 +121,5 @@ class Prometheus(ClusterCase):
         build = self.cluster.rows("version")[0]["build"]
         self.assertEqual({s["metric"]["daemon"]: s["metric"]["version"] for s in self.series("skep_build_info")}, {"s1": build, "n1": build, "w1": build})
         for name in ("SkepNeedsYouNow", "SkepMetricsLeftOut", "SkepCertificateExpires", "SkepPayloadsMissing", "SkepBackupsFail", "SkepBackupOverdue",
-                     "SkepNoRedundancy", "SkepGpuGone", "SkepNoNodes", "SkepMostNodesLost", "SkepHttpCertificateExpires"):
+                     "SkepNoRedundancy", "SkepGpuGone", "SkepNoNodes", "SkepMostNodesLost", "SkepHttpCertificateExpires", "SkepPoolLacksMachines"):
             self.assertEqual(self.series(query[name]), [], name)
