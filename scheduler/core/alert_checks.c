@@ -12,6 +12,7 @@
 #include "scheduler/core/unstored.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/pools.h"
 #include "scheduler/state/settings.h"
 
 #define CLUSTER "cluster"
@@ -190,7 +191,10 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
         alert_raise(c, now, &breach, "isolation check %s failed: repair the node, then check again",
                     n->isolation.failed);
     }
-    if (n->drain.on && n->instances_count > 0) {
+    /* A pool's drain waits for long invocations as a matter of course. */
+    const struct catalog_machine *m = catalog_machine_find(&c->catalog, n->name);
+    const bool routine = m != NULL && m->state == MACHINE_LEAVING && !m->pool->deleting;
+    if (n->drain.on && n->instances_count > 0 && !routine) {
         const struct alert_found waits = {.kind = ALERT_DRAIN_WAITS,
                                           .object = n->name,
                                           .since_us = n->drain.since_us,

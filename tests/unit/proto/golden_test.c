@@ -345,6 +345,35 @@ static void commands_of_version_7_keep_their_bytes(void **state)
     command_is(&rotate, golden_command_api_token_rotate);
 }
 
+static void pools_and_machines_keep_their_bytes(void **state)
+{
+    (void)state;
+    struct pair pair = {.key = "k", .value = "v"};
+    struct machine_size size = {1, 2, 3, "a", 4, true, true, true, &pair, 1};
+    struct pool_spec spec = {"b", true, 5, 6, 7, 8, 9, 10, &size, &pair, 1, &pair, 1};
+    struct state_pool pool = {&spec, &size, 1, 1, 2, true, true, 3, 4, 5};
+    struct state_machine machine = {"c", "b", 1, 2, 3, true, 4, 5, 6, "d", "e"};
+    command_is(&(struct command){.type = COMMAND_POOL_PUT, .command_pool_put = {&spec, 11}},
+               golden_command_pool_put);
+    command_is(&(struct command){.type = COMMAND_POOL_CHANGE, .command_pool_change = {"b", 2}},
+               golden_command_pool_change);
+    command_is(
+        &(struct command){.type = COMMAND_POOL_LEARN, .command_pool_learn = {"b", 12, &size}},
+        golden_command_pool_learn);
+    command_is(&(struct command){.type = COMMAND_MACHINE_MOVE,
+                                 .command_machine_move = {"c", "b", 2, 3, "d", "e", true}},
+               golden_command_machine_move);
+    const struct state s = {.cluster_version = 7,
+                            .pools = &pool,
+                            .pools_count = 1,
+                            .machines = &machine,
+                            .machines_count = 1};
+    struct buffer made = {0};
+    assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
+    expect_bytes(&made, golden_state_pools);
+    buffer_close(&made);
+}
+
 static void pool_joins_and_labels_keep_their_bytes(void **state)
 {
     (void)state;
@@ -446,6 +475,7 @@ int main(void)
         cmocka_unit_test(commands_of_version_6_keep_their_bytes),
         cmocka_unit_test(a_state_of_version_6_keeps_its_bytes),
         cmocka_unit_test(commands_of_version_7_keep_their_bytes),
+        cmocka_unit_test(pools_and_machines_keep_their_bytes),
         cmocka_unit_test(pool_joins_and_labels_keep_their_bytes),
         cmocka_unit_test(a_state_of_version_7_keeps_its_bytes),
         cmocka_unit_test(a_plain_hello_is_as_the_specification_says),

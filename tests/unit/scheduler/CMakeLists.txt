@@ -14,6 +14,7 @@ foreach(test admin_test calls_test claims_test clock_test drain_test durable_lea
   skep_test(scheduler_${test} SOURCES ${test}.c LINK scheduler_world)
 endforeach()
 skep_test(scheduler_access_random_test SOURCES access_random_test.c LINK scheduler_world)
+skep_test(scheduler_pools_test SOURCES pools_test.c LINK scheduler_world)
 skep_test(scheduler_revisions_test SOURCES revisions_test.c LINK scheduler_world)
 skep_test(scheduler_revisions_random_test SOURCES revisions_random_test.c LINK scheduler_world)
 skep_test(scheduler_retention_test SOURCES retention_test.c LINK scheduler_world)
