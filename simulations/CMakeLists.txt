@@ -46,6 +46,10 @@ skep_library(simulation
     network.c
     operators.c
     payload_disk.c
+    pool_cloud.c
+    pool_hosts.c
+    pool_scenario.c
+    pool_world.c
     population.c
     racers.c
     reads.c

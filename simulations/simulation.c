@@ -14,6 +14,7 @@
 #include "simulations/keepers.h"
 #include "simulations/lost_disks.h"
 #include "simulations/operators.h"
+#include "simulations/pool_scenario.h"
 #include "simulations/population.h"
 #include "simulations/racers.h"
 #include "simulations/raft_chaos.h"
@@ -584,7 +585,8 @@ static const struct scenario *find_scenario(const char *name, uint64_t seed)
 bool simulation_known(const char *scenario)
 {
     return strcmp(scenario, "raft") == 0 || strcmp(scenario, "disks") == 0 ||
-           strcmp(scenario, "contention") == 0 || find_scenario(scenario, 0) != NULL;
+           strcmp(scenario, "contention") == 0 || strcmp(scenario, "pools") == 0 ||
+           find_scenario(scenario, 0) != NULL;
 }
 
 struct status simulation_run(const struct simulation_options *options,
@@ -599,6 +601,9 @@ struct status simulation_run(const struct simulation_options *options,
     }
     if (strcmp(name, "contention") == 0) {
         return contention_run(options, out);
+    }
+    if (strcmp(name, "pools") == 0) {
+        return pool_scenario_run(options, out);
     }
     struct world w = {.scenario = find_scenario(name, options->seed)};
     if (w.scenario == NULL) {
@@ -654,6 +659,7 @@ void simulation_list(FILE *to)
     (void)fprintf(to, "  %-15s %s\n", forgetting_scenario.name, forgetting_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", handovers_scenario.name, handovers_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", "contention", "functions compete for a full cluster");
+    (void)fprintf(to, "  %-15s %s\n", "pools", "a node pool whose provider misbehaves");
     (void)fprintf(to, "  %-15s %s\n", "raft", "bare replicas under chaos; takes no bugs");
     (void)fprintf(to, "  %-15s %s\n", "disks",
                   "a majority restarts with empty disks; takes no bugs");

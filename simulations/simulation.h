@@ -75,7 +75,11 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(FALSE_MIN, "false-min", "the leader adds 3 to scaling.min")                                  \
     X(NO_QUOTA, "no-quota", "quotas are lost on the way into the log")                             \
     X(LOST_HOLDING, "lost-holding", "a new leader overlooks one instance of each node")            \
-    X(LOW_MAX, "low-max", "the leader gives backlogs of one namespace a scaling.max of 1")
+    X(LOW_MAX, "low-max", "the leader gives backlogs of one namespace a scaling.max of 1")         \
+    X(SHORT_LIST, "short-list", "a provider's list loses the machines that have no record")        \
+    X(NO_DRAIN, "no-drain", "a machine is removed in place of being drained")                      \
+    X(HIGH_MAX, "high-max", "the leader adds 2 to a pool's max")                                   \
+    X(SHORT_LIFE, "short-life", "every pool gets a max_age of 70 minutes")
 
 enum simulation_bug {
 #define SIMULATION_BUG_ENUM(upper, name, text) SIMULATION_BUG_##upper,

@@ -4,6 +4,7 @@ skep_test(test_simulation
   LINK simulation
   LABELS sim)
 set_tests_properties(test_simulation PROPERTIES TIMEOUT 900)
+skep_test(test_pools SOURCES test_pools.c LINK simulation LABELS sim)
 
 # Many seeds, in processes of their own. Builds that check every step are slow, and run a fortieth of them.
 function(sim_seeds name scenario first count)

@@ -288,6 +288,10 @@ static const struct {
     {SIMULATION_BUG_NO_QUOTA, "contention", "exceeds its quota"},
     {SIMULATION_BUG_LOST_HOLDING, "contention", "a recount gives"},
     {SIMULATION_BUG_LOW_MAX, "contention", "comes before an instance"},
+    {SIMULATION_BUG_SHORT_LIST, "pools", "has lived for 15 minutes"},
+    {SIMULATION_BUG_NO_DRAIN, "pools", "removed with work on it"},
+    {SIMULATION_BUG_HIGH_MAX, "pools", "above max"},
+    {SIMULATION_BUG_SHORT_LIFE, "pools", "changed under a steady load"},
 };
 
 enum { BUGS = sizeof bugs / sizeof bugs[0] };
