@@ -3,6 +3,7 @@
 #include "scheduler/core/claim_queue.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/idle_cpu.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/preemption.h"
@@ -67,12 +68,14 @@ struct round {
     struct core_time now;
     struct claim_queue fitting;   /* functions for which there is free capacity */
     struct claim_queue searching; /* functions without, whose search is due */
+    bool wants_machine;           /* one of those could get a machine from a pool */
     uint32_t unchecked;           /* functions that are assumed to have none */
 };
 
 static void round_wait(struct round *r, struct function_state *f)
 {
     r->core->allocation.waiting += !f->obstacles.never;
+    r->wants_machine = r->wants_machine || f->obstacles.boot_ms != 0;
     if (search_is_due(r->now, f)) {
         claim_queue_add(&r->searching, f);
     }
@@ -145,7 +148,8 @@ void allocation_round(struct core *c, struct core_time now)
                       .fitting.entries = entries,
                       .searching.entries = entries + c->awake_count};
     round_collect(&r, false);
-    if (r.fitting.count > 0 && r.unchecked > 0) {
+    const bool released = r.wants_machine && idle_cpu_release_early(c);
+    if (released || (r.fitting.count > 0 && r.unchecked > 0)) {
         round_collect(&r, true); /* There is free capacity, and all compete for it. */
     }
     claim_queue_drain(&r.fitting, c, round_start, &r);

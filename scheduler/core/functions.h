@@ -90,6 +90,7 @@ struct function_state {
     struct queue_timeouts timeouts;
     struct usage *usage;   /* NULL: it was not used */
     uint64_t pending_us;   /* since when no node has room for an instance; 0: not so */
+    uint64_t lacked_us;    /* function_waits.h */
     bool pending_for_good; /* no node that is in use could have room */
     char pending_why[REASON_BYTES_MAX];
     UT_hash_handle hh;

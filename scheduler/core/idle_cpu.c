@@ -12,6 +12,7 @@ enum {
     OVERBOOKED_US_MAX = 1000000,
     OVERBOOKED_LOOK_US = 250000,
     EVICTIONS_A_LOOK_MAX = 16,
+    EARLY_RELEASES_MAX = 256,
 };
 
 static bool is_overbooked(const struct node *n)
@@ -40,6 +41,21 @@ void idle_cpu_look(struct core *c, struct core_time now, struct instance *i)
     if (now.mono_us >= idle_cpu_due_us(i) && function_demand(c, i->function) == 0) {
         released_set(c, i, true);
     }
+}
+
+bool idle_cpu_release_early(struct core *c)
+{
+    bool released = false;
+    struct instance *i = c->idle;
+    for (uint32_t k = 0; k < EARLY_RELEASES_MAX && i != NULL; k++) {
+        i = i->shelf_prev;
+        if (idle_cpu_due_us(i) != UINT64_MAX && function_demand(c, i->function) == 0) {
+            released_set(c, i, true);
+            released = true;
+        }
+        i = i == c->idle ? NULL : i;
+    }
+    return released;
 }
 
 void idle_cpu_adopt(struct core *c, struct instance *i, bool idle)

@@ -15,6 +15,10 @@
 uint64_t idle_cpu_due_us(const struct instance *i);
 /* Releases the CPU of an idle instance, if that is due and no work is about to reach it. */
 void idle_cpu_look(struct core *c, struct core_time now, struct instance *i);
+/* Releases the CPU of the instances that became idle last, without waiting for their second. A
+ * pool adds no machine for that CPU, so a function that waits must get it. False: there was
+ * none. */
+bool idle_cpu_release_early(struct core *c);
 /* For an adopted instance: an idle one on an overbooked node releases its CPU at once. */
 void idle_cpu_adopt(struct core *c, struct instance *i, bool idle);
 /* Reserves the CPU of an instance that has released it. */

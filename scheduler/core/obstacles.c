@@ -5,6 +5,7 @@
 #include "common/units.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/decisions.h"
+#include "scheduler/core/function_waits.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/pool_fit.h"
@@ -194,6 +195,7 @@ void obstacles_note(struct core *c, struct core_time now, struct function_state 
         quota_note(c, now, f, news);
         return;
     }
+    f->lacked_us = now.mono_us;
     if (o->quota) {
         f->obstacles = (struct obstacles){.known = false};
         news = true;
@@ -210,4 +212,10 @@ void obstacles_note(struct core *c, struct core_time now, struct function_state 
         decisions_of(c, now, ABOUT(.function = f->name), "no node fits an instance: %s",
                      f->pending_why);
     }
+}
+
+uint64_t function_lacked_node_us(const struct core *c, const char *function)
+{
+    const struct function_state *f = function_state_find(c, function);
+    return f == NULL ? 0 : f->lacked_us;
 }

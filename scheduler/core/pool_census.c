@@ -17,9 +17,6 @@ static_assert((int)POOLS_MAX <= (int)PACKING_POOLS_MAX, "each pool has a bit");
 enum {
     SLICE_OBJECTS_MAX = 2048, /* functions, instances and nodes */
     SLICE_LOOKS_MAX = 8192,
-    /* An instance holds its CPU for so long after its work, and no attempt is too short to be seen
-     * by a census each second. */
-    BUSY_LATELY_US = 1000000,
     RUN_US_ASSUMED = 1000000,
     ROLLOUT_PATIENCE_US = 15000000,
 };
@@ -33,7 +30,7 @@ struct census_entry {
 
 /* A function's instances on nodes that keep them. */
 struct tally {
-    uint64_t busy, starting;
+    uint64_t busy, starting, resting;
     uint64_t staying_busy;   /* of the busy and starting ones: nothing replaces them */
     uint64_t youngest_us;    /* the age of the latest attempt that runs; 0: none runs */
     uint64_t draining_slots; /* in use on draining nodes */
@@ -74,11 +71,19 @@ static struct census_entry *entry_add(struct pool_census *s, struct census_entry
     return e;
 }
 
+static struct resources capacity_of(const struct node *n)
+{
+    return (struct resources){.cpu_millis = n->cpu_millis,
+                              .memory_bytes = resources_bytes(n->memory_bytes),
+                              .gpu_millis = (int64_t)fleet_node_gpus(n->placed) * 1000};
+}
+
 static struct packing_bin *bin_of(struct pool_census *s, const struct node *n)
 {
     struct census_entry *e = entry_find(s->bins, n->name);
     if (e == NULL) {
-        const struct packing_bin bin = {.node = name_keep(s, n->name), .pool = PACKING_NO_POOL};
+        const struct packing_bin bin = {
+            .node = name_keep(s, n->name), .pool = PACKING_NO_POOL, .capacity = capacity_of(n)};
         e = entry_add(s, &s->bins, bin.node);
         e->bin = packing_bin_new(&s->packing, &bin);
     }
@@ -104,16 +109,19 @@ static bool stays_on_node(const struct instance *i)
     return i->holding != HOLDING_NONE && !i->ending && i->node->mode != NODE_MODE_DRAINING;
 }
 
-static bool is_busy(struct core_time now, const struct instance *i)
+static bool is_busy(const struct instance *i)
 {
-    if (i->inflight + i->foreign > 0) {
-        return true;
-    }
-    return !i->prewarmed &&
-           (i->state == INSTANCE_STARTING || now.mono_us - i->used_us < BUSY_LATELY_US);
+    return i->inflight + i->foreign > 0 || (i->state == INSTANCE_STARTING && !i->prewarmed);
 }
 
-static struct tally tally_of(struct core_time now, const struct function_state *f)
+/* It is between two attempts, which may both be too short for a census to see them. */
+static bool is_resting(const struct pool_census *s, const struct instance *i)
+{
+    return !is_busy(i) && !i->prewarmed && i->used_us >= s->since_us;
+}
+
+static struct tally tally_of(const struct pool_census *s, struct core_time now,
+                             const struct function_state *f)
 {
     struct tally t = {.youngest_us = 0};
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
@@ -123,10 +131,12 @@ static struct tally tally_of(struct core_time now, const struct function_state *
         }
         if (!stays_on_node(i)) {
             t.draining_slots += i->holding == HOLDING_NONE ? 0 : i->inflight + i->foreign;
-        } else if (is_busy(now, i)) {
+        } else if (is_busy(i)) {
             t.busy++;
             t.starting += i->state == INSTANCE_STARTING;
             t.staying_busy += i->holding == HOLDING_STAYING;
+        } else {
+            t.resting += is_resting(s, i);
         }
     }
     return t;
@@ -157,16 +167,6 @@ static uint64_t instances_max(const struct function_state *f)
     return doubtful ? 1 : f->bounds.max;
 }
 
-/* Divides the pool's spare capacity among its functions by their work. */
-static uint64_t spare_take(struct pool_load *load, uint64_t instances, double each)
-{
-    load->work += (double)instances * each;
-    load->spare_due += (double)instances * each * load->spare_share;
-    const uint64_t count = instances == 0 ? 0 : (uint64_t)(load->spare_due / each);
-    load->spare_due -= (double)count * each;
-    return count;
-}
-
 /* The part of a machine that an instance takes; 0: the pool keeps no spare capacity for it. */
 static double machine_share(const struct catalog_pool *p, const struct function_state *f)
 {
@@ -179,7 +179,7 @@ static double machine_share(const struct catalog_pool *p, const struct function_
     return fleet_groups_clash(f->group, f->group) ? 1 : 1 / (double)count;
 }
 
-/* Sets the need's spare instances, and those that it lacks beside the busy ones. */
+/* Sets the need's counts. So far, all but its busy instances are lacking. */
 static void demand_count(struct pool_census *s, const struct function_state *f,
                          const struct tally *t, struct packing_need *need)
 {
@@ -190,26 +190,35 @@ static void demand_count(struct pool_census *s, const struct function_state *f,
     const uint64_t concurrency = larger(f->current->spec.concurrency, 1), max = instances_max(f);
     const uint64_t slots = backlog_slots(s->core, f, t, pool_boot_ms(p));
     const uint64_t moving = (t->draining_slots + concurrency - 1) / concurrency;
-    const uint64_t backlog = less((slots + concurrency - 1) / concurrency + moving, t->starting);
-    const uint64_t working = larger(t->staying_busy, smaller(t->staying_busy + backlog, max));
+    const uint64_t backlog = (slots + concurrency - 1) / concurrency + moving;
+    const uint64_t running = less(t->staying_busy, t->starting);
+    const uint64_t working = larger(running, smaller(running + backlog, max));
     const uint64_t replacing =
         rollout_wanted(f) == 0 ? 0 : rollout_wanted(f) + f->handover.ready + f->side->starting;
     const uint64_t floor = larger(larger(scale_buffer_floor(f), replacing), f->snapshot_start.due);
-    const uint64_t needed = larger(working, smaller(floor, max));
-    const double each = need->pools == 0 ? 0 : machine_share(p, f);
-    const uint64_t spare = each == 0 ? 0 : spare_take(load, working, each);
-    load->busy += t->busy;
+    const uint64_t needed = larger(larger(working, t->staying_busy), smaller(floor, max));
+    need->each = need->pools == 0 ? 0 : machine_share(p, f);
+    need->working = (uint32_t)working;
+    need->reserved = (uint32_t)(needed - working);
+    /* Work that a limit holds back would hold back the work for spare instances too. */
+    need->max = (uint32_t)(f->jobs->waiting > durable_demand(s->core, f) ? working : max);
+    load->work += (double)working * need->each;
+    load->busy += t->busy - t->starting;
     load->waiting += slots == 0 ? 0 : function_demand(s->core, f);
-    load->backlog += working - t->staying_busy;
+    load->backlog += working - running;
     load->reserved += needed - working;
     need->lacking = (uint32_t)(needed - t->staying_busy);
-    need->spare = (uint32_t)less(smaller(working + spare, max), needed);
 }
 
-static void hold(struct pool_census *s, const struct instance *i, struct packing_need *need)
+/* False: the node is overbooked. */
+static bool hold(struct pool_census *s, const struct instance *i, struct packing_need *need,
+                 bool resting)
 {
-    packing_hold(&s->packing, bin_of(s, i->node), need);
-    *need->quota = resources_add(*need->quota, need->size, i->holding == HOLDING_STAYING ? -1 : 0);
+    const bool held = packing_hold(&s->packing, bin_of(s, i->node), need, resting);
+    if (held && i->holding == HOLDING_STAYING) {
+        *need->quota = resources_add(*need->quota, need->size, -1);
+    }
+    return held;
 }
 
 /* Instances of an earlier revision have a size of their own. */
@@ -230,23 +239,24 @@ static void instances_hold(struct pool_census *s, struct core_time now,
                            const struct function_state *f, struct packing_need *need)
 {
     struct packing_need *outgoing = NULL;
-    uint32_t replaced = 0;
+    uint32_t replaced = 0, overbooked = 0;
     for (const struct instance *i = f->instances; i != NULL; i = i->next) {
-        if (!stays_on_node(i)) {
+        const bool staying = i->holding == HOLDING_STAYING;
+        const bool serves = !staying && rollout_is_of(i) && rollout_serves(i);
+        const bool reserved = staying ? need->lacking > 0 : serves && replaced < f->bounds.min;
+        if (!stays_on_node(i) || !(is_busy(i) || reserved || is_resting(s, i))) {
             continue;
         }
-        const bool busy = is_busy(now, i), staying = i->holding == HOLDING_STAYING;
-        if (staying && (busy || need->lacking > 0)) {
-            need->lacking -= !busy;
-            hold(s, i, need);
-        } else if (!staying && (busy || (rollout_serves(i) && replaced < f->bounds.min))) {
-            if (outgoing == NULL && !instance_is_current(i)) {
-                outgoing = outgoing_add(s, i, need);
-            }
-            replaced += rollout_is_of(i) && rollout_serves(i);
-            hold(s, i, instance_is_current(i) ? need : outgoing);
+        if (outgoing == NULL && !instance_is_current(i)) {
+            outgoing = outgoing_add(s, i, need);
         }
+        const bool held =
+            hold(s, i, instance_is_current(i) ? need : outgoing, !is_busy(i) && !reserved);
+        need->lacking -= staying && reserved && !is_busy(i);
+        overbooked += staying && !held;
+        replaced += serves;
     }
+    need->lacking += overbooked;
     if (f->pending_us == 0 || now.mono_us - f->pending_us < ROLLOUT_PATIENCE_US) {
         need->lacking = (uint32_t)less(need->lacking, replaced);
     }
@@ -258,8 +268,8 @@ static void function_count(struct pool_census *s, struct core_time now,
     if (f->current == NULL) {
         return;
     }
-    const struct tally t = tally_of(now, f);
-    if (!f->awake && t.busy + t.draining_slots + f->bounds.min == 0) {
+    const struct tally t = tally_of(s, now, f);
+    if (!f->awake && t.busy + t.resting + t.draining_slots + f->bounds.min == 0) {
         return;
     }
     struct packing_need need = {.function = name_keep(s, f->name),
@@ -294,13 +304,6 @@ static bool stage_functions(struct pool_census *s, struct core_time now, uint64_
 
 /* ---- Nodes ---- */
 
-static struct resources capacity_of(const struct node *n)
-{
-    return (struct resources){.cpu_millis = n->cpu_millis,
-                              .memory_bytes = resources_bytes(n->memory_bytes),
-                              .gpu_millis = (int64_t)fleet_node_gpus(n->placed) * 1000};
-}
-
 static uint32_t place_in_list(const struct pool_list *l, const struct catalog_pool *p)
 {
     uint32_t k = 0;
@@ -323,7 +326,6 @@ static void node_count(struct pool_census *s, const struct node *n)
     }
     struct packing_bin *b = bin_of(s, n);
     b->pool = pool;
-    b->capacity = capacity_of(n);
     packing_bin_offer(&s->packing, b);
 }
 
@@ -345,7 +347,10 @@ static void pool_count_in(struct pool_census *s, uint32_t k)
     const struct pool_counts counts = pool_count(s->core, p);
     struct packing_pool *pool = &s->packing.pools[k];
     char why[REASON_BYTES_MAX];
+    const struct pool_load *load = &s->loads[k];
     pool->size = pool_capacity(p);
+    pool->spare_share =
+        load->work > 0 && load->prepared > load->work ? load->prepared / load->work - 1 : 0;
     pool->blocked = pool_obstacle(s->core, p, why) != NULL;
     pool->max = (uint32_t)less(pool_machines_max(p), (uint64_t)counts.held + counts.lost);
     pool->min = (uint32_t)smaller(p->spec.min, pool->max);
@@ -400,10 +405,11 @@ static bool clash(void *data, const struct packing_need *a, const struct packing
            fleet_groups_clash(f->group, g->group);
 }
 
-void pool_census_begin(struct pool_census *s, struct core *c)
+void pool_census_begin(struct pool_census *s, struct core *c, uint64_t since_us)
 {
     pool_census_close(s);
     s->core = c;
+    s->since_us = since_us;
     pool_list_init(&s->list, c);
     s->packing.env = (struct packing_env){.data = s, .admits = admits, .clash = clash};
     s->packing.pools_count = s->list.count;

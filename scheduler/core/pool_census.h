@@ -3,7 +3,8 @@
  *     functions (their needed, lacking and spare instances) -> nodes -> placement/pool_packing.h
  *
  * An instance is needed while it starts or works, and as far as scaling.min and scaling.buffer ask
- * for it. Other idle instances count as free capacity. */
+ * for it. An instance that has worked since the last census needs a node, but none of its CPU.
+ * Other idle instances count as free capacity. */
 #ifndef SCHEDULER_CORE_POOL_CENSUS_H
 #define SCHEDULER_CORE_POOL_CENSUS_H
 
@@ -12,14 +13,14 @@
 
 /* Of the functions that ask a pool first, wherever they run. Loads are in machines. */
 struct pool_load {
-    double spare_share; /* given by the owner: spare instances for each instance with work */
-    double work;        /* of busy instances, and of those that the backlog needs */
-    double spare_due;   /* too little for another instance so far */
+    double prepared; /* given by the owner: the load that spare capacity must allow for */
+    double work;     /* of busy instances, and of those that the backlog needs */
     uint64_t busy, waiting, backlog, reserved; /* instances; waiting counts invocations */
 };
 
 struct pool_census {
     struct core *core;
+    uint64_t since_us;
     struct pool_list list;
     struct pool_load loads[POOLS_MAX];
     struct packing packing;
@@ -31,7 +32,8 @@ struct pool_census {
 
 enum census_outcome { CENSUS_GOES_ON, CENSUS_DONE, CENSUS_VOID };
 
-void pool_census_begin(struct pool_census *s, struct core *c);
+/* since_us: when the last census began. */
+void pool_census_begin(struct pool_census *s, struct core *c, uint64_t since_us);
 /* Does a bounded part of the work. The pools must be those of the beginning. VOID: the function or
  * node at which it stopped is gone, and the owner begins again. */
 enum census_outcome pool_census_step(struct pool_census *s, struct core_time now);

@@ -7,6 +7,7 @@
 #include "scheduler/core/pool_machines.h"
 #include "scheduler/placement/gpu_fit.h"
 #include "scheduler/state/isolation_policy.h"
+#include "scheduler/state/node_labels.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -71,12 +72,12 @@ static const char *label_find(const struct pair *labels, size_t count, const cha
     return NULL;
 }
 
-static void labels_check(struct verdict *v, const struct catalog_pool *p,
+static void labels_check(struct verdict *v, const struct core *c, const struct catalog_pool *p,
                          const struct function_spec *spec)
 {
     const struct machine_size *size = pool_size(p);
     for (const struct pair *r = spec->require; r < spec->require + spec->require_count; r++) {
-        const bool recorded = label_find(p->spec.labels, p->spec.labels_count, r->key) != NULL;
+        const bool recorded = label_key_recorded(&c->catalog, r->key);
         const char *value = recorded ? label_find(p->spec.labels, p->spec.labels_count, r->key)
                                      : label_find(size->labels, size->labels_count, r->key);
         note(v, FLEET_CHECK_LABELS, value == NULL || strcmp(value, r->value) != 0,
@@ -129,7 +130,7 @@ static struct verdict verdict_of(const struct core *c, const struct catalog_pool
     note(&v, FLEET_CHECK_GVISOR, isolation_is_gvisor(spec) && !size->gvisor, known);
     note(&v, FLEET_CHECK_IMAGES, spec->image != NULL && spec->image[0] != '\0' && size->no_images,
          true);
-    labels_check(&v, p, spec);
+    labels_check(&v, c, p, spec);
     if (spec->gpu_count > 0) {
         gpus_check(&v, p, spec);
     }

@@ -89,10 +89,10 @@ static void sizings_prune(struct core *c, bool all)
 static void census_begin(struct core *c, struct core_time now)
 {
     struct pool_sizings *s = c->sizings;
-    pool_census_begin(&s->census, c);
+    pool_census_begin(&s->census, c, s->due_us - SECOND_US + 1);
     for (uint32_t k = 0; k < s->census.list.count; k++) {
         const struct pool_figures *last = &sizing_get(c, now, s->census.list.pools[k])->figures;
-        s->census.loads[k].spare_share = last->load > 0 ? last->prepared / last->load - 1 : 0;
+        s->census.loads[k].prepared = last->growth > 1 ? last->prepared : 0;
     }
     s->counting = true;
     s->due_us = now.mono_us + SECOND_US;
@@ -107,23 +107,22 @@ static void result_take(struct pool_sizing *z, struct core_time now, const struc
                         const struct pool_load *load, const struct packing_pool *packed)
 {
     for (; z->noted_us <= now.mono_us; z->noted_us += SECOND_US) {
-        pool_forecast_note(&z->forecast, load->work, pool_boot_ms(p));
+        pool_forecast_note(&z->forecast, load->work, packed->cause != NULL, pool_boot_ms(p));
     }
     const double growth = pool_forecast_growth(&z->forecast, spare_milli_of(p), pool_boot_ms(p));
     pool_peaks_note(&z->peaks, (struct pool_peak){packed->machines, now.mono_us}, keep_ms_of(p));
-    z->figures =
-        (struct pool_figures){.known = true,
-                              .needed = packed->machines,
-                              .load = load->work,
-                              .growth = growth,
-                              .prepared = pool_forecast_load(&z->forecast, load->work, growth),
-                              .busy = load->busy,
-                              .waiting = load->waiting,
-                              .backlog = load->backlog,
-                              .reserved = load->reserved,
-                              .lacking = packed->lacking,
-                              .spare = packed->spare,
-                              .refused = packed->refused};
+    z->figures = (struct pool_figures){.known = true,
+                                       .needed = packed->machines,
+                                       .load = pool_forecast_level(&z->forecast),
+                                       .growth = growth,
+                                       .prepared = pool_forecast_load(&z->forecast, growth),
+                                       .busy = load->busy,
+                                       .waiting = load->waiting,
+                                       .backlog = load->backlog,
+                                       .reserved = load->reserved,
+                                       .lacking = packed->lacking,
+                                       .spare = packed->spare,
+                                       .refused = packed->refused};
     name_set(z->figures.cause, packed->cause);
     name_set(z->emptiest.text, packed->emptiest);
     z->leavers_count = packed->leavers_count;

@@ -10,6 +10,7 @@
 
 enum {
     HOUR_S = 3600,
+    LEVEL_S = 10,
     ORDER_S = 5, /* from a change of the load until a machine is ordered */
     /* A shorter history is filled up with boot times without growth. So a single step in the load
      * is not enough for the default quantile. */
@@ -20,8 +21,8 @@ enum {
 
 static uint64_t window_s(uint64_t boot_ms)
 {
-    const uint64_t seconds = boot_ms / 1000 + ORDER_S;
-    return seconds < POOL_FORECAST_SECONDS_MAX ? seconds : POOL_FORECAST_SECONDS_MAX - 1;
+    const uint64_t seconds = boot_ms / 1000 + ORDER_S, most = POOL_FORECAST_SECONDS_MAX - LEVEL_S;
+    return seconds < most ? seconds : most;
 }
 
 static double load_before(const struct pool_forecast *f, uint64_t seconds)
@@ -29,10 +30,35 @@ static double load_before(const struct pool_forecast *f, uint64_t seconds)
     return f->loads[(f->seconds - 1 - seconds) % POOL_FORECAST_SECONDS_MAX];
 }
 
-/* Growth from no load is not counted: no factor would have prepared for it. */
+static double level_before(const struct pool_forecast *f, uint64_t seconds)
+{
+    double sum = 0;
+    uint64_t count = 0;
+    for (; count < LEVEL_S && seconds + count < f->seconds; count++) {
+        sum += load_before(f, seconds + count);
+    }
+    return count == 0 ? 0 : sum / (double)count;
+}
+
+double pool_forecast_level(const struct pool_forecast *f)
+{
+    return level_before(f, 0);
+}
+
+static bool was_estimated(const struct pool_forecast *f, uint64_t seconds)
+{
+    bool estimated = false;
+    for (uint64_t k = seconds; k < seconds + LEVEL_S && k < f->seconds; k++) {
+        estimated = estimated || f->estimated[(f->seconds - 1 - k) % POOL_FORECAST_SECONDS_MAX];
+    }
+    return estimated;
+}
+
+/* Growth from no load is not counted: no factor would have prepared for it. Nor is growth from an
+ * estimate, which rises as the pool catches up. */
 static void growth_note(struct pool_forecast *f, uint64_t window)
 {
-    const double base = load_before(f, window);
+    const double base = was_estimated(f, window) ? 0 : level_before(f, window);
     double highest = 0, bound = base + LOAD_OFFSET;
     for (uint64_t k = 0; k < window && base > 0; k++) {
         highest = load_before(f, k) > highest ? load_before(f, k) : highest;
@@ -55,8 +81,9 @@ static void age(struct pool_forecast *f)
     f->highest = 0;
 }
 
-void pool_forecast_note(struct pool_forecast *f, double load, uint64_t boot_ms)
+void pool_forecast_note(struct pool_forecast *f, double load, bool estimated, uint64_t boot_ms)
 {
+    f->estimated[f->seconds % POOL_FORECAST_SECONDS_MAX] = estimated;
     f->loads[f->seconds++ % POOL_FORECAST_SECONDS_MAX] = (float)load;
     if (f->seconds % HOUR_S == 0) {
         age(f);
@@ -69,7 +96,7 @@ void pool_forecast_note(struct pool_forecast *f, double load, uint64_t boot_ms)
 
 double pool_forecast_growth(const struct pool_forecast *f, uint32_t spare_milli, uint64_t boot_ms)
 {
-    const double least = (double)(WINDOWS_MIN * window_s(boot_ms));
+    const double least = (double)(WINDOWS_MIN * (window_s(boot_ms) + LEVEL_S));
     const double samples = (double)f->samples > least ? (double)f->samples : least;
     double ignored = samples * (1000 - spare_milli) / 1000, growth = 1;
     uint32_t bin = POOL_FORECAST_BINS - 1;
@@ -82,8 +109,9 @@ double pool_forecast_growth(const struct pool_forecast *f, uint32_t spare_milli,
     return growth;
 }
 
-double pool_forecast_load(const struct pool_forecast *f, double load, double growth)
+double pool_forecast_load(const struct pool_forecast *f, double growth)
 {
+    const double load = pool_forecast_level(f);
     const double seen = f->highest > f->highest_before ? f->highest : f->highest_before;
     const double most = seen > load * UNSEEN_GROWTH_MAX ? seen : load * UNSEEN_GROWTH_MAX;
     const double grown = load + (load + LOAD_OFFSET) * (growth - 1);

@@ -1,12 +1,14 @@
 /* How much load a node pool prepares for, and how long it keeps machines. Loads are in machines.
  *
- * Each second compares the highest load of the last boot time with the load at its beginning. A
- * histogram keeps these ratios, and the pool prepares for the quantile that its `spare` names.
+ * Each second compares the highest load of the last boot time with the level at its beginning. A
+ * histogram keeps these ratios, and the pool prepares for the quantile that its `spare` names. The
+ * level is the mean of ten seconds: a single second would add its noise to both sides.
  *
  * Thread: the owner's. */
 #ifndef SCHEDULER_PLACEMENT_POOL_FORECAST_H
 #define SCHEDULER_PLACEMENT_POOL_FORECAST_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 enum {
@@ -18,18 +20,21 @@ enum {
 /* All zeros: no history, and no growth is expected. */
 struct pool_forecast {
     float loads[POOL_FORECAST_SECONDS_MAX]; /* a ring */
+    bool estimated[POOL_FORECAST_SECONDS_MAX];
     uint64_t seconds;
     float growths[POOL_FORECAST_BINS];
     float samples;
     float highest, highest_before; /* loads of this hour and of the last */
 };
 
-/* Adds the load of the next second. */
-void pool_forecast_note(struct pool_forecast *f, double load, uint64_t boot_ms);
+/* Adds the load of the next second. estimated: work waits for a machine, so its load is not
+ * known. */
+void pool_forecast_note(struct pool_forecast *f, double load, bool estimated, uint64_t boot_ms);
 /* The factor by which the load grew at most, in spare_milli of 1,000 boot times. */
 double pool_forecast_growth(const struct pool_forecast *f, uint32_t spare_milli, uint64_t boot_ms);
-/* The load to prepare for: at least `load`, and 0 for 0. */
-double pool_forecast_load(const struct pool_forecast *f, double load, double growth);
+double pool_forecast_level(const struct pool_forecast *f);
+/* The load to prepare for: at least the level, and 0 for a level of 0. */
+double pool_forecast_load(const struct pool_forecast *f, double growth);
 
 /* How many slots work off `waiting` invocations within a boot time; at most one for each. */
 uint64_t pool_backlog_slots(uint64_t waiting, uint64_t run_us, uint64_t boot_ms);

@@ -8,11 +8,17 @@ enum { FAILURES_MAX = 32 };
 
 enum stage { STAGE_BEGIN, STAGE_LACKING, STAGE_SPARE, STAGE_SHRINK, STAGE_DONE };
 
-/* Instances of one need on one bin. */
-struct packing_item {
+/* Instances of one need. */
+struct batch {
     struct packing_need *need;
-    struct packing_bin *bin;
     int64_t count;
+    bool resting;
+};
+
+/* A batch on a bin. */
+struct packing_item {
+    struct batch batch;
+    struct packing_bin *bin;
     struct resources used;
     struct packing_item *next;   /* of the bin */
     struct packing_item *before; /* the placement before this one */
@@ -100,7 +106,7 @@ static int64_t shares_free(const struct packing_bin *b, const struct packing_nee
     const int64_t each = sharers(n->size);
     int64_t count = 0;
     for (const struct packing_item *i = b->items; i != NULL && each > 0; i = i->next) {
-        count += i->need == n ? i->count : 0;
+        count += i->batch.need == n ? i->batch.count : 0;
     }
     return each == 0 ? 0 : (each - count % each) % each;
 }
@@ -116,7 +122,7 @@ static int64_t room_on(struct packing *p, const struct packing_bin *b, const str
     }
     for (const struct packing_item *i = b->items; i != NULL && n->exclusive; i = i->next) {
         p->looks++;
-        if (i->need->exclusive && env->clash(env->data, n, i->need)) {
+        if (i->batch.need->exclusive && env->clash(env->data, n, i->batch.need)) {
             return 0;
         }
     }
@@ -125,12 +131,14 @@ static int64_t room_on(struct packing *p, const struct packing_bin *b, const str
 
 /* ---- Placements ---- */
 
-static void put(struct packing *p, struct packing_bin *b, struct packing_need *n, int64_t count)
+/* Moves up to `room` instances from the batch to the bin. */
+static void put(struct packing *p, struct packing_bin *b, struct batch *from, int64_t room)
 {
+    struct packing_need *n = from->need;
+    const int64_t count = smaller(from->count, room);
     struct packing_item *i = mem_must(arena_alloc(&p->arena, sizeof *i));
-    *i = (struct packing_item){.need = n,
+    *i = (struct packing_item){.batch = {n, count, from->resting},
                                .bin = b,
-                               .count = count,
                                .used = resources_add((struct resources){0}, n->size, count),
                                .next = b->items,
                                .before = p->undo};
@@ -138,6 +146,8 @@ static void put(struct packing *p, struct packing_bin *b, struct packing_need *n
     if (each > 0) {
         i->used.gpu_millis = (count - shares_free(b, n) + each - 1) / each * DEVICE_MILLIS;
     }
+    i->used.cpu_millis = from->resting ? 0 : i->used.cpu_millis;
+    from->count -= count;
     b->used = resources_add(b->used, i->used, 1);
     b->items = p->undo = i;
 }
@@ -164,19 +174,16 @@ static void undo_until(struct packing *p, const struct packing_item *last)
     }
 }
 
-/* Returns how many of the instances find no place. */
-static int64_t fill(struct packing *p, struct packing_need *n, int64_t count,
-                    const struct packing_bin *except)
+/* Leaves in the batch what finds no place. */
+static void fill(struct packing *p, struct batch *batch, const struct packing_bin *except)
 {
     struct packing_bin *b = p->first_open;
-    for (; b != NULL && count > 0; b = RB_NEXT(packing_bins, &p->bins, b)) {
-        const int64_t here = b == except ? 0 : smaller(count, room_on(p, b, n));
-        if (here > 0) {
-            put(p, b, n, here);
-            count -= here;
+    for (; b != NULL && batch->count > 0; b = RB_NEXT(packing_bins, &p->bins, b)) {
+        const int64_t room = b == except ? 0 : room_on(p, b, batch->need);
+        if (room > 0) {
+            put(p, b, batch, room);
         }
     }
-    return count;
 }
 
 static bool may_grow_for(const struct packing_need *n, uint32_t pool)
@@ -185,22 +192,20 @@ static bool may_grow_for(const struct packing_need *n, uint32_t pool)
 }
 
 /* The same on new machines of the pools that are blocked, or of the others. */
-static int64_t grow(struct packing *p, struct packing_need *n, int64_t count, bool blocked)
+static void grow(struct packing *p, struct batch *batch, bool blocked)
 {
-    for (uint32_t k = 0; k < p->pools_count; k++) {
+    for (uint32_t k = 0; k < p->pools_count && batch->count > 0; k++) {
         struct packing_pool *pool = &p->pools[k];
         const struct packing_bin empty = {.pool = k, .kind = BIN_NEW, .capacity = pool->size};
-        const bool asked = count > 0 && may_grow_for(n, k) && pool->blocked == blocked;
-        const int64_t each = asked ? room_on(p, &empty, n) : 0;
-        while (each > 0 && count > 0 && pool->machines < pool->max) {
+        const bool asked = may_grow_for(batch->need, k) && pool->blocked == blocked;
+        const int64_t each = asked ? room_on(p, &empty, batch->need) : 0;
+        while (each > 0 && batch->count > 0 && pool->machines < pool->max) {
             struct packing_bin *b = packing_bin_new(p, &empty);
             packing_bin_offer(p, b);
-            put(p, b, n, smaller(count, each));
-            count -= smaller(count, each);
+            put(p, b, batch, each);
             p->looks++;
         }
     }
-    return count;
 }
 
 static bool is_full(const struct packing *p, const struct packing_bin *b)
@@ -235,18 +240,34 @@ static void placements_count(struct packing *p, const struct packing_item *last,
             continue;
         }
         struct packing_pool *pool = &p->pools[i->bin->pool];
-        *(spare ? &pool->spare : &pool->lacking) += (uint32_t)i->count;
+        *(spare ? &pool->spare : &pool->lacking) += (uint32_t)i->batch.count;
         if (!spare && i->bin->kind != BIN_NODE && pool->cause == NULL) {
-            pool->cause = i->need->function;
+            pool->cause = i->batch.need->function;
         }
     }
+}
+
+static int64_t spare_take(struct packing *p, const struct packing_need *n)
+{
+    if (n->pools == 0 || n->each <= 0 || n->working == 0) {
+        return 0;
+    }
+    struct packing_pool *pool = &p->pools[__builtin_ctzll(n->pools)];
+    pool->spare_due += n->working * n->each * pool->spare_share;
+    const int64_t count = (int64_t)(pool->spare_due / n->each);
+    pool->spare_due -= (double)count * n->each;
+    return larger(smaller(count, (int64_t)n->max - n->working) - n->reserved, 0);
 }
 
 static void need_place(struct packing *p, struct packing_need *n, bool spare)
 {
     const struct packing_item *last = p->undo;
-    const int64_t count = smaller(spare ? n->spare : n->lacking, quota_allows(n));
-    const int64_t left = grow(p, n, grow(p, n, fill(p, n, count, NULL), false), true);
+    const int64_t count = smaller(spare ? spare_take(p, n) : n->lacking, quota_allows(n));
+    struct batch batch = {.need = n, .count = count};
+    fill(p, &batch, NULL);
+    grow(p, &batch, false);
+    grow(p, &batch, true);
+    const int64_t left = batch.count;
     if (n->quota != NULL) {
         *n->quota = resources_add(*n->quota, n->size, left - count);
     }
@@ -262,17 +283,17 @@ static void need_place(struct packing *p, struct packing_need *n, bool spare)
 
 /* ---- Shrinking ---- */
 
-/* Work without GPUs must not hold a GPU machine while another pool can add a machine for it. */
+/* Work that would not start a GPU machine does not hold one either. */
 static bool bin_empty(struct packing *p, const struct packing_bin *b)
 {
     const struct packing_item *last = p->undo;
+    const bool gpus_idle = b->capacity.gpu_millis > 0 && b->used.gpu_millis == 0;
     for (const struct packing_item *i = b->items; i != NULL; i = i->next) {
-        int64_t left = fill(p, i->need, i->count, b);
-        if (b->capacity.gpu_millis > 0 && b->used.gpu_millis == 0 &&
-            !may_grow_for(i->need, b->pool)) {
-            left = grow(p, i->need, left, false);
-        }
-        if (left > 0) {
+        struct batch batch = i->batch;
+        fill(p, &batch, b);
+        if (gpus_idle && batch.need->pools != 0 && !may_grow_for(batch.need, b->pool)) {
+            grow(p, &batch, false);
+        } else if (batch.count > 0) {
             undo_until(p, last);
             return false;
         }
@@ -287,7 +308,6 @@ static void bin_give_up(struct packing *p, struct packing_bin *b)
                        pool->failures < FAILURES_MAX;
     if (tried && bin_empty(p, b)) {
         bin_remove(p, b);
-        pool->given_up++;
         if (b->node != NULL && pool->leavers_count < PACKING_LEAVERS_MAX) {
             pool->leavers[pool->leavers_count++] = b->node;
         }
@@ -348,9 +368,15 @@ struct packing_bin *packing_bin_new(struct packing *p, const struct packing_bin 
     return b;
 }
 
-void packing_hold(struct packing *p, struct packing_bin *b, struct packing_need *n)
+bool packing_hold(struct packing *p, struct packing_bin *b, struct packing_need *n, bool resting)
 {
-    put(p, b, n, 1);
+    /* Other work may have taken the CPU of an idle GPU instance. That work must move instead. */
+    const bool fits = resting || n->size.gpu_millis > 0 ||
+                      b->used.cpu_millis + n->size.cpu_millis <= b->capacity.cpu_millis;
+    if (fits) {
+        put(p, b, &(struct batch){.need = n, .count = 1, .resting = resting}, 1);
+    }
+    return fits;
 }
 
 static int64_t milli_of(int64_t part, int64_t all)

@@ -34,7 +34,11 @@ struct packing_need {
     bool exclusive;          /* an anti-affinity concerns it */
     bool outgoing;           /* of a revision that is being replaced */
     struct resources *quota; /* what is left of it; NULL: none */
-    uint32_t lacking, spare; /* instances to place */
+    uint32_t lacking;        /* instances to place */
+    /* For its part of the spare capacity of the first of its pools. */
+    double each;                /* the part of a machine that an instance takes; 0: it gets none */
+    uint32_t working, reserved; /* The reserved instances are idle, so they are spare already. */
+    uint32_t max;
 
     uint64_t order;
     RB_ENTRY(packing_need) entry;
@@ -59,11 +63,12 @@ struct packing_bin {
 struct packing_pool {
     struct resources size;
     uint32_t min, max;
-    bool blocked; /* it cannot add machines now, so all other pools are asked first */
+    double spare_share; /* spare instances for each that works */
+    bool blocked;       /* it cannot add machines now, so all other pools are asked first */
 
     uint32_t machines; /* that it needs */
     uint32_t added;    /* new ones among them */
-    uint32_t given_up;
+    double spare_due;  /* in machines: too little for another instance so far */
     /* Instances that are placed on its machines, and that its max keeps out. */
     uint32_t lacking, spare, refused;
     const char *cause; /* the first function that needs a new or booting machine; NULL: none */
@@ -103,8 +108,9 @@ struct packing {
 
 struct packing_need *packing_need_add(struct packing *p, const struct packing_need *need);
 struct packing_bin *packing_bin_new(struct packing *p, const struct packing_bin *bin);
-/* Notes an instance that runs on the bin, even if the bin is too small for it. */
-void packing_hold(struct packing *p, struct packing_bin *b, struct packing_need *n);
+/* Notes an instance that runs on the bin. A resting instance takes no CPU, but moves only to a bin
+ * that has the CPU to start it. False, and nothing is noted: the bin has too little CPU left. */
+bool packing_hold(struct packing *p, struct packing_bin *b, struct packing_need *n, bool resting);
 /* Makes the bin take part, after its last packing_hold. */
 void packing_bin_offer(struct packing *p, struct packing_bin *b);
 /* Goes on until it has looked at about so many bins. True: it has finished. */

@@ -3,6 +3,7 @@
 #include "proto/codec.h"
 #include "proto/version.h"
 #include "scheduler/core/core.h"
+#include "scheduler/core/function_waits.h"
 #include "scheduler/state/settings.h"
 #include "simulations/replay/model_agents.h"
 #include "simulations/replay/model_manifest.h"
@@ -102,6 +103,15 @@ static void on_answer(void *data, struct status s, const char *message, uint64_t
     r->answer = status_is_ok(s) ? s : status_fail(r->msg, s.code, "%s", message);
 }
 
+/* It waited longer than a start takes, and its function lacked a node after it had arrived. */
+static bool waited_for_machine(const struct replay *r, const struct workload_function *f,
+                               const struct call_reply *reply)
+{
+    return (double)reply->queue_us > f->keys.start * 1000 + START_SLACK_US &&
+           function_lacked_node_us(r->core, f->name.text) + reply->queue_us + reply->run_us >=
+               now(r).mono_us;
+}
+
 static void on_send(void *data, uint64_t peer, const struct message *m)
 {
     struct replay *r = data;
@@ -128,8 +138,7 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
         bool ok = m->call_reply.code == STATUS_OK;
         t->calls.done += ok;
         t->calls.failed += !ok;
-        t->calls_late +=
-            !ok || (double)m->call_reply.queue_us > f->keys.start * 1000 + START_SLACK_US;
+        t->calls_late += waited_for_machine(r, f, &m->call_reply);
         tally_wait(t, ok ? (int64_t)m->call_reply.queue_us : (int64_t)f->keys.timeout * 1000);
         open_change(r, f, -1);
     } else if (m->type == MESSAGE_SPAWN_REPLY && m->spawn_reply.code != STATUS_OK) {

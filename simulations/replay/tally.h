@@ -26,7 +26,7 @@ struct tally_counts {
 struct tally {
     struct tally_counts calls, jobs;
     uint64_t starts, disk_reads;
-    uint64_t calls_late; /* that failed, or waited longer than a start takes */
+    uint64_t calls_late; /* that waited for a machine */
     double start_s;      /* of starts, and of reading snapshots from disk */
     double work_s;       /* of attempts that succeeded, or that still ran at the end */
     double killed_s;     /* of durable attempts that were preempted */

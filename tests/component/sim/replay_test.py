@@ -199,6 +199,43 @@ class ReplayTest(unittest.TestCase):
         self.replay(SMALL + "fn huge cpu=8000 backlog=1\nfn unused\n")
         self.assertEqual(self.summary("functions_starved"), [1])
 
+    def machines(self):
+        """The machines of the pools, ready or booting, by the second at which a part of the run ends."""
+        return {float(row["until_s"]): float(row["machines"]) + float(row["booting"]) for row in self.rows("timeline")}
+
+    def test_a_pool_follows_a_daily_curve_and_no_call_waits_for_a_machine(self):
+        self.replay(pathlib.Path(__file__).with_name("daily_curve.load").read_text())
+        self.assertEqual(self.summary("calls_waited_for_machine"), [0])
+        self.assertLess(self.summary("node_hours")[0], 1.9 * self.summary("node_hours_floor")[0])
+        self.assertGreater(max(self.machines().values()), 2 * self.machines()[2400])
+        self.assertIn("Machines of pools", (self.dir / "out/report.html").read_text())
+
+    def test_a_burst_waits_for_the_boot_and_the_pool_returns_to_zero(self):
+        self.replay("seconds 480\npool cpu cpu=4000 boot=30\nfn api burst=100 from=20 ms=500 sigma=0 idle=1h timeout=100000 want=100\n")
+        self.assertEqual(self.summary("calls_waited_for_machine"), [100])
+        self.assertLessEqual(self.summary("machines_added")[0], 2)  # An instance for each call would fill 25.
+        self.assertEqual([self.machines()[second] for second in (18, 40, 300, 480)], [0, 1, 0, 0])
+
+    def test_gpu_machines_come_only_for_gpu_work(self):
+        pools = "seconds 600\npool gpu cpu=8000 gpus=2 boot=20\npool cpu cpu=4000 max=2 boot=20\nfn batch backlog=30 ms=600000 sigma=0\n"
+        for load, machines in (("", 2), ("fn llm gpus=1 min=3", 4), ("fn a gpus=1 share=300 min=4\nfn b gpus=1 share=300 min=1", 4)):
+            with self.subTest(load):
+                self.replay(pools + load)
+                self.assertEqual(self.summary("machines_added"), [machines])
+                self.assertEqual(self.machines()[600], machines)
+
+    def test_a_cpu_backlog_does_not_hold_a_gpu_machine(self):
+        self.replay("seconds 1200\npool gpu cpu=8000 gpus=1 boot=20\npool cpu cpu=4000 max=1 boot=20\nfn batch backlog=30 ms=30000 sigma=0\n"
+                    "fn llm gpus=1 calls=0.5 to=200\n")
+        self.assertGreater(self.machines()[150], 1)
+        self.assertEqual(self.machines()[1200], 1)
+
+    def test_a_new_leader_keeps_the_size_of_a_pool(self):
+        self.replay("seconds 1200\nnode cpu=4000\npool cpu count=3 cpu=4000 boot=30\nfn big cpu=3000 min=4\n"
+                    "fn jobs backlog=4 ms=20000\nat 300 failover\nat 305 failover\nat 700 failover\n")
+        self.assertEqual(set(self.machines().values()), {3})
+        self.assertEqual(self.summary("machines_added"), [0])
+
     def test_files_as_people_save_them(self):
         plain = self.replay(SMALL).stdout
         edited = SMALL.replace(" ", "\t").replace("\n", " # é\r\n\r\n").rstrip()
@@ -216,6 +253,10 @@ class ReplayTest(unittest.TestCase):
             (SMALL + "at 5 deploy g\n", "input:4: no fn line defines"),
             (SMALL + "at 5 drain n9\n", "input:4: "),
             (SMALL + "node count=10000 cpu=1000\n", "input:4: more than 10000 nodes"),
+            (SMALL + "pool p cpu=1000 min=3 max=2\n", "input:4: count= and min= must not exceed max="),
+            (SMALL + "pool p cpu=1000\npool p cpu=1000\n", "input:5: pool p is already defined at input:4"),
+            (SMALL + "pool p cpu=1000 max=5000\n", "input:4: "),
+            (SMALL + "".join(f"pool p{k} cpu=1000\n" for k in range(17)), "input:20: more than 16 pools"),
             (SMALL + "fn g copies=10000\n", "input:4: more than 10000 functions"),
             ("function,time,duration\r\nf,1,1\r\nf,2\r\n", "input:3: the row has 2 columns"),
             (b"\x1f\x8b\x08\0", "input:1: not a text file"),

@@ -1,0 +1,170 @@
+/* The load that a pool prepares for, and how long it keeps machines. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "scheduler/placement/pool_forecast.h"
+
+enum { BOOT_MS = 60000, KEEP_MS = 120000, SECOND_US = 1000000 };
+
+static void hold(struct pool_forecast *f, double load, uint32_t seconds)
+{
+    for (uint32_t k = 0; k < seconds; k++) {
+        pool_forecast_note(f, load, false, BOOT_MS);
+    }
+}
+
+static void steps(struct pool_forecast *f, double low, double high, uint32_t count)
+{
+    for (uint32_t k = 0; k < count; k++) {
+        hold(f, low, 300);
+        hold(f, high, 300);
+    }
+}
+
+static double prepared(const struct pool_forecast *f, uint32_t spare_milli)
+{
+    return pool_forecast_load(f, pool_forecast_growth(f, spare_milli, BOOT_MS));
+}
+
+static void a_constant_load_gets_no_spare_capacity(void **state)
+{
+    (void)state;
+    struct pool_forecast f = {0};
+    assert_float_equal(prepared(&f, 950), 0, 0);
+    hold(&f, 4, 7300);
+    assert_float_equal(prepared(&f, 1000), 4, 0);
+}
+
+static void one_step_counts_only_for_a_high_spare(void **state)
+{
+    (void)state;
+    struct pool_forecast f = {0};
+    steps(&f, 10, 20, 1);
+    hold(&f, 10, 10);
+    assert_float_equal(prepared(&f, 950), 10, 0);
+    assert_float_equal(prepared(&f, 990), 20, 0.01);
+}
+
+static void repeated_steps_are_prepared_for_until_they_end(void **state)
+{
+    (void)state;
+    struct pool_forecast f = {0};
+    steps(&f, 10, 20, 6);
+    hold(&f, 10, 10);
+    assert_float_equal(prepared(&f, 950), 20, 0.01);
+    assert_float_equal(prepared(&f, 800), 10, 0);
+    hold(&f, 10, 2 * 3600);
+    assert_float_equal(prepared(&f, 950), 10, 0);
+}
+
+static void the_top_of_a_step_is_not_multiplied_again(void **state)
+{
+    (void)state;
+    struct pool_forecast f = {0};
+    steps(&f, 2, 20, 6);
+    assert_true(pool_forecast_growth(&f, 950, BOOT_MS) > 8);
+    assert_float_equal(prepared(&f, 950), 30, 0.01);
+    hold(&f, 0, 10);
+    assert_float_equal(prepared(&f, 950), 0, 0);
+}
+
+static void bursts_from_nothing_are_no_growth(void **state)
+{
+    (void)state;
+    struct pool_forecast f = {0};
+    steps(&f, 0, 20, 6);
+    assert_float_equal(prepared(&f, 950), 20, 0);
+}
+
+static void catching_up_with_a_backlog_is_no_growth(void **state)
+{
+    (void)state;
+    struct pool_forecast f = {0};
+    for (uint32_t k = 1; k <= 400; k++) {
+        pool_forecast_note(&f, k / 20.0, true, BOOT_MS);
+    }
+    hold(&f, 20, 100);
+    assert_float_equal(prepared(&f, 950), 20, 0);
+}
+
+static void a_boot_longer_than_the_ring_reads_within_it(void **state)
+{
+    (void)state;
+    struct pool_forecast f = {0};
+    for (uint32_t k = 0; k < 3 * POOL_FORECAST_SECONDS_MAX; k++) {
+        pool_forecast_note(&f, 1 + k, false, 3600000);
+    }
+    assert_true(f.samples > POOL_FORECAST_SECONDS_MAX);
+    assert_float_equal(f.growths[0], 0, 0);
+}
+
+static void a_backlog_counts_by_its_run_time(void **state)
+{
+    (void)state;
+    assert_int_equal(pool_backlog_slots(600, 1000000, BOOT_MS), 10);
+    assert_int_equal(pool_backlog_slots(600, 3600000000, BOOT_MS), 600);
+    assert_int_equal(pool_backlog_slots(1, 0, BOOT_MS), 1);
+    assert_int_equal(pool_backlog_slots(0, 1000000, BOOT_MS), 0);
+}
+
+static void keep_is_two_boots_within_bounds(void **state)
+{
+    (void)state;
+    assert_int_equal(pool_keep_ms(1000), 120000);
+    assert_int_equal(pool_keep_ms(180000), 360000);
+    assert_int_equal(pool_keep_ms(3600000), 600000);
+}
+
+static void note(struct pool_peaks *p, uint32_t machines, uint64_t second)
+{
+    pool_peaks_note(p, (struct pool_peak){machines, second * SECOND_US}, KEEP_MS);
+}
+
+static void a_peak_keeps_machines_but_adds_none(void **state)
+{
+    (void)state;
+    struct pool_peaks p = {0};
+    note(&p, 20, 0);
+    assert_int_equal(pool_peaks_target(&p, 20, 3), 20);
+    note(&p, 4, 119);
+    assert_int_equal(pool_peaks_target(&p, 4, 20), 20);
+    assert_int_equal(pool_peaks_target(&p, 4, 7), 7);
+    note(&p, 4, 120);
+    assert_int_equal(pool_peaks_target(&p, 4, 20), 17);
+    assert_int_equal(pool_peaks_target(&p, 4, 5), 4);
+}
+
+static void too_many_peaks_keep_machines_longer(void **state)
+{
+    (void)state;
+    struct pool_peaks p = {0};
+    for (uint32_t k = 0; k < 100; k++) {
+        note(&p, 100 - k, k);
+    }
+    note(&p, 0, 120 + 98);
+    assert_int_equal(p.peaks[0].machines, 100 - (POOL_PEAKS_MAX - 1));
+    note(&p, 0, 120 + 99);
+    assert_int_equal(p.peaks[0].machines, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_constant_load_gets_no_spare_capacity),
+        cmocka_unit_test(one_step_counts_only_for_a_high_spare),
+        cmocka_unit_test(repeated_steps_are_prepared_for_until_they_end),
+        cmocka_unit_test(the_top_of_a_step_is_not_multiplied_again),
+        cmocka_unit_test(bursts_from_nothing_are_no_growth),
+        cmocka_unit_test(catching_up_with_a_backlog_is_no_growth),
+        cmocka_unit_test(a_boot_longer_than_the_ring_reads_within_it),
+        cmocka_unit_test(a_backlog_counts_by_its_run_time),
+        cmocka_unit_test(keep_is_two_boots_within_bounds),
+        cmocka_unit_test(a_peak_keeps_machines_but_adds_none),
+        cmocka_unit_test(too_many_peaks_keep_machines_longer),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

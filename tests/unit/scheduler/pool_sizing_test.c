@@ -1,0 +1,479 @@
+/* How many machines the leader adds to pools, and what it says about that. A provider carries out
+ * every order, and a machine has the size of node n1. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "scheduler/core/core_internal.h"
+#include "scheduler/core/pool_census.h"
+#include "scheduler/core/pool_machines.h"
+#include "tests/unit/scheduler/workload.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { MACHINES_MAX = 32, FIRST_PEER = 1000, POLL_MS = 250, WORD_BYTES = 128, SETTLED_MS = 40000 };
+
+/* A pool whose name begins with "full" has no quota left at its provider. */
+static struct provider {
+    struct workload *load;
+    struct world *world;
+    uint64_t boot_ms;
+    struct machine {
+        char name[WORD_BYTES], pool[WORD_BYTES];
+        uint64_t joins_ms;
+        bool joined, ended;
+    } machines[MACHINES_MAX];
+    unsigned added;
+} provider;
+
+static void receive(uint64_t peer, const struct message *m)
+{
+    core_receive(provider.world->core, provider.world->now, peer, m);
+    world_commit(provider.world);
+}
+
+static void admin(const char *action, const char *name, struct pair *args, size_t count)
+{
+    forget_lines(provider.world);
+    receive(1, &(struct message){
+                   .type = MESSAGE_ADMIN,
+                   .request = 1,
+                   .admin = {.action = action, .name = name, .args = args, .args_count = count}});
+    assert_non_null(strstr(provider.world->text, "u1 reply 1 OK"));
+}
+
+static void pool_set(const char *name, const char *key, const char *value)
+{
+    admin("pool.set", name, &(struct pair){.key = key, .value = value}, 1);
+}
+
+static void pool_add(const char *name, const char *max)
+{
+    struct pair args[] = {{.key = "max", .value = max},
+                          {.key = "idle", .value = "10s"},
+                          {.key = "cpu", .value = "1"},
+                          {.key = "memory", .value = "1000"}};
+    admin("pool.set", name, args, sizeof args / sizeof args[0]);
+}
+
+static void order_run(const char *pool, const char *id, const char *verb, const char *name)
+{
+    struct pair args[MACHINES_MAX + 1] = {{.key = "order", .value = id}};
+    char listed[MACHINES_MAX][2 * WORD_BYTES];
+    size_t count = 1;
+    if (strcmp(verb, "add") == 0 && strncmp(pool, "full", 4) == 0) {
+        args[count++] = (struct pair){.key = "error", .value = "quota"};
+    } else if (strcmp(verb, "add") == 0) {
+        assert_true(provider.added < MACHINES_MAX);
+        struct machine *m = &provider.machines[provider.added++];
+        (void)snprintf(m->name, sizeof m->name, "%s", name);
+        (void)snprintf(m->pool, sizeof m->pool, "%s", pool);
+        m->joins_ms = provider.load->passed_ms + provider.boot_ms;
+    }
+    for (unsigned k = 0; k < provider.added; k++) {
+        struct machine *m = &provider.machines[k];
+        m->ended = m->ended || (strcmp(verb, "remove") == 0 && strcmp(m->name, name) == 0);
+        if (strcmp(verb, "list") == 0 && !m->ended && strcmp(m->pool, pool) == 0) {
+            (void)snprintf(listed[k], sizeof listed[k], "%s running", m->name);
+            args[count++] = (struct pair){.key = "machine", .value = listed[k]};
+        }
+    }
+    admin("pool.report", pool, args, count);
+}
+
+static void orders_run(const char *pool)
+{
+    for (;;) {
+        char id[WORD_BYTES], verb[WORD_BYTES], name[WORD_BYTES] = "";
+        provider.world->records[0] = '\0';
+        receive(1, &(struct message){
+                       .type = MESSAGE_QUERY,
+                       .request = 1,
+                       .query = {.what = "pool_orders", .name = pool, .state = "r", .limit = 1}});
+        if (sscanf(provider.world->records, "order=%127s do=%127s pool=%*s machine=%127[^ \n]", id,
+                   verb, name) < 2) {
+            return;
+        }
+        order_run(pool, id, verb, name);
+    }
+}
+
+static void machine_step(unsigned k)
+{
+    struct machine *m = &provider.machines[k];
+    if (m->ended || provider.load->passed_ms < m->joins_ms) {
+        return;
+    }
+    if (!m->joined) {
+        struct identity who = {.role = ROLE_AGENT};
+        memcpy(who.name.text, m->name, NAME_BYTES_MAX);
+        m->joined = true;
+        core_peer_open(provider.world->core, provider.world->now, FIRST_PEER + k, &who);
+        receive(FIRST_PEER + k, &(struct message){.type = MESSAGE_NODE_REGISTER,
+                                                  .term = WORLD_TERM,
+                                                  .node_register = {.boot = 1,
+                                                                    .cpu_millis = WORLD_CPU,
+                                                                    .memory_bytes = WORLD_MEMORY,
+                                                                    .idle_frees_cpu = true}});
+    }
+    receive(FIRST_PEER + k, &(struct message){.type = MESSAGE_HEARTBEAT,
+                                              .term = WORLD_TERM,
+                                              .heartbeat = {.results_kept = 1}});
+}
+
+static const struct catalog *catalog(void)
+{
+    return core_catalog(provider.world->core);
+}
+
+static void run(uint64_t ms)
+{
+    for (uint64_t passed = 0; passed < ms; passed += POLL_MS) {
+        for (const struct catalog_pool *p = catalog()->pools; p != NULL; p = p->hh.next) {
+            orders_run(p->name);
+        }
+        for (unsigned k = 0; k < provider.added; k++) {
+            machine_step(k);
+        }
+        workload_run(provider.load, POLL_MS);
+    }
+}
+
+static struct pool_counts counts(const char *pool)
+{
+    return pool_count(provider.world->core, catalog_pool_find(catalog(), pool));
+}
+
+/* The pool comes to that size, and no machine is added or drained afterwards. */
+static void expect_steady(const char *pool, uint32_t machines)
+{
+    run(SETTLED_MS);
+    const unsigned added = provider.added;
+    for (unsigned k = 0; k < SETTLED_MS / POLL_MS; k++) {
+        assert_int_equal(counts(pool).serving, machines);
+        assert_int_equal(counts(pool).all, machines);
+        run(POLL_MS);
+    }
+    assert_int_equal(provider.added, added);
+}
+
+static void ask(const char *what, const char *name)
+{
+    user_query(provider.world, 1, what, name);
+}
+
+static struct load *add(struct load load)
+{
+    return workload_add(provider.load, load);
+}
+
+/* Node n1 is in no pool. */
+static int setup_with_node(void **state)
+{
+    (void)workload_setup(state);
+    struct workload *l = *state;
+    provider = (struct provider){.load = l, .world = l->world, .boot_ms = 2000};
+    return 0;
+}
+
+static int setup(void **state)
+{
+    (void)setup_with_node(state);
+    provider.world->alive[1] = false;
+    agent_close(provider.world, 1);
+    user_admin(provider.world, 1, "node.remove", "n1", "force", "true");
+    world_run(provider.world, 5000);
+    assert_null(catalog()->nodes);
+    return 0;
+}
+
+/* ---- How many ---- */
+
+static void a_backlog_brings_machines_and_idle_instances_hold_none(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    struct load *work =
+        add((struct load){.name = "work", .cpu = 250, .ms = 8000, .idle_ms = LONG_MS});
+    expect_steady("cpu", 0);
+    work->backlog = 12;
+    run(SETTLED_MS);
+    assert_in_range(counts("cpu").serving, 3, 4);
+    work->backlog = 0;
+    expect_steady("cpu", 0);
+}
+
+static void short_calls_hold_their_machine(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    add((struct load){.name = "api", .cpu = 250, .ms = 1, .call_every_ms = 7000});
+    expect_steady("cpu", 1);
+}
+
+static void scaling_min_counts_in_full_although_it_is_idle(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    const struct load *api = add((struct load){.name = "api", .cpu = 250, .min = 9});
+    expect_steady("cpu", 3);
+    assert_int_equal(workload_held(provider.load, api), 9);
+}
+
+static void a_buffer_counts(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    provider.world->spec.scale_buffer = 4;
+    add((struct load){.name = "api", .cpu = 250, .ms = LONG_MS, .backlog = 1});
+    expect_steady("cpu", 2);
+}
+
+static void large_instances_need_a_machine_each_and_small_ones_fill_them(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    add((struct load){.name = "large", .cpu = 750, .ms = LONG_MS, .backlog = 4});
+    expect_steady("cpu", 4);
+    add((struct load){.name = "small", .cpu = 250, .ms = LONG_MS, .backlog = 4});
+    expect_steady("cpu", 4);
+}
+
+static void anti_affinity_needs_separate_machines(void **state)
+{
+    (void)state;
+    struct text shunned = {"a"};
+    pool_add("cpu", "10");
+    provider.world->spec.anti_affinity = &shunned;
+    provider.world->spec.anti_affinity_count = 1;
+    add((struct load){.name = "a", .cpu = 10, .min = 3});
+    add((struct load){.name = "b", .cpu = 10, .min = 5});
+    expect_steady("cpu", 4);
+}
+
+static void limits_add_no_machine(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    add((struct load){.name = "bounded", .cpu = 500, .max = 2, .ms = LONG_MS, .backlog = 20});
+    expect_steady("cpu", 1);
+    add((struct load){.name = "lab/quota", .cpu = 500, .ms = LONG_MS})->backlog = 20;
+    workload_set(provider.load, "namespace.lab.cpu", "1");
+    expect_steady("cpu", 2);
+    add((struct load){.name = "shop/limited", .cpu = 500, .ms = LONG_MS})->backlog = 20;
+    workload_set(provider.load, "namespace.shop.running", "2");
+    expect_steady("cpu", 3);
+    assert_int_equal(provider.added, 3);
+    ask("alerts", "");
+    assert_null(strstr(provider.world->records, "pool_at_max"));
+}
+
+static void work_that_fits_other_nodes_holds_no_machine(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    struct load *work = add((struct load){.name = "work", .cpu = 250, .ms = 4000, .backlog = 4});
+    expect_steady("cpu", 0);
+    work->backlog = 8;
+    run(SETTLED_MS);
+    assert_true(counts("cpu").serving > 0);
+    work->backlog = 1;
+    run(4 * SETTLED_MS);
+    expect_steady("cpu", 0);
+}
+
+static void a_rolling_update_of_a_full_pool_adds_no_machine(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    const struct load *api = add((struct load){.name = "api", .cpu = 500, .min = 2});
+    expect_steady("cpu", 1);
+    workload_deploy(provider.load, api);
+    expect_steady("cpu", 1);
+    assert_int_equal(provider.added, 1);
+}
+
+static void a_revision_that_does_not_start_gets_one_machine(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    struct load *work =
+        add((struct load){.name = "work", .cpu = 1000, .broken = true, .backlog = 1});
+    run(10000);
+    work->backlog = 50;
+    run(SETTLED_MS);
+    assert_int_equal(provider.added, 1);
+}
+
+/* ---- Which pool ---- */
+
+static void the_next_pool_takes_what_the_first_cannot(void **state)
+{
+    (void)state;
+    pool_add("full", "10");
+    pool_add("small", "2");
+    pool_add("last", "10");
+    add((struct load){
+        .name = "work", .cpu = 1000, .min = 5, .max = 5, .ms = LONG_MS, .backlog = 5});
+    expect_steady("last", 3);
+    assert_int_equal(counts("small").serving, 2);
+    assert_int_equal(provider.added, 5);
+    ask("why", "pool/full");
+    expect_records(provider.world, "it cannot add a machine: add failed (quota");
+}
+
+static void labels_choose_the_pool(void **state)
+{
+    (void)state;
+    struct pair zone = {.key = "zone", .value = "b"};
+    pool_add("a", "10");
+    pool_add("b", "10");
+    pool_set("a", "label", "zone=a");
+    pool_set("b", "label", "zone=b");
+    provider.world->spec.require = &zone;
+    provider.world->spec.require_count = 1;
+    add((struct load){.name = "api", .cpu = 100, .min = 1});
+    expect_steady("b", 1);
+    assert_int_equal(provider.added, 1);
+}
+
+static void a_pool_of_unknown_size_begins_with_one_machine(void **state)
+{
+    (void)state;
+    pool_set("cpu", "max", "10");
+    add((struct load){.name = "work", .cpu = 1000, .min = 3, .ms = LONG_MS, .backlog = 3});
+    while (counts("cpu").serving == 0) {
+        assert_true(provider.added <= 1 && provider.load->passed_ms < SETTLED_MS);
+        run(POLL_MS);
+    }
+    expect_steady("cpu", 3);
+}
+
+/* ---- What users see ---- */
+
+static void a_call_waits_for_the_boot_without_an_alert(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    provider.boot_ms = 100000;
+    struct load *api = add((struct load){.name = "api", .cpu = 100});
+    provider.world->spec.timeout_ms = provider.world->spec.startup_timeout_ms = 1000;
+    world_deploy(provider.world, "api", 99);
+    run(1000);
+    workload_call(provider.load, api);
+    run(60000);
+    ask("alerts", "");
+    assert_null(strstr(provider.world->records, "api"));
+    ask("function", "api");
+    expect_records(provider.world, "start=waiting");
+    expect_records(provider.world, "0 nodes; pool cpu is booting a machine");
+    ask("why", "api");
+    expect_records(provider.world, "see skep why pool/cpu kind=pool pool=cpu fits=not_now");
+    assert_null(strstr(provider.world->records, "start an agent"));
+    ask("why", "pool/cpu");
+    expect_records(provider.world, "1 instance has no capacity, first of api; 1 invocation waits");
+    expect_records(provider.world, "wants 1 (min 0, max 10) kind=pool_size machines=1 ready=0 "
+                                   "booting=1 leaving=0 wanted=1");
+    expect_records(provider.world, "kind=pool_demand busy=0 backlog=1 waiting=1 reserved=0");
+    expect_records(provider.world, "boot_ms=60000 growth_milli=1000 load_milli=100");
+    expect_records(provider.world, "api waits for a machine kind=pool_need needed=1 lacking=1");
+    run(50000);
+    assert_int_equal(api->done, 1);
+    assert_int_equal(core_stats(provider.world->core).calls_ok, 1);
+}
+
+static void what_no_machine_takes_never_fits(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    add((struct load){.name = "large", .cpu = 1500, .min = 1});
+    expect_steady("cpu", 0);
+    ask("alerts", "");
+    expect_records(provider.world, "never_fits/large");
+    expect_records(provider.world, "pool cpu has machines with only 1 of CPU");
+    pool_set("cpu", "cpu", "2");
+    run(1500);
+    ask("alerts", "");
+    assert_null(strstr(provider.world->records, "never_fits"));
+}
+
+static void a_pool_at_its_max_says_so(void **state)
+{
+    (void)state;
+    pool_add("cpu", "1");
+    add((struct load){.name = "work", .cpu = 1000, .ms = LONG_MS, .backlog = 3});
+    expect_steady("cpu", 1);
+    ask("why", "pool/cpu");
+    expect_records(provider.world, "max leaves 2 instances without capacity");
+    ask("why", "work");
+    expect_records(provider.world, "pool cpu is at its max of 1");
+    forget_lines(provider.world);
+    ask("why", "pool/other");
+    assert_non_null(strstr(provider.world->text, "NOT_FOUND"));
+}
+
+static void a_deploy_brings_the_machine_that_takes_its_snapshot(void **state)
+{
+    (void)state;
+    pool_add("cpu", "10");
+    run(1000);
+    provider.world->spec.snapshot = "memory";
+    const struct load *api = add((struct load){.name = "api", .cpu = 100});
+    expect_steady("cpu", 0);
+    assert_int_equal(api->starts, 1);
+}
+
+static void a_census_of_many_functions_takes_several_rounds(void **state)
+{
+    (void)state;
+    struct pool_census *census = mem_must(mem_zalloc(1, sizeof *census));
+    struct world *w = provider.world;
+    pool_add("cpu", "1000");
+    w->spec.scale_min = 1;
+    for (unsigned k = 0; k < 3000; k++) {
+        char name[WORD_BYTES];
+        (void)snprintf(name, sizeof name, "f%u", k);
+        world_deploy(w, name, 1);
+    }
+    unsigned steps = 1;
+    for (pool_census_begin(census, w->core, 0); pool_census_step(census, w->now) != CENSUS_DONE;) {
+        assert_true(++steps < 100);
+    }
+    assert_true(steps > 1);
+    assert_int_equal(census->packing.pools[0].machines, 300);
+    pool_census_close(census);
+    mem_free(census);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, workload_teardown)
+#define WITH_NODE(name) cmocka_unit_test_setup_teardown(name, setup_with_node, workload_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_backlog_brings_machines_and_idle_instances_hold_none),
+        TEST(short_calls_hold_their_machine),
+        TEST(scaling_min_counts_in_full_although_it_is_idle),
+        TEST(a_buffer_counts),
+        TEST(large_instances_need_a_machine_each_and_small_ones_fill_them),
+        TEST(anti_affinity_needs_separate_machines),
+        TEST(limits_add_no_machine),
+        WITH_NODE(work_that_fits_other_nodes_holds_no_machine),
+        TEST(a_rolling_update_of_a_full_pool_adds_no_machine),
+        TEST(a_revision_that_does_not_start_gets_one_machine),
+        TEST(the_next_pool_takes_what_the_first_cannot),
+        WITH_NODE(labels_choose_the_pool),
+        TEST(a_pool_of_unknown_size_begins_with_one_machine),
+        TEST(a_call_waits_for_the_boot_without_an_alert),
+        TEST(what_no_machine_takes_never_fits),
+        TEST(a_pool_at_its_max_says_so),
+        TEST(a_deploy_brings_the_machine_that_takes_its_snapshot),
+        TEST(a_census_of_many_functions_takes_several_rounds),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
