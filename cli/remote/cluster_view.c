@@ -121,11 +121,12 @@ bool cluster_view_nodes(struct cluster_view *v, struct arena *a, struct records 
         if (!cli_records(v->cli, v->client, "nodes", "", a, out, code)) {
             return false;
         }
-        size_t connected = 0;
-        while (connected < out->rows_count && node_is_connected(&out->rows[connected])) {
-            connected++;
+        size_t absent = 0;
+        for (size_t i = 0; i < out->rows_count; i++) {
+            absent += !node_is_connected(&out->rows[i]);
         }
-        if (connected == out->rows_count || rolling_now_ms() >= until_ms) {
+        if (absent <= v->absent || rolling_now_ms() >= until_ms) {
+            v->absent = absent;
             records_sort_first(out);
             return true;
         }

@@ -12,6 +12,7 @@ struct cluster_view {
     struct cli *cli;
     struct client *client;
     struct arena answer; /* of the last request */
+    size_t absent;       /* nodes that were not connected in the last list */
 };
 
 /* As cli_connect. */
@@ -32,7 +33,7 @@ NODISCARD struct status cluster_view_command(const struct cli *cli, struct child
                                              struct errmsg *msg);
 
 /* All nodes, by name. A new leader calls nodes lost until their agents have come, so this waits a
- * few seconds while a node is not connected. A failure is printed, with *code set. */
+ * few seconds while more are absent than in the last list. A failure is printed, with *code set. */
 bool cluster_view_nodes(struct cluster_view *v, struct arena *a, struct records *out, int *code);
 
 /* The machines of a pool, or with "" of all pools: none in a cluster that has no pools. Otherwise

@@ -152,7 +152,7 @@ unsigned up_plan_roles(const struct remote_host *h, const struct up_known *k)
     unsigned roles = 0;
     for (size_t role = 0; role < HOST_ROLES; role++) {
         const struct record *row = row_of(h, role, k);
-        bool listed = role == HOST_WEB ||
+        bool listed = role == HOST_WEB || k->members == NULL ||
                       (row != NULL && (role == HOST_AGENT ? node_is_connected(row)
                                                           : record_is(row, "role", "voter")));
         roles |= h->facts.roles[role].active && listed ? 0 : ROLE_BIT(role);

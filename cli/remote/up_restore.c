@@ -109,7 +109,7 @@ struct status up_restore_run(struct up *u, struct errmsg *msg)
     AUTO_CLOSE int key = -1;
     TRY(child_input(bytes_of(u->recovery.cluster_key, strlen(u->recovery.cluster_key)), &key, msg));
     (void)fchmod(key, 0600);
-    const char *words[WORDS_MAX] = {"backup",        "restore",    "--yes",
-                                    "--cluster-key", "/dev/stdin", "--hold"};
+    const char *words[WORDS_MAX] = {"backup",        "restore",         "--yes",
+                                    "--cluster-key", "file:/dev/stdin", "--hold"};
     return backup_command(u, words, o->hold != 0 ? 6 : 5, o->restore_from, key, msg);
 }

@@ -148,6 +148,21 @@ static struct status recovery_path_check(const struct up *u, struct errmsg *msg)
     return status_ok();
 }
 
+/* Prints what is wrong with each host. */
+static bool hosts_plan(struct up *u)
+{
+    bool good = true;
+    for (size_t i = 0; i < u->hosts.count; i++) {
+        struct remote_host *h = remote_host_of(u->hosts.items[i]);
+        struct errmsg msg = {.text = ""};
+        if (!status_is_ok(up_plan_host(h, &u->plan, &u->known, &u->packages, &msg))) {
+            rolling_say(h->name, "%s", msg.text);
+            good = false;
+        }
+    }
+    return good;
+}
+
 static int plan_make(struct up *u)
 {
     struct errmsg msg = {.text = ""};
@@ -162,14 +177,8 @@ static int plan_make(struct up *u)
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
-    for (size_t i = 0, count = good ? u->hosts.count : 0; i < count; i++) {
-        struct remote_host *h = remote_host_of(u->hosts.items[i]);
-        if (!status_is_ok(up_plan_host(h, &u->plan, &u->known, &u->packages, &msg))) {
-            rolling_say(h->name, "%s", msg.text);
-            good = false;
-        }
-    }
-    return good ? CLI_DONE : cli_fail(status_of(STATUS_FAILED), "no host was changed");
+    return good && hosts_plan(u) ? CLI_DONE
+                                 : cli_fail(status_of(STATUS_FAILED), "no host was changed");
 }
 
 /* ---- The context ---- */
@@ -278,6 +287,10 @@ static int plan_run(struct up *u, struct survey *s)
         return stopped();
     }
     int code = u->plan.start == UP_EXISTS ? CLI_DONE : cluster_start(u, s);
+    /* Only now can the hosts' names be compared with those that the cluster has. */
+    if (code == CLI_DONE && u->plan.start == UP_RECONNECT && !hosts_plan(u)) {
+        return stopped();
+    }
     code = code == CLI_DONE ? schedulers_add(u, s) : code;
     if (code == CLI_DONE && !(up_steps_join(u, HOST_AGENT) && up_steps_join(u, HOST_WEB))) {
         return stopped();

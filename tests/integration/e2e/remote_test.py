@@ -73,7 +73,7 @@ class Remote(ClusterCase):
                     os.killpg(roll.pid, signal.SIGKILL)
         self.assertEqual(roll.returncode, DONE, said)
         self.assertEqual(read(f"{self.folder}/n1.begun"), "a 'b' $c\n")
-        self.assertEqual(self.states(), ["ready", "cordoned", "ready"])
+        wait_for(lambda: self.states() == ["ready", "cordoned", "ready"], "n2 alone is cordoned")
         self.assertEqual([node["reason"] for _, node in sorted(cluster.nodes().items())], ["", "bad fan", ""])
 
     def test_a_roll_stops_at_a_failure_and_continues_there(self):
@@ -114,6 +114,8 @@ class Remote(ClusterCase):
         cluster, hosts, upgrade = self.cluster, self.hosts, self.old_hosts()
         if cluster.leader() != "s1":
             cluster.transfer("s1")
+        cluster.skep("cluster", "status", "--wait")
+        wait_for(lambda: self.states() == ["ready"] * 3, "the nodes follow s1")
         self.assertEqual(self.actions(*upgrade, "--plan"), [("s2", "upgrade"), ("s3", "upgrade"), ("s1", "hand over, upgrade"),
                                                             ("n1", "upgrade alone, test"), ("n2", "upgrade in a batch")])
         self.assertEqual((hosts.events(), os.listdir(self.folder)), ([], ["hosts"]))
@@ -143,10 +145,14 @@ class Remote(ClusterCase):
 
     # -- cluster up --
 
+    def new_token(self):
+        token = self.cluster.skep("ca", "token", "--role", "user", "--name", "alice", "--grant", "root@cluster").stdout.decode()
+        write(f"{self.hosts.folder}/cluster/token", token)
+
     def new_hosts(self):
         """Empty hosts, whose skep host init hands out the running cluster."""
         cluster, folder = self.cluster, f"{self.hosts.folder}/cluster"
-        write(f"{folder}/token", cluster.skep("ca", "token", "--role", "user", "--name", "alice", "--grant", "root@cluster").stdout.decode())
+        self.new_token()
         for name in SCHEDULERS + NODES:
             self.hosts.add(name)
             shutil.copy(self.config(name), f"{folder}/{name}.yaml")
@@ -164,6 +170,7 @@ class Remote(ClusterCase):
         for node in ("n1", "n2"):
             cluster.kill(node)
             self.addCleanup(cluster.restart, node)
+        wait_for(lambda: "ready" not in self.states()[:2], "two absent nodes")
         everything = [*up, "--schedulers", "s1,admin@s2,s3", "--agents", "n1,n2=alias"]
         for bad in ("-oProxyCommand=x", "a;b", "$(id)", "s1,,s2", "s1:22", "s1,s1"):
             self.fails(USAGE, *up, f"--schedulers={bad}", says="--schedulers: ", **self.options)
@@ -195,3 +202,15 @@ class Remote(ClusterCase):
         self.assertIn(b"test call succeeded", said)
         self.assertEqual(len(re.findall(r":\d+", read(hosts.environ["SKEP_CONTEXTS"]))), 3)
         self.fails(FAILED, *up, "--agents", "n3", says="another machine is the agent n3", **self.options)
+
+        cluster.deploy_example("wordcount")
+        cluster.skep("backup", "create", "saved", **self.options)
+        cluster.skep("function", "delete", "wordcount", "--yes")
+        cluster.skep(*up, "--schedulers", "s1", "--restore", "saved", "--no-test", **self.options)
+        cluster.skep("function", "delete", "wordcount", "--yes")
+
+        # Without a context, the names are known only once a scheduler has given one.
+        self.new_token()
+        os.unlink(hosts.environ["SKEP_CONTEXTS"])
+        self.fails(FAILED, *up, "--schedulers", "s1", "--agents", "n3", says="another machine is the agent n3", **self.options)
+        self.assertEqual(hosts.events(), ["n3 install", "s1 init s1"])
