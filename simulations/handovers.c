@@ -35,6 +35,16 @@ void handovers_plan(struct world *w)
     change_after(w, REJOIN_MS);
 }
 
+/* A calm world expects every daemon to run. */
+static void start_later(struct world *w, event_fn start, void *daemon)
+{
+    if (w->calm) {
+        start(w, daemon, 0);
+    } else {
+        world_after(w, world_between(w, 1, DOWN_MS_MAX) * MS_US, start, daemon, 0);
+    }
+}
+
 /* ---- Schedulers ---- */
 
 static void scheduler_back(struct world *w, void *data, uint64_t arg)
@@ -51,7 +61,7 @@ static void scheduler_exit(struct world *w, void *data, uint64_t arg)
 {
     (void)arg;
     scheduler_crash(data);
-    world_after(w, world_between(w, 1, DOWN_MS_MAX) * MS_US, scheduler_back, data, 0);
+    start_later(w, scheduler_back, data);
 }
 
 static void scheduler_wait(struct world *w, void *data, uint64_t arg)
@@ -104,7 +114,7 @@ static void agent_wait(struct world *w, void *data, uint64_t arg)
         return;
     }
     agent_crash(a);
-    world_after(w, world_between(w, 1, DOWN_MS_MAX) * MS_US, agent_back, a, 0);
+    start_later(w, agent_back, a);
 }
 
 static struct agent *busiest_agent(struct world *w)

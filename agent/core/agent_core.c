@@ -161,6 +161,14 @@ static struct core_peer *peer_find(const struct agent_core *c, uint64_t handle)
     return p;
 }
 
+void core_peer_await(struct agent_core *c, uint64_t peer)
+{
+    struct core_peer *p = peer_find(c, peer);
+    if (p != NULL) {
+        p->awaited = c->sequence + 1;
+    }
+}
+
 bool core_is_former_leader(const struct agent_core *c, uint64_t origin, uint64_t term)
 {
     return term != c->term && origin != 0 && origin != c->leader && peer_find(c, origin) != NULL;
@@ -316,7 +324,7 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     bool other = newer || c->leader != peer;
     c->term = m->term;
     c->leader = peer;
-    c->unsettled = c->sequence;
+    core_peer_await(c, peer);
     uint32_t lease_ms = m->lead.lease_ms;
     if (lease_ms == 0) {
         lease_ms = AGENT_LEASE_MS_DEFAULT;
@@ -352,11 +360,11 @@ static void reply_take(struct agent_core *c, uint64_t now_us, uint64_t peer,
         c->stats.messages_unexpected++;
         return;
     }
+    peer_find(c, peer)->answered = sequence;
     if (peer != c->leader || m->reply.code != STATUS_OK) {
         return;
     }
     c->lease_seen_us = now_us;
-    c->answered = sequence;
     allegiance_confirm(&c->allegiance);
     core_results_flush(c, now_us);
 }

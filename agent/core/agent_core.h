@@ -48,6 +48,7 @@ enum {
     AGENT_LEASE_MS_MAX = 3600 * 1000,
     ATTEMPT_TIMEOUT_MS_MAX = 24 * 3600 * 1000,
     ATTEMPT_GRACE_MS = 1000, /* from giving an attempt up to the death of its instance */
+    ADOPTED_MS_MIN = 100,    /* for an adopted attempt, whose result may be waiting to be read */
     STARTUP_TIMEOUT_MS_DEFAULT = 60 * 1000,
     STARTUP_TIMEOUT_MS_MAX = 3600 * 1000,
     FETCH_STALL_MS_MAX = 60 * 1000, /* without progress, of the code and image of a start */

@@ -254,7 +254,7 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
     struct core_attempt *a;
     TRY(attempt_new(c, i, r, &a));
     a->begun_us = now_us;
-    a->due_us = after_ms(now_us, left_ms);
+    a->due_us = after_ms(now_us, left_ms > ADOPTED_MS_MIN ? left_ms : ADOPTED_MS_MIN);
     core_due(c, a->due_us);
     return status_ok();
 }

@@ -1,16 +1,29 @@
-/* An orderly exit loses no invoke and no result. A connection keeps its order, so the leader's
- * answer to a heartbeat proves two things: the leader has every result that was sent before the
- * heartbeat, and the agent has every invoke that was sent before the leader heard of the exit. */
+/* An orderly exit loses no invoke and no result. A connection keeps its order, so a scheduler's
+ * answer to a heartbeat proves two things: the scheduler has every result that was sent to it
+ * before the heartbeat, and the agent has every invoke that was sent before the scheduler heard of
+ * the exit. */
 #include "agent/core/core_internal.h"
 
+/* A scheduler that leads again counts too: it keeps the calls of its older terms apart. */
 static bool owes_former_leader(const struct agent_core *c)
 {
     for (const struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
-        if (core_is_former_leader(c, a->origin, a->attempt_term)) {
+        if (a->attempt_term != c->term && a->origin != 0 &&
+            (a->origin == c->leader || core_is_former_leader(c, a->origin, a->attempt_term))) {
             return true;
         }
     }
     return false;
+}
+
+static bool is_settled(const struct agent_core *c)
+{
+    for (const struct core_peer *p = c->peers; p != NULL; p = p->hh.next) {
+        if (p->answered < p->awaited) {
+            return false;
+        }
+    }
+    return c->held == NULL && c->kept == NULL;
 }
 
 enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
@@ -23,9 +36,9 @@ enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
             return AGENT_EXIT_SERVE;
         }
         c->notice_us = now_us;
-        c->unsettled = c->sequence;
+        core_peer_await(c, c->leader);
     }
-    bool settled = c->answered > c->unsettled && c->held == NULL && c->kept == NULL;
     bool late = now_us >= after_ms(c->notice_us, EXIT_NOTICE_MS);
-    return settled || late || !agent_core_has_lease(c, now_us) ? AGENT_EXIT_NOW : AGENT_EXIT_NOTIFY;
+    return is_settled(c) || late || !agent_core_has_lease(c, now_us) ? AGENT_EXIT_NOW
+                                                                     : AGENT_EXIT_NOTIFY;
 }

@@ -22,6 +22,8 @@
 
 struct core_peer {
     uint64_t handle;
+    uint64_t answered;           /* the last heartbeat that it has answered */
+    uint64_t awaited;            /* the heartbeat that it must answer before an exit; 0: none */
     bool register_due;           /* node_register could not be sent: tried again by the tick */
     bool foreign;                /* its scheduler is not known to count terms as this agent does */
     char refusal[REFUSAL_BYTES]; /* why it is not obeyed as another cluster's leader; "": none */
@@ -147,6 +149,8 @@ static inline void core_due(struct agent_core *c, uint64_t due_us)
 
 /* agent_core.c */
 void core_send_all(struct agent_core *c, const struct message *m);
+/* An exit waits until the peer has answered the next heartbeat. Unknown peers are ignored. */
+void core_peer_await(struct agent_core *c, uint64_t peer);
 /* Whether a call of that term came from a scheduler that no longer leads and is still connected. */
 bool core_is_former_leader(const struct agent_core *c, uint64_t origin, uint64_t term);
 

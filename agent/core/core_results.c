@@ -98,7 +98,7 @@ static bool is_below(uint64_t own, uint64_t total, uint64_t max)
 static bool result_send(struct agent_core *c, uint64_t peer, const struct result *r)
 {
     const struct message m = {.type = MESSAGE_RESULT, .result = *r};
-    c->unsettled = c->sequence;
+    core_peer_await(c, peer);
     return c->env.send(c->env.data, peer, &m);
 }
 

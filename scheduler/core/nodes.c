@@ -445,6 +445,10 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
 void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     struct node *n = node_of_peer(c, peer);
+    if (!c->leader && m->heartbeat.stopping) {
+        /* The agent waits to hear that a former leader has its last results. */
+        send_reply(c, peer, m->request, STATUS_NOT_LEADER, "");
+    }
     if (!c->leader || n == NULL) {
         return;
     }

@@ -104,6 +104,39 @@ static void an_exit_waits_for_results_and_not_for_attempts(void **state)
     assert_int_equal(exit_step(r), AGENT_EXIT_NOW);
 }
 
+static void an_exit_waits_until_a_former_leader_has_its_result(void **state)
+{
+    struct recording *r = *state;
+    have_former(r);
+    result_of(r, 1, STATUS_OK, "out");
+    tick_at(r, r->now_us);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);
+    beat(r, 1);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOTIFY);
+    heartbeat_answer(r, 1, 1, STATUS_NOT_LEADER);
+    assert_int_equal(exit_step(r), AGENT_EXIT_NOW);
+}
+
+static void an_exit_waits_for_older_calls_of_a_scheduler_that_leads_again(void **state)
+{
+    struct recording *r = *state;
+    have_former(r);
+    receive_lead(r, 1, 7, 1000);
+    assert_int_equal(exit_step(r), AGENT_EXIT_SERVE);
+}
+
+static void a_result_that_waited_for_the_next_agent_is_no_timeout(void **state)
+{
+    struct recording *r = *state;
+    have_ready(r, 1, 1);
+    const struct attempt_report overdue = {
+        .invocation = invocation_n(1), .attempt = 1, .instance = instance_n(1)};
+    assert_true(status_is_ok(agent_core_adopt_attempt(r->core, r->now_us, &overdue, 0)));
+    tick_at(r, r->now_us + ADOPTED_MS_MIN * UINT64_C(1000) - 1);
+    result_of(r, 1, STATUS_OK, "out");
+    recording_expect(r, "send 1 result v1.1 OK out\n");
+}
+
 static void an_exit_without_a_leader_does_not_wait(void **state)
 {
     struct recording *r = *state;
@@ -135,6 +168,9 @@ int main(void)
         LED(a_former_leader_cancels_only_its_own_calls),
         LED(an_exit_waits_until_the_leader_has_heard_of_it),
         LED(an_exit_waits_for_results_and_not_for_attempts),
+        LED(an_exit_waits_until_a_former_leader_has_its_result),
+        LED(an_exit_waits_for_older_calls_of_a_scheduler_that_leads_again),
+        LED(a_result_that_waited_for_the_next_agent_is_no_timeout),
         LED(an_exit_without_a_leader_does_not_wait),
         LED(an_exit_waits_a_bounded_time_for_former_and_silent_leaders),
     };

@@ -246,6 +246,17 @@ static void an_agent_that_announces_its_exit_gets_no_more_work(void **state)
     assert_non_null(strstr(w->text, "a1 invoke v2.1 i1 waits\n"));
 }
 
+static void a_follower_answers_only_the_heartbeats_of_an_exit(void **state)
+{
+    struct world *w = *state;
+    have_former(w);
+    agent_heartbeat(w, 1, 3);
+    expect(w, "");
+    const struct message m = {.type = MESSAGE_HEARTBEAT, .request = 4, .heartbeat.stopping = true};
+    core_receive(w->core, w->now, AGENT_1, &m);
+    assert_non_null(strstr(w->text, "a1 reply 4 NOT_LEADER"));
+}
+
 static void running_calls_wait_longer_for_such_an_agent(void **state)
 {
     struct world *w = *state;
@@ -279,6 +290,7 @@ int main(void)
         LED(the_only_scheduler_serves_while_an_older_call_runs),
         LED(it_refuses_work_after_half_of_the_time),
         LED(an_agent_that_announces_its_exit_gets_no_more_work),
+        LED(a_follower_answers_only_the_heartbeats_of_an_exit),
         LED(running_calls_wait_longer_for_such_an_agent),
     };
     return cmocka_run_group_tests_name("handover", tests, NULL, NULL);
