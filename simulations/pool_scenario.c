@@ -12,7 +12,7 @@ enum {
     HEAL_S = 2 * 60 * 60, /* Machines are replaced one at a time, each after its longest job. */
     STEADY_S = 60 * 60,
     HISTORY_BOOTS = 25, /* until a leader trusts the growth that it has seen */
-    ADD_S = 10,
+    ADD_S = 20,
     CALL_S = 20,
     CALL_EVERY_S = CALL_S + 1, /* of each caller */
     JOB_S_MAX = 200,

@@ -15,6 +15,7 @@ struct pool_sizing {
     char name[NAME_BYTES_MAX + 1];
     struct pool_forecast forecast;
     struct pool_peaks peaks;
+    struct pool_anchor anchor;
     uint64_t noted_us; /* the forecast has the seconds until then */
     struct pool_figures figures;
     struct name leavers[PACKING_LEAVERS_MAX], emptiest;
@@ -67,7 +68,8 @@ static struct pool_sizing *sizing_get(struct core *c, struct core_time now,
         z = mem_must(mem_zalloc(1, sizeof *z));
         memcpy(z->name, p->name, sizeof z->name);
         z->noted_us = now.mono_us;
-        const struct pool_peak found = {present_in(c, p), now.mono_us + pool_boot_ms(p) * 1000};
+        z->anchor.machines = present_in(c, p);
+        const struct pool_peak found = {z->anchor.machines, now.mono_us + pool_boot_ms(p) * 1000};
         pool_peaks_note(&z->peaks, found, keep_ms_of(p));
         HASH_ADD_STR(c->sizings->all, name, z);
     }
@@ -103,6 +105,17 @@ static void name_set(char out[NAME_BYTES_MAX + 1], const char *name)
     (void)snprintf(out, NAME_BYTES_MAX + 1, "%s", name != NULL ? name : "");
 }
 
+/* A size that only min asks for is no anchor. */
+static void anchor_follow(struct pool_sizing *z, const struct catalog_pool *p, uint32_t needed)
+{
+    const double level = pool_forecast_level(&z->forecast);
+    if (needed >= z->anchor.machines || needed >= z->peaks.peaks[0].machines) {
+        z->anchor = (struct pool_anchor){needed > p->spec.min ? needed : 0, level};
+    } else if (z->forecast.seconds <= pool_boot_ms(p) / 1000) {
+        z->anchor.level = level; /* of the machines that this leader has found */
+    }
+}
+
 static void result_take(struct pool_sizing *z, struct core_time now, const struct catalog_pool *p,
                         const struct pool_load *load, const struct packing_pool *packed)
 {
@@ -110,7 +123,10 @@ static void result_take(struct pool_sizing *z, struct core_time now, const struc
         pool_forecast_note(&z->forecast, load->work, packed->cause != NULL, pool_boot_ms(p));
     }
     const double growth = pool_forecast_growth(&z->forecast, spare_milli_of(p), pool_boot_ms(p));
-    pool_peaks_note(&z->peaks, (struct pool_peak){packed->machines, now.mono_us}, keep_ms_of(p));
+    anchor_follow(z, p, packed->machines);
+    const uint32_t held =
+        pool_forecast_held(&z->forecast, z->anchor, packed->machines, pool_boot_ms(p));
+    pool_peaks_note(&z->peaks, (struct pool_peak){held, now.mono_us}, keep_ms_of(p));
     z->figures = (struct pool_figures){.known = true,
                                        .needed = packed->machines,
                                        .load = pool_forecast_level(&z->forecast),

@@ -118,6 +118,18 @@ double pool_forecast_load(const struct pool_forecast *f, double growth)
     return load <= 0 ? 0 : grown < most ? grown : most;
 }
 
+uint32_t pool_forecast_held(const struct pool_forecast *f, struct pool_anchor anchor,
+                            uint32_t needed, uint64_t boot_ms)
+{
+    const double level = pool_forecast_level(f), most = level * UNSEEN_GROWTH_MAX;
+    const uint32_t unseen = (uint32_t)most + (most > (uint32_t)most);
+    uint32_t held = anchor.machines < unseen ? anchor.machines : unseen;
+    if (f->seconds >= WINDOWS_MIN * (window_s(boot_ms) + LEVEL_S) && held > needed + 1) {
+        held = needed + 1;
+    }
+    return level + LOAD_OFFSET >= anchor.level && held > needed ? held : needed;
+}
+
 uint64_t pool_backlog_slots(uint64_t waiting, uint64_t run_us, uint64_t boot_ms)
 {
     const uint64_t boot_us = boot_ms * 1000;

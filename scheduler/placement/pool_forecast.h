@@ -36,6 +36,19 @@ double pool_forecast_level(const struct pool_forecast *f);
 /* The load to prepare for: at least the level, and 0 for a level of 0. */
 double pool_forecast_load(const struct pool_forecast *f, double growth);
 
+/* A pool's size when it last needed all its machines, or when this leader found it. */
+struct pool_anchor {
+    uint32_t machines;
+    double level;
+};
+
+/* How many machines to keep although only `needed` are needed now. While the load has not fallen
+ * since the anchor, the difference is the noise of the growth quantile, or history that a former
+ * leader had. One machine is kept for the noise, and all while the history is short, as far as
+ * unseen growth could need them. */
+uint32_t pool_forecast_held(const struct pool_forecast *f, struct pool_anchor anchor,
+                            uint32_t needed, uint64_t boot_ms);
+
 /* How many slots work off `waiting` invocations within a boot time; at most one for each. */
 uint64_t pool_backlog_slots(uint64_t waiting, uint64_t run_us, uint64_t boot_ms);
 /* For how long a pool keeps a machine that it does not need, unless its operator says. */

@@ -153,6 +153,34 @@ static void a_leaving_machine_is_taken_back_before_another_is_added(void **state
     assert_int_equal(w->adds, 2);
 }
 
+static void a_drain_does_not_look_like_more_load(void **state)
+{
+    struct pool_world *w = with_machines(state, "min=3 max=3", 3);
+    for (int i = 0; i < 2 * HOST_SLOTS - 1; i++) {
+        pool_world_invoke(w, true, 1000);
+    }
+    set(w, "min=0");
+    run_until_one(w, MACHINE_LEAVING);
+    const uint64_t moves = w->moves;
+    run(w, 30);
+    assert_int_equal(in_state(w, MACHINE_JOINED), 2);
+    assert_int_equal(w->moves, moves);
+}
+
+static void a_new_leader_keeps_a_spare_machine_until_the_load_falls(void **state)
+{
+    struct pool_world *w = with_machines(state, "min=4 max=4", 4);
+    for (int i = 0; i < 2 * HOST_SLOTS; i++) {
+        pool_world_invoke(w, true, i < 2 ? 12 * MINUTE_S : 19 * MINUTE_S);
+    }
+    set(w, "min=0");
+    pool_world_failover(w, 0);
+    run(w, UINT64_C(11) * MINUTE_S);
+    assert_int_equal(in_state(w, MACHINE_JOINED), 3);
+    run(w, UINT64_C(6) * MINUTE_S);
+    assert_int_equal(in_state(w, MACHINE_JOINED), 2);
+}
+
 static void work_that_max_forbids_raises_an_alert(void **state)
 {
     struct pool_world *w = with_machines(state, "min=1 max=1", 1);
@@ -444,6 +472,8 @@ int main(void)
         TEST(without_a_runner_nothing_is_asked_for_and_an_alert_says_so),
         TEST(two_runners_share_the_orders),
         TEST(a_leaving_machine_is_taken_back_before_another_is_added),
+        TEST(a_drain_does_not_look_like_more_load),
+        TEST(a_new_leader_keeps_a_spare_machine_until_the_load_falls),
         TEST(work_that_max_forbids_raises_an_alert),
         TEST(new_options_replace_a_tenth_at_once_and_the_new_machines_come_first),
         TEST(at_max_the_old_machine_goes_first_and_broken_options_cost_only_that_one),
