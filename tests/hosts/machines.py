@@ -9,6 +9,8 @@
 A site has its own mount, network and process namespaces, and its disks are overlays in memory, so it leaves only cgroups for `close` to remove.
 The workstation is this machine as seen from these namespaces: it has the machine's files, but the site's /etc/hosts and ssh configuration.
 """
+import contextlib
+import ctypes
 import glob
 import os
 import shlex
@@ -23,17 +25,17 @@ from cluster import wait_for  # noqa: E402
 
 PACKAGES = ["systemd", "systemd-sysv", "dbus", "openssh-server", "sudo", "cloud-init", "curl", "iproute2", "nftables", "procps"]
 SITES = "/run/skep-sites"
-MEMORY = "/mnt"  # a tmpfs in the site's mount namespace
+MEMORY = "/run/site"  # The site has a tmpfs of its own on /run.
 SUBNET = "10.77.0"
 WORKSTATION = f"{SUBNET}.1"
 DEADLINE_S = 180
+CLONE_NEWNET = 0x40000000
 V1_CONTROLLERS = {"memory", "cpu", "cpuacct", "pids", "blkio"}
 
 PREPARE = r"""
-mount -t tmpfs -o mode=755 site "$MEMORY"
+mount -t tmpfs -o mode=755 site /run
+mkdir -p "$MEMORY/base"
 cd "$MEMORY"
-mkdir base run
-mount --bind run /run
 tar -x -f "$ARCHIVE" -C base
 
 ip link set lo up
@@ -48,7 +50,7 @@ rm base/etc/ssh/ssh_host_*
 ssh-keygen -q -t ed25519 -N '' -f base/etc/ssh/ssh_host_ed25519_key
 echo "* $(cat base/etc/ssh/ssh_host_ed25519_key.pub)" >known_hosts
 printf '%s\n' 'User admin' "IdentityFile $MEMORY/user_key" 'IdentitiesOnly yes' 'IdentityAgent none' "UserKnownHostsFile $MEMORY/known_hosts" \
-    'KexAlgorithms curve25519-sha256' >ssh_config
+    'KexAlgorithms curve25519-sha256' 'ConnectTimeout 30' 'ServerAliveInterval 10' >ssh_config
 mount --bind ssh_config /etc/ssh/ssh_config
 
 chroot base useradd --create-home --shell /bin/bash --password '*' admin
@@ -136,6 +138,20 @@ class Site:
         """Where this process finds a file of the site's tmpfs."""
         return f"/proc/{self.pid()}/root{MEMORY}/{path}"
 
+    @contextlib.contextmanager
+    def network(self):
+        """Sockets that this thread opens meanwhile are the workstation's."""
+        def enter(namespace):
+            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), CLONE_NEWNET) != 0:
+                raise OSError(ctypes.get_errno(), "setns")
+
+        with open("/proc/thread-self/ns/net") as own, open(f"/proc/{self.pid()}/ns/net") as site:
+            enter(site)
+            try:
+                yield
+            finally:
+                enter(own)
+
     def command(self, words, directory="/"):
         return ["nsenter", "--target", str(self.pid()), "--mount", "--net", "--pid", "env", "--chdir", directory, *words]
 
@@ -149,7 +165,7 @@ class Site:
 
     def ssh(self, host, script, **options):
         """Runs a shell script as root on a host."""
-        return self.run(["ssh", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10", host, f"sudo bash -euo pipefail -c {shlex.quote(script)}"], **options)
+        return self.run(["ssh", "-o", "BatchMode=yes", host, f"sudo bash -euo pipefail -c {shlex.quote(script)}"], **options)
 
     def boot(self, host, user_data=None):
         """Starts a new host; `wait_booted` waits for it. cloud-init applies the user data."""
@@ -189,8 +205,7 @@ class Site:
 
     def boot_id(self, host):
         """Empty until the host has booted."""
-        done = self.ssh(host, "systemctl is-system-running --wait >/dev/null || [ $(systemctl is-system-running) = degraded ]; "
-                              "cat /proc/sys/kernel/random/boot_id", check=False)
+        done = self.ssh(host, "[[ $(systemctl is-system-running) =~ running|degraded ]] && cat /proc/sys/kernel/random/boot_id", check=False)
         return done.stdout.strip() if done.returncode == 0 else ""
 
     def wait_booted(self, host):
@@ -211,8 +226,9 @@ class Site:
             child.communicate()
         self.children = []
         wait_for(self._remove_cgroups, "the site's cgroups are empty")
-        if os.path.exists(self.record):
+        with contextlib.suppress(OSError):  # It was never opened, or there are other sites.
             os.unlink(self.record)
+            os.rmdir(SITES)
 
     def _remove_cgroups(self):
         v2, v1 = cgroup_mounts()

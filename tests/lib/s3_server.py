@@ -137,16 +137,16 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Bucket:
-    def __init__(self, name, access_key, secret_key, region="us-east-1"):
+    def __init__(self, name, access_key, secret_key, region="us-east-1", address="127.0.0.1"):
         self.name, self.access_key, self.secret_key, self.region = name, access_key, secret_key, region
         self.objects, self.refused, self.failing = {}, [], False
         self.token, self.checksums = "", ""
         self.lock = threading.Lock()
-        self._server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), _Handler)
+        self._server = http.server.ThreadingHTTPServer((address, 0), _Handler)
         self._server.daemon_threads = True
         self._server.bucket = self
         self._thread = threading.Thread(target=self._server.serve_forever, daemon=True)
-        self.endpoint = f"http://127.0.0.1:{self._server.server_address[1]}"
+        self.endpoint = f"http://{address}:{self._server.server_address[1]}"
 
     def __enter__(self):
         self._thread.start()

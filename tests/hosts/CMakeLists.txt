@@ -1,0 +1,11 @@
+# The packages of this build on hosts with systemd. Sanitized programs do not pass the hardening of the units.
+if(SKEP_SANITIZE)
+  return()
+endif()
+find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
+add_test(NAME hosts COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/lifecycle.py ${CMAKE_BINARY_DIR})
+set_tests_properties(hosts PROPERTIES
+  TIMEOUT 1500
+  RUN_SERIAL ON
+  SKIP_RETURN_CODE 77
+  LABELS "hosts;sandbox")
