@@ -27,7 +27,7 @@ done
 work=$(mktemp -d)
 export GNUPGHOME=$work
 trap 'gpgconf --kill gpg-agent; rm -rf "$work"' EXIT
-echo no-auto-check-trustdb >"$work/gpg.conf"
+echo trust-model always >"$work/gpg.conf"
 
 if [ -z "${2:-}" ] && [ ! -e "$key" ]; then
     gpg --quiet --batch --passphrase '' --quick-generate-key "Skep packages" ed25519 sign never
