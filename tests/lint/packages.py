@@ -33,8 +33,9 @@ USERS = (
     (r"deploy/|docs/", ()),
     (r"", ("--run", "--gvisor")),
 )
-# Scripts do without them, or are run by hand on a machine that has them; nodes with GPUs have their driver's libraries.
-OPTIONAL = {"sudo", "micromamba", "node", "npm", "libcuda.so.1", "libnvidia-ml.so.1"}
+# Scripts do without them, or are run by hand on a machine that has them; nodes with GPUs have their driver's libraries. Only the
+# workstation from which you install a cluster needs ssh.
+OPTIONAL = {"sudo", "ssh", "micromamba", "node", "npm", "libcuda.so.1", "libnvidia-ml.so.1"}
 
 COMMAND = re.compile(
     r"""(?:^|[;&|({`!]|\b(?:if|then|else|elif|while|until|do|exec|env|sudo|command\ -v|setsid|time)\b|"\$\{\w+\[@\]\}"
@@ -155,7 +156,7 @@ class Packages:
             self.needs[name] = [[bare(word) for word in group.split("|")] for group in depends.split(",") if group.strip()]
             for word in filter(str.strip, provides.split(",")):
                 self.providers.setdefault(bare(word), set()).add(name)
-            if essential == "yes" or priority == "required":
+            if essential == "yes" or priority == "required" or name == "apt":  # whose priority differs between its versions
                 self.basic.add(name)
 
     def closure(self, names: Iterable[str]) -> set[str]:
