@@ -16,7 +16,8 @@ struct pool_sizing {
     struct pool_forecast forecast;
     struct pool_peaks peaks;
     struct pool_anchor anchor;
-    uint64_t noted_us; /* the forecast has the seconds until then */
+    uint32_t packed_last; /* machines, by the census before */
+    uint64_t noted_us;    /* the forecast has the seconds until then */
     struct pool_figures figures;
     struct name leavers[PACKING_LEAVERS_MAX], emptiest;
     uint32_t leavers_count;
@@ -123,12 +124,16 @@ static void result_take(struct pool_sizing *z, struct core_time now, const struc
         pool_forecast_note(&z->forecast, load->work, packed->cause != NULL, pool_boot_ms(p));
     }
     const double growth = pool_forecast_growth(&z->forecast, spare_milli_of(p), pool_boot_ms(p));
-    anchor_follow(z, p, packed->machines);
-    const uint32_t held =
-        pool_forecast_held(&z->forecast, z->anchor, packed->machines, pool_boot_ms(p));
+    /* Attempts that end together leave resting instances beside the spare ones for one census. */
+    const bool blip =
+        packed->cause == NULL && z->figures.known && packed->machines > z->packed_last;
+    const uint32_t needed = blip ? z->packed_last : packed->machines;
+    z->packed_last = packed->machines;
+    anchor_follow(z, p, needed);
+    const uint32_t held = pool_forecast_held(&z->forecast, z->anchor, needed, pool_boot_ms(p));
     pool_peaks_note(&z->peaks, (struct pool_peak){held, now.mono_us}, keep_ms_of(p));
     z->figures = (struct pool_figures){.known = true,
-                                       .needed = packed->machines,
+                                       .needed = needed,
                                        .load = pool_forecast_level(&z->forecast),
                                        .growth = growth,
                                        .prepared = pool_forecast_load(&z->forecast, growth),

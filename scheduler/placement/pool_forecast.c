@@ -97,7 +97,9 @@ void pool_forecast_note(struct pool_forecast *f, double load, bool estimated, ui
 double pool_forecast_growth(const struct pool_forecast *f, uint32_t spare_milli, uint64_t boot_ms)
 {
     const double least = (double)(WINDOWS_MIN * (window_s(boot_ms) + LEVEL_S));
-    const double samples = (double)f->samples > least ? (double)f->samples : least;
+    /* A history that was halved is not short. */
+    const bool is_short = f->seconds < HOUR_S && (double)f->samples < least;
+    const double samples = is_short ? least : (double)f->samples;
     double ignored = samples * (1000 - spare_milli) / 1000, growth = 1;
     uint32_t bin = POOL_FORECAST_BINS - 1;
     for (; bin > 0 && (double)f->growths[bin] <= ignored; bin--) {

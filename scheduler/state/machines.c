@@ -11,7 +11,7 @@
 #include <string.h>
 
 /* The time of an `add` that took longer was spent waiting for quota or for a runner. */
-enum { ADD_MS_MAX = 120 * 1000, BOOT_ESTIMATE_WEIGHT = 8 };
+enum { ADD_MS_MAX = 120 * 1000, BOOT_ESTIMATE_WEIGHT = 8, BOOT_RISE_MS = 10 * 1000 };
 
 #define TO(state) (1u << MACHINE_##state)
 /* What a command may ask for. */
@@ -170,14 +170,18 @@ struct status machines_admit_check(const struct catalog *c, const char *name, st
                : status_fail(msg, STATUS_DENIED, "machine %s is being removed", name);
 }
 
-/* The estimate follows a slower boot at once, and faster boots slowly. */
+/* The estimate follows slower boots quickly, and faster boots slowly. One machine that was cut off
+ * for minutes must not multiply boot_max. */
 static void boot_measure(const struct catalog *c, const struct catalog_machine *m)
 {
     struct catalog_pool *p = m->pool;
     const bool prompt = m->since_ms - m->created_ms <= ADD_MS_MAX;
     const uint64_t ms = c->time_ms - (prompt ? m->created_ms : m->since_ms);
     if (m->state == MACHINE_BOOTING || ms <= ADD_MS_MAX) {
-        p->boot_ms = ms >= p->boot_ms ? ms : p->boot_ms - (p->boot_ms - ms) / BOOT_ESTIMATE_WEIGHT;
+        const uint64_t most_ms = p->boot_ms == 0 ? ms : p->boot_ms + p->boot_ms / 2 + BOOT_RISE_MS;
+        p->boot_ms = ms < p->boot_ms ? p->boot_ms - (p->boot_ms - ms) / BOOT_ESTIMATE_WEIGHT
+                     : ms < most_ms  ? ms
+                                     : most_ms;
     }
     p->failures = 0;
 }

@@ -326,6 +326,16 @@ static void machines_that_never_join_are_tried_ever_more_rarely(void **state)
     no_pool_alert(w);
 }
 
+static void one_slow_boot_does_not_lengthen_boot_max(void **state)
+{
+    struct pool_world *w = with_machines(state, "min=1 max=2", 1);
+    w->boot_s = 9 * MINUTE_S;
+    set(w, "min=2");
+    run(w, UINT64_C(10) * MINUTE_S);
+    shows(w, "pool", "ready=2");
+    shows(w, "pool", "boot_max_ms=600000");
+}
+
 static void a_quota_is_asked_again_after_five_minutes(void **state)
 {
     struct pool_world *w = *state;
@@ -485,6 +495,7 @@ int main(void)
         TEST(an_operator_who_removes_the_node_ends_the_machine),
         TEST(a_cordoned_machine_stays),
         TEST(machines_that_never_join_are_tried_ever_more_rarely),
+        TEST(one_slow_boot_does_not_lengthen_boot_max),
         TEST(a_quota_is_asked_again_after_five_minutes),
         TEST(a_denial_lasts_until_the_pool_or_its_runner_changes),
         TEST(other_errors_double_the_pause_up_to_ten_minutes),
