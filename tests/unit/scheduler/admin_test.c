@@ -322,8 +322,9 @@ static void a_node_is_shown_with_its_measures_and_labels(void **state)
     expect(w, "u1 records 7 OK rows=1\n");
     expect_records(w, "cpu_millis=1000 cpu_reserved_millis=0 cpu_used_millis=11 memory_bytes=1000 "
                       "memory_reserved_bytes=0 memory_used_bytes=22 drained=false instances_left=0 "
-                      "instances_forced=0 load1_milli=33 psi_cpu_milli=44 psi_memory_milli=55 "
-                      "psi_io_milli=66 disk_free_bytes=77 labels=zone=a,disk=ssd");
+                      "instances_forced=0 build= boot=0000000000000001 load1_milli=33 "
+                      "psi_cpu_milli=44 psi_memory_milli=55 psi_io_milli=66 disk_free_bytes=77 "
+                      "labels=zone=a,disk=ssd");
     user_query(w, 8, "node", "n9");
     expect(w, "u1 records 8 NOT_FOUND rows=0 no node is named n9; see skep node list\n");
 }
