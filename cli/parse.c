@@ -59,19 +59,23 @@ static bool wants_help(int argc, char *const *argv)
     return false;
 }
 
-/* The first word is unknown. Suggests a similar noun, or the only command with this second word. */
+/* The first word is unknown. Suggests a similar noun, or the one or two commands that have it as
+ * their second word. */
 static int refuse_noun(const char *word)
 {
     struct nearest n = nearest_to(word);
-    char name[VERB_NAME_BYTES] = "";
+    char name[VERB_NAME_BYTES] = "", other[VERB_NAME_BYTES] = "";
     size_t named = 0;
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
         const struct verb_row *v = &skep_syntax.verbs[i];
         nearest_offer(&n, v->noun);
         if (v->verb != NULL && strcmp(v->verb, word) == 0) {
-            syntax_name(v, name);
-            named++;
+            syntax_name(v, named++ == 0 ? name : other);
         }
+    }
+    if (n.name[0] == '\0' && named == 2) {
+        return cli_usage("no such command: %.40s; did you mean skep %s? There is also skep %s",
+                         word, name, other);
     }
     const char *meant = n.name[0] == '\0' && named == 1 ? name : n.name;
     return meant[0] != '\0'
