@@ -4,9 +4,11 @@
 #include "cli/common/deploy_plan.h"
 
 #include "common/function/image_ref.h"
+#include "common/hex.h"
 #include "common/mem.h"
 #include "manifest/revision.h"
 #include "manifest/show.h"
+#include "proto/codec.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -23,6 +25,8 @@ struct plan {
     bool changed;
     bool code_unknown; /* skep.yaml may be all that differs between the packages */
     struct manifest_change *changes;
+    const char *fits;      /* node, pool, never or unknown */
+    const char *pools;     /* what the pools can do for it; may be empty */
     struct errmsg unknown; /* why the changes are not known; empty: they are */
 };
 
@@ -138,8 +142,61 @@ static bool idle_changes(struct plan *p)
     return p->spec.idle_auto != was_auto;
 }
 
+static const char *value_keep(struct plan *p, const struct record *r, const char *key)
+{
+    const char *value = record_value(r, key);
+    return mem_must(arena_text(&p->arena, value, strlen(value)));
+}
+
+/* Sends only what placement looks at. An older leader does not know the query. */
+static void fit_find(struct plan *p)
+{
+    const struct function_spec *s = &p->spec;
+    struct function_spec needs = {.cpu_millis = s->cpu_millis,
+                                  .memory_bytes = s->memory_bytes,
+                                  .gpu_count = s->gpu_count,
+                                  .gpu_model = s->gpu_model,
+                                  .gpu_memory_bytes = s->gpu_memory_bytes,
+                                  .gpu_share_millis = s->gpu_share_millis,
+                                  .image = s->image,
+                                  .isolation = s->isolation,
+                                  .egress = s->egress,
+                                  .egress_count = s->egress_count,
+                                  .require = s->require,
+                                  .require_count = s->require_count};
+    const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = {.spec = &needs}};
+    struct buffer encoded = {0};
+    struct records answer;
+    struct errmsg ignored = {.text = ""};
+    p->fits = "unknown";
+    if (status_is_ok(command_encode(&cmd, &encoded))) {
+        char *text = mem_must(arena_alloc(&p->arena, 2 * encoded.size + 1));
+        hex_format(bytes_of(encoded.data, encoded.size), text);
+        const struct query query = {.what = "function_fit", .name = s->name, .after = text};
+        if (status_is_ok(ask(p, query, &answer, &ignored))) {
+            p->fits = value_keep(p, answer.rows, "fits");
+            p->pools = value_keep(p, answer.rows, "pools");
+        }
+    }
+    buffer_close(&encoded);
+}
+
+static void fit_tell(const struct plan *p)
+{
+    const bool never = strcmp(p->fits, "never") == 0;
+    if (never || strcmp(p->fits, "pool") == 0) {
+        (void)fputs(never ? "warning: an instance would fit on no node"
+                          : "note: an instance would wait for a new machine",
+                    stderr);
+        (void)fputs(p->pools[0] != '\0' ? "; " : "", stderr);
+        output_text(stderr, p->pools);
+        (void)fputc('\n', stderr);
+    }
+}
+
 static struct status plan_make(struct plan *p)
 {
+    fit_find(p);
     TRY(revision_find(p));
     p->changed = p->current == NULL || idle_changes(p) ||
                  strcmp(p->revision, record_value(p->current, "revision")) != 0;
@@ -205,14 +262,14 @@ static int json_print(const struct plan *p, json_t *missing_secrets)
     }
     bool exists = p->current != NULL;
     json_t *plan = json_pack(
-        "{s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:s, s:I, s:s, s:b, s:o, s:o, s:O}", "name", s->name,
-        "action", exists ? "change" : "create", "runtime", s->runtime, "cpu_millis",
+        "{s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:s, s:I, s:s, s:b, s:o, s:o, s:O, s:s}", "name",
+        s->name, "action", exists ? "change" : "create", "runtime", s->runtime, "cpu_millis",
         (json_int_t)s->cpu_millis, "memory_bytes", (json_int_t)s->memory_bytes, "package_bytes",
         (json_int_t)s->package_bytes, "chunks", (json_int_t)(s->chunks.size / DIGEST_BYTES),
         "current_revision", exists ? record_value(p->current, "revision") : "", "index",
         (json_int_t)(exists ? strtoll(record_value(p->current, "index"), NULL, 10) : 0), "revision",
         p->revision, "changed", p->changed, "changes", changes, "files",
-        files_json(&p->deployment->files), "missing_secrets", missing_secrets);
+        files_json(&p->deployment->files), "missing_secrets", missing_secrets, "fits", p->fits);
     return output_json(stdout, plan, 0);
 }
 
@@ -301,6 +358,7 @@ int deploy_plan(const struct deployment *d, const struct record *current)
     struct plan p = {.deployment = d, .spec = d->spec, .current = current};
     struct status s = plan_make(&p);
     json_t *missing_secrets = secrets_check(d);
+    fit_tell(&p);
     int code = CLI_DONE;
     if (!status_is_ok(s)) {
         code = cli_fail(s, status_text(s.code));

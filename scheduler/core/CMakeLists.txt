@@ -75,6 +75,7 @@ skep_library(scheduler_core
     query/query.c
     query/query_access.c
     query/query_allocation.c
+    query/query_fit.c
     query/query_functions.c
     query/query_jobs.c
     query/query_limits.c

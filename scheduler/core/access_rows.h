@@ -68,6 +68,7 @@
     A("functions", FUNCTION_READ, NAMED, NONE, QUERY(ask_functions))                               \
     A("function", FUNCTION_READ, NAMED, NONE, QUERY(ask_function))                                 \
     A("function_settings", FUNCTION_DEPLOY, NAMED, COUNTED, QUERY(ask_function_settings))          \
+    A("function_fit", FUNCTION_READ, NAMED, NONE, QUERY(ask_function_fit))                         \
     A("history", FUNCTION_READ, NAMED, NONE, QUERY(ask_history))                                   \
     A("recent", FUNCTION_READ, NAMED, NONE, QUERY(ask_recent))                                     \
     A("recent_functions", FUNCTION_READ, NAMED, NONE, QUERY(ask_recent_functions))                 \

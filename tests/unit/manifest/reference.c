@@ -68,7 +68,7 @@ static const char tail[] =
     "Listing the keys requires the `function.deploy` permission. With `-o json`, `changed` says "
     "whether the function would change, and\n"
     "`changes` lists `key`, `change`, `old` and `new`. `files` and `missing_secrets` are lists, "
-    "too.\n"
+    "too. `fits` is `node`, `pool`, `never` or `unknown`.\n"
     "See also [Deploys and "
     "rollbacks](../guides/deploys-and-rollbacks.md).\n";
 

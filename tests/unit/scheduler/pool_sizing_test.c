@@ -7,6 +7,8 @@
 
 #include <cmocka.h>
 
+#include "common/hex.h"
+#include "proto/codec.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/pool_census.h"
 #include "scheduler/core/pool_machines.h"
@@ -402,6 +404,44 @@ static void what_no_machine_takes_never_fits(void **state)
     assert_null(strstr(provider.world->records, "never_fits"));
 }
 
+static void fit_ask(const char *text)
+{
+    forget_lines(provider.world);
+    receive(1, &(struct message){.type = MESSAGE_QUERY,
+                                 .request = 1,
+                                 .query = {.what = "function_fit", .name = "new", .after = text}});
+}
+
+static void expect_fit(uint32_t cpu_millis, const char *answer)
+{
+    struct function_spec spec = {.cpu_millis = cpu_millis};
+    struct buffer encoded = {0};
+    char text[2 * WORD_BYTES + 1];
+    const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = {.spec = &spec}};
+    assert_true(status_is_ok(command_encode(&cmd, &encoded)) && encoded.size <= WORD_BYTES);
+    hex_format(bytes_of(encoded.data, encoded.size), text);
+    buffer_close(&encoded);
+    fit_ask(text);
+    expect_records(provider.world, answer);
+}
+
+static void a_plan_learns_where_an_instance_would_fit(void **state)
+{
+    (void)state;
+    expect_fit(2000, "fits=never pools=\n");
+    pool_add("cpu", "10");
+    pool_set("cpu", "cpu", "2");
+    run(1000);
+    expect_fit(1000, "fits=node");
+    expect_fit(2000, "fits=pool pools=pool cpu can add a machine");
+    expect_fit(3000, "fits=never pools=pool cpu has machines with only 2 of CPU");
+    const char *const bad[] = {"", "0", "zz", "ffff"};
+    for (size_t k = 0; k < sizeof bad / sizeof bad[0]; k++) {
+        fit_ask(bad[k]);
+        assert_non_null(strstr(provider.world->text, "INVALID"));
+    }
+}
+
 static void a_pool_at_its_max_says_so(void **state)
 {
     (void)state;
@@ -471,6 +511,7 @@ int main(void)
         TEST(a_pool_of_unknown_size_begins_with_one_machine),
         TEST(a_call_waits_for_the_boot_without_an_alert),
         TEST(what_no_machine_takes_never_fits),
+        WITH_NODE(a_plan_learns_where_an_instance_would_fit),
         TEST(a_pool_at_its_max_says_so),
         TEST(a_deploy_brings_the_machine_that_takes_its_snapshot),
         TEST(a_census_of_many_functions_takes_several_rounds),
