@@ -187,7 +187,10 @@ void allocation_request(struct core *c, struct core_time now, struct function_st
         claim_open(c, now, f);
         find_no_capacity(c, now, f);
         c->allocation.waiting += is_new && !f->obstacles.never;
-        if (search_is_due(now, f) && effort_allows(&c->effort, false)) {
+        if (is_new && f->obstacles.boot_ms != 0 && idle_cpu_release_early(c)) {
+            f->claim.recheck_us = 0;
+            c->round_soon = true; /* Nothing is evicted before that CPU has been allocated. */
+        } else if (search_is_due(now, f) && effort_allows(&c->effort, false)) {
             search(c, now, f);
         }
     }

@@ -348,6 +348,7 @@ static void pool_count_in(struct pool_census *s, uint32_t k)
     struct packing_pool *pool = &s->packing.pools[k];
     char why[REASON_BYTES_MAX];
     const struct pool_load *load = &s->loads[k];
+    s->present[k] = counts.serving + counts.booting;
     pool->size = pool_capacity(p);
     pool->spare_share =
         load->work > 0 && load->prepared > load->work ? load->prepared / load->work - 1 : 0;

@@ -26,6 +26,7 @@ struct pool_census {
     struct packing packing;
     enum { CENSUS_FUNCTIONS, CENSUS_NODES, CENSUS_POOLS, CENSUS_PACKING } stage;
     char next[NAME_BYTES_MAX + 1]; /* the function or node at which the stage goes on */
+    uint32_t present[POOLS_MAX];   /* machines that serve or boot */
     uint32_t pools_counted;
     struct census_entry *bins, *quotas;
 };

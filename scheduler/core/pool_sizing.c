@@ -1,6 +1,8 @@
 #include "scheduler/core/pool_sizing.h"
 
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/instances.h"
+#include "scheduler/core/nodes.h"
 #include "scheduler/core/pool_census.h"
 #include "scheduler/core/pool_machines.h"
 #include "scheduler/placement/pool_forecast.h"
@@ -9,7 +11,12 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { SECOND_US = 1000000 };
+enum {
+    SECOND_US = 1000000,
+    LEARNING_BOOTS = 4,
+    LEARNING_MS_MAX = 240000,
+    START_PATIENCE_US = 30000000,
+};
 
 struct pool_sizing {
     char name[NAME_BYTES_MAX + 1];
@@ -18,6 +25,7 @@ struct pool_sizing {
     struct pool_anchor anchor;
     uint32_t packed_last; /* machines, by the census before */
     uint64_t noted_us;    /* the forecast has the seconds until then */
+    uint64_t needed_us;   /* when the pool last had no surplus */
     struct pool_figures figures;
     struct name leavers[PACKING_LEAVERS_MAX], emptiest;
     uint32_t leavers_count;
@@ -59,8 +67,7 @@ static uint32_t spare_milli_of(const struct catalog_pool *p)
 
 /* ---- The census ---- */
 
-/* The forecast begins after a boot time, so the machines that are there count as needed until
- * then. */
+/* The machines that are there count as needed until the forecast has some history. */
 static struct pool_sizing *sizing_get(struct core *c, struct core_time now,
                                       const struct catalog_pool *p)
 {
@@ -70,7 +77,9 @@ static struct pool_sizing *sizing_get(struct core *c, struct core_time now,
         memcpy(z->name, p->name, sizeof z->name);
         z->noted_us = now.mono_us;
         z->anchor.machines = present_in(c, p);
-        const struct pool_peak found = {z->anchor.machines, now.mono_us + pool_boot_ms(p) * 1000};
+        const uint64_t ms = LEARNING_BOOTS * pool_boot_ms(p);
+        const struct pool_peak found = {
+            z->anchor.machines, now.mono_us + (ms < LEARNING_MS_MAX ? ms : LEARNING_MS_MAX) * 1000};
         pool_peaks_note(&z->peaks, found, keep_ms_of(p));
         HASH_ADD_STR(c->sizings->all, name, z);
     }
@@ -194,8 +203,10 @@ void pool_sizing_tick(struct core *c, struct core_time now)
     s->counting = outcome == CENSUS_GOES_ON;
     for (uint32_t k = 0; outcome == CENSUS_DONE && k < s->census.list.count; k++) {
         const struct catalog_pool *p = s->census.list.pools[k];
-        result_take(sizing_get(c, now, p), now, p, &s->census.loads[k],
-                    &s->census.packing.pools[k]);
+        struct pool_sizing *z = sizing_get(c, now, p);
+        result_take(z, now, p, &s->census.loads[k], &s->census.packing.pools[k]);
+        z->needed_us =
+            z->peaks.peaks[0].machines >= s->census.present[k] ? now.mono_us : z->needed_us;
     }
     /* What obstacles.c says of a waiting function depends on the state of the pools. */
     c->fleet_changes += outcome == CENSUS_DONE;
@@ -235,10 +246,8 @@ static void why_write(struct pool_want *w, const struct catalog_pool *p,
     if (present > pool_machines_max(p)) {
         (void)snprintf(w->why, sizeof w->why, "max is %u", pool_machines_max(p));
     } else if (w->machines < present) {
-        (void)snprintf(w->why, sizeof w->why,
-                       "%u of %u machines were enough for %" PRIu64 " s (load %.2f machines)",
-                       f->kept > f->needed ? f->kept : f->needed, present, f->keep_ms / 1000,
-                       f->load);
+        (void)snprintf(w->why, sizeof w->why, "%u of %u machines were enough for %" PRIu64 " s",
+                       f->kept > f->needed ? f->kept : f->needed, present, f->keep_ms / 1000);
     } else if (f->cause[0] != '\0') {
         (void)snprintf(w->why, sizeof w->why,
                        "%u instance%s no capacity, first of %.64s; %" PRIu64 " invocation%s",
@@ -280,13 +289,24 @@ static const struct catalog_machine *if_serves(const struct core *c, const struc
     return m != NULL && m->pool == p && machine_serves(c, m) ? m : NULL;
 }
 
+/* A drain cancels the starts on its node, and their calls would wait for a second start. */
+static bool is_spared(const struct core *c, const struct pool_sizing *z, const char *name)
+{
+    const struct node *n = node_find(c, name);
+    const struct instance *i = n == NULL ? NULL : n->instances;
+    while (i != NULL && i->state != INSTANCE_STARTING) {
+        i = i->node_next;
+    }
+    return i != NULL && c->round_us - z->needed_us < START_PATIENCE_US;
+}
+
 const struct catalog_machine *pool_sizing_emptiest(const struct core *c,
                                                    const struct catalog_pool *p)
 {
     const struct pool_sizing *z = sizing_find(c, p->name);
     const struct catalog_machine *found = NULL;
     for (uint32_t k = 0; z != NULL && k < z->leavers_count && found == NULL; k++) {
-        found = if_serves(c, p, z->leavers[k].text);
+        found = is_spared(c, z, z->leavers[k].text) ? NULL : if_serves(c, p, z->leavers[k].text);
     }
     if (found != NULL || pool_count(c, p).serving <= pool_machines_max(p)) {
         return found;

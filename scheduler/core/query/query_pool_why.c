@@ -101,7 +101,7 @@ static void growth_row(const struct catalog_pool *p, const struct pool_figures *
     struct line l = {.text = ""};
     line_say(&l,
              "in %.10g%% of boot times (%" PRIu64 " s, %s) the load grew by at most %.2f times: "
-             "it fills %.2f machines, and the pool prepares for %.2f",
+             "in the last 10 s it filled %.2f machines, and the pool prepares for %.2f",
              (double)f->spare_milli / 10, seconds(pool_boot_ms(p)),
              p->boot_ms != 0 ? "measured" : "assumed", f->growth, f->load, f->prepared);
     line_row(t, subject, "pool_growth", &l);
