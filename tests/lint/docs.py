@@ -157,6 +157,12 @@ def check_columns(pages):
                 yield f"{path}:{number}: {len(line)} columns, at most {COLUMNS_MAX}"
 
 
+def check_titles(pages: dict[str, str]) -> Iterator[str]:
+    for path, text in pages.items():
+        if not re.search(r"^# .+\n\n\s*\S", text, re.M):
+            yield f"{path}: a page needs a title and text"
+
+
 def check_paths(pages, folders):
     """Files and folders of the tree that a page names in backticks; words in capitals stand for any name."""
     for path, text in pages.items():
@@ -189,6 +195,7 @@ def findings():
     yield from check_named_pages(other_files(pages), pages)
     yield from check_messages(pages[TROUBLESHOOTING], {path: read(path) for path in texts.source_paths()})
     yield from check_columns(pages)
+    yield from check_titles(pages)
     folders = {name for name in os.listdir(ROOT) if os.path.isdir(os.path.join(ROOT, name))}
     yield from check_paths({path: pages[path] for path in PAGES_ON_CODE}, folders)
 

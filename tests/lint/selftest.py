@@ -204,6 +204,9 @@ static const cyaml_schema_field_t scheduler_fields[] = {
         self.assertEqual(list(docs.check_paths({"a.md": page}, {"tests", "cli"})), [])
         self.assertEqual(list(docs.check_paths({"a.md": "`tests/gone.py`"}, {"tests"})), ["a.md: there is no tests/gone.py"])
 
+    def test_an_empty_page_is_refused(self):
+        self.assertEqual(list(docs.check_titles({"a.md": "", "b.md": "# B\n\nText.\n"})), ["a.md: a page needs a title and text"])
+
     def test_prose_has_160_columns(self):
         line = "word " * 32
         self.assertEqual(list(docs.check_columns({"a.md": f"{line}\n"})), [])
