@@ -7,7 +7,17 @@
 #ifndef COMMON_SERVICE_READY_H
 #define COMMON_SERVICE_READY_H
 
+#include <sys/socket.h>
+
 /* Sends READY=1 to $NOTIFY_SOCKET, if that is set. A failure is logged. */
 void service_ready(void);
+
+/* With $FDSTORE set, the service manager holds a daemon's one listening socket during a restart, so
+ * that clients wait instead of being refused.
+ *
+ * The socket that the former process has stored, or -1. A socket of another address is closed. */
+int service_socket_take(const struct sockaddr *address, socklen_t size);
+/* Stores a new socket, in place of the former one. A failure is logged. */
+void service_socket_store(int fd);
 
 #endif

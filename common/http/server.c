@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "common/mem.h"
+#include "common/service_ready.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -357,6 +358,10 @@ static bool is_loopback(const union socket_address *a)
 static struct status socket_listen(union socket_address *a, socklen_t size, int *out,
                                    struct errmsg *msg)
 {
+    *out = service_socket_take(&a->any, size);
+    if (*out >= 0) {
+        return status_ok();
+    }
     int on = 1, not_sent = NOT_SENT_BYTES;
     int fd = socket(a->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
@@ -370,6 +375,7 @@ static struct status socket_listen(union socket_address *a, socklen_t size, int 
         return status_fail(msg, status_from_errno(error), "%s", strerror(error));
     }
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &not_sent, sizeof not_sent);
+    service_socket_store(fd);
     *out = fd;
     return status_ok();
 }
