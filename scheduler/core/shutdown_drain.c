@@ -23,7 +23,7 @@ bool shutdown_drain_is_on(const struct catalog_node *k)
            (strcmp(k->reason, REASON) == 0 || cordon_reason(k) != NULL);
 }
 
-static struct status node_settled(const struct core *c, const char *name,
+struct status shutdown_drain_node(const struct core *c, const char *name,
                                   const struct catalog_node **out, struct errmsg *msg)
 {
     *out = catalog_node_find(&c->catalog, name);
@@ -39,8 +39,14 @@ struct status shutdown_drain_begin(struct core *c, struct core_time now, const s
                                    struct shutdown_change *out, struct errmsg *msg)
 {
     const struct catalog_node *k;
-    TRY(node_settled(c, a->name, &k, msg));
+    TRY(shutdown_drain_node(c, a->name, &k, msg));
+    struct node *n = node_find(c, a->name);
+    const uint64_t before_us = n != NULL && n->drain.on ? n->drain.deadline_us : 0;
     TRY(drain_ask(c, now, a, msg));
+    /* A host cannot postpone a deadline, which may be an operator's. */
+    if (before_us != 0 && before_us < n->drain.deadline_us) {
+        n->drain.deadline_us = before_us;
+    }
     *out = (struct shutdown_change){
         .needed = k->mode != NODE_MODE_DRAINING, .mode = NODE_MODE_DRAINING, .reason = REASON};
     if (k->mode == NODE_MODE_CORDONED) {
@@ -54,7 +60,7 @@ struct status shutdown_drain_end(const struct core *c, const struct admin *a,
                                  struct shutdown_change *out, struct errmsg *msg)
 {
     const struct catalog_node *k;
-    TRY(node_settled(c, a->name, &k, msg));
+    TRY(shutdown_drain_node(c, a->name, &k, msg));
     const char *cordon = cordon_reason(k);
     *out = (struct shutdown_change){.needed = shutdown_drain_is_on(k),
                                     .mode = cordon != NULL ? NODE_MODE_CORDONED : NODE_MODE_NORMAL};

@@ -30,4 +30,9 @@ NODISCARD struct status shutdown_drain_end(const struct core *c, const struct ad
 /* How far a node is: unknown, absent (not registered), ready, cordoned, draining or drained. */
 const char *shutdown_drain_state(const struct core *c, const char *node);
 
+/* The node's record. NOT_FOUND; UNAVAILABLE while changes are in flight, so that a host decides on
+ * current state and cannot fill the log with its requests. */
+NODISCARD struct status shutdown_drain_node(const struct core *c, const char *name,
+                                            const struct catalog_node **out, struct errmsg *msg);
+
 #endif

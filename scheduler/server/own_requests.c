@@ -124,11 +124,19 @@ static void node_drain_or_resume(struct server *s, struct session *from, const s
 
 static void node_remove(struct server *s, struct session *from, const struct message *m)
 {
-    if (!refuse_clone(s, from, m)) {
-        node_submit(s, from, m,
-                    (struct command){.type = COMMAND_NODE_REMOVE,
-                                     .command_node_remove = {.name = from->who.name.text}});
+    const struct catalog_node *node;
+    struct errmsg msg = {.text = ""};
+    if (refuse_clone(s, from, m)) {
+        return;
     }
+    struct status status = shutdown_drain_node(s->core, from->who.name.text, &node, &msg);
+    if (!status_is_ok(status)) {
+        session_reply(s, from, m->request, status.code, msg.text);
+        return;
+    }
+    node_submit(s, from, m,
+                (struct command){.type = COMMAND_NODE_REMOVE,
+                                 .command_node_remove = {.name = from->who.name.text}});
 }
 
 /* ---- Schedulers ---- */
@@ -167,13 +175,14 @@ static void member_change(struct server *s, struct session *from, const struct m
 static void member_add(struct server *s, struct session *from, const struct message *m)
 {
     const struct catalog_token *t = token_unexpired(s, arg_find(&m->admin, "token"));
-    bool invited = t != NULL && strcmp(t->role, role_name(ROLE_SCHEDULER)) == 0 &&
+    bool invited = t != NULL && t->ended[0] == '\0' &&
+                   strcmp(t->role, role_name(ROLE_SCHEDULER)) == 0 &&
                    strcmp(t->used_by, from->who.name.text) == 0;
     if (invited || members_has(s, member_id_of(from->who.name.text))) {
         member_change(s, from, m, "cluster.add", members_add);
     } else {
         session_reply(s, from, m->request, STATUS_DENIED,
-                      "a scheduler adds itself only while the token that it joined with is valid: "
+                      "this scheduler was removed, or the token that it joined with has expired: "
                       "use a new token, or skep cluster add");
     }
 }

@@ -162,6 +162,13 @@ struct status catalog_apply_node_remove(struct catalog *c, const struct command 
  * stays so, also when the name was given anew since. */
 void catalog_scheduler_left(struct catalog *c, const char *name)
 {
+    /* With the token that it joined by, the scheduler could add itself again. */
+    for (struct catalog_token *t = c->tokens;
+         t != NULL && catalog_cluster_version(c) >= POOL_JOINS_VERSION; t = t->hh.next) {
+        if (strcmp(t->role, role_name(ROLE_SCHEDULER)) == 0 && strcmp(t->used_by, name) == 0) {
+            (void)snprintf(t->ended, sizeof t->ended, "its scheduler was removed");
+        }
+    }
     struct catalog_revoked *r = catalog_revoked_find(c, role_name(ROLE_SCHEDULER), name);
     if (r != NULL && r->kept[0] != '\0' && strcmp(r->reason, given_anew) == 0) {
         HASH_DEL(c->revoked, r);

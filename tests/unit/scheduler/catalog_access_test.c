@@ -222,6 +222,24 @@ static void a_schedulers_name_is_the_last_joiners(void **state)
     expect_revoked(f, "scheduler/s3#" FAMILY_A);
 }
 
+static void a_removal_ends_the_token_that_the_scheduler_joined_by(void **state)
+{
+    struct fixture *f = *state;
+    have_version(f, 6);
+    APPLY(f, token_create("a", "scheduler", "", 9000));
+    APPLY(f, token_create("b", "scheduler", "", 9000));
+    APPLY(f, join("a", "scheduler", "s3", FAMILY_A));
+    APPLY(f, join("b", "scheduler", "s4", FAMILY_B));
+    APPLY(f, scheduler_put("s3", "127.0.0.1:3"));
+    APPLY(f, named(COMMAND_SCHEDULER_REMOVE, "s3"));
+    assert_string_equal(catalog_token_find(&f->catalog, "a")->ended, "");
+    have_version(f, 7);
+    APPLY(f, scheduler_put("s3", "127.0.0.1:3"));
+    APPLY(f, named(COMMAND_SCHEDULER_REMOVE, "s3"));
+    assert_string_equal(catalog_token_find(&f->catalog, "a")->ended, "its scheduler was removed");
+    assert_string_equal(catalog_token_find(&f->catalog, "b")->ended, "");
+}
+
 static void revoke_many(struct fixture *f, unsigned count)
 {
     char what[16];
@@ -278,6 +296,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_token_is_used_once),
+        TEST(a_removal_ends_the_token_that_the_scheduler_joined_by),
         TEST(a_token_is_for_its_role_and_name),
         TEST(a_token_expires_after_its_time),
         TEST(tokens_over_the_limit_are_refused_until_some_expire),

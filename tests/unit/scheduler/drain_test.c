@@ -365,6 +365,21 @@ static void a_host_does_not_end_what_an_operator_began_meanwhile(void **state)
     expect_node(w, "state=cordoned");
 }
 
+static void a_host_cannot_postpone_a_deadline(void **state)
+{
+    struct world *w = *state;
+    struct pair hour = {.key = "deadline_ms", .value = "3600000"};
+    const struct admin a = {.name = "n1", .args = &hour, .args_count = 1};
+    struct shutdown_change change;
+    have_busy(w);
+    drain(w, "deadline_ms", "2000");
+    world_run(w, 50);
+    assert_true(status_is_ok(shutdown_drain_begin(w->core, w->now, &a, &change, NULL)));
+    world_run(w, 2100);
+    assert_non_null(strstr(w->text, "a1 kill i1 the drain deadline of the node passed"));
+    forget_lines(w);
+}
+
 #define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -378,6 +393,7 @@ int main(void)
         LED(nobody_waits_long_for_room),
         LED(at_the_deadline_calls_are_unknown_and_durable_attempts_made_again),
         LED(now_means_now),
+        LED(a_host_cannot_postpone_a_deadline),
         LED(at_the_deadline_nobody_waits_for_another_instance),
         LED(without_a_deadline_the_last_timeout_is_waited_for),
         LED(a_deadline_that_is_none_drains_nothing),
