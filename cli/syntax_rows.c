@@ -334,7 +334,7 @@ static const struct verb_row verbs[] = {
          OPT("backup", "FILE", "Where to write the backup (default: in this directory)"),
          OPT("no-backup", NULL, "Omit the backup"),
          OPT("no-test", NULL, "Omit the first node's isolation checks and test call"),
-         OPT("timeout", "TIME", "Time for a host to become healthy (default 5m)"))},
+         OPT("timeout", "TIME", "Time to become healthy after a restart (default 5m)"))},
 {"cluster", "add", "NAME", ASKS, "Add a scheduler that has joined", "s4 --address 10.0.0.4:7400",
  ACTION("cluster.add", "added"),
  OPTIONS(SENT("address", "HOST:PORT", "Address of the new scheduler (required)",

@@ -14,7 +14,8 @@ enum {
     ROLES_TEXT_BYTES = 32,
     REMOTE_AT_ONCE = 32, /* hosts that are examined or prepared in parallel */
     REMOTE_EXAMINE_MS = 2 * 60 * 1000,
-    REMOTE_INSTALL_MS = 30 * 60 * 1000,
+    /* apt-get waits for the restart, and a daemon may finish calls for an hour. */
+    REMOTE_INSTALL_MS = 2 * 60 * 60 * 1000,
 };
 
 struct remote_host {

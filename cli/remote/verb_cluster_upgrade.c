@@ -22,6 +22,7 @@ struct upgrade {
     /* Of the scheduler that is being upgraded: */
     uint64_t commit; /* the leader's commit index before its restart */
     bool was_down;
+    const struct remote_host *former_leader;
 };
 
 static bool has_role(const struct remote_host *h, size_t role)
@@ -50,6 +51,7 @@ static enum step_result hand_over(struct upgrade *u, struct remote_host *h)
     rolling_say(h->name, "handing leadership to %s",
                 action.name[0] != '\0' ? action.name : "another scheduler");
     h->item.started = true;
+    u->former_leader = h;
     /* Whether it has worked shows at the next look. */
     struct status s = cluster_view_act(&u->view, &action, NULL, &h->item.why);
     if (!status_is_ok(s) && s.code != STATUS_DENIED) {
@@ -81,6 +83,21 @@ static enum step_result step_may_restart(void *data, struct rolling_item *item)
     }
     health_close(&health);
     return result;
+}
+
+/* The packages would restart the host's agent first, or its gateway at once, and so end calls
+ * of the former leader. A scheduler finishes its calls before it exits. */
+static enum step_result step_calls_finish(void *data, struct rolling_item *item)
+{
+    struct remote_host *h = remote_host_of(item);
+    if (h != ((struct upgrade *)data)->former_leader || h->roles == ROLE_BIT(HOST_SCHEDULER)) {
+        return STEP_DONE;
+    }
+    if (!item->started) {
+        rolling_say(h->name, "finishing its calls");
+    }
+    return remote_host_run(h, "systemctl try-restart skep-scheduler", (const char *[]){NULL},
+                           bytes_of(NULL, 0));
 }
 
 static enum step_result step_install(void *data, struct rolling_item *item)
@@ -189,12 +206,17 @@ static enum step_result step_done(void *data, struct rolling_item *item)
     return STEP_DONE;
 }
 
-static const struct rolling_step steps[] = {
-    {step_may_restart, STEP_TIMEOUT},    {step_install, REMOTE_INSTALL_MS},
-    {step_scheduler_back, STEP_TIMEOUT}, {step_nodes_settle, STEP_TIMEOUT},
-    {step_node_back, STEP_TIMEOUT},      {step_services, REMOTE_EXAMINE_MS},
-    {step_isolation, STEP_TIMEOUT},      {step_test_call, STEP_TIMEOUT},
-    {step_done, STEP_TIMEOUT},           {NULL, 0}};
+static const struct rolling_step steps[] = {{step_may_restart, STEP_TIMEOUT},
+                                            {step_calls_finish, REMOTE_INSTALL_MS},
+                                            {step_install, REMOTE_INSTALL_MS},
+                                            {step_scheduler_back, STEP_TIMEOUT},
+                                            {step_nodes_settle, STEP_TIMEOUT},
+                                            {step_node_back, STEP_TIMEOUT},
+                                            {step_services, REMOTE_EXAMINE_MS},
+                                            {step_isolation, STEP_TIMEOUT},
+                                            {step_test_call, STEP_TIMEOUT},
+                                            {step_done, STEP_TIMEOUT},
+                                            {NULL, 0}};
 
 static size_t admit(void *data, struct rolling_item *const *next, size_t count)
 {

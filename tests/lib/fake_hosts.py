@@ -18,7 +18,7 @@ SCRIPTS = {
     "sudo": '[ "$1 $2" = "-n --" ] || exit 99\n[ ! -e "$HOST/password" ] || { echo "sudo: a password is required" >&2; exit 1; }\n'
             'shift 2\nexec "$@"',
     "dpkg-query": 'for f in "$HOST"/packages/*; do [ -e "$f" ] && echo "${f##*/} installed $(cat "$f")"; done',
-    "systemctl": '[ "$1" = is-active ] || echo 0',
+    "systemctl": 'case $1 in is-active) ;; try-restart) echo "${HOST##*/} restart" >>"$HOST/../events" ;; *) echo 0 ;; esac',
     "apt-get": 'case "$*" in *--download-only) exit 0 ;; esac\n'
                'echo "${HOST##*/} install" >>"$HOST/../events"\n'
                '[ ! -e "$HOST/fail-install" ] || { echo "E: the disk is on fire"; exit 100; }\n'

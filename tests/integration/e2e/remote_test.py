@@ -121,7 +121,7 @@ class Remote(ClusterCase):
         self.assertEqual((hosts.events(), os.listdir(self.folder)), ([], ["hosts"]))
         hosts.put("n1", "fail-install")
         said = self.fails(FAILED, *upgrade, "--backup", "before", says="(?s)n1: failed: .*on fire.*stopped at n1", **self.options)
-        self.assertEqual(hosts.events(), ["s2 install", "s3 install", "s1 install", "n1 install"])
+        self.assertEqual(hosts.events(), ["s2 install", "s3 install", "s1 restart", "s1 install", "n1 install"])
         self.assertRegex(said, "(?s)n3: test call succeeded.*s1: handing leadership to s2.*s1: installing")
         self.assertNotEqual(cluster.leader(), "s1")
         cluster.skep("backup", "verify", "before", "--cluster-key", self.file_of("cluster_key"), **self.options)
