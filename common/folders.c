@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -47,6 +48,39 @@ struct status folders_make(const char *path, struct errmsg *msg)
 {
     TRY(folders_make_above(path, msg));
     return make(path, 0700, msg);
+}
+
+struct status folders_pin(struct folders_pin *pin, const char *path, struct errmsg *msg)
+{
+    char above[PATH_MAX];
+    struct stat parent = {.st_uid = 0}, own;
+    pin->fd = -1;
+    if (mkdir(path, 0700) != 0 && errno != EEXIST) {
+        return status_fail(msg, status_from_errno(errno), "make %s: %s", path, strerror(errno));
+    }
+    (void)snprintf(pin->path, sizeof pin->path, "%s", path);
+    (void)snprintf(above, sizeof above, "%s", path);
+    if (geteuid() != 0 || stat(dirname(above), &parent) != 0 || parent.st_uid == 0) {
+        return status_ok();
+    }
+    pin->fd = open(path, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (pin->fd < 0) {
+        pin->fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+        if (pin->fd < 0 || fstat(pin->fd, &own) != 0 || own.st_uid != parent.st_uid) {
+            return status_fail(msg, STATUS_DENIED,
+                               "%s is neither a directory nor a link to a directory of the same "
+                               "user; remove it",
+                               path);
+        }
+    }
+    (void)snprintf(pin->path, sizeof pin->path, "/proc/self/fd/%d", pin->fd);
+    return status_ok();
+}
+
+void folders_unpin(struct folders_pin *pin)
+{
+    cleanup_close(&pin->fd);
+    pin->fd = -1;
 }
 
 DIR *folders_list(int at, const char *name)

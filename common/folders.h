@@ -7,6 +7,7 @@
 #include "common/status.h"
 
 #include <dirent.h>
+#include <limits.h>
 
 /* Makes the folders above the path that are missing, for everybody to pass through whatever the
  * umask. What is there stays as it is. What mkdir answers; LIMIT. */
@@ -18,6 +19,19 @@ NODISCARD struct status folders_make(const char *path, struct errmsg *msg);
  * owner. No link is followed, and a missing entry is fine. Does nothing for other users. */
 NODISCARD struct status folders_give_to_owner(const char *folder, const char *name,
                                               struct errmsg *msg);
+
+struct folders_pin {
+    int fd;
+    char path[PATH_MAX];
+};
+
+/* Creates a private directory if it is missing, and gives a path for writing into it. If root
+ * does this in a directory of another user, that user cannot redirect the path: it stays with the
+ * directory that was opened, and a symbolic link must lead to a directory of that user (DENIED).
+ * Call folders_unpin in any case. */
+NODISCARD struct status folders_pin(struct folders_pin *pin, const char *path, struct errmsg *msg);
+void folders_unpin(struct folders_pin *pin);
+#define AUTO_UNPIN __attribute__((cleanup(folders_unpin)))
 
 /* Opens the folder `name` of the folder `at`, "." for that one itself, to be read from its
  * beginning. No link is followed. NULL, with errno. */

@@ -19,8 +19,10 @@
  * comes once the scheduler is a member. */
 static struct status remove_other_ca_key(const char *folder, const char *ca_pem, struct errmsg *msg)
 {
-    char path[CONFIG_PATH_BYTES_MAX + 24], *key = NULL;
-    (void)snprintf(path, sizeof path, "%s/ca.key", folder);
+    AUTO_UNPIN struct folders_pin pin;
+    TRY(folders_pin(&pin, folder, msg));
+    char path[sizeof pin.path + 8], *key = NULL;
+    (void)snprintf(path, sizeof path, "%s/ca.key", pin.path);
     struct status s = pki_read(path, true, &key, NULL);
     if (status_is_ok(s)) {
         s = pki_ca_check(ca_pem, key, (int64_t)time(NULL), NULL);

@@ -5,14 +5,16 @@
 #include "cli/host/asker.h"
 #include "cli/host/membership.h"
 
+#include "common/cleanup.h"
 #include "common/function/package.h"
 #include "common/mem.h"
+#include "common/seal/wrap.h"
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <jansson.h>
-#include <limits.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -159,6 +161,17 @@ static struct status folder_delete(const char *data, const char *name, struct er
     return unlink(path) == 0 ? status_ok() : package_remove(path, msg);
 }
 
+/* The scheduler's user can write to the data directory, so a link there is not followed. */
+static struct status entry_move(int data, const char *name, const char *aside, struct errmsg *msg)
+{
+    AUTO_CLOSE int to = mkdirat(data, aside, 0700) == 0 || errno == EEXIST
+                            ? openat(data, aside, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+                            : -1;
+    return to >= 0 && renameat(data, name, to, name) == 0
+               ? status_ok()
+               : status_fail(msg, STATUS_IO, "move %s to %s: %s", name, aside, strerror(errno));
+}
+
 /* The data directory may be a mount point, so it stays. Its entries move into its subdirectory
  * `aside`, or are deleted if that is NULL. What earlier runs have set aside stays. */
 static struct status data_empty(const char *data, const char *aside, struct errmsg *msg)
@@ -166,20 +179,13 @@ static struct status data_empty(const char *data, const char *aside, struct errm
     DIR *dir = opendir(data);
     struct status s = status_ok();
     for (const struct dirent *e; dir != NULL && status_is_ok(s) && (e = readdir(dir)) != NULL;) {
-        char to[2 * NAME_MAX];
         if (e->d_name[0] == '.' || strncmp(e->d_name, ASIDE, strlen(ASIDE)) == 0 ||
             strcmp(e->d_name, "lost+found") == 0) {
             continue;
         }
-        if (aside == NULL) {
-            s = folder_delete(data, e->d_name, msg);
-            continue;
-        }
-        (void)snprintf(to, sizeof to, "%.64s/%s", aside, e->d_name);
-        if ((mkdirat(dirfd(dir), aside, 0700) != 0 && errno != EEXIST) ||
-            renameat(dirfd(dir), e->d_name, dirfd(dir), to) != 0) {
-            s = status_fail(msg, STATUS_IO, "move %s/%s: %s", data, e->d_name, strerror(errno));
-        }
+        s = aside == NULL
+                ? folder_delete(data, e->d_name, msg)
+                : status_prefix(msg, entry_move(dirfd(dir), e->d_name, aside, msg), "%s", data);
     }
     if (dir != NULL) {
         (void)closedir(dir);
@@ -200,6 +206,25 @@ static struct status agent_clear(const struct host *h, const struct membership *
     return data_empty(own.text, NULL, msg);
 }
 
+/* Keys that an operator has installed elsewhere may be the only copy. */
+static void other_keys_tell(const struct host *h)
+{
+    struct scheduler_config *c;
+    const struct host_path config = host_config(h, &host_roles[HOST_SCHEDULER]);
+    if (!status_is_ok(scheduler_config_load(config.text, &c, NULL))) {
+        return;
+    }
+    const char *seal = c->seal.cluster_key,
+               *keys[] = {c->ca_key, c->identity.key,
+                          seal == NULL ? NULL : wrap_after(seal, WRAP_FROM_FILE)};
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        if (keys[i] != NULL && access(keys[i], F_OK) == 0) {
+            (void)fprintf(stderr, "skep: %s still has a secret key; delete it\n", keys[i]);
+        }
+    }
+    scheduler_config_close(c);
+}
+
 /* Without the cluster's confirmation, this disk may have the only copy of the cluster's state and
  * key, so nothing is deleted. Audit files are kept in any case. */
 static struct status scheduler_clear(const struct host *h, const struct membership *m,
@@ -213,6 +238,7 @@ static struct status scheduler_clear(const struct host *h, const struct membersh
                      bytes_of(NULL, 0), msg));
         TRY(folder_delete(m->data, "pki", msg));
         (void)unlink(host_cluster_key(h).text);
+        other_keys_tell(h);
     }
     if (access(m->data, F_OK) != 0) {
         return status_ok();
@@ -247,6 +273,22 @@ static struct status role_clear(const struct host *h, const struct host_role *r,
     return status_ok();
 }
 
+/* A daemon's user who owns the configuration could name any directory for root to empty. */
+static struct status data_check(const struct host *h, const struct host_role *r,
+                                const struct membership *m, struct errmsg *msg)
+{
+    const struct host_path config = host_config(h, r);
+    struct stat file;
+    if (stat(config.text, &file) == 0 && (file.st_uid == 0 || file.st_uid == geteuid() ||
+                                          strcmp(m->data, host_data(h, r, "").text) == 0)) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_DENIED,
+                       "%s does not belong to root; if %.200s is this %s's data directory, give "
+                       "that file to root and repeat this",
+                       config.text, m->data, r->name);
+}
+
 static struct status role_leave(const struct host *h, const struct host_role *r, bool force,
                                 struct errmsg *msg)
 {
@@ -254,6 +296,7 @@ static struct status role_leave(const struct host *h, const struct host_role *r,
     struct asker a = {.credentials = &m.credentials,
                       .patience_ms = force ? LEADER_MS : CLIENT_REQUEST_MS};
     struct status s = membership_read(&m, h, r, msg);
+    s = status_is_ok(s) ? data_check(h, r, &m, msg) : s;
     if (status_is_ok(s)) {
         struct status told = r->role == ROLE_AGENT       ? node_leave(h, &m, &a, msg)
                              : r->role == ROLE_SCHEDULER ? scheduler_leave(&m, &a, msg)

@@ -165,18 +165,20 @@ struct status host_lock(struct host *h, struct errmsg *msg)
                            "systemd does not run on this host; see \"Run without systemd\" in "
                            "operate/install.md");
     }
-    struct host_path etc = host_cluster_key(h);
-    TRY(folders_make_above(etc.text, msg));
-    *strrchr(etc.text, '/') = '\0';
-    h->lock_fd = open(etc.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct host_path lock;
+    (void)snprintf(lock.text, sizeof lock.text, "%s/run/skep-host.lock", h->root);
+    TRY(folders_make_above(host_cluster_key(h).text, msg));
+    TRY(folders_make_above(lock.text, msg));
+    /* Any user who can open the file can hold the lock. */
+    h->lock_fd = open(lock.text, O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
     if (h->lock_fd < 0) {
-        return fail_errno(msg, "open", etc.text);
+        return fail_errno(msg, "open", lock.text);
     }
     if (flock(h->lock_fd, LOCK_EX | LOCK_NB) == 0) {
         return status_ok();
     }
     (void)fputs("skep: waiting for another skep host command to end\n", stderr);
-    return flock(h->lock_fd, LOCK_EX) == 0 ? status_ok() : fail_errno(msg, "lock", etc.text);
+    return flock(h->lock_fd, LOCK_EX) == 0 ? status_ok() : fail_errno(msg, "lock", lock.text);
 }
 
 struct status host_need_program(const struct host *h, const struct host_role *r, struct errmsg *msg)

@@ -259,7 +259,7 @@ static struct status daemon_join(const struct joiner *j, struct errmsg *msg)
         argv[count++] = "--cluster-key";
         argv[count++] = key;
     }
-    join_data_forget_token(data.text);
+    TRY(join_data_forget_token(data.text, msg));
     /* The child holds the host's lock too, since it finishes even if this program is killed. */
     AUTO_CLOSE int lock = dup(j->host->lock_fd);
     struct status s = host_run(argv, j->wish->token, msg);

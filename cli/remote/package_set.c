@@ -18,7 +18,6 @@ static const char INSTALL_SCRIPT[] =
               "dir=$(mktemp -d /var/tmp/skep.XXXXXX)\n"
               "trap 'rm -rf \"$dir\"' EXIT\n"
               "chmod 755 \"$dir\"\n"
-              "umask 022\n"
               "count=0\n"
               "for size; do\n"
               "    count=$((count + 1))\n"

@@ -36,6 +36,6 @@ NODISCARD struct status package_set_install(struct package_set *p, unsigned bits
 
 /* The first line of a script that changes a host. An interrupted command leaves its script running,
  * and the next one waits for it. */
-#define HOST_LOCK "exec 9>/run/skep-cluster.lock && flock 9 || exit 1\n"
+#define HOST_LOCK "umask 077; exec 9>/run/skep-cluster.lock && flock 9 || exit 1; umask 022\n"
 
 #endif

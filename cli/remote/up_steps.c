@@ -13,7 +13,8 @@ enum { HOST_COMMAND_MS = 20 * 60 * 1000 };
 #define PRIVATE_DIRECTORY                                                                          \
     "set -e\n"                                                                                     \
     "dir=$(mktemp -d /run/skep-cluster.XXXXXX)\n"                                                  \
-    "trap 'rm -rf \"$dir\"' EXIT\n"
+    "trap 'rm -rf \"$dir\"' EXIT\n"                                                                \
+    "trap 'exit 1' HUP INT PIPE TERM\n"
 
 static const char CHECK_SCRIPT[] = "skep host check -o json --role \"$1\"";
 

@@ -3,6 +3,7 @@
 #include "common/build_version.h"
 #include "common/check.h"
 #include "common/cleanup.h"
+#include "common/folders.h"
 #include "common/join/join_key.h"
 #include "common/mem.h"
 #include "common/net/link.h"
@@ -16,7 +17,6 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 #include <uv.h>
@@ -390,14 +390,13 @@ void join_result_close(struct join_result *r)
 
 struct status join_result_write(const struct join_result *r, const char *folder, struct errmsg *msg)
 {
-    if (mkdir(folder, 0700) != 0 && errno != EEXIST) {
-        return status_fail(msg, status_from_errno(errno), "make %s: %s", folder, strerror(errno));
-    }
+    AUTO_UNPIN struct folders_pin pin;
+    TRY(folders_pin(&pin, folder, msg));
     enum { KEY, CERT, CA, CA_KEY, FILES };
     static const char *const names[FILES] = {"key.pem", "cert.pem", "ca.pem", "ca.key"};
     char paths[FILES][PATH_MAX];
     for (int i = 0; i < FILES; i++) {
-        int n = snprintf(paths[i], sizeof paths[i], "%s/%s", folder, names[i]);
+        int n = snprintf(paths[i], sizeof paths[i], "%s/%s", pin.path, names[i]);
         if (n < 0 || (size_t)n >= sizeof paths[i]) {
             return status_fail(msg, STATUS_LIMIT, "%s: path is too long", folder);
         }

@@ -25,8 +25,9 @@ static struct data_path path_in(const char *data, const char *file)
 
 struct status join_data_finish(const char *data, const struct pki_token *token, struct errmsg *msg)
 {
-    TRY(folders_make(path_in(data, "pki").text, msg));
-    TRY(pki_write(path_in(data, "pki/token").text, false, token->id, msg));
+    AUTO_UNPIN struct folders_pin pki;
+    TRY(folders_pin(&pki, path_in(data, "pki").text, msg));
+    TRY(pki_write(path_in(pki.path, "token").text, false, token->id, msg));
     TRY(folders_give_to_owner(data, "pki", msg));
     return folders_give_to_owner(data, "keys", msg);
 }
@@ -40,9 +41,12 @@ bool join_data_has_token(const char *data, const struct pki_token *token)
     return same;
 }
 
-void join_data_forget_token(const char *data)
+struct status join_data_forget_token(const char *data, struct errmsg *msg)
 {
-    (void)unlink(path_in(data, "pki/token").text);
+    AUTO_UNPIN struct folders_pin pki;
+    TRY(folders_pin(&pki, path_in(data, "pki").text, msg));
+    (void)unlink(path_in(pki.path, "token").text);
+    return status_ok();
 }
 
 bool join_data_repeats(const char *data, const char *config, const struct pki_token *token,

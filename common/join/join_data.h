@@ -12,7 +12,7 @@
 NODISCARD struct status join_data_finish(const char *data, const struct pki_token *token,
                                          struct errmsg *msg);
 bool join_data_has_token(const char *data, const struct pki_token *token);
-void join_data_forget_token(const char *data);
+NODISCARD struct status join_data_forget_token(const char *data, struct errmsg *msg);
 
 /* Prints "joined already" and returns true if this token has joined, under this name (NULL: any),
  * and the configuration and a valid certificate are still there. */
