@@ -261,8 +261,9 @@ static struct status daemon_join(const struct joiner *j, struct errmsg *msg)
     }
     TRY(join_data_forget_token(data.text, msg));
     /* The child holds the host's lock too, since it finishes even if this program is killed. */
-    AUTO_CLOSE int lock = dup(j->host->lock_fd);
+    int lock = dup(j->host->lock_fd);
     struct status s = host_run(argv, j->wish->token, msg);
+    cleanup_close(&lock);
     return !status_is_ok(s) && j->spent
                ? status_fail(
                      msg, STATUS_DENIED,
