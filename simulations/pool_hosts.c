@@ -17,6 +17,7 @@ struct host *host_create(struct pool_world *w, const char *name, bool joins)
     (void)snprintf(h->name, sizeof h->name, "%s", name);
     h->created_us = w->now_us;
     h->boots_us = joins ? w->now_us + boot_us : UINT64_MAX;
+    h->gpus = (struct gpu_inventory){.state = w->gpu_state, .why = "", .driver = "", .cuda = ""};
     DL_APPEND(w->hosts, h);
     pool_world_trace(w, "the provider starts %s%s", name, joins ? "" : ", which will never join");
     return h;
@@ -182,6 +183,7 @@ static void join(struct host *h)
     h->boots_us = UINT64_MAX;
     if (token_is_good(h)) {
         CHECK(status_is_ok(agent_core_new(&h->agent, &config, &env)));
+        agent_core_gpus(h->agent, h->gpus.state != GPU_STATE_NONE ? &h->gpus : NULL);
     }
 }
 
@@ -221,7 +223,8 @@ static void agent_step(struct host *h)
 {
     const uint64_t now_us = h->world->now_us;
     struct instance_usage usages[HOST_INSTANCES_MAX];
-    struct heartbeat beat = {.instances = usages};
+    struct heartbeat beat = {
+        .instances = usages, .gpu = &h->gpus, .gpu_count = h->gpus.state != GPU_STATE_NONE};
     link_step(h);
     for (struct host_instance *i = h->instances; i < h->instances + HOST_INSTANCES_MAX; i++) {
         if (i->used) {

@@ -49,7 +49,8 @@ struct host {
     uint64_t cut_until_us;         /* it cannot connect before */
     bool was_cut;                  /* The leader may have given its work up. */
     uint64_t beat_us;
-    uint64_t useless_us; /* for the scenario's checks */
+    struct gpu_inventory gpus; /* GPU_STATE_NONE: its agent reports none */
+    uint64_t useless_us;       /* for the scenario's checks */
     struct host_instance instances[HOST_INSTANCES_MAX];
     struct host *prev, *next;
 };
@@ -93,6 +94,7 @@ struct pool_world {
 
     struct cloud_faults faults;
     uint32_t boot_s;
+    enum gpu_state gpu_state; /* of new machines */
     struct runner runners[POOL_RUNNERS];
     struct provider_call *calls;
     uint64_t adds;          /* that the provider has received */

@@ -11,12 +11,13 @@ enum {
     ABSENT_S = 60,       /* between two lists that lack a machine, since lists can be late */
     LOST_REPLACE_S = 60, /* An agent that restarts is back sooner. */
     LOST_REMOVE_MS = 9 * 60 * 1000, /* from then on */
+    DOUBLED_MS = 5 * 60 * 1000,     /* after its join, for a successor to come first */
     EXTERNAL_LOST_S = 3600,
     STRAY_MS = 5 * 60 * 1000, /* for its node to register, after a backup restore */
 };
 
 static const char deleted[] = "its pool is being deleted";
-static const char doubled[] = "the provider has several machines of this name";
+static const char stays_lost[] = "its node stays lost";
 
 static uint64_t state_age_ms(const struct pool_look *k, const struct catalog_machine *m)
 {
@@ -57,8 +58,8 @@ static void step_booting(struct pool_look *k, const struct catalog_machine *m,
                          const struct machine_watch *w)
 {
     char why[MACHINE_TEXT_BYTES], limit[UNIT_STRING_BYTES];
-    if (k->pool->deleting || w->alive > 1) {
-        machine_send(k, m, MACHINE_REMOVING, k->pool->deleting ? deleted : doubled);
+    if (k->pool->deleting) {
+        machine_send(k, m, MACHINE_REMOVING, deleted);
         return;
     }
     if (state_age_ms(k, m) >= pool_boot_max_ms(k->pool)) {
@@ -87,12 +88,21 @@ static bool has_stopped(struct pool_look *k, const struct catalog_machine *m,
 static void step_joined(struct pool_look *k, const struct catalog_machine *m,
                         const struct machine_watch *w)
 {
+    const uint64_t lost_us = machine_lost_us(k->core, m);
     if (has_stopped(k, m, w)) {
         return;
     }
-    if (k->pool->deleting || w->alive > 1) {
-        machine_send(k, m, MACHINE_LEAVING, k->pool->deleting ? deleted : doubled);
-    } else if (machine_lost_us(k->core, m) >= SECONDS_US(LOST_REPLACE_S) && !brake_holds(k)) {
+    if (k->pool->deleting) {
+        machine_send(k, m, MACHINE_LEAVING, deleted);
+    } else if (machine_is_doubled(k->core, m) && k->now_ms >= m->joined_ms + DOUBLED_MS) {
+        machine_send(k, m, MACHINE_LEAVING, machine_outdated(k->core, m));
+    } else if (catalog_node_mode(&k->core->catalog, m->name) != NODE_MODE_NORMAL) {
+        /* An operator may be rebooting it. A drain would replace the operator's mode. */
+        if (lost_us >= SECONDS_US(LOST_REPLACE_S) + LOST_REMOVE_MS * UINT64_C(1000) &&
+            !brake_holds(k)) {
+            machine_send(k, m, MACHINE_REMOVING, stays_lost);
+        }
+    } else if (lost_us >= SECONDS_US(LOST_REPLACE_S) && !brake_holds(k)) {
         machine_send(k, m, MACHINE_LEAVING, "its node is lost");
     }
 }
@@ -114,7 +124,7 @@ static void step_leaving(struct pool_look *k, const struct catalog_machine *m,
         machine_send(k, m, MACHINE_REMOVING, "it is drained");
     } else if (machine_lost_us(k->core, m) >= SECONDS_US(LOST_REPLACE_S) &&
                (k->pool->deleting || (state_age_ms(k, m) >= LOST_REMOVE_MS && !brake_holds(k)))) {
-        machine_send(k, m, MACHINE_REMOVING, "its node stays lost");
+        machine_send(k, m, MACHINE_REMOVING, stays_lost);
     }
 }
 
@@ -153,17 +163,14 @@ static void step_external(struct pool_look *k, const struct catalog_machine *m)
     }
 }
 
-static void gpus_watch(const struct pool_look *k, struct machine_watch *w)
+static void gpus_watch(const struct pool_look *k, const struct catalog_machine *m,
+                       struct machine_watch *w)
 {
-    const struct node *n = node_find(k->core, w->name);
-    if (n == NULL || !n->gpu_said) {
-        return;
+    const struct node *n = node_find(k->core, m->name);
+    if (n != NULL && n->gpu_said) {
+        const uint64_t since_us = w->faulty_us != 0 ? w->faulty_us : k->now.mono_us;
+        w->faulty_us = machine_gpus_fail(k->core, m) ? since_us : 0;
     }
-    bool failed = n->gpu.state == GPU_STATE_FAILING || n->gpu.state == GPU_STATE_SILENT;
-    for (size_t i = 0; i < n->gpu.gpus_count; i++) {
-        failed = failed || n->gpu.gpus[i].health == GPU_HEALTH_FAILED;
-    }
-    w->faulty_us = !failed ? 0 : w->faulty_us != 0 ? w->faulty_us : k->now.mono_us;
 }
 
 /* A listed name gets a record before anything is done to it. The commit also proves that this
@@ -202,7 +209,7 @@ void machine_life_look(struct pool_look *k)
             step_external(k, m);
         } else {
             struct machine_watch *w = machine_watch_get(k->watch, m->name);
-            gpus_watch(k, w);
+            gpus_watch(k, m, w);
             steps[m->state](k, m, w);
         }
     }

@@ -41,12 +41,35 @@ bool machine_serves(const struct core *c, const struct catalog_machine *m)
            machine_lost_us(c, m) == 0;
 }
 
+bool machine_gpus_fail(const struct core *c, const struct catalog_machine *m)
+{
+    const struct node *n = node_find(c, m->name);
+    if (n == NULL || !n->gpu_said) {
+        return false;
+    }
+    bool failed = n->gpu.state == GPU_STATE_STARTING || n->gpu.state == GPU_STATE_FAILING ||
+                  n->gpu.state == GPU_STATE_SILENT;
+    for (size_t i = 0; i < n->gpu.gpus_count; i++) {
+        failed = failed || n->gpu.gpus[i].health == GPU_HEALTH_FAILED;
+    }
+    return failed;
+}
+
+bool machine_is_doubled(const struct core *c, const struct catalog_machine *m)
+{
+    const struct machine_watch *w = machine_watch_find(pool_watch_find(c, m->pool->name), m->name);
+    return w != NULL && w->alive > 1;
+}
+
 const char *machine_outdated(const struct core *c, const struct catalog_machine *m)
 {
     const struct catalog_pool *p = m->pool;
     const struct core_time now = time_now(c);
     if (m->external) {
         return NULL;
+    }
+    if (m->joined_ms != 0 && machine_is_doubled(c, m)) {
+        return "the provider has several machines of this name";
     }
     if (m->generation != p->generation) {
         return "the pool's options have changed";
@@ -82,8 +105,10 @@ struct pool_counts pool_count(const struct core *c, const struct catalog_pool *p
         } else if (m->state != MACHINE_JOINED) {
             n.removing++;
         } else if (machine_serves(c, m)) {
+            const bool outdated = machine_outdated(c, m) != NULL;
             n.serving++;
-            n.outdated += machine_outdated(c, m) != NULL;
+            n.outdated += outdated;
+            n.unproven += !outdated && machine_gpus_fail(c, m);
         } else if (machine_lost_us(c, m) != 0) {
             n.lost++;
         } else {

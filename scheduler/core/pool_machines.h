@@ -18,7 +18,8 @@ struct pool_counts {
     uint32_t held;     /* cordoned or drained by an operator */
     uint32_t removing; /* REMOVING and STRAY */
     uint32_t all;
-    uint32_t outdated;                       /* of those that serve */
+    uint32_t outdated; /* of those that serve */
+    uint32_t unproven; /* serve and are not outdated, but their GPUs do not work yet */
     uint32_t leaving_outdated, leaving_lost; /* of those that leave */
 };
 
@@ -28,6 +29,10 @@ struct pool_counts pool_count(const struct core *c, const struct catalog_pool *p
 bool machine_serves(const struct core *c, const struct catalog_machine *m);
 /* For how long the node of a JOINED or LEAVING machine has been silent; 0: it is not lost. */
 uint64_t machine_lost_us(const struct core *c, const struct catalog_machine *m);
+/* Its node has a GPU that has failed, or a driver that has not answered yet. */
+bool machine_gpus_fail(const struct core *c, const struct catalog_machine *m);
+/* The last list shows several running machines of its name. A `remove` ends all of them. */
+bool machine_is_doubled(const struct core *c, const struct catalog_machine *m);
 /* Why the machine is to be replaced; NULL: it is not. */
 const char *machine_outdated(const struct core *c, const struct catalog_machine *m);
 /* "wanted", "booting", "ready", "lost", "cordoned", "leaving", "removing" or "stray". */

@@ -17,10 +17,8 @@ enum { REPLACE_PARTS = 10 };
 static bool may_take_back(const struct pool_look *k, const struct catalog_machine *m)
 {
     const struct catalog_node *n = catalog_node_find(&k->core->catalog, m->name);
-    const struct machine_watch *w = machine_watch_find(k->watch, m->name);
     return m->state == MACHINE_LEAVING && n != NULL && strcmp(n->reason, m->why) == 0 &&
-           machine_lost_us(k->core, m) == 0 && machine_outdated(k->core, m) == NULL &&
-           (w == NULL || w->alive <= 1);
+           machine_lost_us(k->core, m) == 0 && machine_outdated(k->core, m) == NULL;
 }
 
 static uint32_t room_to_add(const struct pool_look *k)
@@ -68,16 +66,24 @@ static void grow(struct pool_look *k, uint32_t missing)
     machines_add(k, missing, false, k->watch->want.why);
 }
 
-/* The oldest first. */
-static void outdated_drain(struct pool_look *k, uint32_t count)
+/* The oldest first. Returns how many of count are left. */
+static uint32_t outdated_drain_where(struct pool_look *k, uint32_t count, bool broken)
 {
     for (const struct catalog_machine *m = k->pool->machines; m != NULL && count > 0; m = m->next) {
         const char *why = machine_outdated(k->core, m);
-        if (why != NULL && machine_serves(k->core, m)) {
+        if (why != NULL && machine_serves(k->core, m) &&
+            broken == (machine_gpus_fail(k->core, m) || machine_is_doubled(k->core, m))) {
             machine_send(k, m, MACHINE_LEAVING, why);
             count--;
         }
     }
+    return count;
+}
+
+/* Broken machines go first, so an image whose GPUs fail displaces no machine that works. */
+static void outdated_drain(struct pool_look *k, uint32_t count)
+{
+    (void)outdated_drain_where(k, outdated_drain_where(k, count, true), false);
 }
 
 /* The newest first. A successor stays while a machine is outdated. */
@@ -100,7 +106,7 @@ static void unconfirmed_cancel(struct pool_look *k, uint32_t surplus)
 static void shrink(struct pool_look *k, uint32_t surplus)
 {
     if (k->counts.outdated > 0) {
-        outdated_drain(k, surplus);
+        outdated_drain(k, surplus > k->counts.unproven ? surplus - k->counts.unproven : 0);
         return;
     }
     const struct catalog_machine *m = pool_sizing_emptiest(k->core, k->pool);
@@ -115,7 +121,7 @@ static uint32_t successors_take(const struct pool_look *k)
     uint32_t count = 0;
     for (const struct catalog_machine *m = k->pool->machines; m != NULL; m = m->next) {
         struct machine_watch *w = machine_watch_get(k->watch, m->name);
-        if (w->replaces && machine_serves(k->core, m)) {
+        if (w->replaces && machine_serves(k->core, m) && !machine_gpus_fail(k->core, m)) {
             w->replaces = false;
             count++;
         }
@@ -128,7 +134,7 @@ static void replace(struct pool_look *k)
     const struct pool_counts *n = &k->counts;
     const uint32_t at_once = (n->serving + n->leaving_outdated + REPLACE_PARTS - 1) / REPLACE_PARTS;
     char obstacle[REASON_BYTES_MAX];
-    if (n->outdated == 0 || n->booting > 0 || n->leaving_outdated >= at_once ||
+    if (n->outdated == 0 || n->booting + n->unproven > 0 || n->leaving_outdated >= at_once ||
         pool_obstacle(k->core, k->pool, obstacle) != NULL) {
         return;
     }

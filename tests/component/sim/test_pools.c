@@ -304,6 +304,62 @@ static void a_cordoned_machine_stays(void **state)
     shows(w, "machines", "state=cordoned");
 }
 
+static void a_cordoned_machine_may_reboot_and_is_removed_if_it_stays_lost(void **state)
+{
+    struct pool_world *w = with_machines(state, "min=1 max=1", 1);
+    const struct name held = name_of(w->hosts);
+    admin(w, "node.cordon", held.text, "");
+    host_cut(w->hosts, POOL_S(5) * MINUTE_S);
+    run(w, UINT64_C(8) * MINUTE_S);
+    assert_non_null(host_find(w, held.text));
+    shows(w, "machines", "state=cordoned");
+    host_agent_kill(w->hosts);
+    run(w, UINT64_C(11) * MINUTE_S);
+    assert_null(host_find(w, held.text));
+}
+
+static void a_machine_whose_gpus_fail_for_ten_minutes_is_replaced(void **state)
+{
+    struct pool_world *w = *state;
+    w->gpu_state = GPU_STATE_OK;
+    (void)with_machines(state, "min=2 max=3", 2);
+    const struct name failed = name_of(w->hosts->next);
+    w->hosts->gpus.state = w->hosts->next->gpus.state = GPU_STATE_FAILING;
+    run(w, UINT64_C(9) * MINUTE_S);
+    assert_int_equal(w->adds, 2);
+    w->hosts->gpus.state = GPU_STATE_OK;
+    run(w, UINT64_C(4) * MINUTE_S);
+    assert_null(host_find(w, failed.text));
+    assert_int_equal(w->adds, 3);
+    shows(w, "pool", "machines=2 ready=2");
+}
+
+static void gpus_break(void **state, const char *args, uint32_t working_min)
+{
+    struct pool_world *w = *state;
+    w->gpu_state = GPU_STATE_OK;
+    (void)with_machines(state, args, 3);
+    w->gpu_state = GPU_STATE_FAILING;
+    set(w, "option=image=broken");
+    run(w, UINT64_C(40) * MINUTE_S);
+    uint32_t working = 0;
+    for (const struct host *h = w->hosts; h != NULL; h = h->next) {
+        working += h->gpus.state == GPU_STATE_OK;
+    }
+    assert_int_equal(working, working_min);
+    assert_in_range(hosts_count(w), working_min, working_min + 1);
+}
+
+static void an_image_whose_gpus_fail_displaces_no_machine(void **state)
+{
+    gpus_break(state, "min=3 max=6", 3);
+}
+
+static void at_max_an_image_whose_gpus_fail_displaces_one_machine(void **state)
+{
+    gpus_break(state, "min=3 max=3", 2);
+}
+
 /* ---- Providers that fail ---- */
 
 static void machines_that_never_join_are_tried_ever_more_rarely(void **state)
@@ -391,6 +447,28 @@ static void a_doubled_machine_is_removed_with_its_double(void **state)
     run(w, UINT64_C(4) * MINUTE_S);
     assert_int_equal(hosts_count(w), 1);
     shows(w, "pool", "machines=1 ready=1");
+}
+
+static void a_pool_keeps_its_capacity_although_every_machine_is_doubled(void **state)
+{
+    struct pool_world *w = *state;
+    w->faults.twice = 1000;
+    set(w, "min=3 max=6");
+    run(w, 90);
+    for (int s = 0; s < 20 * MINUTE_S; s++) {
+        run(w, 1);
+        assert_in_range(in_state(w, MACHINE_JOINED), 3, 4);
+        assert_true(w->now_us - w->hosts->created_us < POOL_S(10) * MINUTE_S);
+    }
+}
+
+static void a_doubled_machine_does_not_wait_long_for_a_successor(void **state)
+{
+    struct pool_world *w = with_machines(state, "min=1 max=2", 1);
+    w->faults.error = "denied";
+    (void)host_create(w, w->hosts->name, false);
+    run(w, UINT64_C(5) * MINUTE_S);
+    assert_int_equal(hosts_count(w), 0);
 }
 
 static void a_listed_machine_without_a_record_is_removed_after_five_minutes(void **state)
@@ -494,12 +572,18 @@ int main(void)
         TEST(machines_that_the_provider_has_ended_are_replaced_despite_the_brake),
         TEST(an_operator_who_removes_the_node_ends_the_machine),
         TEST(a_cordoned_machine_stays),
+        TEST(a_cordoned_machine_may_reboot_and_is_removed_if_it_stays_lost),
+        TEST(a_machine_whose_gpus_fail_for_ten_minutes_is_replaced),
+        TEST(an_image_whose_gpus_fail_displaces_no_machine),
+        TEST(at_max_an_image_whose_gpus_fail_displaces_one_machine),
         TEST(machines_that_never_join_are_tried_ever_more_rarely),
         TEST(one_slow_boot_does_not_lengthen_boot_max),
         TEST(a_quota_is_asked_again_after_five_minutes),
         TEST(a_denial_lasts_until_the_pool_or_its_runner_changes),
         TEST(other_errors_double_the_pause_up_to_ten_minutes),
         TEST(a_doubled_machine_is_removed_with_its_double),
+        TEST(a_pool_keeps_its_capacity_although_every_machine_is_doubled),
+        TEST(a_doubled_machine_does_not_wait_long_for_a_successor),
         TEST(a_listed_machine_without_a_record_is_removed_after_five_minutes),
         TEST(a_deposed_leader_removes_none_of_the_new_machines),
         TEST(an_empty_list_is_not_believed_while_nodes_are_connected),
