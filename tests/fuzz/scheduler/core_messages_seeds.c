@@ -4,6 +4,7 @@
 #include "proto/codec.h"
 #include "scheduler/server/roles.h"
 #include "scheduler/state/function_spec.h"
+#include "scheduler/state/pools.h"
 #include "tests/fuzz/scheduler/core_world.h"
 #include "tests/lib/fuzz_seeds.h"
 #include "tests/unit/proto/values.h"
@@ -161,6 +162,71 @@ static void settings_seed(void)
     put_seed("settings", &out);
 }
 
+#define POOL_ADMIN(out, what, ...)                                                                 \
+    do {                                                                                           \
+        struct pair args[] = {__VA_ARGS__};                                                        \
+        const struct message m = {.type = MESSAGE_ADMIN,                                           \
+                                  .request = 1,                                                    \
+                                  .admin = {what, "cpu", args, sizeof args / sizeof args[0]}};     \
+        put_message(out, USER, 0, &m);                                                             \
+    } while (0)
+#define ARG(k, v) ((struct pair){.key = (k), .value = (v)})
+
+static void put_pool_query(struct buffer *out, const char *what)
+{
+    const struct message m = {
+        .type = MESSAGE_QUERY, .request = 1, .query = {what, "cpu", .state = "r", .limit = 4}};
+    STEPS(out, {STEP_WAIT, 0, 40}, {STEP_WAIT, 0, 40}, {STEP_WAIT, 0, 40});
+    put_message(out, USER, 0, &m);
+}
+
+/* The reports name their orders by number, so a change of the numbering would void the seed. */
+static void machines_check(const struct buffer *steps)
+{
+    struct core_world *w = core_world_new();
+    core_world_begin(w);
+    for (struct reader in = reader_of(bytes_of(steps->data, steps->size)); in.rest.size > 0;) {
+        core_world_step(w, &in);
+    }
+    uint32_t states = 0;
+    const struct catalog *c = core_catalog(core_world_core(w));
+    for (const struct catalog_machine *m = c->machines; m != NULL; m = m->hh.next) {
+        states |= 1U << m->state;
+    }
+    CHECK(states == (1U << MACHINE_WANTED | 1U << MACHINE_BOOTING | 1U << MACHINE_STRAY));
+    core_world_end(w);
+}
+
+/* A pool with every setting, and a runner that reports a list, a new machine and an error. */
+static void pool_seed(void)
+{
+    struct buffer out = {0};
+    STEPS(&out, {STEP_ADMIN, 21, 0}); /* cluster.finalize */
+    POOL_ADMIN(&out, "pool.set", ARG("min", "2"), ARG("max", "4"), ARG("spare", "99%"),
+               ARG("boot_max", "90s"), ARG("idle", "1s"), ARG("max_age", "1m"), ARG("cpu", "2"),
+               ARG("memory", "2Gi"), ARG("gpus", "1"), ARG("gpu_model", "H100"),
+               ARG("gpu_memory", "1Gi"), ARG("egress", "yes"), ARG("external", "no"),
+               ARG("label", "zone=a"), ARG("option", "type=large"));
+    put_pool_query(&out, "pool_orders");
+    POOL_ADMIN(&out, "pool.report", ARG("order", "1-2"), ARG("machine", "left running"),
+               ARG("machine", "left stopped"));
+    put_pool_query(&out, "pool_orders");
+    POOL_ADMIN(&out, "pool.report", ARG("order", "1-3"), ARG("id", "i-1"));
+    POOL_ADMIN(&out, "pool.report", ARG("order", "1-4"), ARG("error", "quota"),
+               ARG("message", "full"), ARG("retry_after_s", "1"));
+    put_pool_query(&out, "pool");
+    machines_check(&out);
+    POOL_ADMIN(&out, "pool.pause", ARG("", ""));
+    put_pool_query(&out, "machines");
+    POOL_ADMIN(&out, "pool.resume", ARG("", ""));
+    POOL_ADMIN(&out, "pool.delete", ARG("force", "no"));
+    put_pool_query(&out, "pool_orders");
+    POOL_ADMIN(&out, "pool.report", ARG("order", "1-5"));
+    STEPS(&out, {STEP_LEAD, 0, 0}, {STEP_LEAD, 0, 0}, {STEP_WAIT, 0, 250});
+    POOL_ADMIN(&out, "pool.delete", ARG("force", "yes"));
+    put_seed("pool", &out);
+}
+
 void seeds_make(void)
 {
     struct buffer out = {0};
@@ -185,5 +251,6 @@ void seeds_make(void)
     put_seed("nodes", &out);
     deploy_seed();
     settings_seed();
+    pool_seed();
     message_seeds();
 }
