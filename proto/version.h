@@ -39,7 +39,8 @@
  * access, tokens, the audit log, retention, secrets. 6: the cluster ID, limits per namespace,
  * certificate holders, token names per namespace, scopes in audit records, releasing outputs, the
  * backup schedule. 7: which revisions have served, a function's creation time, token rotation,
- * irregular time zones, weights and quotas, scaling overrides, scaling.idle: auto, warm, buffer. */
+ * irregular time zones, weights and quotas, scaling overrides, scaling.idle: auto, warm, buffer,
+ * node pools with their join tokens, operators' node labels. */
 enum { VERSION_LATEST = 7 };
 
 struct version_range {

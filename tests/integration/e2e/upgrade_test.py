@@ -271,7 +271,8 @@ class FromTheVersionBefore(Rolling):
             for command in of_version_6:
                 self.refused(USAGE, *command, says="needs cluster version 6.*skep cluster (finalize|status)")
             of_version_7 = (("function", "scale", "newer", "--max", "5"), ("setting", "set", "placement.reclaim_after", "1h"),
-                            ("setting", "set", "namespace.default.weight", "2"), ("setting", "set", "namespace.default.memory", "64GiB"))
+                            ("setting", "set", "namespace.default.weight", "2"), ("setting", "set", "namespace.default.memory", "64GiB"),
+                            ("pool", "set", "group", "--external"), ("node", "label", "n1", "rack=3"))
             for command in of_version_7:
                 self.refused(USAGE, *command, says="needs cluster version 7.*skep cluster (finalize|status)")
             for key, value in (("warm", "high"), ("buffer", 1)):
@@ -588,14 +589,14 @@ class FilesOfVersionSix(FilesOfVersionFive):
 
 
 class FilesOfVersionSeven(FilesOfVersionSix):
-    """They also have a revision that was rolled back, a rotated token, scaling overrides, a weight and quotas, the new scaling keys, and a
-    time zone with exceptions."""
+    """They also have a revision that was rolled back, a rotated token, scaling overrides, a weight and quotas, the new scaling keys, a
+    time zone with exceptions, node pools with a reusable token and machines, and a node's label."""
 
     VERSION = 7
     FUNCTIONS = (*FilesOfVersionSix.FUNCTIONS, "team/tuned")
     SCHEDULES = (*FilesOfVersionSix.SCHEDULES, "30 9 15 8 *")
     SETTINGS = (*FilesOfVersionSix.SETTINGS, ("namespace.team.weight", "4"), ("namespace.team.cpu", "8"), ("namespace.team.memory", "16Gi"),
-                ("namespace.team.gpus", "2"), ("placement.reclaim_after", "1h"))
+                ("namespace.team.gpus", "2"), ("placement.reclaim_after", "1h"), ("schedulers.stop_timeout", "2m"))
 
     def is_whole(self, interval):
         super().is_whole(interval)
@@ -607,6 +608,13 @@ class FilesOfVersionSeven(FilesOfVersionSix):
         self.assertEqual([(row["current"], row["state"], row["rolled_back"]) for row in history], [(True, "untried", False), (False, "untried", True)])
         self.assertEqual([row["state"] for row in self.rows("function", "history", "greet")], ["served"])
         self.assertEqual(self.rows("schedule", "list")[-1]["timezone"], "Africa/Casablanca")
+        self.assertEqual([(row["name"], row["kind"], row["max"], row["machines"]) for row in self.rows("pool", "list")],
+                         [("gpu", "managed", 4, 0), ("group", "external", 9, 2)])
+        gpu = self.rows("pool", "show", "gpu")[0]
+        self.assertEqual((gpu["state"], gpu["gpus"], gpu["options"]), ("paused", 2, "type=large"))
+        tokens, _ = json.JSONDecoder().raw_decode(self.skep("ca", "list", "-o", "json"))  # The revocations follow as a second array.
+        self.assertEqual([(row["uses"], row["uses_max"]) for row in tokens if row.get("pool") == "group"], [(2, 5)])
+        self.assertIn("rack=3", self.rows("node", "show", "n1")[0]["labels"])
 
 
 class FromVersionSix(Files):

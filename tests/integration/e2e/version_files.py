@@ -9,6 +9,7 @@ import contextlib
 import glob
 import json
 import os
+import subprocess
 import sys
 import tarfile
 from concurrent.futures import ThreadPoolExecutor
@@ -46,6 +47,16 @@ def fill_version_7(cluster: Cluster) -> None:
         cluster.skep("setting", "set", f"namespace.team.{word}", value)
     cluster.skep("setting", "set", "placement.reclaim_after", "1h")
     cluster.skep("token", "rotate", "ci", "--in", "team", "--overlap", "48h")
+    cluster.skep("setting", "set", "schedulers.stop_timeout", "2m")
+    cluster.skep("node", "label", "n1", "rack=3")
+    cluster.skep("pool", "set", "gpu", "--max", "4", "--gpus", "2", "--max-age", "720h", "--option", "type=large")
+    cluster.skep("pool", "pause", "gpu")
+    cluster.skep("pool", "set", "group", "--external", "--max", "9", "--label", "tier=spot")
+    token = cluster.skep("ca", "token", "--role", "agent", "--pool", "group", "--uses", "5", "--valid", "720h").stdout
+    for machine in ("first", "second"):
+        folder = os.path.join(cluster.folder, machine)
+        subprocess.run([os.path.join(BIN, "skep-agent"), "join", "--token-file", "-", "--data", folder, "--config-out", folder + ".yaml"],
+                       input=token, env=cluster.environ, check=True)
 
 
 def fill(cluster: Cluster) -> None:
