@@ -14,6 +14,7 @@
 #include "scheduler/server/own_requests.h"
 #include "scheduler/server/roles.h"
 #include "scheduler/server/server_internal.h"
+#include "scheduler/server/stopping.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -105,6 +106,11 @@ void session_hello(struct server *s, struct session *p, uint64_t outside_index, 
 static void on_open(void *data, struct link *l)
 {
     struct server *s = data;
+    const enum role role = link_peer(l)->role;
+    if ((role == ROLE_USER || role == ROLE_WEB) && stopping_refuses_clients(s)) {
+        link_close(l, true, "the scheduler stops");
+        return;
+    }
     struct session *p = mem_zalloc(1, sizeof *p);
     if (p == NULL) {
         link_close(l, false, "out of memory");

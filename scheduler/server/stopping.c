@@ -196,6 +196,11 @@ bool stopping_step(struct server *s)
     return false;
 }
 
+bool stopping_refuses_clients(const struct server *s)
+{
+    return s->stop != NULL && s->stop->step == STEP_FAREWELL;
+}
+
 void stopping_close(struct server *s)
 {
     mem_free(s->stop);

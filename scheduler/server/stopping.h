@@ -12,6 +12,9 @@ struct server;
 void stopping_begin(struct server *s);
 /* Goes on with it, after each tick. True: the connections can be closed. */
 bool stopping_step(struct server *s);
+/* True after the farewell. A client whose handshake ends later gets no hello, and so sends no call
+ * whose outcome it could not learn. */
+bool stopping_refuses_clients(const struct server *s);
 void stopping_close(struct server *s);
 
 #endif

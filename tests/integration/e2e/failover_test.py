@@ -1,7 +1,11 @@
 """Schedulers die: no answer is wrong, calls go on with a new leader, and the dead come back."""
 
+import contextlib
 import os
 import signal
+import socket
+import ssl
+import struct
 import subprocess
 import time
 
@@ -9,6 +13,19 @@ from cluster import DONE, FAILED, HOLD, UNKNOWN, UNREACHABLE, Caller, ClusterCas
 
 SERVES_AGAIN_SECONDS = 10
 APPLIED = "skep_raft_applied_index "
+FRAME_HEARTBEAT, FRAME_DATA, FRAME_BYE = 1, 2, 3
+
+
+def frame_kinds(connection):
+    """Opens a link, and yields the kinds of the frames that the scheduler sends, up to its last."""
+    with contextlib.suppress(OSError), connection.makefile("rb") as stream:
+        connection.sendall(struct.pack("<IB3xQ", 0, FRAME_HEARTBEAT, 1))
+        while len(header := stream.read(16)) == 16:
+            size, kind = struct.unpack_from("<IB", header)
+            stream.read(size)
+            yield kind
+            if kind == FRAME_BYE:
+                return
 
 
 class Failover(ClusterCase):
@@ -89,6 +106,27 @@ class Failover(ClusterCase):
         self.assertEqual(cluster.call("hello", "again"), b"hello, again\n")
         for name in killed:
             self.catches_up(name)
+
+    def test_a_handshake_that_ends_after_the_farewell_gets_no_hello(self):
+        """The client would send a call, and the scheduler's exit would leave its outcome unknown."""
+        cluster = self.cluster
+        name, user = cluster.followers()[0], os.path.join(cluster.folder, "late")
+        cluster.skep("ca", "issue", "user", "late", "--cluster", "dev", "--dir", os.path.join(cluster.data, "ca"), "--out", user)
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+        tls.load_cert_chain(os.path.join(user, "cert.pem"), os.path.join(user, "key.pem"))
+        address = tuple(cluster.address(name).split(":"))
+        kinds = []
+        with socket.create_connection(address) as late, tls.wrap_socket(socket.create_connection(address)) as idle:
+            early = frame_kinds(idle)
+            self.assertIn(FRAME_DATA, early)
+            os.kill(cluster.pid(name), signal.SIGTERM)
+            list(early)
+            with contextlib.suppress(OSError), tls.wrap_socket(late) as secured:
+                kinds = list(frame_kinds(secured))
+        wait_for(lambda: not pid_alive(cluster.pid(name)), "the scheduler ends")
+        cluster.restart(name)
+        self.assertNotIn(FRAME_DATA, kinds)
 
     def test_planned_changes_fail_no_call(self):
         cluster = self.cluster
