@@ -37,12 +37,14 @@ if [ -z "${2:-}" ] && [ ! -e "$key" ]; then
     echo "apt-repository: generated the signing key $key; back it up, since hosts accept only repositories that it signs" >&2
 fi
 gpg --quiet --batch --import "$key" || fail "cannot import the key $key"
-[ "$(gpg --with-colons --list-secret-keys | grep -c '^sec:')" -eq 1 ] || fail "$key must hold exactly one secret key"
+mapfile -t ids < <(gpg --with-colons --list-secret-keys | grep '^sec:' | cut -d: -f5)
+[ "${#ids[@]}" -eq 1 ] || fail "$key must hold exactly one secret key"
 
 # The directory changes only once the signature exists.
 mkdir "$work/index"
 (cd "$out" && apt-ftparchive packages .) >"$work/index/Packages"
 apt-ftparchive -o APT::FTPArchive::Release::Origin=Skep -o APT::FTPArchive::Release::Label=Skep release "$work/index" >"$work/Release"
 gpg --quiet --digest-algo SHA512 --clearsign --output "$work/index/InRelease" "$work/Release" || fail "cannot sign with $key"
-gpg --armor --export >"$work/index/skep-archive-keyring.asc"
+# Hosts would also trust any other public key that the file holds.
+gpg --armor --export "${ids[0]}" >"$work/index/skep-archive-keyring.asc"
 cp "$work"/index/{Packages,skep-archive-keyring.asc,InRelease} "$out"

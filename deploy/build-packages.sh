@@ -99,5 +99,10 @@ mkdir -p "$out"
 # Those of an earlier version would be matched by the same patterns.
 rm -f "$out"/{skep,skep-scheduler,skep-agent,libskep-runner-dev}_*.deb
 mv "$work"/*.deb "$out"
-"$root/deploy/apt-repository.sh" "$out" ${key:+"$key"}
+# The packages can be installed as files where gpg or a home directory is missing.
+if ! "$root/deploy/apt-repository.sh" "$out" ${key:+"$key"}; then
+    rm -f "$out"/{InRelease,Packages}
+    [ -z "$key" ] || exit 1
+    echo "build-packages: warning: $out has the packages, but is not an apt repository" >&2
+fi
 ls "$out"/*skep*_"$version"_*.deb

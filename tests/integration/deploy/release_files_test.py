@@ -84,6 +84,16 @@ class AptRepository(Case):
         self.assertNotIn("PRIVATE", (self.repository / "skep-archive-keyring.asc").read_text())
         self.assertIn("would be published", self.publish(shutil.copy(self.key, self.repository), check=False))
 
+    def test_only_the_signing_key_is_published(self):
+        published = self.repository / "skep-archive-keyring.asc"
+        other = published.read_text()
+        self.key.unlink()
+        self.publish()
+        own = published.read_text()
+        self.key.write_text(self.key.read_text() + other)
+        self.publish()
+        self.assertEqual(published.read_text(), own)
+
     def test_a_public_key_cannot_sign(self):
         self.assertIn("exactly one secret key", self.publish(self.scratch / "skep-archive-keyring.asc", check=False))
 
