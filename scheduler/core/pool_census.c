@@ -24,7 +24,8 @@ enum {
 /* A node's bin, or what is left of a namespace's quota. */
 struct census_entry {
     struct packing_bin *bin;
-    struct resources quota;
+    struct resources quota;      /* beside the instances that are held or placed */
+    struct resources load_quota; /* beside the instances that count as load */
     UT_hash_handle hh;
 };
 
@@ -90,7 +91,7 @@ static struct packing_bin *bin_of(struct pool_census *s, const struct node *n)
     return e->bin;
 }
 
-static struct resources *quota_of(struct pool_census *s, const struct namespace_state *n)
+static struct census_entry *quotas_of(struct pool_census *s, const struct namespace_state *n)
 {
     struct census_entry *e = entry_find(s->quotas, n->name.text);
     if (e == NULL) {
@@ -98,8 +99,9 @@ static struct resources *quota_of(struct pool_census *s, const struct namespace_
         e->quota = (struct resources){.cpu_millis = n->quota.limits[QUOTA_CPU],
                                       .memory_bytes = n->quota.limits[QUOTA_MEMORY],
                                       .gpu_millis = n->quota.limits[QUOTA_GPUS]};
+        e->load_quota = e->quota;
     }
-    return &e->quota;
+    return e;
 }
 
 /* ---- Functions ---- */
@@ -179,6 +181,18 @@ static double machine_share(const struct catalog_pool *p, const struct function_
     return fleet_groups_clash(f->group, f->group) ? 1 : 1 / (double)count;
 }
 
+/* The instances that work or that the backlog needs. A backlog beyond the namespace's quota is no
+ * load: its growth would bring spare machines for the functions of other namespaces. */
+static uint64_t within_quota(struct pool_census *s, const struct function_state *f,
+                             uint64_t running, uint64_t wanted)
+{
+    struct resources *left = &quotas_of(s, f->space)->load_quota;
+    const struct resources size = function_request(f);
+    const uint64_t allowed = smaller(wanted, (uint64_t)packing_per_quota(*left, size));
+    *left = resources_add(*left, size, -(int64_t)allowed);
+    return larger(running, allowed);
+}
+
 /* Sets the need's counts. So far, all but its busy instances are lacking. */
 static void demand_count(struct pool_census *s, const struct function_state *f,
                          const struct tally *t, struct packing_need *need)
@@ -192,7 +206,8 @@ static void demand_count(struct pool_census *s, const struct function_state *f,
     const uint64_t moving = (t->draining_slots + concurrency - 1) / concurrency;
     const uint64_t backlog = (slots + concurrency - 1) / concurrency + moving;
     const uint64_t running = less(t->staying_busy, t->starting);
-    const uint64_t working = larger(running, smaller(running + backlog, max));
+    const uint64_t wanted = larger(running, smaller(running + backlog, max));
+    const uint64_t working = within_quota(s, f, running, wanted);
     const uint64_t replacing =
         rollout_wanted(f) == 0 ? 0 : rollout_wanted(f) + f->handover.ready + f->side->starting;
     const uint64_t floor = larger(larger(scale_buffer_floor(f), replacing), f->snapshot_start.due);
@@ -207,7 +222,8 @@ static void demand_count(struct pool_census *s, const struct function_state *f,
     load->waiting += slots == 0 ? 0 : function_demand(s->core, f);
     load->backlog += working - running;
     load->reserved += needed - working;
-    need->lacking = (uint32_t)(needed - t->staying_busy);
+    /* The packing divides what is left of the quota among the namespace's functions. */
+    need->lacking = (uint32_t)(larger(needed, wanted) - t->staying_busy);
 }
 
 /* False: the node is overbooked. */
@@ -276,7 +292,7 @@ static void function_count(struct pool_census *s, struct core_time now,
                                 .size = function_request(f),
                                 .pools = pool_list_taking(&s->list, s->core, f),
                                 .exclusive = fleet_group_is_exclusive(f->group),
-                                .quota = quota_of(s, f->space)};
+                                .quota = &quotas_of(s, f->space)->quota};
     demand_count(s, f, &t, &need);
     instances_hold(s, now, f, packing_need_add(&s->packing, &need));
 }
@@ -377,7 +393,7 @@ static bool stage_nodes(struct pool_census *s, uint64_t *left)
 
 static void stage_pools(struct pool_census *s, uint64_t *left)
 {
-    for (; s->pools_counted<s->list.count && * left> 0; s->pools_counted++) {
+    for (; *left > 0 && s->pools_counted < s->list.count; s->pools_counted++) {
         pool_count_in(s, s->pools_counted);
         *left = less(*left, s->list.pools[s->pools_counted]->machines_count);
     }

@@ -24,6 +24,15 @@ struct packing_item {
     struct packing_item *before; /* the placement before this one */
 };
 
+/* Where the search for an instance of one size goes on, so that thousands of functions do not each
+ * look at the same thousands of bins. */
+struct packing_cursor {
+    struct resources size;
+    struct packing_bin *passed; /* it and the bins before it have too little left; NULL: none */
+    uint64_t undos, insertions; /* of the packing, when `passed` was set */
+    UT_hash_handle hh;
+};
+
 static int64_t smaller(int64_t a, int64_t b)
 {
     return a < b ? a : b;
@@ -164,6 +173,7 @@ static void bin_remove(struct packing *p, struct packing_bin *b)
 
 static void undo_until(struct packing *p, const struct packing_item *last)
 {
+    p->undos += p->undo != last;
     for (; p->undo != last; p->undo = p->undo->before) {
         struct packing_bin *b = p->undo->bin;
         b->items = p->undo->next;
@@ -174,14 +184,51 @@ static void undo_until(struct packing *p, const struct packing_item *last)
     }
 }
 
+/* For a shared GPU the cursor knows only CPU and memory, since free shares depend on the
+ * function. */
+static struct packing_cursor *cursor_of(struct packing *p, struct resources size)
+{
+    size.gpu_millis = sharers(size) > 0 ? 0 : size.gpu_millis;
+    struct packing_cursor *c;
+    HASH_FIND(hh, p->cursors, &size, sizeof size, c);
+    if (c == NULL) {
+        c = mem_must(arena_zalloc(&p->arena, 1, sizeof *c));
+        c->size = size;
+        HASH_ADD(hh, p->cursors, size, sizeof size, c);
+    }
+    return c;
+}
+
+/* The first bin that may have capacity. The bin that was passed may be gone. */
+static struct packing_bin *cursor_resume(struct packing *p, struct packing_cursor *c)
+{
+    struct packing_bin before_new = {.kind = BIN_NEW, .pool = PACKING_NO_POOL};
+    struct packing_bin *b = c->undos == p->undos ? c->passed : NULL;
+    if (b != NULL && b->kind == BIN_NEW && c->insertions != p->insertions) {
+        b = &before_new;
+    }
+    if (b == NULL || p->first_open == NULL || bin_compare(b, p->first_open) < 0) {
+        return p->first_open;
+    }
+    return RB_NFIND(packing_bins, &p->bins, b);
+}
+
 /* Leaves in the batch what finds no place. */
 static void fill(struct packing *p, struct batch *batch, const struct packing_bin *except)
 {
-    struct packing_bin *b = p->first_open;
+    struct packing_cursor *c = cursor_of(p, batch->need->size);
+    struct packing_bin *b = cursor_resume(p, c);
+    bool passing = true;
     for (; b != NULL && batch->count > 0; b = RB_NEXT(packing_bins, &p->bins, b)) {
         const int64_t room = b == except ? 0 : room_on(p, b, batch->need);
         if (room > 0) {
             put(p, b, batch, room);
+        }
+        passing = passing && count_within(resources_add(b->capacity, b->used, -1), c->size, 0) == 0;
+        if (passing) {
+            c->passed = b;
+            c->undos = p->undos;
+            c->insertions = p->insertions;
         }
     }
 }
@@ -223,14 +270,16 @@ static void skip_full(struct packing *p)
 
 /* ---- Growing ---- */
 
+int64_t packing_per_quota(struct resources quota, struct resources instance)
+{
+    return smaller(times_within(quota.gpu_millis, instance.gpu_millis),
+                   smaller(times_within(quota.cpu_millis, instance.cpu_millis),
+                           times_within(quota.memory_bytes, instance.memory_bytes)));
+}
+
 static int64_t quota_allows(const struct packing_need *n)
 {
-    if (n->quota == NULL) {
-        return INT32_MAX;
-    }
-    return smaller(times_within(n->quota->gpu_millis, n->size.gpu_millis),
-                   smaller(times_within(n->quota->cpu_millis, n->size.cpu_millis),
-                           times_within(n->quota->memory_bytes, n->size.memory_bytes)));
+    return n->quota == NULL ? INT32_MAX : packing_per_quota(*n->quota, n->size);
 }
 
 static void placements_count(struct packing *p, const struct packing_item *last, bool spare)
@@ -391,6 +440,7 @@ void packing_bin_offer(struct packing *p, struct packing_bin *b)
                             milli_of(b->used.memory_bytes, b->capacity.memory_bytes)));
     b->order = p->orders++;
     RB_INSERT(packing_bins, &p->bins, b);
+    p->insertions += RB_NEXT(packing_bins, &p->bins, b) != NULL;
     if (p->first_open == NULL || bin_compare(b, p->first_open) < 0) {
         p->first_open = b;
     }
@@ -402,6 +452,7 @@ void packing_bin_offer(struct packing *p, struct packing_bin *b)
 
 void packing_close(struct packing *p)
 {
+    HASH_CLEAR(hh, p->cursors);
     arena_close(&p->arena);
     *p = (struct packing){.pools_count = 0};
 }

@@ -102,7 +102,9 @@ struct packing {
     uint32_t stage;
     struct packing_need *next_need;
     struct packing_bin *next_bin, *first_open;
-    struct packing_item *undo; /* the latest placement */
+    struct packing_cursor *cursors;
+    uint64_t undos, insertions; /* each outdates the cursors */
+    struct packing_item *undo;  /* the latest placement */
     uint64_t orders, looks;
 };
 
@@ -119,5 +121,7 @@ void packing_close(struct packing *p);
 
 /* How many instances of that size an empty machine holds. */
 int64_t packing_per_machine(struct resources machine, struct resources instance);
+/* How many a quota allows. */
+int64_t packing_per_quota(struct resources quota, struct resources instance);
 
 #endif

@@ -1,5 +1,6 @@
 /* Whether a function that is not deployed yet would fit a node or a pool, for `skep deploy
  * --plan`. */
+#include "common/function/manifest_limits.h"
 #include "common/hex.h"
 #include "proto/codec.h"
 #include "scheduler/core/functions.h"
@@ -22,6 +23,10 @@ static struct status spec_read(const char *text, struct arena *a, struct functio
         cmd.type != COMMAND_DEPLOY || cmd.command_deploy.spec == NULL) {
         return status_fail(msg, STATUS_INVALID, "after: not an encoded deploy of at most %d bytes",
                            SPEC_BYTES_MAX);
+    }
+    if (cmd.command_deploy.spec->require_count > MANIFEST_REQUIRE_MAX) {
+        return status_fail(msg, STATUS_INVALID, "placement.require: more than %d labels",
+                           MANIFEST_REQUIRE_MAX);
     }
     *out = *cmd.command_deploy.spec;
     return status_ok();

@@ -23,6 +23,7 @@ skep_test(scheduler_keep_warm_test SOURCES keep_warm_test.c workload.c LINK sche
 skep_test(scheduler_preemption_policy_test SOURCES preemption_policy_test.c LINK scheduler_placement)
 skep_test(scheduler_share_sums_test SOURCES share_sums_test.c LINK scheduler_placement)
 skep_test(scheduler_pool_forecast_test SOURCES pool_forecast_test.c LINK scheduler_placement)
+skep_test(scheduler_pool_packing_test SOURCES pool_packing_test.c LINK scheduler_placement)
 skep_test(scheduler_pool_sizing_test SOURCES pool_sizing_test.c workload.c LINK scheduler_world)
 skep_test(scheduler_backlog_test SOURCES backlog_test.c LINK scheduler_world)
 skep_test(scheduler_outputs_test SOURCES outputs_test.c LINK scheduler_world)

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "common/function/manifest_limits.h"
 #include "common/hex.h"
 #include "proto/codec.h"
 #include "scheduler/core/core_internal.h"
@@ -275,6 +276,19 @@ static void limits_add_no_machine(void **state)
     assert_null(strstr(provider.world->records, "pool_at_max"));
 }
 
+static void a_backlog_beyond_a_quota_is_no_load(void **state)
+{
+    (void)state;
+    pool_add("cpu", "30");
+    workload_set(provider.load, "namespace.lab.cpu", "1");
+    add((struct load){.name = "lab/a", .cpu = 500, .max = 20, .ms = LONG_MS, .backlog = 20});
+    expect_steady("cpu", 1);
+    add((struct load){.name = "lab/b", .cpu = 500, .max = 20, .ms = LONG_MS, .backlog = 20});
+    expect_steady("cpu", 1);
+    ask("why", "pool/cpu");
+    expect_records(provider.world, "it filled 1.00 machines");
+}
+
 static void work_that_fits_other_nodes_holds_no_machine(void **state)
 {
     (void)state;
@@ -412,16 +426,20 @@ static void fit_ask(const char *text)
                                  .query = {.what = "function_fit", .name = "new", .after = text}});
 }
 
-static void expect_fit(uint32_t cpu_millis, const char *answer)
+static void fit_ask_of(struct function_spec spec)
 {
-    struct function_spec spec = {.cpu_millis = cpu_millis};
     struct buffer encoded = {0};
-    char text[2 * WORD_BYTES + 1];
+    char text[16 * WORD_BYTES];
     const struct command cmd = {.type = COMMAND_DEPLOY, .command_deploy = {.spec = &spec}};
-    assert_true(status_is_ok(command_encode(&cmd, &encoded)) && encoded.size <= WORD_BYTES);
+    assert_true(status_is_ok(command_encode(&cmd, &encoded)) && 2 * encoded.size < sizeof text);
     hex_format(bytes_of(encoded.data, encoded.size), text);
     buffer_close(&encoded);
     fit_ask(text);
+}
+
+static void expect_fit(uint32_t cpu_millis, const char *answer)
+{
+    fit_ask_of((struct function_spec){.cpu_millis = cpu_millis});
     expect_records(provider.world, answer);
 }
 
@@ -440,6 +458,13 @@ static void a_plan_learns_where_an_instance_would_fit(void **state)
         fit_ask(bad[k]);
         assert_non_null(strstr(provider.world->text, "INVALID"));
     }
+    struct pair labels[MANIFEST_REQUIRE_MAX + 1];
+    for (size_t k = 0; k <= MANIFEST_REQUIRE_MAX; k++) {
+        labels[k] = (struct pair){.key = "a", .value = "b"};
+    }
+    fit_ask_of(
+        (struct function_spec){.require = labels, .require_count = MANIFEST_REQUIRE_MAX + 1});
+    assert_non_null(strstr(provider.world->text, "INVALID"));
 }
 
 static void a_pool_at_its_max_says_so(void **state)
@@ -503,6 +528,7 @@ int main(void)
         TEST(large_instances_need_a_machine_each_and_small_ones_fill_them),
         TEST(anti_affinity_needs_separate_machines),
         TEST(limits_add_no_machine),
+        TEST(a_backlog_beyond_a_quota_is_no_load),
         WITH_NODE(work_that_fits_other_nodes_holds_no_machine),
         TEST(a_rolling_update_of_a_full_pool_adds_no_machine),
         TEST(a_revision_that_does_not_start_gets_one_machine),
