@@ -73,6 +73,7 @@ skep_library(skep_cli
     dev/dev_walls.c
     dev/dev_web.c
     dev/run_cluster.c
+    exercise/trial.c
     help.c
     host/asker.c
     host/host.c

@@ -1,0 +1,88 @@
+/* One run of an exercise, as the CLI records it: targets, guards, steps, timeline, measured values
+ * and verdict. The reports are written from this record.
+ *
+ * Times that end in _us are those of trial_now_us: microseconds since the run began.
+ *
+ * Thread: the conductor's. Any thread may call trial_now_us. */
+#ifndef CLI_EXERCISE_TRIAL_H
+#define CLI_EXERCISE_TRIAL_H
+
+#include "cli/exercise/exercise_file.h"
+
+enum { TRIAL_GUARDS_MAX = 16, TRIAL_EVENTS_MAX = 512, TRIAL_NOTES_MAX = 32 };
+
+enum verdict {
+    VERDICT_NONE,
+    VERDICT_PASSED,
+    VERDICT_FAILED,
+    VERDICT_NOT_MEASURED,
+    VERDICT_ABORTED,
+    VERDICT_REFUSED, /* by a guard: no run began */
+};
+
+struct trial_guard {
+    const char *name, *limit, *value;
+    bool ok;
+};
+
+struct trial_step {
+    const struct exercise_step *step;
+    const char **targets; /* "scheduler/NAME", "agent/NAME" or "function/NAME" */
+    size_t targets_count;
+    bool ordered; /* false: the run ended before this step */
+    /* The order was sent; the targets had confirmed it; the fault or the wait was over. */
+    uint64_t ordered_us, begun_us, ended_us;
+    bool took_effect;     /* as the CLI observed it, whatever the targets confirmed */
+    const char *evidence; /* what was observed, or what is missing */
+};
+
+struct trial_event {
+    uint64_t at_us;
+    const char *text;
+};
+
+struct trial {
+    const struct exercise *exercise;
+    char id[ID_STRING_BYTES];
+    const char *cluster, *by;
+    uint64_t began_unix_ms, began_monotonic_us;
+    const char **functions; /* that have instances on the targets */
+    size_t functions_count;
+    struct trial_guard guards[TRIAL_GUARDS_MAX];
+    size_t guards_count;
+    struct trial_step steps[EXERCISE_STEPS_MAX];
+    size_t steps_count;
+    /* "During" is from the first order until the cluster is healthy after the last step. */
+    uint64_t during_us, after_us, ended_us;
+    struct trial_event events[TRIAL_EVENTS_MAX];
+    size_t events_count;
+    const char *notes[TRIAL_NOTES_MAX]; /* further findings, and what the run does not prove */
+    size_t notes_count;
+    struct bound values[CRITERIA_COUNT]; /* not set: not measured */
+    enum verdict verdict;
+    const char *why; /* of the verdict; "" when it needs no reason */
+    bool quiet;      /* events are not printed */
+    struct arena arena;
+};
+
+/* Draws the run's ID and starts its clock. The exercise is borrowed until trial_close. */
+void trial_init(struct trial *t, const struct exercise *e);
+void trial_close(struct trial *t);
+uint64_t trial_now_us(const struct trial *t);
+
+#define TRIAL_FORMAT(at) __attribute__((format(printf, at, (at) + 1)))
+/* A text that lives as long as the trial. */
+const char *trial_text(struct trial *t, const char *format, ...) TRIAL_FORMAT(2);
+/* Adds a line to the timeline, and prints it to standard error. */
+void trial_event(struct trial *t, const char *format, ...) TRIAL_FORMAT(2);
+void trial_note(struct trial *t, const char *format, ...) TRIAL_FORMAT(2);
+/* Copies the texts. */
+void trial_guard(struct trial *t, const char *name, const char *limit, const char *value, bool ok);
+void trial_measured(struct trial *t, enum criterion c, uint64_t value);
+/* Sets the verdict and its reason, unless the trial has a verdict. */
+void trial_decide(struct trial *t, enum verdict v, const char *format, ...) TRIAL_FORMAT(3);
+
+/* "passed", "failed", "not measured", "aborted", "refused". */
+const char *verdict_name(enum verdict v);
+
+#endif
