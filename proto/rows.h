@@ -468,6 +468,17 @@
     F(U64, count) F(STR, oldest) F(U64, age_ms) F(U64, limit_ms) F(STR, marker) F(STR, error)
 #define FIELDS_retention_report(F, L, M) F(U64, round) L(retention_finding, findings)
 
+/* ---- Exercises: a scheduler to agents and schedulers (drill.h). Since version 7. ---- */
+/* Orders a fault for hold_ms. check: only asks whether the daemon would obey. status: asks what
+ * became of the step. stop: ends the faults of the run, or all faults if run is zero; by: the user
+ * who asked for that, as role/name. */
+#define FIELDS_drill(F, L, M)                                                                      \
+    F(ID, run) F(U32, step) F(STR, fault) L(pair, args) F(U32, hold_ms) F(BOOL, check)             \
+    F(BOOL, stop) F(BOOL, status) F(STR, by)
+/* state: enum drill_phase. count: how many frames, writes or readings the fault has affected. */
+#define FIELDS_drill_state(F, L, M)                                                                \
+    F(ID, run) F(U32, step) F(U32, state) F(U64, held_us) F(U64, count) F(STR, message)
+
 /* ---- Agent to agent ---- */
 /* A piece of a memory snapshot, sealed as it lies on the disk. name: of its key. count: so many
  * chunks from number first on; 0: the manifest, from byte first on. */
@@ -625,6 +636,11 @@
  * moves; 0: it has no record. id: the provider's. failed: the machine never joined. */
 #define FIELDS_command_machine_move(F, L, M)                                                       \
     F(STR, name) F(STR, pool) F(U32, state) F(U64, moves) F(STR, id) F(STR, why) F(BOOL, failed)
+/* change: enum exercise_change of scheduler/state/exercises.h, which says what each change reads. */
+#define FIELDS_command_exercise(F, L, M)                                                           \
+    F(U32, change) F(ID, run) F(STR, name) F(STR, function) L(text, targets) F(U64, every_ms)      \
+    F(U32, step) F(STR, fault) F(U32, hold_ms) F(U32, share_milli) F(U32, delay_ms)                \
+    F(U32, verdict) F(DIGEST, report) F(STR, why)
 /* grant: ROLE@SCOPE, which the person who joins is given; empty: nothing. family: of the creator's
  * certificate. pool: the token is for the ordered machine `name`, or without a name for up to
  * `uses` new machines of that pool. */
@@ -791,6 +807,7 @@
     P(state_secret, StateSecret)                                                                   \
     P(state_pool, StatePool)                                                                       \
     P(state_machine, StateMachine)                                                                 \
+    P(state_exercise, StateExercise)                                                               \
     P(state_function, StateFunction)                                                               \
     P(state_node, StateNode)                                                                       \
     P(state_token, StateToken)                                                                     \
@@ -866,7 +883,9 @@
     X(retention_report, RetentionReport, RETENTION_REPORT)                                         \
     X(backup_section, BackupSection, BACKUP_SECTION)                                               \
     X(snapshot_keep, SnapshotKeep, SNAPSHOT_KEEP)                                                  \
-    X(revocation, Revocation, REVOCATION)
+    X(revocation, Revocation, REVOCATION)                                                          \
+    X(drill, Drill, DRILL)                                                                         \
+    X(drill_state, DrillState, DRILL_STATE)
 
 /* Replicated commands: names in snake, camel and upper case. */
 #define COMMANDS(X)                                                                                \
@@ -919,6 +938,7 @@
     X(command_pool_put, CommandPoolPut, COMMAND_POOL_PUT)                                          \
     X(command_pool_change, CommandPoolChange, COMMAND_POOL_CHANGE)                                 \
     X(command_pool_learn, CommandPoolLearn, COMMAND_POOL_LEARN)                                    \
-    X(command_machine_move, CommandMachineMove, COMMAND_MACHINE_MOVE)
+    X(command_machine_move, CommandMachineMove, COMMAND_MACHINE_MOVE)                              \
+    X(command_exercise, CommandExercise, COMMAND_EXERCISE)
 
 #endif

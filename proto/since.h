@@ -34,6 +34,7 @@
     N(pool_spec, 11, 7, "a node pool")                                                             \
     N(state_pool, 9, 7, "a node pool")                                                             \
     N(state_machine, 11, 7, "a node pool")                                                         \
+    N(state_exercise, 20, 7, "an exercise")                                                        \
     N(audit_entry, 8, 5, "the audit log")                                                          \
     N(state_audit_segment, 2, 5, "the audit log")                                                  \
     N(state_audit, 4, 5, "the audit log")                                                          \
@@ -72,6 +73,7 @@
     N(command_pool_change, 2, 7, "a node pool")                                                    \
     N(command_pool_learn, 3, 7, "a node pool")                                                     \
     N(command_machine_move, 7, 7, "a node pool")                                                   \
+    N(command_exercise, 14, 7, "an exercise")                                                      \
     A(command_setting, 2)                                                                          \
     A(command_scheduler_put, 2)                                                                    \
     A(command_scheduler_remove, 1)                                                                 \
@@ -156,6 +158,8 @@
     L(state, audit, 5, "the audit log")                                                            \
     L(state, pools, 7, "a node pool")                                                              \
     L(state, machines, 7, "a node pool")                                                           \
+    L(state, exercises, 7, "an exercise")                                                          \
+    F(U64, state_node, until_ms, 7, "an exercise")                                                 \
     L(state, backup, 6, "a backup schedule")                                                       \
     F(U32, state, schedulers_most, 6, "the alert no_redundancy")                                   \
     F(STR, command_token_use, family, 3, "reusing a name")                                         \
@@ -189,7 +193,8 @@
 /* Those alone that do harm when a leader overlooks them. */
 #define SINCE_SETTINGS(S)                                                                          \
     S("work.hold", 3) S("placement.policy", 4) S("retention.payloads", 5)                          \
-    S("namespaces.queued", 6) S("namespaces.running", 6) S("placement.reclaim_after", 7)
+    S("namespaces.queued", 6) S("namespaces.running", 6) S("placement.reclaim_after", 7)    \
+    S("exercises.allowed", 7)
 /* The same for the last word of namespace.NAME.WORD. */
 #define SINCE_NAMESPACE_SETTINGS(S) S(".weight", 7) S(".cpu", 7) S(".memory", 7) S(".gpus", 7)
 

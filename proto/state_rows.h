@@ -31,7 +31,7 @@
     F(STR, name) F(DIGEST, current) F(U64, index) L(state_revision, revisions)                     \
     F(U64, finished_order) F(U64, created_ms) L(scale_override, overrides)
 #define FIELDS_state_node(F, L, M)                                                                 \
-    F(STR, name) F(U32, mode) F(U64, index) F(STR, reason) L(pair, labels)
+    F(STR, name) F(U32, mode) F(U64, index) F(STR, reason) L(pair, labels) F(U64, until_ms)
 /* scheduler/state/pools.h explains the fields of both. learned: at most one. */
 #define FIELDS_state_pool(F, L, M)                                                                 \
     M(pool_spec, spec) L(machine_size, learned) F(U64, index) F(U64, generation) F(BOOL, paused)   \
@@ -39,6 +39,12 @@
 #define FIELDS_state_machine(F, L, M)                                                              \
     F(STR, name) F(STR, pool) F(U32, state) F(U64, moves) F(U64, generation) F(BOOL, external)     \
     F(U64, created_ms) F(U64, since_ms) F(U64, joined_ms) F(STR, id) F(STR, why)
+/* scheduler/state/exercises.h explains these. */
+#define FIELDS_state_exercise(F, L, M)                                                             \
+    F(STR, name) F(STR, function) F(ID, run) F(STR, by) L(text, targets) F(U64, since_ms)          \
+    F(U64, until_ms) F(U64, ended_ms) F(U64, every_ms) F(U64, counted_ms) F(U32, step)             \
+    F(STR, fault) F(U64, faults_until_ms) F(U64, calls_until_ms) F(U32, calls_step)                \
+    F(U32, share_milli) F(U32, delay_ms) F(U32, verdict) F(DIGEST, report) F(STR, why)
 #define FIELDS_state_token(F, L, M)                                                                \
     F(STR, id) F(STR, role) F(STR, name) F(U64, expires_ms) F(STR, used_by) F(STR, by)             \
     F(STR, grant) F(STR, family) F(STR, ended) F(STR, pool) F(U32, uses) F(U32, uses_max)
@@ -108,6 +114,6 @@
     L(state_role, roles) L(state_binding, bindings) L(state_user, users)                           \
     L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets)                     \
     L(state_audit, audit) L(backup_spec, backup) F(U32, schedulers_most)                           \
-    L(state_pool, pools) L(state_machine, machines)
+    L(state_pool, pools) L(state_machine, machines) L(state_exercise, exercises)
 
 #endif

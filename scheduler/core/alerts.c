@@ -57,6 +57,8 @@ static const struct {
     [ALERT_GPU_UNHEALTHY] = {"gpu_unhealthy", 0},
     [ALERT_GPU_DIRTY] = {"gpu_dirty", 60},
     [ALERT_DEAD_LETTERS] = {"dead_letters", 0},
+    [ALERT_EXERCISE_FAILED] = {"exercise_failed", 0},
+    [ALERT_EXERCISE_OVERDUE] = {"exercise_overdue", 0},
     [ALERT_WORK_HELD] = {"work_held", 0},
     [ALERT_POOL_PAUSED] = {"pool_paused", 0},
     [ALERT_DRAIN_WAITS] = {"drain_waits", 60},

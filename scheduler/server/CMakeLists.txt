@@ -33,6 +33,7 @@ skep_library(scheduler_server
     offload.c
     origins.c
     own_certificate.c
+    own_faults.c
     own_requests.c
     payload_adapter.c
     pool_metrics.c

@@ -192,6 +192,8 @@ struct server {
     struct relay *relays;
     struct pending_shares relays_by_namespace;
     struct gather *gathers;
+    struct drills *drills;         /* NULL until an exercise needs it */
+    struct own_faults *own_faults; /* own_faults.h */
     struct deploy_job *deploys;
     struct arena decode; /* reset for each message */
     struct buffer encode;

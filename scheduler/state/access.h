@@ -41,7 +41,8 @@ struct catalog;
     P(MEMBER_JOIN, "member.join")                                                                  \
     P(KEY_CHANGE, "key.change")                                                                    \
     P(BACKUP_READ, "backup.read")                                                                  \
-    P(BACKUP_RESTORE, "backup.restore")
+    P(BACKUP_RESTORE, "backup.restore")                                                            \
+    P(EXERCISE_RUN, "exercise.run")
 
 enum permission {
 #define PERMISSION_ENUM(upper, name) PERMISSION_##upper,

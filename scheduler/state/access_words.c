@@ -72,8 +72,8 @@ static const struct access_role built_in[] = {
     {.name = "developer", .rights = DEVELOPER},
     {.name = "auditor", .rights = AUDITOR},
     {.name = "operator",
-     .rights =
-         VIEWER | MAY(NODE_CHANGE) | MAY(MEMBER_CHANGE) | MAY(IMAGE_CHANGE) | MAY(SETTING_CHANGE)},
+     .rights = VIEWER | MAY(NODE_CHANGE) | MAY(MEMBER_CHANGE) | MAY(IMAGE_CHANGE) |
+               MAY(SETTING_CHANGE) | MAY(EXERCISE_RUN)},
     {.name = "owner",
      .rights = DEVELOPER | MAY(PAYLOAD_READ) | MAY(ACCESS_READ) | MAY(ACCESS_GRANT)},
     {.name = "security", .rights = AUDITOR | MAY(ACCESS_GRANT) | MAY(ACCESS_CHANGE)},

@@ -269,6 +269,7 @@ ROW(command_pool_change, tell(t, pool_action(m->change), m->name),
     with(t, "force", m->change == POOL_FORGET ? "yes" : ""))
 ROW(command_pool_learn, NO_RECORD)
 ROW(command_machine_move, tell(t, machine_action(c, m), m->name), with(t, "pool", m->pool))
+ROW(command_exercise, NO_RECORD)
 ROW(command_token_create, tell(t, "token.create", m->name), with(t, "role", m->role),
     with(t, "grant", m->grant), with_number(t, "expires_ms", m->expires_ms),
     with(t, "token", c == NULL ? "" : m->id), with(t, "pool", c == NULL ? "" : m->pool),

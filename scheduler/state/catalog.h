@@ -81,6 +81,7 @@ struct catalog_node {
     char reason[CATALOG_TEXT_BYTES_MAX]; /* of the mode; may be empty */
     struct text_pair *labels;            /* set by operators, sorted by key: node_labels.h */
     size_t labels_count;
+    uint64_t until_ms; /* when the drain of an exercise ends; 0: the mode has no end */
     UT_hash_handle hh;
 };
 
@@ -129,6 +130,7 @@ struct catalog {
     struct catalog_node *nodes;
     struct catalog_pool *pools; /* pools.h, like the next */
     struct catalog_machine *machines;
+    struct catalog_exercise *exercises; /* exercises.h */
     struct catalog_token *tokens;
     struct catalog_revoked *revoked;
     /* The entry that the command at revoked_index added or replaced, as a text of

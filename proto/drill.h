@@ -1,0 +1,31 @@
+/* The names and bounds of exercises that the CLI, schedulers and agents share. */
+#ifndef PROTO_DRILL_H
+#define PROTO_DRILL_H
+
+enum { EXERCISE_RUN_PREFIX = 'x' };
+
+/* The faults that the leader causes itself. Daemons get all others in a `drill`. */
+#define FAULT_NODE_DRAIN "node.drain"
+#define FAULT_CALLS_FAIL "calls.fail"
+#define FAULT_CALLS_SLOW "calls.slow"
+
+enum {
+    EXERCISE_VERSION = 7, /* of the cluster, and of a daemon that takes a `drill` */
+    EXERCISE_TARGETS_MAX = 1024,
+    EXERCISE_LEASE_MS = 4000, /* after the last renewal, or the end of the last fault */
+    EXERCISE_RENEW_MS = 1000, /* how often the CLI renews the lease */
+    DRILL_HOLD_MS_MAX = 5 * 60 * 1000,
+    DRILL_ARGS_MAX = 32,
+    DRILL_FAULT_BYTES = 32, /* of a fault's name, with its NUL */
+};
+
+/* In drill_state.state. */
+enum drill_phase {
+    DRILL_UNKNOWN = 0, /* the daemon knows no such step */
+    DRILL_ABLE = 1,    /* it would obey the order that was checked */
+    DRILL_REFUSED = 2,
+    DRILL_ACTIVE = 3,
+    DRILL_ENDED = 4,
+};
+
+#endif
