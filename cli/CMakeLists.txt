@@ -73,6 +73,10 @@ skep_library(skep_cli
     dev/dev_walls.c
     dev/dev_web.c
     dev/run_cluster.c
+    exercise/exercise_file.c
+    exercise/exercise_source.c
+    exercise/exercise_steps.c
+    exercise/exercise_value.c
     exercise/trial.c
     help.c
     host/asker.c

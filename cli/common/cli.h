@@ -17,6 +17,7 @@ enum exit_code {
     CLI_UNREACHABLE = 3,
     CLI_DENIED = 4,
     CLI_UNKNOWN = 5, /* the outcome is not known */
+    CLI_REFUSED = 6, /* a guard refused an exercise */
 };
 
 /* The values of the options that commands read; each command's row says which it takes. */
@@ -43,6 +44,7 @@ struct options {
     int save, apply, days;
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;
     int no_payloads;
+    char *zone, *share, *scale;
 };
 
 /* How the records of a query are printed. */
@@ -239,6 +241,10 @@ int verb_deploy(struct cli *cli);
 int verb_dev(struct cli *cli);
 int verb_dev_status(struct cli *cli);
 int verb_dev_stop(struct cli *cli);
+int verb_exercise_list(struct cli *cli);
+int verb_exercise_plan(struct cli *cli);
+int verb_exercise_run(struct cli *cli);
+int verb_exercise_stop(struct cli *cli);
 int verb_function_delete(struct cli *cli);
 int verb_function_rollback(struct cli *cli);
 int verb_host_check(struct cli *cli);

@@ -52,7 +52,7 @@ enum criterion {
 
 /* The targets of a step. The parts add up. */
 struct selector {
-    bool leader, follower;
+    bool leader, follower, all_schedulers;
     const char *schedulers[EXERCISE_NAMES_MAX], *nodes[EXERCISE_NAMES_MAX];
     size_t schedulers_count, nodes_count;
     uint64_t any_nodes;    /* so many nodes */
@@ -118,6 +118,13 @@ struct exercise {
 NODISCARD struct status exercise_parse(struct exercise *e, const char *path, struct bytes text,
                                        struct errmsg *msg);
 void exercise_close(struct exercise *e);
+
+/* Whether the fault takes its targets out of service. */
+bool step_removes(const struct exercise_step *s);
+bool step_hits_function(const struct exercise_step *s);
+bool exercise_has_load(const struct exercise *e);
+/* Whether only the load can measure the criterion. */
+bool criterion_needs_load(enum criterion c);
 
 /* The names that a file uses. */
 const char *step_fault_name(enum step_fault fault);

@@ -4,12 +4,13 @@
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/mem.h"
+#include "proto/drill.h"
 
 #include <openssl/rand.h>
 #include <stdarg.h>
 #include <string.h>
 
-enum { TEXT_BYTES = 1024, EXERCISE_RUN_PREFIX = 'x' };
+enum { TEXT_BYTES = 1024 };
 
 void trial_init(struct trial *t, const struct exercise *e)
 {

@@ -1,0 +1,336 @@
+/* The steps of an exercise file: faults, their arguments and their selectors. */
+#include "cli/exercise/exercise_value.h"
+
+#include "common/mem.h"
+#include "proto/drill.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    PAUSE_MS_MAX = 30000,
+    DELAY_MS_MAX = 10000,
+    WAIT_MS_DEFAULT = 60000,
+    WAIT_MS_MAX = 3600000,
+    SHARE_STEP = SHARE_WHOLE / 1000, /* the cluster takes thousandths */
+    FROM_TEXT_BYTES = 1024,
+};
+
+enum trait {
+    ON_SCHEDULERS = 1 << 0,
+    ON_NODES = 1 << 1,
+    ON_FUNCTION = 1 << 2,
+    ON_DAEMONS = ON_SCHEDULERS | ON_NODES,
+    HAS_DELAY = 1 << 3,
+    HAS_SHARE = 1 << 4,
+    HAS_FROM = 1 << 5,
+    REMOVES = 1 << 6,
+};
+
+static const struct {
+    const char *name;
+    unsigned traits;
+    uint64_t hold_ms_max; /* 0: the fault has no duration */
+} faults[STEP_FAULTS_COUNT] = {
+    [STEP_WAIT] = {"wait", 0, 0},
+    [STEP_PROCESS_KILL] = {"process.kill", ON_DAEMONS | REMOVES, 0},
+    [STEP_PROCESS_PAUSE] = {"process.pause", ON_DAEMONS | REMOVES, PAUSE_MS_MAX},
+    [STEP_NET_CUT] = {"net.cut", ON_DAEMONS | HAS_FROM | REMOVES, DRILL_HOLD_MS_MAX},
+    [STEP_NET_SLOW] = {"net.slow", ON_DAEMONS | HAS_FROM | HAS_DELAY, DRILL_HOLD_MS_MAX},
+    [STEP_NODE_LOST] = {"node.lost", ON_NODES | REMOVES, DRILL_HOLD_MS_MAX},
+    [STEP_ZONE_LOST] = {"zone.lost", ON_DAEMONS | REMOVES, DRILL_HOLD_MS_MAX},
+    [STEP_NODE_DRAIN] = {FAULT_NODE_DRAIN, ON_NODES | REMOVES, DRILL_HOLD_MS_MAX},
+    [STEP_DISK_FULL] = {"disk.full", ON_SCHEDULERS, DRILL_HOLD_MS_MAX},
+    [STEP_DISK_SLOW] = {"disk.slow", ON_SCHEDULERS | HAS_DELAY, DRILL_HOLD_MS_MAX},
+    [STEP_CALLS_FAIL] = {FAULT_CALLS_FAIL, ON_FUNCTION | HAS_SHARE, DRILL_HOLD_MS_MAX},
+    [STEP_CALLS_SLOW] = {FAULT_CALLS_SLOW, ON_FUNCTION | HAS_SHARE | HAS_DELAY, DRILL_HOLD_MS_MAX},
+};
+
+const char *step_fault_name(enum step_fault fault)
+{
+    return faults[fault].name;
+}
+
+bool step_removes(const struct exercise_step *s)
+{
+    return (faults[s->fault].traits & REMOVES) != 0;
+}
+
+bool step_hits_function(const struct exercise_step *s)
+{
+    return (faults[s->fault].traits & ON_FUNCTION) != 0;
+}
+
+/* ---- Selectors ---- */
+
+/* kind: "scheduler", "node" or "function". */
+static struct status name_add(const struct exercise_reader *r, const struct yamlnode *n,
+                              const char *kind, const char *text, struct selector *on)
+{
+    const bool function = strcmp(kind, "function") == 0, node = strcmp(kind, "node") == 0;
+    struct name name;
+    text = function ? qname_strip_default(text) : text;
+    struct status s =
+        (function ? qname_parse : name_parse)(kind, text, strlen(text), &name, r->msg);
+    if (!status_is_ok(s)) {
+        return yamldoc_blame_node(r->doc, n, s, r->msg);
+    }
+    if (function && on->function != NULL) {
+        return VALUE_FAIL(r, n, "a step takes only one function");
+    }
+    size_t *count = node ? &on->nodes_count : &on->schedulers_count;
+    if (function) {
+        on->function = text;
+    } else if (*count < EXERCISE_NAMES_MAX) {
+        (node ? on->nodes : on->schedulers)[(*count)++] = text;
+    } else {
+        return VALUE_FAIL(r, n, "more than %d names; use a label", EXERCISE_NAMES_MAX);
+    }
+    return status_ok();
+}
+
+static const char *const named[] = {"scheduler", "node", "function"};
+
+static struct status selector_word(const struct exercise_reader *r, const struct yamlnode *n,
+                                   struct selector *on, bool *probe)
+{
+    static const char *const words[] = {"leader",         "follower",  "schedulers",    "probe",
+                                        "scheduler:NAME", "node:NAME", "function:NAME", NULL};
+    const char *text = "";
+    TRY(value_text(r, n, &text));
+    for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
+        const size_t size = strlen(named[i]);
+        if (strncmp(text, named[i], size) == 0 && text[size] == ':') {
+            return name_add(r, n, named[i], text + size + 1, on);
+        }
+    }
+    bool *const flags[] = {&on->leader, &on->follower, &on->all_schedulers, probe};
+    size_t at = 0;
+    TRY(value_word(r, n, words, &at));
+    *flags[at] = true;
+    return status_ok();
+}
+
+static struct status selector_amount(const struct exercise_reader *r, const struct yamlnode *n,
+                                     struct selector *on)
+{
+    const char *text = "";
+    TRY(value_text(r, n, &text));
+    if (strchr(text, '%') == NULL) {
+        return value_number(r, n, UNIT_COUNT, 1, EXERCISE_TARGETS_MAX, &on->any_nodes);
+    }
+    struct bound share = {.set = false};
+    TRY(value_bound(r, n, AMOUNT_SHARE, &share));
+    on->share_nodes = share.value;
+    return share.value > 0 ? status_ok() : VALUE_FAIL(r, n, "0%% selects no node");
+}
+
+static struct status selector_mapping(const struct exercise_reader *r, const struct yamlnode *n,
+                                      struct selector *on)
+{
+    static const char *const keys[] = {"scheduler", "node", "nodes", "label", "function", NULL};
+    TRY(value_mapping(r, n, keys));
+    for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
+        const struct yamlnode *list = value_child(n, named[i]);
+        for (const struct yamlnode *c = value_first(list); c != NULL; c = value_next(list, c)) {
+            const char *text = "";
+            TRY(value_text(r, c, &text));
+            TRY(name_add(r, c, named[i], text, on));
+        }
+    }
+    const struct yamlnode *nodes = value_child(n, "nodes"), *label = value_child(n, "label");
+    const int choices = (nodes != NULL) + (label != NULL) + (on->label_key != NULL) +
+                        (on->any_nodes + on->share_nodes > 0);
+    if (choices > 1) {
+        return VALUE_FAIL(r, n, "give either nodes or label, once");
+    }
+    if (label == NULL) {
+        return nodes == NULL ? status_ok() : selector_amount(r, nodes, on);
+    }
+    if (label->kind != YAMLNODE_MAP || label->count != 1) {
+        return VALUE_FAIL(r, label, "expected one label, such as {zone: a}");
+    }
+    on->label_key = mem_must(arena_text(r->arena, label->first->key, strlen(label->first->key)));
+    return value_text(r, label->first, &on->label_value);
+}
+
+static struct status selector_read(const struct exercise_reader *r, const struct yamlnode *n,
+                                   struct exercise_step *s)
+{
+    struct selector *on = &s->on;
+    bool probe = false;
+    for (const struct yamlnode *c = value_first(n); c != NULL; c = value_next(n, c)) {
+        TRY(c->kind == YAMLNODE_MAP ? selector_mapping(r, c, on) : selector_word(r, c, on, &probe));
+    }
+    const bool schedulers =
+        on->leader || on->follower || on->all_schedulers || on->schedulers_count > 0;
+    const bool nodes =
+        on->nodes_count + on->any_nodes + on->share_nodes > 0 || on->label_key != NULL;
+    const unsigned given = (schedulers ? ON_SCHEDULERS : 0U) | (nodes ? ON_NODES : 0U) |
+                           (probe || on->function != NULL ? ON_FUNCTION : 0U);
+    const unsigned takes = faults[s->fault].traits & (ON_DAEMONS | ON_FUNCTION);
+    if (given == 0) {
+        return VALUE_FAIL(r, n, "an empty selector selects nothing");
+    }
+    if (probe && on->function != NULL) {
+        return VALUE_FAIL(r, n, "a step takes only one function");
+    }
+    if ((given & ~takes) != 0) {
+        return VALUE_FAIL(r, n, "%s applies only to %s", faults[s->fault].name,
+                          takes == ON_FUNCTION     ? "probe or function:NAME"
+                          : takes == ON_NODES      ? "nodes"
+                          : takes == ON_SCHEDULERS ? "schedulers"
+                                                   : "schedulers and nodes");
+    }
+    return status_ok();
+}
+
+/* ---- Steps ---- */
+
+/* Translates the peers into the daemons' spelling. */
+static struct status from_read(const struct exercise_reader *r, const struct yamlnode *n,
+                               struct exercise_step *s)
+{
+    static const char *const groups[] = {"schedulers",     "agents",    "web",
+                                         "scheduler:NAME", "node:NAME", NULL};
+    char list[FROM_TEXT_BYTES];
+    size_t used = 0, at;
+    for (const struct yamlnode *c = value_first(n); c != NULL; c = value_next(n, c)) {
+        const char *text = "", *role = "";
+        TRY(value_text(r, c, &text));
+        const bool node = strncmp(text, "node:", strlen("node:")) == 0;
+        if (node || strncmp(text, "scheduler:", strlen("scheduler:")) == 0) {
+            struct selector checked = {.leader = false};
+            role = node ? "agent/" : "scheduler/";
+            text = strchr(text, ':') + 1;
+            TRY(name_add(r, c, node ? "node" : "scheduler", text, &checked));
+        } else {
+            TRY(value_word(r, c, groups, &at));
+        }
+        used += (size_t)snprintf(list + used, sizeof list - used, "%s%s%s", used == 0 ? "" : ",",
+                                 role, text);
+        if (used >= sizeof list) {
+            return VALUE_FAIL(r, n, "too many names");
+        }
+    }
+    if (used == 0) {
+        return VALUE_FAIL(r, n, "an empty list selects nothing");
+    }
+    s->from = mem_must(arena_text(r->arena, list, used));
+    return status_ok();
+}
+
+static struct status keys_check(const struct exercise_reader *r, const struct yamlnode *n,
+                                enum step_fault fault)
+{
+    const unsigned traits = faults[fault].traits;
+    const struct {
+        const char *key;
+        bool allowed, needed;
+    } keys[] = {{"on", true, true},
+                {"for", true, faults[fault].hold_ms_max > 0},
+                {"delay", (traits & HAS_DELAY) != 0, true},
+                {"share", (traits & HAS_SHARE) != 0, true},
+                {"from", (traits & HAS_FROM) != 0, false}};
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        const struct yamlnode *given = value_child(n, keys[i].key);
+        if (given != NULL && !keys[i].allowed) {
+            return VALUE_FAIL(r, given, "%s does not take this key", faults[fault].name);
+        }
+        if (given == NULL && keys[i].allowed && keys[i].needed) {
+            return VALUE_FAIL(r, n, "%s needs the key \"%s\"", faults[fault].name, keys[i].key);
+        }
+    }
+    return status_ok();
+}
+
+static struct status fault_read(const struct exercise_reader *r, const struct yamlnode *n,
+                                struct exercise_step *s)
+{
+    static const char *const keys[] = {"fault", "on",   "for",  "delay",
+                                       "share", "from", "wait", NULL};
+    const char *names[STEP_FAULTS_COUNT] = {NULL};
+    for (size_t i = STEP_WAIT + 1; i < STEP_FAULTS_COUNT; i++) {
+        names[i - 1] = faults[i].name;
+    }
+    size_t at = 0;
+    TRY(value_mapping(r, n, keys));
+    if (value_child(n, "fault") == NULL) {
+        return VALUE_FAIL(r, n, "a step needs the key \"fault\" or \"wait\"");
+    }
+    TRY(value_word(r, value_child(n, "fault"), names, &at));
+    s->fault = (enum step_fault)(at + 1);
+    TRY(keys_check(r, n, s->fault));
+    TRY(selector_read(r, value_child(n, "on"), s));
+    const uint64_t hold_ms_max = faults[s->fault].hold_ms_max;
+    TRY(value_number(r, value_child(n, "for"), UNIT_DURATION, hold_ms_max > 0, hold_ms_max,
+                     &s->hold_ms));
+    TRY(value_number(r, value_child(n, "delay"), UNIT_DURATION, 1, DELAY_MS_MAX, &s->delay_ms));
+    struct bound share = {.set = false};
+    TRY(value_bound(r, value_child(n, "share"), AMOUNT_SHARE, &share));
+    if (share.set && share.value < SHARE_STEP) {
+        return VALUE_FAIL(r, value_child(n, "share"), "must be at least 0.1%%");
+    }
+    s->share = share.value;
+    const struct yamlnode *from = value_child(n, "from");
+    return from == NULL ? status_ok() : from_read(r, from, s);
+}
+
+static struct status wait_read(const struct exercise_reader *r, const struct yamlnode *n,
+                               struct exercise_step *s)
+{
+    static const char *const keys[] = {"wait", "at_most", NULL};
+    static const char *const conditions[] = {"healthy", NULL};
+    size_t at;
+    s->hold_ms = WAIT_MS_DEFAULT;
+    TRY(value_mapping(r, n, keys));
+    TRY(value_word(r, value_child(n, "wait"), conditions, &at));
+    return value_number(r, value_child(n, "at_most"), UNIT_DURATION, 1, WAIT_MS_MAX, &s->hold_ms);
+}
+
+static bool is_same_text(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+/* The rules between a step and the steps before it. */
+static struct status order_check(const struct exercise_reader *r, const struct yamlnode *n,
+                                 const struct exercise_step *first, const struct exercise_step *s)
+{
+    for (const struct exercise_step *b = first; b < s; b++) {
+        if ((s->on.leader || s->on.follower) && b->on.leader && step_removes(b) &&
+            b->from == NULL) {
+            return VALUE_FAIL(r, value_child(n, "on"),
+                              "targets are chosen before the run, and the step on line %u replaces "
+                              "the leader; use scheduler:NAME",
+                              b->line);
+        }
+        if (step_hits_function(s) && step_hits_function(b) &&
+            !is_same_text(s->on.function, b->on.function)) {
+            return VALUE_FAIL(r, value_child(n, "on"),
+                              "an exercise takes only one function, and line %u names another",
+                              b->line);
+        }
+    }
+    return status_ok();
+}
+
+struct status exercise_steps_read(const struct exercise_reader *r, const struct yamlnode *list,
+                                  struct exercise *e)
+{
+    bool any_fault = false;
+    if (list->kind != YAMLNODE_LIST) {
+        return VALUE_FAIL(r, list, "expected a list");
+    }
+    for (const struct yamlnode *n = list->first; n != NULL; n = n->next) {
+        if (e->steps_count == EXERCISE_STEPS_MAX) {
+            return VALUE_FAIL(r, n, "more than %d steps", EXERCISE_STEPS_MAX);
+        }
+        struct exercise_step *s = &e->steps[e->steps_count++];
+        s->line = n->line;
+        TRY(value_child(n, "wait") != NULL ? wait_read(r, n, s) : fault_read(r, n, s));
+        TRY(order_check(r, n, e->steps, s));
+        any_fault = any_fault || s->fault != STEP_WAIT;
+    }
+    return any_fault ? status_ok() : VALUE_FAIL(r, list, "no step has a fault");
+}
