@@ -6,6 +6,7 @@ skep_library(skep_net
     frame.c
     hub.c
     link.c
+    link_fault.c
     listener.c
     lobby.c
     mailbox.c

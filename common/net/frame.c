@@ -35,13 +35,15 @@ static struct status header_decode(const struct frame_reader *r, const uint8_t *
     uint16_t zero = reader_u16(&in);
     uint64_t sequence = reader_u64(&in);
     CHECK(!in.failed);
-    if (kind < FRAME_HEARTBEAT || kind > FRAME_BYE || flags != 0 || zero != 0) {
+    if (kind < FRAME_HEARTBEAT || kind > FRAME_FAULT_STOP || flags != 0 || zero != 0) {
         return status_fail(msg, STATUS_INVALID, "frame of kind %u with flags %u is not known", kind,
                            flags);
     }
     uint32_t limit = kind == FRAME_DATA ? r->payload_max : 0;
     if (kind == FRAME_BYE) {
         limit = FRAME_BYE_BYTES_MAX;
+    } else if (kind > FRAME_BYE) {
+        limit = FRAME_FAULT_BYTES;
     }
     if (payload_bytes > limit) {
         return status_fail(msg, STATUS_LIMIT, "frame of %u bytes, at most %u are allowed",

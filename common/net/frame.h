@@ -19,7 +19,12 @@ enum frame_kind {
     FRAME_HEARTBEAT = 1, /* no payload */
     FRAME_DATA = 2,
     FRAME_BYE = 3, /* the sender is done and waits for the connection's end; payload: a reason */
+    /* See link_fault.h. Payload: a run's id, and the age of its fault in milliseconds (u64). */
+    FRAME_FAULT_POLL = 4,
+    FRAME_FAULT_STOP = 5,
 };
+
+enum { FRAME_FAULT_BYTES = 24 };
 
 /* Longest reason of a FRAME_BYE. */
 enum { FRAME_BYE_BYTES_MAX = 256 };

@@ -88,13 +88,14 @@ static void link_free(struct link *l)
         l->next->prev = l->prev;
     }
     lobby_forget(l);
+    hold_free(l);
     deadline_drop(&hub->deadlines, &l->look);
     hub->stats.closed++;
     mem_free(l);
 }
 
-static struct status append_frame(struct link *l, enum frame_kind kind, const struct bytes *parts,
-                                  size_t count, size_t payload_bytes)
+struct status link_frame_append(struct link *l, enum frame_kind kind, const struct bytes *parts,
+                                size_t count, size_t payload_bytes)
 {
     uint8_t header[FRAME_HEADER_BYTES];
     frame_header_encode(header, kind, (uint32_t)payload_bytes, l->send_sequence + 1);
@@ -117,6 +118,13 @@ static struct status append_frame(struct link *l, enum frame_kind kind, const st
         hub_work(l->hub, l);
     }
     return s;
+}
+
+static struct status append_frame(struct link *l, enum frame_kind kind, const struct bytes *parts,
+                                  size_t count, size_t payload_bytes)
+{
+    return hold_applies(l) ? hold_outgoing(l, kind, parts, count, payload_bytes)
+                           : link_frame_append(l, kind, parts, count, payload_bytes);
 }
 
 static void link_received(struct link *l, struct bytes wire);
@@ -293,9 +301,11 @@ void link_end(struct link *l, struct status why, const char *reason)
         (void)snprintf(l->reason, sizeof l->reason, "%s", reason);
     }
     link_move(l, LINK_CLOSING);
-    link_part(l);
     watch_close(&l->watch, on_watch_closed);
-    nng_stream_close(l->stream);
+    if (!hold_parks(l)) {
+        link_part(l);
+        nng_stream_close(l->stream);
+    }
     hub_work(l->hub, l);
 }
 
@@ -390,7 +400,7 @@ static void link_bye(struct link *l, struct bytes text)
     link_end(l, status_of(STATUS_UNAVAILABLE), reason);
 }
 
-static void link_frame(struct link *l, const struct frame *f)
+void link_frame(struct link *l, const struct frame *f)
 {
     struct link_hub *hub = l->hub;
     hub->stats.frames_received++;
@@ -409,7 +419,10 @@ static void link_piece(struct link *l, struct bytes bytes)
 {
     CHECK(l->secured);
     l->hub->stats.bytes_received += bytes.size;
-    l->heard_ms = hub_now(l->hub);
+    int64_t heard_ms = l->heard_ms; /* without the frames of faults */
+    if (!hold_applies(l)) {
+        l->heard_ms = hub_now(l->hub);
+    }
     frame_reader_feed(&l->reader, bytes);
     for (;;) {
         struct errmsg msg = {{0}};
@@ -425,7 +438,15 @@ static void link_piece(struct link *l, struct bytes bytes)
         if (!got) {
             return;
         }
-        link_frame(l, &f);
+        if (f.kind > FRAME_BYE) {
+            l->heard_ms = heard_ms;
+            hold_signal_take(l, &f);
+        } else if (l->hold != NULL) {
+            hold_incoming(l, &f);
+        } else {
+            l->heard_ms = heard_ms = hub_now(l->hub);
+            link_frame(l, &f);
+        }
         if (l->state == LINK_CLOSING) {
             return;
         }
@@ -433,7 +454,7 @@ static void link_piece(struct link *l, struct bytes bytes)
 }
 
 /* The stream failed: by its end, an error, or because link_end closed it. */
-static void link_failed(struct link *l, int rv)
+void link_stream_ended(struct link *l, int rv)
 {
     if (l->state == LINK_CLOSING) {
         return;
@@ -451,6 +472,15 @@ static void link_failed(struct link *l, int rv)
         (void)snprintf(reason, sizeof reason, "%s", hub_nng_text(rv));
     }
     link_end(l, hub_nng_status(rv), reason);
+}
+
+static void link_failed(struct link *l, int rv)
+{
+    if (l->state != LINK_CLOSING && hold_applies(l)) {
+        hold_end(l, rv);
+    } else {
+        link_stream_ended(l, rv);
+    }
 }
 
 /* Bytes of the wire. */
@@ -475,7 +505,7 @@ static void link_received(struct link *l, struct bytes wire)
             break;
         case TLS_ENDED:
             link_failed(l, NNG_ECONNSHUT);
-            break;
+            return;
         }
         if (l->state == LINK_CLOSING) {
             return;
@@ -498,6 +528,15 @@ static void recv_grow(struct link *l, size_t count)
     }
 }
 
+void link_read_on(struct link *l)
+{
+    if (l->watch.open) {
+        watch_start(&l->watch, on_ready);
+    } else {
+        recv_start(l);
+    }
+}
+
 /* Handles what waits, and makes room for more. */
 static void recv_take(struct link *l)
 {
@@ -511,10 +550,8 @@ static void recv_take(struct link *l)
         recv_grow(l, l->recv_filled);
         l->recv_taken = 0;
         l->recv_filled = 0;
-        if (l->watch.open) {
-            watch_start(&l->watch, on_ready);
-        } else {
-            recv_start(l);
+        if (!hold_stalls(l)) {
+            link_read_on(l);
         }
     }
 }
@@ -712,7 +749,7 @@ void link_settle(struct link *l)
     link_report(l);
     link_flush(l);
     if (l->state == LINK_CLOSING && !l->send_busy && !l->quick_busy && !l->recv_busy &&
-        !l->watch.open && !l->in_work && !l->in_stalled) {
+        !l->watch.open && !l->in_work && !l->in_stalled && !hold_is_parked(l)) {
         link_free(l);
     }
 }
@@ -736,7 +773,7 @@ static int64_t half_open_tick(struct link *l, int64_t now_ms)
     return NEVER_MS;
 }
 
-int64_t link_tick(struct link *l, int64_t now_ms)
+static int64_t state_tick(struct link *l, int64_t now_ms)
 {
     const struct link_limits *limits = &l->hub->limits;
     if (l->state == LINK_CLOSING) {
@@ -749,7 +786,7 @@ int64_t link_tick(struct link *l, int64_t now_ms)
         link_end(l, status_of(STATUS_TIMEOUT), l->reason);
         return NEVER_MS;
     }
-    if (now_ms >= l->heard_ms + limits->dead_ms && watch_has_bytes(&l->watch)) {
+    if (now_ms >= l->heard_ms + limits->dead_ms && l->hold == NULL && watch_has_bytes(&l->watch)) {
         l->heard_ms = now_ms; /* Timers run before the poll: it is we who are late. */
     }
     if (now_ms >= l->heard_ms + limits->dead_ms) {
@@ -767,6 +804,16 @@ int64_t link_tick(struct link *l, int64_t now_ms)
     }
     int64_t beat = l->sent_ms + limits->heartbeat_ms;
     return beat < due ? beat : due;
+}
+
+int64_t link_tick(struct link *l, int64_t now_ms)
+{
+    if (l->hold != NULL) {
+        hold_tick(l, now_ms);
+    }
+    int64_t due = state_tick(l, now_ms);
+    int64_t held = l->hold != NULL ? hold_due_ms(l) : NEVER_MS;
+    return held < due ? held : due;
 }
 
 /* --- the interface --- */

@@ -1,5 +1,5 @@
 /* What the files of the link share: hub.c (life and deadlines), link.c (connections), lobby.c (who
- * is not in yet), listener.c, dialer.c.
+ * is not in yet), listener.c, dialer.c, link_fault.c.
  *
  * The story. nng's streams carry TCP; TLS is done here, on the loop (tls_conn.h). nng's threads put
  * letters into the hub's mailbox, one for each operation that ended; the loop takes them: a
@@ -80,6 +80,8 @@ enum letter_kind {
 enum link_state { LINK_HALF_OPEN, LINK_LINGERING, LINK_OPEN, LINK_LEAVING, LINK_CLOSING };
 
 struct dialer;
+struct link_fault;
+struct link_hold;
 
 /* An accepted link's part of the lobby. */
 struct place {
@@ -123,6 +125,7 @@ struct link {
 
     struct frame_reader reader;
     uint64_t send_sequence;
+    struct link_hold *hold; /* what a network fault holds back; NULL: nothing */
 
     nng_stream *stream;
     struct tls_conn tls;
@@ -239,6 +242,8 @@ struct link_hub {
     uint8_t *plain;          /* PLAIN_BYTES, of the link that is being read */
     struct link_stats stats; /* counters; the gauges are made when asked */
     struct refusal_log refusals;
+    struct id128 recall_run; /* of the latest link_fault_recall */
+    int64_t recall_ms;       /* 0: there was none */
 
     bool closing, ending;
     void (*close_cb)(void *data);
@@ -284,6 +289,44 @@ void link_end(struct link *l, struct status why, const char *reason);
 void link_settle(struct link *l);
 /* Looks at the deadlines; the next one. */
 int64_t link_tick(struct link *l, int64_t now_ms);
+
+/* What link_fault.c releases goes through these, which hold nothing back. */
+NODISCARD struct status link_frame_append(struct link *l, enum frame_kind kind,
+                                          const struct bytes *parts, size_t count,
+                                          size_t payload_bytes);
+void link_frame(struct link *l, const struct frame *f);
+void link_stream_ended(struct link *l, int rv);
+void link_read_on(struct link *l);
+
+/* link_fault.c */
+extern _Thread_local struct link_fault *link_fault_active;
+/* Gives the link a hold if the active fault affects it. */
+bool hold_attach(struct link *l);
+void hold_free(struct link *l);
+
+/* Whether the link's frames must go through its hold. */
+static inline bool hold_applies(struct link *l)
+{
+    return l->hold != NULL || (link_fault_active != NULL && hold_attach(l));
+}
+
+/* These need a hold. They keep a frame, or the end of the stream with nng's error, for later. */
+NODISCARD struct status hold_outgoing(struct link *l, enum frame_kind kind,
+                                      const struct bytes *parts, size_t count,
+                                      size_t payload_bytes);
+void hold_incoming(struct link *l, const struct frame *f);
+void hold_end(struct link *l, int error);
+/* Releases what is due, and may free the hold; hold_due_ms says when to call it next. */
+void hold_tick(struct link *l, int64_t now_ms);
+int64_t hold_due_ms(const struct link *l);
+
+/* True: the link must not read on, and hold_tick calls link_read_on later. */
+bool hold_stalls(struct link *l);
+/* For a link that ends. True: its stream must stay open, and hold_tick closes it later. */
+bool hold_parks(struct link *l);
+bool hold_is_parked(const struct link *l);
+/* Takes FRAME_FAULT_POLL and FRAME_FAULT_STOP. */
+void hold_signal_take(struct link *l, const struct frame *f);
 
 /* lobby.c */
 void lobby_init(struct lobby *lobby);

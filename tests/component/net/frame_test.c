@@ -105,7 +105,7 @@ static void wrong_headers_are_refused(void **state)
     (void)state;
     assert_int_equal(read_header(5, FRAME_DATA, 0, 0, 1), STATUS_OK);
     assert_int_equal(read_header(5, 0, 0, 0, 1), STATUS_INVALID);
-    assert_int_equal(read_header(5, FRAME_BYE + 1, 0, 0, 1), STATUS_INVALID);
+    assert_int_equal(read_header(5, FRAME_FAULT_STOP + 1, 0, 0, 1), STATUS_INVALID);
     assert_int_equal(read_header(5, FRAME_DATA, 1, 0, 1), STATUS_INVALID);
     assert_int_equal(read_header(5, FRAME_DATA, 0, 1, 1), STATUS_INVALID);
     assert_int_equal(read_header(5, FRAME_DATA, 0, 0, 0), STATUS_CORRUPT);

@@ -35,7 +35,7 @@ static struct outcome run(const uint8_t *data, size_t size, size_t cut)
             o.code = frame_reader_next(&r, &f, &got, NULL).code;
             if (o.code == STATUS_OK && got) {
                 CHECK(f.payload.size <= PAYLOAD_MAX);
-                CHECK(f.kind >= FRAME_HEARTBEAT && f.kind <= FRAME_BYE);
+                CHECK(f.kind >= FRAME_HEARTBEAT && f.kind <= FRAME_FAULT_STOP);
                 CHECK(f.kind != FRAME_HEARTBEAT || f.payload.size == 0);
                 o.frames++;
                 o.bytes += f.payload.size;
