@@ -16,10 +16,11 @@ skep_library(agent_edge
     dispatch.c
     heartbeat.c
     learnt.c
+    own_faults.c
     precedence.c
     sweeper.c
   LINK agent_core agent_link agent_exchange agent_warm agent_isolation agent_instance agent_artifact agent_snapshot agent_gpu agent_egress
-    agent_machine skep_config skep_net skep_pki skep_proto PkgConfig::libuv)
+    agent_machine skep_injector skep_config skep_net skep_pki skep_proto PkgConfig::libuv)
 
 skep_program(skep-agent
   SOURCES main.c

@@ -677,6 +677,7 @@ static const struct part {
     {"renewal", open_renewal, NULL, NULL, tick_renewal},
     {"exchange", open_exchange, close_exchange, NULL, tick_exchange},
     {"image fetcher", open_fetcher, close_fetcher, NULL, tick_fetcher},
+    {"faults", own_faults_open, own_faults_close, NULL, NULL},
 };
 enum { PARTS = sizeof parts / sizeof parts[0] };
 

@@ -51,6 +51,7 @@ struct agent {
     struct snapshot_exchange *exchange; /* NULL: none with other nodes */
     bool snapshots_due;                 /* a leader that may not know them */
     struct uplink *uplink;
+    struct injector *injector; /* NULL once the agent is stopping */
     struct learnt learnt;
     struct renewal renewal;
     struct chunk_sources chunks;
@@ -92,6 +93,12 @@ void agent_tick(struct agent *a);
 /* No cell reaches a scheduler from now on, neither those of the configuration nor those that the
  * leader has named. */
 void agent_shield(struct agent *a);
+
+/* ---- own_faults.c ---- */
+NODISCARD struct status own_faults_open(struct agent *a, struct errmsg *msg);
+void own_faults_close(struct agent *a);
+/* Obeys and answers a drill. from_leader: it is the present leader's. */
+void own_faults_take(struct agent *a, uint64_t peer, const struct message *m, bool from_leader);
 
 /* ---- dispatch.c ---- */
 /* Sets the timer of the core to its next deadline, when that is earlier. */

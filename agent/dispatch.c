@@ -440,6 +440,11 @@ static void start_take(struct agent *a, uint64_t peer, const struct message *m)
     core_take(a, peer, m);
 }
 
+static void drill_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    own_faults_take(a, peer, m, is_leaders(a, peer, m));
+}
+
 /* Messages of all other types are the core's. */
 static const struct route {
     enum message_type type;
@@ -453,6 +458,7 @@ static const struct route {
     {MESSAGE_SNAPSHOT_KEEP, snapshot_keep_take},
     {MESSAGE_RETENTION_CHECK, retention_check_take},
     {MESSAGE_METRICS_QUERY, metrics_answer},
+    {MESSAGE_DRILL, drill_take},
     {MESSAGE_LEAD, lead_take},
     {MESSAGE_REVOCATION, revocation_take},
     {MESSAGE_START, start_take},

@@ -9,6 +9,8 @@ skep_library(skep_common
     clock.c
     dates.c
     descriptors.c
+    disk_fault.c
+    fault_kind.c
     folders.c
     histogram.c
     hex.c

@@ -103,6 +103,12 @@ static inline uint64_t config_snapshot_memory_default(uint64_t machine_bytes)
                                                         : CONFIG_SNAPSHOT_MEMORY_DEFAULT_MIN;
 }
 
+/* What exercises may do to this daemon. */
+struct config_drill {
+    uint32_t allow; /* a set of enum fault_kind */
+    char file[256]; /* the configuration's path, shortened if need be, for refusals */
+};
+
 struct config_log {
     enum log_level level;
     enum log_format format;
@@ -179,6 +185,7 @@ struct scheduler_config {
     struct config_seal seal;
     struct config_backup backup;
     struct config_access access;
+    struct config_drill drill;
     struct config_log log;
 };
 
@@ -251,6 +258,7 @@ struct agent_config {
     uint64_t snapshot_bytes_max;  /* on the disk */
     uint64_t snapshot_memory_max; /* of those that are open; 0: none are made or used */
     uint64_t logs_keep_ms;        /* of instances that have ended */
+    struct config_drill drill;
     struct config_log log;
 };
 

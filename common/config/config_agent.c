@@ -71,6 +71,7 @@ struct raw_agent {
     struct raw_network network;
     struct raw_limits limits;
     struct raw_logs logs;
+    struct raw_drill drill;
     struct raw_log log;
 };
 
@@ -177,6 +178,7 @@ static const cyaml_schema_field_t agent_fields[] = {
     YAMLDOC_PART("network", struct raw_agent, network, network_fields),
     YAMLDOC_PART("limits", struct raw_agent, limits, agent_limits_fields),
     YAMLDOC_PART("logs", struct raw_agent, logs, logs_fields),
+    YAMLDOC_PART("drill", struct raw_agent, drill, config_drill_fields),
     YAMLDOC_PART("log", struct raw_agent, log, config_log_fields),
     CYAML_FIELD_END,
 };
@@ -561,6 +563,7 @@ static struct status agent_fill(const struct yamldoc *d, struct raw_agent *raw,
     TRY(gvisor_take(d, &raw->gvisor, c, msg));
     TRY(gpu_take(d, &raw->gpu, c, msg));
     TRY(network_take(d, &raw->network, &c->network, msg));
+    TRY(config_drill_take(d, &raw->drill, &c->drill, msg));
     return config_log_take(d, &raw->log, &c->log, msg);
 }
 
@@ -591,7 +594,9 @@ struct status agent_config_load(const char *path, struct agent_config **out, str
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
     config_warn_without_value(d, notable);
-    return agent_take(d, out, msg);
+    TRY(agent_take(d, out, msg));
+    (void)snprintf((*out)->drill.file, sizeof(*out)->drill.file, "%s", path);
+    return status_ok();
 }
 
 struct status agent_config_parse(const char *name, struct bytes text, struct agent_config **out,

@@ -47,6 +47,7 @@ struct raw_scheduler {
     struct raw_seal seal;
     struct raw_backup backup;
     struct raw_access access;
+    struct raw_drill drill;
     struct raw_log log;
 };
 
@@ -123,6 +124,7 @@ static const cyaml_schema_field_t scheduler_fields[] = {
     YAMLDOC_PART("seal", struct raw_scheduler, seal, seal_fields),
     YAMLDOC_PART("backup", struct raw_scheduler, backup, backup_fields),
     YAMLDOC_PART("access", struct raw_scheduler, access, access_fields),
+    YAMLDOC_PART("drill", struct raw_scheduler, drill, config_drill_fields),
     YAMLDOC_PART("log", struct raw_scheduler, log, config_log_fields),
     CYAML_FIELD_END,
 };
@@ -347,6 +349,7 @@ static struct status scheduler_fill(const struct yamldoc *d, struct raw_schedule
             "%ums is too long for an election timeout of %ums, which must hold %d heartbeats",
             c->heartbeat_ms, c->election_timeout_ms, CONFIG_HEARTBEATS_MIN);
     }
+    TRY(config_drill_take(d, &raw->drill, &c->drill, msg));
     return config_log_take(d, &raw->log, &c->log, msg);
 }
 
@@ -383,7 +386,9 @@ struct status scheduler_config_load(const char *path, struct scheduler_config **
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
     config_warn_without_value(d, notable);
-    return scheduler_take(d, out, msg);
+    TRY(scheduler_take(d, out, msg));
+    (void)snprintf((*out)->drill.file, sizeof(*out)->drill.file, "%s", path);
+    return status_ok();
 }
 
 struct status scheduler_config_parse(const char *name, struct bytes text,

@@ -1,5 +1,6 @@
 #include "common/config/config_values.h"
 
+#include "common/fault_kind.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/seal/wrap.h"
@@ -113,6 +114,29 @@ struct status config_log_take(const struct yamldoc *d, const struct raw_log *raw
     TRY(config_word_take(d, "log.level", levels, raw->level, &level, msg));
     TRY(config_word_take(d, "log.format", formats, raw->format, &format, msg));
     *out = (struct config_log){(enum log_level)level, (enum log_format)format};
+    return status_ok();
+}
+
+enum { DRILL_ALLOW_MAX = 32 };
+
+static const cyaml_schema_value_t fault_schema = {
+    CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 0, YAMLDOC_BYTES_MAX)};
+
+const cyaml_schema_field_t config_drill_fields[] = {
+    CYAML_FIELD_SEQUENCE("allow", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL, struct raw_drill, allow,
+                         &fault_schema, 0, DRILL_ALLOW_MAX),
+    CYAML_FIELD_END,
+};
+
+struct status config_drill_take(const struct yamldoc *d, const struct raw_drill *raw,
+                                struct config_drill *out, struct errmsg *msg)
+{
+    for (uint32_t i = 0; i < raw->allow_count; i++) {
+        char path[YAMLDOC_PATH_BYTES];
+        const char *name = raw->allow[i];
+        (void)snprintf(path, sizeof path, "drill.allow[%u]", i);
+        TRY(yamldoc_blame(d, path, fault_set_add(&out->allow, name, strlen(name), msg), msg));
+    }
     return status_ok();
 }
 

@@ -52,6 +52,15 @@ extern const cyaml_schema_field_t config_log_fields[];
 NODISCARD struct status config_log_take(const struct yamldoc *d, const struct raw_log *raw,
                                         struct config_log *out, struct errmsg *msg);
 
+struct raw_drill {
+    char **allow;
+    uint32_t allow_count;
+};
+
+extern const cyaml_schema_field_t config_drill_fields[];
+NODISCARD struct status config_drill_take(const struct yamldoc *d, const struct raw_drill *raw,
+                                          struct config_drill *out, struct errmsg *msg);
+
 /* Logs a warning for each of the keys (paths, ended by NULL) that is present without a value. Call
  * it before yamldoc_load. */
 void config_warn_without_value(const struct yamldoc *d, const char *const *paths);

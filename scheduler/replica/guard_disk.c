@@ -8,6 +8,7 @@
 #include "scheduler/replica/guard_internal.h"
 
 #include "common/check.h"
+#include "common/disk_fault.h"
 #include "common/mem.h"
 
 #include <string.h>
@@ -261,6 +262,12 @@ static bool append_waits(const struct guard *g)
     return g->waiting.first != NULL || (busy && guard_has(g, GUARD_MERGE));
 }
 
+static bool is_delayed(const struct guard *g, const struct guard_request *q)
+{
+    return q->delayed_until != 0 && disk_fault_delay_ms() != 0 &&
+           g->base->time(g->base) < q->delayed_until;
+}
+
 static uint64_t bytes_of_append(const struct guard_request *q)
 {
     uint64_t bytes = 0;
@@ -277,7 +284,7 @@ static unsigned group_size(const struct guard *g, unsigned *entries)
     uint64_t count = 0;
     uint64_t bytes = 0;
     const struct guard_request *q = g->waiting.first;
-    for (; q != NULL && q->kind == GUARD_APPEND; q = q->next) {
+    for (; q != NULL && q->kind == GUARD_APPEND && (group == 0 || !is_delayed(g, q)); q = q->next) {
         count += q->count;
         bytes += bytes_of_append(q);
         if (group > 0 && (count > GUARD_MERGE_ENTRIES_MAX || bytes > GUARD_MERGE_BYTES_MAX)) {
@@ -319,7 +326,8 @@ static bool head_begins(const struct guard *g)
     if (g->waiting.first->kind == GUARD_TRUNCATE) {
         return !blocked(g);
     }
-    return g->flying.first == NULL || !guard_has(g, GUARD_MERGE);
+    return (g->flying.first == NULL || !guard_has(g, GUARD_MERGE)) &&
+           !is_delayed(g, g->waiting.first);
 }
 
 /* An installation replaces what libraft appended before. A snapshot of the own state is of entries
@@ -393,7 +401,12 @@ int guard_append(struct raft_io *io, struct raft_io_append *req, const struct ra
     }
     g->writes++;
     g->unfinished++;
-    if (append_waits(g)) {
+    uint32_t delay_ms = disk_fault_delay_ms();
+    if (delay_ms != 0) {
+        q->delayed_until = g->base->time(g->base) + delay_ms;
+        disk_fault_count_delayed();
+    }
+    if (delay_ms != 0 || append_waits(g)) {
         push(&g->waiting, q);
     } else {
         begin_alone(g, q);

@@ -18,6 +18,7 @@ struct guard_request {
     uint64_t term;                    /* of the server when it began */
     uint64_t first;                   /* of an append; of a truncation: where */
     uint64_t last;                    /* of an append: what of it still counts */
+    raft_time delayed_until;          /* of an append under the fault disk.slow; else 0 */
     unsigned trailing;                /* of a put */
     const struct raft_entry *entries; /* of an append; libraft's until the completion */
     unsigned count;

@@ -1,6 +1,7 @@
 #include "scheduler/replica/replica_internal.h"
 
 #include "common/check.h"
+#include "common/disk_fault.h"
 #include "common/log.h"
 #include "common/mem.h"
 
@@ -422,7 +423,10 @@ static void follow_pressure(struct replica *r)
     pressure_follow(&r->pressure, &r->raft);
     bool low = r->pressure.disk_low;
     if (r->host->space_known) {
-        pressure_space(&r->pressure, r->host->free_bytes, r->host->total_bytes);
+        pressure_space(&r->pressure, disk_fault_free(r->host->free_bytes), r->host->total_bytes);
+    }
+    if (!low && r->pressure.disk_low) {
+        disk_fault_count_full();
     }
     if (low != r->pressure.disk_low) {
         const char *why = pressure_refuses(&r->pressure);
@@ -543,6 +547,7 @@ struct status replica_propose(struct replica *r, uint64_t ticket, struct bytes c
         return status_of(STATUS_NOT_LEADER);
     }
     if (pressure_refuses(&r->pressure) != NULL) {
+        disk_fault_count_full();
         return status_of(STATUS_LIMIT);
     }
     TRY(proposals_add(&r->proposals, ticket, command));

@@ -52,5 +52,5 @@ skep_library(scheduler_server
     survey_own.c
     surveys.c
   LINK scheduler_core scheduler_payloads scheduler_replica scheduler_backup skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
-    skep_config skep_common
+    skep_injector skep_config skep_common
     PkgConfig::libuv PkgConfig::openssl)

@@ -1,12 +1,30 @@
 #include "scheduler/server/own_faults.h"
 
-#include "proto/drill.h"
+#include "common/net/link_fault.h"
+#include "injector/injector.h"
+#include "scheduler/server/server_internal.h"
+
+struct status own_faults_open(struct server *s, struct errmsg *msg)
+{
+    const struct injector_config config = {.allow = s->config->drill.allow,
+                                           .file = s->config->drill.file,
+                                           .data = s->config->data,
+                                           .has_log = true,
+                                           .free_bytes_min = s->config->free_bytes_min};
+    s->injector = injector_new(s->loop, &config);
+    return s->injector != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
+}
+
+void own_faults_close(struct server *s)
+{
+    injector_close(s->injector);
+    s->injector = NULL;
+}
 
 void own_faults_take(struct server *s, const struct drill *d, struct drill_state *out)
 {
-    (void)s;
-    *out = (struct drill_state){.run = d->run,
-                                .step = d->step,
-                                .state = DRILL_REFUSED,
-                                .message = "this scheduler allows no faults"};
+    if (d->stop && !s->closing) {
+        link_fault_recall(s->hub, d->run);
+    }
+    injector_take(s->injector, d, out);
 }

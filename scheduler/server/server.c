@@ -12,6 +12,7 @@
 #include "scheduler/server/backups.h"
 #include "scheduler/server/image_chunks.h"
 #include "scheduler/server/origins.h"
+#include "scheduler/server/own_faults.h"
 #include "scheduler/server/payload_adapter.h"
 #include "scheduler/server/seals.h"
 #include "scheduler/server/server_internal.h"
@@ -233,6 +234,7 @@ struct status server_open(struct server **out, uv_loop_t *loop,
     }
     if (status_is_ok(status)) {
         members_dial(s);
+        status = own_faults_open(s, msg);
     }
     if (!status_is_ok(status)) {
         if (s->hub == NULL) {
@@ -315,6 +317,7 @@ static void close_now(struct server *s)
     s->closing = true;
     (void)uv_timer_stop(&s->tick);
     (void)uv_timer_stop(&s->maintenance);
+    own_faults_close(s);
     link_hub_close(s->hub, on_hub_closed, s);
 }
 

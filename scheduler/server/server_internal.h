@@ -153,6 +153,7 @@ struct server {
     uv_loop_t *loop;
     const struct scheduler_config *config;
     struct link_hub *hub;
+    struct injector *injector; /* NULL once the server is closing */
     struct replica *replica;
     struct core *core;
     struct chunk_store *chunks;

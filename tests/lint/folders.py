@@ -11,7 +11,7 @@ import sys
 from collections.abc import Iterator, Mapping
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-PRODUCT = ("common/", "proto/", "manifest/", "scheduler/", "agent/", "cli/", "simulations/")
+PRODUCT = ("common/", "proto/", "manifest/", "injector/", "scheduler/", "agent/", "cli/", "simulations/")
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([^"]+)"', re.M)
 
 Places = dict[str, dict[str, str]]  # folder -> folder that it includes -> the first file that does
