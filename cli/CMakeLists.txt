@@ -69,6 +69,7 @@ skep_library(skep_cli
     dev/dev_folder.c
     dev/dev_pool.c
     dev/dev_process.c
+    dev/dev_supervisor.c
     dev/dev_users.c
     dev/dev_walls.c
     dev/dev_web.c

@@ -29,6 +29,7 @@ static const struct option_field fields[] = {
     TEXT("to", 0, to), TEXT("token-file", 0, token_file), TEXT("ttl", 0, ttl),
     TEXT("until", 0, until), TEXT("url", 0, url), TEXT("user", 0, user), TEXT("valid", 0, valid),
     TEXT("walls-not-needed", 0, walls_not_needed),
+    TEXT("allow-faults", 0, allow_faults), FLAG("restart", 0, restart),
     TEXT("apt-key", 0, apt_key), TEXT("apt-url", 0, apt_url), TEXT("pool", 0, pool),
     FLAG("cloud-init", 0, cloud_init), NUMBER("uses", 0, uses, 1, POOL_TOKEN_USES_MAX),
     TEXT("address", 0, address), TEXT("recovery-file", 0, recovery_file), TEXT("root", 0, root),
@@ -87,6 +88,8 @@ static const struct verb_option common[] = {
 
 #define PAYLOAD OPT("data", "TEXT", "The payload"),                                                \
     OPT("file", "FILE", "Read the payload from a file; - is stdin")
+#define DEV_RESTART                                                                                \
+    OPT("restart", NULL, "Restart any daemon that exits (default: those that an exercise kills)")
 #define DEV_DATA OPT("data", "DIR", "Data directory (default ~/.local/state/skep/dev)")
 #define UNSEEN \
     SENT("unseen", NULL, "Accept an unknown name that resembles a known name", .flag_value = "true")
@@ -120,13 +123,16 @@ static const struct verb_row verbs[] = {
          OPT("gpus", "N", "Simulated, shareable GPUs per agent (default 0)"), DEV_DATA,
          OPT("pool", "NAME", "Add a node pool that starts and removes agents by load"),
          OPT("detach", NULL, "Run in the background; return when the cluster is ready"),
-         OPT("no-web", NULL, "Do not start the HTTPS API"),
+         OPT("no-web", NULL, "Do not start the HTTPS API"), DEV_RESTART,
          OPT("walls-not-needed", "NAMES",
              "Isolation layers that this host may lack, such as cgroup_io,landlock"))},
 {"dev", "status", "", JSON | TAKES_WATCH, "List the development cluster's daemons", "--watch",
  .run = verb_dev_status, OPTIONS(DEV_DATA)},
 {"dev", "stop", "", 0, "Stop the development cluster and delete its data", "--data ./cluster",
  .run = verb_dev_stop, OPTIONS(DEV_DATA)},
+{"dev", "supervise", "", 0, "Restart the development cluster's daemons", "--restart",
+ .details = "skep dev runs this in the background. A second run replaces the first.",
+ .run = verb_dev_supervise, OPTIONS(DEV_DATA, DEV_RESTART)},
 {"run", NULL, "DIR [-]", 0, "Deploy and call a function on a private cluster",
  "./greet --data '\"Ada\"' --watch", .run = verb_run_folder,
  .details = "The cluster starts on this machine on demand and has its own contexts file. Logs go "
@@ -631,6 +637,7 @@ static const struct verb_row verbs[] = {
          OPT("name", "NAME", "The scheduler's name (default: the host name)"),
          OPT("address", "HOST[:PORT]", "Address for other hosts (default: by the default route)"),
          OPT("web", NULL, "Also start the HTTPS API and the dashboard"),
+         OPT("allow-faults", "FAULTS", "Faults that exercises may inject: names, all or none"),
          OPT("recovery-file", "FILE", "Where to write the keys (default CLUSTER.recovery)"),
          OPT("restore", NULL, "Read the keys from the recovery file instead; - is stdin"),
          OPT("timeout", "TIME", "Time limit of each wait (default 2m)"))},
@@ -640,6 +647,7 @@ static const struct verb_row verbs[] = {
  OPTIONS(OPT("token-file", "FILE", "File with the join token; - is stdin (required)"),
          OPT("name", "NAME", "Name (default: the token's, else the host name)"),
          OPT("label", "KEY=VALUE", "A label of the agent's node; may be repeated"),
+         OPT("allow-faults", "FAULTS", "Faults that exercises may inject: names, all or none"),
          OPT("address", "HOST[:PORT]", "Address for other hosts (default: by the route to them)"),
          OPT("recovery-file", "FILE", "For a scheduler: the recovery file; - is stdin"),
          OPT("cluster-key", "FILE", "For a scheduler: the cluster key instead; - is stdin"),

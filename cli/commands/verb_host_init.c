@@ -5,6 +5,7 @@
  *     start -> break-glass users -> init.pending is deleted -> gateway -> the root user's token */
 #include "cli/host/asker.h"
 #include "cli/host/host_address.h"
+#include "cli/host/host_config.h"
 #include "cli/host/host_join.h"
 #include "cli/host/membership.h"
 #include "cli/host/recovery_file.h"
@@ -320,6 +321,7 @@ static struct status options_take(struct init *in, struct errmsg *msg)
 {
     const struct options *o = in->options;
     TRY(name_parse("--cluster", o->cluster, strlen(o->cluster), &in->cluster, msg));
+    TRY(host_config_check_faults(o->allow_faults, msg));
     TRY(name_parse("--root", o->root, strlen(o->root), &in->root, msg));
     if (o->address != NULL) {
         TRY(host_address_parse(o->address, scheduler->port, &in->address, msg));
@@ -349,6 +351,8 @@ static struct status init_run(struct init *in, struct errmsg *msg)
     TRY(in->configured ? repeat_prepare(in, msg) : bootstrap_prepare(in, msg));
     in->changed = host_exists(in->pending) || !host_unit_is_active(&in->host, scheduler->program);
     TRY(host_data_prepare(&in->host, scheduler, msg));
+    const struct host_wish wish = {.allow_faults = in->options->allow_faults};
+    TRY(host_config_apply(&in->host, scheduler, NULL, &wish, &in->changed, msg));
     TRY(host_start(&in->host, scheduler, msg));
     return cluster_finish(in, msg);
 }

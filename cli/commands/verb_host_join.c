@@ -96,6 +96,7 @@ static struct status join(const struct cli *cli, struct host *h, struct join_inp
                                    .cluster_key = in->key.size > 0 ? (const char *)in->key.data
                                                                    : in->recovery.cluster_key,
                                    .key_ca = in->recovery.ca_cert,
+                                   .allow_faults = cli->options.allow_faults,
                                    .labels = in->labels,
                                    .labels_count = in->labels_count};
     return host_join(h, &wish, out, msg);

@@ -34,7 +34,8 @@ struct options {
     char *sort, *since, *until, *user, *object, *action, *to;
     char *apt_url, *apt_key, *pool;
     int uses, cloud_init;
-    int no_browser, no_web;
+    int no_browser, no_web, restart;
+    char *allow_faults;
     char *address, *root, *recovery_file;
     int web, restore, force;
     char *scheduler_hosts, *agent_hosts, *web_hosts, *advertise, *ssh, *packages, *parallel, *away;
@@ -241,6 +242,7 @@ int verb_deploy(struct cli *cli);
 int verb_dev(struct cli *cli);
 int verb_dev_status(struct cli *cli);
 int verb_dev_stop(struct cli *cli);
+int verb_dev_supervise(struct cli *cli);
 int verb_exercise_list(struct cli *cli);
 int verb_exercise_plan(struct cli *cli);
 int verb_exercise_run(struct cli *cli);

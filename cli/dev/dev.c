@@ -2,9 +2,9 @@
  * certificate and folder (cli/dev/dev_folder.h).
  *
  * Start: walls -> certificates -> configurations -> processes -> wait until the leader sees all
- * nodes ready -> node pool -> context -> a token for skep-web. Whatever fails before the token, all
- * that was made until then goes again. Stop: the processes (cli/dev/dev_process.h), then the folder
- * and the context.
+ * nodes ready -> node pool -> supervisor -> context -> a token for skep-web. Whatever fails before
+ * the token, all that was made until then goes again. Stop: the supervisor, the other processes
+ * (cli/dev/dev_process.h), then the folder and the context.
  *
  * Root has every wall of cells unless --walls-not-needed names it. Another user, who may not make
  * control groups, has those that stand, and is told what is weaker. */
@@ -13,6 +13,7 @@
 #include "cli/dev/dev_context.h"
 #include "cli/dev/dev_pool.h"
 #include "cli/dev/dev_process.h"
+#include "cli/dev/dev_supervisor.h"
 #include "cli/dev/dev_web.h"
 
 #include "common/clock.h"
@@ -175,7 +176,7 @@ int verb_dev_stop(struct cli *cli)
         s = dev_find_programs(&d, &msg);
     }
     if (status_is_ok(s)) {
-        s = dev_state_read(&d, &msg);
+        s = dev_supervisor_stop(&d, &msg);
     }
     if (status_is_ok(s) && !dev_process_stop_all(&d)) {
         return CLI_FAILED;
@@ -276,6 +277,7 @@ static struct status start_all(struct dev *d, struct cli *cli, struct errmsg *ms
         TRY(context_find(cli->contexts, d->context, &k, msg));
         TRY(dev_pool_start(d, k, msg));
     }
+    TRY(dev_supervisor_start(d, cli->options.restart != 0, msg));
     TRY(contexts_load(&cli->contexts, msg));
     TRY(dev_context_make(d, cli, msg));
     return contexts_save(cli->contexts, msg);
@@ -292,6 +294,7 @@ static void undo(const struct dev *d, struct status why)
             dev_process_show_log(d, k->name, late);
         }
     }
+    dev_process_end(&d->supervisor, SIGTERM);
     if (dev_process_stop_all(d) && !status_is_ok(dev_remove(d, &msg))) {
         (void)fprintf(stderr, "skep: cleanup is incomplete: %s\n", msg.text);
     }
@@ -443,7 +446,7 @@ static struct status check_absent(struct dev *d, struct cli *cli, struct errmsg 
 static bool is_there(const struct dev *d)
 {
     struct dev now = *d;
-    bool there = false;
+    bool there = dev_supervisor_is_recorded(d);
     if (status_is_ok(dev_state_read(&now, NULL))) {
         for (size_t i = 0; i < d->count && i < now.count; i++) {
             const struct daemon *a = &d->daemons[i], *b = &now.daemons[i];
@@ -467,10 +470,11 @@ static int run_until_signal(struct dev *d, struct cli *cli, const sigset_t *sign
             return CLI_DONE;
         }
     }
+    struct status s = dev_supervisor_stop(d, &msg);
     if (!dev_process_stop_all(d)) {
         return CLI_FAILED;
     }
-    struct status s = clean_up(d, cli, &msg);
+    s = status_is_ok(s) ? clean_up(d, cli, &msg) : s;
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }

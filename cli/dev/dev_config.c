@@ -20,6 +20,8 @@ enum {
     CERTIFICATE_DAYS = 30,
 };
 
+#define ALLOW_FAULTS "drill: {allow: [all]}\n"
+
 /* Writes DATA/NAME/FILE; secret: for the owner only. */
 static struct status write_in(const struct dev *d, const char *name, const char *file, bool secret,
                               const char *text, struct errmsg *msg)
@@ -132,8 +134,9 @@ static struct status scheduler_write(const struct dev *d, const struct daemon *k
         s = put_identity(d, k->name, &text);
     }
     if (status_is_ok(s)) {
-        s = buffer_printf(&text, "access: {mode: enforce, root: [%s], inherit: yes}\npeers:\n",
-                          DEV_NAME);
+        s = buffer_printf(
+            &text, ALLOW_FAULTS "access: {mode: enforce, root: [%s], inherit: yes}\npeers:\n",
+            DEV_NAME);
     }
     for (int i = 0; i < d->schedulers && status_is_ok(s); i++) {
         s = buffer_printf(&text, "  - {id: %s, address: \"127.0.0.1:%d\"}\n", d->daemons[i].name,
@@ -186,7 +189,7 @@ static struct status agent_write(const struct dev *d, const struct daemon *k, st
     if (status_is_ok(s)) {
         s = buffer_printf(&text,
                           "capacity: {cpu: %d, memory: %" PRIu64 "Mi}\nlabels: {node: %s}\n"
-                          "listen: 127.0.0.1:0\n",
+                          "listen: 127.0.0.1:0\n" ALLOW_FAULTS,
                           get_nprocs(), share_mib, k->name);
     }
     if (status_is_ok(s)) {

@@ -168,19 +168,19 @@ static struct status remove_folder(const char *path, struct errmsg *msg)
 /* What the cluster has in its folder. */
 static struct status remove_content(const struct dev *d, struct errmsg *msg)
 {
-    static const char *const folders[] = {"ca", "user"};
+    static const char *const folders[] = {"ca", "user", DEV_SUPERVISOR};
     /* The state last: until then `skep dev stop` can be asked again. */
-    static const char *const files[] = {"cluster.key", "dev.state"};
+    static const char *const files[] = {"cluster.key", "dev.state.new", "dev.state"};
     char path[CONFIG_PATH_BYTES_MAX + 1];
     for (size_t i = 0; i < d->count; i++) {
         dev_path(d, d->daemons[i].name, "", path);
         TRY(remove_folder(path, msg));
     }
-    for (size_t i = 0; i < 2; i++) {
+    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
         dev_path(d, folders[i], "", path);
         TRY(package_remove(path, msg));
     }
-    for (size_t i = 0; i < 2; i++) {
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         dev_path(d, files[i], "", path);
         if (unlink(path) != 0 && errno != ENOENT) {
             return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
@@ -214,8 +214,10 @@ struct status dev_remove(const struct dev *d, struct errmsg *msg)
 
 struct status dev_state_write(struct dev *d, struct errmsg *msg)
 {
-    char path[CONFIG_PATH_BYTES_MAX + 1];
-    dev_path(d, "dev.state", "", path);
+    char path[CONFIG_PATH_BYTES_MAX + 1], state[CONFIG_PATH_BYTES_MAX + 1];
+    dev_path(d, "dev.state", "", state);
+    /* The first write claims the directory. Later ones replace the file whole, for its readers. */
+    dev_path(d, d->ours ? "dev.state.new" : "dev.state", "", path);
     AUTO_FILE FILE *f = fopen(path, d->ours ? "we" : "wxe");
     if (f == NULL && errno == EEXIST) {
         return status_fail(msg, STATUS_EXISTS, "another skep dev is starting a cluster at %s",
@@ -230,8 +232,9 @@ struct status dev_state_write(struct dev *d, struct errmsg *msg)
         (void)fprintf(f, "%s %s %d %" PRIu64 " %d\n", k->kind, k->name, (int)k->pid, k->started,
                       k->port);
     }
-    return fflush(f) == 0 ? status_ok()
-                          : status_fail(msg, STATUS_IO, "%s: %s", path, strerror(errno));
+    return fflush(f) == 0 && rename(path, state) == 0
+               ? status_ok()
+               : status_fail(msg, STATUS_IO, "%s: %s", path, strerror(errno));
 }
 
 struct status dev_state_read(struct dev *d, struct errmsg *msg)

@@ -7,6 +7,7 @@
  *                              user/authorization and user/web.json the token of the API
  *     DATA/cluster.key         the key that the schedulers seal their disks under
  *     DATA/NAME/               config.yaml, cert.pem, key.pem, ca.crt, log, data/
+ *     DATA/supervisor/         pid and log of the process that restarts daemons
  *     DATA/machine.ID/         a machine of the node pool; the local provider owns it
  *
  * Thread: one. */
@@ -26,6 +27,7 @@ enum {
 
 /* Of the cluster, of its user, and of its context unless another cluster has that. */
 #define DEV_NAME "dev"
+#define DEV_SUPERVISOR "supervisor"
 #define DEV_PROVIDER "skep-provider-local"
 
 struct daemon {
@@ -41,6 +43,7 @@ struct dev {
     char bin[CONFIG_PATH_BYTES_MAX - 256]; /* the folder of this program and the daemons */
     struct daemon daemons[DEV_DAEMONS_MAX];
     size_t count;
+    struct daemon supervisor;
     int schedulers, agents;
     bool web;                          /* a skep-web follows the agents among the daemons */
     const char *pool;                  /* the name of its node pool; NULL: none */

@@ -76,6 +76,16 @@ struct status dev_process_start(const struct dev *d, struct daemon *k, struct er
     return daemon_spawn(d, k, (const char *[]){program, "--config", config, NULL}, environ, msg);
 }
 
+struct status dev_process_start_supervisor(const struct dev *d, struct daemon *k, bool restart_all,
+                                           struct errmsg *msg)
+{
+    char skep[CONFIG_PATH_BYTES_MAX + 1];
+    (void)snprintf(skep, sizeof skep, "%s/skep", d->bin);
+    const char *argv[] = {
+        skep, "dev", "supervise", "--data", d->data, restart_all ? "--restart" : NULL, NULL};
+    return daemon_spawn(d, k, argv, environ, msg);
+}
+
 /* Our environment, with NAME=VALUE in place of any value of that name. Free it with mem_free. */
 static char **environment_with(char *variable)
 {
@@ -155,9 +165,8 @@ struct status dev_process_check_all(const struct dev *d, struct errmsg *msg)
 
 /* ---- Stopping ---- */
 
-/* Asks with SIGTERM, then SIGKILL. It may be our child or nobody's: waitpid reaps it in the first
- * case. */
-static void process_end(const struct daemon *k, int signal_first)
+/* The process may be our child or nobody's: waitpid reaps it in the first case. */
+void dev_process_end(const struct daemon *k, int signal_first)
 {
     if (!dev_alive(k)) {
         return;
@@ -224,12 +233,12 @@ bool dev_process_stop_all(const struct dev *d)
     for (size_t i = d->count; i > 0; i--) {
         const struct daemon *k = &d->daemons[i - 1];
         if (strcmp(k->kind, "pool") == 0) {
-            process_end(k, SIGTERM);
+            dev_process_end(k, SIGTERM);
             all = stop_machines(d, k) && all;
         }
         if (strcmp(k->kind, "scheduler") != 0 && dev_alive(k)) {
             (void)kill(k->pid, SIGINT); /* A second signal ends its wait for requests. */
-            process_end(k, SIGTERM);
+            dev_process_end(k, SIGTERM);
         }
         if (strcmp(k->kind, "agent") == 0) {
             all = stop_instances(d, k) && all;
@@ -244,7 +253,7 @@ bool dev_process_stop_all(const struct dev *d)
     }
     for (size_t i = 0; i < d->count; i++) {
         if (strcmp(d->daemons[i].kind, "scheduler") == 0) {
-            process_end(&d->daemons[i], SIGKILL);
+            dev_process_end(&d->daemons[i], SIGKILL);
         }
     }
     return all;

@@ -1,8 +1,10 @@
 #include "cli/host/host_config.h"
 
 #include "common/config/config_edit.h"
+#include "common/fault_kind.h"
 #include "common/join/join_config.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static struct status address_put(struct config_edit *e, const struct host_role *r,
@@ -76,6 +78,28 @@ static struct status labels_put(struct config_edit *e, const char *path,
     return s;
 }
 
+static struct status faults_parse(const char *text, uint32_t *out, struct errmsg *msg)
+{
+    return status_prefix(msg, fault_set_parse(text, out, msg), "--allow-faults");
+}
+
+struct status host_config_check_faults(const char *text, struct errmsg *msg)
+{
+    uint32_t set = 0;
+    return text == NULL ? status_ok() : faults_parse(text, &set, msg);
+}
+
+/* "all" is written as the faults of this build, so an upgrade allows no new ones. */
+static struct status faults_put(struct config_edit *e, const char *text, struct errmsg *msg)
+{
+    char names[FAULT_SET_TEXT_BYTES], value[sizeof names + 16];
+    uint32_t set = 0;
+    TRY(faults_parse(text, &set, msg));
+    fault_set_format(set, names);
+    (void)snprintf(value, sizeof value, "{allow: [%s]}", names);
+    return config_edit_put(e, "drill", value, msg);
+}
+
 struct status host_config_apply(const struct host *h, const struct host_role *r,
                                 const struct host_address *address, const struct host_wish *wish,
                                 bool *changed, struct errmsg *msg)
@@ -86,6 +110,9 @@ struct status host_config_apply(const struct host *h, const struct host_role *r,
     struct status s = address == NULL ? status_ok() : address_put(e, r, address, msg);
     if (status_is_ok(s) && wish->labels_count > 0) {
         s = labels_put(e, path.text, wish, msg);
+    }
+    if (status_is_ok(s) && wish->allow_faults != NULL) {
+        s = faults_put(e, wish->allow_faults, msg);
     }
     if (status_is_ok(s) && config_edit_changed(e)) {
         *changed = true;

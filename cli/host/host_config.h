@@ -7,8 +7,11 @@
 #include "cli/host/host_address.h"
 #include "cli/host/host_join.h"
 
-/* Sets the address (NULL: unchanged) and adds the wish's labels. If that changes the file, the unit
- * is stopped first: an interrupted run then leaves no daemon running with the old file. */
+/* Validates the value of --allow-faults, which may be NULL. INVALID. */
+NODISCARD struct status host_config_check_faults(const char *text, struct errmsg *msg);
+
+/* Sets the address (NULL: unchanged), and the wish's labels and faults. If that changes the file,
+ * the unit is stopped first: an interrupted run then leaves no daemon running with the old file. */
 NODISCARD struct status host_config_apply(const struct host *h, const struct host_role *r,
                                           const struct host_address *address,
                                           const struct host_wish *wish, bool *changed,

@@ -78,6 +78,10 @@ static struct status wish_check(const struct joiner *j, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID,
                            "--label is for agents, and this token is for role %s", j->role->name);
     }
+    if (w->allow_faults != NULL && j->role->role == ROLE_WEB) {
+        return status_fail(msg, STATUS_INVALID,
+                           "--allow-faults is for schedulers and agents, not for a gateway");
+    }
     if (w->cluster_key != NULL && !scheduler) {
         return status_fail(msg, STATUS_INVALID,
                            "only schedulers get the cluster key, and this token is for role %s: "
@@ -353,6 +357,7 @@ static struct status join_steps(struct joiner *j, struct host_joined *out, struc
     TRY(pki_token_parse((const char *)j->wish->token.data, j->wish->token.size, &j->token, msg));
     TRY(pki_identity_of(j->token.cert_pem, &id, msg));
     j->cluster = id.cluster;
+    TRY(host_config_check_faults(j->wish->allow_faults, msg));
     TRY(examine(j, msg));
     TRY(address_choose(j, msg));
     /* An interrupted run may have left the listen address that skep-scheduler join writes. */

@@ -18,6 +18,7 @@ struct host_wish {
     const char *key_ca;      /* the CA that the cluster key came with */
     const struct text_pair *labels;
     size_t labels_count;
+    const char *allow_faults; /* as fault_set_parse reads it; NULL: unchanged */
 };
 
 struct host_joined {

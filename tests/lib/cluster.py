@@ -279,7 +279,7 @@ class Cluster:
             os.symlink(os.path.join(programs, name), os.path.join(launcher, name))
         for name, line in lines.items():
             with open(os.path.join(launcher, name), "w", encoding="utf-8") as f:
-                f.write(f'#!/bin/sh\n[ "$1" != --config ] || echo {shlex.quote(line)} >>"$2"\n'
+                f.write(f'#!/bin/sh\n[ "$1" != --config ] || grep -q ^{line.split()[0]} "$2" || echo {shlex.quote(line)} >>"$2"\n'
                         f'exec {shlex.quote(os.path.join(programs, name))} "$@"\n')
             os.chmod(f.name, 0o755)
         return launcher

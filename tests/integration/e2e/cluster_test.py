@@ -5,6 +5,7 @@ import os
 import pathlib
 import signal
 import subprocess
+import threading
 import unittest
 
 from cluster import BIN, DONE, FAILED, UNREACHABLE, USAGE, Caller, Cluster, ClusterCase, free_ports, run, wait_for
@@ -280,6 +281,22 @@ class OneDaemon(unittest.TestCase):
         again = cluster.skep("dev", "stop", "--data", cluster.data, check=False)
         self.assertEqual(again.returncode, FAILED)
         self.assertIn(b"no development cluster", again.stderr)
+
+    def test_dev_restarts_only_what_an_exercise_killed(self):
+        cluster = Cluster(1, 1)
+        self.addCleanup(cluster.remove)
+        cluster.start()
+        agent, scheduler = cluster.pid("n1"), cluster.pid("s1")
+        cluster.kill("n1")
+        cluster.kill("s1")
+        pathlib.Path(cluster.data, "s1", "data", "killed-by-exercise").touch()
+        wait_for(lambda: cluster.pid("s1") != scheduler, "s1 was restarted")
+        cluster.skep("cluster", "status", "--wait")
+        self.assertEqual(cluster.pid("n1"), agent)
+        supervisor = cluster.start_skep("dev", "supervise", "--restart", "--data", cluster.data)
+        wait_for(lambda: cluster.pid("n1") != agent, "n1 was restarted")
+        threading.Thread(target=supervisor.communicate).start()
+        cluster.stop()
 
     def test_dev_stop_where_the_disk_is_full(self):
         """The folder takes the room that the contexts need."""

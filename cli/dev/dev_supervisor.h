@@ -1,0 +1,20 @@
+/* The supervisor of a development cluster: a process that restarts daemons, as systemd does on real
+ * hosts. By default it restarts only a daemon that an exercise killed, so a daemon that you kill
+ * stays down and you can start it yourself. With --restart it restarts every daemon that exits.
+ *
+ * The supervisor has no line in dev.state, which scripts read as the list of daemons.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_DEV_DEV_SUPERVISOR_H
+#define CLI_DEV_DEV_SUPERVISOR_H
+
+#include "cli/dev/dev_folder.h"
+
+/* Starts the supervisor, and notes its process in d->supervisor and in DATA/supervisor/pid. */
+NODISCARD struct status dev_supervisor_start(struct dev *d, bool restart_all, struct errmsg *msg);
+/* Whether DATA/supervisor/pid still names d->supervisor. */
+bool dev_supervisor_is_recorded(const struct dev *d);
+/* Ends the supervisor, then reads dev.state again: a restart changes a daemon's process. */
+NODISCARD struct status dev_supervisor_stop(struct dev *d, struct errmsg *msg);
+
+#endif
