@@ -14,6 +14,7 @@ skep_library(scheduler_core
     audit_counts.c
     backup_restore.c
     bulk.c
+    call_faults.c
     calls.c
     claim_queue.c
     claims.c
@@ -27,6 +28,8 @@ skep_library(scheduler_core
     durable.c
     effort.c
     evictions.c
+    exercise_requests.c
+    exercise_runs.c
     fair_share.c
     finishing.c
     former_calls.c
@@ -75,6 +78,7 @@ skep_library(scheduler_core
     query/query.c
     query/query_access.c
     query/query_allocation.c
+    query/query_exercises.c
     query/query_fit.c
     query/query_functions.c
     query/query_jobs.c

@@ -7,7 +7,7 @@
  *     QUERIES, ACTIONS    A(name, permission, object, audit, handler)
  *
  * permission: one of scheduler/state/access.h; UPLOAD: any that brings code or images; SOME: any at
- *     all, or to be an emergency user; ANYBODY: none.
+ *     all, or to be an emergency user; EXERCISES: exercise.run or function.deploy; ANYBODY: none.
  * object, where the permission is needed:
  *     CLUSTER      in the cluster
  *     SOMEWHERE    in any scope. The receiver lists only what gate_sees, or the command is judged
@@ -23,6 +23,8 @@
  *     JOINER       in the cluster; the role that is to join chooses the permission
  *     SETTING      in the cluster; how long data and records are kept takes access.change, too
  *     RETENTION    in the cluster, and access.change, too
+ *     EXERCISE     exercise.run in the cluster, or for a run without targets, function.deploy at
+ *                  its function; a run with both needs both
  * audit:
  *     APPLIED      from its command, when that is applied
  *     NOTED        a record when it is let in, since no command tells of it
@@ -92,6 +94,7 @@
     A("pool", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_pool))                                        \
     A("machines", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_machines))                                \
     A("pool_orders", NODE_CHANGE, CLUSTER, NONE, CORE(pool_orders_query))                          \
+    A("exercises", SOME, SOMEWHERE, NONE, QUERY(ask_exercises))                                    \
     A("gpus", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_gpus))                                        \
     A("isolation", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_isolation))                              \
     A("isolation_checks", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_isolation_checks))                \
@@ -142,6 +145,14 @@
     A("pool.pause", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_pool_pause))                       \
     A("pool.resume", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_pool_resume))                     \
     A("pool.report", NODE_CHANGE, CLUSTER, NONE, CORE(pool_orders_report))                         \
+    A("exercise.check", EXERCISES, EXERCISE, NONE, SERVER(drills_request))                         \
+    A("exercise.begin", EXERCISES, EXERCISE, APPLIED, COMMAND(make_exercise_begin))                \
+    A("exercise.renew", EXERCISES, EXERCISE, NONE, COMMAND(make_exercise_renew))                   \
+    A("exercise.step", EXERCISES, EXERCISE, APPLIED, SERVER(drills_request))                       \
+    A("exercise.status", EXERCISES, EXERCISE, NONE, SERVER(drills_request))                        \
+    A("exercise.end", EXERCISES, EXERCISE, APPLIED, COMMAND(make_exercise_end))                    \
+    A("exercise.forget", EXERCISES, EXERCISE, APPLIED, COMMAND(make_exercise_forget))              \
+    A("exercise.stop", EXERCISES, SOMEWHERE, APPLIED, LOCAL(drills_stop))                          \
     A("isolation.run", NODE_CHANGE, CLUSTER, NOTED, CORE(admin_isolation_run))                     \
     A("alert.take", NODE_CHANGE, CLUSTER, NOTED, CORE(alerts_take))                                \
     A("setting.set", SETTING_CHANGE, SETTING, APPLIED, COMMAND(make_setting_set))                  \
@@ -220,7 +231,8 @@ enum access_object {
     OBJECT_LOGS,
     OBJECT_JOINER,
     OBJECT_SETTING,
-    OBJECT_RETENTION
+    OBJECT_RETENTION,
+    OBJECT_EXERCISE
 };
 enum access_audit { AUDITED_NONE, AUDITED_APPLIED, AUDITED_NOTED, AUDITED_COUNTED, AUDITED_READ };
 

@@ -3,6 +3,7 @@
 #include "scheduler/core/alerts.h"
 #include "scheduler/core/conflicts.h"
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/exercise_runs.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/memory_room.h"
 #include "scheduler/core/namespace_usage.h"
@@ -124,6 +125,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     retention_watch_alert(c, now);
     recovery_watch_alert(c, now);
     pool_alerts_raise(c, now);
+    exercise_alerts(c, now);
 }
 
 /* ---- Nodes ---- */

@@ -8,6 +8,7 @@
  *              instance, until the agent reports the end. */
 #include "scheduler/core/attempts.h"
 
+#include "scheduler/core/call_faults.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
@@ -86,9 +87,18 @@ void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct
     a->waited = i->just_ready;
     i->used_us = now.mono_us;
     instance_refile(c, i);
+    if (c->runs == NULL || !call_faults_hold(c, now, a)) {
+        attempt_send(c, now, a, input);
+    }
+}
+
+void attempt_send(struct core *c, struct core_time now, const struct attempt *a,
+                  const struct attempt_input *input)
+{
+    const struct instance *i = a->instance;
     /* The function's timeout is of one attempt: waiting for a cold start does not use it up. */
     uint64_t left_us = a->due_us > now.mono_us ? a->due_us - now.mono_us : 0;
-    uint64_t attempt_us = a->attempt_ms * 1000;
+    uint64_t attempt_us = a->attempt_ms * 1000 - (now.mono_us - a->sent_us);
     left_us = left_us < attempt_us ? left_us : attempt_us;
     const struct message m = {
         .type = MESSAGE_INVOKE,
@@ -107,6 +117,12 @@ void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct
 void attempt_abandon(struct core *c, struct attempt *a, const char *reason)
 {
     struct instance *i = a->instance;
+    if (a->held != HELD_NOT) {
+        attempt_leave(a);
+        instance_refile(c, i);
+        function_wake(c, i->function);
+        return;
+    }
     const struct message m = {
         .type = MESSAGE_CANCEL,
         .term = c->term,

@@ -5,12 +5,15 @@
 #include "scheduler/core/parts.h"
 
 enum attempt_state { ATTEMPT_QUEUED = 1, ATTEMPT_RUNNING };
+/* Why an attempt that has a slot was not sent to its agent: call_faults.h. */
+enum attempt_held { HELD_NOT, HELD_TO_FAIL, HELD_TO_SLOW };
 
 /* A call that is held, queued or running, or a running attempt of a durable invocation. */
 struct attempt {
     struct id128 id;
     uint32_t attempt;
     enum attempt_state state;
+    enum attempt_held held;
     struct function_state *function;
     struct instance *instance; /* while running */
     uint64_t peer, request;    /* 0 for an attempt of a durable invocation */
@@ -49,6 +52,9 @@ struct attempt_input {
 /* Sends the attempt, as the next one of its invocation, to a free slot of i. */
 void attempt_run(struct core *c, struct core_time now, struct attempt *a, struct instance *i,
                  const struct attempt_input *input);
+/* Sends the invoke of an attempt that has its slot. */
+void attempt_send(struct core *c, struct core_time now, const struct attempt *a,
+                  const struct attempt_input *input);
 /* The attempt takes a slot of i; nothing is sent. The caller refiles the instance. */
 void attempt_enter(struct core_time now, struct attempt *a, struct instance *i);
 /* Its slot is free again; the caller refiles the instance. */

@@ -299,8 +299,12 @@ void calls_refused(struct core *c, struct core_time now, struct attempt *a, cons
 
 void calls_lost(struct core *c, struct core_time now, struct attempt *a)
 {
-    if (a->state == ATTEMPT_QUEUED) {
-        leave_queue(a);
+    if (a->state == ATTEMPT_QUEUED || a->held != HELD_NOT) {
+        if (a->state == ATTEMPT_QUEUED) {
+            leave_queue(a);
+        } else {
+            attempt_leave(a);
+        }
         calls_fail(c, now, a, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
         return;
     }

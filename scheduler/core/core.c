@@ -10,6 +10,7 @@
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/durable.h"
+#include "scheduler/core/exercise_runs.h"
 #include "scheduler/core/former_calls.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
@@ -85,6 +86,7 @@ void core_free(struct core *c)
         HASH_DEL(c->peers, p);
         mem_free(p);
     }
+    exercise_runs_close(c);
     alerts_clear(c);
     decisions_close(&c->decisions);
     conflicts_clear(c);
@@ -345,6 +347,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     }
     if (status_is_ok(s)) {
         pool_rounds_applied(c, now, cmd);
+        exercise_runs_applied(c, now, cmd);
     }
     if (cmd->type == COMMAND_NAMESPACE_END && status_is_ok(s)) {
         decisions_forget(c, cmd->command_namespace_end.name);
@@ -444,6 +447,7 @@ void core_tick(struct core *c, struct core_time now)
     namespace_deletions_tick(c, now);
     quotes_tick(c, now);
     former_calls_tick(c, now);
+    exercise_runs_tick(c, now);
     if (!c->leader) {
         return;
     }

@@ -7,6 +7,7 @@
 #include "scheduler/core/dispatch.h"
 
 #include "scheduler/core/attempts.h"
+#include "scheduler/core/call_faults.h"
 #include "scheduler/core/calls.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/core_internal.h"
@@ -187,6 +188,19 @@ static void job_failed(struct core *c, struct core_time now, struct attempt *a,
     durable_ended(c, now, a, &r, 0, node);
 }
 
+void dispatch_end_held(struct core *c, struct core_time now, struct attempt *a,
+                       enum status_code code, const char *message)
+{
+    struct instance *i = a->instance;
+    attempt_leave(a);
+    if (a->job != NULL) {
+        job_failed(c, now, a, code, message, i->node->name);
+    } else {
+        calls_ended(c, now, a, &(struct result){.code = code, .message = message}, i, NULL, 0);
+    }
+    slot_freed(c, now, i);
+}
+
 void dispatch_expire(struct core *c, struct core_time now)
 {
     for (uint32_t n = 0; n < DISPATCH_ENDS_MAX; n++) {
@@ -197,6 +211,8 @@ void dispatch_expire(struct core *c, struct core_time now)
         struct attempt *a = WHEEL_OWNER(e, struct attempt, deadline);
         if (a->state == ATTEMPT_QUEUED) {
             calls_expire(c, now, a);
+        } else if (a->held != HELD_NOT) {
+            call_faults_release(c, now, a);
         } else if (now.mono_us < a->due_us + DISPATCH_TIMEOUT_GRACE_US) {
             wheel_add(&c->wheel, e, a->due_us + DISPATCH_TIMEOUT_GRACE_US);
         } else if (a->unsent) {

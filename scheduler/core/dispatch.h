@@ -28,5 +28,8 @@ void dispatch_fail_instance(struct core *c, struct core_time now, struct instanc
                             enum status_code code, const char *message);
 /* Leadership is lost. */
 void dispatch_fail_all(struct core *c, struct core_time now);
+/* Ends an attempt that an exercise has held, as a result with that code would. */
+void dispatch_end_held(struct core *c, struct core_time now, struct attempt *a,
+                       enum status_code code, const char *message);
 
 #endif

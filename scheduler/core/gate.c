@@ -10,6 +10,7 @@
 #include "scheduler/core/log_owners.h"
 #include "scheduler/core/revision_rights.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/exercises.h"
 #include "scheduler/state/settings.h"
 
 #include <stdio.h>
@@ -301,6 +302,32 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
     demand(r, r->row->rights, hidden ? &access_cluster : &scope);
 }
 
+/* The record decides where there is one. The handlers refuse a run that has none. */
+static void demand_exercise(const struct core *c, const struct admin *a, struct request *r)
+{
+    const bool forget = strcmp(a->action, "exercise.forget") == 0;
+    const char *function = arg_find(a, "function");
+    const struct state_exercise *e = forget ? exercise_named(&c->catalog, a->name, function) : NULL;
+    if (!forget && strcmp(a->action, "exercise.begin") != 0 &&
+        strcmp(a->action, "exercise.check") != 0) {
+        struct id128 run;
+        const bool parsed = status_is_ok(id_parse(a->name, EXERCISE_RUN_PREFIX, &run, NULL));
+        if (!parsed || (e = exercise_of_run(&c->catalog, run)) == NULL) {
+            demand(r, r->row->rights, NULL);
+            return;
+        }
+        function = e->function;
+    }
+    const struct access_scope scope = access_scope_of(function);
+    if (e != NULL ? exercise_is_of_cluster(e)
+                  : function[0] == '\0' || arg_find(a, "target")[0] != '\0') {
+        demand(r, MAY(EXERCISE_RUN), &access_cluster);
+    }
+    if (function[0] != '\0') {
+        demand(r, forget ? r->row->rights : MAY(FUNCTION_DEPLOY), &scope);
+    }
+}
+
 static void request_fill(const struct core *c, const struct peer *p, const struct asker *k,
                          const struct message *m, struct request *r)
 {
@@ -340,6 +367,9 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
         break;
     case OBJECT_LOGS:
         demand_logs(c, k, &m->logs, r);
+        break;
+    case OBJECT_EXERCISE:
+        demand_exercise(c, &m->admin, r);
         break;
     case OBJECT_SETTING:
     case OBJECT_RETENTION:

@@ -6,7 +6,7 @@
  * A read of others' data waits for its audit record, and is judged once more. What is refused is
  * answered here. Outside of mode enforce people are let through and only counted; tokens and
  * suspensions hold in every mode. A follower never refuses, since its state may be behind: it names
- * the leader. */
+ * the leader. What its own state allows it lets through, so exercise.stop needs no quorum. */
 #ifndef SCHEDULER_CORE_GATE_H
 #define SCHEDULER_CORE_GATE_H
 

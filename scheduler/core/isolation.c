@@ -256,8 +256,10 @@ static void cordon(struct core *c, struct core_time now, struct node *n)
     const struct catalog_node *k = catalog_node_find(&c->catalog, n->name);
     char reason[CATALOG_TEXT_BYTES_MAX];
     (void)snprintf(reason, sizeof reason, "isolation check %s failed", i->failed);
-    /* A draining node takes nothing new either, but it ends a shutdown's drain by itself. */
-    if (k == NULL || (k->mode == NODE_MODE_DRAINING && !shutdown_drain_is_on(k)) ||
+    /* A draining node takes nothing new either, but it ends a shutdown's drain by itself, and an
+     * exercise's drain ends too. */
+    if (k == NULL ||
+        (k->mode == NODE_MODE_DRAINING && k->until_ms == 0 && !shutdown_drain_is_on(k)) ||
         (k->mode == NODE_MODE_CORDONED && strcmp(k->reason, reason) == 0)) {
         i->cordon_due = false;
         return;

@@ -140,7 +140,7 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
         instance_foreign_clear(i);
         struct attempt *w, *next;
         DL_FOREACH_SAFE(i->attempts, w, next) {
-            bool gone = !w->reported;
+            bool gone = !w->reported && w->held == HELD_NOT;
             w->reported = false;
             if (gone) {
                 dispatch_fail_one(c, now, w, STATUS_UNKNOWN,

@@ -47,8 +47,9 @@ struct status shutdown_drain_begin(struct core *c, struct core_time now, const s
     if (before_us != 0 && before_us < n->drain.deadline_us) {
         n->drain.deadline_us = before_us;
     }
-    *out = (struct shutdown_change){
-        .needed = k->mode != NODE_MODE_DRAINING, .mode = NODE_MODE_DRAINING, .reason = REASON};
+    *out = (struct shutdown_change){.needed = k->mode != NODE_MODE_DRAINING || k->until_ms != 0,
+                                    .mode = NODE_MODE_DRAINING,
+                                    .reason = REASON};
     if (k->mode == NODE_MODE_CORDONED) {
         (void)snprintf(out->reason, sizeof out->reason, REASON_CORDONED "%.*s",
                        (int)(sizeof out->reason - sizeof REASON_CORDONED), k->reason);

@@ -134,6 +134,9 @@ static struct access_scope holder_of(const struct command *cmd)
     struct access_scope s = {.text = ""};
     if (command_function(cmd) != NULL) {
         s = access_scope_of(command_function(cmd));
+    } else if (cmd->type == COMMAND_EXERCISE && cmd->command_exercise.function != NULL &&
+               cmd->command_exercise.function[0] != '\0') {
+        s = access_scope_of(cmd->command_exercise.function);
     } else if (cmd->type == COMMAND_SECRET_PUT) {
         s = access_scope_of(cmd->command_secret_put.name);
     } else if (cmd->type == COMMAND_SECRET_DELETE) {

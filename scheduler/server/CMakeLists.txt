@@ -17,6 +17,8 @@ skep_library(scheduler_server
     chunk_service.c
     core_env.c
     deploys.c
+    drills.c
+    exercise_metrics.c
     forwards.c
     function_metrics.c
     namespace_metrics.c

@@ -6,6 +6,7 @@
 #include "scheduler/server/audit_files.h"
 #include "scheduler/server/backup_settings.h"
 #include "scheduler/server/backups.h"
+#include "scheduler/server/drills.h"
 #include "scheduler/server/payload_adapter.h"
 #include "scheduler/server/seals.h"
 #include "scheduler/server/server_internal.h"
@@ -193,6 +194,8 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_PAYLOAD_DATA] = payload_adapter_receive,
         [MESSAGE_RETENTION_CHECK] = surveys_receive,
         [MESSAGE_RETENTION_REPORT] = surveys_receive,
+        [MESSAGE_DRILL] = drills_receive,
+        [MESSAGE_DRILL_STATE] = drills_receive,
         [MESSAGE_RAFT] = on_raft,
         [MESSAGE_CA_KEY] = ca_key_receive,
         [MESSAGE_BACKUP_GET] = backups_receive,

@@ -10,6 +10,7 @@
 #include "scheduler/server/answers.h"
 #include "scheduler/server/audit_files.h"
 #include "scheduler/server/backups.h"
+#include "scheduler/server/drills.h"
 #include "scheduler/server/image_chunks.h"
 #include "scheduler/server/origins.h"
 #include "scheduler/server/own_faults.h"
@@ -73,6 +74,7 @@ static void on_maintenance(uv_timer_t *timer)
     surveys_tick(s);
     metrics_gather_tick(s, now.mono_us);
     relays_tick(s);
+    drills_tick(s, now);
     forwards_prune(s);
     chunks_pull(s);
     chunks_collect(s);
@@ -191,6 +193,7 @@ static void server_free(struct server *s)
     backups_close(s);
     members_close(s);
     core_free(s->core);
+    drills_close(s);
     audit_files_close(s);
     surveys_close(s);
     seals_close(s);

@@ -4,6 +4,7 @@
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/server/audit_files.h"
 #include "scheduler/server/backups_internal.h"
+#include "scheduler/server/drills.h"
 #include "scheduler/server/server_internal.h"
 #include "scheduler/server/surveys.h"
 
@@ -404,5 +405,6 @@ struct status server_metrics_print(struct server *s, struct buffer *out)
     TRY(metrics_print(s->metrics, out));
     TRY(namespace_metrics_print(s->core, out));
     TRY(pool_metrics_print(s->core, out));
+    TRY(exercise_metrics_print(s->core, out));
     return function_metrics_print(s->core, server_now(s), out);
 }

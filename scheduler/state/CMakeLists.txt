@@ -18,6 +18,7 @@ skep_library(scheduler_state
     catalog_access.c
     catalog_digest.c
     catalog_snapshot.c
+    exercises.c
     function_spec.c
     images.c
     isolation_policy.c

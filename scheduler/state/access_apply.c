@@ -1,5 +1,6 @@
 /* The commands of access. Each is judged here, by what its actor may do at its place in the log: a
  * right that ended while the command was on its way gives nothing. */
+#include "proto/drill.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
@@ -251,6 +252,10 @@ static struct status apply_role_put(struct catalog *c, const struct command *cmd
     TRY(name_parse("role", put->name, strlen(put->name), &name, msg));
     TRY(role_own(c, name.text, &r, msg));
     TRY(access_rights_parse(put->may, put->may_count, &rights, msg));
+    if ((rights & MAY(EXERCISE_RUN)) != 0 && catalog_cluster_version(c) < EXERCISE_VERSION) {
+        return status_fail(msg, STATUS_INVALID,
+                           "exercise.run needs cluster version 7; see skep cluster finalize");
+    }
     if (rights == 0) {
         return status_fail(msg, STATUS_INVALID, "a role needs a permission: --may function.read");
     }
@@ -526,6 +531,8 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
         const struct state_use *use = &cmd->command_access_used.uses[i];
         struct access_use_key key;
         if (!status_is_ok(access_use_parse(use, &key, NULL)) ||
+            (key.permission == PERMISSION_EXERCISE_RUN &&
+             catalog_cluster_version(c) < EXERCISE_VERSION) ||
             use_is_stale(c, &key, use->time_ms)) {
             continue;
         }

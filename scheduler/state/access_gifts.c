@@ -25,7 +25,8 @@ struct status access_has_all(const struct catalog *c, const char *actor, uint32_
     }
     const struct access_user *u = access_user_find(&c->access, actor);
     bool held = c->access.mode == ACCESS_ENFORCE || (u != NULL && u->suspended);
-    uint32_t lacking = held ? rights & ~access_rights(u, scope, c->time_ms) : 0;
+    uint32_t lacking =
+        held ? access_rights_to_give(rights) & ~access_rights(u, scope, c->time_ms) : 0;
     return lacking == 0 ? status_ok()
                         : access_refusal(&c->access, actor, lacking, scope, c->time_ms, msg);
 }
@@ -39,10 +40,11 @@ struct status access_may_give(const struct catalog *c, const char *actor, uint32
                       "you can grant only permissions that you hold"));
     const struct access_user *u = access_user_find(&c->access, actor);
     if (c->access.mode != ACCESS_ENFORCE ||
-        (u->emergency && access_rights(u, scope, c->time_ms) == RIGHTS_ALL)) {
+        (u->emergency && (access_rights(u, scope, c->time_ms) | MAY(EXERCISE_RUN)) == RIGHTS_ALL)) {
         return status_ok();
     }
-    uint32_t ending = (rights | MAY(ACCESS_GRANT)) & ~access_rights(u, scope, until_ms - 1);
+    uint32_t ending = (access_rights_to_give(rights) | MAY(ACCESS_GRANT)) &
+                      ~access_rights(u, scope, until_ms - 1);
     return ending == 0
                ? status_ok()
                : status_fail(

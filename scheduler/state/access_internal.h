@@ -150,4 +150,8 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
 struct status access_token_apply_end(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg);
 
+/* What somebody must hold to give those rights. The roles operator and root got exercise.run in
+ * cluster version 7. Whoever could give them before still can, so older logs replay as they ran. */
+uint32_t access_rights_to_give(uint32_t rights);
+
 #endif

@@ -11,7 +11,7 @@ static bool could_grant(const struct access *checked, const char *creator,
                         const struct access_role *role, const struct access_scope *scope,
                         uint64_t at_ms)
 {
-    uint32_t needed = access_role_rights(role, scope) | MAY(ACCESS_GRANT);
+    uint32_t needed = access_rights_to_give(access_role_rights(role, scope)) | MAY(ACCESS_GRANT);
     return (needed & ~access_rights(access_user_find(checked, creator), scope, at_ms)) == 0;
 }
 

@@ -170,7 +170,7 @@ void access_token_users_adopt(struct catalog *c, const struct state *s)
 
 static uint32_t token_role_rights(const struct access_token *k)
 {
-    return access_role_rights(k->role, &k->scope) & RIGHTS_OF_TOKENS;
+    return access_rights_to_give(access_role_rights(k->role, &k->scope)) & RIGHTS_OF_TOKENS;
 }
 
 bool access_token_backed(const struct access *a, const struct access_token *k)
@@ -181,7 +181,8 @@ bool access_token_backed(const struct access *a, const struct access_token *k)
 
 bool access_token_restricted(const struct access *a, const struct access_token *k, uint64_t at_ms)
 {
-    return at_ms < k->until_ms && access_token_rights(a, k, NULL, at_ms) != token_role_rights(k);
+    return at_ms < k->until_ms &&
+           (token_role_rights(k) & ~access_token_rights(a, k, NULL, at_ms)) != 0;
 }
 
 void access_tokens_delegate(struct catalog *c)

@@ -1,6 +1,6 @@
 /* The words of access: permissions, the roles that are built in, modes and scopes. */
 #include "common/nearest.h"
-#include "scheduler/state/access.h"
+#include "scheduler/state/access_internal.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -64,6 +64,8 @@ const char *access_mode_name(uint32_t mode)
 #define INVOKER (VIEWER | MAY(FUNCTION_CALL) | MAY(INVOCATION_SPAWN))
 #define DEVELOPER                                                                                  \
     (INVOKER | MAY(INVOCATION_CHANGE) | MAY(FUNCTION_DEPLOY) | MAY(LOG_READ) | MAY(SECRET_WRITE))
+#define OPERATOR                                                                                   \
+    (VIEWER | MAY(NODE_CHANGE) | MAY(MEMBER_CHANGE) | MAY(IMAGE_CHANGE) | MAY(SETTING_CHANGE))
 #define AUDITOR (VIEWER | MAY(ACCESS_READ) | MAY(AUDIT_READ))
 
 static const struct access_role built_in[] = {
@@ -71,9 +73,7 @@ static const struct access_role built_in[] = {
     {.name = "invoker", .rights = INVOKER},
     {.name = "developer", .rights = DEVELOPER},
     {.name = "auditor", .rights = AUDITOR},
-    {.name = "operator",
-     .rights = VIEWER | MAY(NODE_CHANGE) | MAY(MEMBER_CHANGE) | MAY(IMAGE_CHANGE) |
-               MAY(SETTING_CHANGE) | MAY(EXERCISE_RUN)},
+    {.name = "operator", .rights = OPERATOR | MAY(EXERCISE_RUN)},
     {.name = "owner",
      .rights = DEVELOPER | MAY(PAYLOAD_READ) | MAY(ACCESS_READ) | MAY(ACCESS_GRANT)},
     {.name = "security", .rights = AUDITOR | MAY(ACCESS_GRANT) | MAY(ACCESS_CHANGE)},
@@ -83,6 +83,11 @@ static const struct access_role built_in[] = {
 const struct access_role *access_role_built_in(size_t i)
 {
     return i < sizeof built_in / sizeof built_in[0] ? &built_in[i] : NULL;
+}
+
+uint32_t access_rights_to_give(uint32_t rights)
+{
+    return (rights & OPERATOR) == OPERATOR ? rights & ~MAY(EXERCISE_RUN) : rights;
 }
 
 /* ---- Scopes ---- */

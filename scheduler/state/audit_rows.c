@@ -8,6 +8,7 @@
 #include "common/hex.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/exercises.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools.h"
 #include "scheduler/state/settings.h"
@@ -239,6 +240,42 @@ static bool node_is(const struct catalog *c, const struct command_node_set *m)
            strcmp(n->reason, m->reason == NULL ? "" : m->reason) == 0;
 }
 
+/* The report's digest is what `skep audit verify` vouches for, so it comes first. */
+static void tell_exercise(struct audit_record *t, const struct catalog *c,
+                          const struct command_exercise *m)
+{
+    static const char *const actions[] = {
+        [EXERCISE_BEGIN] = "exercise.begin",   [EXERCISE_STEP] = "exercise.step",
+        [EXERCISE_END] = "exercise.end",       [EXERCISE_STOP] = "exercise.stop",
+        [EXERCISE_LAPSE] = "exercise.abandon", [EXERCISE_FORGET] = "exercise.forget"};
+    const struct state_exercise *e = c == NULL ? NULL : exercise_of_run(c, m->run);
+    const bool open = e != NULL && e->verdict == EXERCISE_RUNNING;
+    const uint64_t now_ms = c != NULL && c->time_ms > t->time_ms ? c->time_ms : t->time_ms;
+    if (m->change > EXERCISE_FORGET ||
+        (m->change == EXERCISE_LAPSE && (!open || now_ms < e->until_ms))) {
+        return;
+    }
+    if (m->change == EXERCISE_END) {
+        with(t, "sha256", digest_is_zero(&m->report) ? "" : digest(t, &m->report));
+        const uint32_t verdict = e == NULL || open ? m->verdict : e->verdict;
+        with(t, "verdict",
+             verdict == EXERCISE_NOT_MEASURED ? "not_measured" : exercise_verdict_name(verdict));
+        t->redundant = e != NULL && !open && digest_compare(&e->report, &m->report) == 0;
+    }
+    t->redundant = t->redundant || (m->change == EXERCISE_BEGIN && e != NULL);
+    id_format(m->run, EXERCISE_RUN_PREFIX, t->id);
+    with(t, "run", id_is_zero(m->run) ? "" : t->id);
+    with(t, "function", e != NULL ? e->function : m->function);
+    with_number(t, "step", m->step);
+    with(t, "fault", m->fault);
+    with_number(t, "hold_ms", m->hold_ms);
+    with_number(t, "share_milli", m->share_milli);
+    with_number(t, "delay_ms", m->delay_ms);
+    with_all(t, "targets", m->targets, m->targets_count);
+    (void)snprintf(t->id, sizeof t->id, "%s", e != NULL ? e->name : m->name != NULL ? m->name : "");
+    tell(t, actions[m->change], t->id);
+}
+
 /* A row: m is the command's body, and c the state before it; NULL below AUDIT_VERSION_SCOPES. */
 #define ROW(type, ...)                                                                             \
     static void row_##type(struct audit_record *t, const struct catalog *c, const struct type *m)  \
@@ -269,7 +306,7 @@ ROW(command_pool_change, tell(t, pool_action(m->change), m->name),
     with(t, "force", m->change == POOL_FORGET ? "yes" : ""))
 ROW(command_pool_learn, NO_RECORD)
 ROW(command_machine_move, tell(t, machine_action(c, m), m->name), with(t, "pool", m->pool))
-ROW(command_exercise, NO_RECORD)
+ROW(command_exercise, tell_exercise(t, c, m))
 ROW(command_token_create, tell(t, "token.create", m->name), with(t, "role", m->role),
     with(t, "grant", m->grant), with_number(t, "expires_ms", m->expires_ms),
     with(t, "token", c == NULL ? "" : m->id), with(t, "pool", c == NULL ? "" : m->pool),
@@ -340,7 +377,7 @@ ROW(command_secret_delete, tell(t, "secret.delete", m->name))
 
 void audit_record_of(const struct catalog *c, const struct command *cmd, struct audit_record *out)
 {
-    *out = (struct audit_record){.who = cmd->by == NULL ? "" : cmd->by};
+    *out = (struct audit_record){.who = cmd->by == NULL ? "" : cmd->by, .time_ms = cmd->time_ms};
     c = catalog_cluster_version(c) >= AUDIT_VERSION_SCOPES ? c : NULL;
     switch (cmd->type) {
 #define ROW_CASE(type, camel, upper)                                                               \

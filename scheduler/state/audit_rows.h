@@ -14,7 +14,8 @@ enum { AUDIT_VERSION_SCOPES = 6 };
 struct audit_record {
     const char *action; /* NULL: no record */
     const char *object;
-    const char *who; /* the command's `by`, unless the row knows better */
+    const char *who;  /* the command's `by`, unless the row knows better */
+    uint64_t time_ms; /* the command's */
     char detail[AUDIT_TEXT_BYTES_MAX + 1];
     char id[AUDIT_TEXT_BYTES_MAX + 1]; /* storage for a text that the command does not have */
     struct name function;              /* of the invocation that it is about; empty: none */

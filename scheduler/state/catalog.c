@@ -3,6 +3,7 @@
 #include "proto/codec.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/exercises.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/node_labels.h"
@@ -111,6 +112,7 @@ void catalog_close(struct catalog *c)
         function_remove(c, c->functions);
     }
     pools_close(c);
+    exercises_close(c);
     for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
         node_labels_clear(c, n);
     }
@@ -301,6 +303,7 @@ static struct status apply_function_delete(struct catalog *c, const struct comma
                            jobs->queued, f->name, f->name);
     }
     jobs_schedules_keep(&c->jobs, f->name, NULL);
+    exercises_forget_function(c, f->name);
     function_remove(c, f);
     return status_ok();
 }
@@ -366,6 +369,7 @@ static struct status apply_node_set(struct catalog *c, const struct command *cmd
                            CATALOG_TEXT_BYTES_MAX - 1);
     }
     n->mode = set->mode;
+    n->until_ms = 0;
     n->index = c->index;
     (void)snprintf(n->reason, sizeof n->reason, "%s", reason);
     machines_follow_node(c, n->name);
@@ -480,7 +484,9 @@ struct status catalog_setting_put(struct catalog *c, const char *key, const char
 
 static struct status apply_setting(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
-    return catalog_setting_put(c, cmd->command_setting.key, cmd->command_setting.value, msg);
+    TRY(catalog_setting_put(c, cmd->command_setting.key, cmd->command_setting.value, msg));
+    exercises_follow_setting(c, cmd->by);
+    return status_ok();
 }
 
 /* A later namespace of the same name must not inherit the settings. */
@@ -641,6 +647,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_POOL_CHANGE] = pools_apply_change,
         [COMMAND_POOL_LEARN] = pools_apply_learn,
         [COMMAND_MACHINE_MOVE] = machines_apply_move,
+        [COMMAND_EXERCISE] = exercises_apply,
         [COMMAND_TOKEN_CREATE] = catalog_apply_token_create,
         [COMMAND_TOKEN_USE] = catalog_apply_token_use,
         [COMMAND_REVOKE] = catalog_apply_revoke,

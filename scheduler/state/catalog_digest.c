@@ -4,6 +4,7 @@
 #include "common/function/labels.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/exercises.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
@@ -47,6 +48,8 @@ ROW_DIGESTER(machine_size)
 ROW_DIGESTER(pool_spec)
 ROW_DIGESTER(state_pool)
 ROW_DIGESTER(state_machine)
+#define ROW_DIGEST_ID(name) h = state_hash(h, &m->name, sizeof m->name);
+ROW_DIGESTER(state_exercise)
 
 /* The number of entries comes first: one table cannot pass for the next. */
 static uint64_t hash_count(uint64_t h, unsigned count)
@@ -109,6 +112,7 @@ uint64_t catalog_digest(const struct catalog *c)
         h = state_hash(h, &n->mode, sizeof n->mode);
         h = state_hash(h, &n->index, sizeof n->index);
         h = hash_text(h, n->reason);
+        h = n->until_ms == 0 ? h : state_hash(h, &n->until_ms, sizeof n->until_ms);
         for (size_t i = 0; i < n->labels_count; i++) {
             h = hash_text(hash_text(h, n->labels[i].key), n->labels[i].value);
         }
@@ -141,6 +145,9 @@ uint64_t catalog_digest(const struct catalog *c)
     h = state_hash(h, collects, sizeof collects);
     h = audit_chain_digest(&c->audit, h);
     h = hash_pools(h, c);
+    for (const struct catalog_exercise *e = c->exercises; e != NULL; e = e->next) {
+        h = digest_state_exercise(h, &e->record);
+    }
     h = access_digest(h, &c->access);
     h = secrets_digest(&c->secrets, h);
     h = hash_count(backup_spec_digest(c, h), c->schedulers_most);

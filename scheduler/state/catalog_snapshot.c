@@ -3,6 +3,7 @@
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/backup_spec.h"
+#include "scheduler/state/exercises.h"
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
@@ -77,8 +78,11 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     i = 0;
     EXPORT_BEGIN(nodes, nodes)
     for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
-        out->nodes[i] = (struct state_node){
-            .name = n->name, .mode = n->mode, .index = n->index, .reason = n->reason};
+        out->nodes[i] = (struct state_node){.name = n->name,
+                                            .mode = n->mode,
+                                            .index = n->index,
+                                            .reason = n->reason,
+                                            .until_ms = n->until_ms};
         TRY(node_labels_export(n, a, &out->nodes[i++]));
     }
     i = 0;
@@ -125,6 +129,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     TRY(images_export(&c->images, a, out));
     TRY(secrets_export(&c->secrets, a, out));
     TRY(pools_export(c, a, out));
+    TRY(exercises_export(c, a, out));
     backup_spec_export(c, out);
     out->schedulers_most = c->schedulers_most;
     TRY(export_texts(c->settings, a, &out->settings, &out->settings_count));
@@ -175,6 +180,7 @@ static struct status import_node(struct catalog *c, const struct state_node *fro
     struct catalog_node *n = mem_must(mem_zalloc(1, sizeof *n));
     memcpy(n->name, name.text, sizeof n->name);
     n->mode = from->mode;
+    n->until_ms = from->until_ms;
     n->index = from->index;
     (void)snprintf(n->reason, sizeof n->reason, "%s", from->reason);
     HASH_ADD_STR(c->nodes, name, n);
@@ -257,6 +263,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     TRY(access_import(&c->access, s, msg));
     TRY(secrets_import(&c->secrets, s, msg));
     TRY(pools_import(c, s, msg));
+    TRY(exercises_import(c, s, msg));
     TRY(backup_spec_import(c, s, msg));
     c->schedulers_most = s->schedulers_most;
     for (size_t i = 0; i < s->schedulers_count; i++) {
@@ -295,6 +302,7 @@ static void adopt_labels(struct catalog *c, const struct state_node *from)
         struct state_node fresh = *from;
         fresh.index = c->index;
         fresh.mode = NODE_MODE_NORMAL;
+        fresh.until_ms = 0;
         fresh.reason = "";
         put = import_node(c, &fresh, NULL);
     }
@@ -333,4 +341,5 @@ void catalog_adopt(struct catalog *c, const struct state *s)
     c->time_ms = s->time_ms > c->time_ms ? s->time_ms : c->time_ms;
     c->chunks_index = c->index;
     pools_adopt(c, s);
+    exercises_adopt(c, s);
 }

@@ -41,4 +41,67 @@ enum exercise_verdict {
     EXERCISE_VERDICTS
 };
 
+enum {
+    /* When one of these is reached, a new record displaces the closed record that ran longest ago,
+     * and first those without a period. */
+    EXERCISES_OF_CLUSTER_MAX = 64,
+    EXERCISES_OF_NAMESPACE_MAX = 64,
+    EXERCISES_OF_FUNCTIONS_MAX = 1024,
+    EXERCISE_OF_FUNCTION_MS_MAX = 15 * 60 * 1000, /* since it keeps the cluster's runs waiting */
+    EXERCISE_WHY_BYTES = 201,
+    EXERCISE_SHARE_MILLI_MAX = 1000,
+};
+#define EXERCISE_EVERY_MS_MAX (UINT64_C(3650) * 24 * 3600 * 1000)
+
+/* Times are the cluster's. Fields of the record that need a word:
+ *     until_ms         the end of the lease
+ *     counted_ms       when a run last passed or failed; before that, when the first run began
+ *     step, fault      of the last step
+ *     faults_until_ms  when the last fault of the run ends by itself
+ *     calls_*, share_milli, delay_ms   of the last step with calls.fail (delay_ms 0) or
+ *     calls.slow */
+struct catalog_exercise {
+    struct state_exercise record; /* its texts lie in the arena and in the next two fields */
+    char fault[DRILL_FAULT_BYTES];
+    char why[EXERCISE_WHY_BYTES];
+    struct arena arena;
+    struct catalog_exercise *prev, *next; /* by the beginning of the last run */
+};
+
+/* The records that these return are valid until the next command. NULL: there is none. */
+const struct state_exercise *exercise_named(const struct catalog *c, const char *name,
+                                            const char *function);
+const struct state_exercise *exercise_of_run(const struct catalog *c, struct id128 run);
+
+bool exercises_allowed(const struct catalog *c);
+bool exercise_is_of_cluster(const struct state_exercise *e);
+bool exercise_has_target(const struct state_exercise *e, const char *target);
+/* When the next run is overdue: a tenth of the period after it is due. 0: never. */
+uint64_t exercise_overdue_ms(const struct state_exercise *e);
+/* "passed", "not measured"; "unknown" for numbers outside. */
+const char *exercise_verdict_name(uint32_t verdict);
+bool fault_is_of_calls(const char *fault);
+/* The node of a target "agent/NAME"; NULL: the target is no node of this cluster. */
+struct catalog_node *exercise_target_node(const struct catalog *c, const char *target);
+/* Whether the target is a scheduler or a node of this cluster. INVALID, NOT_FOUND. */
+NODISCARD struct status exercise_target_check(const struct catalog *c, const char *target,
+                                              struct errmsg *msg);
+/* Checks the fault of a STEP and its arguments, whatever its run. INVALID. */
+NODISCARD struct status exercise_fault_check(const struct command_exercise *step,
+                                             struct errmsg *msg);
+
+/* For catalog.c and the files catalog_*.c. */
+struct status exercises_apply(struct catalog *c, const struct command *cmd, struct errmsg *msg);
+/* Stops all runs unless the setting allows them. by: who has changed it. */
+void exercises_follow_setting(struct catalog *c, const char *by);
+/* Removes the records of a function that is deleted. */
+void exercises_forget_function(struct catalog *c, const char *function);
+void exercises_close(struct catalog *c);
+NODISCARD struct status exercises_export(const struct catalog *c, struct arena *a,
+                                         struct state *out);
+NODISCARD struct status exercises_import(struct catalog *c, const struct state *s,
+                                         struct errmsg *msg);
+/* Adds the records of a backup that this cluster lacks. A run that was open is abandoned. */
+void exercises_adopt(struct catalog *c, const struct state *s);
+
 #endif

@@ -239,6 +239,7 @@ static void node_mode_set(struct catalog *c, const char *name, uint32_t mode, co
     struct catalog_node *n = catalog_node_find(c, name);
     if (n != NULL) {
         n->mode = mode;
+        n->until_ms = 0;
         n->index = c->index;
         (void)snprintf(n->reason, sizeof n->reason, "%.*s", MACHINE_TEXT_BYTES - 1, reason);
     }

@@ -7,6 +7,7 @@
 #include "common/retention.h"
 #include "common/units.h"
 #include "common/utf8.h"
+#include "scheduler/state/exercises.h"
 #include "scheduler/state/isolation_policy.h"
 
 #include <stdio.h>
@@ -152,6 +153,13 @@ static struct status policy_check(const char *value, struct errmsg *msg)
     return status_fail(msg, STATUS_INVALID, "\"%s\" is not room, fgd or best-fit", quoted);
 }
 
+static struct status yes_or_no_check(const char *value, struct errmsg *msg)
+{
+    return strcmp(value, "yes") == 0 || strcmp(value, "no") == 0
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "write yes or no");
+}
+
 /* unit: what the value is an amount of; UNIT_COUNT for texts, too. */
 static const struct {
     const char *key;
@@ -162,6 +170,7 @@ static const struct {
     {AUDIT_SIGN_SETTING, audit_sign_check, UNIT_DURATION},
     {BACKUP_SINCE_SETTING, date_check, UNIT_COUNT},
     {"cluster.finalize_after", duration_check, UNIT_DURATION},
+    {EXERCISES_SETTING, yes_or_no_check, UNIT_COUNT},
     {"isolation.interval", duration_check, UNIT_DURATION},
     {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT},
     {NAMESPACE_ANY "cpu", cpu_check, UNIT_CPU},

@@ -4,6 +4,7 @@
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/drain.h"
 #include "scheduler/core/durable.h"
+#include "scheduler/core/exercise_runs.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
@@ -327,6 +328,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
     why_decided(c, q, t);
     if (shows) {
         why_no_snapshot(c, q->name, t);
+        why_exercise(c, q->name, t);
     }
     if (all) {
         why_pool(c, q->name, t);

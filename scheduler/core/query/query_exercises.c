@@ -1,0 +1,112 @@
+/* What users read about exercises: the list, alerts, and rows of `why`. */
+#include "common/units.h"
+#include "scheduler/core/call_faults.h"
+#include "scheduler/core/exercise_runs.h"
+#include "scheduler/core/query/query_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static bool is_overdue(const struct state_exercise *e, uint64_t wall_ms)
+{
+    return e->every_ms != 0 && wall_ms >= exercise_overdue_ms(e);
+}
+
+static void put_targets(struct table *t, const struct state_exercise *e)
+{
+    struct buffer all = {0};
+    struct status s = buffer_printf(&all, "%s", "");
+    for (size_t i = 0; i < e->targets_count && status_is_ok(s); i++) {
+        s = buffer_printf(&all, "%s%s", i == 0 ? "" : ",", e->targets[i].text);
+    }
+    const char *text = arena_text(&t->arena, all.size == 0 ? "" : (const char *)all.data, all.size);
+    t->full = t->full || !status_is_ok(s) || text == NULL;
+    put(t, "targets", VALUE_TEXT, text == NULL ? "" : text);
+    buffer_close(&all);
+}
+
+static void put_exercise(const struct core *c, const struct state_exercise *e, struct table *t)
+{
+    const struct call_fault *f = call_fault_find(c, e->function);
+    const bool stopping = e->verdict == EXERCISE_RUNNING && !exercise_runs_goes_on(c, e);
+    char report[DIGEST_STRING_BYTES] = "";
+    if (!digest_is_zero(&e->report)) {
+        digest_format(&e->report, report);
+    }
+    row_begin(t);
+    put(t, "name", VALUE_TEXT, e->name);
+    put(t, "function", VALUE_TEXT, e->function);
+    put(t, "state", VALUE_TEXT, exercise_verdict_name(stopping ? EXERCISE_STOPPED : e->verdict));
+    put_id(t, "run", e->run, EXERCISE_RUN_PREFIX);
+    put(t, "by", VALUE_TEXT, e->by);
+    put_number(t, "since_ms", e->since_ms);
+    put_number(t, "until_ms", e->until_ms);
+    put_number(t, "ended_ms", e->ended_ms);
+    put_targets(t, e);
+    put_number(t, "step", e->step);
+    put(t, "fault", VALUE_TEXT, e->fault);
+    put_number(t, "affected", f != NULL && id_compare(f->run, e->run) == 0 ? f->affected : 0);
+    put_number(t, "every_ms", e->every_ms);
+    put_number(t, "due_ms", e->every_ms == 0 ? 0 : e->counted_ms + e->every_ms);
+    put_bool(t, "overdue", is_overdue(e, core_wall_ms(c, t->now)));
+    put(t, "report", VALUE_TEXT, report);
+    put(t, "why", VALUE_TEXT, e->why);
+}
+
+struct status ask_exercises(const struct core *c, const struct query *q, struct table *t,
+                            struct errmsg *msg)
+{
+    (void)msg;
+    const bool all = gate_may(c, MAY(CLUSTER_READ) | MAY(EXERCISE_RUN), &access_cluster);
+    for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL; x = x->next) {
+        const struct state_exercise *e = &x->record;
+        if ((q->name[0] == '\0' || strcmp(q->name, e->name) == 0) &&
+            (all || (!exercise_is_of_cluster(e) && gate_sees(c, e->function)))) {
+            put_exercise(c, e, t);
+        }
+    }
+    return status_ok();
+}
+
+void why_exercise(const struct core *c, const char *function, struct table *t)
+{
+    const struct call_fault *f = call_fault_find(c, function);
+    if (!call_fault_is_active(c, t->now, f)) {
+        return;
+    }
+    struct line l = {.used = 0};
+    line_say(&l, "exercise %s %s %g%% of its attempts", f->exercise,
+             f->delay_ms == 0 ? "fails" : "delays", f->share_milli / 10.0);
+    if (f->delay_ms != 0) {
+        line_say(&l, " by %u ms", f->delay_ms);
+    }
+    line_say(&l, " for another %llu s, %llu of %llu so far; end it with skep exercise stop",
+             (unsigned long long)((f->until_ms - core_wall_ms(c, t->now) + 999) / 1000),
+             (unsigned long long)f->affected, (unsigned long long)f->attempts);
+    line_row(t, function, "exercise", &l);
+}
+
+/* The object is the function, where there is one: the names of exercises repeat between teams. */
+void exercise_alerts(struct core *c, struct core_time now)
+{
+    const uint64_t wall_ms = core_wall_ms(c, now);
+    for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL; x = x->next) {
+        const struct state_exercise *e = &x->record;
+        struct alert_found found = {.object = e->function[0] != '\0' ? e->function : e->name,
+                                    .command = "skep exercise list"};
+        if (e->verdict == EXERCISE_FAILED || e->verdict == EXERCISE_ABANDONED) {
+            found.kind = ALERT_EXERCISE_FAILED;
+            alert_raise(c, now, &found, "exercise %s %s%s%s", e->name,
+                        e->verdict == EXERCISE_FAILED ? "failed" : "was abandoned",
+                        e->why[0] == '\0' ? "" : ": ", e->why);
+        }
+        if (is_overdue(e, wall_ms) && e->verdict != EXERCISE_RUNNING) {
+            char every[UNIT_STRING_BYTES];
+            unit_format(UNIT_DURATION, e->every_ms, every);
+            found.kind = ALERT_EXERCISE_OVERDUE;
+            alert_raise(c, now, &found,
+                        "exercise %s is due every %s, and no run has passed or failed in that time",
+                        e->name, every);
+        }
+    }
+}
