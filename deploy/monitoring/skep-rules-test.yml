@@ -38,6 +38,33 @@ tests:
             exp_annotations: {summary: Scheduled backups failed in the last hour, command: skep backup schedule}
       - {alertname: SkepNeedsYou, eval_time: 30m, exp_alerts: []}
 
+  - name: a failed exercise is a single ticket, across a leader change
+    interval: 1m
+    input_series:
+      - {series: 'skep_alert{daemon="s1", role="scheduler", kind="exercise_failed"}', values: 1x9 0x20}
+      - {series: 'skep_alert{daemon="s2", role="scheduler", kind="exercise_failed"}', values: 0x9 1x20}
+      - {series: 'skep_alert{daemon="s2", role="scheduler", kind="exercise_overdue"}', values: 0x30}
+    alert_rule_test:
+      - alertname: SkepExerciseNeedsYou
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: ticket, kind: exercise_failed}
+            exp_annotations: {summary: 1 active alerts of kind exercise_failed, command: skep exercise list}
+      - {alertname: SkepNeedsYou, eval_time: 30m, exp_alerts: []}
+
+  - name: only an exercise of the cluster can inhibit other alerts
+    interval: 1m
+    input_series:
+      - {series: 'skep_exercise_running{daemon="s2", role="scheduler", scope="cluster"}', values: 1x2 0x5}
+      - {series: 'skep_exercise_running{daemon="s2", role="scheduler", scope="function"}', values: 0x2 1x5}
+    alert_rule_test:
+      - alertname: SkepExerciseRunning
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: none}
+            exp_annotations: {summary: An exercise is causing faults on purpose, command: skep exercise list}
+      - {alertname: SkepExerciseRunning, eval_time: 5m, exp_alerts: []}
+
   - name: a failure on a follower is a ticket for an hour
     interval: 1m
     input_series:

@@ -56,7 +56,7 @@ groups:
       - alert: SkepNeedsYou
         expr: >
           max without (daemon, role)
-          (skep_alert{kind!~"isolation_breach|emergency|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|backup_fails|backup_overdue|no_redundancy"}) > 0
+          (skep_alert{kind!~"isolation_breach|emergency|foreign_scheduler|scheduler_away|leader_full|outputs_blocked|audit_unwritten|audit_fills_disk|clock_apart|backup_fails|backup_overdue|no_redundancy|exercise_failed|exercise_overdue"}) > 0
           unless max without (daemon, role, function) (skep_function_alert)
         for: 15m
         labels: {severity: ticket}
@@ -101,6 +101,20 @@ groups:
         annotations:
           summary: "The scheduled backup is overdue by {{ $value | humanizeDuration }}"
           command: skep backup schedule
+      - alert: SkepExerciseNeedsYou
+        expr: max without (daemon, role) (skep_alert{kind=~"exercise_failed|exercise_overdue"}) > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} active alerts of kind {{ $labels.kind }}"
+          command: skep exercise list
+      # Not for people: Alertmanager's inhibit_rules can use it to hold back what an exercise causes.
+      - alert: SkepExerciseRunning
+        expr: max without (daemon, role, scope) (skep_exercise_running{scope="cluster"}) > 0
+        labels: {severity: none}
+        annotations:
+          summary: An exercise is causing faults on purpose
+          command: skep exercise list
       - alert: SkepNoRedundancy
         expr: max without (daemon, role) (skep_alert{kind="no_redundancy"}) > 0
         for: 30m

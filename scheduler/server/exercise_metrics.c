@@ -12,7 +12,7 @@ static const struct family {
     {"skep_exercise_running", "Exercises that are running." /* by scope (cluster, function) */,
      "gauge"},
     {"skep_exercise_last_time_seconds",
-     "When an exercise's last run ended." /* by name, function and verdict */, "gauge"},
+     "When an exercise's last run ended." /* by name, function, verdict */, "gauge"},
 };
 
 static struct status print_head(const struct family *f, struct buffer *out)

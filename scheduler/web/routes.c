@@ -101,6 +101,8 @@ const struct route routes[] = {
           serve_action, .what = "pool.resume", ONE(CHANGE)),
     ROUTE("GET", POOL "/machines", "listMachines", "List a pool's machines",
           serve_sorted, .what = "machines", .params = PAGED, LIST(MACHINE)),
+    ROUTE("GET", ROUTE_ROOT "/exercises", "listExercises", "List exercises with their last runs",
+          serve_list, .what = "exercises", LIST(EXERCISE)),
     ROUTE("GET", ROUTE_ROOT "/isolation", "listIsolation", "List nodes' last isolation checks",
           serve_sorted, .what = "isolation", .params = PAGED, LIST(ISOLATION)),
     ROUTE("GET", ROUTE_ROOT "/cluster", "listSchedulers", "List the schedulers",

@@ -4,6 +4,7 @@
 import * as api from "./api.js";
 import * as charts from "./charts.js";
 import { h, patch, say } from "./dom.js";
+import { exerciseBanner } from "./exercises.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
 import { needs as findNeeds } from "./needs.js";
@@ -155,7 +156,7 @@ function frame() {
   return h("div.frame",
     h("button.skip", { type: "button", onclick: () => document.querySelector("h1").focus() }, "Skip to the content"),
     sidebar(address.page, needs),
-    h("div.content", topBar(address, functions), warning(),
+    h("div.content", topBar(address, functions), warning(), exerciseBanner(),
       h("main", { key: `${address.page}/${address.name}` }, content(page, { ...address, functions, needs }))));
 }
 

@@ -41,6 +41,8 @@ const KINDS = new Map(Object.entries({
   gpu_unhealthy: ["warn", "node", "has an unhealthy GPU"],
   gpu_dirty: ["warn", "node", "has a GPU that stays dirty"],
   dead_letters: ["warn", "function", "has dead letters"],
+  exercise_failed: ["warn", "other", "an exercise failed"],
+  exercise_overdue: ["warn", "other", "an exercise is overdue"],
   work_held: ["warn", "cluster", "Durable work is held"],
   drain_waits: ["warn", "node", "is not drained yet"],
   pool_at_max: ["warn", "pool", "is at its maximum"],

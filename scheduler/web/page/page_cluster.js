@@ -1,6 +1,7 @@
 // The cluster: who leads, who is behind, its version, its backups, and what the token may do.
 
 import { h } from "./dom.js";
+import { exercisesCard } from "./exercises.js";
 import * as format from "./format.js";
 import * as live from "./live.js";
 import { needList } from "./needs.js";
@@ -57,7 +58,7 @@ export function cluster({ needs }) {
     parts.heading("Cluster", { commands: ["skep cluster status"] }),
     needList((needs ?? []).filter((need) => need.about === "scheduler" || need.about === "cluster")),
     h("div.columns",
-      h("div.stack", schedulersCard(topic.rows), !live.topic("nodes").denied && backupsCard()),
+      h("div.stack", schedulersCard(topic.rows), exercisesCard(), !live.topic("nodes").denied && backupsCard()),
       h("div.stack",
         parts.card("State", null, parts.facts([
           ["Cluster ID", topic.rows.find((m) => m.leader)?.cluster_id],

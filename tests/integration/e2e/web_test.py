@@ -183,6 +183,7 @@ class WebTest(WebCase):
         api.ok("GET", "/openapi.json", token="")
         self.a_pool_is_set_shown_and_deleted()
         # ServiceTest has backups.
+        self.assertEqual(api.ok("GET", "/exercises")["items"], [])
         self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backups")
         self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backup-schedule")
         self.assertEqual({operation["operationId"] for _, _, operation in api.operations()} - api.served, {"listBackups", "getBackupSchedule"})

@@ -126,7 +126,7 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
             why, sizeof why,
             "no setting is named \"%s\"; there are audit.keep, audit.sign_every, "
             "backup.since, "
-            "cluster.finalize_after, isolation.interval, "
+            "cluster.finalize_after, exercises.allowed, isolation.interval, "
             "isolation.required, namespace.NAME.cpu|gpus|memory|queued|running|weight, "
             "namespaces.queued, namespaces.running, "
             "placement.policy, placement.reclaim_after, retention.payloads, schedulers.dead_after, "

@@ -1,0 +1,44 @@
+// Exercises: the banner of every page while one runs, and the list on the page "Cluster".
+
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import * as live from "./live.js";
+import * as parts from "./parts.js";
+import * as route from "./route.js";
+
+const TONES = { running: "info", passed: "good", failed: "bad", abandoned: "bad", stopped: "idle" };
+const NAMED_MAX = 3; // in the banner
+
+const asked = () => live.asked(route.api("exercises"));
+const title = (e) => (e.function ? `${e.name} on ${e.function}` : e.name);
+
+export function exerciseBanner() {
+  const running = asked().data?.items.filter((e) => e.state === "running") ?? [];
+  if (running.length === 0) return false;
+  const [only] = running;
+  const names = running.slice(0, NAMED_MAX).map(title).join(", ");
+  const text = running.length === 1
+    ? `Exercise ${names} is running, started by ${only.by}${only.fault ? `; last fault: ${only.fault}` : ""}.`
+    : `${format.count(running.length)} exercises are running, among them ${names}.`;
+  return h("p.warning", { key: "exercise", role: "status" }, text, " Failures may be intended. To end it, run ", h("code", "skep exercise stop"), ".");
+}
+
+function due(e) {
+  if (e.overdue) return parts.badge("warn", "overdue");
+  return e.due_ms > 0 ? h("time", { title: format.date(e.due_ms) }, `in ${format.span(e.due_ms - Date.now())}`) : format.NOTHING;
+}
+
+export function exercisesCard() {
+  const answer = asked();
+  const all = answer.data?.items.toSorted((a, b) => b.since_ms - a.since_ms).slice(0, parts.ROWS);
+  return parts.card("Exercises", null,
+    !all && parts.missing(answer, "cluster.read"),
+    all?.length === 0 && [parts.quiet("No exercise has run yet."), parts.command("skep exercise list")],
+    all?.length > 0 && parts.table("Exercises", [
+      { title: "Exercise", cell: (e) => h("span.name", { title: e.targets }, title(e)) },
+      { title: "Last run", cell: (e) => h("span", { title: e.why }, parts.badge(TONES[e.state] ?? "warn", e.state)) },
+      { title: "Started", class: "wide", cell: (e) => h("time", { title: format.date(e.since_ms) }, `${format.age(e.since_ms)} ago by ${e.by}`) },
+      { title: "Report", class: "wide", cell: (e) => (e.report ? h("span.mono", { title: e.report }, format.short(e.report)) : format.NOTHING) },
+      { title: "Due", cell: due },
+    ], all, title));
+}
