@@ -636,7 +636,7 @@
  * moves; 0: it has no record. id: the provider's. failed: the machine never joined. */
 #define FIELDS_command_machine_move(F, L, M)                                                       \
     F(STR, name) F(STR, pool) F(U32, state) F(U64, moves) F(STR, id) F(STR, why) F(BOOL, failed)
-/* change: enum exercise_change of scheduler/state/exercises.h, which says what each change reads. */
+/* change: enum exercise_change of scheduler/state/exercises.h, which names the fields of each. */
 #define FIELDS_command_exercise(F, L, M)                                                           \
     F(U32, change) F(ID, run) F(STR, name) F(STR, function) L(text, targets) F(U64, every_ms)      \
     F(U32, step) F(STR, fault) F(U32, hold_ms) F(U32, share_milli) F(U32, delay_ms)                \

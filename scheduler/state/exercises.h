@@ -15,8 +15,7 @@
 
 #include "proto/drill.h"
 #include "scheduler/state/catalog.h"
-
-#define EXERCISES_SETTING "exercises.allowed"
+#include "scheduler/state/settings.h"
 
 /* In command_exercise.change, with the fields that each reads. */
 enum exercise_change {

@@ -7,7 +7,6 @@
 #include "common/retention.h"
 #include "common/units.h"
 #include "common/utf8.h"
-#include "scheduler/state/exercises.h"
 #include "scheduler/state/isolation_policy.h"
 
 #include <stdio.h>

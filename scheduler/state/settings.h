@@ -52,6 +52,8 @@ bool setting_subject(const char *key, const char *prefix, struct name *out);
 /* How long a scheduler that is told to stop waits for running calls. The unit's TimeoutStopSec is
  * above the maximum. */
 #define STOP_TIMEOUT_SETTING "schedulers.stop_timeout"
+/* yes or no: exercises.h. */
+#define EXERCISES_SETTING "exercises.allowed"
 #define STOP_TIMEOUT_DEFAULT "5m"
 enum { STOP_TIMEOUT_MS_MAX = 3600 * 1000 };
 /* A date that is further ahead is in the future, not an effect of clock skew. */
