@@ -89,7 +89,7 @@ static const struct verb_option common[] = {
 #define PAYLOAD OPT("data", "TEXT", "The payload"),                                                \
     OPT("file", "FILE", "Read the payload from a file; - is stdin")
 #define DEV_RESTART                                                                                \
-    OPT("restart", NULL, "Restart any daemon that exits (default: those that an exercise kills)")
+    OPT("restart", NULL, "Restart daemons that exit (default: from the first exercise on)")
 #define DEV_DATA OPT("data", "DIR", "Data directory (default ~/.local/state/skep/dev)")
 #define UNSEEN \
     SENT("unseen", NULL, "Accept an unknown name that resembles a known name", .flag_value = "true")

@@ -22,7 +22,9 @@ enum fault_kind {
 /* A set of faults has the bit 1 << kind for each member. */
 enum { FAULT_SET_ALL = (1 << FAULT_KINDS_COUNT_) - 1, FAULT_SET_TEXT_BYTES = 96 };
 
-/* process.kill creates this file in the daemon's data directory, and the next start removes it. */
+/* Empty files in a daemon's data directory, which tell skep dev what to restart. The first drill
+ * creates the first file. process.kill creates the second, and the next start removes it. */
+#define FAULT_EXERCISED_FILE "exercised"
 #define FAULT_KILLED_FILE "killed-by-exercise"
 
 const char *fault_kind_name(enum fault_kind kind);

@@ -44,6 +44,7 @@ struct injector {
     struct fault_order network; /* of the network fault that is ordered or active */
     struct link_fault link;
     uint64_t paused_ms;
+    bool marked; /* FAULT_EXERCISED_FILE was created */
     struct errmsg message;
 };
 
@@ -56,18 +57,23 @@ static void stop_run(struct injector *j, struct id128 run, const char *why);
 
 /* ---- The faults ---- */
 
-static void killed_path(const struct injector *j, char out[PATH_MAX])
+static void mark_path(const struct injector *j, const char *name, char out[PATH_MAX])
 {
-    (void)snprintf(out, PATH_MAX, "%s/" FAULT_KILLED_FILE, j->config.data);
+    (void)snprintf(out, PATH_MAX, "%s/%s", j->config.data, name);
+}
+
+static bool mark_create(const struct injector *j, const char *name)
+{
+    char path[PATH_MAX];
+    mark_path(j, name, path);
+    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    return fd >= 0;
 }
 
 static void kill_start(struct injector *j, const struct step *s)
 {
-    char path[PATH_MAX];
     (void)s;
-    killed_path(j, path);
-    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-    (void)fd;
+    (void)mark_create(j, FAULT_KILLED_FILE);
     (void)kill(getpid(), SIGKILL);
 }
 
@@ -332,6 +338,9 @@ void injector_take(struct injector *j, const struct drill *d, struct drill_state
         out->message = "the daemon is stopping";
         return;
     }
+    if (!j->marked && j->config.allow != 0) {
+        j->marked = mark_create(j, FAULT_EXERCISED_FILE);
+    }
     if (d->stop) {
         stop_run(j, d->run, "stopped");
     }
@@ -364,7 +373,7 @@ struct injector *injector_new(uv_loop_t *loop, const struct injector_config *con
         (struct link_fault){.data = j, .affects = network_affects, .on_recall = network_recalled};
     CHECK(uv_timer_init(loop, &j->timer) == 0);
     j->timer.data = j;
-    killed_path(j, path);
+    mark_path(j, FAULT_KILLED_FILE, path);
     if (unlink(path) == 0) {
         LOG_INFO("restarted after the exercise fault process.kill");
     }

@@ -68,11 +68,40 @@ struct status dev_supervisor_stop(struct dev *d, struct errmsg *msg)
 
 /* ---- The supervisor's process ---- */
 
-static bool needs_restart(const struct dev *d, const struct daemon *k, bool all)
+/* What the supervisor knows about a line of dev.state. */
+struct watched {
+    uint64_t due_ms; /* when to restart the daemon; 0: not at all */
+    pid_t left_down; /* a process that exited before the first exercise */
+};
+
+static bool has_mark(const struct dev *d, const struct daemon *k, const char *file)
 {
-    char killed[CONFIG_PATH_BYTES_MAX + 1];
-    dev_path(d, k->name, "data/" FAULT_KILLED_FILE, killed);
-    return strcmp(k->kind, "pool") != 0 && (all || access(killed, F_OK) == 0) && !dev_alive(k);
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    dev_path(d, k->name, file, path);
+    return access(path, F_OK) == 0;
+}
+
+static bool is_exercised(const struct dev *d)
+{
+    for (size_t i = 0; i < d->count; i++) {
+        if (has_mark(d, &d->daemons[i], "data/" FAULT_EXERCISED_FILE)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool needs_restart(const struct dev *d, const struct daemon *k, bool all, struct watched *w)
+{
+    if (strcmp(k->kind, "pool") == 0 || dev_alive(k)) {
+        return false;
+    }
+    if (all || has_mark(d, k, "data/" FAULT_KILLED_FILE) ||
+        (w->left_down != k->pid && is_exercised(d))) {
+        return true;
+    }
+    w->left_down = k->pid;
+    return false;
 }
 
 static void restart(struct dev *d, struct daemon *k)
@@ -85,19 +114,18 @@ static void restart(struct dev *d, struct daemon *k)
     }
 }
 
-/* due_ms: when to restart each daemon; 0: not at all. */
-static void look(struct dev *d, bool all, uint64_t due_ms[DEV_DAEMONS_MAX])
+static void look(struct dev *d, bool all, struct watched *watched)
 {
     uint64_t now_ms = clock_now_ms(clock_real());
     while (waitpid(-1, NULL, WNOHANG) > 0) {
     }
     for (size_t i = 0; i < d->count; i++) {
-        if (!needs_restart(d, &d->daemons[i], all)) {
-            due_ms[i] = 0;
-        } else if (due_ms[i] == 0) {
-            due_ms[i] = now_ms + RESTART_MS;
-        } else if (now_ms >= due_ms[i]) {
-            due_ms[i] = 0;
+        if (!needs_restart(d, &d->daemons[i], all, &watched[i])) {
+            watched[i].due_ms = 0;
+        } else if (watched[i].due_ms == 0) {
+            watched[i].due_ms = now_ms + RESTART_MS;
+        } else if (now_ms >= watched[i].due_ms) {
+            watched[i].due_ms = 0;
             restart(d, &d->daemons[i]);
         }
     }
@@ -107,7 +135,7 @@ static void look(struct dev *d, bool all, uint64_t due_ms[DEV_DAEMONS_MAX])
 static void supervise(struct dev *d, bool all)
 {
     const struct timespec pause = {.tv_nsec = LOOK_MS * 1000000L};
-    uint64_t due_ms[DEV_DAEMONS_MAX] = {0};
+    struct watched watched[DEV_DAEMONS_MAX] = {{0}};
     sigset_t signals;
     (void)sigemptyset(&signals);
     (void)sigaddset(&signals, SIGINT);
@@ -115,7 +143,7 @@ static void supervise(struct dev *d, bool all)
     (void)sigprocmask(SIG_BLOCK, &signals, NULL);
     while (sigtimedwait(&signals, NULL, &pause) < 0 && dev_supervisor_is_recorded(d) &&
            status_is_ok(dev_state_read(d, NULL))) {
-        look(d, all, due_ms);
+        look(d, all, watched);
     }
 }
 

@@ -1,6 +1,6 @@
 /* The supervisor of a development cluster: a process that restarts daemons, as systemd does on real
- * hosts. By default it restarts only a daemon that an exercise killed, so a daemon that you kill
- * stays down and you can start it yourself. With --restart it restarts every daemon that exits.
+ * hosts. It restarts every daemon that exits after the cluster's first exercise, or always with
+ * --restart. Before that, a daemon that you kill stays down, and you can start it yourself.
  *
  * The supervisor has no line in dev.state, which scripts read as the list of daemons.
  *

@@ -282,7 +282,7 @@ class OneDaemon(unittest.TestCase):
         self.assertEqual(again.returncode, FAILED)
         self.assertIn(b"no development cluster", again.stderr)
 
-    def test_dev_restarts_only_what_an_exercise_killed(self):
+    def test_dev_restarts_daemons_from_the_first_exercise_on(self):
         cluster = Cluster(1, 1)
         self.addCleanup(cluster.remove)
         cluster.start()
@@ -292,6 +292,11 @@ class OneDaemon(unittest.TestCase):
         pathlib.Path(cluster.data, "s1", "data", "killed-by-exercise").touch()
         wait_for(lambda: cluster.pid("s1") != scheduler, "s1 was restarted")
         cluster.skep("cluster", "status", "--wait")
+        self.assertEqual(cluster.pid("n1"), agent)
+        pathlib.Path(cluster.data, "s1", "data", "exercised").touch()
+        scheduler = cluster.pid("s1")
+        os.kill(scheduler, signal.SIGKILL)
+        wait_for(lambda: cluster.pid("s1") != scheduler, "s1 was restarted again")
         self.assertEqual(cluster.pid("n1"), agent)
         supervisor = cluster.start_skep("dev", "supervise", "--restart", "--data", cluster.data)
         wait_for(lambda: cluster.pid("n1") != agent, "n1 was restarted")
