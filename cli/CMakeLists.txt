@@ -1,3 +1,6 @@
+add_subdirectory(load)
+add_subdirectory(probe)
+
 # Everything but main, so that tests can read the command table.
 skep_library(skep_cli
   SOURCES
@@ -78,7 +81,12 @@ skep_library(skep_cli
     exercise/exercise_source.c
     exercise/exercise_steps.c
     exercise/exercise_value.c
+    exercise/findings.c
+    exercise/measure.c
+    exercise/probe.c
+    exercise/samples.c
     exercise/trial.c
+    exercise/verdict.c
     help.c
     host/asker.c
     host/host.c
@@ -111,9 +119,10 @@ skep_library(skep_cli
     remote/verb_node_roll.c
     syntax.c
     syntax_rows.c
-  LINK skep_image skep_join skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
+  LINK skep_load skep_image skep_join skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     skep_manifest_load PkgConfig::jansson)
 skep_program(skep SOURCES main.c LINK skep_cli skep_build_stamp)
+add_dependencies(skep skep_probe)
 
 # Man pages, and what shells complete its words by, come from the program's own tables of verbs and options.
 include(GNUInstallDirs)

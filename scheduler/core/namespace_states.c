@@ -1,5 +1,6 @@
 #include "scheduler/core/namespace_states.h"
 
+#include "proto/probe.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
 
@@ -54,9 +55,22 @@ void namespace_state_leave(struct core *c, struct function_state *f)
     namespace_state_release(c, n);
 }
 
+/* The namespace of exercises outlives their runs, and so does the probe of an abandoned run. */
+static bool probe_namespace_is_idle(const struct core *c)
+{
+    const struct access_namespace *exists;
+    HASH_FIND_STR(c->catalog.access.namespaces, PROBE_NAMESPACE, exists);
+    const struct namespace_state *n =
+        exists == NULL ? NULL : namespace_state_find(c, PROBE_FUNCTION);
+    const struct function_state *f = n == NULL ? NULL : n->functions;
+    return exists != NULL && (f == NULL || (f->space_next == NULL && f->instances_count == 0 &&
+                                            strcmp(f->name, PROBE_FUNCTION) == 0));
+}
+
 bool namespaces_are_shared(const struct core *c)
 {
     unsigned named = HASH_COUNT(c->catalog.access.namespaces);
+    named -= named <= 2 && probe_namespace_is_idle(c) ? 1 : 0;
     const struct namespace_state *n = named == 1 ? namespace_state_find(c, "") : NULL;
     return named > 1 || (n != NULL && n->functions != NULL);
 }

@@ -61,12 +61,10 @@ if(GEARMAN_LIBRARY)
 endif()
 
 # Load and its check, for the benchmarks of durable work and the chaos suite.
-add_executable(spawn_load spawn_load.c load_link.c load_journal.c)
-target_link_libraries(spawn_load PRIVATE project_options project_warnings
-  skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv)
-add_executable(burst_calls burst_calls.c load_link.c)
-target_link_libraries(burst_calls PRIVATE project_options project_warnings
-  skep_net skep_proto skep_pki skep_config skep_common PkgConfig::libuv)
+add_executable(spawn_load spawn_load.c)
+target_link_libraries(spawn_load PRIVATE project_options project_warnings skep_load)
+add_executable(burst_calls burst_calls.c)
+target_link_libraries(burst_calls PRIVATE project_options project_warnings skep_load)
 foreach(name etcd_load sync_floor)
   add_executable(${name} ${name}.c)
   target_link_libraries(${name} PRIVATE project_options project_warnings skep_common)

@@ -4,9 +4,9 @@
  *
  * Prints a line for each call as it ends: microseconds since all were sent, its status, how its
  * instance was made ("-": it ran before), and what went wrong. A call is not sent again. */
+#include "cli/load/load_link.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "tests/bench/load_link.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,9 +1,7 @@
 # Real processes on hosts of their own, broken in many ways under load.
 find_package(Python3 3.11 REQUIRED COMPONENTS Interpreter)
-add_executable(chaos_once once/once.c)
-target_link_libraries(chaos_once PRIVATE project_options project_warnings skep_runner)
-set_target_properties(chaos_once PROPERTIES OUTPUT_NAME once
-  RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/chaos/once)
+add_custom_command(OUTPUT once/once COMMAND ${CMAKE_COMMAND} -E copy $<TARGET_FILE:skep_probe> once/once DEPENDS skep_probe)
+add_custom_target(chaos_once ALL DEPENDS once/once)
 configure_file(once/skep.yaml ${CMAKE_BINARY_DIR}/tests/chaos/once/skep.yaml COPYONLY)
 
 # Under sanitizers it is for people, with --no-clocks (their runtime wants to be the first library, where the one that moves clocks

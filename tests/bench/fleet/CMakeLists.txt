@@ -1,9 +1,8 @@
 add_executable(fleet fleet.c chores.c)
 target_link_libraries(fleet PRIVATE project_options project_warnings
   agent_core skep_net skep_proto skep_pki skep_common PkgConfig::libuv PkgConfig::openssl)
-add_executable(fleet_deploys deploys.c ../load_link.c)
-target_link_libraries(fleet_deploys PRIVATE project_options project_warnings
-  skep_net skep_proto skep_pki skep_store skep_config skep_common PkgConfig::libuv)
+add_executable(fleet_deploys deploys.c)
+target_link_libraries(fleet_deploys PRIVATE project_options project_warnings skep_load skep_store)
 
 if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   add_test(NAME bench_fleet COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/fleet_bench.py

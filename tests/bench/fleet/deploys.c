@@ -8,10 +8,10 @@
  *     a question finds the leader -> the chunk -> the deploys, some at a time
  *
  * Thread: one. */
+#include "cli/load/load_link.h"
 #include "common/clock.h"
 #include "common/function/manifest_limits.h"
 #include "common/store/digest.h"
-#include "tests/bench/load_link.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "tests/bench/load_journal.h"
+#include "cli/load/load_journal.h"
 
 #include "common/cleanup.h"
 #include "common/mem.h"

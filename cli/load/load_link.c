@@ -1,4 +1,4 @@
-#include "tests/bench/load_link.h"
+#include "cli/load/load_link.h"
 
 #include "common/check.h"
 #include "common/clock.h"
@@ -15,7 +15,8 @@
 struct server {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
     struct link *link;
-    bool ready; /* hellos exchanged */
+    bool ready;         /* hellos exchanged */
+    uint64_t silent_us; /* when it got the first question since its last message; 0: none */
 };
 
 struct slot {
@@ -31,16 +32,18 @@ struct load_link {
     struct load_events events;
     struct server servers[LOAD_SERVERS_MAX];
     size_t servers_count;
-    size_t preferred; /* where the leader was last seen */
+    size_t preferred;   /* where the leader was last seen */
+    uint64_t turned_us; /* when a silent scheduler last lost that preference */
+    struct identity expect;
     struct slot *slots;
-    uint32_t slots_count;
+    uint32_t slots_count, slots_used;
     uint64_t request_last;
     struct buffer encode;
     struct arena decode;
     bool hub_closed, timer_closed;
 };
 
-enum { SLOT_BITS = 16 };
+enum { SLOT_BITS = 16, TURN_US = 500 * 1000, SILENT_US = 1000 * 1000 };
 
 /* ---- Answers ---- */
 
@@ -78,6 +81,15 @@ enum status_code load_answer_code(const struct message *answer, const char **tex
     return code_and_leader(answer, text, &leader, retry_after_ms);
 }
 
+static struct status server_add(struct load_link *l, const char *address, struct errmsg *msg)
+{
+    struct server *s = &l->servers[l->servers_count];
+    (void)snprintf(s->address, sizeof s->address, "%s", address);
+    TRY(link_hub_dial(l->hub, s->address, &l->expect, l->servers_count, msg));
+    l->servers_count++;
+    return status_ok();
+}
+
 static void prefer(struct load_link *l, const struct server *from, const char *leader)
 {
     for (size_t i = 0; i < l->servers_count; i++) {
@@ -85,6 +97,12 @@ static void prefer(struct load_link *l, const struct server *from, const char *l
             l->preferred = i;
             return;
         }
+    }
+    struct errmsg msg;
+    if (leader[0] != '\0' && l->servers_count < LOAD_SERVERS_MAX &&
+        status_is_ok(server_add(l, leader, &msg))) {
+        l->preferred = l->servers_count - 1;
+        return;
     }
     l->preferred = ((size_t)(from - l->servers) + 1) % l->servers_count;
 }
@@ -139,6 +157,19 @@ bool load_link_busy(const struct load_link *l, uint32_t slot)
     return l->slots[slot].request != 0;
 }
 
+bool load_link_isolated(const struct load_link *l)
+{
+    uint64_t now = clock_now_us(clock_real());
+    for (size_t i = 0; i < l->servers_count; i++) {
+        const struct server *s = &l->servers[i];
+        if (s->ready &&
+            (l->servers_count == 1 || s->silent_us == 0 || now < s->silent_us + SILENT_US)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool load_link_ask(struct load_link *l, uint32_t slot, const struct message *m, uint32_t timeout_ms)
 {
     CHECK(slot < l->slots_count && l->slots[slot].request == 0);
@@ -151,10 +182,11 @@ bool load_link_ask(struct load_link *l, uint32_t slot, const struct message *m, 
     if (!send_to(l, to, &numbered)) {
         return false;
     }
-    l->slots[slot] =
-        (struct slot){.request = numbered.request,
-                      .late_us = clock_now_us(clock_real()) + (uint64_t)timeout_ms * 1000,
-                      .to = to};
+    uint64_t now = clock_now_us(clock_real());
+    to->silent_us = to->silent_us == 0 ? now : to->silent_us;
+    l->slots_used = slot < l->slots_used ? l->slots_used : slot + 1;
+    l->slots[slot] = (struct slot){
+        .request = numbered.request, .late_us = now + (uint64_t)timeout_ms * 1000, .to = to};
     return true;
 }
 
@@ -182,6 +214,7 @@ static void on_message(void *data, struct link *link, struct bytes payload)
     struct message m;
     struct errmsg msg = {.text = ""};
     arena_reset(&l->decode);
+    s->silent_us = 0;
     if (!status_is_ok(message_decode(payload, &l->decode, &m, &msg))) {
         link_close(link, false, msg.text);
     } else if (m.type == MESSAGE_HELLO) {
@@ -214,7 +247,13 @@ static void on_timer(uv_timer_t *timer)
 {
     struct load_link *l = timer->data;
     uint64_t now = clock_now_us(clock_real());
-    for (uint32_t i = 0; i < l->slots_count; i++) {
+    const struct server *asked = ready_server(l);
+    if (l->events.prompt && asked != NULL && asked->silent_us != 0 &&
+        now > asked->silent_us + TURN_US && now > l->turned_us + TURN_US / 5) {
+        l->turned_us = now;
+        prefer(l, asked, "");
+    }
+    for (uint32_t i = 0; i < l->slots_used; i++) {
         if (l->slots[i].request != 0 && now > l->slots[i].late_us) {
             prefer(l, l->slots[i].to, "");
             end_slot(l, i, LOAD_LATE, NULL);
@@ -234,11 +273,9 @@ static struct status connect_all(struct load_link *l, const struct context *cont
         .data = l, .on_open = on_open, .on_message = on_message, .on_close = on_close};
     const struct link_limits limits = {.redial_ms_min = 20, .redial_ms_max = 200};
     TRY(link_hub_open(&l->hub, &l->loop, own, &limits, &events, msg));
-    const struct identity expect = {.cluster = id.cluster, .role = ROLE_SCHEDULER};
+    l->expect = (struct identity){.cluster = id.cluster, .role = ROLE_SCHEDULER};
     for (size_t i = 0; i < context->schedulers_count && i < LOAD_SERVERS_MAX; i++) {
-        struct server *s = &l->servers[l->servers_count];
-        (void)snprintf(s->address, sizeof s->address, "%s", context->schedulers[i]);
-        TRY(link_hub_dial(l->hub, s->address, &expect, l->servers_count++, msg));
+        TRY(server_add(l, context->schedulers[i], msg));
     }
     return l->servers_count > 0 ? status_ok()
                                 : status_fail(msg, STATUS_INVALID, "the context has no scheduler");
@@ -274,7 +311,8 @@ struct status load_link_open(struct load_link **out, const struct context *conte
         load_link_close(l);
         return s;
     }
-    CHECK(uv_timer_start(&l->timer, on_timer, LOAD_TICK_MS, LOAD_TICK_MS) == 0);
+    uint64_t tick_ms = events->prompt ? 1 : LOAD_TICK_MS;
+    CHECK(uv_timer_start(&l->timer, on_timer, tick_ms, tick_ms) == 0);
     *out = l;
     return status_ok();
 }

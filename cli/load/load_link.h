@@ -1,11 +1,11 @@
-/* The network half of the load tool: connections to all schedulers of a context, and a fixed number
- * of slots, each of which may have one question on its way. Knows who leads, follows NOT_LEADER,
- * and ends every question: answered, lost with its connection, or late. What to ask, and what to do
- * after a failure, is the caller's.
+/* The network half of the measuring client: connections to all schedulers of a context, and a fixed
+ * number of slots, each of which may have one question on its way. Knows who leads, follows
+ * NOT_LEADER, and ends every question: answered, lost with its connection, or late. What to ask,
+ * and what to do after a failure, is the caller's.
  *
  * Thread: one; it runs its own loop inside load_link_run, and makes all callbacks there. */
-#ifndef BENCH_LOAD_LINK_H
-#define BENCH_LOAD_LINK_H
+#ifndef CLI_LOAD_LOAD_LINK_H
+#define CLI_LOAD_LOAD_LINK_H
 
 #include "common/config/config.h"
 #include "common/status.h"
@@ -24,6 +24,9 @@ struct load_events {
     void (*on_end)(void *data, uint32_t slot, enum load_end how, const struct message *answer);
     /* Every LOAD_TICK_MS, and when a connection becomes ready. */
     void (*on_tick)(void *data);
+    /* Ticks every millisecond, and asks another scheduler when the leader is silent for half a
+     * second. A measurement then shows the cluster's delays, not the client's timeouts. */
+    bool prompt;
 };
 
 /* Begins to connect to all the context's schedulers. */
@@ -37,6 +40,9 @@ void load_link_close(struct load_link *l);
 bool load_link_ask(struct load_link *l, uint32_t slot, const struct message *m,
                    uint32_t timeout_ms);
 bool load_link_busy(const struct load_link *l, uint32_t slot);
+/* Whether no scheduler is connected, or each of several has left a question unanswered for a
+ * second. */
+bool load_link_isolated(const struct load_link *l);
 
 void load_link_run(struct load_link *l); /* until load_link_stop */
 void load_link_stop(struct load_link *l);

@@ -1,5 +1,5 @@
-/* What the load tool was promised: a text file with a line for each acknowledged spawn, and one for
- * each outcome that was seen.
+/* What the measuring client was promised: a text file with a line for each acknowledged spawn, and
+ * one for each outcome that was seen.
  *
  *     a TIME_US SENT_US KEY ID               acknowledged (times: CLOCK_MONOTONIC); SENT_US is when
  *                                            the question that was answered was sent
@@ -7,8 +7,8 @@
  *     c TIME_US SENT_US                      a call that succeeded
  *
  * Thread: the owner's. */
-#ifndef BENCH_LOAD_JOURNAL_H
-#define BENCH_LOAD_JOURNAL_H
+#ifndef CLI_LOAD_LOAD_JOURNAL_H
+#define CLI_LOAD_LOAD_JOURNAL_H
 
 #include "common/buffer.h"
 #include "common/ids.h"

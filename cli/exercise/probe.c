@@ -1,0 +1,205 @@
+#include "cli/exercise/probe.h"
+
+#include "cli/common/deployment.h"
+
+#include <inttypes.h>
+#include <libgen.h>
+#include <limits.h>
+#include <string.h>
+#include <unistd.h>
+
+enum {
+    ASK_MS = 10000,
+    FIRST_CALL_MS = 60000,
+    PAUSE_MS = 100,
+    SPREAD_TRIES = 50,
+    REMOVE_TRIES = 30,
+    NODES_MAX = 32, /* that get an instance in advance */
+    HOLD_MS_MAX = 200,
+    RUNNING_MAX = 64, /* held invocations at a time; a higher rate shortens them */
+};
+
+/* The status is that of the answer, too. */
+static struct status ask(struct client *c, const struct message *m, struct arena *a,
+                         struct message *answer, struct errmsg *msg)
+{
+    const char *text, *leader;
+    TRY(client_ask(c, m, m->type == MESSAGE_CALL ? FIRST_CALL_MS : ASK_MS, a, answer, msg));
+    struct status s = client_answer_status(answer, &text, &leader);
+    return status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
+}
+
+static struct status tell(struct client *c, const struct message *m, struct errmsg *msg)
+{
+    struct arena a = {0};
+    struct message answer;
+    struct status s = ask(c, m, &a, &answer, msg);
+    arena_close(&a);
+    return s;
+}
+
+static struct status act(struct client *c, struct admin admin, struct errmsg *msg)
+{
+    return tell(c, &(struct message){.type = MESSAGE_ADMIN, .admin = admin}, msg);
+}
+
+/* Without an answer, or with a refusal, there are no rows. */
+static struct records query(struct client *c, const char *what, const char *name, struct arena *a)
+{
+    struct message answer;
+    struct errmsg msg;
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = what, .name = name}};
+    return status_is_ok(ask(c, &m, a, &answer, &msg)) && answer.type == MESSAGE_RECORDS
+               ? answer.records
+               : (struct records){.rows_count = 0};
+}
+
+static uint32_t count_ready(struct client *c, const char *what, const char *name)
+{
+    struct arena a = {0};
+    const struct records r = query(c, what, name, &a);
+    uint32_t ready = 0;
+    for (size_t i = 0; i < r.rows_count; i++) {
+        ready += strcmp(record_value(&r.rows[i], "state"), "ready") == 0;
+    }
+    arena_close(&a);
+    return ready;
+}
+
+/* Whether another run is open that may use the probe. */
+static bool is_in_use(struct client *c, const char *run)
+{
+    struct arena a = {0};
+    const struct records r = query(c, "exercises", "", &a);
+    bool used = false;
+    for (size_t i = 0; i < r.rows_count; i++) {
+        const char *function = record_value(&r.rows[i], "function");
+        used = used || (strcmp(record_value(&r.rows[i], "state"), "running") == 0 &&
+                        strcmp(record_value(&r.rows[i], "run"), run) != 0 &&
+                        (function[0] == '\0' || strcmp(function, PROBE_FUNCTION) == 0));
+    }
+    arena_close(&a);
+    return used;
+}
+
+static struct status denied(struct errmsg *msg)
+{
+    return status_fail(msg, STATUS_DENIED,
+                       "the load needs the role developer in the namespace " PROBE_NAMESPACE
+                       "; ask an administrator to run skep namespace create " PROBE_NAMESPACE
+                       " and skep access grant USER developer --in " PROBE_NAMESPACE);
+}
+
+static struct status namespace_ensure(struct client *c, struct errmsg *msg)
+{
+    struct arena a = {0};
+    bool exists = query(c, "namespace", PROBE_NAMESPACE, &a).rows_count > 0;
+    arena_close(&a);
+    if (exists) {
+        return status_ok();
+    }
+    struct status s =
+        act(c, (struct admin){.action = "namespace.create", .name = PROBE_NAMESPACE}, msg);
+    return s.code == STATUS_DENIED ? denied(msg) : s.code == STATUS_EXISTS ? status_ok() : s;
+}
+
+/* The held invocations fill about one instance per node, so each node has some of the work. There
+ * is no minimum: the instances of an abandoned run stop when they are idle. */
+static void spec_fit(struct function_spec *spec, struct trial *t, uint32_t nodes)
+{
+    const struct exercise_load *load = &t->exercise->load;
+    uint64_t hold_ms = (uint64_t)RUNNING_MAX * 1000000 / (load->spawns_milli + 1);
+    hold_ms = hold_ms < HOLD_MS_MAX ? hold_ms : HOLD_MS_MAX;
+    uint64_t running = load->spawns_milli * hold_ms / 1000000 + load->calls_milli / 200000;
+    spec->env[0].value = trial_text(t, "%" PRIu64, hold_ms);
+    spec->concurrency = (uint32_t)(running / nodes > 1 ? running / nodes : 1);
+    spec->scale_buffer = nodes;
+    spec->scale_max = 3 * nodes + 1;
+}
+
+static struct status deploy(struct cli *cli, struct trial *t, uint32_t nodes, struct errmsg *msg)
+{
+    char program[PATH_MAX] = "";
+    if (readlink("/proc/self/exe", program, sizeof program - 1) <= 0) {
+        return status_fail(msg, STATUS_IO, "cannot read /proc/self/exe");
+    }
+    const char *folder = trial_text(t, "%s/share/skep/probe", dirname(dirname(program)));
+    struct deployment d;
+    int code = CLI_DONE;
+    if (!deployment_open(&d, cli, folder, &code)) {
+        return status_fail(msg, STATUS_IO, "cannot read the probe function in %s", folder);
+    }
+    bool intact = d.spec.env_count == 1 && strcmp(d.spec.name, PROBE_FUNCTION) == 0;
+    if (intact) {
+        spec_fit(&d.spec, t, nodes);
+    }
+    bool sent = intact && deployment_connect(&d, &code) && deployment_send(&d, 0, &code);
+    deployment_close(&d);
+    return sent ? status_ok()
+           : code == CLI_DENIED
+               ? denied(msg)
+               : status_fail(msg, code == CLI_UNREACHABLE ? STATUS_UNAVAILABLE : STATUS_FAILED,
+                             "cannot deploy the probe function in %s", folder);
+}
+
+/* A cluster without capacity for all instances is measured with those that it has. */
+static struct status warm_up(struct client *c, uint32_t nodes, struct errmsg *msg)
+{
+    const struct message call = {.type = MESSAGE_CALL, .call = {.function = PROBE_FUNCTION}};
+    for (int i = 0; i < SPREAD_TRIES; i++) {
+        struct status s = tell(c, &call, msg);
+        if (!status_is_ok(s)) {
+            return status_prefix(msg, s, "cannot call the probe function " PROBE_FUNCTION);
+        }
+        if (count_ready(c, "instances", PROBE_FUNCTION) >= nodes) {
+            break;
+        }
+        client_pause(c, PAUSE_MS);
+    }
+    return status_ok();
+}
+
+struct status probe_deploy(struct cli *cli, struct client *c, struct trial *t, struct errmsg *msg)
+{
+    if (is_in_use(c, t->id)) {
+        return status_fail(msg, STATUS_CONFLICT,
+                           "another exercise is running; see skep exercise list");
+    }
+    uint32_t nodes = count_ready(c, "nodes", "");
+    if (nodes > NODES_MAX) {
+        trial_note(t, "The probe function ran on about %d of %u nodes.", NODES_MAX, nodes);
+    }
+    nodes = nodes == 0 ? 1 : nodes > NODES_MAX ? NODES_MAX : nodes;
+    TRY(namespace_ensure(c, msg));
+    TRY(deploy(cli, t, nodes, msg));
+    struct status s = warm_up(c, nodes, msg);
+    if (!status_is_ok(s)) {
+        probe_remove(c, t->id);
+    }
+    return s;
+}
+
+void probe_remove(struct client *c, const char *run)
+{
+    if (is_in_use(c, run)) {
+        return;
+    }
+    struct errmsg msg = {.text = ""};
+    struct pair args[] = {{.key = "function", .value = PROBE_FUNCTION},
+                          {.key = "reason", .value = "the exercise is over"},
+                          {.key = "all", .value = "yes"}};
+    const struct admin cancel = {
+        .action = "invocation.cancel", .name = "", .args = args, .args_count = 3};
+    const struct admin delete = {.action = "function.delete", .name = PROBE_FUNCTION};
+    struct status s = act(c, delete, &msg);
+    for (int i = 0; i < REMOVE_TRIES && s.code == STATUS_CONFLICT; i++) {
+        s = act(c, cancel, &msg);
+        client_pause(c, PAUSE_MS);
+        s = status_is_ok(s) ? act(c, delete, &msg) : s;
+    }
+    if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
+        (void)fputs("warning: " PROBE_FUNCTION " stays deployed until the next run: ", stderr);
+        output_text(stderr, msg.text);
+        (void)fputc('\n', stderr);
+    }
+}

@@ -1,0 +1,25 @@
+/* The probe function (cli/probe) in the cluster: an ordinary deploy that lasts for one run.
+ *
+ * Its namespace is created on first use and stays, with the roles that were granted in it. Without
+ * a probe at work, that namespace does not count when shared resources are divided.
+ *
+ * Thread: the conductor's, blocking. */
+#ifndef CLI_EXERCISE_PROBE_H
+#define CLI_EXERCISE_PROBE_H
+
+#include "cli/common/cli.h"
+#include "cli/exercise/trial.h"
+#include "proto/probe.h"
+
+/* An invocation whose input begins with this runs for a while. */
+#define PROBE_HOLD "hold-"
+
+/* Deploys the probe, sized for the exercise's load, and waits until a call succeeds. After a
+ * failure nothing is left to remove. */
+NODISCARD struct status probe_deploy(struct cli *cli, struct client *c, struct trial *t,
+                                     struct errmsg *msg);
+/* Deletes the probe and cancels its work, unless another run than `run` uses it. Warns if that
+ * fails. */
+void probe_remove(struct client *c, const char *run);
+
+#endif

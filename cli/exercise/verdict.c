@@ -1,0 +1,73 @@
+#include "cli/exercise/verdict.h"
+
+static bool is_about_work(enum criterion c)
+{
+    return c == CRITERION_LOST || c == CRITERION_TWICE;
+}
+
+struct bound verdict_limit(const struct trial *t, enum criterion c)
+{
+    const struct exercise *e = t->exercise;
+    bool implied = is_about_work(c) && e->procedure == PROCEDURE_STEPS && t->values[c].set;
+    return e->criteria[c].set ? e->criteria[c] : (struct bound){.set = implied};
+}
+
+enum verdict verdict_of_criterion(const struct trial *t, enum criterion c)
+{
+    const struct bound limit = verdict_limit(t, c), value = t->values[c];
+    return !limit.set                  ? VERDICT_NONE
+           : !value.set                ? VERDICT_NOT_MEASURED
+           : value.value > limit.value ? VERDICT_FAILED
+                                       : VERDICT_PASSED;
+}
+
+/* Names all criteria with that verdict; "" if there is none. */
+static const char *criteria_with(struct trial *t, enum verdict v)
+{
+    const char *text = "";
+    for (enum criterion c = 0; c < CRITERIA_COUNT; c++) {
+        if (verdict_of_criterion(t, c) != v) {
+            continue;
+        }
+        char value[AMOUNT_TEXT_BYTES], limit[AMOUNT_TEXT_BYTES];
+        amount_format(criterion_amount(c), t->values[c].value, value);
+        amount_format(criterion_amount(c), verdict_limit(t, c).value, limit);
+        text = trial_text(t, "%s%s%s %s", text, text[0] != '\0' ? "; " : "", criterion_name(c),
+                          t->values[c].set ? trial_text(t, "is %s, the limit is %s", value, limit)
+                                           : "has no value");
+    }
+    return text;
+}
+
+static void steps_judge(struct trial *t)
+{
+    for (size_t i = 0; i < t->steps_count; i++) {
+        const struct trial_step *s = &t->steps[i];
+        if (!s->ordered) {
+            trial_decide(t, VERDICT_NOT_MEASURED, "step %zu was not reached", i + 1);
+        } else if (s->step->fault != STEP_WAIT && !s->took_effect) {
+            trial_decide(t, VERDICT_NOT_MEASURED, "step %zu (%s) was not seen to take effect%s%s",
+                         i + 1, step_fault_name(s->step->fault), s->evidence[0] != '\0' ? ": " : "",
+                         s->evidence);
+        }
+    }
+}
+
+void verdict_judge(struct trial *t)
+{
+    const char *failed = criteria_with(t, VERDICT_FAILED);
+    const char *missing = criteria_with(t, VERDICT_NOT_MEASURED);
+    if (verdict_of_criterion(t, CRITERION_LOST) != VERDICT_FAILED &&
+        verdict_of_criterion(t, CRITERION_TWICE) != VERDICT_FAILED) {
+        steps_judge(t);
+    }
+    if (failed[0] != '\0') {
+        trial_decide(t, VERDICT_FAILED, "%s", failed);
+    } else if (missing[0] != '\0') {
+        trial_decide(t, VERDICT_NOT_MEASURED, "%s", missing);
+    } else if (criteria_with(t, VERDICT_PASSED)[0] == '\0') {
+        trial_decide(t, VERDICT_NOT_MEASURED, "the exercise has no criterion");
+    } else {
+        trial_decide(t, VERDICT_PASSED, "%s", "");
+    }
+}

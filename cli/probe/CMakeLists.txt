@@ -1,0 +1,10 @@
+# The function that skep exercise deploys. A build tree has it where an installation has it.
+set(staged ${CMAKE_BINARY_DIR}/share/skep/probe)
+add_executable(skep_probe once.c)
+target_link_libraries(skep_probe PRIVATE project_options project_warnings skep_runner)
+set_target_properties(skep_probe PROPERTIES OUTPUT_NAME once RUNTIME_OUTPUT_DIRECTORY ${staged})
+if(NOT SKEP_SANITIZE AND NOT SKEP_FUZZ AND NOT SKEP_COVERAGE)
+  target_link_options(skep_probe PRIVATE -static-pie)
+endif()
+configure_file(skep.yaml ${staged}/skep.yaml COPYONLY)
+install(DIRECTORY ${staged} DESTINATION share/skep USE_SOURCE_PERMISSIONS)
