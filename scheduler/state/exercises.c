@@ -96,18 +96,24 @@ struct catalog_node *exercise_target_node(const struct catalog *c, const char *t
     return name == NULL ? NULL : catalog_node_find(c, name);
 }
 
+static struct status target_form_check(const char *target, struct errmsg *msg)
+{
+    return after(SCHEDULER_TARGET, target) != NULL || after(AGENT_TARGET, target) != NULL
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "target %.80s: write scheduler/NAME or agent/NAME", target);
+}
+
 struct status exercise_target_check(const struct catalog *c, const char *target, struct errmsg *msg)
 {
-    const char *scheduler = after(SCHEDULER_TARGET, target), *node = after(AGENT_TARGET, target);
-    if (scheduler == NULL && node == NULL) {
-        return status_fail(msg, STATUS_INVALID, "target %.80s: write scheduler/NAME or agent/NAME",
-                           target);
-    }
+    TRY(target_form_check(target, msg));
+    const char *node = after(AGENT_TARGET, target);
     if (node != NULL) {
         return catalog_node_find(c, node) != NULL
                    ? status_ok()
                    : status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s", node);
     }
+    const char *scheduler = target + strlen(SCHEDULER_TARGET);
     const struct catalog_setting *known;
     HASH_FIND_STR(c->schedulers, scheduler, known);
     return known != NULL
@@ -267,6 +273,9 @@ static struct status record_check(const struct state_exercise *r, struct errmsg 
     if (r->targets_count > EXERCISE_TARGETS_MAX) {
         return status_fail(msg, STATUS_LIMIT, "an exercise has at most %d targets, not %zu",
                            EXERCISE_TARGETS_MAX, r->targets_count);
+    }
+    for (size_t i = 0; i < r->targets_count; i++) {
+        TRY(target_form_check(r->targets[i].text, msg));
     }
     if (r->every_ms > EXERCISE_EVERY_MS_MAX) {
         return status_fail(msg, STATUS_INVALID, "every: ten years at most");

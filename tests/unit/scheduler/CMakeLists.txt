@@ -48,6 +48,10 @@ skep_test(scheduler_secret_updates_test SOURCES secret_updates_test.c LINK sched
 skep_test(scheduler_node_labels_test SOURCES node_labels_test.c LINK scheduler_world)
 skep_test(scheduler_pool_joins_test SOURCES pool_joins_test.c LINK scheduler_world skep_net)
 
+skep_test(scheduler_drills_test SOURCES drills_test.c LINK scheduler_world scheduler_server)
+target_link_options(scheduler_drills_test PRIVATE LINKER:--wrap=replica_status,--wrap=server_now,--wrap=members_session,--wrap=own_faults_take
+  LINKER:--wrap=session_send,--wrap=session_reply,--wrap=session_reply_detail)
+
 skep_test(scheduler_owed_test SOURCES owed_test.c LINK scheduler_world scheduler_server)
 target_link_options(scheduler_owed_test PRIVATE LINKER:--wrap=replica_status,--wrap=members_session,--wrap=session_send)
 

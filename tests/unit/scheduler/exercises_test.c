@@ -272,7 +272,9 @@ static void a_snapshot_keeps_a_run_and_a_backup_abandons_it(void **state)
     assert_int_equal(catalog_export(catalog(w), &arena, &all).code, STATUS_OK);
     catalog_adopt(&restored, &all);
     assert_int_equal(exercise_of_run(&restored, RUN(1))->verdict, EXERCISE_ABANDONED);
-    catalog_close(&restored);
+    struct text bad = {"n1"};
+    all.exercises[0].targets = &bad;
+    assert_int_equal(catalog_import(&restored, &all, NULL).code, STATUS_CORRUPT);
     arena_close(&arena);
     buffer_close(&bytes);
     (void)world_teardown(&other);
