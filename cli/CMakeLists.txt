@@ -84,6 +84,12 @@ skep_library(skep_cli
     exercise/findings.c
     exercise/measure.c
     exercise/probe.c
+    exercise/report.c
+    exercise/report_chart.c
+    exercise/report_html.c
+    exercise/report_json.c
+    exercise/report_tables.c
+    exercise/report_text.c
     exercise/samples.c
     exercise/trial.c
     exercise/verdict.c
@@ -120,7 +126,7 @@ skep_library(skep_cli
     syntax.c
     syntax_rows.c
   LINK skep_load skep_image skep_join skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
-    skep_manifest_load PkgConfig::jansson)
+    skep_manifest_load PkgConfig::jansson m)
 skep_program(skep SOURCES main.c LINK skep_cli skep_build_stamp)
 add_dependencies(skep skep_probe)
 
