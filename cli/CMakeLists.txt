@@ -23,6 +23,7 @@ skep_library(skep_cli
     commands/verb_dashboard.c
     commands/verb_deploy.c
     commands/verb_drain.c
+    commands/verb_exercise.c
     commands/verb_function.c
     commands/verb_host_check.c
     commands/verb_host_init.c
@@ -77,13 +78,21 @@ skep_library(skep_cli
     dev/dev_walls.c
     dev/dev_web.c
     dev/run_cluster.c
+    exercise/channel.c
+    exercise/conductor.c
+    exercise/evidence.c
     exercise/exercise_file.c
     exercise/exercise_source.c
     exercise/exercise_steps.c
     exercise/exercise_value.c
     exercise/findings.c
+    exercise/lease.c
     exercise/measure.c
+    exercise/orders.c
+    exercise/plan.c
+    exercise/plan_print.c
     exercise/probe.c
+    exercise/procedure.c
     exercise/report.c
     exercise/report_chart.c
     exercise/report_html.c
@@ -91,8 +100,12 @@ skep_library(skep_cli
     exercise/report_tables.c
     exercise/report_text.c
     exercise/samples.c
+    exercise/targets.c
     exercise/trial.c
+    exercise/user_traffic.c
     exercise/verdict.c
+    exercise/view.c
+    exercise/watch.c
     help.c
     host/asker.c
     host/host.c

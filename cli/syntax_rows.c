@@ -37,6 +37,7 @@ static const struct option_field fields[] = {
     TEXT("credentials", 0, credentials), TEXT("endpoint", 0, endpoint), TEXT("every", 0, every),
     TEXT("endpoint-ca", 0, endpoint_ca), TEXT("keep", 0, keep), TEXT("region", 0, region),
     FLAG("no-payloads", 0, no_payloads),
+    TEXT("scale", 0, scale), TEXT("share", 0, share), TEXT("zone", 0, zone),
     FLAG("all", 0, all), FLAG("apply", 0, apply), FLAG("at-once", 0, at_once),
     TEXTS("scheduler-hosts", scheduler_hosts), TEXTS("agent-hosts", agent_hosts),
     TEXTS("web-hosts", web_hosts), TEXTS("advertise", advertise), TEXTS("ssh", ssh),
@@ -111,6 +112,11 @@ static const struct verb_option common[] = {
     OPT("plan", NULL, "Check the hosts and print what would be done")
 #define IDS "With - as the ID, the IDs are read from stdin."
 #define WHOLE_BACKLOG OPT("all", NULL, "With --function: do not stop after 1,000")
+#define EXERCISE_CHOICES OPT("function", "NAME", "Fail or slow this function instead of the probe"), \
+    OPT("node", "NAME", "Use this node instead of the nodes that the file selects"),               \
+    OPT("zone", "VALUE", "Use this value for the label that the file selects"),                    \
+    OPT("share", "PERCENT", "Share of the attempts or nodes that the faults hit"),                 \
+    OPT("scale", "FACTOR", "Shorten the faults and the load, such as by 0.25")
 #define SCOPES "A scope is cluster, NAMESPACE or NAMESPACE/FUNCTION."
 
 /* Each row begins with: noun, verb, arguments, flags, summary, example. */
@@ -437,6 +443,24 @@ static const struct verb_row verbs[] = {
  .confirm = "Delete pool %s?", ACTION("pool.delete", "deleting"),
  OPTIONS(OPT("force", NULL, "Delete the pool now, and leave its machines running as plain nodes",
              .send = SEND_IF_GIVEN, .flag_value = "true"))},
+{"exercise", "plan", "NAME|FILE", ASKS, "Show an exercise's targets and guards; change nothing",
+ "leader-killed", .details = "Exits with 6 if a guard would refuse the run.",
+ .run = verb_exercise_plan, OPTIONS(EXERCISE_CHOICES)},
+{"exercise", "run", "NAME|FILE", PROMPTS, "Cause an exercise's faults, and measure what holds",
+ "leader-killed --yes", .run = verb_exercise_run,
+ .details = "Needs no confirmation on a cluster of skep dev. Exits with 0 for passed, 1 for failed "
+            "or aborted, 5 for not measured, and 6 for refused.",
+ OPTIONS(EXERCISE_CHOICES,
+         OPT("out", "DIR", "Directory for the reports (default ~/.local/state/skep/exercises)"))},
+{"exercise", "stop", "", ASKS, "End the running exercise's faults, even without a quorum",
+ "--context prod", .run = verb_exercise_stop},
+{"exercise", "list", "", LISTS, "List exercises with their last verdicts", "-o json",
+ .run = verb_exercise_list,
+ LIST("exercises", "no exercises", "name", "?function", "state", "?by", "?began=since_ms",
+      "?due=due_ms", "?overdue", "?why")},
+{"exercise", "forget", "NAME", ASKS, "Delete an exercise's record, and with it its alerts",
+ "zone-lost", ACTION("exercise.forget", "forgotten"),
+ OPTIONS(GIVEN("function", "NAME", "The function that the record shows"))},
 {"setting", "list", "", LISTS, "List cluster settings", "-o json",
  LIST("settings", "no settings", "key", "value")},
 {"setting", "set", "KEY VALUE", ASKS, "Change a setting; an empty value removes it",

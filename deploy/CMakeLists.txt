@@ -1,6 +1,6 @@
 # Units of systemd, sample configuration, the daemons' man pages and the manual.
 include(GNUInstallDirs)
-foreach(unit skep-scheduler skep-agent skep-web skep-drain skep-instances skep-join skep-pool@)
+foreach(unit skep-scheduler skep-agent skep-web skep-drain skep-instances skep-join skep-pool@ skep-exercise@)
   # A unit names its program by the full path, which is known only when installing: `cmake --install --prefix` may change it.
   install(CODE "
     set(CMAKE_INSTALL_FULL_BINDIR \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}\")
@@ -10,6 +10,8 @@ foreach(unit skep-scheduler skep-agent skep-web skep-drain skep-instances skep-j
     list(APPEND CMAKE_INSTALL_MANIFEST_FILES \"\${unit}\")")
 endforeach()
 install(PROGRAMS systemd/instance-cgroups DESTINATION lib/skep)
+install(FILES systemd/skep-exercise@.timer DESTINATION lib/systemd/system)
+add_subdirectory(exercises)
 add_subdirectory(providers)
 install(FILES systemd/skep.conf DESTINATION lib/sysusers.d)
 install(FILES samples/scheduler.yaml samples/web.yaml DESTINATION share/doc/skep-scheduler/examples)

@@ -12,7 +12,7 @@
 
 struct asking {
     struct fanout *survey;
-    const struct query *question;
+    struct message request;
     uv_loop_t loop;
     uv_timer_t timeout;
     struct link_hub *hub;
@@ -92,8 +92,12 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     if (!status_is_ok(message_decode(payload, &a->survey->arena, &m, NULL))) {
         over(a, from);
     } else if (m.type == MESSAGE_HELLO) {
-        send_message(l,
-                     &(struct message){.type = MESSAGE_QUERY, .request = 1, .query = *a->question});
+        send_message(l, &a->request);
+    } else if (m.type == MESSAGE_REPLY && a->request.type != MESSAGE_QUERY) {
+        from->answered = true;
+        from->records = (struct records){
+            .code = m.reply.code, .message = m.reply.message, .leader = m.reply.leader};
+        over(a, from);
     } else if (m.type != MESSAGE_NOTICE) {
         from->answered = m.type == MESSAGE_RECORDS;
         from->records = m.records;
@@ -157,7 +161,14 @@ static bool dial_all(struct asking *a, const struct tls_identity *own)
 void fanout_ask(struct fanout *s, const struct tls_identity *own, const struct query *question,
                 uint32_t timeout_ms)
 {
-    struct asking a = {.survey = s, .question = question};
+    fanout_send(s, own, &(struct message){.type = MESSAGE_QUERY, .query = *question}, timeout_ms);
+}
+
+void fanout_send(struct fanout *s, const struct tls_identity *own, const struct message *request,
+                 uint32_t timeout_ms)
+{
+    struct asking a = {.survey = s, .request = *request};
+    a.request.request = 1;
     CHECK(uv_loop_init(&a.loop) == 0);
     CHECK(uv_timer_init(&a.loop, &a.timeout) == 0);
     a.timeout.data = &a;

@@ -30,6 +30,9 @@ void fanout_add(struct fanout *s, const char *address);
  * up. */
 void fanout_ask(struct fanout *s, const struct tls_identity *own, const struct query *question,
                 uint32_t timeout_ms);
+/* The same with any request. Of a reply, `records` has the code, the message and the leader. */
+void fanout_send(struct fanout *s, const struct tls_identity *own, const struct message *request,
+                 uint32_t timeout_ms);
 void fanout_close(struct fanout *s);
 
 #endif

@@ -19,3 +19,7 @@ skep_fuzz(cli_host_facts_fuzz
   SOURCES host_facts_fuzz.c
   LINK skep_cli
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_host_facts_fuzz)
+skep_fuzz(cli_exercise_file_fuzz
+  SOURCES exercise_file_fuzz.c
+  LINK skep_cli
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_exercise_file_fuzz)

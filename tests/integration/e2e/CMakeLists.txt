@@ -34,7 +34,7 @@ set(themes smoke tutorials ordinary access audit backup hold disaster durable ex
 if(NOT SKEP_SANITIZE)
   list(APPEND themes image)
 endif()
-list(APPEND themes host metrics pools remote)
+list(APPEND themes exercise host metrics pools remote)
 # These mostly exercise Prometheus, Chromium, nginx, HAProxy and aws.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes prometheus dashboard proxies ec2)

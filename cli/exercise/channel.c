@@ -1,0 +1,78 @@
+#include "cli/exercise/channel.h"
+
+#include "cli/common/cli.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum { PAGES_MAX = 1024 };
+
+struct status channel_open(struct channel *ch, const struct context *context, struct errmsg *msg)
+{
+    *ch = (struct channel){.context = context};
+    return client_open(&ch->client, context, msg);
+}
+
+void channel_close(struct channel *ch)
+{
+    client_close(ch->client);
+    ch->client = NULL;
+    arena_close(&ch->arena);
+}
+
+bool channel_may_pass(struct status s)
+{
+    return s.code == STATUS_UNAVAILABLE || s.code == STATUS_UNKNOWN || s.code == STATUS_TIMEOUT ||
+           s.code == STATUS_NOT_LEADER;
+}
+
+struct status channel_ask(struct channel *ch, const struct message *m, uint32_t timeout_ms,
+                          struct message *answer, struct errmsg *msg)
+{
+    *answer = (struct message){.request = 0};
+    struct status s = client_ask(ch->client, m, timeout_ms, &ch->arena, answer, msg);
+    if (!status_is_ok(s)) {
+        struct client *fresh;
+        if (status_is_ok(client_open(&fresh, ch->context, NULL))) {
+            client_close(ch->client);
+            ch->client = fresh;
+        }
+        return s;
+    }
+    const char *text, *leader;
+    s = client_answer_status(answer, &text, &leader);
+    return status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
+}
+
+struct status channel_rows(struct channel *ch, struct query q, uint32_t timeout_ms,
+                           channel_each each, void *data, struct errmsg *msg)
+{
+    for (;;) {
+        struct message answer;
+        const struct message m = {.type = MESSAGE_QUERY, .query = q};
+        struct status s = channel_ask(ch, &m, timeout_ms, &answer, msg);
+        const struct records *r = answer.type == MESSAGE_RECORDS ? &answer.records : NULL;
+        if (s.code == STATUS_LIMIT && r != NULL && q.pages == 0 && r->pages > 0 &&
+            r->pages <= PAGES_MAX) {
+            q.pages = r->pages;
+            continue;
+        }
+        TRY(s);
+        for (size_t i = 0; r != NULL && i < r->rows_count; i++) {
+            each(data, &r->rows[i]);
+        }
+        if (++q.page >= q.pages) {
+            return status_ok();
+        }
+    }
+}
+
+uint64_t record_number(const struct record *r, const char *key)
+{
+    return strtoull(record_value(r, key), NULL, 10);
+}
+
+bool record_is(const struct record *r, const char *key, const char *value)
+{
+    return strcmp(record_value(r, key), value) == 0;
+}

@@ -1,0 +1,390 @@
+#include "cli/exercise/conductor.h"
+
+#include "cli/exercise/lease.h"
+#include "cli/exercise/measure.h"
+#include "cli/exercise/orders.h"
+#include "cli/exercise/plan.h"
+#include "cli/exercise/procedure.h"
+#include "cli/exercise/report.h"
+#include "cli/exercise/targets.h"
+#include "cli/exercise/user_traffic.h"
+#include "cli/exercise/verdict.h"
+#include "cli/exercise/watch.h"
+
+#include <signal.h>
+#include <string.h>
+
+enum {
+    POLL_MS = 250,
+    POLL_FAST_MS = 50,    /* while a killed daemon is down, which is a second */
+    KILL_SEEN_MS = 10000, /* how long a kill may take to show */
+    HEALTHY_MS_MIN = 60000,
+    LEADER_MS = 15000,
+    ABORT_MS = 1000,
+    END_MS = 30000,
+};
+
+struct conductor {
+    struct stage *stage;
+    struct trial *trial;
+    struct channel *channel;
+    struct lease lease;
+    struct watch watch;
+    struct measure *measure; /* NULL: no load */
+    uint64_t load_us;        /* when the load began */
+    uint64_t fault_ended_us;
+    bool fault_active;
+};
+
+static atomic_bool interrupted;
+
+static void on_signal(int number)
+{
+    (void)number;
+    atomic_store(&interrupted, true);
+}
+
+static void signals_catch(void)
+{
+    const struct sigaction action = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
+    (void)sigaction(SIGINT, &action, NULL);
+    (void)sigaction(SIGTERM, &action, NULL);
+    /* nohup ignores the signal. */
+    if (signal(SIGHUP, SIG_IGN) != SIG_IGN) {
+        (void)sigaction(SIGHUP, &action, NULL);
+    }
+}
+
+/* ---- Waiting ---- */
+
+static bool goes_on(struct conductor *c)
+{
+    if (atomic_load(&interrupted)) {
+        trial_decide(c->trial, VERDICT_ABORTED, "%s",
+                     atomic_load(&c->lease.over) ? c->lease.why.text : "interrupted by a signal");
+    }
+    return c->trial->verdict == VERDICT_NONE;
+}
+
+static void silence_judge(struct conductor *c)
+{
+    const struct bound *limit = &c->trial->exercise->abort.silent_ms;
+    if (!limit->set || c->measure == NULL) {
+        return;
+    }
+    struct measure_window window;
+    const uint64_t now_us = trial_now_us(c->trial);
+    measure_window(c->measure, now_us, now_us, &window);
+    const uint64_t since_us = window.last_ok_us > c->load_us ? window.last_ok_us : c->load_us;
+    if (now_us > since_us + limit->value * 1000) {
+        trial_decide(
+            c->trial,
+            c->watch.view.health == HEALTH_UNKNOWN ? VERDICT_NOT_MEASURED : VERDICT_ABORTED,
+            "abort.silent: no request succeeded for %.1f s", (double)(now_us - since_us) / 1e6);
+    }
+}
+
+/* Takes the next view. False: the run must end. */
+static bool poll_after(struct conductor *c, uint32_t pause_ms)
+{
+    client_pause(c->channel->client, pause_ms);
+    if (goes_on(c)) {
+        watch_poll(&c->watch);
+        silence_judge(c);
+    }
+    return goes_on(c);
+}
+
+static uint64_t deadline_in(const struct conductor *c, uint64_t ms)
+{
+    return trial_now_us(c->trial) + ms * 1000;
+}
+
+static bool is_before(const struct conductor *c, uint64_t deadline_us)
+{
+    return trial_now_us(c->trial) < deadline_us;
+}
+
+static void time_pass(struct conductor *c, uint64_t ms)
+{
+    const uint64_t until_us = deadline_in(c, ms);
+    while (is_before(c, until_us) && poll_after(c, POLL_MS)) {
+    }
+}
+
+/* Measures the criterion `healthy`, from the end of the last fault. */
+static void health_await(struct conductor *c, uint64_t within_ms)
+{
+    struct trial *t = c->trial;
+    const uint64_t until_us = deadline_in(c, within_ms);
+    while (poll_after(c, POLL_FAST_MS * 2) && !watch_is_healthy(&c->watch) &&
+           is_before(c, until_us)) {
+    }
+    if (!goes_on(c)) {
+        return;
+    }
+    const uint64_t took_ms = (trial_now_us(t) - c->fault_ended_us) / 1000;
+    if (c->fault_ended_us != 0 && took_ms >= t->values[CRITERION_HEALTHY].value) {
+        trial_measured(t, CRITERION_HEALTHY, took_ms);
+    }
+    c->fault_ended_us = 0;
+    if (watch_is_healthy(&c->watch)) {
+        trial_event(t, "the cluster is healthy");
+        return;
+    }
+    trial_decide(t, c->watch.view.health == HEALTH_UNKNOWN ? VERDICT_NOT_MEASURED : VERDICT_FAILED,
+                 "the cluster was not healthy after %.0f s: %s; nodes out of service: %zu",
+                 (double)within_ms / 1000, c->watch.view.why, c->watch.nodes_away);
+}
+
+/* ---- Steps ---- */
+
+/* The targets are frozen, so a role that has moved since the plan ends the run. */
+static bool roles_hold(struct conductor *c, const struct trial_step *s)
+{
+    const struct view *v = &c->watch.view;
+    const struct selector *on = &s->step->on;
+    const uint64_t until_us = deadline_in(c, LEADER_MS);
+    while (poll_after(c, POLL_FAST_MS) && v->leader.text[0] == '\0' && is_before(c, until_us)) {
+    }
+    const bool was = step_has_target(s, TARGET_SCHEDULER, c->stage->view.leader.text),
+               is = step_has_target(s, TARGET_SCHEDULER, v->leader.text);
+    if (v->leader.text[0] == '\0') {
+        trial_decide(c->trial, VERDICT_NOT_MEASURED, "%s", v->why);
+    } else if ((on->leader || on->follower) && was != is) {
+        trial_decide(c->trial, VERDICT_NOT_MEASURED,
+                     "the targets were chosen while %s led, and now %s leads",
+                     c->stage->view.leader.text, v->leader.text);
+    }
+    return goes_on(c);
+}
+
+static struct latency latency_of(const struct measure_window *w, bool spawns)
+{
+    const struct measure_counts *counts = spawns ? &w->spawns : &w->calls;
+    return (struct latency){counts->p50_us, counts->p99_us};
+}
+
+static struct traffic load_traffic(const struct conductor *c, const struct trial_step *s)
+{
+    if (c->measure == NULL) {
+        return (struct traffic){.failed = 0};
+    }
+    struct measure_window before, during;
+    measure_window(c->measure, c->load_us, c->trial->during_us, &before);
+    measure_window(c->measure, s->begun_us, s->ended_us, &during);
+    /* Only spawns wait for the schedulers' disks and for the links between schedulers. */
+    const bool spawns = during.calls.sent == 0 ||
+                        (during.spawns.sent > 0 && target_name(s->targets[0], TARGET_SCHEDULER));
+    return (struct traffic){.limited = during.spawns.limited,
+                            .failed = during.spawns.injected + during.calls.injected,
+                            .before = latency_of(&before, spawns),
+                            .during = latency_of(&during, spawns)};
+}
+
+static bool fault_order(struct conductor *c, size_t step)
+{
+    struct trial *t = c->trial;
+    struct trial_step *s = &t->steps[step];
+    struct errmsg msg = {.text = ""};
+    s->ordered = c->fault_active = true;
+    s->ordered_us = trial_now_us(t);
+    t->during_us = t->during_us == 0 ? s->ordered_us : t->during_us;
+    trial_event(t, "step %zu: %s", step + 1, plan_step_text(t, s));
+    struct status ordered = orders_step(c->channel, t, step, &msg);
+    s->begun_us = s->ended_us = trial_now_us(t);
+    if (!status_is_ok(ordered)) {
+        s->evidence = trial_text(t, "%s", msg.text);
+        trial_decide(t, ordered.code == STATUS_CONFLICT ? VERDICT_ABORTED : VERDICT_NOT_MEASURED,
+                     "step %zu: %s", step + 1, msg.text);
+    }
+    return status_is_ok(ordered);
+}
+
+static void fault_hold(struct conductor *c, struct trial_step *s, struct evidence *evidence)
+{
+    const bool kill = s->step->fault == STEP_PROCESS_KILL;
+    const uint64_t until_us = deadline_in(c, kill ? KILL_SEEN_MS : s->step->hold_ms);
+    while (is_before(c, until_us) && !(kill && evidence_is_complete(evidence)) &&
+           poll_after(c, kill ? POLL_FAST_MS : POLL_MS)) {
+        evidence_observe(evidence, &c->watch.view, trial_now_us(c->trial));
+    }
+    c->fault_active = !goes_on(c);
+    s->ended_us = kill ? s->begun_us : c->fault_active ? trial_now_us(c->trial) : until_us;
+    c->fault_ended_us = s->ended_us;
+}
+
+static void fault_run(struct conductor *c, size_t step)
+{
+    struct trial *t = c->trial;
+    struct trial_step *s = &t->steps[step];
+    const char *function = step_hits_function(s->step) ? s->step->on.function : NULL;
+    if (!roles_hold(c, s)) {
+        return;
+    }
+    struct evidence evidence;
+    evidence_init(&evidence, t, step, &c->watch.view);
+    const struct traffic_mark mark =
+        function != NULL ? user_traffic_mark(c->channel, function) : (struct traffic_mark){0};
+    if (!fault_order(c, step)) {
+        return;
+    }
+    fault_hold(c, s, &evidence);
+    struct traffic traffic = load_traffic(c, s);
+    if (function != NULL) {
+        /* The function's own failures and delays are no effect of the fault. */
+        traffic = !goes_on(c) || orders_count(c->channel, t, step) > 0
+                      ? user_traffic_since(c->channel, function, &mark)
+                      : (struct traffic){.failed = 0};
+    }
+    evidence_judge(&evidence, &traffic);
+    trial_event(t, "step %zu %s: %s", step + 1, s->took_effect ? "took effect" : "showed no effect",
+                s->evidence);
+    if (!s->took_effect) {
+        trial_decide(t, VERDICT_NOT_MEASURED, "step %zu (%s) showed no effect: %s", step + 1,
+                     step_fault_name(s->step->fault), s->evidence);
+    }
+    if (s->step->fault == STEP_DISK_FULL) {
+        trial_note(t, "disk.full simulates low free space. It tests the refusal of writes, and not "
+                      "a file system that is really full.");
+    }
+}
+
+static void wait_run(struct conductor *c, struct trial_step *s)
+{
+    s->ordered = true;
+    s->ordered_us = s->begun_us = trial_now_us(c->trial);
+    health_await(c, s->step->hold_ms);
+    s->ended_us = trial_now_us(c->trial);
+}
+
+/* The record tells an abort from a stop, but only the stop needs no quorum. */
+static void faults_end(struct conductor *c)
+{
+    struct errmsg msg = {.text = ""};
+    size_t taken, asked;
+    if (!c->fault_active || atomic_load(&c->lease.over)) {
+        return;
+    }
+    if (!atomic_load(&interrupted) &&
+        status_is_ok(orders_end(c->channel, c->trial, NULL, ABORT_MS, &msg))) {
+        trial_event(c->trial, "ended the faults");
+        return;
+    }
+    const bool stopped =
+        status_is_ok(orders_stop(c->channel->client, c->trial->id, &taken, &asked, &msg));
+    trial_event(c->trial, "%s", stopped ? "stopped the faults" : msg.text);
+}
+
+static void steps_run(struct conductor *c)
+{
+    struct trial *t = c->trial;
+    const struct exercise *e = t->exercise;
+    const uint64_t healthy_ms = e->criteria[CRITERION_HEALTHY].value;
+    time_pass(c, e->load.before_ms);
+    for (size_t i = 0; i < t->steps_count && goes_on(c); i++) {
+        if (t->steps[i].step->fault == STEP_WAIT) {
+            wait_run(c, &t->steps[i]);
+        } else {
+            fault_run(c, i);
+        }
+    }
+    if (goes_on(c) && c->fault_ended_us != 0) {
+        health_await(c, healthy_ms > HEALTHY_MS_MIN ? healthy_ms : HEALTHY_MS_MIN);
+    }
+    t->after_us = trial_now_us(t);
+    t->during_us = t->during_us == 0 ? t->after_us : t->during_us;
+    time_pass(c, e->load.after_ms);
+    if (!goes_on(c)) {
+        trial_event(t, "%s: %s", verdict_name(t->verdict), t->why);
+        faults_end(c);
+    }
+}
+
+/* ---- The run ---- */
+
+static void load_start(struct conductor *c)
+{
+    struct trial *t = c->trial;
+    struct errmsg msg = {.text = ""};
+    if (!exercise_has_load(t->exercise)) {
+        return;
+    }
+    if (!status_is_ok(measure_start(&c->measure, c->stage->cli, c->stage->client, t, &msg))) {
+        trial_decide(t, VERDICT_NOT_MEASURED, "the load did not start: %s", msg.text);
+        return;
+    }
+    c->load_us = trial_now_us(t);
+}
+
+static void live_run(struct conductor *c)
+{
+    struct trial *t = c->trial;
+    uint64_t dead_before = 0, dead = 0;
+    load_start(c);
+    const bool counted =
+        t->exercise->criteria[CRITERION_DEAD].set &&
+        status_is_ok(user_dead_read(c->channel, trial_function(t), &dead_before, NULL));
+    steps_run(c);
+    t->ended_us = trial_now_us(t);
+    if (c->measure != NULL) {
+        measure_finish(c->measure, t);
+    }
+    if (counted && status_is_ok(user_dead_read(c->channel, trial_function(t), &dead, NULL))) {
+        trial_measured(t, CRITERION_DEAD, dead > dead_before ? dead - dead_before : 0);
+    }
+}
+
+static struct status conclude(struct conductor *c, const char *directory, struct errmsg *msg)
+{
+    struct trial *t = c->trial;
+    struct digest digest;
+    struct errmsg ending = {.text = ""};
+    (void)goes_on(c);
+    verdict_judge(t);
+    struct status written = report_write(c->stage->cli, t, c->measure, directory, &digest, msg);
+    /* The probe goes while the run is open, so that the next run's probe stays. */
+    measure_close(c->measure);
+    struct status ended =
+        orders_end(c->channel, t, status_is_ok(written) ? &digest : NULL,
+                   c->watch.view.health == HEALTH_UNKNOWN ? LEADER_MS : END_MS, &ending);
+    TRY(written);
+    return status_is_ok(ended)
+               ? ended
+               : status_fail(msg, STATUS_UNKNOWN, "the cluster did not record the verdict: %.400s",
+                             ending.text);
+}
+
+static bool is_refusal(struct status s, const char *text)
+{
+    return s.code == STATUS_CONFLICT ||
+           (s.code == STATUS_DENIED && strstr(text, "exercises.allowed") != NULL);
+}
+
+struct status conductor_run(struct stage *stage, const char *directory, struct errmsg *msg)
+{
+    struct trial *t = &stage->trial;
+    struct conductor c = {.stage = stage,
+                          .trial = t,
+                          .channel = &stage->channel,
+                          .watch = {.trial = t, .channel = &stage->channel, .plan = &stage->view}};
+    signals_catch();
+    struct status s = orders_begin(c.channel, t, msg);
+    if (is_refusal(s, msg->text)) {
+        trial_decide(t, VERDICT_REFUSED, "%s", msg->text);
+        return status_ok();
+    }
+    TRY(s);
+    TRY(lease_start(&c.lease, c.channel->context, t->id, &interrupted, msg));
+    trial_event(t, "run %s began", t->id);
+    if (t->exercise->procedure == PROCEDURE_STEPS) {
+        live_run(&c);
+    } else {
+        procedure_run(stage->cli, stage->client, t, &interrupted);
+        t->ended_us = trial_now_us(t);
+    }
+    s = conclude(&c, directory, msg);
+    lease_stop(&c.lease);
+    watch_close(&c.watch);
+    return s;
+}

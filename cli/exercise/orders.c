@@ -1,0 +1,231 @@
+#include "cli/exercise/orders.h"
+
+#include "cli/common/cli.h"
+#include "cli/exercise/targets.h"
+#include "common/mem.h"
+#include "proto/drill.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum {
+    ASK_MS = 5000,
+    REPEAT_MS = 100,
+    WITHIN_MS = 15000,
+    STOP_MS = 3000,
+    OTHER_ARGS_MAX = 8,
+};
+
+struct request {
+    struct trial *trial;
+    struct message message;
+};
+
+static struct request request_of(struct trial *t, const char *action, const char *name,
+                                 size_t targets)
+{
+    struct pair *args = mem_must(arena_zalloc(&t->arena, targets + OTHER_ARGS_MAX, sizeof *args));
+    return (struct request){.trial = t,
+                            .message = {.type = MESSAGE_ADMIN,
+                                        .admin = {.action = action, .name = name, .args = args}}};
+}
+
+/* A value that is NULL is left out. */
+static void text_add(struct request *r, const char *key, const char *value)
+{
+    struct admin *a = &r->message.admin;
+    if (value != NULL) {
+        a->args[a->args_count++] = (struct pair){.key = key, .value = value};
+    }
+}
+
+/* 0 is left out. */
+static void number_add(struct request *r, const char *key, uint64_t value)
+{
+    text_add(r, key, value == 0 ? NULL : trial_text(r->trial, "%" PRIu64, value));
+}
+
+static struct status request_send(struct channel *ch, const struct request *r, uint32_t within_ms,
+                                  struct message *answer, struct errmsg *msg)
+{
+    const uint64_t until_us = trial_now_us(r->trial) + (uint64_t)within_ms * 1000;
+    for (;;) {
+        struct status s =
+            channel_ask(ch, &r->message, within_ms < ASK_MS ? within_ms : ASK_MS, answer, msg);
+        if (!channel_may_pass(s) || trial_now_us(r->trial) >= until_us) {
+            return s;
+        }
+        client_pause(ch->client, REPEAT_MS);
+    }
+}
+
+/* A lost zone's members still reach each other. */
+static const char *zone_members(struct trial *t, const struct trial_step *s)
+{
+    enum { MEMBERS_MAX = 256, MEMBER_BYTES = sizeof TARGET_SCHEDULER + NAME_BYTES_MAX };
+    char *list = mem_must(arena_zalloc(&t->arena, MEMBERS_MAX, MEMBER_BYTES + 1));
+    size_t used = 0;
+    for (size_t i = 0; i < s->targets_count && i < MEMBERS_MAX; i++) {
+        used += (size_t)snprintf(list + used, MEMBER_BYTES + 1, "%s%s", i == 0 ? "" : ",",
+                                 s->targets[i]);
+    }
+    return list;
+}
+
+static struct request step_request(struct trial *t, const char *action, const char *run,
+                                   size_t step)
+{
+    const struct trial_step *s = &t->steps[step];
+    const struct exercise_step *e = s->step;
+    const bool lost = e->fault == STEP_NODE_LOST || e->fault == STEP_ZONE_LOST;
+    struct request r = request_of(t, action, run, s->targets_count);
+    number_add(&r, "step", run[0] == '\0' ? 0 : step + 1);
+    text_add(&r, "fault", step_fault_name(lost ? STEP_NET_CUT : e->fault));
+    number_add(&r, "hold_ms", e->hold_ms);
+    number_add(&r, "delay_ms", e->delay_ms);
+    number_add(&r, "share_milli", e->share / (SHARE_WHOLE / 1000));
+    text_add(&r, "from", e->from);
+    text_add(&r, "except", e->fault == STEP_ZONE_LOST ? zone_members(t, s) : NULL);
+    if (step_hits_function(e)) {
+        text_add(&r, "function", trial_function(t));
+        return r;
+    }
+    for (size_t i = 0; i < s->targets_count; i++) {
+        text_add(&r, "target", s->targets[i]);
+    }
+    return r;
+}
+
+/* The first row of the answer with this state, or with `other` with any other state. */
+static const struct record *row_find(const struct message *answer, const char *state, bool other)
+{
+    for (size_t i = 0; answer->type == MESSAGE_RECORDS && i < answer->records.rows_count; i++) {
+        if (record_is(&answer->records.rows[i], "state", state) != other) {
+            return &answer->records.rows[i];
+        }
+    }
+    return NULL;
+}
+
+static struct status row_fail(const struct record *row, enum status_code code, struct errmsg *msg)
+{
+    const char *text = record_value(row, "message");
+    return status_fail(msg, code, "%s: %s", record_value(row, "target"),
+                       text[0] != '\0' ? text : record_value(row, "state"));
+}
+
+struct status orders_check(struct channel *ch, struct trial *t, size_t step, struct errmsg *msg)
+{
+    const struct request r = step_request(t, "exercise.check", "", step);
+    struct message answer;
+    TRY(request_send(ch, &r, WITHIN_MS, &answer, msg));
+    const struct record *unable = row_find(&answer, "able", true);
+    return unable == NULL ? status_ok() : row_fail(unable, STATUS_CONFLICT, msg);
+}
+
+static bool is_earlier_target(const struct trial *t, size_t step, const char *target)
+{
+    for (size_t i = 0; i < step; i++) {
+        if (step_has_target(&t->steps[i], "", target)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct status orders_begin(struct channel *ch, struct trial *t, struct errmsg *msg)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < t->steps_count; i++) {
+        count += t->steps[i].targets_count;
+    }
+    struct request r = request_of(t, "exercise.begin", t->exercise->name, count);
+    text_add(&r, "run", t->id);
+    text_add(&r, "function", trial_function(t));
+    number_add(&r, "every_ms", t->exercise->every_ms);
+    for (size_t i = 0; i < t->steps_count; i++) {
+        const struct trial_step *s = &t->steps[i];
+        for (size_t k = 0; k < s->targets_count && !step_hits_function(s->step); k++) {
+            text_add(&r, "target", is_earlier_target(t, i, s->targets[k]) ? NULL : s->targets[k]);
+        }
+    }
+    struct message answer;
+    return request_send(ch, &r, WITHIN_MS, &answer, msg);
+}
+
+struct status orders_step(struct channel *ch, struct trial *t, size_t step, struct errmsg *msg)
+{
+    const struct request r = step_request(t, "exercise.step", t->id, step);
+    struct message answer;
+    struct status s = request_send(ch, &r, WITHIN_MS, &answer, msg);
+    if (!status_is_ok(s)) {
+        /* EXISTS: an earlier try was committed, and the fault took its answer away. */
+        return s.code == STATUS_EXISTS ? status_ok() : s;
+    }
+    const struct record *refused = row_find(&answer, "refused", false);
+    return refused == NULL ? status_ok() : row_fail(refused, STATUS_FAILED, msg);
+}
+
+uint64_t orders_count(struct channel *ch, struct trial *t, size_t step)
+{
+    const struct request r = step_request(t, "exercise.status", t->id, step);
+    struct message answer;
+    const bool told = status_is_ok(request_send(ch, &r, ASK_MS, &answer, NULL)) &&
+                      answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0;
+    return told ? record_number(&answer.records.rows[0], "count") : 0;
+}
+
+struct status orders_end(struct channel *ch, struct trial *t, const struct digest *report,
+                         uint32_t within_ms, struct errmsg *msg)
+{
+    char digest[DIGEST_STRING_BYTES];
+    struct request r = request_of(t, "exercise.end", t->id, 0);
+    text_add(&r, "verdict", verdict_name(t->verdict));
+    text_add(&r, "why", t->why);
+    if (report != NULL) {
+        digest_format(report, digest);
+        text_add(&r, "report", digest);
+    }
+    struct message answer;
+    TRY(request_send(ch, &r, within_ms, &answer, msg));
+    if (t->verdict == VERDICT_PASSED && answer.type == MESSAGE_REPLY &&
+        strcmp(answer.reply.message, verdict_name(t->verdict)) != 0) {
+        return status_fail(msg, STATUS_CONFLICT, "the run was %s", answer.reply.message);
+    }
+    return status_ok();
+}
+
+struct status orders_stop(const struct client *c, const char *run, size_t *taken, size_t *asked,
+                          struct errmsg *msg)
+{
+    const struct tls_identity own = client_identity(c);
+    const struct message m = {.type = MESSAGE_ADMIN,
+                              .admin = {.action = "exercise.stop", .name = run}};
+    struct fanout all = {.count = 0};
+    for (size_t i = 0; client_address(c, i) != NULL; i++) {
+        fanout_add(&all, client_address(c, i));
+    }
+    struct status s = status_fail(msg, STATUS_UNAVAILABLE,
+                                  "no scheduler can be reached; each fault ends by itself");
+    *taken = 0;
+    /* A follower names the leader to a user whose stop only the leader can judge. */
+    for (*asked = 0; *asked < all.count;) {
+        fanout_send(&all, &own, &m, STOP_MS);
+        for (const size_t count = all.count; *asked < count; (*asked)++) {
+            const struct fanout_scheduler *each = &all.each[*asked];
+            if (!each->answered) {
+                continue;
+            }
+            const enum status_code code = status_from_wire(each->records.code);
+            if (each->records.leader[0] != '\0') {
+                fanout_add(&all, each->records.leader);
+            }
+            if (*taken == 0 && code != STATUS_NOT_LEADER) {
+                s = status_fail(msg, code, "%s", each->records.message);
+            }
+            *taken += code == STATUS_OK;
+        }
+    }
+    fanout_close(&all);
+    return s;
+}

@@ -1,0 +1,209 @@
+#include "cli/exercise/plan.h"
+
+#include "cli/common/cli.h"
+#include "cli/exercise/measure.h"
+#include "cli/exercise/orders.h"
+#include "cli/exercise/targets.h"
+#include "cli/exercise/user_traffic.h"
+#include "common/mem.h"
+
+#include <string.h>
+
+enum { FUNCTIONS_MAX = 4096, VIEW_MS = 5000 };
+
+static void user_take(void *data, const struct record *row)
+{
+    struct trial *t = data;
+    t->by = trial_text(t, "%s", record_value(row, "user"));
+}
+
+static void function_add(struct trial *t, const char *name)
+{
+    for (size_t i = 0; i < t->functions_count; i++) {
+        if (strcmp(t->functions[i], name) == 0) {
+            return;
+        }
+    }
+    if (t->functions_count < FUNCTIONS_MAX) {
+        t->functions[t->functions_count++] = trial_text(t, "%s", name);
+    }
+}
+
+static void instance_take(void *data, const struct record *row)
+{
+    if (trial_has_target(data, TARGET_AGENT, record_value(row, "node"))) {
+        function_add(data, record_value(row, "function"));
+    }
+}
+
+static void function_take(void *data, const struct record *row)
+{
+    function_add(data, record_value(row, "name"));
+}
+
+/* A fault in a scheduler can delay any function. */
+static struct status functions_read(struct trial *t, const struct view *v, struct channel *ch,
+                                    struct errmsg *msg)
+{
+    t->functions = mem_must(arena_zalloc(&t->arena, FUNCTIONS_MAX, sizeof *t->functions));
+    if (trial_function(t) != NULL) {
+        function_add(t, trial_function(t));
+    }
+    for (size_t i = 0; i < v->schedulers_count; i++) {
+        if (trial_has_target(t, TARGET_SCHEDULER, v->schedulers[i].name.text)) {
+            return channel_rows(ch, (struct query){.what = "functions", .name = ""},
+                                CLIENT_CONNECT_MS, function_take, t, msg);
+        }
+    }
+    return channel_rows(ch, (struct query){.what = "instances", .name = ""}, CLIENT_CONNECT_MS,
+                        instance_take, t, msg);
+}
+
+/* ---- Guards ---- */
+
+static void amount_guard(struct trial *t, const char *name, enum amount amount, uint64_t limit,
+                         uint64_t value, bool at_least)
+{
+    char limit_text[AMOUNT_TEXT_BYTES], value_text[AMOUNT_TEXT_BYTES];
+    amount_format(amount, limit, limit_text);
+    amount_format(amount, value, value_text);
+    trial_guard(t, name, trial_text(t, "at %s %s", at_least ? "least" : "most", limit_text),
+                value_text, at_least ? value >= limit : value <= limit);
+}
+
+static void healthy_guard(struct trial *t, const struct view *v)
+{
+    const struct view_node *first = NULL;
+    size_t away = 0;
+    for (size_t i = 0; i < v->nodes_count; i++) {
+        if (v->nodes[i].state >= VIEW_AWAY && away++ == 0) {
+            first = &v->nodes[i];
+        }
+    }
+    const char *value = trial_text(t, "%s: %s", health_name(v->health), v->why);
+    if (first != NULL && v->health == HEALTH_GOOD) {
+        value = trial_text(t, "node %s is %s (%zu of %zu nodes are not connected)",
+                           first->name.text, view_state_name(first->state), away, v->nodes_count);
+    }
+    trial_guard(t, "healthy", "true", value, v->health == HEALTH_GOOD && away == 0);
+}
+
+static void majority_guard(struct trial *t, const struct view *v)
+{
+    size_t voters = 0;
+    for (size_t i = 0; i < v->schedulers_count; i++) {
+        voters += v->schedulers[i].voter;
+    }
+    const size_t left = targets_voters_left(t, v);
+    trial_guard(t, "schedulers_left", "majority", trial_text(t, "%zu of %zu", left, voters),
+                left > voters / 2);
+}
+
+static void backup_take(void *data, const struct record *row)
+{
+    uint64_t *newest_ms = data, time_ms = record_number(row, "time_ms");
+    *newest_ms = time_ms > *newest_ms ? time_ms : *newest_ms;
+}
+
+static void backup_guard(struct trial *t, struct channel *ch, uint64_t limit_ms)
+{
+    uint64_t newest_ms = 0;
+    struct errmsg msg = {.text = "no scheduled backup exists"};
+    if (status_is_ok(channel_rows(ch, (struct query){.what = "backups", .name = ""},
+                                  CLIENT_REQUEST_MS, backup_take, &newest_ms, &msg)) &&
+        newest_ms > 0) {
+        const uint64_t age_ms = t->began_unix_ms > newest_ms ? t->began_unix_ms - newest_ms : 0;
+        amount_guard(t, "backup", AMOUNT_MS, limit_ms, age_ms / 1000 * 1000, false);
+        return;
+    }
+    char limit[AMOUNT_TEXT_BYTES];
+    amount_format(AMOUNT_MS, limit_ms, limit);
+    trial_guard(t, "backup", trial_text(t, "at most %s", limit), msg.text, false);
+}
+
+static struct status faults_guard(struct trial *t, struct channel *ch, struct errmsg *msg)
+{
+    for (size_t i = 0; i < t->steps_count; i++) {
+        const struct exercise_step *step = t->steps[i].step;
+        /* The probe is deployed only when the run begins. */
+        if (step->fault == STEP_WAIT || (step_hits_function(step) && step->on.function == NULL)) {
+            continue;
+        }
+        struct status s = orders_check(ch, t, i, msg);
+        if (s.code == STATUS_CONFLICT || s.code == STATUS_NOT_FOUND) {
+            trial_guard(t, "faults", "allowed", msg->text, false);
+            return status_ok();
+        }
+        TRY(s);
+    }
+    trial_guard(t, "faults", "allowed", "allowed", true);
+    return status_ok();
+}
+
+static struct status guards_make(struct trial *t, const struct view *v, struct channel *ch,
+                                 struct errmsg *msg)
+{
+    const struct exercise *e = t->exercise;
+    if (e->guards.healthy) {
+        healthy_guard(t, v);
+    }
+    if (e->guards.majority && t->steps_count > 0) {
+        majority_guard(t, v);
+    }
+    if (e->guards.spare.set) {
+        amount_guard(t, "spare", AMOUNT_SHARE, e->guards.spare.value, targets_spare_left(t, v),
+                     true);
+    }
+    if (e->guards.backup_ms.set) {
+        backup_guard(t, ch, e->guards.backup_ms.value);
+    }
+    if (e->guards.user_errors.set) {
+        uint64_t share = 0;
+        TRY(user_errors_read(ch, trial_function(t), CLIENT_CONNECT_MS, &share, msg));
+        amount_guard(t, "user_errors", AMOUNT_SHARE, e->guards.user_errors.value, share, false);
+    }
+    return status_ok();
+}
+
+/* ---- The plan ---- */
+
+static struct status view_make(struct view *v, const struct exercise *e, struct channel *ch,
+                               struct errmsg *msg)
+{
+    bool labels = false, daemons = e->steps_count == 0 || e->guards.spare.set;
+    for (const struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
+        labels = labels || s->on.label_key != NULL;
+        daemons = daemons || (s->fault != STEP_WAIT && !step_hits_function(s));
+    }
+    /* A function's authors need not be allowed to see the nodes. */
+    TRY(view_read(v, ch, VIEW_MS, daemons, msg));
+    return labels ? view_labels_read(v, ch, msg) : status_ok();
+}
+
+struct status plan_make(struct trial *t, struct view *v, struct channel *ch, struct errmsg *msg)
+{
+    t->cluster = trial_text(t, "%s", client_cluster(ch->client));
+    TRY(channel_rows(ch, (struct query){.what = "whoami", .name = ""}, CLIENT_CONNECT_MS, user_take,
+                     t, msg));
+    TRY(view_make(v, t->exercise, ch, msg));
+    const bool resolved = status_is_ok(targets_resolve(t, v, PROBE_FUNCTION, msg));
+    if (!resolved) {
+        trial_guard(t, "targets", "found", msg->text, false);
+    }
+    TRY(guards_make(t, v, ch, msg));
+    if (!resolved || t->steps_count == 0) {
+        return status_ok();
+    }
+    TRY(faults_guard(t, ch, msg));
+    return functions_read(t, v, ch, msg);
+}
+
+void plan_judge(struct trial *t)
+{
+    for (const struct trial_guard *g = t->guards; g < t->guards + t->guards_count; g++) {
+        if (!g->ok) {
+            trial_decide(t, VERDICT_REFUSED, "the guard %s (%s) fails: %s", g->name, g->limit,
+                         g->value);
+        }
+    }
+}

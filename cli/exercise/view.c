@@ -1,0 +1,149 @@
+#include "cli/exercise/view.h"
+
+#include "cli/common/cli.h"
+#include "common/mem.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static const char *const states[] = {[VIEW_READY] = "ready",
+                                     [VIEW_CORDONED] = "cordoned",
+                                     [VIEW_DRAINING] = "draining",
+                                     [VIEW_AWAY] = "suspect",
+                                     [VIEW_LOST] = "lost"};
+
+const char *view_state_name(enum view_state state)
+{
+    return states[state];
+}
+
+const char *target_name(const char *target, const char *prefix)
+{
+    return strncmp(target, prefix, strlen(prefix)) == 0 ? target + strlen(prefix) : NULL;
+}
+
+static void name_copy(struct name *out, const struct record *row)
+{
+    (void)snprintf(out->text, sizeof out->text, "%s", record_value(row, "name"));
+}
+
+static void schedulers_take(struct view *v, const struct health *h)
+{
+    v->health = h->state;
+    memcpy(v->why, h->why, sizeof v->why);
+    for (size_t i = 0; i < h->rows.rows_count && i < CLIENT_ADDRESSES_MAX; i++) {
+        const struct record *row = &h->rows.rows[i];
+        struct view_scheduler *s = &v->schedulers[v->schedulers_count++];
+        *s = (struct view_scheduler){.voter = record_is(row, "role", "voter"),
+                                     .answered = record_is(row, "answered", "true"),
+                                     .connected = record_is(row, "connected", "true"),
+                                     .applied = record_number(row, "applied_index")};
+        name_copy(&s->name, row);
+        if (s->answered && record_is(row, "leader", "true")) {
+            v->leader = s->name;
+            v->term = record_number(row, "term");
+            v->commit = h->commit;
+        }
+    }
+}
+
+static void node_take(void *data, const struct record *row)
+{
+    struct view_node n = {.state = VIEW_AWAY,
+                          .instances = record_number(row, "instances"),
+                          .cpu = record_number(row, "cpu_millis"),
+                          .cpu_reserved = record_number(row, "cpu_reserved_millis"),
+                          .memory = record_number(row, "memory_bytes"),
+                          .memory_reserved = record_number(row, "memory_reserved_bytes")};
+    name_copy(&n.name, row);
+    for (enum view_state s = VIEW_READY; s <= VIEW_LOST; s++) {
+        n.state = record_is(row, "state", states[s]) ? s : n.state;
+    }
+    (void)mem_must(status_is_ok(buffer_append(data, &n, sizeof n)) ? data : NULL);
+}
+
+/* A node begins with its name. */
+static int node_compare(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+struct status view_read(struct view *v, struct channel *ch, uint32_t timeout_ms, bool with_nodes,
+                        struct errmsg *msg)
+{
+    struct health h;
+    view_close(v);
+    health_ask(&h, ch->client, timeout_ms, 0);
+    schedulers_take(v, &h);
+    health_close(&h);
+    if (v->leader.text[0] == '\0') {
+        return status_fail(msg, v->health == HEALTH_DENIED ? STATUS_DENIED : STATUS_UNAVAILABLE,
+                           "%s", v->why);
+    }
+    if (!with_nodes) {
+        return status_ok();
+    }
+    TRY(channel_rows(ch, (struct query){.what = "nodes", .name = ""}, timeout_ms, node_take,
+                     &v->nodes_memory, msg));
+    v->nodes_known = true;
+    v->nodes = (void *)v->nodes_memory.data;
+    v->nodes_count = v->nodes_memory.size / sizeof *v->nodes;
+    if (v->nodes_count > 0) {
+        qsort(v->nodes, v->nodes_count, sizeof *v->nodes, node_compare);
+    }
+    return status_ok();
+}
+
+struct labels_reading {
+    struct arena *arena;
+    struct view_node *node;
+};
+
+static void labels_take(void *data, const struct record *row)
+{
+    const struct labels_reading *r = data;
+    const char *labels = record_value(row, "labels");
+    const size_t size = strlen(labels) + sizeof ",,";
+    char *text = mem_must(arena_alloc(r->arena, size));
+    (void)snprintf(text, size, ",%s,", labels);
+    r->node->labels = text;
+}
+
+struct status view_labels_read(struct view *v, struct channel *ch, struct errmsg *msg)
+{
+    for (size_t i = 0; i < v->nodes_count; i++) {
+        struct labels_reading r = {.arena = &v->arena, .node = &v->nodes[i]};
+        TRY(channel_rows(ch, (struct query){.what = "node", .name = r.node->name.text},
+                         CLIENT_CONNECT_MS, labels_take, &r, msg));
+    }
+    return status_ok();
+}
+
+void view_close(struct view *v)
+{
+    buffer_close(&v->nodes_memory);
+    arena_close(&v->arena);
+    *v = (struct view){.health = HEALTH_UNKNOWN};
+}
+
+const struct view_scheduler *view_scheduler_find(const struct view *v, const char *name)
+{
+    for (size_t i = 0; name != NULL && i < v->schedulers_count; i++) {
+        if (strcmp(v->schedulers[i].name.text, name) == 0) {
+            return &v->schedulers[i];
+        }
+    }
+    return NULL;
+}
+
+const struct view_node *view_node_find(const struct view *v, const char *name)
+{
+    return name == NULL || v->nodes_count == 0
+               ? NULL
+               : bsearch(name, v->nodes, v->nodes_count, sizeof *v->nodes, node_compare);
+}
+
+bool view_is_leader(const struct view *v, const char *name)
+{
+    return name != NULL && name[0] != '\0' && strcmp(v->leader.text, name) == 0;
+}

@@ -1,0 +1,61 @@
+/* The schedulers and nodes of a cluster at one moment, as any user can ask for them.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_EXERCISE_VIEW_H
+#define CLI_EXERCISE_VIEW_H
+
+#include "cli/client/health.h"
+#include "cli/exercise/channel.h"
+
+#define TARGET_SCHEDULER "scheduler/"
+#define TARGET_AGENT "agent/"
+#define TARGET_FUNCTION "function/"
+
+struct view_scheduler {
+    struct name name;
+    bool voter, answered;
+    bool connected; /* to the leader */
+    uint64_t applied;
+};
+
+enum view_state { VIEW_READY, VIEW_CORDONED, VIEW_DRAINING, VIEW_AWAY, VIEW_LOST };
+
+struct view_node {
+    struct name name;
+    enum view_state state;
+    uint64_t instances, cpu, cpu_reserved, memory, memory_reserved;
+    const char *labels; /* ",key=value,"; NULL before view_labels_read */
+};
+
+/* All zeros is an empty view. */
+struct view {
+    enum health_state health;
+    char why[sizeof((struct health *)NULL)->why];
+    struct view_scheduler schedulers[CLIENT_ADDRESSES_MAX];
+    size_t schedulers_count;
+    struct name leader; /* empty: no leader answers */
+    uint64_t term, commit;
+    bool nodes_known;
+    struct view_node *nodes; /* sorted by name */
+    size_t nodes_count;
+    struct buffer nodes_memory;
+    struct arena arena;
+};
+
+/* Replaces the view. The status says why the nodes are not known, if they are wanted; the
+ * schedulers are valid anyway. */
+struct status view_read(struct view *v, struct channel *ch, uint32_t timeout_ms, bool with_nodes,
+                        struct errmsg *msg);
+NODISCARD struct status view_labels_read(struct view *v, struct channel *ch, struct errmsg *msg);
+void view_close(struct view *v);
+
+/* NULL: there is no such scheduler or node. Borrowed until the view changes. */
+const struct view_scheduler *view_scheduler_find(const struct view *v, const char *name);
+const struct view_node *view_node_find(const struct view *v, const char *name);
+bool view_is_leader(const struct view *v, const char *name);
+const char *view_state_name(enum view_state state);
+
+/* The name in a target with this prefix; NULL for a target of another kind. */
+const char *target_name(const char *target, const char *prefix);
+
+#endif

@@ -1,0 +1,34 @@
+/* Watches the cluster during a run: puts changes on the timeline, and aborts the trial when the
+ * damage goes beyond its targets.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_EXERCISE_WATCH_H
+#define CLI_EXERCISE_WATCH_H
+
+#include "cli/exercise/trial.h"
+#include "cli/exercise/view.h"
+
+/* Set the first three fields; the others begin as zeros. */
+struct watch {
+    struct trial *trial;
+    struct channel *channel;
+    const struct view *plan; /* the view in which the targets were chosen */
+    struct view view;        /* the latest */
+    uint64_t term, leaders;
+    size_t nodes_away;
+    /* Since when each condition has held; 0: it does not hold. */
+    uint64_t unreachable_us, scheduler_away_us, nodes_lost_us;
+    uint64_t counters_us; /* when user errors and alerts are read next */
+    bool alerts_known;
+    struct buffer alerts; /* the IDs of the serious alerts that were open before the run */
+};
+
+/* Reads the next view, and decides the trial if an abort condition holds. */
+void watch_poll(struct watch *w);
+/* The part that asks nobody: judges w->view. */
+void watch_judge(struct watch *w, uint64_t now_us);
+/* Whether everything that was in service in the plan's view is in service again. */
+bool watch_is_healthy(const struct watch *w);
+void watch_close(struct watch *w);
+
+#endif

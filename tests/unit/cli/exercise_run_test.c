@@ -1,0 +1,232 @@
+/* What the conductor makes of views of a cluster: targets, evidence and abort conditions. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "cli/exercise/evidence.h"
+#include "cli/exercise/targets.h"
+#include "cli/exercise/watch.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { COUNT = 3, SECOND_US = 1000000 };
+
+static struct exercise e;
+static struct trial t;
+static struct errmsg msg;
+/* s1 leads, and n2 is the busiest node. A test changes `now`. */
+static struct view plan, now;
+static struct view_node plan_nodes[COUNT], nodes[COUNT];
+
+static int teardown(void **state)
+{
+    (void)state;
+    trial_close(&t);
+    exercise_close(&e);
+    e = (struct exercise){.steps_count = 0};
+    return 0;
+}
+
+static struct status planned(const char *steps)
+{
+    char text[1024];
+    (void)teardown(NULL);
+    (void)snprintf(text, sizeof text,
+                   "exercise: a\nload: {spawns: 5/s}\ncriteria: {lost: 0}\n"
+                   "abort: {leaders: 1, nodes_lost: 0}\nsteps: [%s]\n",
+                   steps);
+    assert_true(status_is_ok(exercise_parse(&e, "f", bytes_of(text, strlen(text)), &msg)));
+    trial_init(&t, &e);
+    t.quiet = true;
+    plan = (struct view){.health = HEALTH_GOOD,
+                         .schedulers_count = COUNT,
+                         .leader = {"s1"},
+                         .term = 2,
+                         .commit = 100,
+                         .nodes_known = true,
+                         .nodes = plan_nodes,
+                         .nodes_count = COUNT};
+    for (int i = 0; i < COUNT; i++) {
+        plan.schedulers[i] = (struct view_scheduler){.name = {{'s', (char)('1' + i)}},
+                                                     .voter = true,
+                                                     .answered = true,
+                                                     .connected = true,
+                                                     .applied = 100};
+        nodes[i] = plan_nodes[i] = (struct view_node){.name = {{'n', (char)('1' + i)}},
+                                                      .instances = i == 1,
+                                                      .cpu = 1000,
+                                                      .cpu_reserved = 500,
+                                                      .memory = 1000,
+                                                      .labels = i == 0 ? ",zone=ab," : ",zone=a,"};
+    }
+    now = plan;
+    now.nodes = nodes;
+    return targets_resolve(&t, &plan, "probe", &msg);
+}
+
+static void plan_ok(const char *steps)
+{
+    assert_true(status_is_ok(planned(steps)));
+}
+
+static const char *targets_of(size_t step)
+{
+    return targets_text(&t, t.steps[step].targets, t.steps[step].targets_count);
+}
+
+static bool took_effect(struct traffic traffic)
+{
+    struct evidence evidence;
+    evidence_init(&evidence, &t, 0, &plan);
+    for (uint64_t i = 1; i <= 5; i++) {
+        evidence_observe(&evidence, &now, evidence.since_us + i * SECOND_US);
+    }
+    evidence_judge(&evidence, &traffic);
+    return t.steps[0].took_effect;
+}
+
+static const struct traffic calm = {.before = {5000, 20000}, .during = {6000, 30000}};
+
+static void selectors_choose_their_targets(void **state)
+{
+    (void)state;
+    plan_ok("{fault: node.lost, on: {nodes: 10%}, for: 5s},"
+            "{fault: zone.lost, on: {label: {zone: a}, scheduler: s3}, for: 5s},"
+            "{fault: process.kill, on: [follower, leader]}");
+    assert_string_equal(targets_of(0), "agent/n2");
+    assert_string_equal(targets_of(1), "scheduler/s3, agent/n2, agent/n3");
+    assert_string_equal(targets_of(2), "scheduler/s2, scheduler/s1");
+    assert_false(status_is_ok(planned("{fault: zone.lost, on: {label: {zone: b}}, for: 5s}")));
+    assert_string_equal(msg.text, "f:5: no connected node has the label zone=b");
+    assert_false(status_is_ok(planned("{fault: process.kill, on: {nodes: 4}}")));
+}
+
+static void steps_without_a_wait_add_up(void **state)
+{
+    (void)state;
+    plan_ok("{fault: process.kill, on: follower}, {fault: process.kill, on: leader}");
+    assert_int_equal(targets_voters_left(&t, &plan), 1);
+    plan_ok(
+        "{fault: process.kill, on: follower}, {wait: healthy}, {fault: process.kill, on: leader}");
+    assert_int_equal(targets_voters_left(&t, &plan), 2);
+    plan_ok("{fault: node.drain, on: {nodes: 1}, for: 5s}");
+    assert_int_equal(targets_spare_left(&t, &plan), SHARE_WHOLE / 4);
+}
+
+static void a_target_that_confirms_and_does_nothing_is_no_evidence(void **state)
+{
+    static const char *const steps[] = {
+        "{fault: process.kill, on: leader}",
+        "{fault: process.kill, on: follower}",
+        "{fault: process.kill, on: node:n1}",
+        "{fault: process.pause, on: leader, for: 5s}",
+        "{fault: net.cut, on: leader, for: 5s}",
+        "{fault: net.cut, on: leader, from: agents, for: 5s}",
+        "{fault: net.slow, on: node:n1, delay: 100ms, for: 5s}",
+        "{fault: node.lost, on: node:n1, for: 5s}",
+        "{fault: zone.lost, on: {label: {zone: a}}, for: 5s}",
+        "{fault: node.drain, on: node:n1, for: 5s}",
+        "{fault: disk.full, on: leader, for: 5s}",
+        "{fault: disk.slow, on: follower, delay: 100ms, for: 5s}",
+        "{fault: calls.fail, on: probe, share: 50%, for: 5s}",
+        "{fault: calls.slow, on: probe, share: 50%, delay: 100ms, for: 5s}",
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        plan_ok(steps[i]);
+        assert_false(took_effect(calm));
+    }
+}
+
+static void a_killed_leader_needs_another_term(void **state)
+{
+    (void)state;
+    plan_ok("{fault: process.kill, on: leader}");
+    now.schedulers[0].answered = false;
+    assert_false(took_effect(calm));
+    now.leader = (struct name){"s2"};
+    now.term++;
+    assert_true(took_effect(calm));
+}
+
+static void every_node_of_a_zone_must_be_lost(void **state)
+{
+    (void)state;
+    plan_ok("{fault: zone.lost, on: {label: {zone: a}}, for: 5s}");
+    nodes[1].state = VIEW_LOST;
+    nodes[2].state = VIEW_AWAY;
+    assert_false(took_effect(calm));
+    assert_string_equal(t.steps[0].evidence, "agent/n3 was never lost");
+    nodes[2].state = VIEW_LOST;
+    assert_true(took_effect(calm));
+}
+
+static void a_slow_disk_shows_in_the_latency_or_in_the_log(void **state)
+{
+    (void)state;
+    plan_ok("{fault: disk.slow, on: follower, delay: 100ms, for: 5s}");
+    assert_true(took_effect((struct traffic){.before = {5000, 9000}, .during = {90000, 99000}}));
+    assert_false(took_effect((struct traffic){.before = {5000, 9000}, .during = {6000, 99000}}));
+    now.commit = 200;
+    assert_true(took_effect(calm));
+}
+
+static void only_damage_beyond_the_targets_aborts(void **state)
+{
+    (void)state;
+    plan_ok("{fault: node.lost, on: node:n1, for: 5s}");
+    struct watch w = {.trial = &t, .plan = &plan, .view = now};
+    assert_true(watch_is_healthy(&w));
+    nodes[0].state = VIEW_LOST;
+    watch_judge(&w, 0);
+    assert_false(watch_is_healthy(&w));
+    nodes[1].state = VIEW_LOST;
+    watch_judge(&w, 10 * SECOND_US);
+    assert_int_equal(t.verdict, VERDICT_NONE);
+    watch_judge(&w, 20 * SECOND_US);
+    assert_int_equal(t.verdict, VERDICT_ABORTED);
+    assert_non_null(strstr(t.why, "n2"));
+}
+
+static void too_many_leaders_abort(void **state)
+{
+    (void)state;
+    plan_ok("{fault: process.kill, on: leader}");
+    struct watch w = {.trial = &t, .plan = &plan, .view = now};
+    w.view.term += 2;
+    watch_judge(&w, 0);
+    assert_int_equal(t.verdict, VERDICT_NONE);
+    w.view.term++;
+    watch_judge(&w, 0);
+    assert_int_equal(t.verdict, VERDICT_ABORTED);
+}
+
+static void a_conductor_that_is_cut_off_measures_nothing(void **state)
+{
+    (void)state;
+    plan_ok("{fault: process.kill, on: leader}");
+    struct watch w = {.trial = &t, .plan = &plan};
+    watch_judge(&w, 0);
+    watch_judge(&w, 60 * SECOND_US);
+    assert_int_equal(t.verdict, VERDICT_NOT_MEASURED);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(selectors_choose_their_targets, teardown),
+        cmocka_unit_test_teardown(steps_without_a_wait_add_up, teardown),
+        cmocka_unit_test_teardown(a_target_that_confirms_and_does_nothing_is_no_evidence, teardown),
+        cmocka_unit_test_teardown(a_killed_leader_needs_another_term, teardown),
+        cmocka_unit_test_teardown(every_node_of_a_zone_must_be_lost, teardown),
+        cmocka_unit_test_teardown(a_slow_disk_shows_in_the_latency_or_in_the_log, teardown),
+        cmocka_unit_test_teardown(only_damage_beyond_the_targets_aborts, teardown),
+        cmocka_unit_test_teardown(too_many_leaders_abort, teardown),
+        cmocka_unit_test_teardown(a_conductor_that_is_cut_off_measures_nothing, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
