@@ -88,6 +88,7 @@ skep_library(skep_cli
     exercise/findings.c
     exercise/lease.c
     exercise/measure.c
+    exercise/observer.c
     exercise/orders.c
     exercise/plan.c
     exercise/plan_print.c
@@ -105,7 +106,6 @@ skep_library(skep_cli
     exercise/user_traffic.c
     exercise/verdict.c
     exercise/view.c
-    exercise/watch.c
     help.c
     host/asker.c
     host/host.c

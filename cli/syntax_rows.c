@@ -112,7 +112,7 @@ static const struct verb_option common[] = {
     OPT("plan", NULL, "Check the hosts and print what would be done")
 #define IDS "With - as the ID, the IDs are read from stdin."
 #define WHOLE_BACKLOG OPT("all", NULL, "With --function: do not stop after 1,000")
-#define EXERCISE_CHOICES OPT("function", "NAME", "Fail or slow this function instead of the probe"), \
+#define EXERCISE_CHOICES OPT("function", "NAME", "Fail or slow this function, not the probe"),     \
     OPT("node", "NAME", "Use this node instead of the nodes that the file selects"),               \
     OPT("zone", "VALUE", "Use this value for the label that the file selects"),                    \
     OPT("share", "PERCENT", "Share of the attempts or nodes that the faults hit"),                 \

@@ -2,6 +2,7 @@
 
 #include "cli/exercise/lease.h"
 #include "cli/exercise/measure.h"
+#include "cli/exercise/observer.h"
 #include "cli/exercise/orders.h"
 #include "cli/exercise/plan.h"
 #include "cli/exercise/procedure.h"
@@ -9,7 +10,6 @@
 #include "cli/exercise/targets.h"
 #include "cli/exercise/user_traffic.h"
 #include "cli/exercise/verdict.h"
-#include "cli/exercise/watch.h"
 
 #include <signal.h>
 #include <string.h>
@@ -29,7 +29,7 @@ struct conductor {
     struct trial *trial;
     struct channel *channel;
     struct lease lease;
-    struct watch watch;
+    struct observer observer;
     struct measure *measure; /* NULL: no load */
     uint64_t load_us;        /* when the load began */
     uint64_t fault_ended_us;
@@ -79,7 +79,7 @@ static void silence_judge(struct conductor *c)
     if (now_us > since_us + limit->value * 1000) {
         trial_decide(
             c->trial,
-            c->watch.view.health == HEALTH_UNKNOWN ? VERDICT_NOT_MEASURED : VERDICT_ABORTED,
+            c->observer.view.health == HEALTH_UNKNOWN ? VERDICT_NOT_MEASURED : VERDICT_ABORTED,
             "abort.silent: no request succeeded for %.1f s", (double)(now_us - since_us) / 1e6);
     }
 }
@@ -89,7 +89,7 @@ static bool poll_after(struct conductor *c, uint32_t pause_ms)
 {
     client_pause(c->channel->client, pause_ms);
     if (goes_on(c)) {
-        watch_poll(&c->watch);
+        observer_poll(&c->observer);
         silence_judge(c);
     }
     return goes_on(c);
@@ -117,7 +117,7 @@ static void health_await(struct conductor *c, uint64_t within_ms)
 {
     struct trial *t = c->trial;
     const uint64_t until_us = deadline_in(c, within_ms);
-    while (poll_after(c, POLL_FAST_MS * 2) && !watch_is_healthy(&c->watch) &&
+    while (poll_after(c, POLL_FAST_MS * 2) && !observer_is_healthy(&c->observer) &&
            is_before(c, until_us)) {
     }
     if (!goes_on(c)) {
@@ -128,13 +128,14 @@ static void health_await(struct conductor *c, uint64_t within_ms)
         trial_measured(t, CRITERION_HEALTHY, took_ms);
     }
     c->fault_ended_us = 0;
-    if (watch_is_healthy(&c->watch)) {
+    if (observer_is_healthy(&c->observer)) {
         trial_event(t, "the cluster is healthy");
         return;
     }
-    trial_decide(t, c->watch.view.health == HEALTH_UNKNOWN ? VERDICT_NOT_MEASURED : VERDICT_FAILED,
+    trial_decide(t,
+                 c->observer.view.health == HEALTH_UNKNOWN ? VERDICT_NOT_MEASURED : VERDICT_FAILED,
                  "the cluster was not healthy after %.0f s: %s; nodes out of service: %zu",
-                 (double)within_ms / 1000, c->watch.view.why, c->watch.nodes_away);
+                 (double)within_ms / 1000, c->observer.view.why, c->observer.nodes_away);
 }
 
 /* ---- Steps ---- */
@@ -142,7 +143,7 @@ static void health_await(struct conductor *c, uint64_t within_ms)
 /* The targets are frozen, so a role that has moved since the plan ends the run. */
 static bool roles_hold(struct conductor *c, const struct trial_step *s)
 {
-    const struct view *v = &c->watch.view;
+    const struct view *v = &c->observer.view;
     const struct selector *on = &s->step->on;
     const uint64_t until_us = deadline_in(c, LEADER_MS);
     while (poll_after(c, POLL_FAST_MS) && v->leader.text[0] == '\0' && is_before(c, until_us)) {
@@ -175,7 +176,7 @@ static struct traffic load_traffic(const struct conductor *c, const struct trial
     measure_window(c->measure, s->begun_us, s->ended_us, &during);
     /* Only spawns wait for the schedulers' disks and for the links between schedulers. */
     const bool spawns = during.calls.sent == 0 ||
-                        (during.spawns.sent > 0 && target_name(s->targets[0], TARGET_SCHEDULER));
+                        (during.spawns.sent > 0 && target_strip(s->targets[0], TARGET_SCHEDULER));
     return (struct traffic){.limited = during.spawns.limited,
                             .failed = during.spawns.injected + during.calls.injected,
                             .before = latency_of(&before, spawns),
@@ -207,7 +208,7 @@ static void fault_hold(struct conductor *c, struct trial_step *s, struct evidenc
     const uint64_t until_us = deadline_in(c, kill ? KILL_SEEN_MS : s->step->hold_ms);
     while (is_before(c, until_us) && !(kill && evidence_is_complete(evidence)) &&
            poll_after(c, kill ? POLL_FAST_MS : POLL_MS)) {
-        evidence_observe(evidence, &c->watch.view, trial_now_us(c->trial));
+        evidence_observe(evidence, &c->observer.view, trial_now_us(c->trial));
     }
     c->fault_active = !goes_on(c);
     s->ended_us = kill ? s->begun_us : c->fault_active ? trial_now_us(c->trial) : until_us;
@@ -223,7 +224,7 @@ static void fault_run(struct conductor *c, size_t step)
         return;
     }
     struct evidence evidence;
-    evidence_init(&evidence, t, step, &c->watch.view);
+    evidence_init(&evidence, t, step, &c->observer.view);
     const struct traffic_mark mark =
         function != NULL ? user_traffic_mark(c->channel, function) : (struct traffic_mark){0};
     if (!fault_order(c, step)) {
@@ -347,7 +348,7 @@ static struct status conclude(struct conductor *c, const char *directory, struct
     measure_close(c->measure);
     struct status ended =
         orders_end(c->channel, t, status_is_ok(written) ? &digest : NULL,
-                   c->watch.view.health == HEALTH_UNKNOWN ? LEADER_MS : END_MS, &ending);
+                   c->observer.view.health == HEALTH_UNKNOWN ? LEADER_MS : END_MS, &ending);
     TRY(written);
     return status_is_ok(ended)
                ? ended
@@ -364,10 +365,11 @@ static bool is_refusal(struct status s, const char *text)
 struct status conductor_run(struct stage *stage, const char *directory, struct errmsg *msg)
 {
     struct trial *t = &stage->trial;
-    struct conductor c = {.stage = stage,
-                          .trial = t,
-                          .channel = &stage->channel,
-                          .watch = {.trial = t, .channel = &stage->channel, .plan = &stage->view}};
+    struct conductor c = {
+        .stage = stage,
+        .trial = t,
+        .channel = &stage->channel,
+        .observer = {.trial = t, .channel = &stage->channel, .plan = &stage->view}};
     signals_catch();
     struct status s = orders_begin(c.channel, t, msg);
     if (is_refusal(s, msg->text)) {
@@ -385,6 +387,6 @@ struct status conductor_run(struct stage *stage, const char *directory, struct e
     }
     s = conclude(&c, directory, msg);
     lease_stop(&c.lease);
-    watch_close(&c.watch);
+    observer_close(&c.observer);
     return s;
 }

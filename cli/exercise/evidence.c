@@ -62,9 +62,9 @@ void evidence_observe(struct evidence *e, const struct view *v, uint64_t now_us)
     e->views++;
     e->lost_peers = e->lost_peers || (led && peers_away(v) > e->peers_away);
     for (size_t i = 0; i < e->step->targets_count; i++) {
-        const char *target = e->step->targets[i], *name = target_name(target, TARGET_SCHEDULER);
+        const char *target = e->step->targets[i], *name = target_strip(target, TARGET_SCHEDULER);
         const struct view_scheduler *s = view_scheduler_find(v, name);
-        const struct view_node *n = view_node_find(v, target_name(target, TARGET_AGENT));
+        const struct view_node *n = view_node_find(v, target_strip(target, TARGET_AGENT));
         struct sighting *seen = &e->sightings[i];
         seen->silent += name != NULL && (s == NULL || !s->answered);
         if (s != NULL && led) {
@@ -81,7 +81,7 @@ void evidence_observe(struct evidence *e, const struct view *v, uint64_t now_us)
 
 static bool was_leader(const struct evidence *e, size_t target)
 {
-    const char *name = target_name(e->step->targets[target], TARGET_SCHEDULER);
+    const char *name = target_strip(e->step->targets[target], TARGET_SCHEDULER);
     return name != NULL && strcmp(name, e->leader.text) == 0;
 }
 
@@ -93,7 +93,7 @@ static const char *absence(const struct evidence *e, size_t target)
     if (fault == STEP_NODE_DRAIN) {
         return seen->draining > 0 ? "was draining" : NULL;
     }
-    if (target_name(e->step->targets[target], TARGET_AGENT) != NULL) {
+    if (target_strip(e->step->targets[target], TARGET_AGENT) != NULL) {
         const bool must_be_lost = fault == STEP_NODE_LOST || fault == STEP_ZONE_LOST;
         return seen->lost >= CERTAIN_VIEWS       ? "was lost"
                : seen->away > 0 && !must_be_lost ? "was disconnected"
@@ -173,7 +173,7 @@ static void slowness_judge(const struct evidence *e, const struct traffic *traff
     /* Only some calls reach a slow node. */
     const bool tail = s->fault == STEP_CALLS_SLOW
                           ? s->share < MEDIAN_SHARE
-                          : target_name(e->step->targets[0], TARGET_AGENT) != NULL;
+                          : target_strip(e->step->targets[0], TARGET_AGENT) != NULL;
     const uint64_t before_us = tail ? traffic->before.p99_us : traffic->before.p50_us,
                    during_us = tail ? traffic->during.p99_us : traffic->during.p50_us;
     const bool rose = during_us >= before_us + s->delay_ms * 1000 / 2 &&

@@ -12,7 +12,7 @@ enum { NAMES_SHOWN = 8, LABEL_BYTES = 512 };
 bool step_has_target(const struct trial_step *s, const char *prefix, const char *name)
 {
     for (size_t i = 0; i < s->targets_count; i++) {
-        const char *own = target_name(s->targets[i], prefix);
+        const char *own = target_strip(s->targets[i], prefix);
         if (own != NULL && strcmp(own, name) == 0) {
             return true;
         }
@@ -34,7 +34,7 @@ const char *trial_function(const struct trial *t)
 {
     for (size_t i = 0; i < t->steps_count; i++) {
         if (step_hits_function(t->steps[i].step) && t->steps[i].targets_count > 0) {
-            return target_name(t->steps[i].targets[0], TARGET_FUNCTION);
+            return target_strip(t->steps[i].targets[0], TARGET_FUNCTION);
         }
     }
     return NULL;

@@ -17,7 +17,7 @@ const char *view_state_name(enum view_state state)
     return states[state];
 }
 
-const char *target_name(const char *target, const char *prefix)
+const char *target_strip(const char *target, const char *prefix)
 {
     return strncmp(target, prefix, strlen(prefix)) == 0 ? target + strlen(prefix) : NULL;
 }

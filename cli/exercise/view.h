@@ -56,6 +56,6 @@ bool view_is_leader(const struct view *v, const char *name);
 const char *view_state_name(enum view_state state);
 
 /* The name in a target with this prefix; NULL for a target of another kind. */
-const char *target_name(const char *target, const char *prefix);
+const char *target_strip(const char *target, const char *prefix);
 
 #endif

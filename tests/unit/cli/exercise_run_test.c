@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "cli/exercise/evidence.h"
+#include "cli/exercise/observer.h"
 #include "cli/exercise/targets.h"
-#include "cli/exercise/watch.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -179,15 +179,15 @@ static void only_damage_beyond_the_targets_aborts(void **state)
 {
     (void)state;
     plan_ok("{fault: node.lost, on: node:n1, for: 5s}");
-    struct watch w = {.trial = &t, .plan = &plan, .view = now};
-    assert_true(watch_is_healthy(&w));
+    struct observer w = {.trial = &t, .plan = &plan, .view = now};
+    assert_true(observer_is_healthy(&w));
     nodes[0].state = VIEW_LOST;
-    watch_judge(&w, 0);
-    assert_false(watch_is_healthy(&w));
+    observer_judge(&w, 0);
+    assert_false(observer_is_healthy(&w));
     nodes[1].state = VIEW_LOST;
-    watch_judge(&w, 10 * SECOND_US);
+    observer_judge(&w, 10 * SECOND_US);
     assert_int_equal(t.verdict, VERDICT_NONE);
-    watch_judge(&w, 20 * SECOND_US);
+    observer_judge(&w, 20 * SECOND_US);
     assert_int_equal(t.verdict, VERDICT_ABORTED);
     assert_non_null(strstr(t.why, "n2"));
 }
@@ -196,12 +196,12 @@ static void too_many_leaders_abort(void **state)
 {
     (void)state;
     plan_ok("{fault: process.kill, on: leader}");
-    struct watch w = {.trial = &t, .plan = &plan, .view = now};
+    struct observer w = {.trial = &t, .plan = &plan, .view = now};
     w.view.term += 2;
-    watch_judge(&w, 0);
+    observer_judge(&w, 0);
     assert_int_equal(t.verdict, VERDICT_NONE);
     w.view.term++;
-    watch_judge(&w, 0);
+    observer_judge(&w, 0);
     assert_int_equal(t.verdict, VERDICT_ABORTED);
 }
 
@@ -209,9 +209,9 @@ static void a_conductor_that_is_cut_off_measures_nothing(void **state)
 {
     (void)state;
     plan_ok("{fault: process.kill, on: leader}");
-    struct watch w = {.trial = &t, .plan = &plan};
-    watch_judge(&w, 0);
-    watch_judge(&w, 60 * SECOND_US);
+    struct observer w = {.trial = &t, .plan = &plan};
+    observer_judge(&w, 0);
+    observer_judge(&w, 60 * SECOND_US);
     assert_int_equal(t.verdict, VERDICT_NOT_MEASURED);
 }
 

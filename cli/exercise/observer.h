@@ -2,14 +2,14 @@
  * damage goes beyond its targets.
  *
  * Thread: one, blocking. */
-#ifndef CLI_EXERCISE_WATCH_H
-#define CLI_EXERCISE_WATCH_H
+#ifndef CLI_EXERCISE_OBSERVER_H
+#define CLI_EXERCISE_OBSERVER_H
 
 #include "cli/exercise/trial.h"
 #include "cli/exercise/view.h"
 
 /* Set the first three fields; the others begin as zeros. */
-struct watch {
+struct observer {
     struct trial *trial;
     struct channel *channel;
     const struct view *plan; /* the view in which the targets were chosen */
@@ -24,11 +24,11 @@ struct watch {
 };
 
 /* Reads the next view, and decides the trial if an abort condition holds. */
-void watch_poll(struct watch *w);
-/* The part that asks nobody: judges w->view. */
-void watch_judge(struct watch *w, uint64_t now_us);
+void observer_poll(struct observer *o);
+/* The part that asks nobody: judges o->view. */
+void observer_judge(struct observer *o, uint64_t now_us);
 /* Whether everything that was in service in the plan's view is in service again. */
-bool watch_is_healthy(const struct watch *w);
-void watch_close(struct watch *w);
+bool observer_is_healthy(const struct observer *o);
+void observer_close(struct observer *o);
 
 #endif
