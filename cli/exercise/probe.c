@@ -66,7 +66,7 @@ static uint32_t count_ready(struct client *c, const char *what, const char *name
     return ready;
 }
 
-/* Whether another run is open that may use the probe. */
+/* Whether a later run uses the probe: this run may have been stopped or abandoned. */
 static bool is_in_use(struct client *c, const char *run)
 {
     struct arena a = {0};
@@ -161,10 +161,6 @@ static struct status warm_up(struct client *c, uint32_t nodes, struct errmsg *ms
 
 struct status probe_deploy(struct cli *cli, struct client *c, struct trial *t, struct errmsg *msg)
 {
-    if (is_in_use(c, t->id)) {
-        return status_fail(msg, STATUS_CONFLICT,
-                           "another exercise is running; see skep exercise list");
-    }
     uint32_t nodes = count_ready(c, "nodes", "");
     if (nodes > NODES_MAX) {
         trial_note(t, "The probe function ran on about %d of %u nodes.", NODES_MAX, nodes);

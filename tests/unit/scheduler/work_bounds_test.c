@@ -6,6 +6,8 @@
 
 #include <cmocka.h>
 
+#include "proto/probe.h"
+#include "scheduler/core/namespace_states.h"
 #include "scheduler/core/work_bounds.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
@@ -304,6 +306,30 @@ static void a_named_namespace_has_all_of_the_memory_while_default_is_unused(void
     assert_int_equal(stored(w, "shop/f")->jobs, 16);
 }
 
+static void the_namespace_of_exercises_counts_only_while_it_is_used(void **state)
+{
+    struct world *w = *state;
+    namespaces_create(w, 0);
+    const struct command create = {
+        .type = COMMAND_NAMESPACE_PUT,
+        .by = "",
+        .command_namespace_put = {.name = PROBE_NAMESPACE, .owner = "ann"}};
+    assert_int_equal(world_apply(w, &create).code, STATUS_OK);
+    assert_false(namespaces_are_shared(w->core));
+    world_deploy(w, PROBE_FUNCTION, 1);
+    assert_false(namespaces_are_shared(w->core));
+    world_deploy(w, PROBE_NAMESPACE "/other", 1);
+    assert_true(namespaces_are_shared(w->core));
+    const struct command delete = {.type = COMMAND_FUNCTION_DELETE,
+                                   .by = "",
+                                   .command_function_delete = {.name = PROBE_NAMESPACE "/other"}};
+    assert_int_equal(world_apply(w, &delete).code, STATUS_OK);
+    assert_false(namespaces_are_shared(w->core));
+    assert_true(spawns(w, 1, PROBE_FUNCTION, 1));
+    world_run(w, 100);
+    assert_true(namespaces_are_shared(w->core));
+}
+
 static void kept_outputs_hold_only_their_own_namespace(void **state)
 {
     struct world *w = *state;
@@ -532,6 +558,7 @@ int main(void)
         SHARED(the_queue_limit_holds_for_redrives),
         SHARED(a_namespace_leaves_memory_for_others),
         ALONE(default_alone_has_all_of_the_memory_and_the_payload_store),
+        ALONE(the_namespace_of_exercises_counts_only_while_it_is_used),
         ALONE(a_named_namespace_has_all_of_the_memory_while_default_is_unused),
         SHARED(kept_outputs_hold_only_their_own_namespace),
         SHARED(a_namespace_that_is_full_of_inputs_still_runs_them),
