@@ -91,32 +91,54 @@ static struct outage worse(struct outage a, struct outage b)
     return (struct outage){.us = a.us > b.us ? a.us : b.us, .over = a.over && b.over};
 }
 
-static struct outage outage_of_each(const struct findings *f, struct span span)
+static struct outage outage_of_each(const struct findings *f, struct outage_scope scope)
 {
     struct outage worst = {.over = f->spawns.count + f->calls.count > 0};
     const struct samples *kinds[] = {&f->spawns, &f->calls};
     for (size_t i = 0; i < 2; i++) {
         if (kinds[i]->count > 0) {
-            worst = worse(worst, samples_outage(kinds[i], NULL, span.from_us, span.to_us));
+            worst = worse(worst, samples_outage(kinds[i], NULL, scope));
         }
     }
     return worst;
 }
 
-/* Some faults are meant to fail one kind of request. While they last, the other kind must go on;
- * when they are over, both must. */
+/* Whether the fault is meant to fail one kind of request. */
+static bool is_selective(const struct trial_step *s)
+{
+    enum step_fault fault = s->step->fault;
+    return fault == STEP_DISK_FULL || fault == STEP_CALLS_FAIL || fault == STEP_CALLS_SLOW;
+}
+
+/* A fault also hits requests that were sent shortly before. So an outage that spans several faults
+ * belongs, as a whole, to the fault in whose time its middle is. */
+static struct outage_scope scope_of(const struct findings *f, const struct trial *t, size_t step)
+{
+    const struct span span = fault_span(f, t, step);
+    struct outage_scope scope = {.begin = span, .middle = {span.from_us, UINT64_MAX}};
+    for (size_t i = step; i-- > 0 && !is_selective(&t->steps[i]);) {
+        scope.begin.from_us = is_fault(&t->steps[i]) ? t->steps[i].ordered_us : scope.begin.from_us;
+    }
+    for (size_t i = step + 1; i < t->steps_count && !is_selective(&t->steps[i]); i++) {
+        scope.middle.to_us = is_fault(&t->steps[i]) ? span.to_us : scope.middle.to_us;
+    }
+    return scope;
+}
+
+/* While a selective fault lasts, either kind of request must succeed; afterwards, both must. */
 static struct outage recovery_of(const struct findings *f, const struct trial *t, size_t step)
 {
     const struct trial_step *s = &t->steps[step];
-    const struct span span = fault_span(f, t, step);
-    enum step_fault fault = s->step->fault;
-    if (fault != STEP_DISK_FULL && fault != STEP_CALLS_FAIL && fault != STEP_CALLS_SLOW) {
-        return outage_of_each(f, span);
+    if (!is_selective(s)) {
+        return outage_of_each(f, scope_of(f, t, step));
     }
-    const struct outage either = samples_outage(&f->spawns, &f->calls, span.from_us, span.to_us);
-    return s->ended_us == 0 || s->ended_us > span.to_us
-               ? either
-               : worse(either, outage_of_each(f, (struct span){s->ended_us, span.to_us}));
+    struct outage_scope scope = {.begin = fault_span(f, t, step), .middle = {0, UINT64_MAX}};
+    const struct outage either = samples_outage(&f->spawns, &f->calls, scope);
+    if (s->ended_us == 0 || s->ended_us > scope.begin.to_us) {
+        return either;
+    }
+    scope.begin.from_us = s->ended_us;
+    return worse(either, outage_of_each(f, scope));
 }
 
 static uint64_t ms_of(uint64_t us)

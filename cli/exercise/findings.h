@@ -41,10 +41,6 @@ struct findings {
 
 enum phase { PHASE_BEFORE, PHASE_DURING, PHASE_AFTER, PHASES };
 
-struct span {
-    uint64_t from_us, to_us;
-};
-
 const char *phase_name(enum phase p);
 /* A phase that the run did not reach is empty. */
 struct span findings_phase(const struct findings *f, const struct trial *t, enum phase p);

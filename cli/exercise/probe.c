@@ -114,7 +114,7 @@ static void spec_fit(struct function_spec *spec, struct trial *t, uint32_t nodes
     spec->env[0].value = trial_text(t, "%" PRIu64, hold_ms);
     spec->concurrency = (uint32_t)(running / nodes > 1 ? running / nodes : 1);
     spec->scale_buffer = nodes;
-    spec->scale_max = 3 * nodes + 1;
+    spec->scale_max = 3 * nodes + 8;
 }
 
 static struct status deploy(struct cli *cli, struct trial *t, uint32_t nodes, struct errmsg *msg)

@@ -12,7 +12,7 @@ enum {
     LEFT = 56,
     RIGHT = WIDTH - 16,
     LANE = 22,
-    TITLE = 36, /* above a panel */
+    TITLE = 46, /* above a panel */
     PANEL = 132,
     AXIS = 46,
     TICKS_MAX = 12,

@@ -92,9 +92,10 @@ static int by_sent(const void *a, const void *b)
     return x->sent_us < y->sent_us ? -1 : x->sent_us > y->sent_us;
 }
 
-struct outage samples_outage(const struct samples *s, const struct samples *other, uint64_t from_us,
-                             uint64_t to_us)
+struct outage samples_outage(const struct samples *s, const struct samples *other,
+                             struct outage_scope scope)
 {
+    const uint64_t from_us = scope.begin.from_us, to_us = scope.begin.to_us;
     struct successes all = {.count = 0};
     successes_add(&all, s, from_us);
     successes_add(&all, other, from_us);
@@ -112,7 +113,9 @@ struct outage samples_outage(const struct samples *s, const struct samples *othe
             first_answer_us = all.items[i].answered_us;
         }
         uint64_t moment_us = i == 0 ? from_us : all.items[i - 1].sent_us;
-        if (i == 0 || moment_us < to_us) {
+        uint64_t middle_us = moment_us + (first_answer_us - moment_us) / 2;
+        if ((i == 0 || moment_us < to_us) && middle_us >= scope.middle.from_us &&
+            middle_us < scope.middle.to_us) {
             worst.us = max_of(worst.us, first_answer_us - moment_us);
         }
     }

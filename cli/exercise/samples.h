@@ -48,10 +48,19 @@ struct outage {
     bool over; /* false: no success followed, and us is a lower bound */
 };
 
-/* The longest time from any moment in [from_us, to_us) to the first success that was sent after
- * that moment. So the figure does not depend on when exactly a fault began, and is too high by at
- * most the time between two requests. A success of either list counts; `other` may be NULL. */
-struct outage samples_outage(const struct samples *s, const struct samples *other, uint64_t from_us,
-                             uint64_t to_us);
+struct span {
+    uint64_t from_us, to_us;
+};
+
+/* Selects outages by when they begin and by where their middle is. */
+struct outage_scope {
+    struct span begin, middle;
+};
+
+/* The longest time from any moment of scope.begin to the first success that was sent after that
+ * moment. So the figure does not depend on when exactly a fault began, and is too high by at most
+ * the time between two requests. A success of either list counts; `other` may be NULL. */
+struct outage samples_outage(const struct samples *s, const struct samples *other,
+                             struct outage_scope scope);
 
 #endif

@@ -2,7 +2,7 @@
 name: exercises/once
 runtime: c
 handler: ./once
-resources: {cpu: 20m, memory: 32Mi}
+resources: {cpu: 100m, memory: 32Mi}
 scaling: {idle: 30s, queue: 10000}
 placement: {spread: node}
 timeout: 30s

@@ -60,11 +60,18 @@ static bool probe_namespace_is_idle(const struct core *c)
 {
     const struct access_namespace *exists;
     HASH_FIND_STR(c->catalog.access.namespaces, PROBE_NAMESPACE, exists);
-    const struct namespace_state *n =
-        exists == NULL ? NULL : namespace_state_find(c, PROBE_FUNCTION);
-    const struct function_state *f = n == NULL ? NULL : n->functions;
-    return exists != NULL && (f == NULL || (f->space_next == NULL && f->instances_count == 0 &&
-                                            strcmp(f->name, PROBE_FUNCTION) == 0));
+    if (exists == NULL) {
+        return false;
+    }
+    const struct namespace_state *n = namespace_state_find(c, PROBE_FUNCTION);
+    for (const struct function_state *f = n == NULL ? NULL : n->functions; f != NULL;
+         f = f->space_next) {
+        if (f->current != NULL &&
+            (f->instances_count > 0 || strcmp(f->name, PROBE_FUNCTION) != 0)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 bool namespaces_are_shared(const struct core *c)

@@ -118,6 +118,21 @@ static void a_late_answer_to_an_earlier_request_is_no_recovery(void **state)
     assert_int_equal(value(r, CRITERION_RTO), 801);
 }
 
+static void an_outage_across_two_faults_counts_once_and_whole(void **state)
+{
+    struct run *r = *state;
+    r->trial.steps[1] = r->trial.steps[0];
+    r->trial.steps[1].ordered_us = 2000 * MS;
+    r->trial.steps_count = 2;
+    for (size_t step = 0; step < 2; step++) {
+        uint64_t from_ms = step == 0 ? 1300 : 1900;
+        requests_make(&r->findings.calls, from_ms, from_ms + 800, true);
+        assert_int_equal(judge(r), VERDICT_FAILED);
+        assert_int_equal(r->findings.recovery[step].us, 811 * MS);
+        assert_int_equal(r->findings.recovery[1 - step].us, 11 * MS);
+    }
+}
+
 static void a_cluster_that_does_not_recover_does_not_pass(void **state)
 {
     struct run *r = *state;
@@ -277,6 +292,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(successes_between_the_order_and_the_fault_do_not_end_the_outage),
         TEST(a_late_answer_to_an_earlier_request_is_no_recovery),
+        TEST(an_outage_across_two_faults_counts_once_and_whole),
         TEST(a_cluster_that_does_not_recover_does_not_pass),
         TEST(a_full_disk_may_refuse_spawns_only_while_it_lasts),
         TEST(latency_counts_from_the_planned_time),

@@ -325,7 +325,7 @@ static void the_namespace_of_exercises_counts_only_while_it_is_used(void **state
                                    .command_function_delete = {.name = PROBE_NAMESPACE "/other"}};
     assert_int_equal(world_apply(w, &delete).code, STATUS_OK);
     assert_false(namespaces_are_shared(w->core));
-    assert_true(spawns(w, 1, PROBE_FUNCTION, 1));
+    user_call(w, 1, 7, PROBE_FUNCTION, "x", 0);
     world_run(w, 100);
     assert_true(namespaces_are_shared(w->core));
 }
