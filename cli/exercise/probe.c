@@ -15,6 +15,8 @@ enum {
     SPREAD_TRIES = 50,
     REMOVE_TRIES = 30,
     NODES_MAX = 32, /* that get an instance in advance */
+    REQUESTS_PER_MILLICORE = 4,
+    CPU_MILLIS_MAX = 500,
     HOLD_MS_MAX = 200,
     RUNNING_MAX = 64, /* held invocations at a time; a higher rate shortens them */
 };
@@ -113,6 +115,10 @@ static void spec_fit(struct function_spec *spec, struct trial *t, uint32_t nodes
     uint64_t running = load->spawns_milli * hold_ms / 1000000 + load->calls_milli / 200000;
     spec->env[0].value = trial_text(t, "%" PRIu64, hold_ms);
     spec->concurrency = (uint32_t)(running / nodes > 1 ? running / nodes : 1);
+    /* A throttled probe would add its own delays. */
+    uint64_t cpu =
+        spec->cpu_millis + (load->spawns_milli + load->calls_milli) / 1000 / REQUESTS_PER_MILLICORE;
+    spec->cpu_millis = (uint32_t)(cpu < CPU_MILLIS_MAX ? cpu : CPU_MILLIS_MAX);
     spec->scale_buffer = nodes;
     spec->scale_max = 3 * nodes + 8;
 }

@@ -1,4 +1,4 @@
-# skep exercise fits scaling and HOLD_MS to the load and to the number of nodes.
+# skep exercise fits the CPU, scaling and HOLD_MS to the load and to the number of nodes.
 name: exercises/once
 runtime: c
 handler: ./once

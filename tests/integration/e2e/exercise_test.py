@@ -1,5 +1,7 @@
 """skep exercise on a real cluster. The files here have no criterion of time, which a slow machine could miss."""
 
+import glob
+import hashlib
 import json
 import os
 import signal
@@ -39,6 +41,34 @@ class Exercises(ClusterCase):
         self.assertEqual(self.run_file(DONE, path)["verdict"], "passed")
         self.assertEqual(self.record("killed")["state"], "passed")
         self.assertRegex(self.record("killed")["report"], "^[0-9a-f]{64}$")
+
+    def test_an_unknown_id_in_the_journal_fails_and_the_audit_log_vouches_for_the_report(self):
+        path = self.write("forged", "{fault: node.drain, on: 'node:n1', for: 5m}", "load: {spawns: 10/s, before: 5m}\ncriteria: {lost: 0}")
+        run = self.cluster.start_skep("exercise", "run", path, "--out", self.directory, "-o", "json", stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        self.addCleanup(run.kill)
+
+        def journal():
+            return next((fd for fd in glob.glob(f"/proc/{run.pid}/fd/*") if "memfd:journal" in os.path.realpath(fd) and os.path.getsize(fd)), None)
+
+        with open(wait_for(journal, "a spawn is acknowledged", RUN_SECONDS), "a", encoding="ascii") as f:
+            f.write(f"a 1 1 hold-999999 v-{'0' * 25}1\n")
+        run.send_signal(signal.SIGINT)
+        report = json.loads(run.communicate(timeout=RUN_SECONDS)[0])
+        self.assertEqual(report["criteria"]["lost"], {"limit": 0, "value": 1, "unit": "count", "verdict": "failed"})
+        self.assertEqual(self.cluster.rows("function", "list"), [])
+
+        stem, audit = os.path.join(self.directory, report["report"]), os.path.join(self.directory, "audit")
+        self.cluster.skep("audit", "export", "--to", audit)
+        self.cluster.skep("audit", "verify", audit)
+        with open(f"{stem}.sha256", "rb") as digests, open(f"{audit}/records.jsonl", encoding="ascii") as records:
+            self.assertRegex(records.read(), f"exercise.end.*sha256={hashlib.sha256(digests.read()).hexdigest()}")
+        changed = ""
+        for ending in ("txt", "json", "html", "journal"):
+            with open(f"{stem}.{ending}", "r+b") as f:
+                f.write(b"#")
+            changed += f"{report['report']}.{ending}: FAILED\n"
+            check = subprocess.run(["sha256sum", "--quiet", "-c", f"{stem}.sha256"], cwd=self.directory, capture_output=True, text=True, check=False)
+            self.assertEqual(check.stdout, changed)
 
     def test_a_confirmed_fault_without_an_effect_is_not_measured(self):
         # The scheduler confirms the order, but without a load no spawn is refused.
