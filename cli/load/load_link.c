@@ -43,7 +43,7 @@ struct load_link {
     bool hub_closed, timer_closed;
 };
 
-enum { SLOT_BITS = 16, TURN_US = 500 * 1000, SILENT_US = 1000 * 1000 };
+enum { SLOT_BITS = 16, SILENT_US = 500 * 1000, TURN_US = 100 * 1000 };
 
 /* ---- Answers ---- */
 
@@ -243,15 +243,30 @@ static void on_close(void *data, struct link *link, struct status why, const cha
     }
 }
 
+/* Tells a silent leader from a client that hears nobody. The answers belong to no slot. */
+static void ping_all(struct load_link *l, uint64_t now)
+{
+    for (size_t i = 0; i < l->servers_count; i++) {
+        struct server *s = &l->servers[i];
+        const struct message ping = {.type = MESSAGE_QUERY,
+                                     .request = ++l->request_last << SLOT_BITS | LOAD_SLOTS_MAX,
+                                     .query = {.what = "whoami", .name = ""}};
+        if (s->ready && s->silent_us == 0 && send_to(l, s, &ping)) {
+            s->silent_us = now;
+        }
+    }
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct load_link *l = timer->data;
     uint64_t now = clock_now_us(clock_real());
     const struct server *asked = ready_server(l);
     if (l->events.prompt && asked != NULL && asked->silent_us != 0 &&
-        now > asked->silent_us + TURN_US && now > l->turned_us + TURN_US / 5) {
+        now > asked->silent_us + SILENT_US && now > l->turned_us + TURN_US) {
         l->turned_us = now;
         prefer(l, asked, "");
+        ping_all(l, now);
     }
     for (uint32_t i = 0; i < l->slots_used; i++) {
         if (l->slots[i].request != 0 && now > l->slots[i].late_us) {

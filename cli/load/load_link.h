@@ -40,7 +40,7 @@ void load_link_close(struct load_link *l);
 bool load_link_ask(struct load_link *l, uint32_t slot, const struct message *m,
                    uint32_t timeout_ms);
 bool load_link_busy(const struct load_link *l, uint32_t slot);
-/* Whether no scheduler is connected, or each of several has left a question unanswered for a
+/* Whether no scheduler is connected, or each of several has left a question unanswered for half a
  * second. */
 bool load_link_isolated(const struct load_link *l);
 
