@@ -78,7 +78,6 @@ skep_library(skep_cli
     dev/dev_walls.c
     dev/dev_web.c
     dev/run_cluster.c
-    exercise/channel.c
     exercise/conductor.c
     exercise/evidence.c
     exercise/exercise_file.c
@@ -86,12 +85,11 @@ skep_library(skep_cli
     exercise/exercise_steps.c
     exercise/exercise_value.c
     exercise/findings.c
+    exercise/leader_link.c
     exercise/lease.c
     exercise/measure.c
     exercise/observer.c
     exercise/orders.c
-    exercise/plan.c
-    exercise/plan_print.c
     exercise/probe.c
     exercise/procedure.c
     exercise/report.c
@@ -103,6 +101,8 @@ skep_library(skep_cli
     exercise/samples.c
     exercise/targets.c
     exercise/trial.c
+    exercise/trial_plan.c
+    exercise/trial_plan_print.c
     exercise/user_traffic.c
     exercise/verdict.c
     exercise/view.c

@@ -3,14 +3,13 @@
 #include "cli/exercise/conductor.h"
 #include "cli/exercise/exercise_source.h"
 #include "cli/exercise/orders.h"
-#include "cli/exercise/plan.h"
 #include "cli/exercise/procedure.h"
+#include "cli/exercise/report.h"
+#include "cli/exercise/trial_plan.h"
 #include "common/mem.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 static int verdict_code(enum verdict v)
@@ -42,15 +41,15 @@ static int stage_plan(struct stage *stage)
         return code;
     }
     struct status s = context_find(cli->contexts, cli->options.context, &context, &msg);
-    s = status_is_ok(s) ? channel_open(&stage->channel, context, &msg) : s;
-    s = status_is_ok(s) ? plan_make(&stage->trial, &stage->view, &stage->channel, &msg) : s;
+    s = status_is_ok(s) ? leader_link_open(&stage->link, context, &msg) : s;
+    s = status_is_ok(s) ? trial_plan_make(&stage->trial, &stage->view, &stage->link, &msg) : s;
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
     if (stage->trial.exercise->procedure != PROCEDURE_STEPS) {
         procedure_plan(cli, stage->client, &stage->trial);
     }
-    plan_judge(&stage->trial);
+    trial_plan_judge(&stage->trial);
     return CLI_DONE;
 }
 
@@ -71,7 +70,7 @@ static int planned(struct cli *cli, int (*then)(struct stage *stage))
     code = code == CLI_DONE ? then(stage) : code;
     trial_close(&stage->trial);
     view_close(&stage->view);
-    channel_close(&stage->channel);
+    leader_link_close(&stage->link);
     client_close(stage->client);
     mem_free(stage);
     exercise_close(e);
@@ -81,7 +80,7 @@ static int planned(struct cli *cli, int (*then)(struct stage *stage))
 
 static int plan_show(struct stage *stage)
 {
-    plan_print(stdout, stage->cli->json, &stage->trial);
+    trial_plan_print(stdout, stage->cli->json, &stage->trial);
     return stage->trial.verdict == VERDICT_REFUSED ? refusal_print(&stage->trial) : CLI_DONE;
 }
 
@@ -90,21 +89,18 @@ int verb_exercise_plan(struct cli *cli)
     return planned(cli, plan_show);
 }
 
-/* Makes the directory of the reports, so that no run ends without a place for its report. */
-static struct status directory_make(struct stage *stage, const char **out, struct errmsg *msg)
+static const char *directory_choose(struct stage *stage)
 {
     const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
-    struct trial *t = &stage->trial;
-    *out = stage->cli->options.out != NULL    ? stage->cli->options.out
-           : state != NULL && state[0] == '/' ? trial_text(t, "%s/skep/exercises", state)
-           : home != NULL && home[0] == '/' ? trial_text(t, "%s/.local/state/skep/exercises", home)
-                                            : ".";
-    const char *inside = trial_text(t, "%s/.", *out);
-    parents_make(inside);
-    return access(inside, W_OK) == 0
-               ? status_ok()
-               : status_fail(msg, STATUS_INVALID, "cannot write reports to %.300s: %s; give --out",
-                             *out, strerror(errno));
+    if (stage->cli->options.out != NULL) {
+        return stage->cli->options.out;
+    }
+    if (state != NULL && state[0] == '/') {
+        return trial_text(&stage->trial, "%s/skep/exercises", state);
+    }
+    return home != NULL && home[0] == '/'
+               ? trial_text(&stage->trial, "%s/.local/state/skep/exercises", home)
+               : ".";
 }
 
 static bool is_confirmed(struct stage *stage)
@@ -124,15 +120,15 @@ static int plan_run(struct stage *stage)
 {
     struct trial *t = &stage->trial;
     struct errmsg msg = {.text = ""};
-    const char *directory;
+    const char *directory = directory_choose(stage);
     if (t->verdict == VERDICT_REFUSED) {
         return plan_show(stage);
     }
-    struct status s = directory_make(stage, &directory, &msg);
+    struct status s = report_prepare(directory, &msg);
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
-    plan_print(stderr, false, t);
+    trial_plan_print(stderr, false, t);
     if (!is_confirmed(stage)) {
         return CLI_USAGE;
     }

@@ -4,10 +4,10 @@
 #include "cli/exercise/measure.h"
 #include "cli/exercise/observer.h"
 #include "cli/exercise/orders.h"
-#include "cli/exercise/plan.h"
 #include "cli/exercise/procedure.h"
 #include "cli/exercise/report.h"
 #include "cli/exercise/targets.h"
+#include "cli/exercise/trial_plan.h"
 #include "cli/exercise/user_traffic.h"
 #include "cli/exercise/verdict.h"
 
@@ -27,7 +27,7 @@ enum {
 struct conductor {
     struct stage *stage;
     struct trial *trial;
-    struct channel *channel;
+    struct leader_link *link;
     struct lease lease;
     struct observer observer;
     struct measure *measure; /* NULL: no load */
@@ -87,7 +87,7 @@ static void silence_judge(struct conductor *c)
 /* Takes the next view. False: the run must end. */
 static bool poll_after(struct conductor *c, uint32_t pause_ms)
 {
-    client_pause(c->channel->client, pause_ms);
+    client_pause(c->link->client, pause_ms);
     if (goes_on(c)) {
         observer_poll(&c->observer);
         silence_judge(c);
@@ -191,8 +191,8 @@ static bool fault_order(struct conductor *c, size_t step)
     s->ordered = c->fault_active = true;
     s->ordered_us = trial_now_us(t);
     t->during_us = t->during_us == 0 ? s->ordered_us : t->during_us;
-    trial_event(t, "step %zu: %s", step + 1, plan_step_text(t, s));
-    struct status ordered = orders_step(c->channel, t, step, &msg);
+    trial_event(t, "step %zu: %s", step + 1, trial_plan_step_text(t, s));
+    struct status ordered = orders_step(c->link, t, step, &msg);
     s->begun_us = s->ended_us = trial_now_us(t);
     if (!status_is_ok(ordered)) {
         s->evidence = trial_text(t, "%s", msg.text);
@@ -226,7 +226,7 @@ static void fault_run(struct conductor *c, size_t step)
     struct evidence evidence;
     evidence_init(&evidence, t, step, &c->observer.view);
     const struct traffic_mark mark =
-        function != NULL ? user_traffic_mark(c->channel, function) : (struct traffic_mark){0};
+        function != NULL ? user_traffic_mark(c->link, function) : (struct traffic_mark){0};
     if (!fault_order(c, step)) {
         return;
     }
@@ -234,8 +234,8 @@ static void fault_run(struct conductor *c, size_t step)
     struct traffic traffic = load_traffic(c, s);
     if (function != NULL) {
         /* The function's own failures and delays are no effect of the fault. */
-        traffic = !goes_on(c) || orders_count(c->channel, t, step) > 0
-                      ? user_traffic_since(c->channel, function, &mark)
+        traffic = !goes_on(c) || orders_count(c->link, t, step) > 0
+                      ? user_traffic_since(c->link, function, &mark)
                       : (struct traffic){.failed = 0};
     }
     evidence_judge(&evidence, &traffic);
@@ -268,12 +268,12 @@ static void faults_end(struct conductor *c)
         return;
     }
     if (!atomic_load(&interrupted) &&
-        status_is_ok(orders_end(c->channel, c->trial, NULL, ABORT_MS, &msg))) {
+        status_is_ok(orders_end(c->link, c->trial, NULL, ABORT_MS, &msg))) {
         trial_event(c->trial, "ended the faults");
         return;
     }
     const bool stopped =
-        status_is_ok(orders_stop(c->channel->client, c->trial->id, &taken, &asked, &msg));
+        status_is_ok(orders_stop(c->link->client, c->trial->id, &taken, &asked, &msg));
     trial_event(c->trial, "%s", stopped ? "stopped the faults" : msg.text);
 }
 
@@ -325,13 +325,13 @@ static void live_run(struct conductor *c)
     load_start(c);
     const bool counted =
         t->exercise->criteria[CRITERION_DEAD].set &&
-        status_is_ok(user_dead_read(c->channel, trial_function(t), &dead_before, NULL));
+        status_is_ok(user_dead_read(c->link, trial_function(t), &dead_before, NULL));
     steps_run(c);
     t->ended_us = trial_now_us(t);
     if (c->measure != NULL) {
         measure_finish(c->measure, t);
     }
-    if (counted && status_is_ok(user_dead_read(c->channel, trial_function(t), &dead, NULL))) {
+    if (counted && status_is_ok(user_dead_read(c->link, trial_function(t), &dead, NULL))) {
         trial_measured(t, CRITERION_DEAD, dead > dead_before ? dead - dead_before : 0);
     }
 }
@@ -347,7 +347,7 @@ static struct status conclude(struct conductor *c, const char *directory, struct
     /* The probe goes while the run is open, so that the next run's probe stays. */
     measure_close(c->measure);
     struct status ended =
-        orders_end(c->channel, t, status_is_ok(written) ? &digest : NULL,
+        orders_end(c->link, t, status_is_ok(written) ? &digest : NULL,
                    c->observer.view.health == HEALTH_UNKNOWN ? LEADER_MS : END_MS, &ending);
     TRY(written);
     return status_is_ok(ended)
@@ -356,28 +356,21 @@ static struct status conclude(struct conductor *c, const char *directory, struct
                              ending.text);
 }
 
-static bool is_refusal(struct status s, const char *text)
-{
-    return s.code == STATUS_CONFLICT ||
-           (s.code == STATUS_DENIED && strstr(text, "exercises.allowed") != NULL);
-}
-
 struct status conductor_run(struct stage *stage, const char *directory, struct errmsg *msg)
 {
     struct trial *t = &stage->trial;
-    struct conductor c = {
-        .stage = stage,
-        .trial = t,
-        .channel = &stage->channel,
-        .observer = {.trial = t, .channel = &stage->channel, .plan = &stage->view}};
+    struct conductor c = {.stage = stage,
+                          .trial = t,
+                          .link = &stage->link,
+                          .observer = {.trial = t, .link = &stage->link, .plan = &stage->view}};
     signals_catch();
-    struct status s = orders_begin(c.channel, t, msg);
-    if (is_refusal(s, msg->text)) {
+    struct status s = orders_begin(c.link, t, msg);
+    if (orders_is_refusal(s, msg)) {
         trial_decide(t, VERDICT_REFUSED, "%s", msg->text);
         return status_ok();
     }
     TRY(s);
-    TRY(lease_start(&c.lease, c.channel->context, t->id, &interrupted, msg));
+    TRY(lease_start(&c.lease, c.link->context, t->id, &interrupted, msg));
     trial_event(t, "run %s began", t->id);
     if (t->exercise->procedure == PROCEDURE_STEPS) {
         live_run(&c);

@@ -16,7 +16,7 @@
 struct stage {
     struct cli *cli;
     struct client *client; /* for the load's setup and for procedures */
-    struct channel channel;
+    struct leader_link link;
     struct view view;
     struct trial trial;
 };

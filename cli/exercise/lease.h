@@ -4,13 +4,13 @@
 #ifndef CLI_EXERCISE_LEASE_H
 #define CLI_EXERCISE_LEASE_H
 
-#include "cli/exercise/channel.h"
+#include "cli/exercise/leader_link.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
 
 struct lease {
-    struct channel channel;
+    struct leader_link link;
     const char *run;
     pthread_t thread;
     atomic_bool stopping;

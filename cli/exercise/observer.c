@@ -139,23 +139,22 @@ static void counters_read(struct observer *o)
     const struct bound *limit = &o->trial->exercise->abort.user_errors;
     uint64_t share = 0;
     if (limit->set &&
-        status_is_ok(
-            user_errors_read(o->channel, trial_function(o->trial), ASK_MS, &share, NULL)) &&
+        status_is_ok(user_errors_read(o->link, trial_function(o->trial), ASK_MS, &share, NULL)) &&
         share > limit->value) {
         char text[AMOUNT_TEXT_BYTES];
         amount_format(AMOUNT_SHARE, share, text);
         trial_decide(o->trial, VERDICT_ABORTED, "abort.user_errors: %s of users' calls fail", text);
     }
     if (o->plan->nodes_known &&
-        status_is_ok(channel_rows(o->channel, (struct query){.what = "alerts", .name = ""}, ASK_MS,
-                                  alert_take, o, NULL))) {
+        status_is_ok(leader_link_rows(o->link, (struct query){.what = "alerts", .name = ""}, ASK_MS,
+                                      alert_take, o, NULL))) {
         o->alerts_known = true;
     }
 }
 
 void observer_poll(struct observer *o)
 {
-    (void)view_read(&o->view, o->channel, ASK_MS, o->plan->nodes_known, NULL);
+    (void)view_read(&o->view, o->link, ASK_MS, o->plan->nodes_known, NULL);
     const uint64_t now_us = trial_now_us(o->trial);
     observer_judge(o, now_us);
     if (o->view.leader.text[0] != '\0' && now_us >= o->counters_us) {

@@ -45,17 +45,17 @@ static void number_add(struct request *r, const char *key, uint64_t value)
     text_add(r, key, value == 0 ? NULL : trial_text(r->trial, "%" PRIu64, value));
 }
 
-static struct status request_send(struct channel *ch, const struct request *r, uint32_t within_ms,
-                                  struct message *answer, struct errmsg *msg)
+static struct status request_send(struct leader_link *link, const struct request *r,
+                                  uint32_t within_ms, struct message *answer, struct errmsg *msg)
 {
     const uint64_t until_us = trial_now_us(r->trial) + (uint64_t)within_ms * 1000;
     for (;;) {
-        struct status s =
-            channel_ask(ch, &r->message, within_ms < ASK_MS ? within_ms : ASK_MS, answer, msg);
-        if (!channel_may_pass(s) || trial_now_us(r->trial) >= until_us) {
+        struct status s = leader_link_ask(link, &r->message,
+                                          within_ms < ASK_MS ? within_ms : ASK_MS, answer, msg);
+        if (!leader_link_may_pass(s) || trial_now_us(r->trial) >= until_us) {
             return s;
         }
-        client_pause(ch->client, REPEAT_MS);
+        client_pause(link->client, REPEAT_MS);
     }
 }
 
@@ -114,11 +114,18 @@ static struct status row_fail(const struct record *row, enum status_code code, s
                        text[0] != '\0' ? text : record_value(row, "state"));
 }
 
-struct status orders_check(struct channel *ch, struct trial *t, size_t step, struct errmsg *msg)
+bool orders_is_refusal(struct status s, const struct errmsg *msg)
+{
+    return s.code == STATUS_CONFLICT ||
+           (s.code == STATUS_DENIED && strstr(msg->text, "exercises.allowed") != NULL);
+}
+
+struct status orders_check(struct leader_link *link, struct trial *t, size_t step,
+                           struct errmsg *msg)
 {
     const struct request r = step_request(t, "exercise.check", "", step);
     struct message answer;
-    TRY(request_send(ch, &r, WITHIN_MS, &answer, msg));
+    TRY(request_send(link, &r, WITHIN_MS, &answer, msg));
     const struct record *unable = row_find(&answer, "able", true);
     return unable == NULL ? status_ok() : row_fail(unable, STATUS_CONFLICT, msg);
 }
@@ -133,7 +140,7 @@ static bool is_earlier_target(const struct trial *t, size_t step, const char *ta
     return false;
 }
 
-struct status orders_begin(struct channel *ch, struct trial *t, struct errmsg *msg)
+struct status orders_begin(struct leader_link *link, struct trial *t, struct errmsg *msg)
 {
     size_t count = 0;
     for (size_t i = 0; i < t->steps_count; i++) {
@@ -150,14 +157,15 @@ struct status orders_begin(struct channel *ch, struct trial *t, struct errmsg *m
         }
     }
     struct message answer;
-    return request_send(ch, &r, WITHIN_MS, &answer, msg);
+    return request_send(link, &r, WITHIN_MS, &answer, msg);
 }
 
-struct status orders_step(struct channel *ch, struct trial *t, size_t step, struct errmsg *msg)
+struct status orders_step(struct leader_link *link, struct trial *t, size_t step,
+                          struct errmsg *msg)
 {
     const struct request r = step_request(t, "exercise.step", t->id, step);
     struct message answer;
-    struct status s = request_send(ch, &r, WITHIN_MS, &answer, msg);
+    struct status s = request_send(link, &r, WITHIN_MS, &answer, msg);
     if (!status_is_ok(s)) {
         /* EXISTS: an earlier try was committed, and the fault took its answer away. */
         return s.code == STATUS_EXISTS ? status_ok() : s;
@@ -166,16 +174,16 @@ struct status orders_step(struct channel *ch, struct trial *t, size_t step, stru
     return refused == NULL ? status_ok() : row_fail(refused, STATUS_FAILED, msg);
 }
 
-uint64_t orders_count(struct channel *ch, struct trial *t, size_t step)
+uint64_t orders_count(struct leader_link *link, struct trial *t, size_t step)
 {
     const struct request r = step_request(t, "exercise.status", t->id, step);
     struct message answer;
-    const bool told = status_is_ok(request_send(ch, &r, ASK_MS, &answer, NULL)) &&
+    const bool told = status_is_ok(request_send(link, &r, ASK_MS, &answer, NULL)) &&
                       answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0;
     return told ? record_number(&answer.records.rows[0], "count") : 0;
 }
 
-struct status orders_end(struct channel *ch, struct trial *t, const struct digest *report,
+struct status orders_end(struct leader_link *link, struct trial *t, const struct digest *report,
                          uint32_t within_ms, struct errmsg *msg)
 {
     char digest[DIGEST_STRING_BYTES];
@@ -187,7 +195,7 @@ struct status orders_end(struct channel *ch, struct trial *t, const struct diges
         text_add(&r, "report", digest);
     }
     struct message answer;
-    TRY(request_send(ch, &r, within_ms, &answer, msg));
+    TRY(request_send(link, &r, within_ms, &answer, msg));
     if (t->verdict == VERDICT_PASSED && answer.type == MESSAGE_REPLY &&
         strcmp(answer.reply.message, verdict_name(t->verdict)) != 0) {
         return status_fail(msg, STATUS_CONFLICT, "the run was %s", answer.reply.message);

@@ -1,27 +1,31 @@
 /* The requests by which the CLI conducts a run. Each is safe to repeat, and is repeated while the
  * cluster has no leader.
  *
- * Thread: the channel's. */
+ * Thread: the link's. */
 #ifndef CLI_EXERCISE_ORDERS_H
 #define CLI_EXERCISE_ORDERS_H
 
-#include "cli/exercise/channel.h"
+#include "cli/exercise/leader_link.h"
 #include "cli/exercise/trial.h"
+
+/* Whether the cluster's state refused a request, as opposed to the user's permissions. */
+bool orders_is_refusal(struct status s, const struct errmsg *msg);
 
 /* Asks whether each target would accept the step's fault. DENIED, UNSUPPORTED and the like come
  * from the cluster; CONFLICT names the first target that would not. */
-NODISCARD struct status orders_check(struct channel *ch, struct trial *t, size_t step,
+NODISCARD struct status orders_check(struct leader_link *link, struct trial *t, size_t step,
                                      struct errmsg *msg);
-NODISCARD struct status orders_begin(struct channel *ch, struct trial *t, struct errmsg *msg);
+NODISCARD struct status orders_begin(struct leader_link *link, struct trial *t, struct errmsg *msg);
 /* FAILED: a target refused the order. CONFLICT: the run is over. */
-NODISCARD struct status orders_step(struct channel *ch, struct trial *t, size_t step,
+NODISCARD struct status orders_step(struct leader_link *link, struct trial *t, size_t step,
                                     struct errmsg *msg);
 /* How many attempts the leader has failed or slowed in the step; 0 when it does not say. */
-uint64_t orders_count(struct channel *ch, struct trial *t, size_t step);
+uint64_t orders_count(struct leader_link *link, struct trial *t, size_t step);
 /* Records the verdict, and ends the faults. report may be NULL. CONFLICT for a pass that came
  * after the run was stopped or abandoned. */
-NODISCARD struct status orders_end(struct channel *ch, struct trial *t, const struct digest *report,
-                                   uint32_t within_ms, struct errmsg *msg);
+NODISCARD struct status orders_end(struct leader_link *link, struct trial *t,
+                                   const struct digest *report, uint32_t within_ms,
+                                   struct errmsg *msg);
 
 /* Sends `stop` to all schedulers at once; an empty run means every run. Succeeds if any scheduler
  * takes it, and msg then has that scheduler's answer. *taken and *asked count schedulers. */

@@ -22,12 +22,12 @@ static void errors_add(void *data, const struct record *row)
     }
 }
 
-struct status user_errors_read(struct channel *ch, const char *spared, uint32_t timeout_ms,
+struct status user_errors_read(struct leader_link *link, const char *spared, uint32_t timeout_ms,
                                uint64_t *share, struct errmsg *msg)
 {
     struct sum sum = {.function = spared};
-    TRY(channel_rows(ch, (struct query){.what = "recent_functions", .name = ""}, timeout_ms,
-                     errors_add, &sum, msg));
+    TRY(leader_link_rows(link, (struct query){.what = "recent_functions", .name = ""}, timeout_ms,
+                         errors_add, &sum, msg));
     *share = sum.failures * SHARE_WHOLE / (sum.calls > CALLS_MIN ? sum.calls : CALLS_MIN);
     return status_ok();
 }
@@ -40,12 +40,12 @@ static void dead_add(void *data, const struct record *row)
     }
 }
 
-struct status user_dead_read(struct channel *ch, const char *function, uint64_t *count,
+struct status user_dead_read(struct leader_link *link, const char *function, uint64_t *count,
                              struct errmsg *msg)
 {
     struct sum sum = {.function = function};
-    TRY(channel_rows(ch, (struct query){.what = "functions", .name = ""}, CLIENT_CONNECT_MS,
-                     dead_add, &sum, msg));
+    TRY(leader_link_rows(link, (struct query){.what = "functions", .name = ""}, CLIENT_CONNECT_MS,
+                         dead_add, &sum, msg));
     *count = sum.failures;
     return status_ok();
 }
@@ -64,11 +64,11 @@ static void mark_move(void *data, const struct record *row)
     mark->latency = record_number(row, "p50_us") > 0 ? latency_of(row) : mark->latency;
 }
 
-struct traffic_mark user_traffic_mark(struct channel *ch, const char *function)
+struct traffic_mark user_traffic_mark(struct leader_link *link, const char *function)
 {
     struct traffic_mark mark = {.time_ms = 0};
-    struct status s = channel_rows(ch, (struct query){.what = "recent", .name = function},
-                                   CLIENT_CONNECT_MS, mark_move, &mark, NULL);
+    struct status s = leader_link_rows(link, (struct query){.what = "recent", .name = function},
+                                       CLIENT_CONNECT_MS, mark_move, &mark, NULL);
     return status_is_ok(s) ? mark : (struct traffic_mark){.time_ms = UINT64_MAX};
 }
 
@@ -89,12 +89,12 @@ static void since_add(void *data, const struct record *row)
     }
 }
 
-struct traffic user_traffic_since(struct channel *ch, const char *function,
+struct traffic user_traffic_since(struct leader_link *link, const char *function,
                                   const struct traffic_mark *mark)
 {
     struct since since = {.time_ms = mark->time_ms, .traffic = {.before = mark->latency}};
-    if (!status_is_ok(channel_rows(ch, (struct query){.what = "recent", .name = function},
-                                   CLIENT_CONNECT_MS, since_add, &since, NULL))) {
+    if (!status_is_ok(leader_link_rows(link, (struct query){.what = "recent", .name = function},
+                                       CLIENT_CONNECT_MS, since_add, &since, NULL))) {
         return (struct traffic){.failed = 0};
     }
     since.traffic.failed -=

@@ -1,6 +1,6 @@
 /* The leader's counters of the functions that users run, which an exercise must not harm unseen.
  *
- * Thread: the channel's, blocking. */
+ * Thread: the link's, blocking. */
 #ifndef CLI_EXERCISE_USER_TRAFFIC_H
 #define CLI_EXERCISE_USER_TRAFFIC_H
 
@@ -8,20 +8,20 @@
 
 /* The failed share of the last minute's calls, without those of the probe and of `spared`, which
  * may be NULL. A few calls count as 20, so that one failure is not a high share. */
-NODISCARD struct status user_errors_read(struct channel *ch, const char *spared,
+NODISCARD struct status user_errors_read(struct leader_link *link, const char *spared,
                                          uint32_t timeout_ms, uint64_t *share, struct errmsg *msg);
 /* The dead letters of a function, or of all functions for NULL. */
-NODISCARD struct status user_dead_read(struct channel *ch, const char *function, uint64_t *count,
-                                       struct errmsg *msg);
+NODISCARD struct status user_dead_read(struct leader_link *link, const char *function,
+                                       uint64_t *count, struct errmsg *msg);
 
 /* The leader's current interval of a function's counters. */
 struct traffic_mark {
     uint64_t time_ms, failures;
     struct latency latency; /* of the last interval with calls */
 };
-struct traffic_mark user_traffic_mark(struct channel *ch, const char *function);
+struct traffic_mark user_traffic_mark(struct leader_link *link, const char *function);
 /* The function's failures and latency since the mark. */
-struct traffic user_traffic_since(struct channel *ch, const char *function,
+struct traffic user_traffic_since(struct leader_link *link, const char *function,
                                   const struct traffic_mark *mark);
 
 #endif

@@ -68,12 +68,12 @@ static int node_compare(const void *a, const void *b)
     return strcmp(a, b);
 }
 
-struct status view_read(struct view *v, struct channel *ch, uint32_t timeout_ms, bool with_nodes,
-                        struct errmsg *msg)
+struct status view_read(struct view *v, struct leader_link *link, uint32_t timeout_ms,
+                        bool with_nodes, struct errmsg *msg)
 {
     struct health h;
     view_close(v);
-    health_ask(&h, ch->client, timeout_ms, 0);
+    health_ask(&h, link->client, timeout_ms, 0);
     schedulers_take(v, &h);
     health_close(&h);
     if (v->leader.text[0] == '\0') {
@@ -83,8 +83,8 @@ struct status view_read(struct view *v, struct channel *ch, uint32_t timeout_ms,
     if (!with_nodes) {
         return status_ok();
     }
-    TRY(channel_rows(ch, (struct query){.what = "nodes", .name = ""}, timeout_ms, node_take,
-                     &v->nodes_memory, msg));
+    TRY(leader_link_rows(link, (struct query){.what = "nodes", .name = ""}, timeout_ms, node_take,
+                         &v->nodes_memory, msg));
     v->nodes_known = true;
     v->nodes = (void *)v->nodes_memory.data;
     v->nodes_count = v->nodes_memory.size / sizeof *v->nodes;
@@ -109,12 +109,12 @@ static void labels_take(void *data, const struct record *row)
     r->node->labels = text;
 }
 
-struct status view_labels_read(struct view *v, struct channel *ch, struct errmsg *msg)
+struct status view_labels_read(struct view *v, struct leader_link *link, struct errmsg *msg)
 {
     for (size_t i = 0; i < v->nodes_count; i++) {
         struct labels_reading r = {.arena = &v->arena, .node = &v->nodes[i]};
-        TRY(channel_rows(ch, (struct query){.what = "node", .name = r.node->name.text},
-                         CLIENT_CONNECT_MS, labels_take, &r, msg));
+        TRY(leader_link_rows(link, (struct query){.what = "node", .name = r.node->name.text},
+                             CLIENT_CONNECT_MS, labels_take, &r, msg));
     }
     return status_ok();
 }

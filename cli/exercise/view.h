@@ -5,7 +5,7 @@
 #define CLI_EXERCISE_VIEW_H
 
 #include "cli/client/health.h"
-#include "cli/exercise/channel.h"
+#include "cli/exercise/leader_link.h"
 
 #define TARGET_SCHEDULER "scheduler/"
 #define TARGET_AGENT "agent/"
@@ -44,9 +44,10 @@ struct view {
 
 /* Replaces the view. The status says why the nodes are not known, if they are wanted; the
  * schedulers are valid anyway. */
-struct status view_read(struct view *v, struct channel *ch, uint32_t timeout_ms, bool with_nodes,
-                        struct errmsg *msg);
-NODISCARD struct status view_labels_read(struct view *v, struct channel *ch, struct errmsg *msg);
+struct status view_read(struct view *v, struct leader_link *link, uint32_t timeout_ms,
+                        bool with_nodes, struct errmsg *msg);
+NODISCARD struct status view_labels_read(struct view *v, struct leader_link *link,
+                                         struct errmsg *msg);
 void view_close(struct view *v);
 
 /* NULL: there is no such scheduler or node. Borrowed until the view changes. */

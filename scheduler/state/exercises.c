@@ -1,6 +1,7 @@
 #include "scheduler/state/exercises.h"
 
 #include "common/utf8.h"
+#include "proto/probe.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -345,7 +346,8 @@ static struct status apply_begin(struct catalog *c, const struct command *cmd, s
         return same->record.verdict == EXERCISE_RUNNING ? status_ok() : over(&same->record, msg);
     }
     TRY(allowed_check(c, msg));
-    if (fresh.function[0] != '\0' && catalog_function_find(c, fresh.function) == NULL) {
+    if (fresh.function[0] != '\0' && strcmp(fresh.function, PROBE_FUNCTION) != 0 &&
+        catalog_function_find(c, fresh.function) == NULL) {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %s", fresh.function);
     }
     for (size_t i = 0; i < m->targets_count; i++) {
@@ -534,12 +536,13 @@ void exercises_follow_setting(struct catalog *c, const char *by)
     }
 }
 
-/* An open run of the cluster must keep its record, which ends its other faults. */
+/* An open run of the cluster must keep its record, which ends its other faults. The probe
+ * exists only during a run, so its records stay. */
 void exercises_forget_function(struct catalog *c, const char *function)
 {
     struct catalog_exercise *e, *next;
     DL_FOREACH_SAFE(c->exercises, e, next) {
-        if (strcmp(e->record.function, function) != 0) {
+        if (strcmp(e->record.function, function) != 0 || strcmp(function, PROBE_FUNCTION) == 0) {
             continue;
         }
         if (exercise_is_of_cluster(&e->record) && e->record.verdict == EXERCISE_RUNNING) {

@@ -70,6 +70,14 @@ class Exercises(ClusterCase):
             check = subprocess.run(["sha256sum", "--quiet", "-c", f"{stem}.sha256"], cwd=self.directory, capture_output=True, text=True, check=False)
             self.assertEqual(check.stdout, changed)
 
+    def test_the_record_of_failed_attempts_outlasts_the_probe(self):
+        path = self.write("retries", "{fault: calls.fail, on: probe, share: 100%, for: 2s}",
+                          "load: {calls: 20/s, before: 0s, after: 0s}\ncriteria: {call_errors: 0%}")
+        result = self.cluster.skep("exercise", "run", path, "--out", self.directory, check=False, timeout=RUN_SECONDS)
+        # A machine that stalls the load gives "not measured".
+        self.assertIn((result.returncode, self.record("retries")["state"]), ((FAILED, "failed"), (UNKNOWN, "not measured")), result.stderr)
+        self.assertEqual(self.cluster.rows("function", "list"), [])
+
     def test_a_confirmed_fault_without_an_effect_is_not_measured(self):
         # The scheduler confirms the order, but without a load no spawn is refused.
         path = self.write("idle", "{fault: disk.full, on: 'scheduler:s1', for: 100ms}")

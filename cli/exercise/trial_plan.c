@@ -1,4 +1,4 @@
-#include "cli/exercise/plan.h"
+#include "cli/exercise/trial_plan.h"
 
 #include "cli/common/cli.h"
 #include "cli/exercise/measure.h"
@@ -42,7 +42,7 @@ static void function_take(void *data, const struct record *row)
 }
 
 /* A fault in a scheduler can delay any function. */
-static struct status functions_read(struct trial *t, const struct view *v, struct channel *ch,
+static struct status functions_read(struct trial *t, const struct view *v, struct leader_link *link,
                                     struct errmsg *msg)
 {
     t->functions = mem_must(arena_zalloc(&t->arena, FUNCTIONS_MAX, sizeof *t->functions));
@@ -51,12 +51,12 @@ static struct status functions_read(struct trial *t, const struct view *v, struc
     }
     for (size_t i = 0; i < v->schedulers_count; i++) {
         if (trial_has_target(t, TARGET_SCHEDULER, v->schedulers[i].name.text)) {
-            return channel_rows(ch, (struct query){.what = "functions", .name = ""},
-                                CLIENT_CONNECT_MS, function_take, t, msg);
+            return leader_link_rows(link, (struct query){.what = "functions", .name = ""},
+                                    CLIENT_CONNECT_MS, function_take, t, msg);
         }
     }
-    return channel_rows(ch, (struct query){.what = "instances", .name = ""}, CLIENT_CONNECT_MS,
-                        instance_take, t, msg);
+    return leader_link_rows(link, (struct query){.what = "instances", .name = ""},
+                            CLIENT_CONNECT_MS, instance_take, t, msg);
 }
 
 /* ---- Guards ---- */
@@ -105,12 +105,12 @@ static void backup_take(void *data, const struct record *row)
     *newest_ms = time_ms > *newest_ms ? time_ms : *newest_ms;
 }
 
-static void backup_guard(struct trial *t, struct channel *ch, uint64_t limit_ms)
+static void backup_guard(struct trial *t, struct leader_link *link, uint64_t limit_ms)
 {
     uint64_t newest_ms = 0;
     struct errmsg msg = {.text = "no scheduled backup exists"};
-    if (status_is_ok(channel_rows(ch, (struct query){.what = "backups", .name = ""},
-                                  CLIENT_REQUEST_MS, backup_take, &newest_ms, &msg)) &&
+    if (status_is_ok(leader_link_rows(link, (struct query){.what = "backups", .name = ""},
+                                      CLIENT_REQUEST_MS, backup_take, &newest_ms, &msg)) &&
         newest_ms > 0) {
         const uint64_t age_ms = t->began_unix_ms > newest_ms ? t->began_unix_ms - newest_ms : 0;
         amount_guard(t, "backup", AMOUNT_MS, limit_ms, age_ms / 1000 * 1000, false);
@@ -121,7 +121,7 @@ static void backup_guard(struct trial *t, struct channel *ch, uint64_t limit_ms)
     trial_guard(t, "backup", trial_text(t, "at most %s", limit), msg.text, false);
 }
 
-static struct status faults_guard(struct trial *t, struct channel *ch, struct errmsg *msg)
+static struct status faults_guard(struct trial *t, struct leader_link *link, struct errmsg *msg)
 {
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct exercise_step *step = t->steps[i].step;
@@ -129,8 +129,8 @@ static struct status faults_guard(struct trial *t, struct channel *ch, struct er
         if (step->fault == STEP_WAIT || (step_hits_function(step) && step->on.function == NULL)) {
             continue;
         }
-        struct status s = orders_check(ch, t, i, msg);
-        if (s.code == STATUS_CONFLICT || s.code == STATUS_NOT_FOUND) {
+        struct status s = orders_check(link, t, i, msg);
+        if (orders_is_refusal(s, msg) || s.code == STATUS_NOT_FOUND) {
             trial_guard(t, "faults", "allowed", msg->text, false);
             return status_ok();
         }
@@ -140,7 +140,7 @@ static struct status faults_guard(struct trial *t, struct channel *ch, struct er
     return status_ok();
 }
 
-static struct status guards_make(struct trial *t, const struct view *v, struct channel *ch,
+static struct status guards_make(struct trial *t, const struct view *v, struct leader_link *link,
                                  struct errmsg *msg)
 {
     const struct exercise *e = t->exercise;
@@ -155,11 +155,11 @@ static struct status guards_make(struct trial *t, const struct view *v, struct c
                      true);
     }
     if (e->guards.backup_ms.set) {
-        backup_guard(t, ch, e->guards.backup_ms.value);
+        backup_guard(t, link, e->guards.backup_ms.value);
     }
     if (e->guards.user_errors.set) {
         uint64_t share = 0;
-        TRY(user_errors_read(ch, trial_function(t), CLIENT_CONNECT_MS, &share, msg));
+        TRY(user_errors_read(link, trial_function(t), CLIENT_CONNECT_MS, &share, msg));
         amount_guard(t, "user_errors", AMOUNT_SHARE, e->guards.user_errors.value, share, false);
     }
     return status_ok();
@@ -167,7 +167,7 @@ static struct status guards_make(struct trial *t, const struct view *v, struct c
 
 /* ---- The plan ---- */
 
-static struct status view_make(struct view *v, const struct exercise *e, struct channel *ch,
+static struct status view_make(struct view *v, const struct exercise *e, struct leader_link *link,
                                struct errmsg *msg)
 {
     bool labels = false, daemons = e->steps_count == 0 || e->guards.spare.set;
@@ -176,29 +176,30 @@ static struct status view_make(struct view *v, const struct exercise *e, struct 
         daemons = daemons || (s->fault != STEP_WAIT && !step_hits_function(s));
     }
     /* A function's authors need not be allowed to see the nodes. */
-    TRY(view_read(v, ch, VIEW_MS, daemons, msg));
-    return labels ? view_labels_read(v, ch, msg) : status_ok();
+    TRY(view_read(v, link, VIEW_MS, daemons, msg));
+    return labels ? view_labels_read(v, link, msg) : status_ok();
 }
 
-struct status plan_make(struct trial *t, struct view *v, struct channel *ch, struct errmsg *msg)
+struct status trial_plan_make(struct trial *t, struct view *v, struct leader_link *link,
+                              struct errmsg *msg)
 {
-    t->cluster = trial_text(t, "%s", client_cluster(ch->client));
-    TRY(channel_rows(ch, (struct query){.what = "whoami", .name = ""}, CLIENT_CONNECT_MS, user_take,
-                     t, msg));
-    TRY(view_make(v, t->exercise, ch, msg));
+    t->cluster = trial_text(t, "%s", client_cluster(link->client));
+    TRY(leader_link_rows(link, (struct query){.what = "whoami", .name = ""}, CLIENT_CONNECT_MS,
+                         user_take, t, msg));
+    TRY(view_make(v, t->exercise, link, msg));
     const bool resolved = status_is_ok(targets_resolve(t, v, PROBE_FUNCTION, msg));
     if (!resolved) {
         trial_guard(t, "targets", "found", msg->text, false);
     }
-    TRY(guards_make(t, v, ch, msg));
+    TRY(guards_make(t, v, link, msg));
     if (!resolved || t->steps_count == 0) {
         return status_ok();
     }
-    TRY(faults_guard(t, ch, msg));
-    return functions_read(t, v, ch, msg);
+    TRY(faults_guard(t, link, msg));
+    return functions_read(t, v, link, msg);
 }
 
-void plan_judge(struct trial *t)
+void trial_plan_judge(struct trial *t)
 {
     for (const struct trial_guard *g = t->guards; g < t->guards + t->guards_count; g++) {
         if (!g->ok) {

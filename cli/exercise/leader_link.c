@@ -1,4 +1,4 @@
-#include "cli/exercise/channel.h"
+#include "cli/exercise/leader_link.h"
 
 #include "cli/common/cli.h"
 
@@ -7,35 +7,36 @@
 
 enum { PAGES_MAX = 1024 };
 
-struct status channel_open(struct channel *ch, const struct context *context, struct errmsg *msg)
+struct status leader_link_open(struct leader_link *link, const struct context *context,
+                               struct errmsg *msg)
 {
-    *ch = (struct channel){.context = context};
-    return client_open(&ch->client, context, msg);
+    *link = (struct leader_link){.context = context};
+    return client_open(&link->client, context, msg);
 }
 
-void channel_close(struct channel *ch)
+void leader_link_close(struct leader_link *link)
 {
-    client_close(ch->client);
-    ch->client = NULL;
-    arena_close(&ch->arena);
+    client_close(link->client);
+    link->client = NULL;
+    arena_close(&link->arena);
 }
 
-bool channel_may_pass(struct status s)
+bool leader_link_may_pass(struct status s)
 {
     return s.code == STATUS_UNAVAILABLE || s.code == STATUS_UNKNOWN || s.code == STATUS_TIMEOUT ||
            s.code == STATUS_NOT_LEADER;
 }
 
-struct status channel_ask(struct channel *ch, const struct message *m, uint32_t timeout_ms,
-                          struct message *answer, struct errmsg *msg)
+struct status leader_link_ask(struct leader_link *link, const struct message *m,
+                              uint32_t timeout_ms, struct message *answer, struct errmsg *msg)
 {
     *answer = (struct message){.request = 0};
-    struct status s = client_ask(ch->client, m, timeout_ms, &ch->arena, answer, msg);
+    struct status s = client_ask(link->client, m, timeout_ms, &link->arena, answer, msg);
     if (!status_is_ok(s)) {
         struct client *fresh;
-        if (status_is_ok(client_open(&fresh, ch->context, NULL))) {
-            client_close(ch->client);
-            ch->client = fresh;
+        if (status_is_ok(client_open(&fresh, link->context, NULL))) {
+            client_close(link->client);
+            link->client = fresh;
         }
         return s;
     }
@@ -44,13 +45,13 @@ struct status channel_ask(struct channel *ch, const struct message *m, uint32_t 
     return status_is_ok(s) ? s : status_fail(msg, s.code, "%s", text);
 }
 
-struct status channel_rows(struct channel *ch, struct query q, uint32_t timeout_ms,
-                           channel_each each, void *data, struct errmsg *msg)
+struct status leader_link_rows(struct leader_link *link, struct query q, uint32_t timeout_ms,
+                               leader_link_each each, void *data, struct errmsg *msg)
 {
     for (;;) {
         struct message answer;
         const struct message m = {.type = MESSAGE_QUERY, .query = q};
-        struct status s = channel_ask(ch, &m, timeout_ms, &answer, msg);
+        struct status s = leader_link_ask(link, &m, timeout_ms, &answer, msg);
         const struct records *r = answer.type == MESSAGE_RECORDS ? &answer.records : NULL;
         if (s.code == STATUS_LIMIT && r != NULL && q.pages == 0 && r->pages > 0 &&
             r->pages <= PAGES_MAX) {

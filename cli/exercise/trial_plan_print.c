@@ -1,7 +1,7 @@
 /* A plan as text and as JSON. */
 #include "cli/common/cli.h"
-#include "cli/exercise/plan.h"
 #include "cli/exercise/targets.h"
+#include "cli/exercise/trial_plan.h"
 
 #include <jansson.h>
 
@@ -12,7 +12,7 @@ static const char *amount_text(struct trial *t, enum amount amount, uint64_t val
     return trial_text(t, "%s", text);
 }
 
-const char *plan_step_text(struct trial *t, const struct trial_step *s)
+const char *trial_plan_step_text(struct trial *t, const struct trial_step *s)
 {
     const struct exercise_step *e = s->step;
     if (e->fault == STEP_WAIT) {
@@ -62,7 +62,7 @@ static void text_print(FILE *to, struct trial *t)
                               amount_text(t, AMOUNT_MS, e->load.after_ms)));
     }
     for (size_t i = 0; i < t->steps_count; i++) {
-        line_print(to, trial_text(t, "step %zu", i + 1), plan_step_text(t, &t->steps[i]));
+        line_print(to, trial_text(t, "step %zu", i + 1), trial_plan_step_text(t, &t->steps[i]));
     }
     if (t->functions_count > 0) {
         line_print(to, "functions", targets_text(t, t->functions, t->functions_count));
@@ -118,7 +118,7 @@ static json_t *plan_json(const struct trial *t)
                      "verdict", verdict_name(t->verdict), "why", text_json(t->why));
 }
 
-void plan_print(FILE *to, bool json, struct trial *t)
+void trial_plan_print(FILE *to, bool json, struct trial *t)
 {
     if (json) {
         (void)output_json(to, plan_json(t), JSON_INDENT(2));

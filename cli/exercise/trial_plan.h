@@ -2,8 +2,8 @@
  * values. Making a plan changes nothing in the cluster.
  *
  * Thread: one, blocking. */
-#ifndef CLI_EXERCISE_PLAN_H
-#define CLI_EXERCISE_PLAN_H
+#ifndef CLI_EXERCISE_TRIAL_PLAN_H
+#define CLI_EXERCISE_TRIAL_PLAN_H
 
 #include "cli/exercise/trial.h"
 #include "cli/exercise/view.h"
@@ -11,14 +11,14 @@
 #include <stdio.h>
 
 /* Fills the trial and the view. A guard that fails is no failure of this function. */
-NODISCARD struct status plan_make(struct trial *t, struct view *v, struct channel *ch,
-                                  struct errmsg *msg);
+NODISCARD struct status trial_plan_make(struct trial *t, struct view *v, struct leader_link *link,
+                                        struct errmsg *msg);
 /* Sets the verdict "refused" if a guard fails, with that guard's value as the reason. */
-void plan_judge(struct trial *t);
+void trial_plan_judge(struct trial *t);
 
-/* plan_print.c */
-void plan_print(FILE *to, bool json, struct trial *t);
+/* trial_plan_print.c */
+void trial_plan_print(FILE *to, bool json, struct trial *t);
 /* "net.cut on scheduler/s1 for 20s" */
-const char *plan_step_text(struct trial *t, const struct trial_step *s);
+const char *trial_plan_step_text(struct trial *t, const struct trial_step *s);
 
 #endif

@@ -1,0 +1,37 @@
+/* A connection to the leader that outlasts faults and prints nothing. A scheduler that is paused
+ * keeps its connections open, so the link reconnects after a request without an answer.
+ *
+ * Thread: its owner's, blocking. */
+#ifndef CLI_EXERCISE_LEADER_LINK_H
+#define CLI_EXERCISE_LEADER_LINK_H
+
+#include "cli/client/client.h"
+
+struct leader_link {
+    const struct context *context; /* borrowed */
+    struct client *client;
+    struct arena arena; /* of the last answer */
+};
+
+NODISCARD struct status leader_link_open(struct leader_link *link, const struct context *context,
+                                         struct errmsg *msg);
+void leader_link_close(struct leader_link *link);
+
+/* The status is that of the exchange, or else of the answer, which lives until the next request. */
+NODISCARD struct status leader_link_ask(struct leader_link *link, const struct message *m,
+                                        uint32_t timeout_ms, struct message *answer,
+                                        struct errmsg *msg);
+/* Whether a request that ended so may succeed when it is sent again. */
+bool leader_link_may_pass(struct status s);
+
+/* Calls `each` for the rows of all pages of a query. */
+typedef void (*leader_link_each)(void *data, const struct record *row);
+NODISCARD struct status leader_link_rows(struct leader_link *link, struct query q,
+                                         uint32_t timeout_ms, leader_link_each each, void *data,
+                                         struct errmsg *msg);
+
+/* 0 without the key. */
+uint64_t record_number(const struct record *r, const char *key);
+bool record_is(const struct record *r, const char *key, const char *value);
+
+#endif
