@@ -1,5 +1,6 @@
 #include "cli/exercise/evidence.h"
 
+#include "cli/exercise/targets.h"
 #include "common/mem.h"
 
 #include <inttypes.h>
@@ -40,6 +41,13 @@ void evidence_init(struct evidence *e, struct trial *t, size_t step, const struc
                            .commit = before->commit,
                            .peers_away = peers_away(before),
                            .since_us = trial_now_us(t)};
+    size_t left = 0, voters = 0;
+    for (size_t i = 0; i < before->schedulers_count; i++) {
+        const struct view_scheduler *s = &before->schedulers[i];
+        voters += s->voter;
+        left += s->voter && !step_has_target(e->step, TARGET_SCHEDULER, s->name.text);
+    }
+    e->takes_quorum = left <= voters / 2;
     e->sightings =
         mem_must(arena_zalloc(&t->arena, e->step->targets_count + 1, sizeof *e->sightings));
 }
@@ -60,6 +68,7 @@ void evidence_observe(struct evidence *e, const struct view *v, uint64_t now_us)
         e->new_term = v->term;
     }
     e->views++;
+    e->leaderless += !led;
     e->lost_peers = e->lost_peers || (led && peers_away(v) > e->peers_away);
     for (size_t i = 0; i < e->step->targets_count; i++) {
         const char *target = e->step->targets[i], *name = target_strip(target, TARGET_SCHEDULER);
@@ -104,6 +113,9 @@ static const char *absence(const struct evidence *e, size_t target)
     }
     if (was_leader(e, target) && e->step->step->from != NULL && e->lost_peers) {
         return "lost its connections to peers";
+    }
+    if (e->takes_quorum && e->leaderless >= CERTAIN_VIEWS) {
+        return "left the cluster without a leader";
     }
     if (fault == STEP_PROCESS_PAUSE && seen->silent >= CERTAIN_VIEWS) {
         return "did not answer";

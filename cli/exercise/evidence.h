@@ -30,7 +30,8 @@ struct evidence {
     uint64_t commit, since_us;
     size_t peers_away; /* from the leader, when the step began */
     bool lost_peers;
-    uint32_t views;
+    bool takes_quorum; /* the other schedulers are no majority */
+    uint32_t views, leaderless;
     struct sighting *sightings; /* of each target */
 };
 

@@ -140,10 +140,22 @@ static struct status faults_guard(struct trial *t, struct leader_link *link, str
     return status_ok();
 }
 
+static void setting_take(void *data, const struct record *row)
+{
+    if (record_is(row, "key", "exercises.allowed") && record_is(row, "value", "no")) {
+        trial_guard(data, "exercises.allowed", "yes", "no", false);
+    }
+}
+
 static struct status guards_make(struct trial *t, const struct view *v, struct leader_link *link,
                                  struct errmsg *msg)
 {
     const struct exercise *e = t->exercise;
+    /* A function's authors may not read settings, and are refused when the run begins. */
+    if (v->nodes_known) {
+        TRY(leader_link_rows(link, (struct query){.what = "settings", .name = ""},
+                             CLIENT_CONNECT_MS, setting_take, t, msg));
+    }
     if (e->guards.healthy) {
         healthy_guard(t, v);
     }

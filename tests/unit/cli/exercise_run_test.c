@@ -153,6 +153,15 @@ static void a_killed_leader_needs_another_term(void **state)
     assert_true(took_effect(calm));
 }
 
+static void a_lost_quorum_shows_as_a_missing_leader(void **state)
+{
+    (void)state;
+    plan_ok("{fault: net.cut, on: schedulers, for: 5s}");
+    assert_false(took_effect(calm));
+    now.leader = (struct name){""};
+    assert_true(took_effect(calm));
+}
+
 static void every_node_of_a_zone_must_be_lost(void **state)
 {
     (void)state;
@@ -222,6 +231,7 @@ int main(void)
         cmocka_unit_test_teardown(steps_without_a_wait_add_up, teardown),
         cmocka_unit_test_teardown(a_target_that_confirms_and_does_nothing_is_no_evidence, teardown),
         cmocka_unit_test_teardown(a_killed_leader_needs_another_term, teardown),
+        cmocka_unit_test_teardown(a_lost_quorum_shows_as_a_missing_leader, teardown),
         cmocka_unit_test_teardown(every_node_of_a_zone_must_be_lost, teardown),
         cmocka_unit_test_teardown(a_slow_disk_shows_in_the_latency_or_in_the_log, teardown),
         cmocka_unit_test_teardown(only_damage_beyond_the_targets_aborts, teardown),
