@@ -161,12 +161,16 @@ static enum step_result step_init(void *data, struct rolling_item *item)
     struct up *u = data;
     struct remote_host *h = remote_host_of(item);
     bool bootstrap = u->plan.start == UP_BOOTSTRAP, restore = bootstrap && u->known.restore;
-    const char *args[10] = {"--cluster",  u->known.cluster, "--root",
+    const char *args[12] = {"--cluster",  u->known.cluster, "--root",
                             u->root.text, "--name",         h->role_names[HOST_SCHEDULER]};
     size_t count = 6;
     if (h->facts.roles[HOST_SCHEDULER].name[0] == '\0' && first_address(u, h) != NULL) {
         args[count++] = "--address";
         args[count++] = first_address(u, h);
+    }
+    if (bootstrap && u->cli->options.allow_faults != NULL) {
+        args[count++] = "--allow-faults";
+        args[count++] = u->cli->options.allow_faults;
     }
     args[count] = restore ? "--restore" : NULL;
     struct buffer input = {0};
@@ -243,8 +247,16 @@ static enum step_result step_join(void *data, struct rolling_item *item)
     struct up *u = data;
     struct remote_host *h = remote_host_of(item);
     const char *address = u->role == HOST_WEB ? NULL : address_given(u, h);
-    const char *args[] = {"--name", h->role_names[u->role], address == NULL ? NULL : "--address",
-                          address, NULL};
+    const char *args[7] = {"--name", h->role_names[u->role]};
+    size_t count = 2;
+    if (address != NULL) {
+        args[count++] = "--address";
+        args[count++] = address;
+    }
+    if (u->role != HOST_WEB && u->cli->options.allow_faults != NULL) {
+        args[count++] = "--allow-faults";
+        args[count] = u->cli->options.allow_faults;
+    }
     struct buffer input = {0};
     if (!item->started) {
         rolling_say(h->name, "joining as %s %s", host_roles[u->role].name, h->role_names[u->role]);

@@ -1,6 +1,7 @@
 /* skep cluster up: makes a cluster of hosts that ssh reaches, or adds to it what it lacks. What is
  * done is read from the hosts and the cluster, so the command can be repeated at any point. */
 #include "cli/client/health.h"
+#include "cli/host/host_config.h"
 #include "cli/remote/test_call.h"
 #include "cli/remote/up_restore.h"
 #include "common/cleanup.h"
@@ -100,6 +101,7 @@ static struct status options_read(struct up *u, struct errmsg *msg)
     root = root != NULL ? root : login != NULL ? login->pw_name : "";
     TRY(name_parse("cluster name", u->known.cluster, strlen(u->known.cluster), &cluster, msg));
     TRY(name_parse("--root", root, strlen(root), &u->root, msg));
+    TRY(host_config_check_faults(u->cli->options.allow_faults, msg));
     TRY(hosts_read(u, msg));
     if (access(u->known.recovery_path, F_OK) == 0) {
         TRY(recovery_file_read(u->known.recovery_path, &u->recovery, msg));
