@@ -212,6 +212,21 @@ static void fault_reset(struct world *w, void *data, uint64_t arg)
     world_after(w, 1 + world_around(w, w->scenario->reset_ms) * MS_US, fault_reset, data, arg);
 }
 
+/* The connections of a live leader are reset: those to one other scheduler, or to all. */
+static void fault_reset_leader(struct world *w, void *data, uint64_t arg)
+{
+    (void)data;
+    (void)arg;
+    const struct scheduler *leader = schedulers_leader(w->schedulers);
+    uint32_t count = w->schedulers->count;
+    uint32_t reset = world_chance(w, 500) ? 1 : count;
+    uint64_t first = world_below(w, count);
+    for (uint32_t i = 0; leader != NULL && !w->calm && i < reset; i++) {
+        network_reset(w->network, leader->endpoint,
+                      w->schedulers->each[(first + i) % count].endpoint);
+    }
+}
+
 static void fault_disk(struct world *w, void *data, uint64_t arg)
 {
     (void)data;
@@ -400,6 +415,7 @@ static const struct {
     }
     ROW(partitions, fault_partition, 0),
     ROW(scheduler_crashes, fault_scheduler, 0),
+    ROW(scheduler_crashes, fault_reset_leader, 0),
     ROW(scheduler_pauses, fault_pause_scheduler, 0),
     ROW(disk_failures, fault_disk_fails, 0),
     ROW(slow_disks, fault_disk, 0),

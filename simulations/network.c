@@ -401,6 +401,31 @@ void network_down(struct network *n, struct endpoint *e, bool silently)
     }
 }
 
+static void reset(struct connection *c)
+{
+    world_trace(c->network->world, "reset %s %s", c->end[0].endpoint->name,
+                c->end[1].endpoint->name);
+    cut(c, 0, false);
+    cut(c, 1, false);
+}
+
+static bool is_between(const struct connection *c, const struct endpoint *a,
+                       const struct endpoint *b)
+{
+    return (c->end[0].endpoint == a && c->end[1].endpoint == b) ||
+           (c->end[0].endpoint == b && c->end[1].endpoint == a);
+}
+
+void network_reset(struct network *n, const struct endpoint *a, const struct endpoint *b)
+{
+    struct connection *c;
+    DL_FOREACH(n->live, c) {
+        if (is_between(c, a, b)) {
+            reset(c);
+        }
+    }
+}
+
 void network_reset_one(struct network *n)
 {
     struct connection *c;
@@ -414,9 +439,7 @@ void network_reset_one(struct network *n)
     while (at-- > 0) {
         c = c->next;
     }
-    world_trace(n->world, "reset %s %s", c->end[0].endpoint->name, c->end[1].endpoint->name);
-    cut(c, 0, false);
-    cut(c, 1, false);
+    reset(c);
 }
 
 /* ---- Sending ---- */
@@ -535,9 +558,7 @@ void network_block(struct network *n, struct endpoint *from, struct endpoint *to
     }
     struct connection *c;
     DL_FOREACH(n->live, c) {
-        bool between = (c->end[0].endpoint == from && c->end[1].endpoint == to) ||
-                       (c->end[0].endpoint == to && c->end[1].endpoint == from);
-        if (between) {
+        if (is_between(c, from, to)) {
             world_after(n->world, world_between(n->world, DEAD_MS, DEAD_MS + 1000) * MS_US,
                         check_silence, c, n->blocks);
         }

@@ -65,6 +65,8 @@ void network_block(struct network *n, struct endpoint *from, struct endpoint *to
 bool network_reaches(const struct network *n, const struct endpoint *a, const struct endpoint *b);
 /* Breaks a random open connection, if there is one. */
 void network_reset_one(struct network *n);
+/* Breaks every connection between the two. */
+void network_reset(struct network *n, const struct endpoint *a, const struct endpoint *b);
 void network_heal(struct network *n);
 /* Of a thousand packets. */
 void network_loss(struct network *n, uint32_t lost, uint32_t doubled, uint32_t late);

@@ -85,6 +85,14 @@ static uint64_t delay(struct chaos *c)
                                : chaos_between(c, 100, c->delay_us_max);
 }
 
+void chaos_tell_closed(struct chaos *c, uint64_t from, uint64_t to)
+{
+    heap_push(c, (struct packet){.at_us = chaos_now_us(c) + delay(c),
+                                 .sequence = c->sequence++,
+                                 .from = (uint32_t)from,
+                                 .to = (uint32_t)to});
+}
+
 static void on_send(void *data, uint64_t to, const char *address, bool bulk, struct bytes message)
 {
     struct node *n = data;
@@ -106,7 +114,10 @@ static void packet_deliver(struct chaos *c)
 {
     struct packet p = heap_pop(c);
     struct node *to = &c->nodes[p.to];
-    if (to->replica != NULL && !to->closing && !c->cut[p.from][p.to]) {
+    bool arrives = to->replica != NULL && !to->closing && !c->cut[p.from][p.to];
+    if (arrives && p.data == NULL) {
+        c->result.leaders_closed += replica_member_closed(to->replica, p.from);
+    } else if (arrives && chaos_now_us(c) >= c->redial_us[p.from][p.to]) {
         struct status s = replica_receive(to->replica, p.from, c->nodes[p.from].address,
                                           bytes_of(p.data, p.size));
         (void)s;
@@ -259,6 +270,13 @@ static void node_down(struct node *n)
     c->changer = c->changer == n->id ? 0 : c->changer;
     n->start_us = chaos_now_us(c) + chaos_between(c, 1, chaos_chance(c, 80) ? 300 : 1500) * MS;
     c->result.crashes++;
+    /* A machine that dies closes nothing, and an older build ignores what closes. */
+    bool closes = chaos_does(c, CHAOS_CLOSED) && chaos_chance(c, 75);
+    for (uint64_t id = 1; closes && id < CHAOS_IDS; id++) {
+        if (c->nodes[id].replica != NULL && chaos_chance(c, 90)) {
+            chaos_tell_closed(c, n->id, id);
+        }
+    }
 }
 
 void chaos_node_crash(struct node *n)
@@ -617,7 +635,7 @@ int raft_chaos_fork(const struct raft_chaos_options *options, struct raft_chaos_
 
 uint32_t raft_chaos_faults(const char *letters)
 {
-    static const char all[] = "cpdsztmfnrveq";
+    static const char all[] = "cpdsztmfnrveqk";
     uint32_t faults = 0;
     for (; *letters != '\0'; letters++) {
         const char *at = strchr(all, *letters);

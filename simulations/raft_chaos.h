@@ -29,6 +29,7 @@ enum raft_chaos_fault {
     CHAOS_NO_PRE_VOTE = 1 << 10, /* v: no pre-vote, as servers had that were set up so */
     CHAOS_ELECTIONS = 1 << 11,   /* e: leaders are crashed or cut off as soon as they lead */
     CHAOS_STOP = 1 << 12,        /* q: processes are closed, with writes on their way */
+    CHAOS_CLOSED = 1 << 13,      /* k: connections close, by a process's death or by a reset */
 };
 
 enum raft_chaos_verdict {
@@ -55,6 +56,7 @@ struct raft_chaos_result {
     char why[200];
     uint64_t acknowledged;
     uint64_t crashes;
+    uint64_t leaders_closed; /* how often a follower's connections to its leader closed */
     uint64_t terms;
     uint64_t snapshots; /* installed */
     uint64_t virtual_ms;

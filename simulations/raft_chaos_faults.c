@@ -49,6 +49,22 @@ void chaos_heal_cuts(struct chaos *c)
     TRACE(c, "cuts are healed");
 }
 
+/* The connections of a live leader are reset: those to one server, or to all. */
+static void fault_reset(struct chaos *c)
+{
+    const struct node *l = chaos_leader(c);
+    const struct node *only = chaos_chance(c, 60) ? chaos_random_node(c) : NULL;
+    for (uint64_t id = 1; l != NULL && id < CHAOS_IDS; id++) {
+        if (id != l->id && c->nodes[id].replica != NULL && (only == NULL || only->id == id)) {
+            TRACE(c, "connections of %" PRIu64 " and %" PRIu64 " are reset", l->id, id);
+            c->redial_us[l->id][id] = chaos_now_us(c) + chaos_between(c, 1, 50) * MS;
+            c->redial_us[id][l->id] = c->redial_us[l->id][id];
+            chaos_tell_closed(c, l->id, id);
+            chaos_tell_closed(c, id, l->id);
+        }
+    }
+}
+
 static void fault_delay(struct chaos *c)
 {
     c->drop_percent = (unsigned)chaos_below(c, 4) * 4;
@@ -232,7 +248,7 @@ void chaos_fault(struct chaos *c)
         {CHAOS_SLOW, 18, fault_slow},       {CHAOS_TRANSFER, 12, fault_transfer},
         {CHAOS_MEMBERS, 20, fault_members}, {CHAOS_ERROR, 12, fault_error},
         {CHAOS_FULL, 5, fault_full},        {CHAOS_FULL, 12, heal_full},
-        {CHAOS_ROT, 15, fault_rot},
+        {CHAOS_ROT, 15, fault_rot},         {CHAOS_CLOSED, 15, fault_reset},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         if (chaos_does(c, rows[i].fault) && chaos_chance(c, rows[i].percent)) {

@@ -14,7 +14,7 @@ struct packet {
     uint32_t from;
     uint32_t to;
     size_t size;
-    uint8_t *data;
+    uint8_t *data; /* NULL: the news that the connections between the two have closed */
 };
 
 enum life { LIFE_NONE, LIFE_UP, LIFE_DOWN, LIFE_REMOVED, LIFE_ROTTEN };
@@ -42,6 +42,7 @@ struct chaos {
     uint64_t sequence;
     uint64_t random;
     bool cut[CHAOS_IDS][CHAOS_IDS];
+    uint64_t redial_us[CHAOS_IDS][CHAOS_IDS]; /* after a reset, nothing arrives before this time */
     unsigned drop_percent;
     unsigned double_percent;
     uint64_t delay_us_max;
@@ -104,7 +105,9 @@ static inline uint64_t chaos_now_us(const struct chaos *c)
             (void)fputc('\n', (c)->options.trace);                                                 \
         }                                                                                          \
     } while (0)
-/* raft_chaos.c: servers. */
+/* raft_chaos.c: the network and the servers. */
+/* `to` learns soon that its connections to `from` have closed. */
+void chaos_tell_closed(struct chaos *c, uint64_t from, uint64_t to);
 struct node *chaos_node_new(struct chaos *c, uint64_t id);
 void chaos_node_start(struct node *n);
 void chaos_node_crash(struct node *n);

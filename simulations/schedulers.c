@@ -13,6 +13,7 @@
 #include <string.h>
 
 enum { ELECTION_TIMEOUT_MS = 300, HEARTBEAT_MS = 30, SNAPSHOT_TRAILING = 32, TELL_TICKS = 25 };
+enum { REDIAL_MS = 40 };
 
 static const struct replica_config replica_defaults = {.election_timeout_ms = ELECTION_TIMEOUT_MS,
                                                        .heartbeat_ms = HEARTBEAT_MS,
@@ -310,6 +311,11 @@ static void on_closed(void *data, uint64_t handle)
     for (uint32_t i = 0; i < SCHEDULERS_MAX; i++) {
         if (s->links[i] == handle) {
             s->links[i] = 0;
+            s->redial_us[i] = world_now(s->world) + REDIAL_MS * MS_US;
+            if (s->replica != NULL &&
+                replica_member_closed(s->replica, s->world->schedulers->each[i].id)) {
+                world_trace(s->world, "%s has lost its connections to the leader", s->name);
+            }
             return;
         }
     }
@@ -368,7 +374,7 @@ static void on_packet(void *data, struct endpoint *from, struct bytes payload)
     struct scheduler *s = data;
     const struct scheduler *sender = from->owner;
     struct message m;
-    if (!decode(s, payload, &m)) {
+    if (world_now(s->world) < s->redial_us[sender->number] || !decode(s, payload, &m)) {
         return;
     }
     CHECK(m.type == MESSAGE_RAFT);
@@ -445,7 +451,7 @@ void scheduler_start(struct scheduler *s)
     if (s->store != NULL) {
         store_start(s->store);
     }
-    for (uint32_t i = s->number + 1; s->store != NULL && i < w->schedulers->count; i++) {
+    for (uint32_t i = s->number + 1; i < w->schedulers->count; i++) {
         network_dial(w->network, s->endpoint, w->schedulers->each[i].endpoint);
     }
     struct status opened = replica_open_sim(&s->replica, w->raft, &config, &events, &msg);

@@ -31,11 +31,13 @@ struct scheduler {
     struct core *core;
     struct store *store;            /* NULL: no payloads stay outside the log */
     uint64_t links[SCHEDULERS_MAX]; /* connections to the others, 0: none */
-    uint64_t pinned;                /* the digest of the state that is being stored */
-    bool member;                    /* of the cluster, or about to be */
-    uint32_t reads;                 /* its program's highest version */
-    bool returned;                  /* its program is earlier than what the cluster writes */
-    bool unreadable;                /* it has met something that it cannot read, and stops */
+    /* after such a connection closes, packets are lost until then */
+    uint64_t redial_us[SCHEDULERS_MAX];
+    uint64_t pinned; /* the digest of the state that is being stored */
+    bool member;     /* of the cluster, or about to be */
+    uint32_t reads;  /* its program's highest version */
+    bool returned;   /* its program is earlier than what the cluster writes */
+    bool unreadable; /* it has met something that it cannot read, and stops */
     struct heard_scheduler heard[SCHEDULERS_MAX];
     uint32_t ticks;
     bool disk_fails;          /* or did, since it started: its replica may stop */

@@ -66,6 +66,7 @@ struct sim_host {
     raft_io_tick_cb tick;
     uint64_t tick_us; /* period; 0: not started */
     uint64_t next_tick_us;
+    uint64_t alarm_us; /* of wake_after; NEVER: none */
     bool dirty;
     bool released;
     bool paused;
@@ -362,6 +363,12 @@ static void host_wake(struct replica_host *base)
     ((struct sim_host *)base)->dirty = true;
 }
 
+static void host_wake_after(struct replica_host *base, uint64_t after_ms)
+{
+    struct sim_host *h = (struct sim_host *)base;
+    h->alarm_us = h->world->now_us + after_ms * 1000;
+}
+
 static void mark_disk(struct sim_host *h)
 {
     uint64_t mark = replica_mark(h->base.replica);
@@ -397,6 +404,7 @@ static struct sim_host *host_new(struct sim_raft *w, struct member *m)
     struct sim_host *h = mem_must(mem_zalloc(1, sizeof *h));
     h->world = w;
     h->member = m;
+    h->alarm_us = NEVER;
     m->host = h;
     m->starts++;
     h->random = w->seed ^ (m->id << 32) ^ (m->starts << 48);
@@ -404,6 +412,7 @@ static struct sim_host *host_new(struct sim_raft *w, struct member *m)
     h->base.mark = m->mark;
     h->base.cures_off = w->cures_off;
     h->base.wake = host_wake;
+    h->base.wake_after = host_wake_after;
     h->base.release = host_release;
     h->base.abandon = host_abandon;
     h->base.io = (struct raft_io){
@@ -498,6 +507,7 @@ static uint64_t host_next_us(const struct sim_host *h)
         return NEVER;
     }
     uint64_t next = h->tick_us == 0 ? NEVER : h->next_tick_us;
+    next = h->alarm_us < next ? h->alarm_us : next;
     const struct op *op = next_op(h);
     return op != NULL && op->due_us < next ? op->due_us : next;
 }
@@ -571,6 +581,10 @@ static void host_step(struct sim_host *h)
 {
     struct op *op = next_op(h);
     h->dirty = true;
+    if (h->alarm_us <= h->world->now_us) {
+        h->alarm_us = NEVER;
+        return;
+    }
     if (op != NULL && (h->tick_us == 0 || op->due_us <= h->next_tick_us)) {
         op_unlink(h, op);
         op_answer(h->member, op, op_do(h, op));
@@ -749,6 +763,7 @@ void sim_raft_pause(struct sim_raft *w, uint64_t id, bool paused)
     }
     struct sim_host *h = m->host;
     h->paused = paused;
+    h->alarm_us = h->alarm_us > w->now_us ? h->alarm_us : w->now_us;
     h->next_tick_us = h->next_tick_us > w->now_us ? h->next_tick_us : w->now_us;
     for (struct op *op = h->first; op != NULL && !paused; op = op->next) {
         op->due_us = op->due_us > w->now_us ? op->due_us : w->now_us;

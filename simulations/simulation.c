@@ -310,7 +310,7 @@ static const struct scenario scenarios[] = {
      .residents = true},
 };
 
-#define RAFT_FAULTS "cpdsztmfnvq"
+#define RAFT_FAULTS "cpdsztmfnvqk"
 
 enum { SCENARIOS = sizeof scenarios / sizeof scenarios[0] };
 /* The last one takes as long as many others: mix leaves it out. */

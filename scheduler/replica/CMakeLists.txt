@@ -22,6 +22,7 @@ skep_library(scheduler_replica
     change.c
     contacts.c
     disk_maintenance.c
+    early_election.c
     folder.c
     fsm.c
     guard.c

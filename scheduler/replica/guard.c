@@ -506,6 +506,12 @@ static void base_tick(struct raft_io *base)
     guard_conf_settle(g);
 }
 
+void guard_tick(struct guard *g)
+{
+    CHECK(g->depth == 0);
+    base_tick(g->base);
+}
+
 /* The bases do not receive by themselves: replica_receive does, through guard_receive. */
 static void base_recv(struct raft_io *base, struct raft_message *message)
 {

@@ -148,6 +148,9 @@ void guard_receive(struct guard *g, struct raft_message *message);
 void guard_enter(struct guard *g);
 void guard_leave(struct guard *g);
 
+/* Makes libraft look at its timers now, between the host's ticks. Not from a callback. */
+void guard_tick(struct guard *g);
+
 /* Begins writes that had to wait. Call it once a turn of the loop, outside of all callbacks. */
 void guard_turn(struct guard *g);
 

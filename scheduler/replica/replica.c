@@ -418,6 +418,14 @@ static void tick(struct replica *r)
     pressure_aged(&r->pressure, &r->raft, now_ms);
 }
 
+static void follow_early_election(struct replica *r)
+{
+    uint64_t after_ms = early_election_step(&r->early_election, &r->guard);
+    if (after_ms != 0) {
+        r->host->wake_after(r->host, after_ms);
+    }
+}
+
 static void follow_pressure(struct replica *r)
 {
     pressure_follow(&r->pressure, &r->raft);
@@ -439,6 +447,7 @@ static void follow_pressure(struct replica *r)
 /* One round; true when another is due. */
 static bool round_once(struct replica *r)
 {
+    follow_early_election(r);
     tick(r);
     follow_pressure(r);
     follow_leadership(r);
@@ -647,7 +656,9 @@ struct status replica_receive(struct replica *r, uint64_t from_id, const char *f
     wake(r);
     contacts_heard(&r->contacts, from_id, r->guard.io.time(&r->guard.io),
                    m.type == WIRE_APPEND_RESULT ? &m.raft.append_entries_result : NULL);
-    if (is_too_much(r, &m)) {
+    if (is_too_much(r, &m) ||
+        (m.type == WIRE_VOTE &&
+         early_election_contest(&r->early_election, &r->guard, &m.raft.request_vote))) {
         wire_close(&m);
         return status_ok();
     }
@@ -660,11 +671,23 @@ struct status replica_receive(struct replica *r, uint64_t from_id, const char *f
     }
     if (m.type == WIRE_APPEND_RESULT) {
         outbox_answered(&r->outbox, from_id, &m.raft.append_entries_result);
+        if (m.raft.append_entries_result.rejected != 0) {
+            early_election_rejected(&r->early_election, &r->guard, from_id);
+        }
     }
     m.raft.server_id = from_id;
     m.raft.server_address = address;
     guard_receive(&r->guard, &m.raft);
     return status_ok();
+}
+
+bool replica_member_closed(struct replica *r, uint64_t id)
+{
+    if (r->closing || r->guard.failed || !early_election_begin(&r->early_election, &r->guard, id)) {
+        return false;
+    }
+    wake(r);
+    return true;
 }
 
 void replica_member_emptied(struct replica *r, uint64_t id)

@@ -158,6 +158,10 @@ const char *replica_refusal(struct replica *r);
 NODISCARD struct status replica_receive(struct replica *r, uint64_t from_id,
                                         const char *from_address, struct bytes message);
 
+/* Reports that the peer or the network has closed the last connection to that member. If the member
+ * is the leader, an election begins at once (early_election.h), and the result is true. */
+bool replica_member_closed(struct replica *r, uint64_t id);
+
 /* Makes a leader forget which entries that member has acknowledged, and send them again. */
 void replica_member_emptied(struct replica *r, uint64_t id);
 

@@ -13,6 +13,7 @@
 #define SCHEDULER_REPLICA_REPLICA_INTERNAL_H
 
 #include "scheduler/replica/change.h"
+#include "scheduler/replica/early_election.h"
 #include "scheduler/replica/folder.h"
 #include "scheduler/replica/guard.h"
 #include "scheduler/replica/inbound.h"
@@ -35,6 +36,8 @@ struct replica_host {
     bool space_known;
     /* Have replica_turn called soon. */
     void (*wake)(struct replica_host *h);
+    /* Have replica_turn called after that time. Replaces the time of an earlier call. */
+    void (*wake_after)(struct replica_host *h, uint64_t after_ms);
     /* libraft is closed: release everything, then call replica_released from the loop, not from
      * inside. */
     void (*release)(struct replica_host *h);
@@ -54,6 +57,7 @@ struct replica {
     struct proposals proposals;
     struct changes changes;
     struct contacts contacts;
+    struct early_election early_election;
     struct pressure pressure;
     struct tasks tasks;
     struct replica_host *host;

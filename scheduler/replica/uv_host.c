@@ -27,6 +27,7 @@ struct uv_host {
     uv_prepare_t prepare; /* before the loop waits */
     uv_check_t check;     /* after it has run what came */
     uv_idle_t idle;       /* active: do not wait, there is work */
+    uv_timer_t alarm;     /* of wake_after */
     unsigned handles;     /* not yet closed, and a chore that runs */
     int lock;             /* of the folder */
     struct disk_maintenance maintenance;
@@ -147,6 +148,19 @@ static void host_wake(struct replica_host *base)
     }
 }
 
+static void host_alarm(uv_timer_t *handle)
+{
+    host_wake(handle->data);
+}
+
+static void host_wake_after(struct replica_host *base, uint64_t after_ms)
+{
+    struct uv_host *h = (struct uv_host *)base;
+    if (!h->leaving) {
+        (void)uv_timer_start(&h->alarm, host_alarm, after_ms, 0);
+    }
+}
+
 /* Leaves the folder, with the last mark; the maintenance that is due is done here and now. */
 static void host_free(struct uv_host *h)
 {
@@ -264,6 +278,7 @@ static void host_leave(struct uv_host *h)
     uv_close((uv_handle_t *)&h->prepare, host_handle_closed);
     uv_close((uv_handle_t *)&h->check, host_handle_closed);
     uv_close((uv_handle_t *)&h->idle, host_handle_closed);
+    uv_close((uv_handle_t *)&h->alarm, host_handle_closed);
 }
 
 static void host_release(struct replica_host *base)
@@ -283,10 +298,12 @@ static void host_handles_init(struct uv_host *h, uv_loop_t *loop)
     (void)uv_prepare_init(loop, &h->prepare);
     (void)uv_check_init(loop, &h->check);
     (void)uv_idle_init(loop, &h->idle);
+    (void)uv_timer_init(loop, &h->alarm);
     h->prepare.data = h;
     h->check.data = h;
     h->idle.data = h;
-    h->handles = 3;
+    h->alarm.data = h;
+    h->handles = 4;
     (void)uv_prepare_start(&h->prepare, host_prepare);
     (void)uv_check_start(&h->check, host_check);
 }
@@ -356,6 +373,7 @@ struct status replica_open(struct replica **out, struct uv_loop_s *loop,
     h->base.io.send = replica_host_send;
     h->base.io.random = host_random;
     h->base.wake = host_wake;
+    h->base.wake_after = host_wake_after;
     h->base.release = host_release;
     h->base.abandon = host_abandon;
     host_handles_init(h, loop);

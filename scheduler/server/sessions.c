@@ -244,6 +244,16 @@ void session_free(struct server *s, struct session *p)
     mem_free(p);
 }
 
+/* The kernel closes the connections of a process that dies, long before an election timeout. */
+static void scheduler_closed(struct server *s, const char *name)
+{
+    const uint64_t id = member_id_of(name);
+    if (!s->stopping && members_session(s, id, false) == NULL &&
+        members_session(s, id, true) == NULL && replica_member_closed(s->replica, id)) {
+        LOG_INFO("all connections to the leader are closed", LOG_STR("leader", name));
+    }
+}
+
 static void on_close(void *data, struct link *l, struct status why, const char *reason)
 {
     struct server *s = data;
@@ -254,7 +264,11 @@ static void on_close(void *data, struct link *l, struct status why, const char *
     LOG_AT(level_of(link_peer(l)->role), "disconnected", LOG_STR("peer", link_address(l)),
            LOG_STR("role", role_name(link_peer(l)->role)), LOG_STR("name", link_peer(l)->name.text),
            LOG_STR("code", status_name(why.code)), LOG_STR("why", reason));
+    const bool member = p->who.role == ROLE_SCHEDULER && p->hello;
     session_free(s, p);
+    if (member && why.code == STATUS_UNAVAILABLE) {
+        scheduler_closed(s, link_peer(l)->name.text);
+    }
 }
 
 static void on_dial_failed(void *data, const char *address, struct status why, const char *reason)

@@ -42,6 +42,10 @@ skep_test(test_sim_io
   SOURCES test_sim_io.c
   LINK sim_raft
   LABELS component)
+skep_test(test_early_election
+  SOURCES test_early_election.c
+  LINK sim_raft
+  LABELS component)
 skep_test(test_lost_disks
   SOURCES test_lost_disks.c
   LINK sim_raft

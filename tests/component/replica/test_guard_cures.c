@@ -252,8 +252,8 @@ int main(void)
 {
     int nowhere = open("/dev/null", O_WRONLY | O_CLOEXEC);
     log_open("test", LOG_LEVEL_ERROR, LOG_FORMAT_KV, nowhere); /* stops are part of the game */
-    static char mixes[][16] = {"cpds",    "cpdsz",  "cpdsztve",      "cpdszf",
-                               "cpdsznq", "cpdszm", "cpdszmtvfnrqe", "cpdszre"};
+    static char mixes[][16] = {"cpds",   "cpdsz",         "cpdsztve", "cpdszf", "cpdsznq",
+                               "cpdszm", "cpdszmtvfnrqe", "cpdszre",  "cpdsk",  "cpdszmtfqek"};
     enum { OTHERS = 3 };
     struct CMUnitTest tests[sizeof mixes / sizeof mixes[0] + OTHERS] = {
         cmocka_unit_test(cures_have_names),
