@@ -341,6 +341,9 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
         nodes_sync(c);
     } else if (node_of(cmd) != NULL) {
         node_sync(c, node_of(cmd));
+        if (cmd->type == COMMAND_NODE_ADMIT && node_find(c, node_of(cmd)) == NULL) {
+            nodes_note_arrival(c, now);
+        }
     }
     if (cmd->type == COMMAND_NODE_REMOVE && status_is_ok(s)) {
         node_removed(c, now, cmd->command_node_remove.name, "removed by an operator");
@@ -386,7 +389,8 @@ struct id128 core_applied_invocation(const struct core *c, uint64_t index)
 
 bool core_settled(const struct core *c, struct core_time now)
 {
-    return now.mono_us >= c->settle_until_us || c->nodes_reported == HASH_COUNT(c->catalog.nodes);
+    return now.mono_us >= c->settle_until_us || c->nodes_reported == HASH_COUNT(c->catalog.nodes) ||
+           (c->nodes_awaited != 0 && c->nodes_reported >= c->nodes_awaited);
 }
 
 /* Thousands of agents take seconds to find a new leader. What it started meanwhile would run

@@ -76,7 +76,9 @@ struct core {
     struct peer *peers;
     struct node *nodes;
     uint32_t nodes_admitted, nodes_reported; /* in the catalog; and registered, too */
-    uint64_t node_changes;                   /* registrations, and what nodes have gained */
+    uint32_t nodes_awaited;   /* reports that suffice to settle; 0: those of all nodes */
+    uint64_t node_arrival_us; /* when a new or long absent node last appeared */
+    uint64_t node_changes;    /* registrations, and what nodes have gained */
     struct wheel leases, node_looks;
     struct pool_states *pools;    /* pool_states.h; NULL until the leader has a pool */
     struct pool_sizings *sizings; /* pool_sizing.h */

@@ -208,12 +208,43 @@ static void state_changed(struct core *c, struct node *n)
     }
 }
 
+static bool lease_has_passed(const struct core *c, struct core_time now, uint64_t since_us)
+{
+    return now.mono_us > since_us + (uint64_t)c->config.lease_ms * 1000;
+}
+
+static bool is_long_absent(const struct core *c, struct core_time now, const struct node *n)
+{
+    return n->peer == 0 && lease_has_passed(c, now, n->seen_us);
+}
+
+void nodes_note_arrival(struct core *c, struct core_time now)
+{
+    c->node_arrival_us = now.mono_us;
+}
+
+/* Agents connect to followers too, so a new leader knows which nodes have been absent for a lease
+ * or have never come. It cannot tell while nodes arrive or none is present: this scheduler may have
+ * just started, or may have been cut off itself. The result is then 0. */
+static uint32_t count_awaited(const struct core *c, struct core_time now)
+{
+    uint32_t present = 0;
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        present += !is_long_absent(c, now, n);
+    }
+    return lease_has_passed(c, now, c->node_arrival_us) ? present : 0;
+}
+
 void nodes_peer_open(struct core *c, struct core_time now, uint64_t peer, const char *name)
 {
     struct node *n = node_find(c, name);
+    if (n == NULL || is_long_absent(c, now, n)) {
+        nodes_note_arrival(c, now);
+    }
     if (n == NULL) {
         n = node_new(c, name);
     }
+    c->nodes_awaited = 0; /* The count may not include this node. */
     n->peer = peer;
     n->reads = 0;
     n->agent_stops = false;
@@ -269,6 +300,7 @@ void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer)
 
 void nodes_begin(struct core *c, struct core_time now)
 {
+    c->nodes_awaited = count_awaited(c, now);
     for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         lease_renew(c, now, n);
         n->registered = false;

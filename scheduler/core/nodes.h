@@ -97,7 +97,11 @@ void node_describe(struct core *c, struct node *n);
 /* Follow what the catalog says of one node, or of all. */
 void node_sync(struct core *c, const char *name);
 void nodes_sync(struct core *c);
-/* Gives every known node one lease to report to a new leader. */
+/* A new or long absent node has connected, or is about to. More may follow, so for one lease a new
+ * leader waits for the reports of all nodes. */
+void nodes_note_arrival(struct core *c, struct core_time now);
+/* Gives every known node one lease to report to a new leader, and decides which reports the leader
+ * waits for. */
 void nodes_begin(struct core *c, struct core_time now);
 /* Tells every connected agent who leads, who the schedulers are and what is revoked. */
 void nodes_lead(struct core *c);

@@ -83,6 +83,106 @@ static void a_new_leader_waits_for_reports_before_it_runs_anything_again(void **
     core_check(w->core);
 }
 
+/* An attempt was sent to n1, and this scheduler has followed another leader since. */
+static struct world *following_with_n2(void **state)
+{
+    struct world *w = warm(state);
+    spawn(w, 7, "x");
+    agent_up(w, 2);
+    world_follow(w, "");
+    return w;
+}
+
+static void admit_unseen(struct world *w, const char *name)
+{
+    const struct command admit = {
+        .type = COMMAND_NODE_ADMIT, .by = "scheduler", .command_node_admit = {.name = name}};
+    assert_true(status_is_ok(world_apply(w, &admit)));
+}
+
+/* n1 reports that the attempt does not run there. Does the leader run it again at once? */
+static bool runs_again_after_n1_reports(struct world *w)
+{
+    forget_lines(w);
+    struct instance_report i = report_n(w, 1, INSTANCE_READY);
+    agent_register(w, 1, &(struct node_register){.instances = &i, .instances_count = 1});
+    core_check(w->core);
+    return strstr(w->text, "a1 invoke") != NULL;
+}
+
+static void lead_after(struct world *w, uint64_t ms)
+{
+    world_tick(w, ms);
+    core_role(w->core, w->now, true, WORLD_TERM, "s1", "127.0.0.1:1");
+}
+
+static void a_new_leader_does_not_wait_for_a_node_that_left_a_lease_ago(void **state)
+{
+    struct world *w = following_with_n2(state);
+    agent_close(w, 2);
+    lead_after(w, 3001);
+    assert_true(runs_again_after_n1_reports(w));
+}
+
+static void a_new_leader_does_not_wait_for_a_node_that_it_has_never_seen(void **state)
+{
+    struct world *w = warm(state);
+    spawn(w, 7, "x");
+    world_follow(w, "");
+    admit_unseen(w, "n2");
+    lead_after(w, 3001);
+    assert_true(runs_again_after_n1_reports(w));
+}
+
+static void a_new_leader_waits_for_a_node_that_left_within_a_lease(void **state)
+{
+    struct world *w = following_with_n2(state);
+    world_tick(w, 5000);
+    agent_close(w, 2);
+    lead_after(w, 3000);
+    assert_false(runs_again_after_n1_reports(w));
+}
+
+static void a_new_leader_waits_for_a_connected_node_beside_an_absent_one(void **state)
+{
+    struct world *w = following_with_n2(state);
+    admit_unseen(w, "n3");
+    lead_after(w, 3001);
+    assert_false(runs_again_after_n1_reports(w));
+}
+
+static void a_new_leader_waits_for_a_node_that_was_just_admitted(void **state)
+{
+    struct world *w = warm(state);
+    spawn(w, 7, "x");
+    world_follow(w, "");
+    world_tick(w, 5000);
+    admit_unseen(w, "n2");
+    lead_after(w, 100);
+    assert_false(runs_again_after_n1_reports(w));
+}
+
+/* The scheduler was cut off, not the nodes: n2 may be next to connect. */
+static void a_new_leader_waits_for_all_nodes_while_absent_ones_return(void **state)
+{
+    struct world *w = following_with_n2(state);
+    agent_close(w, 1);
+    agent_close(w, 2);
+    world_tick(w, 5000);
+    agent_open(w, 1);
+    lead_after(w, 100);
+    assert_false(runs_again_after_n1_reports(w));
+}
+
+static void a_node_that_returns_to_a_new_leader_is_waited_for(void **state)
+{
+    struct world *w = following_with_n2(state);
+    agent_close(w, 2);
+    lead_after(w, 3001);
+    agent_open(w, 2);
+    assert_false(runs_again_after_n1_reports(w));
+}
+
 /* The leader may have been replaced without knowing it, and its successor may hold the
  * invocation. */
 static void a_replaced_leader_does_not_deny_an_invocation(void **state)
@@ -234,6 +334,13 @@ int main(void)
         LED(a_new_leader_takes_over_what_runs_in_an_ending_instance),
         LED(an_attempt_in_an_ending_instance_is_not_given_up),
         LED(a_new_leader_waits_for_reports_before_it_runs_anything_again),
+        LED(a_new_leader_does_not_wait_for_a_node_that_left_a_lease_ago),
+        LED(a_new_leader_does_not_wait_for_a_node_that_it_has_never_seen),
+        LED(a_new_leader_waits_for_a_node_that_left_within_a_lease),
+        LED(a_new_leader_waits_for_a_connected_node_beside_an_absent_one),
+        LED(a_new_leader_waits_for_a_node_that_was_just_admitted),
+        LED(a_new_leader_waits_for_all_nodes_while_absent_ones_return),
+        LED(a_node_that_returns_to_a_new_leader_is_waited_for),
         LED(a_replaced_leader_does_not_deny_an_invocation),
         LED(an_adopted_attempt_that_was_counted_as_lost_is_retried),
         LED(a_snapshot_holds_every_invocation),
