@@ -233,6 +233,11 @@ static void waits_begin(struct client *c)
     c->waits_told_us = c->waits_since_us;
 }
 
+uint32_t client_leader_wait_ms(struct ask *a)
+{
+    return a->leaderless++ < QUICK_RETRIES_MAX ? QUICK_RETRY_MS : RETRY_MS;
+}
+
 /* Where the leader is, if the answer knows; else another scheduler may know more. */
 void client_follow_leader(struct client *c, struct server_slot *from, const char *leader)
 {
@@ -287,12 +292,12 @@ static void on_answer(struct client *c, struct server_slot *from, const struct m
         c->single.answered = true;
         c->single.to = NULL;
         /* With a named leader it is sent as soon as that one is connected. */
-        c->retry_at_us = client_now_us() + (leader[0] != '\0' ? 0 : RETRY_MS * 1000);
+        c->retry_at_us = 0;
         if (c->servers[c->preferred].ready && leader[0] != '\0' &&
             &c->servers[c->preferred] != from) {
             (void)send_ask(c, &c->single);
         } else {
-            c->retry_at_us = client_now_us() + RETRY_MS * 1000;
+            c->retry_at_us = client_now_us() + (uint64_t)client_leader_wait_ms(&c->single) * 1000;
         }
         return;
     }

@@ -8,7 +8,9 @@
 
 #include <uv.h>
 
-enum { RETRY_MS = 60 };
+/* An election after a leader's crash takes tens of milliseconds, so the first retries come
+ * sooner. */
+enum { RETRY_MS = 60, QUICK_RETRY_MS = 10, QUICK_RETRIES_MAX = 25 };
 
 struct server_slot {
     char address[CONFIG_ADDRESS_BYTES_MAX + 1];
@@ -25,6 +27,7 @@ struct ask {
     struct message message;
     struct server_slot *to; /* NULL: to be sent (again) */
     uint64_t made_us, sent_us, retry_at_us;
+    uint32_t leaderless;   /* how often it has waited for a leader */
     struct status refused; /* OK, or what the last passing answer said */
     bool maybe;            /* it was sent once, and nobody knows what came of that */
     bool answered;         /* it was sent once, and whoever got it could not do it */
@@ -92,6 +95,8 @@ bool client_answer_passes(const struct message *asked, const struct message *ans
                           uint32_t *after_ms);
 /* Remembers what a passing answer said, for when the time is up. */
 void client_refusal_keep(struct client *c, struct ask *a, const struct message *m);
+/* Counts a wait for a leader, and returns how long the request waits. */
+uint32_t client_leader_wait_ms(struct ask *a);
 void client_follow_leader(struct client *c, struct server_slot *from, const char *leader);
 /* The outcome, with its cause in the message. */
 struct status client_explain(const struct client *c, struct errmsg *msg);

@@ -90,6 +90,7 @@ void client_load_fill(struct client *c)
         a->made_us = client_now_us();
         a->sent_us = a->made_us;
         a->retry_at_us = 0;
+        a->leaderless = 0;
         a->refused = status_ok();
         a->maybe = false;
         c->inflight++;
@@ -118,7 +119,7 @@ static bool load_repeats(struct client *c, struct ask *a, const struct message *
     const char *text, *leader;
     if (client_answer_status(m, &text, &leader).code == STATUS_NOT_LEADER) {
         bool ready = leader[0] != '\0' && c->servers[c->preferred].ready;
-        ask_later(c, a, ready ? 0 : RETRY_MS);
+        ask_later(c, a, ready ? 0 : client_leader_wait_ms(a));
         return true;
     }
     if (c->load->give_up_ms == 0 || !client_answer_passes(&a->message, m, &after_ms)) {

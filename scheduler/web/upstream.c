@@ -17,6 +17,9 @@
 enum {
     SCHEDULERS_MAX = 32, /* those of the configuration, and leaders that they have named */
     TICK_MS = 100,
+    /* After a scheduler is lost: an election after a crash takes tens of milliseconds. */
+    QUICK_TICK_MS = 10,
+    QUICK_TICKS = 30,
     TICKS_A_SWEEP = 10,
     HOPS_MAX = 2, /* to a named leader without a pause */
     TAKEN_MS = 1000,
@@ -38,7 +41,7 @@ struct upstream_scheduler {
 struct upstream {
     uv_loop_t *loop;
     uv_timer_t tick;
-    unsigned ticks;
+    unsigned ticks, quick_ticks_left;
     struct link_hub *hub;
     struct upstream_scheduler schedulers[SCHEDULERS_MAX];
     size_t count, configured;
@@ -432,6 +435,9 @@ bool upstream_has_leader(const struct upstream *u)
 static void on_tick(uv_timer_t *timer)
 {
     struct upstream *u = timer->data;
+    if (u->quick_ticks_left > 0 && --u->quick_ticks_left == 0) {
+        CHECK(uv_timer_start(timer, on_tick, TICK_MS, TICK_MS) == 0);
+    }
     leader_check(u);
     waiting_send(u);
     if (++u->ticks % TICKS_A_SWEEP == 0) {
@@ -569,6 +575,8 @@ static void on_close(void *data, struct link *l, struct status why, const char *
     struct upstream_scheduler *from = &u->schedulers[link_tag(l)];
     if (from->ready && !u->closing) {
         LOG_WARN("scheduler lost", LOG_STR("address", from->address), LOG_STR("why", reason));
+        u->quick_ticks_left = QUICK_TICKS;
+        CHECK(uv_timer_start(&u->tick, on_tick, QUICK_TICK_MS, QUICK_TICK_MS) == 0);
     }
     from->link = NULL;
     from->ready = false;
