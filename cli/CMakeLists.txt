@@ -85,6 +85,7 @@ skep_library(skep_cli
     exercise/exercise_steps.c
     exercise/exercise_value.c
     exercise/findings.c
+    exercise/inventory.c
     exercise/leader_link.c
     exercise/lease.c
     exercise/measure.c
@@ -92,6 +93,7 @@ skep_library(skep_cli
     exercise/orders.c
     exercise/probe.c
     exercise/procedure.c
+    exercise/rehearsal.c
     exercise/report.c
     exercise/report_chart.c
     exercise/report_html.c
@@ -99,7 +101,10 @@ skep_library(skep_cli
     exercise/report_tables.c
     exercise/report_text.c
     exercise/samples.c
+    exercise/shadow.c
+    exercise/shadow_keeper.c
     exercise/targets.c
+    exercise/theft.c
     exercise/trial.c
     exercise/trial_plan.c
     exercise/trial_plan_print.c

@@ -116,7 +116,11 @@ static const struct verb_option common[] = {
     OPT("node", "NAME", "Use this node instead of the nodes that the file selects"),               \
     OPT("zone", "VALUE", "Use this value for the label that the file selects"),                    \
     OPT("share", "PERCENT", "Share of the attempts or nodes that the faults hit"),                 \
-    OPT("scale", "FACTOR", "Shorten the faults and the load, such as by 0.25")
+    OPT("scale", "FACTOR", "Shorten the faults and the load, such as by 0.25"),                    \
+    OPT("file", "BACKUP", "Backup to restore in a rehearsal (default latest)"),                    \
+    OPT("recovery-file", "FILE", "Take the backup's key from this recovery file"),                 \
+    BACKUP_KEY, BACKUP_CA, SHADOW_DIR
+#define SHADOW_DIR OPT("dir", "DIR", "Where the shadow keeps its data (default TMPDIR or /var/tmp)")
 #define SCOPES "A scope is cluster, NAMESPACE or NAMESPACE/FUNCTION."
 
 /* Each row begins with: noun, verb, arguments, flags, summary, example. */
@@ -334,6 +338,9 @@ static const struct verb_row verbs[] = {
 {"exercise", "forget", "NAME", ASKS, "Delete an exercise's record, and with it its alerts",
  "zone-lost", ACTION("exercise.forget", "forgotten"),
  OPTIONS(GIVEN("function", "NAME", "The function that the record shows"))},
+{"exercise", "shadow", "TASK", 0, "Run a rehearsal's shadow cluster", "majority-lost",
+ .details = "Only skep exercise run starts this command.", .run = verb_exercise_shadow,
+ OPTIONS(OPT("file", "FILE", "Backup to restore"), BACKUP_KEY, SHADOW_DIR)},
 {"cluster", "status", "", SHOWS, "Show the schedulers, the leader and the cluster version",
  "--wait --timeout 2m", .section = "The cluster", .run = verb_cluster_status,
  .details = "Any scheduler can answer. Exits with code 1 if there is no leader.",

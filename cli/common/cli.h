@@ -246,6 +246,7 @@ int verb_dev_supervise(struct cli *cli);
 int verb_exercise_list(struct cli *cli);
 int verb_exercise_plan(struct cli *cli);
 int verb_exercise_run(struct cli *cli);
+int verb_exercise_shadow(struct cli *cli);
 int verb_exercise_stop(struct cli *cli);
 int verb_function_delete(struct cli *cli);
 int verb_function_rollback(struct cli *cli);

@@ -2,13 +2,14 @@
 
 import glob
 import hashlib
+import contextlib
 import json
 import os
 import signal
 import subprocess
 import tempfile
 
-from cluster import COMMAND_SECONDS, DONE, FAILED, UNKNOWN, USAGE, ClusterCase, wait_for
+from cluster import COMMAND_SECONDS, DONE, FAILED, UNKNOWN, UNREACHABLE, USAGE, ClusterCase, wait_for
 
 REFUSED = 6
 RUN_SECONDS = 240
@@ -105,3 +106,88 @@ class Exercises(ClusterCase):
             self.assertEqual(run.wait(COMMAND_SECONDS), FAILED)
             self.assertIn(self.record(name)["state"], ("stopped", "aborted"))
             wait_for(lambda: self.cluster.rows("node", "list")[0]["state"] == "ready", "the fault ends")
+
+
+class Procedures(ClusterCase):
+    SCHEDULERS, AGENTS, ELECTION_TIMEOUT = 3, 0, None
+
+    @classmethod
+    def prepare(cls):
+        cls.key, cls.backup = os.path.join(cls.cluster.data, "cluster.key"), os.path.join(cls.cluster.folder, "saved.skepbackup")
+        cls.cluster.deploy_python("kept", "def handle(x): return x")
+        cls.cluster.skep("spawn", "kept", "--data", "1")
+        cls.cluster.skep("backup", "create", cls.backup)
+        cls.cluster.skep("spawn", "kept", "--data", "2")
+
+    def setUp(self):
+        self.out, self.shadows = (self.enterContext(tempfile.TemporaryDirectory()) for _ in range(2))
+        wait_for(lambda: self.cluster.skep("exercise", "plan", "node-stolen", check=False).returncode == DONE, "the cluster is healthy")
+
+    def arguments(self, procedure, criteria, *options):
+        path = os.path.join(self.out, "file.yaml")
+        with open(path, "w", encoding="ascii") as f:
+            f.write(f"exercise: {procedure}\nprocedure: {procedure}\nguards: {{healthy: false}}\ncriteria: {{{criteria}}}\n")
+        return "exercise", "run", path, "--out", self.out, "--dir", self.shadows, *options
+
+    def report(self, code, *arguments):
+        result = self.cluster.skep(*self.arguments(*arguments), check=False, timeout=RUN_SECONDS)
+        text = (result.stderr + result.stdout).decode()
+        self.assertEqual((result.returncode, os.listdir(self.shadows)), (code, []), text)
+        return " ".join(text.split())
+
+    def shadow_processes(self):
+        found = []
+        for pid in filter(str.isdigit, os.listdir("/proc")):
+            with contextlib.suppress(OSError), open(f"/proc/{pid}/cmdline", "rb") as f:
+                found += [pid] if self.shadows.encode() in f.read() else []
+        return found
+
+    def test_a_restore_is_counted_and_compared(self):
+        text = self.report(DONE, "restore-backup", "rto: 1h, rpo: 1h, lost: 0", "--file", self.backup, "--cluster-key", self.key)
+        self.assertIn("Restored functions: 1. The live cluster shows you 1, of which the restore lacks 0.", text)
+        self.assertIn("Restored invocations: 1. The live cluster shows you 2, of which the restore lacks 1.", text)
+
+    def test_a_wrong_key_or_a_damaged_backup_gives_no_pass(self):
+        wrong, damaged = os.path.join(self.out, "wrong.key"), os.path.join(self.out, "damaged")
+        self.cluster.skep("key", "create", wrong)
+        self.assertIn("the given key is", self.report(REFUSED, "restore-backup", "lost: 0", "--file", self.backup, "--cluster-key", wrong))
+        with open(self.backup, "rb") as source, open(damaged, "wb") as f:
+            content = bytearray(source.read())
+            content[len(content) // 2] ^= 1
+            f.write(content)
+        self.assertIn("the backup is unusable", self.report(FAILED, "restore-backup", "lost: 0", "--file", damaged, "--cluster-key", self.key))
+
+    def test_the_runbook_recovers_a_lost_majority(self):
+        text = self.report(DONE, "majority-lost", "rto: 1h, rpo: 0s, lost: 0", "--file", self.backup, "--cluster-key", self.key)
+        self.assertIn("three schedulers vote again", text)
+
+    def test_the_shadow_is_isolated_and_ends_with_a_killed_command(self):
+        def caught():
+            """A stopped command keeps its shadow. None if the run was over before it stopped."""
+            run = self.cluster.start_skep(*self.arguments("majority-lost", "lost: 0"), stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+            self.enterContext(run)
+            self.addCleanup(run.kill)
+            self.assertTrue(any(b"the shadow cluster runs" in line for line in run.stderr))
+            run.send_signal(signal.SIGSTOP)
+            if os.listdir(self.shadows):
+                return run
+            run.send_signal(signal.SIGCONT)
+            run.communicate()
+            return None
+
+        run = caught() or caught()
+        self.assertEqual([os.stat(e).st_mode & 0o777 for e in os.scandir(self.shadows)], [0o700])
+        keeper = subprocess.check_output(["pgrep", "-P", str(run.pid)], text=True).strip()
+        status = [os.path.join(self.cluster.programs, "skep"), "cluster", "status"]
+        inside = subprocess.run(["nsenter", f"--net=/proc/{keeper}/ns/net", *status], env=self.cluster.environ, capture_output=True, check=False)
+        self.assertEqual(inside.returncode, UNREACHABLE, inside.stderr)
+        self.cluster.skep("cluster", "status", "--wait")
+        run.kill()
+        wait_for(lambda: not os.listdir(self.shadows) and not self.shadow_processes(), "the shadow is gone")
+        wait_for(lambda: all(r["state"] != "running" for r in self.cluster.rows("exercise", "list")), "the run is abandoned")
+
+    def test_every_scheduler_refuses_a_stolen_identity(self):
+        text = self.report(DONE, "node-stolen", "revoked: 10m")
+        for name in ("s1", "s2", "s3"):
+            self.assertIn(f"{name} closed the connection and refuses a new one", text)
+        self.assertEqual(self.cluster.rows("node", "list"), [])
