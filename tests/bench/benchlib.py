@@ -85,9 +85,9 @@ def processes(*commands, log, env=None):
 class Cluster(cluster.Cluster):
     """skep dev with the echo function deployed, for a block; what it leaves behind is a failure."""
 
-    def __init__(self, build, parent=None, schedulers=3, agents=1, election_timeout=None):
+    def __init__(self, build, parent=None, schedulers=3, agents=1):
         self.build = os.path.abspath(build)
-        super().__init__(schedulers, agents, os.path.join(self.build, "bin"), parent, election_timeout)
+        super().__init__(schedulers, agents, os.path.join(self.build, "bin"), parent)
 
     def __enter__(self):
         if os.geteuid() != 0:

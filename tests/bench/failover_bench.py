@@ -2,14 +2,14 @@
 """The leader changes under load: the longest time in which nothing succeeds.
 
     tests/bench/failover_bench.py BUILD [--runs N] [--outstanding N] [--what spawn|call] [--how kill|transfer|stop] [--folder DIR]
-                                        [--election-timeout-ms N] [--lost-node]
+                                        [--lost-node] [--check]
 
 Three schedulers, one agent. Each run kills the leader with SIGKILL under load, and takes the time from the kill to the first
 acknowledgement of a request that was sent after it; then the killed one is started again, and the next run begins when it has
-caught up. Prints failover_* lines, the election timeout among them. Fails if the median exceeds 0.35 of that timeout.
+caught up. Prints failover_* lines, the election timeout among them. --check fails if the median exceeds 0.35 of that timeout.
 
 With --lost-node there is no load, and a second node has been lost for longer than a lease. A run takes the time from the kill to the
-result of a new spawn. Fails if the median exceeds 0.3 of the time for which a new leader waits for missing nodes.
+result of a new spawn. --check fails if the median exceeds 0.3 of the time for which a new leader waits for missing nodes.
 
 With --how transfer or stop (SIGTERM) the change is planned. A run then takes the longest gap between two successes, and any request
 that fails or has an unknown outcome fails the benchmark.
@@ -90,15 +90,15 @@ def one_run(cluster, journal, how):
     return took
 
 
-def check_ratio(name, ratio, most):
+def show_ratio(options, name, ratio, most):
     show(name, ratio, "times")
-    if ratio > most:
+    if options.check and ratio > most:
         sys.exit(f"{name} is {ratio:.2f}, and may be at most {most}")
 
 
 def lost_node(options):
     took = []
-    with Cluster(options.build, options.folder, agents=2, election_timeout=f"{options.election_timeout_ms}ms") as cluster:
+    with Cluster(options.build, options.folder, agents=2) as cluster:
         lost = next(name for name in cluster.nodes() if name not in {row["node"] for row in cluster.ps()})
         cluster.kill(lost)
         for run in range(options.runs):
@@ -116,7 +116,7 @@ def lost_node(options):
         cluster.restart(lost)
     show("failover_lost_node_p50", statistics.median(took), "ms")
     show("failover_lost_node_max", max(took), "ms")
-    check_ratio("failover_settle_ratio", statistics.median(took) / SETTLE_MS, SETTLE_RATIO_MAX)
+    show_ratio(options, "failover_settle_ratio", statistics.median(took) / SETTLE_MS, SETTLE_RATIO_MAX)
 
 
 def main():
@@ -127,7 +127,7 @@ def main():
     parser.add_argument("--what", choices=("spawn", "call"), default="spawn")
     parser.add_argument("--how", choices=("kill", "transfer", "stop"), default="kill")
     parser.add_argument("--folder", default=tempfile.gettempdir())
-    parser.add_argument("--election-timeout-ms", type=int, default=ELECTION_TIMEOUT_MS)
+    parser.add_argument("--check", action="store_true")
     parser.add_argument("--lost-node", action="store_true")
     options = parser.parse_args()
     print(f"# load average {os.getloadavg()[0]:.1f}, {os.cpu_count()} processors")
@@ -135,7 +135,7 @@ def main():
         lost_node(options)
         return
     took = []
-    with Cluster(options.build, options.folder, election_timeout=f"{options.election_timeout_ms}ms") as cluster:
+    with Cluster(options.build, options.folder) as cluster:
         path = os.path.join(cluster.folder, "journal")
         more = ["--keys", "failover"] if options.what == "spawn" else []
         load = cluster.start_load("--mode", options.what, "--outstanding", options.outstanding, "--journal", path,
@@ -150,7 +150,7 @@ def main():
         if load.returncode != 0 or (options.how != "kill" and numbers(text)["unknown"] > 0):
             sys.exit(text)
         lost = cluster.check_load("failover", path) if options.what == "spawn" else {}
-    show("failover_election_timeout", options.election_timeout_ms, "ms")
+    show("failover_election_timeout", ELECTION_TIMEOUT_MS, "ms")
     show("failover_runs", len(took), "count")
     show("failover_p50", statistics.median(took), "ms")
     show("failover_min", min(took), "ms")
@@ -161,7 +161,7 @@ def main():
     else:
         print("".join(f"# {line}\n" for line in text.splitlines() if not line.endswith(" 0 count")), end="")
     if options.how == "kill":
-        check_ratio("failover_election_ratio", statistics.median(took) / options.election_timeout_ms, ELECTION_RATIO_MAX)
+        show_ratio(options, "failover_election_ratio", statistics.median(took) / ELECTION_TIMEOUT_MS, ELECTION_RATIO_MAX)
 
 
 if __name__ == "__main__":
