@@ -77,12 +77,18 @@ static void kill_start(struct injector *j, const struct step *s)
     (void)kill(getpid(), SIGKILL);
 }
 
-/* Blocks the loop. A signal, such as that of `systemctl stop`, ends the pause early. */
+/* Blocks the loop. A signal, such as that of `systemctl stop`, ends the pause early. The exit of an
+ * agent's child must not. */
 static void pause_start(struct injector *j, const struct step *s)
 {
     const struct timespec hold = {.tv_sec = s->hold_ms / 1000,
                                   .tv_nsec = (long)(s->hold_ms % 1000) * 1000000};
+    sigset_t child, before;
+    (void)sigemptyset(&child);
+    (void)sigaddset(&child, SIGCHLD);
+    (void)pthread_sigmask(SIG_BLOCK, &child, &before);
     (void)clock_nanosleep(CLOCK_MONOTONIC, 0, &hold, NULL);
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     j->paused_ms += (now_us() - s->started_us) / 1000;
     uv_update_time(j->timer.loop);
 }

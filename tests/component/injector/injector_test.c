@@ -5,10 +5,12 @@
 #include "proto/drill.h"
 
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 #include <uv.h>
 
 #include <cmocka.h>
@@ -167,6 +169,28 @@ static void the_oldest_step_is_forgotten(void **state)
     assert_int_equal(status_of_step(2).state, DRILL_ENDED);
 }
 
+static void on_child(int number)
+{
+    (void)number;
+}
+
+static void the_exit_of_a_child_does_not_end_a_pause(void **state)
+{
+    (void)state;
+    enum { HOLD_MS = 50 };
+    struct sigevent event = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGCHLD};
+    const struct itimerspec often = {.it_interval.tv_nsec = 2000000, .it_value.tv_nsec = 2000000};
+    timer_t exits;
+    assert_true(signal(SIGCHLD, on_child) != SIG_ERR);
+    assert_int_equal(timer_create(CLOCK_MONOTONIC, &event, &exits), 0);
+    assert_int_equal(timer_settime(exits, 0, &often, NULL), 0);
+    (void)take(order("process.pause", 1, HOLD_MS));
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+    assert_int_equal(timer_delete(exits), 0);
+    assert_true(signal(SIGCHLD, SIG_DFL) != SIG_ERR);
+    assert_true(status_of_step(1).count >= HOLD_MS);
+}
+
 static void a_cut_spares_users_gateways_and_exceptions(void **state)
 {
     (void)state;
@@ -226,6 +250,7 @@ int main(void)
         WITH_INJECTOR(a_fault_ends_by_itself_and_is_not_prolonged),
         WITH_INJECTOR(a_stop_ends_the_faults_of_its_run),
         WITH_INJECTOR(the_oldest_step_is_forgotten),
+        WITH_INJECTOR(the_exit_of_a_child_does_not_end_a_pause),
         cmocka_unit_test(a_cut_spares_users_gateways_and_exceptions),
         cmocka_unit_test(a_configuration_allows_only_what_it_names),
     };
