@@ -302,14 +302,16 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
     demand(r, r->row->rights, hidden ? &access_cluster : &scope);
 }
 
-/* The record decides where there is one. The handlers refuse a run that has none. */
+/* The record decides where there is one, also the record that a new run replaces. The handlers
+ * refuse a run that has none. */
 static void demand_exercise(const struct core *c, const struct admin *a, struct request *r)
 {
     const bool forget = strcmp(a->action, "exercise.forget") == 0;
+    const bool named = forget || strcmp(a->action, "exercise.begin") == 0;
     const char *function = arg_find(a, "function");
-    const struct state_exercise *e = forget ? exercise_named(&c->catalog, a->name, function) : NULL;
-    if (!forget && strcmp(a->action, "exercise.begin") != 0 &&
-        strcmp(a->action, "exercise.check") != 0) {
+    const bool targeted = arg_find(a, "target")[0] != '\0';
+    const struct state_exercise *e = named ? exercise_named(&c->catalog, a->name, function) : NULL;
+    if (!named && strcmp(a->action, "exercise.check") != 0) {
         struct id128 run;
         const bool parsed = status_is_ok(id_parse(a->name, EXERCISE_RUN_PREFIX, &run, NULL));
         if (!parsed || (e = exercise_of_run(&c->catalog, run)) == NULL) {
@@ -319,8 +321,7 @@ static void demand_exercise(const struct core *c, const struct admin *a, struct 
         function = e->function;
     }
     const struct access_scope scope = access_scope_of(function);
-    if (e != NULL ? exercise_is_of_cluster(e)
-                  : function[0] == '\0' || arg_find(a, "target")[0] != '\0') {
+    if (function[0] == '\0' || targeted || (e != NULL && exercise_is_of_cluster(e))) {
         demand(r, MAY(EXERCISE_RUN), &access_cluster);
     }
     if (function[0] != '\0') {

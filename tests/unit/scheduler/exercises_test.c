@@ -336,6 +336,30 @@ static void an_author_exercises_only_functions_of_their_namespace(void **state)
     assert_int_equal(verdict_of(w, 2), EXERCISE_STOPPED);
 }
 
+static void an_author_cannot_replace_a_record_of_the_cluster(void **state)
+{
+    struct world *w = *state;
+    world_deploy(w, "shop/a", 1);
+    grant(w, "user1", "developer", "shop");
+    w->core->catalog.access.mode = ACCESS_ENFORCE;
+    assert_int_equal(change(w, (struct command_exercise){.change = EXERCISE_BEGIN,
+                                                         .run = RUN(1),
+                                                         .name = "x",
+                                                         .function = "shop/a",
+                                                         .targets = n1,
+                                                         .targets_count = 1}),
+                     STATUS_OK);
+    assert_int_equal(end(w, 1, EXERCISE_FAILED, 1), STATUS_OK);
+    char run[ID_STRING_BYTES];
+    id_format(RUN(2), EXERCISE_RUN_PREFIX, run);
+    struct pair args[] = {{"run", run, 0}, {"function", "shop/a", 0}};
+    struct message m = {
+        .type = MESSAGE_ADMIN, .request = 7, .admin = {"exercise.begin", "x", args, 2}};
+    assert_false(core_admit(w->core, w->now, 1, &m));
+    m.admin.name = "y";
+    assert_true(core_admit(w->core, w->now, 1, &m));
+}
+
 static enum status_code role_put(struct world *w, const char *by, const char *name,
                                  struct text *may, size_t count)
 {
@@ -509,6 +533,7 @@ int main(void)
         TEST(a_snapshot_keeps_a_run_and_a_backup_abandons_it),
         TEST(the_audit_record_has_the_digest_of_the_report),
         TEST(an_author_exercises_only_functions_of_their_namespace),
+        TEST(an_author_cannot_replace_a_record_of_the_cluster),
         TEST(a_drain_ends_by_itself),
         TEST(an_operators_cordon_outlasts_the_drain),
         TEST(a_share_of_calls_fails_and_is_counted),
