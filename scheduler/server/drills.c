@@ -1,6 +1,7 @@
 #include "scheduler/server/drills.h"
 
 #include "common/log.h"
+#include "injector/fault_order.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/answer_table.h"
 #include "scheduler/core/exercise_runs.h"
@@ -372,6 +373,7 @@ static void stop_repeat(struct server *s, const struct state_exercise *e, const 
     }
 }
 
+/* A paused daemon reads an order late, so its fault may last that much longer than planned. */
 static void stops_repeat(struct server *s, struct core_time now)
 {
     struct drills *all = drills_of(s);
@@ -384,7 +386,7 @@ static void stops_repeat(struct server *s, struct core_time now)
         const struct state_exercise *e = &x->record;
         const char *by = exercise_runs_stopper(s->core, e->run);
         if (by != NULL || (e->verdict != EXERCISE_RUNNING && e->targets_count > 0 &&
-                           wall_ms < e->faults_until_ms)) {
+                           wall_ms < e->faults_until_ms + FAULT_PAUSE_MS_MAX)) {
             stop_repeat(s, e, by == NULL ? "" : by);
             all->stop_us = now.mono_us + STOP_AGAIN_US;
         }

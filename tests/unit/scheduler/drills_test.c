@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "injector/fault_order.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/exercise_runs.h"
 #include "scheduler/server/drills.h"
@@ -251,7 +252,9 @@ static void a_follower_spreads_a_stop_and_repeats_it_while_the_fault_may_last(vo
                             .command_exercise = {.change = EXERCISE_STOP, .run = run}});
     tick(1100);
     was_sent("own stop\nn1 stop\ns2 stop\n");
-    tick(9000);
+    tick(9000); /* The fault's time is over, unless n1 was paused when its order came. */
+    was_sent("own stop\nn1 stop\ns2 stop\n");
+    tick(FAULT_PAUSE_MS_MAX);
     was_sent("");
 }
 
