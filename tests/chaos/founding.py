@@ -110,6 +110,8 @@ class Machine:
         data = os.path.join(self.folder, "dev")
         self.skep("dev", "--schedulers", "3", "--agents", "2", "--data", data, "--detach", "--walls-not-needed",
                   "cgroup_memory,cgroup_swap,cgroup_cpu,cgroup_pids,cgroup_io", timeout=200)
+        with open(os.path.join(data, "supervisor", "pid"), encoding="ascii") as f:
+            os.kill(int(f.read().split()[0]), signal.SIGTERM)  # It would outlive the daemons.
         self.key = os.path.join(data, "cluster.key")
         with open(os.path.join(data, "dev.state"), encoding="ascii") as f:
             for kind, name, pid, *_ in map(str.split, f):
