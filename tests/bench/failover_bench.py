@@ -25,7 +25,7 @@ import time
 from benchlib import Cluster, numbers, show, wait_for
 
 ELECTION_TIMEOUT_MS = 500  # CONFIG_ELECTION_TIMEOUT_MS_DEFAULT
-SETTLE_MS, LEASE_MS = 1000, 3000  # SETTLE_MS_DEFAULT, LEASE_MS_DEFAULT
+SETTLE_MS, LEASE_MS, REDIAL_MS = 1000, 3000, 2000  # SETTLE_MS_DEFAULT, LEASE_MS_DEFAULT, REDIAL_MS_MAX_DEFAULT
 ELECTION_RATIO_MAX, SETTLE_RATIO_MAX = 0.35, 0.3
 SCHEDULERS = ("s1", "s2", "s3")
 
@@ -103,7 +103,7 @@ def lost_node(options):
         cluster.kill(lost)
         for run in range(options.runs):
             # A scheduler knows that a node is absent once a lease has passed since the other node connected.
-            known = time.monotonic() + LEASE_MS / 1000 + 1
+            known = time.monotonic() + (REDIAL_MS + LEASE_MS) / 1000 + 1
             wait_for(lambda: time.monotonic() > known, "a lease has passed")
             cluster.call("echo", "x")
             leader = cluster.elected()
