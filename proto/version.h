@@ -40,7 +40,7 @@
  * certificate holders, token names per namespace, scopes in audit records, releasing outputs, the
  * backup schedule. 7: which revisions have served, a function's creation time, token rotation,
  * irregular time zones, weights and quotas, scaling overrides, scaling.idle: auto, warm, buffer,
- * node pools with their join tokens, operators' node labels. */
+ * node pools with their join tokens, operators' node labels, exercises. */
 enum { VERSION_LATEST = 7 };
 
 struct version_range {

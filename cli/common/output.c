@@ -339,6 +339,11 @@ const char *record_value(const struct record *r, const char *key)
     return p == NULL ? "" : p->value;
 }
 
+bool record_is(const struct record *r, const char *key, const char *value)
+{
+    return strcmp(record_value(r, key), value) == 0;
+}
+
 int output_done(const struct cli *cli, struct pair *fields, size_t count, const char *format, ...)
 {
     if (cli->json) {

@@ -72,8 +72,3 @@ uint64_t record_number(const struct record *r, const char *key)
 {
     return strtoull(record_value(r, key), NULL, 10);
 }
-
-bool record_is(const struct record *r, const char *key, const char *value)
-{
-    return strcmp(record_value(r, key), value) == 0;
-}

@@ -32,6 +32,5 @@ NODISCARD struct status leader_link_rows(struct leader_link *link, struct query 
 
 /* 0 without the key. */
 uint64_t record_number(const struct record *r, const char *key);
-bool record_is(const struct record *r, const char *key, const char *value);
 
 #endif

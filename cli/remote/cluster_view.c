@@ -13,11 +13,6 @@ enum {
     COMMAND_WORDS_MAX = 32,
 };
 
-bool record_is(const struct record *r, const char *key, const char *value)
-{
-    return strcmp(record_value(r, key), value) == 0;
-}
-
 const struct record *records_find(const struct records *r, const char *key, const char *value)
 {
     for (size_t i = 0; i < r->rows_count; i++) {
