@@ -360,7 +360,7 @@ static const struct verb_row verbs[] = {
          OPT("restore", "BACKUP", "Restore latest, a name or a file; needs the recovery file",
              .field = "restore-from"),
          OPT("hold", NULL, "Pause restored invocations and schedules"), BUCKET,
-         OPT("allow-faults", "FAULTS", "Faults that exercises may inject on the hosts that it adds"),
+         OPT("allow-faults", "FAULTS", "Faults that exercises may inject on new hosts"),
          OPT("no-test", NULL, "Omit the test call"))},
 {"cluster", "upgrade", "", ASKS, "Upgrade all hosts over ssh, while the cluster serves",
  "--packages build/packages --plan", .run = verb_cluster_upgrade,
