@@ -11,12 +11,14 @@ if(SKEP_SANITIZE)
 endif()
 add_test(NAME chaos
   COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/chaos.py ${CMAKE_BINARY_DIR} --seed 1)
-set_tests_properties(chaos PROPERTIES RUN_SERIAL ON)
+add_test(NAME chaos_exercises
+  COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/exercises.py ${CMAKE_BINARY_DIR})
+set_tests_properties(chaos chaos_exercises PROPERTIES RUN_SERIAL ON)
 # A few power failures, others each time; by hand --rounds 200, which takes 40 minutes.
 add_test(NAME power
   COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/power.py ${CMAKE_BINARY_DIR})
 set_tests_properties(power PROPERTIES PROCESSORS 2)
-set_tests_properties(chaos power PROPERTIES
+set_tests_properties(chaos chaos_exercises power PROPERTIES
   TIMEOUT 900
   SKIP_RETURN_CODE 77
   LABELS "chaos;sandbox")
