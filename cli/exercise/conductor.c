@@ -318,6 +318,28 @@ static void load_start(struct conductor *c)
     c->load_us = trial_now_us(t);
 }
 
+/* A small load does not reach every node of a large cluster. */
+static void idle_targets_note(struct conductor *c)
+{
+    struct trial *t = c->trial;
+    for (size_t i = 0; i < t->steps_count; i++) {
+        const struct trial_step *s = &t->steps[i];
+        const enum step_fault fault = s->step->fault;
+        if (!s->took_effect || (fault != STEP_NODE_LOST && fault != STEP_ZONE_LOST)) {
+            continue;
+        }
+        struct measure_window w;
+        measure_window(c->measure, c->load_us, s->ended_us, &w);
+        if (w.spawns.injected + w.calls.failed == 0) {
+            trial_note(
+                t,
+                "Step %zu interrupted none of the load's invocations, so it does not show "
+                "that they finish on other nodes. A higher rate of spawns reaches more nodes.",
+                i + 1);
+        }
+    }
+}
+
 static void live_run(struct conductor *c)
 {
     struct trial *t = c->trial;
@@ -330,6 +352,7 @@ static void live_run(struct conductor *c)
     t->ended_us = trial_now_us(t);
     if (c->measure != NULL) {
         measure_finish(c->measure, t);
+        idle_targets_note(c);
     }
     if (counted && status_is_ok(user_dead_read(c->link, trial_function(t), &dead, NULL))) {
         trial_measured(t, CRITERION_DEAD, dead > dead_before ? dead - dead_before : 0);

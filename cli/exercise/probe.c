@@ -12,9 +12,8 @@ enum {
     ASK_MS = 10000,
     FIRST_CALL_MS = 60000,
     PAUSE_MS = 100,
-    SPREAD_TRIES = 50,
     REMOVE_TRIES = 30,
-    NODES_MAX = 32, /* that get an instance in advance */
+    NODES_MAX = 32, /* that the probe is sized for */
     REQUESTS_PER_MILLICORE = 4,
     CPU_MILLIS_MAX = 500,
     HOLD_MS_MAX = 200,
@@ -106,7 +105,8 @@ static struct status namespace_ensure(struct client *c, struct errmsg *msg)
 }
 
 /* The held invocations fill about one instance per node, so each node has some of the work. There
- * is no minimum: the instances of an abandoned run stop when they are idle. */
+ * is no buffer: work goes to the most recently used instances, so a node could have only idle ones.
+ * There is no minimum: the instances of an abandoned run stop when they are idle. */
 static void spec_fit(struct function_spec *spec, struct trial *t, uint32_t nodes)
 {
     const struct exercise_load *load = &t->exercise->load;
@@ -119,7 +119,6 @@ static void spec_fit(struct function_spec *spec, struct trial *t, uint32_t nodes
     uint64_t cpu =
         spec->cpu_millis + (load->spawns_milli + load->calls_milli) / 1000 / REQUESTS_PER_MILLICORE;
     spec->cpu_millis = (uint32_t)(cpu < CPU_MILLIS_MAX ? cpu : CPU_MILLIS_MAX);
-    spec->scale_buffer = nodes;
     spec->scale_max = 3 * nodes + 8;
 }
 
@@ -148,33 +147,15 @@ static struct status deploy(struct cli *cli, struct trial *t, uint32_t nodes, st
                              "cannot deploy the probe function in %s", folder);
 }
 
-/* A cluster without capacity for all instances is measured with those that it has. */
-static struct status warm_up(struct client *c, uint32_t nodes, struct errmsg *msg)
-{
-    const struct message call = {.type = MESSAGE_CALL, .call = {.function = PROBE_FUNCTION}};
-    for (int i = 0; i < SPREAD_TRIES; i++) {
-        struct status s = tell(c, &call, msg);
-        if (!status_is_ok(s)) {
-            return status_prefix(msg, s, "cannot call the probe function " PROBE_FUNCTION);
-        }
-        if (count_ready(c, "instances", PROBE_FUNCTION) >= nodes) {
-            break;
-        }
-        client_pause(c, PAUSE_MS);
-    }
-    return status_ok();
-}
-
 struct status probe_deploy(struct cli *cli, struct client *c, struct trial *t, struct errmsg *msg)
 {
     uint32_t nodes = count_ready(c, "nodes", "");
-    if (nodes > NODES_MAX) {
-        trial_note(t, "The probe function ran on about %d of %u nodes.", NODES_MAX, nodes);
-    }
     nodes = nodes == 0 ? 1 : nodes > NODES_MAX ? NODES_MAX : nodes;
     TRY(namespace_ensure(c, msg));
     TRY(deploy(cli, t, nodes, msg));
-    struct status s = warm_up(c, nodes, msg);
+    const struct message call = {.type = MESSAGE_CALL, .call = {.function = PROBE_FUNCTION}};
+    struct status s =
+        status_prefix(msg, tell(c, &call, msg), "cannot call the probe function " PROBE_FUNCTION);
     if (!status_is_ok(s)) {
         probe_remove(c, t->id);
     }
