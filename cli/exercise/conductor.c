@@ -20,6 +20,7 @@ enum {
     KILL_SEEN_MS = 10000, /* how long a kill may take to show */
     HEALTHY_MS_MIN = 60000,
     LEADER_MS = 15000,
+    READY_MS = 30000, /* how long a step waits for its targets and guards */
     ABORT_MS = 1000,
     END_MS = 30000,
 };
@@ -34,6 +35,7 @@ struct conductor {
     uint64_t load_us;        /* when the load began */
     uint64_t fault_ended_us;
     bool fault_active;
+    enum verdict recorded; /* when the faults were ended early; the cluster takes no other later */
 };
 
 static atomic_bool interrupted;
@@ -140,18 +142,26 @@ static void health_await(struct conductor *c, uint64_t within_ms)
 
 /* ---- Steps ---- */
 
-/* The targets are frozen, so a role that has moved since the plan ends the run. */
-static bool roles_hold(struct conductor *c, const struct trial_step *s)
+/* Waits until the fault may be ordered. The targets are frozen, so a role that has moved since the
+ * plan ends the run. */
+static bool step_may_begin(struct conductor *c, size_t step)
 {
+    const struct trial_step *s = &c->trial->steps[step];
     const struct view *v = &c->observer.view;
     const struct selector *on = &s->step->on;
-    const uint64_t until_us = deadline_in(c, LEADER_MS);
-    while (poll_after(c, POLL_FAST_MS) && v->leader.text[0] == '\0' && is_before(c, until_us)) {
-    }
+    const uint64_t until_us = deadline_in(c, READY_MS);
+    const char *obstacle;
+    do {
+        if (!poll_after(c, POLL_FAST_MS)) {
+            return false;
+        }
+        obstacle = observer_obstacle(&c->observer, step);
+    } while (obstacle != NULL && is_before(c, until_us));
     const bool was = step_has_target(s, TARGET_SCHEDULER, c->stage->view.leader.text),
                is = step_has_target(s, TARGET_SCHEDULER, v->leader.text);
-    if (v->leader.text[0] == '\0') {
-        trial_decide(c->trial, VERDICT_NOT_MEASURED, "%s", v->why);
+    if (obstacle != NULL) {
+        trial_decide(c->trial, v->leader.text[0] == '\0' ? VERDICT_NOT_MEASURED : VERDICT_ABORTED,
+                     "step %zu was not ordered: %s", step + 1, obstacle);
     } else if ((on->leader || on->follower) && was != is) {
         trial_decide(c->trial, VERDICT_NOT_MEASURED,
                      "the targets were chosen while %s led, and now %s leads",
@@ -206,8 +216,9 @@ static void fault_hold(struct conductor *c, struct trial_step *s, struct evidenc
 {
     const bool kill = s->step->fault == STEP_PROCESS_KILL;
     const uint64_t until_us = deadline_in(c, kill ? KILL_SEEN_MS : s->step->hold_ms);
-    while (is_before(c, until_us) && !(kill && evidence_is_complete(evidence)) &&
-           poll_after(c, kill ? POLL_FAST_MS : POLL_MS)) {
+    while (is_before(c, until_us) && !(kill && evidence_is_complete(evidence)) && goes_on(c)) {
+        /* The view that aborts the run is evidence too. */
+        (void)poll_after(c, kill ? POLL_FAST_MS : POLL_MS);
         evidence_observe(evidence, &c->observer.view, trial_now_us(c->trial));
     }
     c->fault_active = !goes_on(c);
@@ -220,7 +231,7 @@ static void fault_run(struct conductor *c, size_t step)
     struct trial *t = c->trial;
     struct trial_step *s = &t->steps[step];
     const char *function = step_hits_function(s->step) ? s->step->on.function : NULL;
-    if (!roles_hold(c, s)) {
+    if (!step_may_begin(c, step)) {
         return;
     }
     struct evidence evidence;
@@ -267,8 +278,9 @@ static void faults_end(struct conductor *c)
     if (!c->fault_active || atomic_load(&c->lease.over)) {
         return;
     }
+    c->recorded = c->trial->verdict;
     if (!atomic_load(&interrupted) &&
-        status_is_ok(orders_end(c->link, c->trial, NULL, ABORT_MS, &msg))) {
+        status_is_ok(orders_end(c->link, c->trial, c->recorded, NULL, ABORT_MS, &msg))) {
         trial_event(c->trial, "ended the faults");
         return;
     }
@@ -370,7 +382,8 @@ static struct status conclude(struct conductor *c, const char *directory, struct
     /* The probe goes while the run is open, so that the next run's probe stays. */
     measure_close(c->measure);
     struct status ended =
-        orders_end(c->link, t, status_is_ok(written) ? &digest : NULL,
+        orders_end(c->link, t, c->recorded != VERDICT_NONE ? c->recorded : t->verdict,
+                   status_is_ok(written) ? &digest : NULL,
                    c->observer.view.health == HEALTH_UNKNOWN ? LEADER_MS : END_MS, &ending);
     TRY(written);
     return status_is_ok(ended)

@@ -214,11 +214,6 @@ void findings_apply(struct findings *f, struct trial *t)
     }
     if (blind != NULL) {
         trial_note(t, "Recovery time, errors and latency were not measured: %s.", blind);
-    }
-    if (f->recheck.lost + f->recheck.twice > 0) {
-        return;
-    }
-    if (blind != NULL) {
         trial_decide(t, VERDICT_NOT_MEASURED, "%s", blind);
     } else if (f->spawns.count > 0 && !f->recheck.complete) {
         trial_decide(t, VERDICT_NOT_MEASURED, "not every acknowledged spawn could be checked");

@@ -163,6 +163,11 @@ void observer_poll(struct observer *o)
     }
 }
 
+static bool is_in_service(const struct view_scheduler *s)
+{
+    return s != NULL && s->answered && s->connected;
+}
+
 bool observer_is_healthy(const struct observer *o)
 {
     const struct view *v = &o->view, *plan = o->plan;
@@ -171,8 +176,7 @@ bool observer_is_healthy(const struct observer *o)
     for (size_t i = 0; healthy && i < plan->schedulers_count; i++) {
         const struct view_scheduler *before = &plan->schedulers[i];
         const struct view_scheduler *s = view_scheduler_find(v, before->name.text);
-        healthy =
-            s == NULL || !before->answered || !before->connected || (s->answered && s->connected);
+        healthy = s == NULL || !is_in_service(before) || is_in_service(s);
     }
     for (size_t i = 0; healthy && i < v->nodes_count; i++) {
         const struct view_node *n = &v->nodes[i], *before = view_node_find(plan, n->name.text);
@@ -181,6 +185,51 @@ bool observer_is_healthy(const struct observer *o)
                   (n->state < VIEW_AWAY && !trial_has_target(o->trial, TARGET_AGENT, n->name.text));
     }
     return healthy;
+}
+
+/* A target that is already out of service would look like the fault's effect. */
+static const char *target_absent(const struct view *v, const struct trial_step *step)
+{
+    for (size_t i = 0; i < step->targets_count; i++) {
+        const char *scheduler = target_strip(step->targets[i], TARGET_SCHEDULER),
+                   *node = target_strip(step->targets[i], TARGET_AGENT);
+        const struct view_node *n = view_node_find(v, node);
+        if ((scheduler != NULL && !is_in_service(view_scheduler_find(v, scheduler))) ||
+            (node != NULL && (n == NULL || n->state >= VIEW_AWAY))) {
+            return step->targets[i];
+        }
+    }
+    return NULL;
+}
+
+const char *observer_obstacle(const struct observer *o, size_t step)
+{
+    struct trial *t = o->trial;
+    const struct view *v = &o->view;
+    const struct trial_step *s = &t->steps[step];
+    if (v->leader.text[0] == '\0') {
+        return v->why;
+    }
+    const char *absent = target_absent(v, s);
+    if (absent != NULL) {
+        return trial_text(t, "%s is already out of service", absent);
+    }
+    size_t voters = 0, left = 0;
+    for (const struct view_scheduler *each = v->schedulers;
+         each < v->schedulers + v->schedulers_count; each++) {
+        const bool out =
+            step_removes(s->step) && step_has_target(s, TARGET_SCHEDULER, each->name.text);
+        voters += each->voter;
+        left += each->voter && is_in_service(each) && !out;
+    }
+    if (t->exercise->guards.majority && left <= voters / 2) {
+        return trial_text(t, "the guard schedulers_left now fails: %zu of %zu", left, voters);
+    }
+    if (t->exercise->guards.healthy && t->during_us == 0 && !observer_is_healthy(o)) {
+        return trial_text(t, "the guard healthy now fails: %s; nodes out of service: %zu", v->why,
+                          o->nodes_away);
+    }
+    return NULL;
 }
 
 void observer_close(struct observer *o)

@@ -29,6 +29,9 @@ void observer_poll(struct observer *o);
 void observer_judge(struct observer *o, uint64_t now_us);
 /* Whether everything that was in service in the plan's view is in service again. */
 bool observer_is_healthy(const struct observer *o);
+/* Why the step's fault must not be ordered in the latest view, or NULL. The cluster may have
+ * changed since the plan: during the confirmation prompt, the load's start, or an earlier step. */
+const char *observer_obstacle(const struct observer *o, size_t step);
 void observer_close(struct observer *o);
 
 #endif

@@ -183,12 +183,12 @@ uint64_t orders_count(struct leader_link *link, struct trial *t, size_t step)
     return told ? record_number(&answer.records.rows[0], "count") : 0;
 }
 
-struct status orders_end(struct leader_link *link, struct trial *t, const struct digest *report,
-                         uint32_t within_ms, struct errmsg *msg)
+struct status orders_end(struct leader_link *link, struct trial *t, enum verdict verdict,
+                         const struct digest *report, uint32_t within_ms, struct errmsg *msg)
 {
     char digest[DIGEST_STRING_BYTES];
     struct request r = request_of(t, "exercise.end", t->id, 0);
-    text_add(&r, "verdict", verdict_name(t->verdict));
+    text_add(&r, "verdict", verdict_name(verdict));
     text_add(&r, "why", t->why);
     if (report != NULL) {
         digest_format(report, digest);
@@ -196,8 +196,8 @@ struct status orders_end(struct leader_link *link, struct trial *t, const struct
     }
     struct message answer;
     TRY(request_send(link, &r, within_ms, &answer, msg));
-    if (t->verdict == VERDICT_PASSED && answer.type == MESSAGE_REPLY &&
-        strcmp(answer.reply.message, verdict_name(t->verdict)) != 0) {
+    if (verdict == VERDICT_PASSED && answer.type == MESSAGE_REPLY &&
+        strcmp(answer.reply.message, verdict_name(verdict)) != 0) {
         return status_fail(msg, STATUS_CONFLICT, "the run was %s", answer.reply.message);
     }
     return status_ok();

@@ -23,7 +23,7 @@ NODISCARD struct status orders_step(struct leader_link *link, struct trial *t, s
 uint64_t orders_count(struct leader_link *link, struct trial *t, size_t step);
 /* Records the verdict, and ends the faults. report may be NULL. CONFLICT for a pass that came
  * after the run was stopped or abandoned. */
-NODISCARD struct status orders_end(struct leader_link *link, struct trial *t,
+NODISCARD struct status orders_end(struct leader_link *link, struct trial *t, enum verdict verdict,
                                    const struct digest *report, uint32_t within_ms,
                                    struct errmsg *msg);
 

@@ -60,6 +60,10 @@ void verdict_judge(struct trial *t)
     if (verdict_of_criterion(t, CRITERION_LOST) != VERDICT_FAILED &&
         verdict_of_criterion(t, CRITERION_TWICE) != VERDICT_FAILED) {
         steps_judge(t);
+    } else if (t->verdict == VERDICT_NOT_MEASURED) {
+        /* Lost work is a result, whatever else the run could not measure. */
+        trial_note(t, "Also, %s.", t->why);
+        t->verdict = VERDICT_NONE;
     }
     if (failed[0] != '\0') {
         trial_decide(t, VERDICT_FAILED, "%s", failed);

@@ -12,7 +12,8 @@ struct bound verdict_limit(const struct trial *t, enum criterion c);
 /* PASSED, FAILED or NOT_MEASURED; NONE for a criterion without a limit. */
 enum verdict verdict_of_criterion(const struct trial *t, enum criterion c);
 
-/* Keeps a verdict that is set. Otherwise the first of these decides:
+/* Keeps a verdict that is set, but the first row overrides "not measured". Otherwise the first of
+ * these decides:
  *
  *     more was lost or finished twice than allowed        failed
  *     a step was not reached, or a fault had no effect    not measured

@@ -20,6 +20,9 @@ class Exercises(ClusterCase):
 
     def setUp(self):
         self.directory = self.enterContext(tempfile.TemporaryDirectory())
+        self.healthy()
+
+    def healthy(self):
         wait_for(lambda: self.cluster.skep("exercise", "plan", "leader-cut", check=False).returncode == DONE, "the cluster is healthy")
 
     def write(self, name, step, more="load: {before: 0s, after: 0s}\ncriteria: {healthy: 10m}"):
@@ -37,9 +40,18 @@ class Exercises(ClusterCase):
         return next((r for r in self.cluster.rows("exercise", "list") if r["name"] == name), {})
 
     def test_a_killed_leader_loses_nothing(self):
-        path = self.write("killed", f"{{fault: process.kill, on: 'scheduler:{self.cluster.elected()}'}}",
+        path = self.write("killed", "{fault: process.kill, on: leader}",
                           "load: {spawns: 10/s, calls: 10/s, before: 1s, after: 1s}\ncriteria: {rto: 10m, lost: 0, twice: 0}")
-        self.assertEqual(self.run_file(DONE, path)["verdict"], "passed")
+
+        def undisturbed():
+            """A busy machine may stall the load or move the leader, and such a run measures nothing."""
+            self.healthy()
+            result = self.cluster.skep("exercise", "run", path, "--out", self.directory, "-o", "json", check=False, timeout=RUN_SECONDS)
+            report = json.loads(result.stdout)
+            return None if report["why"].startswith(("the measuring client", "the targets were chosen")) else (result, report)
+
+        result, report = wait_for(undisturbed, "a run is undisturbed", RUN_SECONDS)
+        self.assertEqual((result.returncode, report["verdict"]), (DONE, "passed"), result.stderr.decode() + report["why"])
         self.assertEqual(self.record("killed")["state"], "passed")
         self.assertRegex(self.record("killed")["report"], "^[0-9a-f]{64}$")
 
@@ -49,12 +61,16 @@ class Exercises(ClusterCase):
         self.addCleanup(run.kill)
 
         def journal():
-            return next((fd for fd in glob.glob(f"/proc/{run.pid}/fd/*") if "memfd:journal" in os.path.realpath(fd) and os.path.getsize(fd)), None)
+            try:
+                return next((fd for fd in glob.glob(f"/proc/{run.pid}/fd/*") if "memfd:journal" in os.readlink(fd) and os.path.getsize(fd)), None)
+            except FileNotFoundError:  # The command closed a connection meanwhile.
+                return None
 
         with open(wait_for(journal, "a spawn is acknowledged", RUN_SECONDS), "a", encoding="ascii") as f:
             f.write(f"a 1 1 hold-999999 v-{'0' * 25}1\n")
         run.send_signal(signal.SIGINT)
         report = json.loads(run.communicate(timeout=RUN_SECONDS)[0])
+        self.assertEqual(run.returncode, FAILED)
         self.assertEqual(report["criteria"]["lost"], {"limit": 0, "value": 1, "unit": "count", "verdict": "failed"})
         self.assertEqual(self.cluster.rows("function", "list"), [])
 
@@ -80,9 +96,12 @@ class Exercises(ClusterCase):
         self.assertEqual(self.cluster.rows("function", "list"), [])
 
     def test_a_confirmed_fault_without_an_effect_is_not_measured(self):
-        # The scheduler confirms the order, but without a load no spawn is refused.
-        path = self.write("idle", "{fault: disk.full, on: 'scheduler:s1', for: 100ms}")
-        self.assertEqual(self.run_file(UNKNOWN, path)["verdict"], "not measured")
+        # The agent confirms the order and cuts nothing, since it has no such peer. Every criterion holds.
+        path = self.write("idle", "{fault: net.cut, on: 'node:n1', from: web, for: 1s}",
+                          "load: {spawns: 10/s, before: 1s, after: 0s}\ncriteria: {lost: 0, twice: 0}")
+        report = self.run_file(UNKNOWN, path)
+        self.assertEqual(report["why"], "step 1 (net.cut) showed no effect: agent/n1 stayed in service")
+        self.assertEqual([report["criteria"][c]["verdict"] for c in ("lost", "twice")], ["passed", "passed"])
         self.assertEqual(self.record("idle")["state"], "not measured")
 
     def test_a_bad_file_and_a_failing_guard_change_nothing(self):
@@ -95,6 +114,7 @@ class Exercises(ClusterCase):
 
     def test_a_signal_or_a_stop_ends_the_fault(self):
         for name in ("signal", "stop"):
+            self.healthy()
             path = self.write(name, "{fault: node.drain, on: 'node:n1', for: 5m}")
             run = self.cluster.start_skep("exercise", "run", path, "--out", self.directory, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             self.addCleanup(run.kill)

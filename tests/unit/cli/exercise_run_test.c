@@ -224,6 +224,33 @@ static void a_conductor_that_is_cut_off_measures_nothing(void **state)
     assert_int_equal(t.verdict, VERDICT_NOT_MEASURED);
 }
 
+static void a_guard_that_fails_after_the_plan_holds_the_fault_back(void **state)
+{
+    (void)state;
+    plan_ok("{fault: process.kill, on: leader}");
+    struct observer w = {.trial = &t, .plan = &plan, .view = now};
+    assert_null(observer_obstacle(&w, 0));
+    nodes[2].state = VIEW_AWAY;
+    assert_non_null(strstr(observer_obstacle(&w, 0), "the guard healthy now fails"));
+    t.during_us = 1; /* An earlier step may have taken the node. */
+    assert_null(observer_obstacle(&w, 0));
+    w.view.schedulers[2].connected = false;
+    assert_string_equal(observer_obstacle(&w, 0), "the guard schedulers_left now fails: 1 of 3");
+    e.guards.majority = false;
+    assert_null(observer_obstacle(&w, 0));
+}
+
+static void a_target_that_is_already_away_gets_no_fault(void **state)
+{
+    (void)state;
+    plan_ok("{fault: process.kill, on: [follower, node:n1]}");
+    struct observer w = {.trial = &t, .plan = &plan, .view = now};
+    nodes[0].state = VIEW_LOST;
+    assert_string_equal(observer_obstacle(&w, 0), "agent/n1 is already out of service");
+    w.view.schedulers[1].connected = false;
+    assert_string_equal(observer_obstacle(&w, 0), "scheduler/s2 is already out of service");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -237,6 +264,8 @@ int main(void)
         cmocka_unit_test_teardown(only_damage_beyond_the_targets_aborts, teardown),
         cmocka_unit_test_teardown(too_many_leaders_abort, teardown),
         cmocka_unit_test_teardown(a_conductor_that_is_cut_off_measures_nothing, teardown),
+        cmocka_unit_test_teardown(a_guard_that_fails_after_the_plan_holds_the_fault_back, teardown),
+        cmocka_unit_test_teardown(a_target_that_is_already_away_gets_no_fault, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -194,6 +194,10 @@ static void lost_or_repeated_work_fails_whatever_else_is_unknown(void **state)
     assert_string_equal(r->trial.why, "lost is 1, the limit is 0");
     r->findings.recheck = (struct recheck){.twice = 1};
     assert_int_equal(judge(r), VERDICT_FAILED);
+    /* The conductor decides this before the journal is checked. */
+    r->trial.verdict = VERDICT_NOT_MEASURED;
+    verdict_judge(&r->trial);
+    assert_int_equal(r->trial.verdict, VERDICT_FAILED);
 }
 
 static void an_incomplete_check_gives_no_zero(void **state)
@@ -204,6 +208,10 @@ static void an_incomplete_check_gives_no_zero(void **state)
     assert_false(r->trial.values[CRITERION_LOST].set);
     r->findings.recheck = (struct recheck){.complete = true};
     limit_set(r, CRITERION_LOST, 0);
+    assert_int_equal(judge(r), VERDICT_NOT_MEASURED);
+    /* The unchecked spawns may exceed a limit that the known losses meet. */
+    limit_set(r, CRITERION_LOST, 5);
+    r->findings.recheck = (struct recheck){.acknowledged = 400, .lost = 1, .unchecked = 100};
     assert_int_equal(judge(r), VERDICT_NOT_MEASURED);
 }
 
