@@ -342,10 +342,10 @@ static void idle_targets_note(struct conductor *c)
         }
         struct measure_window w;
         measure_window(c->measure, c->load_us, s->ended_us, &w);
-        if (w.spawns.injected + w.calls.failed == 0) {
+        if (w.spawns.injected == 0) {
             trial_note(
                 t,
-                "Step %zu interrupted none of the load's invocations, so it does not show "
+                "Step %zu interrupted none of the load's spawns, so it does not show "
                 "that they finish on other nodes. A higher rate of spawns reaches more nodes.",
                 i + 1);
         }

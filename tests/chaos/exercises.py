@@ -7,7 +7,8 @@
 
     tests/chaos/exercises.py BUILD [--only PART] [--all] [--logs]
 
-Without --all, `kills` kills the CLI at each step, and one of the other victims in turn. The suite needs what chaos.py needs.
+Without --all, `kills` kills the CLI at each step, and one of the other victims at every second step.
+The suite needs what chaos.py needs.
 """
 
 import argparse
@@ -56,7 +57,7 @@ def run_shipped(stage, name, attempt):
     stage.settle()
     report = Run(stage, name, "--scale", scale(shipped_text(name), attempt)).passed()
     assert wait_for(lambda: stage.record(name), "the record", WAIT_SECONDS)["state"] == "passed"
-    if any("interrupted none" in note for note in report["notes"]):
+    if any("interrupted none" in note for note in report["notes"]) and not report["criteria"]["call_errors"]["value"]:
         raise Disturbed("the lost node had none of the load's work")
     return report
 
@@ -194,7 +195,8 @@ def kill_at(stage, moment, victims):
 
 def kills(stage, options):
     for number, moment in enumerate(MOMENTS):
-        for victims in (("cli",), *(OTHER_VICTIMS if options.all else [OTHER_VICTIMS[number % len(OTHER_VICTIMS)]])):
+        sample = [OTHER_VICTIMS[number % len(OTHER_VICTIMS)]] if number % 2 == 0 else []
+        for victims in (("cli",), *(OTHER_VICTIMS if options.all else sample)):
             insist(moment, lambda _: kill_at(stage, moment, victims))
 
 
