@@ -34,7 +34,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct errmsg msg = {""};
     if (status_is_ok(files_read(&w, bytes_of(data, size), &msg))) {
         CHECK(w.seconds >= 1 && w.seconds <= WORKLOAD_SECONDS_MAX);
-        CHECK(w.nodes_count >= 1 && w.nodes_count <= WORKLOAD_NODES_MAX);
+        CHECK(w.nodes_count + w.pools_count >= 1 && w.nodes_count <= WORKLOAD_NODES_MAX);
+        CHECK(w.pools_count <= WORKLOAD_POOLS_MAX);
         CHECK(w.functions_count >= 1 && w.functions_count <= WORKLOAD_FUNCTIONS_MAX);
         for (size_t i = 0; i < w.functions_count; i++) {
             function_check(&w, w.functions[i]);
