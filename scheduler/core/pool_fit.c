@@ -231,6 +231,12 @@ struct pool_prospect pool_prospect_in(const struct core *c, const struct catalog
                        : p->spec.max == 0 ? "has a max of 0"
                                           : "is not asked, because another pool fits better");
     } else if (pool_obstacle(c, p, why) != NULL) {
+        /* What follows may quote the provider, which only those with cluster.read may see. */
+        char *details = strstr(why, " (");
+        if (details != NULL) {
+            (void)snprintf(details, sizeof why - (size_t)(details - why), "; see skep why pool/%s",
+                           p->name);
+        }
         (void)snprintf(out.text, sizeof out.text, "pool %s cannot add a machine: %.150s", p->name,
                        why);
     } else if (counts.booting == 0 && counts.serving + counts.held + counts.lost >= p->spec.max) {

@@ -343,6 +343,16 @@ static void the_next_pool_takes_what_the_first_cannot(void **state)
     expect_records(provider.world, "it cannot add a machine: add failed (quota");
 }
 
+static void a_function_is_not_told_the_providers_words(void **state)
+{
+    (void)state;
+    pool_add("full", "10");
+    add((struct load){.name = "work", .cpu = 1000, .ms = LONG_MS, .backlog = 5});
+    run(10000);
+    ask("why", "work");
+    expect_records(provider.world, "cannot add a machine: add failed; see skep why pool/full");
+}
+
 static void labels_choose_the_pool(void **state)
 {
     (void)state;
@@ -533,6 +543,7 @@ int main(void)
         TEST(a_rolling_update_of_a_full_pool_adds_no_machine),
         TEST(a_revision_that_does_not_start_gets_one_machine),
         TEST(the_next_pool_takes_what_the_first_cannot),
+        TEST(a_function_is_not_told_the_providers_words),
         WITH_NODE(labels_choose_the_pool),
         TEST(a_pool_of_unknown_size_begins_with_one_machine),
         TEST(a_call_waits_for_the_boot_without_an_alert),
