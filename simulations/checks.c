@@ -493,7 +493,9 @@ void checks_instances(struct checks *c, const struct records *records)
     for (size_t k = 0; k < records->rows_count; k++) {
         const struct record *row = &records->rows[k];
         const struct instance_run *i = find_real(w, row);
-        if (i == NULL || strcmp(field(row, "state"), "ready") != 0) {
+        /* While the old revision serves, the leader retries a broken one, even at rest. */
+        const char *state = i != NULL && instance_is_broken(i) ? "starting" : "ready";
+        if (i == NULL || strcmp(field(row, "state"), state) != 0) {
             world_fail(w, "the leader believes in a %s instance %s of %s on %s, which %s",
                        field(row, "state"), field(row, "instance"), field(row, "function"),
                        field(row, "node"), i == NULL ? "is not there" : "is there");

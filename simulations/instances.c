@@ -56,7 +56,7 @@ void instance_end(struct instance_run *i, enum status_code code, const char *mes
 
 /* ---- Starting ---- */
 
-static bool is_broken(const struct instance_run *i)
+bool instance_is_broken(const struct instance_run *i)
 {
     struct digest broken = function_revision(i->function, VERSION_BROKEN);
     return digest_compare(&i->revision, &broken) == 0;
@@ -70,7 +70,7 @@ static void on_started(struct world *w, void *data, uint64_t arg)
     if (i->gone) {
         return;
     }
-    if (is_broken(i) && w->bug != SIMULATION_BUG_READY_LIE) {
+    if (instance_is_broken(i) && w->bug != SIMULATION_BUG_READY_LIE) {
         instance_end(i, STATUS_CRASHED, "exit code 3");
         return;
     }
@@ -189,7 +189,7 @@ static void on_finished(struct world *w, void *data, uint64_t arg)
     }
     struct agent *a = r->owner->agent;
     const struct function *f = r->owner->function;
-    if (happens(a, f->crashes) || is_broken(r->owner)) {
+    if (happens(a, f->crashes) || instance_is_broken(r->owner)) {
         instance_end(r->owner, STATUS_CRASHED, "killed by signal 11");
         return;
     }

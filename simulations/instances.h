@@ -26,5 +26,7 @@ void agent_instance_ended(struct agent *a, const struct instance_run *i, enum st
                           const char *message);
 /* False while the agent is down. */
 bool agent_result(struct agent *a, const struct result *r);
+/* Whether its revision never starts. */
+bool instance_is_broken(const struct instance_run *i);
 
 #endif
