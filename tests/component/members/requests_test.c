@@ -79,13 +79,14 @@ static void the_leader_has_a_handler_for_every_row(void **state)
     assert_string_equal(a.text, "no such question: x");
 }
 
-static void a_follower_answers_only_cluster_and_timeout(void **state)
+static void a_follower_answers_only_cluster_timeout_and_stop(void **state)
 {
     (void)state;
     start(member_add);
     for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
         const struct answer a = answer_to(requests[i]);
-        bool local = strcmp(a.request, "cluster") == 0 || strcmp(a.request, "timeout") == 0;
+        bool local = strcmp(a.request, "cluster") == 0 || strcmp(a.request, "timeout") == 0 ||
+                     strcmp(a.request, "exercise.stop") == 0;
         if (local == (a.code == STATUS_NOT_LEADER)) {
             fail_msg("%s: %s", a.request, a.text);
         }
@@ -96,7 +97,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(the_leader_has_a_handler_for_every_row, teardown),
-        cmocka_unit_test_teardown(a_follower_answers_only_cluster_and_timeout, teardown),
+        cmocka_unit_test_teardown(a_follower_answers_only_cluster_timeout_and_stop, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
