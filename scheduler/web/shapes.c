@@ -70,7 +70,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "drained"},
     [SHAPE_NODE_WHOLE] = {.name = "NodeWhole", .base = SHAPE_NODE,
         TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
-                "label_sources? gpu_cuda?",
+                "label_sources? boot? gpu_cuda?",
         NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes?",
         BOOLS = "egress? images? gpu_shared?"},
     [SHAPE_LABELS] = {.name = "Labels", .fields[SHAPE_IS_TEXTS] = "labels"},

@@ -366,7 +366,7 @@ class Adopting(unittest.TestCase):
 
     def test_from_off_to_enforce(self) -> None:
         look, apply, *prepare, report, enforce = commands("access adopt")
-        mark, issue, emergency = commands("access emergency")
+        _unpack, mark, issue, emergency = commands("access emergency")
         deploy = ("deploy", os.path.join(ROOT, "docs/examples/wordcount"), "--at-once")
         self.assertIn("access: off", self.skep("alice", "cluster", "status"))
         self.assertNotIn("enforce", self.skep("bob", *deploy))
