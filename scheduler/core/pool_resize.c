@@ -6,6 +6,7 @@
  *
  * A machine whose node is lost counts until machine_life.c gives it up. */
 #include "scheduler/core/core_internal.h"
+#include "scheduler/core/nodes.h"
 #include "scheduler/core/pool_moves.h"
 
 #include <stdio.h>
@@ -13,12 +14,14 @@
 
 enum { REPLACE_PARTS = 10 };
 
-/* An operator who drains a leaving node gives the drain another reason, and means it to stay. */
+/* An operator who drains a leaving node gives the drain another reason, and means it to stay. A
+ * new leader knows no node as lost during its first lease, so the node must have registered. */
 static bool may_take_back(const struct pool_look *k, const struct catalog_machine *m)
 {
     const struct catalog_node *n = catalog_node_find(&k->core->catalog, m->name);
+    const struct node *live = node_find(k->core, m->name);
     return m->state == MACHINE_LEAVING && n != NULL && strcmp(n->reason, m->why) == 0 &&
-           machine_lost_us(k->core, m) == 0 && machine_outdated(k->core, m) == NULL;
+           live != NULL && node_ready(live) && machine_outdated(k->core, m) == NULL;
 }
 
 static uint32_t room_to_add(const struct pool_look *k)

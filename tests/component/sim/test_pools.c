@@ -259,6 +259,16 @@ static void a_lost_machine_is_replaced_and_removed_although_leaders_change(void 
     shows(w, "pool", "machines=2 ready=2");
 }
 
+static void a_new_leader_takes_no_lost_machine_back(void **state)
+{
+    struct pool_world *w = with_machines(state, "min=2 max=2", 2);
+    host_agent_kill(w->hosts);
+    run_until_one(w, MACHINE_LEAVING);
+    pool_world_failover(w, 0);
+    run(w, 30);
+    assert_int_equal(in_state(w, MACHINE_LEAVING), 1);
+}
+
 static void nothing_is_replaced_while_more_than_a_fifth_is_lost(void **state)
 {
     struct pool_world *w = with_machines(state, "min=5 max=10", 5);
@@ -568,6 +578,7 @@ int main(void)
         TEST(the_same_options_again_replace_nothing),
         TEST(max_age_replaces_a_machine),
         TEST(a_lost_machine_is_replaced_and_removed_although_leaders_change),
+        TEST(a_new_leader_takes_no_lost_machine_back),
         TEST(nothing_is_replaced_while_more_than_a_fifth_is_lost),
         TEST(machines_that_the_provider_has_ended_are_replaced_despite_the_brake),
         TEST(an_operator_who_removes_the_node_ends_the_machine),
