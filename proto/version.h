@@ -40,8 +40,10 @@
  * certificate holders, token names per namespace, scopes in audit records, releasing outputs, the
  * backup schedule. 7: which revisions have served, a function's creation time, token rotation,
  * irregular time zones, weights and quotas, scaling overrides, scaling.idle: auto, warm, buffer,
- * node pools with their join tokens, operators' node labels, exercises. */
-enum { VERSION_LATEST = 7 };
+ * node pools with their join tokens, operators' node labels, exercises. 8: single sign-on, access
+ * reviews, private namespaces, encrypted code and images, vulnerabilities, layers, volumes, calls
+ * between functions, large payloads. */
+enum { VERSION_LATEST = 8 };
 
 struct version_range {
     uint32_t min, max;
