@@ -133,7 +133,7 @@ static void fields_write(struct json_out *o, const struct shape_row *s, bool req
         }
     }
     for (unsigned i = 0; i < PARAMS_COUNT && !required; i++) {
-        if ((s->params & 1U << i) != 0) {
+        if ((s->params & PARAM_AT(i)) != 0) {
             param_schema_write(o, param_rows[i].name, &param_rows[i]);
         }
     }
@@ -203,7 +203,7 @@ static void params_write(struct json_out *o, const struct route *r, const char *
     }
     for (unsigned i = 0; i < PARAMS_COUNT; i++) {
         const struct param_row *row = &param_rows[i];
-        if ((r->params & 1U << i) != 0) {
+        if ((r->params & PARAM_AT(i)) != 0) {
             json_out_begin(o, NULL, '{');
             json_out_text(o, "name", row->header != NULL ? row->header : row->name);
             json_out_text(o, "in", row->header != NULL ? "header" : "query");

@@ -80,10 +80,10 @@ const struct param_row param_rows[PARAMS_COUNT] = {
 
 static struct status given_note(struct params *p, enum param which, struct errmsg *msg)
 {
-    if ((p->given & 1U << which) != 0) {
+    if ((p->given & PARAM_AT(which)) != 0) {
         return status_fail(msg, STATUS_INVALID, "%s is given twice", param_rows[which].name);
     }
-    p->given |= 1U << which;
+    p->given |= PARAM_AT(which);
     return status_ok();
 }
 
@@ -118,11 +118,11 @@ struct status params_text_put(struct params *p, enum param which, const char *te
     return given_note(p, which, msg);
 }
 
-enum param param_find(unsigned allowed, const char *name)
+enum param param_find(uint64_t allowed, const char *name)
 {
     unsigned i = 0;
     while (i < PARAMS_COUNT &&
-           ((allowed & 1U << i) == 0 || strcmp(param_rows[i].name, name) != 0)) {
+           ((allowed & PARAM_AT(i)) == 0 || strcmp(param_rows[i].name, name) != 0)) {
         i++;
     }
     return (enum param)i;
@@ -172,12 +172,12 @@ static struct status value_put(struct params *p, enum param which, char *text, s
                                                        : number_refuse(row, msg);
 }
 
-static struct status unknown_refuse(unsigned allowed, const char *name, struct errmsg *msg)
+static struct status unknown_refuse(uint64_t allowed, const char *name, struct errmsg *msg)
 {
     char quoted[QUOTE_STRING_BYTES], known[ERRMSG_BYTES_MAX / 2] = "none";
     size_t used = 0;
     for (unsigned i = 0; i < PARAMS_COUNT && used < sizeof known; i++) {
-        if ((allowed & 1U << i) != 0) {
+        if ((allowed & PARAM_AT(i)) != 0) {
             used += (size_t)snprintf(known + used, sizeof known - used, "%s%s",
                                      used == 0 ? "" : ", ", param_rows[i].name);
         }
@@ -187,14 +187,14 @@ static struct status unknown_refuse(unsigned allowed, const char *name, struct e
                        known);
 }
 
-struct status params_read(struct params *p, unsigned allowed, const char *query, struct arena *a,
+struct status params_read(struct params *p, uint64_t allowed, const char *query, struct arena *a,
                           struct errmsg *msg)
 {
     if (query[0] == '\0') {
         return status_ok();
     }
     for (unsigned i = 0; i < PARAMS_COUNT; i++) {
-        allowed &= param_rows[i].header != NULL ? ~(1U << i) : ~0U;
+        allowed &= param_rows[i].header != NULL ? ~PARAM_AT(i) : UINT64_MAX;
     }
     char *copy = arena_text(a, query, strlen(query)), *rest = NULL;
     if (copy == NULL) {
@@ -221,5 +221,5 @@ const char *params_text(const struct params *p, enum param which)
 
 uint64_t params_number(const struct params *p, enum param which, uint64_t otherwise)
 {
-    return (p->given & 1U << which) != 0 ? p->numbers[which] : otherwise;
+    return (p->given & PARAM_AT(which)) != 0 ? p->numbers[which] : otherwise;
 }

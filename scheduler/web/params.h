@@ -47,8 +47,9 @@ enum param {
     PARAM_IF_NONE_MATCH,
     PARAMS_COUNT
 };
-_Static_assert(PARAMS_COUNT <= 32, "a set of parameters is an unsigned");
-#define PARAM_BIT(name) (1U << PARAM_##name)
+_Static_assert(PARAMS_COUNT <= 64, "a set of parameters has 64 bits");
+#define PARAM_AT(param) (UINT64_C(1) << (param))
+#define PARAM_BIT(name) PARAM_AT(PARAM_##name)
 #define PARAMS_OF_SPAWN                                                                            \
     (PARAM_BIT(TIMEOUT_MS) | PARAM_BIT(PRIORITY) | PARAM_BIT(DELAY_MS) | PARAM_BIT(AT_MS) |        \
      PARAM_BIT(DEADLINE_MS) | PARAM_BIT(TTL_MS) | PARAM_BIT(KEY))
@@ -66,7 +67,7 @@ struct param_row {
 extern const struct param_row param_rows[PARAMS_COUNT];
 
 struct params {
-    unsigned given;
+    uint64_t given;
     uint64_t numbers[PARAMS_COUNT]; /* 1 for true */
     const char *texts[PARAMS_COUNT];
 };
@@ -77,11 +78,11 @@ NODISCARD struct status params_number_put(struct params *p, enum param which, ui
 NODISCARD struct status params_text_put(struct params *p, enum param which, const char *text,
                                         size_t size, struct errmsg *msg);
 /* The one of that name among those whose bits are set; PARAMS_COUNT: none. */
-enum param param_find(unsigned allowed, const char *name);
+enum param param_find(uint64_t allowed, const char *name);
 
 /* Reads the query of an address; texts lie in the arena. INVALID for a parameter that is not
  * allowed, is given twice or is out of bounds; NOMEM. */
-NODISCARD struct status params_read(struct params *p, unsigned allowed, const char *query,
+NODISCARD struct status params_read(struct params *p, uint64_t allowed, const char *query,
                                     struct arena *a, struct errmsg *msg);
 /* "" and `otherwise` for what is not given. */
 const char *params_text(const struct params *p, enum param which);

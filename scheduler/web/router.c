@@ -117,14 +117,14 @@ static struct status header_put(struct exchange *x, enum param which, const char
                                 struct errmsg *msg)
 {
     const char *before = x->params.texts[which];
-    if (before != NULL && (PARAMS_OF_CONDITIONS & 1U << which) != 0) {
+    if (before != NULL && (PARAMS_OF_CONDITIONS & PARAM_AT(which)) != 0) {
         size_t size = strlen(before) + strlen(value) + 2;
         char *both = arena_alloc(&x->arena, size);
         if (both == NULL) {
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
         (void)snprintf(both, size, "%s,%s", before, value);
-        x->params.given &= ~(1U << which);
+        x->params.given &= ~PARAM_AT(which);
         value = both;
     }
     return params_text_put(&x->params, which, value, strlen(value), msg);
@@ -148,7 +148,7 @@ static struct status headers_take(struct exchange *x, struct errmsg *msg)
             if (strcmp(r->headers[k].name, name) != 0) {
                 continue;
             }
-            if ((x->route->params & 1U << i) != 0) {
+            if ((x->route->params & PARAM_AT(i)) != 0) {
                 TRY(status_prefix(msg, header_put(x, i, value, msg), "header %s", name));
             } else if (!header_may_be_ignored(x->route, i, value)) {
                 return status_fail(msg, STATUS_INVALID, "this path does not support %s", name);

@@ -34,7 +34,7 @@ struct route {
     const char *summary;
     void (*serve)(struct exchange *x); /* answers, now or later */
     const char *what;                  /* the question or action that it is */
-    unsigned params;                   /* bits of enum param */
+    uint64_t params;                   /* bits of enum param */
     enum route_form answer;
     enum shape shape;
     enum route_form body;

@@ -390,7 +390,7 @@ void serve_scale(struct exchange *x)
     char values[ARGS_MAX][24];
     size_t count = 0;
     for (enum param i = PARAM_MIN; i <= PARAM_FOR_MS; i++) {
-        if ((x->params.given & 1U << i) != 0) {
+        if ((x->params.given & PARAM_AT(i)) != 0) {
             const bool time = i == PARAM_FOR_MS;
             (void)snprintf(values[count], sizeof values[count], "%" PRIu64 "%s",
                            x->params.numbers[i], time ? "ms" : "");

@@ -5,6 +5,8 @@
 #ifndef SCHEDULER_WEB_SHAPES_H
 #define SCHEDULER_WEB_SHAPES_H
 
+#include <stdint.h>
+
 #include <stdbool.h>
 
 enum shape {
@@ -78,7 +80,7 @@ struct shape_row {
         const char *name;
         enum shape of;
     } lists[SHAPE_LISTS_MAX];
-    unsigned params;    /* bits of enum param: further fields, which may be missing */
+    uint64_t params;    /* bits of enum param: further fields, which may be missing */
     bool manifest_keys; /* it also has the fields that manifest/keys.c names */
 };
 extern const struct shape_row shape_rows[SHAPES_COUNT];
