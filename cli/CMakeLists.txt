@@ -49,6 +49,7 @@ skep_library(skep_cli
     common/backup_file.c
     common/backup_source.c
     common/cells.c
+    common/child.c
     common/cloud_init.c
     common/deploy_plan.c
     common/deploy_warnings.c
@@ -124,7 +125,6 @@ skep_library(skep_cli
     pool/pool_runner.c
     pool/provider.c
     pool/provider_process.c
-    remote/child.c
     remote/cluster_view.c
     remote/host_facts.c
     remote/package_set.c

@@ -1,5 +1,6 @@
 #include "cli/exercise/rehearsal.h"
 
+#include "cli/common/child.h"
 #include "cli/dev/dev_process.h"
 #include "cli/exercise/inventory.h"
 #include "cli/exercise/shadow.h"
@@ -13,7 +14,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/wait.h>
 
@@ -62,23 +62,18 @@ static struct status command(const struct rehearsal *r, const char *const *argv,
     char program[PATH_BYTES], log[PATH_BYTES], line[SHADOW_LINE_BYTES_MAX];
     (void)snprintf(program, sizeof program, "%s/%s", r->dev.bin, argv[0]);
     (void)snprintf(log, sizeof log, "%s/output", r->directory);
-    posix_spawn_file_actions_t files;
-    (void)posix_spawn_file_actions_init(&files);
-    int error = posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-    error = error != 0 ? error
-                       : posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, log,
-                                                          O_WRONLY | O_CREAT | O_TRUNC, 0600);
-    error =
-        error != 0 ? error : posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
+    AUTO_CLOSE int output = open(log, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (output < 0) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "%.200s: %s", log, strerror(errno));
+    }
+    const struct child_files files = {.fds = {-1, output, output}, .count = 3};
     pid_t pid = 0;
     int result = 0;
-    error = error != 0
-                ? error
-                : posix_spawn(&pid, program, &files, NULL, (char *const *)(uintptr_t)argv, environ);
-    (void)posix_spawn_file_actions_destroy(&files);
-    if (error != 0 || waitpid(pid, &result, 0) != pid) {
-        return status_fail(msg, STATUS_UNAVAILABLE, "%.200s: %s", program,
-                           strerror(error != 0 ? error : errno));
+    if (!status_is_ok(child_spawn(program, argv, &files, &pid, msg))) {
+        return status_of(STATUS_UNAVAILABLE);
+    }
+    if (waitpid(pid, &result, 0) != pid) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "%.200s: %s", program, strerror(errno));
     }
     last_line(log, line);
     return result == 0 ? status_ok()

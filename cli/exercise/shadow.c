@@ -1,5 +1,6 @@
 #include "cli/exercise/shadow.h"
 
+#include "cli/common/child.h"
 #include "common/cleanup.h"
 #include "common/function/package.h"
 
@@ -8,7 +9,6 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
-#include <spawn.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <string.h>
@@ -82,31 +82,14 @@ static struct status start(const struct shadow_order *order, int socket, pid_t *
         argv[count++] = "--cluster-key";
         argv[count++] = order->cluster_key;
     }
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attributes;
-    (void)posix_spawn_file_actions_init(&files);
-    (void)posix_spawnattr_init(&attributes);
     /* A signal to the conductor's process group must leave the keeper time to clean up. */
-    int error = posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
-    error = error != 0 ? error : posix_spawn_file_actions_adddup2(&files, socket, STDIN_FILENO);
-    int copies[SHADOW_FILES]; /* above the numbers that they get, so that none replaces another */
-    for (int i = 0; i < SHADOW_FILES; i++) {
-        copies[i] = fcntl(order->files[i], F_DUPFD_CLOEXEC, FIRST_FILE + SHADOW_FILES);
-        if (error == 0 && order->files[i] >= 0) {
-            error = posix_spawn_file_actions_adddup2(&files, copies[i], FIRST_FILE + i);
-        }
-    }
-    error = error != 0 ? error
-                       : posix_spawn(pid, "/proc/self/exe", &files, &attributes,
-                                     (char *const *)(uintptr_t)argv, environ);
-    for (int i = 0; i < SHADOW_FILES; i++) {
-        cleanup_close(&copies[i]);
-    }
-    (void)posix_spawn_file_actions_destroy(&files);
-    (void)posix_spawnattr_destroy(&attributes);
-    return error == 0 ? status_ok()
-                      : status_fail(msg, STATUS_UNAVAILABLE, "cannot start the shadow: %s",
-                                    strerror(error));
+    struct child_files files = {.fds = {socket, STDOUT_FILENO, STDERR_FILENO},
+                                .count = FIRST_FILE + SHADOW_FILES,
+                                .detached = true};
+    memcpy(&files.fds[FIRST_FILE], order->files, sizeof order->files);
+    return status_is_ok(child_spawn("/proc/self/exe", argv, &files, pid, msg))
+               ? status_ok()
+               : status_prefix(msg, status_of(STATUS_UNAVAILABLE), "start the shadow");
 }
 
 static struct status follow(int socket, shadow_each each, void *data,

@@ -1,5 +1,6 @@
 #include "cli/host/host.h"
 
+#include "cli/common/child.h"
 #include "common/cleanup.h"
 #include "common/folders.h"
 #include "common/mem.h"
@@ -10,11 +11,9 @@
 #include <fcntl.h>
 #include <jansson.h>
 #include <pwd.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -255,29 +254,12 @@ struct status host_cluster_key_put(const struct host *h, const char *key, struct
 
 struct status host_run(const char *const *argv, struct bytes input, struct errmsg *msg)
 {
-    extern char **environ;
-    AUTO_CLOSE int in = memfd_create("input", MFD_CLOEXEC);
-    if (in < 0 ||
-        (input.size > 0 && pwrite(in, input.data, input.size, 0) != (ssize_t)input.size)) {
-        return fail_errno(msg, "run", argv[0]);
-    }
-    posix_spawn_file_actions_t files;
+    AUTO_CLOSE int in = -1;
+    TRY(child_input(input, &in, msg));
     pid_t pid = 0;
-    posix_spawnattr_t attributes;
-    (void)posix_spawnattr_init(&attributes);
-    (void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
-    (void)posix_spawn_file_actions_init(&files);
-    int error = posix_spawn_file_actions_adddup2(&files, in, STDIN_FILENO);
-    error = error != 0
-                ? error
-                : posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
-    error = error != 0 ? error
-                       : posix_spawnp(&pid, argv[0], &files, &attributes,
-                                      (char *const *)(uintptr_t)argv, environ);
-    (void)posix_spawn_file_actions_destroy(&files);
-    (void)posix_spawnattr_destroy(&attributes);
-    if (error != 0) {
-        return status_fail(msg, STATUS_FAILED, "run %s: %s", argv[0], strerror(error));
+    const struct child_files files = {.fds = {in, -1, STDERR_FILENO}, .count = 3, .detached = true};
+    if (!status_is_ok(child_spawn(argv[0], argv, &files, &pid, msg))) {
+        return status_of(STATUS_FAILED);
     }
     int outcome = 0;
     if (waitpid(pid, &outcome, 0) != pid) {

@@ -1,14 +1,13 @@
 #include "cli/pool/provider_process.h"
 
+#include "cli/common/child.h"
 #include "common/cleanup.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
-#include <spawn.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 
@@ -40,31 +39,6 @@ struct status provider_process_check(const char *program, struct errmsg *msg)
     return status_fail(msg, STATUS_NOT_FOUND, "%.300s: no such program on the PATH", program);
 }
 
-/* Returns an errno value. The program inherits neither our blocked signals nor ignored SIGPIPE. */
-static int spawn(char *const *argv, int input, int output, pid_t *pid)
-{
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attributes;
-    sigset_t none, defaults;
-    (void)sigemptyset(&none);
-    (void)sigemptyset(&defaults);
-    (void)sigaddset(&defaults, SIGPIPE);
-    (void)posix_spawn_file_actions_init(&files);
-    (void)posix_spawnattr_init(&attributes);
-    (void)posix_spawnattr_setsigmask(&attributes, &none);
-    (void)posix_spawnattr_setsigdefault(&attributes, &defaults);
-    (void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK |
-                                                    POSIX_SPAWN_SETSIGDEF);
-    int error = posix_spawn_file_actions_adddup2(&files, input, STDIN_FILENO);
-    error = error != 0 ? error : posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO);
-    error =
-        error != 0 ? error : posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
-    error = error != 0 ? error : posix_spawnp(pid, argv[0], &files, &attributes, argv, environ);
-    (void)posix_spawn_file_actions_destroy(&files);
-    (void)posix_spawnattr_destroy(&attributes);
-    return error;
-}
-
 static struct status start_failed(const char *program, int error, struct errmsg *msg)
 {
     return status_fail(msg, status_from_errno(error), "cannot start %.100s: %s", program,
@@ -75,19 +49,21 @@ struct status provider_process_start(struct provider_process *p, char *const *ar
                                      struct bytes request, uint64_t now_ms, struct errmsg *msg)
 {
     /* A file in memory, since writing to a pipe would wait for a program that does not read. */
-    AUTO_CLOSE int input = memfd_create("request", MFD_CLOEXEC);
+    AUTO_CLOSE int input = -1;
+    TRY(child_input(request, &input, msg));
     int ends[2];
-    if (input < 0 || pwrite(input, request.data, request.size, 0) != (ssize_t)request.size ||
-        pipe2(ends, O_CLOEXEC) != 0) {
+    if (pipe2(ends, O_CLOEXEC) != 0) {
         return start_failed(argv[0], errno, msg);
     }
     AUTO_CLOSE int from = ends[0];
     AUTO_CLOSE int to = ends[1];
     pid_t pid = 0;
-    int error = fcntl(from, F_SETFL, O_NONBLOCK) != 0 ? errno : spawn(argv, input, to, &pid);
-    if (error != 0) {
-        return start_failed(argv[0], error, msg);
+    if (fcntl(from, F_SETFL, O_NONBLOCK) != 0) {
+        return start_failed(argv[0], errno, msg);
     }
+    const struct child_files files = {
+        .fds = {input, to, STDERR_FILENO}, .count = 3, .only = true, .detached = true};
+    TRY(child_spawn(argv[0], (const char *const *)argv, &files, &pid, msg));
     *p = (struct provider_process){
         .pid = pid, .fd = fd_steal(&from), .deadline_ms = now_ms + PROVIDER_RUN_MS_MAX};
     return status_ok();

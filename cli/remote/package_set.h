@@ -4,7 +4,7 @@
 #ifndef CLI_REMOTE_PACKAGE_SET_H
 #define CLI_REMOTE_PACKAGE_SET_H
 
-#include "cli/remote/child.h"
+#include "cli/common/child.h"
 #include "cli/remote/host_facts.h"
 
 #define PACKAGE_BIT(package) (1U << (package))

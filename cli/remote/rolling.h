@@ -7,7 +7,7 @@
 #define CLI_REMOTE_ROLLING_H
 
 #include "cli/client/client.h"
-#include "cli/remote/child.h"
+#include "cli/common/child.h"
 
 enum { ROLLING_BATCH_MAX = 256 }; /* each member may hold a process and two files */
 

@@ -6,7 +6,7 @@
 #ifndef CLI_REMOTE_SSH_H
 #define CLI_REMOTE_SSH_H
 
-#include "cli/remote/child.h"
+#include "cli/common/child.h"
 
 enum { SSH_DESTINATION_BYTES_MAX = 255, SSH_UNREACHABLE = 255 /* the exit code of ssh itself */ };
 

@@ -1,5 +1,6 @@
-#include "cli/remote/child.h"
+#include "cli/common/child.h"
 
+#include "common/check.h"
 #include "common/cleanup.h"
 #include "common/mem.h"
 
@@ -28,7 +29,7 @@ struct status child_input(struct bytes data, int *fd, struct errmsg *msg)
     AUTO_CLOSE int made = -1;
     TRY(memory_file_open(&made, msg));
     for (size_t at = 0; at < data.size;) {
-        ssize_t written = write(made, data.data + at, data.size - at);
+        ssize_t written = pwrite(made, data.data + at, data.size - at, (off_t)at);
         if (written < 0) {
             return status_fail(msg, status_from_errno(errno), "cannot write a file in memory: %s",
                                strerror(errno));
@@ -39,36 +40,80 @@ struct status child_input(struct bytes data, int *fd, struct errmsg *msg)
     return status_ok();
 }
 
-/* fds: standard input, output and error. The input is opened anew, for an offset of its own. */
-static struct status spawn(struct child *c, char *const *argv, const int fds[3], struct errmsg *msg)
+/* Returns an errno value. The copies lie above the numbers that the child gets, so that no
+ * descriptor replaces another before it is passed on. */
+static int files_add(posix_spawn_file_actions_t *actions, const struct child_files *files,
+                     int copies[CHILD_FILES_MAX])
 {
-    char input[40] = "/dev/null";
-    if (fds[0] >= 0) {
-        (void)snprintf(input, sizeof input, "/proc/self/fd/%d", fds[0]);
+    int error = 0;
+    for (int i = 0; i < files->count && error == 0; i++) {
+        if (files->fds[i] < 0) {
+            error = posix_spawn_file_actions_addopen(actions, i, "/dev/null", O_RDWR, 0);
+            continue;
+        }
+        copies[i] = fcntl(files->fds[i], F_DUPFD_CLOEXEC, CHILD_FILES_MAX);
+        error = copies[i] < 0 ? errno : posix_spawn_file_actions_adddup2(actions, copies[i], i);
     }
-    posix_spawn_file_actions_t files;
+    return error != 0 || !files->only
+               ? error
+               : posix_spawn_file_actions_addclosefrom_np(actions, files->count);
+}
+
+struct status child_spawn(const char *program, const char *const *argv,
+                          const struct child_files *files, pid_t *pid, struct errmsg *msg)
+{
+    CHECK(files->count <= CHILD_FILES_MAX);
+    posix_spawn_file_actions_t actions;
     posix_spawnattr_t attributes;
-    sigset_t ignored_here;
-    (void)posix_spawn_file_actions_init(&files);
-    (void)posix_spawn_file_actions_addopen(&files, STDIN_FILENO, input, O_RDONLY, 0);
-    (void)posix_spawn_file_actions_adddup2(&files, fds[1], STDOUT_FILENO);
-    (void)posix_spawn_file_actions_adddup2(&files, fds[2], STDERR_FILENO);
-    (void)posix_spawnattr_init(&attributes);
+    sigset_t none, ignored_here;
+    int copies[CHILD_FILES_MAX];
+    memset(copies, -1, sizeof copies);
+    (void)sigemptyset(&none);
     (void)sigemptyset(&ignored_here);
     (void)sigaddset(&ignored_here, SIGPIPE);
+    (void)posix_spawnattr_init(&attributes);
+    (void)posix_spawnattr_setsigmask(&attributes, &none);
     (void)posix_spawnattr_setsigdefault(&attributes, &ignored_here);
-    (void)posix_spawnattr_setflags(
-        &attributes, (short)(POSIX_SPAWN_SETSIGDEF | (c->captured ? POSIX_SPAWN_SETSID : 0)));
-    pid_t pid = 0;
-    int error = posix_spawnp(&pid, argv[0], &files, &attributes, argv, environ);
+    (void)posix_spawnattr_setflags(&attributes,
+                                   (short)(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF |
+                                           (files->detached ? POSIX_SPAWN_SETSID : 0)));
+    (void)posix_spawn_file_actions_init(&actions);
+    pid_t started = 0;
+    int error = files_add(&actions, files, copies);
+    if (error == 0) {
+        error = posix_spawnp(&started, program, &actions, &attributes,
+                             (char *const *)(uintptr_t)argv, environ);
+    }
     (void)posix_spawnattr_destroy(&attributes);
-    (void)posix_spawn_file_actions_destroy(&files);
+    (void)posix_spawn_file_actions_destroy(&actions);
+    for (int i = 0; i < files->count; i++) {
+        cleanup_close(&copies[i]);
+    }
     if (error != 0) {
-        return status_fail(msg, status_from_errno(error), "cannot run %.200s: %s", argv[0],
+        return status_fail(msg, status_from_errno(error), "cannot run %.200s: %s", program,
                            strerror(error));
     }
-    c->pid = pid;
+    *pid = started;
     return status_ok();
+}
+
+/* fds: standard input, output and error. The input is opened anew, for an offset of its own. */
+static struct status spawn(struct child *c, const char *const *argv, const int fds[3],
+                           struct errmsg *msg)
+{
+    AUTO_CLOSE int input = -1;
+    if (fds[0] >= 0) {
+        char path[40];
+        (void)snprintf(path, sizeof path, "/proc/self/fd/%d", fds[0]);
+        input = open(path, O_RDONLY | O_CLOEXEC);
+        if (input < 0) {
+            return status_fail(msg, status_from_errno(errno), "cannot open the input of %.200s: %s",
+                               argv[0], strerror(errno));
+        }
+    }
+    const struct child_files files = {
+        .fds = {input, fds[1], fds[2]}, .count = 3, .detached = c->captured};
+    return child_spawn(argv[0], argv, &files, &c->pid, msg);
 }
 
 struct status child_start(struct child *c, const char *const *argv, int input, struct errmsg *msg)
@@ -79,7 +124,7 @@ struct status child_start(struct child *c, const char *const *argv, int input, s
     TRY(memory_file_open(&output, msg));
     TRY(memory_file_open(&errors, msg));
     c->captured = true;
-    TRY(spawn(c, (char *const *)(uintptr_t)argv, (const int[]){input, output, errors}, msg));
+    TRY(spawn(c, argv, (const int[]){input, output, errors}, msg));
     c->files[0] = fd_steal(&output);
     c->files[1] = fd_steal(&errors);
     return status_ok();
@@ -93,7 +138,7 @@ struct status child_start_visible(struct child *c, char *const *argv, int output
         return status_of(STATUS_NOMEM);
     }
     (void)fflush(stdout);
-    return spawn(c, argv, (const int[]){-1, output, STDERR_FILENO}, msg);
+    return spawn(c, (const char *const *)argv, (const int[]){-1, output, STDERR_FILENO}, msg);
 }
 
 static size_t size_of(int fd)
