@@ -230,6 +230,30 @@ static struct status settled_wait(struct rehearsal *r, size_t *follower, struct 
     return s;
 }
 
+/* A follower fetches restored code in the background. It has all of it once it can make a
+ * backup. */
+static struct status code_wait(struct rehearsal *r, size_t survivor, struct errmsg *msg)
+{
+    char address[32], *addresses[] = {address};
+    (void)snprintf(address, sizeof address, "127.0.0.1:%d", r->dev.daemons[survivor].port);
+    struct context alone = *r->link.context;
+    alone.schedulers = addresses;
+    alone.schedulers_count = 1;
+    struct leader_link link = {.context = NULL};
+    TRY(leader_link_open(&link, &alone, msg));
+    const struct message ask = {.type = MESSAGE_BACKUP_GET,
+                                .backup_get = {.stale = true, .name = ""}};
+    struct message answer;
+    struct status s = leader_link_ask(&link, &ask, WAIT_MS, &answer, msg);
+    for (uint64_t until_ms = now_ms() + WAIT_MS;
+         s.code == STATUS_UNAVAILABLE && now_ms() < until_ms;) {
+        dev_process_pause();
+        s = leader_link_ask(&link, &ask, WAIT_MS, &answer, msg);
+    }
+    leader_link_close(&link);
+    return s;
+}
+
 static struct status disks_lose(struct rehearsal *r, size_t survivor, struct errmsg *msg)
 {
     for (size_t i = 1; i < SCHEDULERS; i++) {
@@ -303,7 +327,8 @@ static struct status majority_prepare(struct rehearsal *r, size_t *survivor, str
         TRY(probe_spawn(r, i, &r->spawned[i], msg));
         r->spawned_ms[i] = now_ms();
     }
-    return settled_wait(r, survivor, msg);
+    TRY(settled_wait(r, survivor, msg));
+    return code_wait(r, *survivor, msg);
 }
 
 static struct status majority_rehearse(struct rehearsal *r, struct errmsg *msg)
