@@ -24,7 +24,9 @@
  * a second beside the thousandths of rate_milli. gpu_share_millis: of its one device, 0: devices
  * are held whole. spread: a label's key or "node", empty: none. anti_affinity: names of functions.
  * priority 0: the default. idle_auto: scaling.idle is auto, and idle_ms is its minimum; this field
- * is not part of the revision's digest. warm: low, high, or normal (or empty). */
+ * is not part of the revision's digest. warm: low, high, or normal (or empty). packages_*: as the
+ * manifest names them. layers: what was built from them; the key is a kind of
+ * common/function/layer_kind.h, the value an image's name with its digest. */
 #define FIELDS_function_spec(F, L, M)                                                              \
     F(STR, name)                                                                                   \
     F(STR, runtime)                                                                                \
@@ -73,12 +75,15 @@
     F(U32, priority)                                                                               \
     L(secret_use, secrets)                                                                         \
     F(BOOL, idle_auto)                                                                             \
+    L(text, packages_python) L(text, packages_conda) L(text, packages_debian)                      \
+    L(text, packages_npm) L(pair, layers)                                                          \
     F(STR, warm)                                                                                   \
     F(U32, scale_buffer)
 #define FIELDS_text(F, L, M) F(STR, text)
 /* A root file system for cells: an erofs image, its SHA-256 and size. lists: SHA-256 digests of
  * chunks that hold, one behind the other, the digests of the image's chunks. env (KEY=VALUE),
- * workdir and entrypoint: what its makers meant to run, for people. */
+ * workdir and entrypoint: what its makers meant to run, for people. space: the namespace that owns
+ * the image; empty: all namespaces share it. */
 #define FIELDS_image_spec(F, L, M)                                                                 \
     F(STR, name)                                                                                   \
     F(DIGEST, digest)                                                                              \
@@ -86,7 +91,7 @@
     F(BYTES, lists)                                                                                \
     L(text, env)                                                                                   \
     F(STR, workdir)                                                                                \
-    L(text, entrypoint)
+    L(text, entrypoint) F(STR, space)
 /* A part of the time that a start took, in the order in which the parts came. */
 #define FIELDS_start_phase(F, L, M) F(STR, name) F(U64, us)
 /* gpus: the uuids of the devices that it holds. origin: how it was made, "cold", "restored" or
@@ -266,8 +271,8 @@
 /* check_index 0: deploy whatever is there; CHECK_INDEX_NEW (message.h): only where there is no such
  * function; else only when the function was last changed by that index. */
 #define FIELDS_deploy(F, L, M) M(function_spec, spec) F(U64, check_index)
-/* All its chunks have been uploaded. */
-#define FIELDS_image_put(F, L, M) M(image_spec, spec)
+/* All its chunks have been uploaded. function: the function that a layer was built for. */
+#define FIELDS_image_put(F, L, M) M(image_spec, spec) F(STR, function)
 /* The next version of a secret. The reply's message is its number. */
 #define FIELDS_secret_put(F, L, M) F(STR, name) F(BYTES, value)
 /* pages: 0 asks for all rows. Else the rows are dealt out to so many pages by their first value,
@@ -348,13 +353,15 @@
 /* image_lists, image_bytes: of the image that spec names; empty without. gpus: the uuids of the
  * devices that the instance gets, spec's gpu_count of them. sources: other nodes that have a memory
  * snapshot of the revision, and their addresses; none when the node has one itself. image_sources:
- * the same of the image, at most one. image_env: the variables of its configuration. */
+ * the same of the image, at most one. image_env: the variables of its configuration. layers,
+ * layer_sources: an entry for each of spec's layers; a source may be empty. */
 #define FIELDS_start(F, L, M)                                                                      \
     F(ID, instance)                                                                                \
     F(DIGEST, revision)                                                                            \
     M(function_spec, spec)                                                                         \
     F(BYTES, image_lists)                                                                          \
     F(U64, image_bytes)                                                                            \
+    L(image_spec, layers) L(pair, layer_sources)                                                   \
     L(text, gpus)                                                                                  \
     L(pair, sources) L(pair, image_sources) L(text, image_env) L(secret_value, secrets)
 #define FIELDS_stop(F, L, M) F(ID, instance) F(BOOL, kill) F(STR, reason)

@@ -181,6 +181,12 @@
     F(BOOL, function_spec, idle_auto, 7, "scaling.idle: auto")                                     \
     F(STR, function_spec, warm, 7, "scaling.warm")                                                 \
     F(U32, function_spec, scale_buffer, 7, "scaling.buffer")                                       \
+    L(function_spec, packages_python, 8, "packages")                                               \
+    L(function_spec, packages_conda, 8, "packages")                                                \
+    L(function_spec, packages_debian, 8, "packages")                                               \
+    L(function_spec, packages_npm, 8, "packages")                                                  \
+    L(function_spec, layers, 8, "packages")                                                        \
+    F(STR, image_spec, space, 8, "an image of a namespace")                                        \
     L(state_function, overrides, 7, "skep function scale")                                         \
     L(state, secrets, 5, "secrets")                                                                \
     F(BOOL, command_image_gc, chunks_only, 6, "automatic removal of unused code")                  \

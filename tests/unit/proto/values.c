@@ -289,6 +289,9 @@ struct command value_command_first(struct arena *a, enum command_type type)
     if (type == COMMAND_DEPLOY) {
         clear_spec(c.command_deploy.spec);
     }
+    if (type == COMMAND_IMAGE_PUT) {
+        clear_later(c.command_image_put.spec, PART_image_spec);
+    }
     return c;
 }
 
@@ -307,6 +310,9 @@ struct state value_state_first(struct arena *a)
     }
     for (size_t i = 0; i < s.tokens_count; i++) {
         clear_later(&s.tokens[i], PART_state_token);
+    }
+    for (size_t i = 0; i < s.images_count; i++) {
+        clear_later(s.images[i].spec, PART_image_spec);
     }
     clear_later(&s, PART_state);
     return s;
