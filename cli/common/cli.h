@@ -244,6 +244,8 @@ int verb_dev(struct cli *cli);
 int verb_dev_status(struct cli *cli);
 int verb_dev_stop(struct cli *cli);
 int verb_dev_supervise(struct cli *cli);
+int verb_evidence_export(struct cli *cli);
+int verb_evidence_verify(struct cli *cli);
 int verb_exercise_list(struct cli *cli);
 int verb_exercise_plan(struct cli *cli);
 int verb_exercise_run(struct cli *cli);

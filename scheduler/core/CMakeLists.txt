@@ -12,6 +12,7 @@ skep_library(scheduler_core
     attempts.c
     audit.c
     audit_counts.c
+    audit_summary.c
     backup_restore.c
     bulk.c
     call_faults.c

@@ -155,6 +155,8 @@
     A("exercise.stop", EXERCISES, SOMEWHERE, APPLIED, LOCAL(drills_stop))                          \
     A("isolation.run", NODE_CHANGE, CLUSTER, NOTED, CORE(admin_isolation_run))                     \
     A("alert.take", NODE_CHANGE, CLUSTER, NOTED, CORE(alerts_take))                                \
+    A("evidence.begin", AUDIT_READ, CLUSTER, NOTED, CORE(evidence_begin))                          \
+    A("evidence.export", AUDIT_READ, CLUSTER, NOTED, CORE(evidence_export))                        \
     A("setting.set", SETTING_CHANGE, SETTING, APPLIED, COMMAND(make_setting_set))                  \
     A("cluster.add", MEMBER_JOIN, CLUSTER, NOTED, SERVER(members_add))                             \
     A("cluster.promote", MEMBER_CHANGE, CLUSTER, NOTED, SERVER(members_promote))                   \

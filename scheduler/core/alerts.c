@@ -289,6 +289,17 @@ static uint64_t shown_count(const struct alerts *s, enum alert_kind kind, struct
     return count;
 }
 
+uint64_t alerts_firing(const struct core *c, enum alert_kind kind, struct core_time now)
+{
+    uint64_t shown = shown_count(&c->alerts, kind, now);
+    return shown > 0 ? shown + c->alerts.more[kind] : 0;
+}
+
+const char *alert_kind_name(enum alert_kind kind)
+{
+    return kinds[kind].name;
+}
+
 void core_alerts(struct core *c, struct core_time now,
                  void (*fn)(void *data, const char *kind, uint64_t count), void *data)
 {
@@ -296,8 +307,7 @@ void core_alerts(struct core *c, struct core_time now,
         pass_whole(c, now);
     }
     for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
-        uint64_t shown = shown_count(&c->alerts, kind, now);
-        fn(data, kinds[kind].name, shown > 0 ? shown + c->alerts.more[kind] : 0);
+        fn(data, kinds[kind].name, alerts_firing(c, kind, now));
     }
 }
 

@@ -102,6 +102,9 @@ void alert_raise(struct core *c, struct core_time now, const struct alert_found 
 void alerts_tick(struct core *c, struct core_time now);
 /* Forgets all, as whoever stops leading does. */
 void alerts_clear(struct core *c);
+/* How many alerts of the kind are shown, as the last pass found them. */
+uint64_t alerts_firing(const struct core *c, enum alert_kind kind, struct core_time now);
+const char *alert_kind_name(enum alert_kind kind);
 /* Fills the answer to the query "alerts", after a whole pass. */
 void alerts_list(struct core *c, struct table *t);
 /* Adds rows of `why` for the alerts of that object, as the last pass found them. */

@@ -434,6 +434,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
     c->settle_until_us = now.mono_us + (uint64_t)c->config.settle_ms * 1000;
     c->settle_last_us = now.mono_us + (uint64_t)c->config.settle_ms * 1000 * SETTLE_TIMES_MAX;
     tenants_limits(c);
+    audit_summary_begin(c, now);
     retention_watch_again(c);
     core_retention_found(c, 0, "");
     function_states_sync(c, now);
@@ -458,6 +459,7 @@ void core_tick(struct core *c, struct core_time now)
     clock_tick(c, now);
     access_notes_tick(c, now);
     alerts_tick(c, now);
+    audit_summary_tick(c, now);
     dispatch_expire(c, now);
     durable_tick(c, now);
     retention_watch_tick(c, now);

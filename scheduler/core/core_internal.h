@@ -7,6 +7,7 @@
 #include "scheduler/core/alerts.h"
 #include "scheduler/core/allocation.h"
 #include "scheduler/core/audit.h"
+#include "scheduler/core/audit_summary.h"
 #include "scheduler/core/backup_restore.h"
 #include "scheduler/core/clock.h"
 #include "scheduler/core/decisions.h"
@@ -64,6 +65,7 @@ struct core {
     struct gate gate;
     struct access_notes access_notes;
     struct audit audit;
+    struct audit_summary summary;
     struct core_stats stats;
     struct usages usages;
     struct namespace_deletion *deletions; /* that wait for instances and snapshots to end */
