@@ -755,6 +755,12 @@
 #define FIELDS_command_access_mode(F, L, M) F(U32, mode) F(BOOL, force)
 /* What the configuration of a new cluster says. */
 #define FIELDS_command_access_found(F, L, M) F(U32, mode) L(text, roots) F(BOOL, inherit)
+/* Single sign-on; scheduler/state/sso.h explains these. */
+#define FIELDS_command_sso_set(F, L, M) L(pair, options) L(pair, groups) F(BOOL, off)
+#define FIELDS_command_sso_user(F, L, M) F(STR, name) F(U32, change) F(STR, subject)
+#define FIELDS_command_sso_login(F, L, M)                                                          \
+    F(STR, name) F(STR, subject) L(text, groups) F(STR, strength) F(DIGEST, nonce)                 \
+    F(STR, family) F(U64, options_index) F(STR, address)
 #define FIELDS_command_access_emergency(F, L, M) F(STR, reason)
 #define FIELDS_command_api_token_put(F, L, M)                                                      \
     F(STR, name) F(DIGEST, hash) F(STR, role) F(STR, scope) F(U64, for_ms)
@@ -800,6 +806,9 @@
     P(state_role, StateRole)                                                                       \
     P(state_binding, StateBinding)                                                                 \
     P(state_user, StateUser)                                                                       \
+    P(state_sso_user, StateSsoUser)                                                                \
+    P(state_sso_nonce, StateSsoNonce)                                                              \
+    P(state_sso, StateSso)                                                                         \
     P(state_api_token, StateApiToken)                                                              \
     P(state_use, StateUse)                                                                         \
     P(audit_entry, AuditEntry)                                                                     \
@@ -946,6 +955,9 @@
     X(command_pool_change, CommandPoolChange, COMMAND_POOL_CHANGE)                                 \
     X(command_pool_learn, CommandPoolLearn, COMMAND_POOL_LEARN)                                    \
     X(command_machine_move, CommandMachineMove, COMMAND_MACHINE_MOVE)                              \
-    X(command_exercise, CommandExercise, COMMAND_EXERCISE)
+    X(command_exercise, CommandExercise, COMMAND_EXERCISE)                                         \
+    X(command_sso_set, CommandSsoSet, COMMAND_SSO_SET)                                             \
+    X(command_sso_user, CommandSsoUser, COMMAND_SSO_USER)                                          \
+    X(command_sso_login, CommandSsoLogin, COMMAND_SSO_LOGIN)
 
 #endif

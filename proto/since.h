@@ -54,6 +54,9 @@
     N(state_role, 2, 5, "access control")                                                          \
     N(state_binding, 8, 5, "access control")                                                       \
     N(state_user, 4, 5, "access control")                                                          \
+    N(state_sso_user, 8, 8, "single sign-on")                                                      \
+    N(state_sso_nonce, 2, 8, "single sign-on")                                                     \
+    N(state_sso, 4, 8, "single sign-on")                                                           \
     N(state_api_token, 8, 5, "a token")                                                            \
     N(state_use, 4, 5, "access control")                                                           \
     A(state, 15)                                                                                   \
@@ -101,6 +104,9 @@
     N(command_user_put, 2, 5, "access control")                                                    \
     N(command_access_mode, 2, 5, "access control")                                                 \
     N(command_access_found, 3, 5, "access control")                                                \
+    N(command_sso_set, 3, 8, "single sign-on")                                                     \
+    N(command_sso_user, 3, 8, "single sign-on")                                                    \
+    N(command_sso_login, 8, 8, "single sign-on")                                                   \
     N(command_access_emergency, 1, 5, "access control")                                            \
     N(command_api_token_put, 5, 5, "a token")                                                      \
     N(command_api_token_end, 1, 5, "a token")                                                      \
@@ -144,6 +150,7 @@
     F(U64, state, access_lowered_ms, 6, "the alert access_lowered")                                \
     F(STR, command_api_token_end, scope, 6, "a token name per namespace")                          \
     F(STR, state_api_token, short_name, 6, "a token name per namespace")                           \
+    L(state, sso, 8, "single sign-on")                                                             \
     L(state, token_users, 6, "a token name per namespace")                                         \
     F(BOOL, state_api_token, delegated, 6, "a token that ends with its creator")                   \
     F(BOOL, state_api_token, replaced, 7, "rotating a token")                                      \

@@ -17,6 +17,13 @@
     F(STR, name) F(BOOL, emergency) F(BOOL, suspended) F(U64, seen_ms) F(U64, holder_ms)           \
     F(U64, since_ms) F(STR, family) F(STR, invited_by) F(U64, emergency_ms)                        \
     F(STR, emergency_reason)
+/* Single sign-on; scheduler/state/sso.h explains these. */
+#define FIELDS_state_sso_user(F, L, M)                                                             \
+    F(STR, name) F(STR, issuer) F(STR, subject) L(text, groups) F(STR, strength) F(STR, family)    \
+    F(U64, login_ms) F(U64, until_ms)
+#define FIELDS_state_sso_nonce(F, L, M) F(DIGEST, nonce) F(U64, until_ms)
+#define FIELDS_state_sso(F, L, M)                                                                  \
+    L(pair, options) F(U64, index) L(state_sso_user, users) L(state_sso_nonce, nonces)
 /* replaced: an older value of the token of that name, which is listed before it. */
 #define FIELDS_state_api_token(F, L, M)                                                            \
     F(STR, name) F(DIGEST, hash) F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by)            \
@@ -109,6 +116,7 @@
     L(state_image, images) F(U64, collect_index) F(U64, collect_before_ms) F(U32, cluster_version) \
     F(BYTES, input_secret) L(pair, given) F(U32, access_mode) F(BOOL, access_inherit)              \
     L(state_pool_certificate, pool_certificates) F(U64, pool_family_first)                         \
+    L(state_sso, sso)                                                                              \
     F(U64, pool_family_next)                                                                       \
     F(U64, access_lowered_ms) L(pair, token_users) L(state_namespace, namespaces)                  \
     L(state_role, roles) L(state_binding, bindings) L(state_user, users)                           \

@@ -97,6 +97,9 @@ enum user_change {
     USER_REMOVE = 5
 };
 
+/* In command_sso_user.change. */
+enum sso_change { SSO_LINK = 1, SSO_UNLINK = 2, SSO_LOGOUT = 3 };
+
 /* "cluster", "NAMESPACE" or "NAMESPACE/FUNCTION", also in the namespace default. */
 struct access_scope {
     char text[ACCESS_SCOPE_BYTES];
@@ -148,6 +151,8 @@ struct access_user {
     char invited_by[NAME_BYTES_MAX + 1];   /* the creator of the last join token used */
     uint64_t emergency_ms;                 /* when the user last declared an emergency; 0: never */
     char emergency_reason[ACCESS_REASON_BYTES];
+    struct sso_link *link; /* to an account of the identity provider (sso.h); NULL: none */
+    uint32_t members;      /* of a group: how many links point to this record */
     struct access_holding *holdings;
     UT_hash_handle hh;
 };
@@ -202,6 +207,7 @@ struct access {
     struct access_binding *of_cluster; /* those whose scope is the cluster */
     struct access_token *tokens, *tokens_by_hash;
     struct access_token_user *token_users; /* the oldest first */
+    struct sso *sso;                       /* sso.h; NULL: single sign-on was never set up */
     struct access_use *uses;
 };
 

@@ -103,6 +103,25 @@ static const char *user_action(uint32_t change)
                                      : "user.emergency";
 }
 
+static const char *sso_user_action(uint32_t change)
+{
+    return change == SSO_LINK ? "sso.link" : change == SSO_UNLINK ? "sso.unlink" : "logout";
+}
+
+/* The client secret is a credential, and a CA is too long. */
+static void tell_sso_set(struct audit_record *t, const struct command_sso_set *m)
+{
+    tell(t, m->off ? "sso.unset" : "sso.set", "");
+    for (const struct pair *p = m->options; p < m->options + m->options_count; p++) {
+        const bool shown = strcmp(p->key, "client_secret") != 0 && strcmp(p->key, "ca") != 0;
+        with(t, p->key, p->value[0] == '\0' ? "(removed)" : shown ? p->value : "(set)");
+    }
+    for (const struct pair *p = m->groups; p < m->groups + m->groups_count; p++) {
+        with(t, p->value[0] == '\0' ? "unmap" : "map", p->key);
+        with(t, "to", p->value);
+    }
+}
+
 static const char *scale_action(const struct command_function_scale *m)
 {
     return m->reset || m->overrides_count > 0 ? "function.scale" : "function.scale_expire";
@@ -364,6 +383,11 @@ ROW(command_access_mode, tell(t, "access.mode", mode_name(m->mode)),
 ROW(command_access_found, tell(t, "access.found", mode_name(m->mode)),
     with_all(t, "root", m->roots, m->roots_count))
 ROW(command_access_emergency, tell(t, "access.emergency", ""), with(t, "reason", m->reason))
+ROW(command_sso_set, tell_sso_set(t, m))
+ROW(command_sso_user, tell(t, sso_user_action(m->change), m->name), with(t, "subject", m->subject))
+ROW(command_sso_login, tell(t, "login", m->name), with(t, "strength", m->strength),
+    with(t, "from", m->address), with(t, "subject", m->subject),
+    with_all(t, "groups", m->groups, m->groups_count))
 ROW(command_api_token_put, tell(t, "api_token.create", m->name), with(t, "role", m->role),
     with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms))
 ROW(command_api_token_end, tell(t, "api_token.end", m->name), with_api_token(t, c, m))
