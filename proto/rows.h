@@ -282,7 +282,8 @@
 #define FIELDS_query(F, L, M)                                                                      \
     F(STR, what)                                                                                   \
     F(STR, name)                                                                                   \
-    F(U32, page) F(U32, pages) F(STR, after) F(STR, state) F(U32, limit) F(BOOL, newest)
+    F(U32, page) F(U32, pages) F(STR, after) F(STR, state) F(U32, limit) F(BOOL, newest) \
+    F(U64, since_ms)
 /* pages: with LIMIT, in how many the answer can be asked for; 0: in none. */
 #define FIELDS_records(F, L, M)                                                                    \
     F(U32, code) F(STR, message) F(STR, leader) L(record, rows) F(U32, pages)
@@ -741,7 +742,9 @@
 #define FIELDS_command_cluster_version(F, L, M) F(U32, version)
 
 /* Access. Each is judged again when it is applied, by what its `by` may do then. */
-#define FIELDS_command_namespace_put(F, L, M) F(STR, name) F(STR, owner)
+#define FIELDS_command_namespace_put(F, L, M) F(STR, name) F(STR, owner) F(BOOL, is_private) F(BOOL, gvisor)
+/* Each switch is "yes", "no", or empty to keep it. */
+#define FIELDS_command_namespace_set(F, L, M) F(STR, name) F(STR, is_private) F(STR, gvisor)
 #define FIELDS_command_namespace_end(F, L, M) F(STR, name)
 #define FIELDS_command_role_put(F, L, M) F(STR, name) L(text, may)
 #define FIELDS_command_role_end(F, L, M) F(STR, name)
@@ -749,6 +752,8 @@
 #define FIELDS_command_binding_put(F, L, M)                                                        \
     F(STR, user) F(STR, role) F(STR, scope) F(U64, for_ms) F(STR, reason)
 #define FIELDS_command_binding_end(F, L, M) F(U64, id)
+/* Confirms a binding, or the token with that user name. alone: the actor confirms their own. */
+#define FIELDS_command_access_keep(F, L, M) F(U64, id) F(STR, token) F(STR, reason) F(BOOL, alone)
 /* change: enum user_change of access.h. */
 #define FIELDS_command_user_put(F, L, M) F(STR, name) F(U32, change)
 /* mode: enum access_mode of access.h. */
@@ -949,6 +954,8 @@
     X(command_backup_schedule, CommandBackupSchedule, COMMAND_BACKUP_SCHEDULE)                     \
     X(command_revision_record, CommandRevisionRecord, COMMAND_REVISION_RECORD)                     \
     X(command_api_token_rotate, CommandApiTokenRotate, COMMAND_API_TOKEN_ROTATE)                   \
+    X(command_namespace_set, CommandNamespaceSet, COMMAND_NAMESPACE_SET)                           \
+    X(command_access_keep, CommandAccessKeep, COMMAND_ACCESS_KEEP)                                 \
     X(command_node_label, CommandNodeLabel, COMMAND_NODE_LABEL)                                    \
     X(command_function_scale, CommandFunctionScale, COMMAND_FUNCTION_SCALE)                        \
     X(command_pool_put, CommandPoolPut, COMMAND_POOL_PUT)                                          \

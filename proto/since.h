@@ -97,6 +97,8 @@
     A(command_image_gc, 1)                                                                         \
     N(command_namespace_put, 2, 5, "a namespace")                                                  \
     N(command_namespace_end, 1, 5, "a namespace")                                                  \
+    N(command_namespace_set, 3, 8, "skep namespace set")                                           \
+    N(command_access_keep, 4, 8, "an access review")                                               \
     N(command_role_put, 2, 5, "access control")                                                    \
     N(command_role_end, 1, 5, "access control")                                                    \
     N(command_binding_put, 5, 5, "access control")                                                 \
@@ -154,6 +156,19 @@
     L(state, token_users, 6, "a token name per namespace")                                         \
     F(BOOL, state_api_token, delegated, 6, "a token that ends with its creator")                   \
     F(BOOL, state_api_token, replaced, 7, "rotating a token")                                      \
+    F(BOOL, command_namespace_put, is_private, 8, "a private namespace")                           \
+    F(BOOL, command_namespace_put, gvisor, 8, "a namespace that requires gVisor")                  \
+    F(BOOL, state_namespace, is_private, 8, "a private namespace")                                 \
+    F(BOOL, state_namespace, gvisor, 8, "a namespace that requires gVisor")                        \
+    F(U64, state_namespace, opened_ms, 8, "a private namespace")                                   \
+    F(STR, state_namespace, opened, 8, "a private namespace")                                      \
+    F(U64, state_binding, used_ms, 8, "an access review")                                          \
+    F(U64, state_binding, reviewed_ms, 8, "an access review")                                      \
+    F(STR, state_binding, reviewed_by, 8, "an access review")                                      \
+    F(U64, state_api_token, reviewed_ms, 8, "an access review")                                    \
+    F(STR, state_api_token, reviewed_by, 8, "an access review")                                    \
+    F(U64, state_use, binding, 8, "an access review")                                              \
+    F(U64, state, access_reviews_ms, 8, "an access review")                                        \
     F(BYTES, state, input_secret, 3, "a keyed comparison of inputs")                               \
     F(BYTES, command_spawn, input_secret, 3, "a keyed comparison of inputs")                       \
     F(BYTES, state_job, input_tag, 3, "a keyed comparison of inputs")                              \

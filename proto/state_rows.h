@@ -6,13 +6,15 @@
 /* clang-format off */
 
 /* Access (scheduler/state/access.h). */
-#define FIELDS_state_namespace(F, L, M) F(STR, name) F(U64, time_ms)
+#define FIELDS_state_namespace(F, L, M) F(STR, name) F(U64, time_ms) \
+    F(BOOL, is_private) F(BOOL, gvisor) F(U64, opened_ms) F(STR, opened)
 #define FIELDS_state_role(F, L, M) F(STR, name) L(text, may)
 /* id: the index of the command that made it. until_ms 0: no end. */
 #define FIELDS_state_binding(F, L, M)                                                              \
     F(U64, id)                                                                                     \
     F(STR, user)                                                                                   \
-    F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(STR, reason) F(U64, time_ms)
+    F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by) F(STR, reason) F(U64, time_ms) \
+    F(U64, used_ms) F(U64, reviewed_ms) F(STR, reviewed_by)
 #define FIELDS_state_user(F, L, M)                                                                 \
     F(STR, name) F(BOOL, emergency) F(BOOL, suspended) F(U64, seen_ms) F(U64, holder_ms)           \
     F(U64, since_ms) F(STR, family) F(STR, invited_by) F(U64, emergency_ms)                        \
@@ -27,9 +29,11 @@
 /* replaced: an older value of the token of that name, which is listed before it. */
 #define FIELDS_state_api_token(F, L, M)                                                            \
     F(STR, name) F(DIGEST, hash) F(STR, role) F(STR, scope) F(U64, until_ms) F(STR, by)            \
-    F(U64, time_ms) F(U64, used_ms) F(STR, short_name) F(BOOL, delegated) F(BOOL, replaced)
+    F(U64, time_ms) F(U64, used_ms) F(STR, short_name) F(BOOL, delegated) F(BOOL, replaced) \
+    F(U64, reviewed_ms) F(STR, reviewed_by)
 /* A user has made use of a permission. Without one: he was there. */
-#define FIELDS_state_use(F, L, M) F(STR, user) F(STR, scope) F(STR, permission) F(U64, time_ms)
+#define FIELDS_state_use(F, L, M) F(STR, user) F(STR, scope) F(STR, permission) F(U64, time_ms) \
+    F(U64, binding)
 #define FIELDS_state_image(F, L, M) M(image_spec, spec) F(U64, index) F(U64, time_ms)
 #define FIELDS_state_revision(F, L, M)                                                             \
     F(DIGEST, revision) M(function_spec, spec) F(U64, index) F(U64, time_ms) F(U32, proof)         \
@@ -119,6 +123,7 @@
     L(state_sso, sso)                                                                              \
     F(U64, pool_family_next)                                                                       \
     F(U64, access_lowered_ms) L(pair, token_users) L(state_namespace, namespaces)                  \
+    F(U64, access_reviews_ms)                                                                      \
     L(state_role, roles) L(state_binding, bindings) L(state_user, users)                           \
     L(state_api_token, api_tokens) L(state_use, uses) L(state_secret, secrets)                     \
     L(state_audit, audit) L(backup_spec, backup) F(U32, schedulers_most)                           \

@@ -1,6 +1,7 @@
 /* What the leader writes of access by itself: the roots of a new cluster, when tokens and users
- * were last seen, and the uses that mode enforce would refuse. Notes are gathered and
- * proposed once a second. A note that is lost is made again by the next request. */
+ * were last seen, when bindings were last used, and the uses that mode enforce would refuse. Notes
+ * are gathered and proposed once a second. A note that is lost is made again by the next
+ * request. */
 #ifndef SCHEDULER_CORE_ACCESS_NOTES_H
 #define SCHEDULER_CORE_ACCESS_NOTES_H
 
@@ -17,6 +18,7 @@ enum {
 /* All zeros is empty. */
 struct access_notes {
     struct access_use *waiting;
+    struct binding_note *bindings;
     uint64_t next_us;
     bool sending;
 };
@@ -30,6 +32,8 @@ void access_note(struct core *c, const char *user, const struct access_scope *sc
  * NULL. */
 void access_note_seen(struct core *c, const struct access_token *k, const struct access_user *u,
                       const char *name, uint64_t now_ms);
+/* Notes that the binding has allowed a request, unless it has a use of the last day. */
+void access_note_binding(struct core *c, const struct access_binding *b, uint64_t now_ms);
 /* On the leader. */
 void access_notes_tick(struct core *c, struct core_time now);
 void access_notes_close(struct access_notes *n);

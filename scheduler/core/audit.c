@@ -347,7 +347,7 @@ void audit_counts_add(struct core *c, const struct audit_entry *counts, size_t c
 }
 
 bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struct message *m,
-                const char *action, const char *object)
+                const struct audit_entry *what)
 {
     const struct peer *p = peer_find(c, peer);
     if (!recorded(c) || p == NULL) {
@@ -357,8 +357,9 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
                             .serial = p->who.serial,
                             .address =
                                 c->env.address == NULL ? "" : c->env.address(c->env.data, peer),
-                            .action = action,
-                            .object = object,
+                            .action = what->action,
+                            .object = what->object,
+                            .detail = what->detail,
                             .count = 1};
     if (m->type == MESSAGE_AUDIT_GET && m->audit_get.from != 0) {
         audit_sum_add(c, &e);
@@ -373,7 +374,7 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
     }
     const char *trouble = audit_trouble(c);
     if (c->leader && m->type == MESSAGE_AUDIT_GET && trouble == NULL) {
-        sums_queue(c, now, action); /* The reader sees all else that has happened. */
+        sums_queue(c, now, e.action); /* The reader sees all else that has happened. */
     }
     if (c->leader && trouble == NULL && hold(c, peer, m, &e)) {
         send_queued(c, now);

@@ -55,11 +55,11 @@ struct audit {
     struct audit_stats stats;
 };
 
-/* A read of others' data, or an audit_get. True: go on at once. False: the request is held until
- * its record is committed and then handed to gate_resume, or was refused by gate_refuse. Held
- * requests are batched into one command. */
+/* A read of others' data, or an audit_get; `what` has its action, object and detail. True: go
+ * on at once. False: the request is held until its record is committed and then handed to
+ * gate_resume, or was refused by gate_refuse. Held requests are batched into one command. */
 bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struct message *m,
-                const char *action, const char *object);
+                const struct audit_entry *what);
 /* Counted per who, action, object and code, and written once a minute: calls, own results,
  * refusals. One lookup in a hash table. */
 void audit_count(struct core *c, const char *who, const char *action, const char *object,

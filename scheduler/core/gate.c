@@ -559,8 +559,9 @@ static bool audited(struct core *c, const struct peer *p, const struct message *
             id_format(r->job->id, INVOCATION_PREFIX, id);
             (void)snprintf(object, sizeof object, "%s %s", r->job->function->name, id);
         }
-        return audit_read(c, c->gate.now, p->handle, m, r->row->name,
-                          r->job != NULL ? object : r->object);
+        const struct audit_entry what = {.action = r->row->name,
+                                         .object = r->job != NULL ? object : r->object};
+        return audit_read(c, c->gate.now, p->handle, m, &what);
     }
     return true;
 }

@@ -28,6 +28,11 @@ bool gate_enforces(const struct core *c);
 bool gate_may(const struct core *c, uint32_t rights, const struct access_scope *scope);
 /* The same: whether he may learn of the function or secret of that name. */
 bool gate_sees(const struct core *c, const char *name);
+/* The same: whether he may read the commands, environment and images of that namespace or
+ * function, given that he sees it. In a private namespace, only its members may. */
+bool gate_reads_code(const struct core *c, const struct access_scope *scope);
+/* Whether the peer may read the audit records of that namespace. */
+bool gate_reads_audit(const struct core *c, uint64_t peer, const struct access_scope *space);
 /* Whether the peer may learn how the invocation ended. What he may not is unknown to him. */
 bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j);
 /* Whether the user whose message is being handled may read its key and its error, in which its

@@ -71,6 +71,8 @@ enum {
     /* The cluster version from which on certificate holders are recorded, tokens end with their
      * creators, and token names are per namespace. */
     ACCESS_VERSION_HOLDERS = 6,
+    /* The cluster version of access reviews, private namespaces and the reader roles. */
+    ACCESS_VERSION_REVIEWS = 8,
     ACCESS_NAMESPACES_MAX = 10000,
     ACCESS_ROLES_MAX = 256,
     ACCESS_BINDINGS_MAX = 50000,
@@ -80,6 +82,7 @@ enum {
     ACCESS_TOKEN_USERS_MAX = 10000,
     ACCESS_USES_MAX = 20000,
     ACCESS_REASON_BYTES = 128,
+    ACCESS_OPENED_BYTES = 256,
     ACCESS_SCOPE_BYTES = NAME_BYTES_MAX + sizeof "default/",
     ACCESS_RIGHTS_TEXT_BYTES = 400,
     ACCESS_KEEPERS_MIN = 2,
@@ -114,7 +117,19 @@ struct access_role {
 struct access_namespace {
     char name[NAME_BYTES_MAX + 1];
     uint64_t time_ms;
+    bool is_private; /* see access_private.h */
+    bool gvisor;     /* every current revision in it asks for gVisor */
+    /* The last time that an outsider gave access to the private namespace; 0: never. */
+    uint64_t opened_ms;
+    char opened[ACCESS_OPENED_BYTES]; /* who did what, as a sentence */
     UT_hash_handle hh;
+};
+
+/* The last confirmation of a binding or a token. Without one, `by` is empty, and time_ms is 0 or
+ * the creation time of what it replaced. */
+struct access_review {
+    uint64_t time_ms;
+    char by[NAME_BYTES_MAX + 1];
 };
 
 struct access_binding {
@@ -126,6 +141,8 @@ struct access_binding {
     uint64_t time_ms;
     char by[NAME_BYTES_MAX + 1];
     char reason[ACCESS_REASON_BYTES];
+    uint64_t used_ms; /* when it last allowed a request, to the day; 0: never */
+    struct access_review review;
     struct access_binding *prev, *next;                 /* of its holding */
     struct access_binding *cluster_prev, *cluster_next; /* of access.of_cluster */
     UT_hash_handle hh;
@@ -167,6 +184,7 @@ struct access_token {
     struct access_scope scope;
     uint64_t until_ms, time_ms, used_ms;
     char by[NAME_BYTES_MAX + 1]; /* who created this value */
+    struct access_review review;
     /* The value that a rotation replaced, which is only in tokens_by_hash. It has the same user,
      * role and scope, but its own creator and expiry. NULL: none. */
     struct access_token *older;
@@ -200,6 +218,7 @@ struct access {
     bool inherit;          /* who joins without a grant gets the roles of the join token's maker */
     uint64_t lowered_ms;   /* when the mode was lowered from enforce; 0: it is not lowered */
     uint64_t emergency_ms; /* the latest of all users; derived from them */
+    uint64_t reviews_ms;   /* when the cluster reached ACCESS_VERSION_REVIEWS; 0: it has not */
     struct access_namespace *namespaces;
     struct access_role *roles; /* beside those built in */
     struct access_user *users;
@@ -238,7 +257,12 @@ bool access_scope_holds(const struct access_scope *outer, const struct access_sc
 bool access_has_namespace(const struct access *a, const char *name);
 /* The roles that are built in, the weakest first; NULL behind the last. */
 const struct access_role *access_role_built_in(size_t i);
+/* A custom role keeps its name if a later version brought a built-in role of that name. */
 const struct access_role *access_role_find(const struct access *a, const char *name);
+/* Returns the index of the weakest built-in role that has the right and exists in this cluster. */
+size_t access_role_weakest(const struct access *a, uint32_t right);
+struct access_namespace *access_namespace_find(const struct access *a, const char *name);
+struct access_binding *access_binding_find(const struct access *a, uint64_t id);
 struct access_user *access_user_find(const struct access *a, const char *name);
 struct access_token *access_token_find(const struct access *a, const char *user);
 /* Finds the value of a token, current or older, that has the hash. NULL too if it has expired. */
@@ -256,6 +280,15 @@ uint32_t access_role_rights(const struct access_role *r, const struct access_sco
 /* u may be NULL. */
 uint32_t access_rights(const struct access_user *u, const struct access_scope *scope,
                        uint64_t at_ms);
+/* The same without the bindings whose scope is the cluster. */
+uint32_t access_rights_within(const struct access_user *u, const struct access_scope *scope,
+                              uint64_t at_ms);
+/* Finds the narrowest binding that gives one of those rights in the scope (NULL: in any scope).
+ * Private namespaces are respected. u may be NULL. */
+const struct access_binding *access_binding_giving(const struct access *a,
+                                                   const struct access_user *u, uint32_t rights,
+                                                   const struct access_scope *scope,
+                                                   uint64_t at_ms);
 /* Whether he has one of those rights in any scope. */
 bool access_somewhere(const struct access_user *u, uint32_t rights, uint64_t at_ms);
 /* What it takes, in the cluster, to let somebody join in that role of certificates. */

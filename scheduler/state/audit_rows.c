@@ -209,6 +209,15 @@ static void with_api_token(struct audit_record *t, const struct catalog *c,
     }
 }
 
+static void with_token_user(struct audit_record *t, const struct catalog *c, const char *user)
+{
+    const struct access_token *k = c == NULL ? NULL : access_token_find(&c->access, user);
+    if (k != NULL) {
+        with(t, "role", k->role->name);
+        with(t, "in", k->scope.text);
+    }
+}
+
 static void with_join_token(struct audit_record *t, const struct catalog *c, const char *token)
 {
     const struct catalog_token *k = c == NULL ? NULL : catalog_token_find(c, token);
@@ -369,7 +378,10 @@ ROW(command_image_delete, tell(t, "image.delete", m->name))
 ROW(command_image_gc, tell(t, "image.gc", ""))
 ROW(command_cluster_version, tell(t, "cluster.finalize", number(t, m->version)))
 ROW(command_audit, NO_RECORD) /* Its entries are the records. */
-ROW(command_namespace_put, tell(t, "namespace.create", m->name), with(t, "owner", m->owner))
+ROW(command_namespace_put, tell(t, "namespace.create", m->name), with(t, "owner", m->owner),
+    with(t, "private", m->is_private ? "yes" : ""), with(t, "gvisor", m->gvisor ? "yes" : ""))
+ROW(command_namespace_set, tell(t, "namespace.set", m->name), with(t, "private", m->is_private),
+    with(t, "gvisor", m->gvisor))
 ROW(command_namespace_end, tell(t, "namespace.delete", m->name))
 ROW(command_role_put, tell(t, "role.put", m->name), with_all(t, "may", m->may, m->may_count))
 ROW(command_role_end, tell(t, "role.delete", m->name))
@@ -377,6 +389,9 @@ ROW(command_binding_put, tell(t, "access.grant", m->user), with(t, "role", m->ro
     with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms), with(t, "reason", m->reason),
     t->redundant = is_granted(c, t->who, m))
 ROW(command_binding_end, tell(t, "access.end", number(t, m->id)), with_binding(t, c, m->id))
+ROW(command_access_keep, tell(t, "access.keep", m->id != 0 ? number(t, m->id) : m->token),
+    with_binding(t, c, m->id), with_token_user(t, c, m->token),
+    with(t, "self", m->alone ? "yes" : ""), with(t, "reason", m->reason))
 ROW(command_user_put, tell(t, user_action(m->change), m->name))
 ROW(command_access_mode, tell(t, "access.mode", mode_name(m->mode)),
     with(t, "force", m->force ? "yes" : ""), t->redundant = c != NULL && c->access.mode == m->mode)

@@ -105,7 +105,8 @@ static void nothing_is_recorded_before_version_5(void **state)
     const struct message m = {.type = MESSAGE_BACKUP_GET};
     audit_note(w->core, w->now, "user/user1", "isolation.run", "", STATUS_OK);
     audit_count(w->core, "user/user1", "call", "f", STATUS_OK);
-    assert_true(audit_read(w->core, w->now, 1, &m, "backup_get", ""));
+    assert_true(audit_read(w->core, w->now, 1, &m,
+                           &(struct audit_entry){.action = "backup_get", .object = ""}));
     audit_flush(w->core, w->now);
     assert_int_equal(w->pending_count, 0);
     of_version_5(state);
