@@ -269,10 +269,11 @@
 #define FIELDS_chunk_get(F, L, M) F(DIGEST, digest)
 #define FIELDS_chunk_data(F, L, M) F(U32, code) F(DIGEST, digest) F(BYTES, data)
 /* check_index 0: deploy whatever is there; CHECK_INDEX_NEW (message.h): only where there is no such
- * function; else only when the function was last changed by that index. */
-#define FIELDS_deploy(F, L, M) M(function_spec, spec) F(U64, check_index)
+ * function; else only when the function was last changed by that index. inventory, here and in
+ * image_put: the packages in the files (common/inventory/inventory.h); empty: not known. */
+#define FIELDS_deploy(F, L, M) M(function_spec, spec) F(U64, check_index) F(BYTES, inventory)
 /* All its chunks have been uploaded. function: the function that a layer was built for. */
-#define FIELDS_image_put(F, L, M) M(image_spec, spec) F(STR, function)
+#define FIELDS_image_put(F, L, M) M(image_spec, spec) F(STR, function) F(BYTES, inventory)
 /* The next version of a secret. The reply's message is its number. */
 #define FIELDS_secret_put(F, L, M) F(STR, name) F(BYTES, value)
 /* pages: 0 asks for all rows. Else the rows are dealt out to so many pages by their first value,
@@ -487,6 +488,30 @@
 #define FIELDS_drill_state(F, L, M)                                                                \
     F(ID, run) F(U32, step) F(U32, state) F(U64, held_us) F(U64, count) F(STR, message)
 
+/* ---- Package inventories and vulnerabilities (scheduler/state/vulns.h). Since version 8. ---- */
+/* From an agent: the digest of its inventory, with the text only if the leader asked for it. */
+#define FIELDS_node_inventory(F, L, M) F(DIGEST, digest) F(BYTES, text)
+/* The answer. digest: of the inventory that the cluster has for the node. send: send the text. */
+#define FIELDS_inventory_held(F, L, M) F(DIGEST, digest) F(BOOL, send)
+/* A vulnerability with a fix, in one package. aliases: separated by spaces. */
+#define FIELDS_vuln_match(F, L, M)                                                                 \
+    F(STR, id) F(STR, aliases) F(STR, package) F(STR, installed) F(STR, fixed) F(STR, summary)     \
+    F(U32, severity) F(BOOL, exploited)
+/* What a scanner found in one inventory. unfixed: matches without a fix. partial: matches were left
+ * out. */
+#define FIELDS_vuln_report(F, L, M)                                                                \
+    F(DIGEST, inventory) L(vuln_match, matches) F(U32, unfixed) F(BOOL, partial)
+/* text may be empty if the state has it. */
+#define FIELDS_command_node_inventory(F, L, M) F(STR, node) F(DIGEST, digest) F(BYTES, text)
+#define FIELDS_command_vuln_report(F, L, M) M(vuln_report, report)
+/* Ends a scan in which the scanner never failed. */
+#define FIELDS_command_vuln_scan(F, L, M) F(STR, scanner)
+/* Rates the open findings of that ID, or gives them an exception. Empty package and scope: any.
+ * severity and for_ms 0: undoes it. */
+#define FIELDS_command_vuln_decision(F, L, M)                                                      \
+    F(STR, id) F(STR, package) F(STR, scope) F(BOOL, exception) F(U32, severity) F(U64, for_ms)    \
+    F(STR, reason)
+
 /* ---- Agent to agent ---- */
 /* A piece of a memory snapshot, sealed as it lies on the disk. name: of its key. count: so many
  * chunks from number first on; 0: the manifest, from byte first on. */
@@ -617,7 +642,7 @@
 
 /* ---- Replicated commands ---- */
 #define FIELDS_command_deploy(F, L, M)                                                             \
-    M(function_spec, spec) F(DIGEST, revision) F(U64, check_index)
+    M(function_spec, spec) F(DIGEST, revision) F(U64, check_index) F(BYTES, inventory)
 /* check_index, in both: only when the function was last changed by that index; 0: in any case. */
 #define FIELDS_command_function_delete(F, L, M) F(STR, name) F(U64, check_index)
 #define FIELDS_command_function_rollback(F, L, M)                                                  \
@@ -731,7 +756,7 @@
 #define FIELDS_command_audit(F, L, M)                                                              \
     L(audit_entry, entries) F(BOOL, cut) F(U64, stored) F(U64, first)
 
-#define FIELDS_command_image_put(F, L, M) M(image_spec, spec)
+#define FIELDS_command_image_put(F, L, M) M(image_spec, spec) F(BYTES, inventory)
 /* name: NAME, all versions of it, or NAME@sha256:DIGEST. */
 #define FIELDS_command_image_delete(F, L, M) F(STR, name)
 /* Forgets versions that no revision uses and that are not their name's newest; chunks that nothing
@@ -820,6 +845,11 @@
     P(state_audit_segment, StateAuditSegment)                                                      \
     P(state_audit, StateAudit)                                                                     \
     P(retention_finding, RetentionFinding)                                                         \
+    P(vuln_match, VulnMatch)                                                                       \
+    P(state_inventory, StateInventory)                                                             \
+    P(state_inventory_use, StateInventoryUse)                                                      \
+    P(state_finding, StateFinding)                                                                 \
+    P(state_vulns, StateVulns)                                                                     \
     P(state_revision, StateRevision)                                                               \
     P(state_job, StateJob)                                                                         \
     P(state_schedule, StateSchedule)                                                               \
@@ -903,6 +933,9 @@
     X(retention_check, RetentionCheck, RETENTION_CHECK)                                            \
     X(retention_report, RetentionReport, RETENTION_REPORT)                                         \
     X(backup_section, BackupSection, BACKUP_SECTION)                                               \
+    X(node_inventory, NodeInventory, NODE_INVENTORY)                                               \
+    X(inventory_held, InventoryHeld, INVENTORY_HELD)                                               \
+    X(vuln_report, VulnReport, VULN_REPORT)                                                        \
     X(snapshot_keep, SnapshotKeep, SNAPSHOT_KEEP)                                                  \
     X(revocation, Revocation, REVOCATION)                                                          \
     X(drill, Drill, DRILL)                                                                         \
@@ -958,6 +991,10 @@
     X(command_access_keep, CommandAccessKeep, COMMAND_ACCESS_KEEP)                                 \
     X(command_node_label, CommandNodeLabel, COMMAND_NODE_LABEL)                                    \
     X(command_function_scale, CommandFunctionScale, COMMAND_FUNCTION_SCALE)                        \
+    X(command_node_inventory, CommandNodeInventory, COMMAND_NODE_INVENTORY)                        \
+    X(command_vuln_report, CommandVulnReport, COMMAND_VULN_REPORT)                                 \
+    X(command_vuln_scan, CommandVulnScan, COMMAND_VULN_SCAN)                                       \
+    X(command_vuln_decision, CommandVulnDecision, COMMAND_VULN_DECISION)                           \
     X(command_pool_put, CommandPoolPut, COMMAND_POOL_PUT)                                          \
     X(command_pool_change, CommandPoolChange, COMMAND_POOL_CHANGE)                                 \
     X(command_pool_learn, CommandPoolLearn, COMMAND_POOL_LEARN)                                    \

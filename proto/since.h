@@ -38,6 +38,12 @@
     N(audit_entry, 8, 5, "the audit log")                                                          \
     N(state_audit_segment, 2, 5, "the audit log")                                                  \
     N(state_audit, 4, 5, "the audit log")                                                          \
+    N(vuln_match, 8, 8, "vulnerability tracking")                                                  \
+    N(vuln_report, 4, 8, "vulnerability tracking")                                                 \
+    N(state_inventory, 5, 8, "vulnerability tracking")                                             \
+    N(state_inventory_use, 6, 8, "vulnerability tracking")                                         \
+    N(state_finding, 24, 8, "vulnerability tracking")                                              \
+    N(state_vulns, 7, 8, "vulnerability tracking")                                                 \
     A(state_revision, 4)                                                                           \
     A(state_job, 29)                                                                               \
     A(state_schedule, 3)                                                                           \
@@ -72,6 +78,10 @@
     A(command_token_create, 4)                                                                     \
     A(command_token_use, 3)                                                                        \
     A(command_revoke, 2)                                                                           \
+    N(command_node_inventory, 3, 8, "vulnerability tracking")                                      \
+    N(command_vuln_report, 1, 8, "vulnerability tracking")                                         \
+    N(command_vuln_scan, 1, 8, "vulnerability tracking")                                           \
+    N(command_vuln_decision, 7, 8, "vulnerability tracking")                                       \
     N(command_pool_put, 2, 7, "a node pool")                                                       \
     N(command_pool_change, 2, 7, "a node pool")                                                    \
     N(command_pool_learn, 3, 7, "a node pool")                                                     \
@@ -178,6 +188,9 @@
     F(STR, command_restore, hold, 3, "a restore that holds the work")                              \
     L(state, given, 3, "reusing a name")                                                           \
     L(state, audit, 5, "the audit log")                                                            \
+    L(state, vulns, 8, "vulnerability tracking")                                                   \
+    F(BYTES, command_deploy, inventory, 8, "a package inventory")                                  \
+    F(BYTES, command_image_put, inventory, 8, "a package inventory")                               \
     L(state, pools, 7, "a node pool")                                                              \
     L(state, machines, 7, "a node pool")                                                           \
     L(state, exercises, 7, "an exercise")                                                          \

@@ -61,6 +61,21 @@
     F(STR, grant) F(STR, family) F(STR, ended) F(STR, pool) F(U32, uses) F(U32, uses_max)
 /* scheduler/state/pool_certificates.h explains these. */
 #define FIELDS_state_pool_certificate(F, L, M) F(STR, name) F(U64, family) F(STR, join_key)
+/* scheduler/state/inventories.h and vulns.h explain these. */
+#define FIELDS_state_inventory(F, L, M)                                                            \
+    F(BYTES, text) F(STR, space) F(U64, scanned_ms) F(BOOL, partial) F(U32, unfixed)
+#define FIELDS_state_inventory_use(F, L, M)                                                        \
+    F(U32, kind) F(STR, name) F(DIGEST, version) F(STR, space) F(DIGEST, inventory)                \
+    F(U64, time_ms)
+#define FIELDS_state_finding(F, L, M)                                                              \
+    F(STR, space) F(STR, id) F(STR, package) F(STR, aliases) F(STR, installed) F(STR, fixed)       \
+    F(STR, summary) F(STR, affected) F(BYTES, inventories) F(U32, severity) F(U32, first_severity) \
+    F(U64, raised_ms) F(BOOL, exploited) F(U64, found_ms) F(U64, closed_ms) F(U64, due_ms)         \
+    F(BOOL, withdrawn) F(U32, rating) F(STR, rated_by) F(U64, rated_ms) F(STR, rating_reason)      \
+    F(U64, exception_until_ms) F(STR, exception_by) F(STR, exception_reason)
+#define FIELDS_state_vulns(F, L, M)                                                                \
+    L(state_inventory, inventories) L(state_inventory_use, uses) L(state_finding, findings)        \
+    F(U64, scanned_ms) F(STR, scanner) F(STR, scanned_by) F(U64, forgotten)
 #define FIELDS_state_revoked(F, L, M) F(STR, what) F(STR, reason) F(U64, time_ms)
 /* A durable invocation. In a snapshot these follow the state, one frame each. A repeated key is
  * compared by input_tag; by key_check when the invocation is older than the tag. gone_ms: when all
@@ -121,6 +136,7 @@
     F(BYTES, input_secret) L(pair, given) F(U32, access_mode) F(BOOL, access_inherit)              \
     L(state_pool_certificate, pool_certificates) F(U64, pool_family_first)                         \
     L(state_sso, sso)                                                                              \
+    L(state_vulns, vulns)                                                                          \
     F(U64, pool_family_next)                                                                       \
     F(U64, access_lowered_ms) L(pair, token_users) L(state_namespace, namespaces)                  \
     F(U64, access_reviews_ms)                                                                      \

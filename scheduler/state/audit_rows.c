@@ -332,6 +332,14 @@ ROW(command_node_label, tell(t, "node.label", m->name), with_labels(t, m))
 ROW(command_pool_put, tell(t, "pool.set", m->spec->name), with_pool(t, m->spec))
 ROW(command_pool_change, tell(t, pool_action(m->change), m->name),
     with(t, "force", m->change == POOL_FORGET ? "yes" : ""))
+ROW(command_node_inventory, NO_RECORD) /* No user asks for it. */
+ROW(command_vuln_report, tell(t, "vuln.report", digest(t, &m->report->inventory)),
+    with_number(t, "matches", m->report->matches_count),
+    with(t, "partial", m->report->partial ? "yes" : ""))
+ROW(command_vuln_scan, tell(t, "vuln.scan", m->scanner))
+ROW(command_vuln_decision, tell(t, m->exception ? "vuln.except" : "vuln.rate", m->id),
+    with(t, "package", m->package), with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms),
+    with(t, "reason", m->reason))
 ROW(command_pool_learn, NO_RECORD)
 ROW(command_machine_move, tell(t, machine_action(c, m), m->name), with(t, "pool", m->pool))
 ROW(command_exercise, tell_exercise(t, c, m))

@@ -131,6 +131,7 @@ struct catalog {
     struct catalog_pool *pools; /* pools.h, like the next */
     struct catalog_machine *machines;
     struct catalog_exercise *exercises; /* exercises.h */
+    struct vulns *vulns;                /* vulns.h; NULL until the first inventory or scan */
     struct catalog_token *tokens;
     struct catalog_revoked *revoked;
     /* The entry that the command at revoked_index added or replaced, as a text of
