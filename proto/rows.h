@@ -235,7 +235,8 @@
  * From an agent: boot, as in node_register; term: of the last leader that this process obeyed. */
 #define FIELDS_hello(F, L, M)                                                                      \
     F(U32, version_min) F(U32, version_max) F(STR, build) F(STR, address) F(U64, outside_index)    \
-    F(BYTES, keys) L(cluster_id, cluster) F(U64, boot) F(U64, term) F(BOOL, has_calls)
+    F(BYTES, keys) L(cluster_id, cluster) F(U64, boot) F(U64, term) F(BOOL, has_calls)             \
+    F(U64, chunks) F(U64, chunks_plain) F(U64, chunks_old_key)
 /* The answer to whatever has no answer of its own. leader: where to ask instead, when code is
  * NOT_LEADER. */
 #define FIELDS_reply(F, L, M)                                                                      \
@@ -262,7 +263,8 @@
     F(STR, origin)                                                                                 \
     L(start_phase, phases)                                                                         \
     F(STR, function)
-#define FIELDS_chunk_query(F, L, M) F(BYTES, digests)
+/* sensitive: the chunks are code of a function with data_class phi. */
+#define FIELDS_chunk_query(F, L, M) F(BYTES, digests) F(BOOL, sensitive)
 #define FIELDS_chunk_missing(F, L, M) F(BYTES, digests)
 /* function: whose code it is; empty for an image, a backup restore, or from an older client. */
 #define FIELDS_chunk_put(F, L, M) F(DIGEST, digest) F(BYTES, data) F(STR, function)

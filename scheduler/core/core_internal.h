@@ -12,6 +12,7 @@
 #include "scheduler/core/clock.h"
 #include "scheduler/core/decisions.h"
 #include "scheduler/core/effort.h"
+#include "scheduler/core/encryption.h"
 #include "scheduler/core/fair_share.h"
 #include "scheduler/core/gate.h"
 #include "scheduler/core/namespace_states.h"
@@ -59,6 +60,7 @@ struct core {
     struct retention_watch retention;
     struct recovery_watch recovery;
     struct upgrade upgrade;
+    struct encryption encryption;
     struct alerts alerts;
     struct cluster_id cluster_id; /* conflicts.h, like the next */
     struct conflict *conflicts;

@@ -26,6 +26,7 @@ static const char *const texts[FLEET_CHECKS] = {
     [FLEET_CHECK_NETWORK] = "without network egress",
     [FLEET_CHECK_GVISOR] = "without gVisor",
     [FLEET_CHECK_IMAGES] = "that cannot mount images",
+    [FLEET_CHECK_ENCRYPTION] = "without the encryption that data_class phi needs",
     [FLEET_CHECK_CPU] = "with too little CPU left",
     [FLEET_CHECK_MEMORY] = "with too little memory left",
     [FLEET_CHECK_GPU] = "without a free GPU that fits",

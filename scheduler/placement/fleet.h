@@ -41,6 +41,7 @@ struct fleet_facts {
     bool gvisor;    /* runsc works there */
     bool no_images; /* it cannot mount images */
     bool egress;    /* it can give an instance a network */
+    bool no_phi;    /* functions with data_class phi must stay off it */
     const struct pair *labels;
     size_t labels_count;
     const struct gpu_inventory *gpus; /* NULL: none were reported */
@@ -142,6 +143,7 @@ enum fleet_check {
     FLEET_CHECK_NETWORK,
     FLEET_CHECK_GVISOR,
     FLEET_CHECK_IMAGES,
+    FLEET_CHECK_ENCRYPTION,
     FLEET_CHECK_CPU,
     FLEET_CHECK_MEMORY,
     FLEET_CHECK_GPU,        /* too few free ones of the kind, dirty ones counted as free */

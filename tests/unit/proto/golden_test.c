@@ -56,6 +56,9 @@ static void message_is(enum message_type type, const char *hex)
     }
     if (type == MESSAGE_HELLO) {
         m.hello.has_calls = false;
+        m.hello.chunks = 0;
+        m.hello.chunks_plain = 0;
+        m.hello.chunks_old_key = 0;
     }
     if (type == MESSAGE_CALL_REPLY) {
         m.call_reply.function = "";
