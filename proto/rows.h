@@ -78,7 +78,8 @@
     L(text, packages_python) L(text, packages_conda) L(text, packages_debian)                      \
     L(text, packages_npm) L(pair, layers)                                                          \
     F(STR, warm)                                                                                   \
-    F(U32, scale_buffer)
+    F(U32, scale_buffer)                                                                           \
+    L(text, calls)
 #define FIELDS_text(F, L, M) F(STR, text)
 /* A root file system for cells: an erofs image, its SHA-256 and size. lists: SHA-256 digests of
  * chunks that hold, one behind the other, the digests of the image's chunks. env (KEY=VALUE),
@@ -225,6 +226,13 @@
  * recovered_ms: when `skep cluster recover` was last run on that log; 0: never. */
 #define FIELDS_cluster_id(F, L, M) F(ID, id) F(U32, kind) F(U64, recovered_ms)
 
+/* The running invocation on whose behalf an agent sends a call, spawn, outcome_query or
+ * child_change; at most one. detach: of a spawn, which then outlives a cancel of its parent. */
+#define FIELDS_caller(F, L, M) F(ID, invocation) F(ID, instance) F(BOOL, detach)
+/* The invocation that has spawned another, and its function; at most one. depth: of the child,
+ * from 1. */
+#define FIELDS_lineage(F, L, M) F(ID, parent) F(STR, function) F(U32, depth) F(BOOL, detached)
+
 /* ---- Any peer ---- */
 /* From a scheduler to a scheduler, and said again when it changes:
  * outside_index: where the log has the members, when the receiver is none of them; 0: it is one.
@@ -244,7 +252,8 @@
     F(STR, message) F(STR, leader) F(U64, index) F(BYTES, detail) F(U32, retry_after_ms)
 
 /* ---- Users ---- */
-#define FIELDS_call(F, L, M) F(STR, function) F(BYTES, payload) F(U32, timeout_ms)
+#define FIELDS_call(F, L, M) F(STR, function) F(BYTES, payload) F(U32, timeout_ms)                 \
+    L(caller, caller)
 /* origin and phases: of the start that the call waited for, as in instance_report, with the phases
  * that only the leader sees around the agent's: queue, place, first_result. Empty: it waited for
  * none. */
@@ -348,10 +357,10 @@
 
 /* ---- Leader to agent; the envelope's term fences them ---- */
 /* retention_ms: the setting retention.payloads; 0: it is not set. cluster: at most one.
- * empty: the cluster has no function. */
+ * empty: the cluster has no function. nested: the leader takes requests that have a caller. */
 #define FIELDS_lead(F, L, M)                                                                       \
     F(STR, leader) F(U32, lease_ms) L(pair, schedulers) L(text, revoked) F(U64, retention_ms)      \
-    L(cluster_id, cluster) F(BOOL, empty)
+    L(cluster_id, cluster) F(BOOL, empty) F(BOOL, nested)
 /* One more entry for lead.revoked, in place of any earlier entry of that name. Since version 7. */
 #define FIELDS_revocation(F, L, M) F(STR, text)
 /* image_lists, image_bytes: of the image that spec names; empty without. gpus: the uuids of the
@@ -466,6 +475,11 @@
     F(U64, output_bytes)                                                                           \
     F(BOOL, final)
 
+/* What a running invocation does to a child. change: enum child_change_kind (proto/nested.h).
+ * Since version 8. */
+#define FIELDS_child_change(F, L, M)                                                               \
+    L(caller, caller) F(U32, change) F(ID, invocation) F(STR, reason)
+
 /* ---- Retention: the leader asks agents and schedulers ---- */
 /* now_ms: the cluster's time. needle: what the cluster's markers begin with; empty: it has none.
  * marker: a new one, for agents to keep as they keep logs; empty: none. */
@@ -540,7 +554,8 @@
     F(U64, at_ms)                                                                                  \
     F(U64, deadline_ms)                                                                            \
     F(U64, ttl_ms)                                                                                 \
-    F(U32, timeout_ms)
+    F(U32, timeout_ms)                                                                             \
+    L(caller, caller)
 
 #define FIELDS_spawn_reply(F, L, M)                                                                \
     F(U32, code)                                                                                   \
@@ -551,7 +566,8 @@
     F(U32, retry_after_ms)
 
 /* output_max: of a larger output, the outcome has only output_bytes; 0: no limit. */
-#define FIELDS_outcome_query(F, L, M) F(ID, invocation) F(U32, wait_ms) F(U32, output_max)
+#define FIELDS_outcome_query(F, L, M) F(ID, invocation) F(U32, wait_ms) F(U32, output_max)         \
+    L(caller, caller)
 
 /* What is known of a durable invocation; code is of the question, result_code of the work. held:
  * why it does not begin, and what ends that; empty: nothing holds it. */
@@ -708,7 +724,8 @@
     F(U32, timeout_ms)                                                                             \
     F(STR, schedule)                                                                               \
     F(U64, schedule_at_ms)                                                                         \
-    F(BYTES, input_secret)
+    F(BYTES, input_secret)                                                                         \
+    L(lineage, lineage)
 
 /* The end of an attempt; the state machine decides whether it is the end of the invocation. */
 #define FIELDS_command_finish(F, L, M)                                                             \
@@ -810,6 +827,8 @@
     P(record, Record)                                                                              \
     P(text, Text)                                                                                  \
     P(cluster_id, ClusterId)                                                                       \
+    P(caller, Caller)                                                                              \
+    P(lineage, Lineage)                                                                            \
     P(schedule_spec, ScheduleSpec)                                                                 \
     P(secret_use, SecretUse)                                                                       \
     P(secret_value, SecretValue)                                                                   \
@@ -940,6 +959,7 @@
     X(vuln_report, VulnReport, VULN_REPORT)                                                        \
     X(snapshot_keep, SnapshotKeep, SNAPSHOT_KEEP)                                                  \
     X(revocation, Revocation, REVOCATION)                                                          \
+    X(child_change, ChildChange, CHILD_CHANGE)                                                     \
     X(drill, Drill, DRILL)                                                                         \
     X(drill_state, DrillState, DRILL_STATE)
 

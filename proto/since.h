@@ -24,6 +24,7 @@
 #define SINCE_TYPES(A, N)                                                                          \
     A(pair, 3)                                                                                     \
     A(text, 1)                                                                                     \
+    N(lineage, 4, 8, "a spawn from a function")                                                    \
     A(schedule_spec, 4)                                                                            \
     N(secret_use, 3, 5, "secrets")                                                                 \
     N(scale_override, 3, 7, "skep function scale")                                                 \
@@ -216,6 +217,9 @@
     F(BOOL, function_spec, idle_auto, 7, "scaling.idle: auto")                                     \
     F(STR, function_spec, warm, 7, "scaling.warm")                                                 \
     F(U32, function_spec, scale_buffer, 7, "scaling.buffer")                                       \
+    L(function_spec, calls, 8, "calls")                                                            \
+    L(command_spawn, lineage, 8, "a spawn from a function")                                        \
+    L(state_job, lineage, 8, "a spawn from a function")                                            \
     L(function_spec, packages_python, 8, "packages")                                               \
     L(function_spec, packages_conda, 8, "packages")                                                \
     L(function_spec, packages_debian, 8, "packages")                                               \

@@ -112,7 +112,8 @@
     F(U64, patience_ms)                                                                            \
     F(BYTES, input_tag)                                                                            \
     F(U64, gone_ms)                                                                                \
-    F(U32, release)
+    F(U32, release)                                                                                \
+    L(lineage, lineage)
 #define FIELDS_state_secret_version(F, L, M)                                                       \
     F(U32, version) F(BYTES, value) F(U64, index) F(U64, time_ms) F(STR, by)
 /* versions: the oldest first. */

@@ -179,6 +179,10 @@ bool core_peer_waits(const struct core *c, uint64_t peer);
 /* Judges a message of a user, before anybody acts on it (gate.h). True: go on. False: it was
  * answered, or comes back through core_env.admitted. */
 bool core_admit(struct core *c, struct core_time now, uint64_t peer, const struct message *m);
+/* The same for a call, spawn, outcome_query or child_change that an agent sends for a function
+ * (nested_gate.c). False: it was answered. */
+bool core_admit_nested(struct core *c, struct core_time now, uint64_t peer,
+                       const struct message *m);
 /* Whether the peer may go on reading that function's log. DENIED, with the reason. */
 NODISCARD struct status core_may_follow(struct core *c, struct core_time now, uint64_t peer,
                                         const char *function, struct errmsg *msg);

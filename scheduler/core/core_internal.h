@@ -26,12 +26,13 @@
 struct peer {
     uint64_t handle;
     struct identity who;
-    char by[2 * NAME_BYTES_MAX]; /* role/name */
-    uint32_t calls;              /* held for this peer */
-    struct attempt *called;      /* his calls, the oldest first */
-    struct waiter *waiters;      /* the peer's waits for outcomes */
-    struct former_call *former;  /* that the peer has made, or that it runs as an agent */
-    bool by_token;               /* he has shown the one of this hash, and no certificate */
+    char by[2 * NAME_BYTES_MAX];     /* role/name */
+    uint32_t calls;                  /* held for this peer */
+    struct attempt *called;          /* his calls, the oldest first */
+    struct waiter *waiters;          /* the peer's waits for outcomes */
+    struct former_call *former;      /* that the peer has made, or that it runs as an agent */
+    struct former_call *former_made; /* that an agent has made for its functions */
+    bool by_token;                   /* he has shown the one of this hash, and no certificate */
     struct digest token;
     bool notices;  /* he reads them */
     uint32_t told; /* the rights that notices have named */
@@ -106,6 +107,7 @@ struct core {
     struct effort effort;
     struct attempt *attempts;
     struct call_load calls;
+    struct nested *nested;       /* nested_waits.h; NULL until a function has called another */
     struct former_calls *former; /* NULL until a call outlasts this scheduler's leadership */
     uint64_t stop_us;            /* when the scheduler was told to stop; 0: it was not */
     bool refuses_work;           /* it is about to stop: shutdown.h */

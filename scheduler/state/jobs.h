@@ -169,7 +169,8 @@ struct job {
     struct job_function *function;
     struct job_tenant *tenant;
     struct job_key *key;
-    struct job_lane *lane; /* while it waits there */
+    struct job_child *child; /* jobs_family.h; NULL: no function has spawned it */
+    struct job_lane *lane;   /* while it waits there */
     struct job *prev, *next;
     struct job *list_prev, *list_next; /* in function->lists */
     RB_ENTRY(job) by_end, by_wake;
@@ -206,6 +207,7 @@ struct job_table {
     struct job_lane *lanes;
     struct job_payload *payloads;
     struct job_schedule *schedules;
+    struct job_families *families; /* jobs_family.h; NULL while no job has a parent */
     struct job_page **pages;
     uint32_t pages_count, slots_count;
     uint32_t *slots_free;

@@ -1,0 +1,50 @@
+/* Requests that agents send on behalf of running invocations: call, spawn, outcome_query and
+ * child_change, each with a caller. The answers are those that users get.
+ *
+ * Thread: any; no state. */
+#ifndef PROTO_NESTED_H
+#define PROTO_NESTED_H
+
+#include "proto/message.h"
+
+/* Their request numbers have this bit, so that they meet no other number of the agent. */
+#define NESTED_REQUEST (UINT64_C(1) << 61)
+
+enum {
+    NESTED_DEPTH_MAX = 8, /* ancestors of an invocation */
+    /* open requests of one attempt */
+    NESTED_PARENT_REQUESTS_MAX = 1024,
+    /* unfinished spawned children: of one parent, and by share.h of one namespace's functions */
+    NESTED_PARENT_CHILDREN_MAX = 10000,
+    NESTED_CHILDREN_MAX = 200000,
+    /* open calls and waits for outcomes of one namespace's functions, by share.h */
+    NESTED_WAITS_MAX = 50000,
+};
+
+/* In child_change.change. */
+enum child_change_kind {
+    CHILD_CANCEL = 1,
+    CHILD_RELEASE = 2,
+    /* The caller waits for a call that a former leader runs. Nothing is answered, and a call_cancel
+     * of this request ends the wait. */
+    CHILD_AWAITED = 3,
+};
+
+/* The caller of a request; NULL: it has none, or is of another type. */
+static inline const struct caller *message_caller(const struct message *m)
+{
+    switch (m->type) {
+    case MESSAGE_CALL:
+        return m->call.caller_count == 1 ? m->call.caller : NULL;
+    case MESSAGE_SPAWN:
+        return m->spawn.caller_count == 1 ? m->spawn.caller : NULL;
+    case MESSAGE_OUTCOME_QUERY:
+        return m->outcome_query.caller_count == 1 ? m->outcome_query.caller : NULL;
+    case MESSAGE_CHILD_CHANGE:
+        return m->child_change.caller_count == 1 ? m->child_change.caller : NULL;
+    default:
+        return NULL;
+    }
+}
+
+#endif
