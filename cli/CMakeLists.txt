@@ -23,6 +23,7 @@ skep_library(skep_cli
     commands/verb_dashboard.c
     commands/verb_deploy.c
     commands/verb_drain.c
+    commands/verb_evidence.c
     commands/verb_exercise.c
     commands/verb_function.c
     commands/verb_host_check.c
@@ -79,6 +80,10 @@ skep_library(skep_cli
     dev/dev_walls.c
     dev/dev_web.c
     dev/run_cluster.c
+    evidence/bundle.c
+    evidence/bundle_index.c
+    evidence/checksums.c
+    evidence/controls.c
     exercise/conductor.c
     exercise/evidence.c
     exercise/exercise_file.c

@@ -1,9 +1,8 @@
 /* skep audit: list (records, chosen here), export (all of them and the signed head, into a folder),
  * verify (such a folder, without a cluster). */
-#include "cli/common/cli.h"
+#include "cli/commands/verb_audit.h"
 
 #include "common/audit/audit_filter.h"
-#include "common/audit/audit_verify.h"
 #include "common/cleanup.h"
 #include "common/dates.h"
 #include "common/folders.h"
@@ -23,9 +22,6 @@
 enum { LIST_MAX = 100000, HEADS_MAX = 1000000, NUMBER_BYTES = 24 };
 
 /* ---- Reading from the leader ---- */
-
-/* Takes each piece, and the signed head with the last one. */
-typedef struct status (*piece_fn)(void *data, const struct audit_data *piece, struct errmsg *msg);
 
 static struct status piece_check(const struct message *answer, uint64_t *from, struct errmsg *msg)
 {
@@ -67,7 +63,7 @@ static bool leader_has_log(struct client *c, int *code)
     return status_is_ok(s);
 }
 
-static int pull(struct cli *cli, uint64_t since_ms, piece_fn take, void *data)
+int audit_pull(struct cli *cli, uint64_t since_ms, piece_fn take, void *data)
 {
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
@@ -196,7 +192,8 @@ int verb_audit_list(struct cli *cli)
     struct errmsg msg = {.text = ""};
     struct status s = when_parse("--since", cli->options.since == NULL ? "24h" : cli->options.since,
                                  &l.since_ms, &msg);
-    int code = status_is_ok(s) ? pull(cli, l.since_ms, list_piece, &l) : cli_fail(s, msg.text);
+    int code =
+        status_is_ok(s) ? audit_pull(cli, l.since_ms, list_piece, &l) : cli_fail(s, msg.text);
     if (code == CLI_DONE) {
         const struct records all = {.rows = l.rows, .rows_count = l.count};
         code = output_list(cli->json, &all, columns, "no records");
@@ -318,19 +315,29 @@ static struct status end_check(const char *folder, const struct audit_head *own,
     return status_prefix(msg, audit_verify_end(own, until_ms, msg), "%s/" HEAD_FILE, folder);
 }
 
-static int verify(struct cli *cli, const char *folder, uint64_t until_ms)
+struct status audit_export_check(struct cli *cli, const char *folder, uint64_t until_ms,
+                                 struct audit_head *own, struct audit_verdict *verdict,
+                                 struct errmsg *msg)
 {
     char *ca = NULL;
     struct heads h = {.count = 0};
-    struct audit_verdict verdict = {.heads = 0};
-    struct errmsg msg = {.text = ""};
-    struct status s = signer_ca_read(cli, &ca, &msg);
-    s = status_is_ok(s) ? heads_read(folder, ca, &h, &msg) : s;
-    s = status_is_ok(s) ? end_check(folder, &h.own, until_ms, &msg) : s;
-    s = status_is_ok(s) ? records_check(folder, &h, &verdict, &msg) : s;
+    struct status s = signer_ca_read(cli, &ca, msg);
+    s = status_is_ok(s) ? heads_read(folder, ca, &h, msg) : s;
+    s = status_is_ok(s) ? end_check(folder, &h.own, until_ms, msg) : s;
+    s = status_is_ok(s) ? records_check(folder, &h, verdict, msg) : s;
     mem_free(h.others);
     mem_free(ca);
-    return status_is_ok(s) ? verdict_print(cli, folder, &h.own, &verdict) : cli_fail(s, msg.text);
+    *own = h.own;
+    return s;
+}
+
+static int verify(struct cli *cli, const char *folder, uint64_t until_ms)
+{
+    struct audit_head own;
+    struct audit_verdict verdict = {.heads = 0};
+    struct errmsg msg = {.text = ""};
+    struct status s = audit_export_check(cli, folder, until_ms, &own, &verdict, &msg);
+    return status_is_ok(s) ? verdict_print(cli, folder, &own, &verdict) : cli_fail(s, msg.text);
 }
 
 int verb_audit_verify(struct cli *cli)
@@ -382,22 +389,27 @@ static struct status export_open(struct export *e, const char *folder, struct er
     return status_ok();
 }
 
+int audit_export_write(struct cli *cli, const char *folder)
+{
+    struct export e = {.records = NULL};
+    struct errmsg msg = {.text = ""};
+    struct status s = export_open(&e, folder, &msg);
+    if (!status_is_ok(s)) {
+        return cli_fail(s, msg.text);
+    }
+    int code = audit_pull(cli, 0, export_piece, &e);
+    (void)fclose(e.records);
+    if (code != CLI_DONE) {
+        (void)unlink(e.records_path);
+    }
+    return code;
+}
+
 int verb_audit_export(struct cli *cli)
 {
     if (cli->options.to == NULL || cli->options.to[0] == '\0') {
         return cli_usage("audit export needs --to DIR");
     }
-    struct export e = {.records = NULL};
-    struct errmsg msg = {.text = ""};
-    struct status s = export_open(&e, cli->options.to, &msg);
-    if (!status_is_ok(s)) {
-        return cli_fail(s, msg.text);
-    }
-    int code = pull(cli, 0, export_piece, &e);
-    (void)fclose(e.records);
-    if (code != CLI_DONE) {
-        (void)unlink(e.records_path);
-        return code;
-    }
-    return verify(cli, cli->options.to, 0);
+    int code = audit_export_write(cli, cli->options.to);
+    return code == CLI_DONE ? verify(cli, cli->options.to, 0) : code;
 }

@@ -175,9 +175,16 @@ int verb_ca_list(struct cli *cli)
         "?why",  "?pool", "?uses", "?max_uses=uses_max", NULL};
     static const char *const revoked[] = {"revoked", "reason", "time=time_ms", "?except_family",
                                           NULL};
-    int code = cli_query(cli, "tokens", "",
-                         &(struct cli_listing){.none = "no join tokens", .columns = tokens});
+    const struct cli_listing joins = {.none = "no join tokens", .columns = tokens};
     const struct cli_listing revocations = {.none = "no revocations", .columns = revoked};
+    const char *only = cli_first_arg(cli);
+    if (strcmp(only, "tokens") == 0 || strcmp(only, "revoked") == 0) {
+        return cli_query(cli, only, "", strcmp(only, "tokens") == 0 ? &joins : &revocations);
+    }
+    if (cli->argc > 0) {
+        return cli_usage("ca list takes tokens, revoked or no argument");
+    }
+    int code = cli_query(cli, "tokens", "", &joins);
     return code == CLI_DONE ? cli_query(cli, "revoked", "", &revocations) : code;
 }
 

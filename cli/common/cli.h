@@ -135,6 +135,9 @@ int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then
  * when that failed, which was printed then, with *code set. */
 bool cli_records(struct cli *cli, struct client *c, const char *what, const char *name,
                  struct arena *a, struct records *out, int *code);
+/* The same without printing. */
+NODISCARD struct status cli_records_ask(struct client *c, const char *what, const char *name,
+                                        struct arena *a, struct records *out, struct errmsg *msg);
 /* Sends an administrative action and prints what it answers; done: in a word, or NULL to print
  * nothing. */
 int cli_admin(struct cli *cli, const char *action, const char *name, struct pair *args,

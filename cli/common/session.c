@@ -214,31 +214,26 @@ bool cli_upload(struct client *c, bool (*upload)(void *data, int *code), void *d
 }
 
 /* An answer that is too large for one message is no failure: *out has its count of pages. */
-static bool records_ask(struct client *c, const struct query *q, struct arena *a,
-                        struct records *out, int *code)
+static struct status records_ask(struct client *c, const struct query *q, struct arena *a,
+                                 struct records *out, struct errmsg *msg)
 {
     struct message answer;
-    struct errmsg msg = {.text = ""};
-    const char *text = msg.text, *leader;
+    const char *text, *leader;
     const struct message m = {.type = MESSAGE_QUERY, .query = *q};
-    struct status s = client_ask(c, &m, CLIENT_CONNECT_MS, a, &answer, &msg);
-    bool records = status_is_ok(s) && answer.type == MESSAGE_RECORDS;
+    TRY(client_ask(c, &m, CLIENT_CONNECT_MS, a, &answer, msg));
+    bool records = answer.type == MESSAGE_RECORDS;
     bool paged = records && answer.records.code == STATUS_LIMIT && q->pages == 0 &&
                  answer.records.pages > 0 && answer.records.pages <= PAGES_MAX;
-    if (status_is_ok(s) && !paged) {
-        s = client_answer_status(&answer, &text, &leader);
-    }
-    if (!status_is_ok(s)) {
-        *code = cli_fail(s, text);
-        return false;
+    struct status s = client_answer_status(&answer, &text, &leader);
+    if (!status_is_ok(s) && !paged) {
+        return status_fail(msg, s.code, "%s", text);
     }
     if (!records) {
-        *code = cli_fail(status_of(STATUS_INTERNAL), "unexpected response type");
-        return false;
+        return status_fail(msg, STATUS_INTERNAL, "unexpected response type");
     }
     *out = answer.records;
     out->pages = paged ? out->pages : 0;
-    return true;
+    return status_ok();
 }
 
 static const char *text_copy(struct arena *a, const char *text)
@@ -263,18 +258,18 @@ static void page_keep(const struct records *page, struct arena *a, struct buffer
 }
 
 /* The rows of all pages, in the order of their first values. */
-static bool records_join(struct client *c, struct query q, struct arena *a, struct records *out,
-                         int *code)
+static struct status records_join(struct client *c, struct query q, struct arena *a,
+                                  struct records *out, struct errmsg *msg)
 {
     struct arena answer = {0};
     struct buffer rows = {0};
-    bool whole = true;
+    struct status s = status_ok();
     const size_t bytes_max = a->bytes_max;
     a->bytes_max = SIZE_MAX / 2; /* PAGES_MAX bounds it. */
-    for (q.page = 0; whole && q.page < q.pages; q.page++) {
-        struct records page;
-        whole = records_ask(c, &q, &answer, &page, code);
-        if (whole) {
+    for (q.page = 0; status_is_ok(s) && q.page < q.pages; q.page++) {
+        struct records page = {.rows_count = 0};
+        s = records_ask(c, &q, &answer, &page, msg);
+        if (status_is_ok(s)) {
             page_keep(&page, a, &rows);
         }
     }
@@ -287,19 +282,26 @@ static bool records_join(struct client *c, struct query q, struct arena *a, stru
     a->bytes_max = a->bytes + (bytes_max == 0 ? ARENA_BYTES_MAX_DEFAULT : bytes_max);
     buffer_close(&rows);
     arena_close(&answer);
-    return whole;
+    return s;
+}
+
+struct status cli_records_ask(struct client *c, const char *what, const char *name, struct arena *a,
+                              struct records *out, struct errmsg *msg)
+{
+    struct query q = {.what = what, .name = name};
+    TRY(records_ask(c, &q, a, out, msg));
+    q.pages = out->pages;
+    return q.pages == 0 ? status_ok() : records_join(c, q, a, out, msg);
 }
 
 bool cli_records(struct cli *cli, struct client *c, const char *what, const char *name,
                  struct arena *a, struct records *out, int *code)
 {
     (void)cli;
-    struct query q = {.what = what, .name = name};
-    if (!records_ask(c, &q, a, out, code)) {
-        return false;
-    }
-    q.pages = out->pages;
-    return q.pages == 0 || records_join(c, q, a, out, code);
+    struct errmsg msg = {.text = ""};
+    struct status s = cli_records_ask(c, what, name, a, out, &msg);
+    *code = status_is_ok(s) ? *code : cli_fail(s, msg.text);
+    return status_is_ok(s);
 }
 
 int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then then,

@@ -1,0 +1,41 @@
+/* The tables of an evidence export: its files, and the controls that they support. */
+#ifndef CLI_EVIDENCE_CONTROLS_H
+#define CLI_EVIDENCE_CONTROLS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#define EVIDENCE_AUDIT_DIRECTORY "audit"
+#define EVIDENCE_AUDIT_FILE EVIDENCE_AUDIT_DIRECTORY "/records.jsonl"
+
+enum { SOURCE_EXPECTATIONS_MAX = 3, SOURCE_ACTIONS_MAX = 12, CONTROL_FILES_MAX = 10 };
+
+/* A row whose field `key` has another value is a gap. */
+struct source_expectation {
+    const char *key, *value, *gap;
+};
+
+/* A file is the answer to a query, the period's audit records of some actions, or, with neither,
+ * the audit log. */
+struct source {
+    const char *file, *about;
+    const char *query;
+    const char *omit; /* a field that may quote a function's output */
+    struct source_expectation expect[SOURCE_EXPECTATIONS_MAX];
+    const char *actions[SOURCE_ACTIONS_MAX]; /* an action, or its group, as in skep audit list */
+    const char *daily;                       /* an action that has a record every day */
+    const char *empty;                       /* the gap if there is no row; NULL: that is none */
+};
+
+struct control {
+    const char *framework, *id, *about;
+    const char *files[CONTROL_FILES_MAX];
+    const char *operator_supplies; /* what no cluster can show; may be NULL */
+};
+
+extern const struct source evidence_sources[];
+extern const size_t evidence_sources_count;
+extern const struct control evidence_controls[];
+extern const size_t evidence_controls_count;
+
+#endif
