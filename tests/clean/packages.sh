@@ -35,6 +35,7 @@ apt-mark manual curl
 apt-get -y -q -o APT::AutoRemove::RecommendsImportant=false -o APT::AutoRemove::SuggestsImportant=false autoremove
 test -z "$(dpkg --verify "${ours[@]}")"
 for file in man/man1/skep{,-call}.1.gz man/man8/skep-{scheduler,agent,web}.8.gz zsh/vendor-completions/_skep fish/vendor_completions.d/skep.fish \
+    doc/{skep,skep-scheduler,skep-agent,libskep-runner-dev}/sbom.cdx.json \
     doc/skep-scheduler/{copyright,licenses/{libraft-dev,LGPL-3,GPL-3}} doc/skep-agent/licenses/{libc6,nettle}-dev \
     ../include/skep_runner.h ../lib/libskep_runner.a; do
     test -s "/usr/share/$file"

@@ -1,0 +1,283 @@
+#!/usr/bin/python3
+"""Writes a staged package's software bill of materials (CycloneDX), the notices of the code that is compiled in, and its Built-Using.
+
+usage: debian/sbom.py BUILD_DIR PACKAGE...      where debian/PACKAGE has the package's files, not yet stripped
+
+Nothing is listed by hand. Each program is linked again with the linker's trace on, which names the objects and archives that went
+into it. Ninja's dependency log names the sources and headers of these objects, and the program itself names its shared libraries.
+"""
+
+from __future__ import annotations
+
+import datetime
+import email.utils
+import functools
+import gzip
+import json
+import os
+import platform
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+import urllib.parse
+import uuid
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+COMPILED_IN, SHARED, ON_DEMAND, HEADERS = "compiled-in", "shared", "loaded-on-demand", "headers"
+# Its headers only declare the kernel's interface. A scanner would report every bug of the kernel for it.
+DECLARATIONS_ONLY = {"linux-libc-dev"}
+# The notices only point to these.
+LICENSE_TEXTS = ("GPL-2", "GPL-3", "LGPL-2.1", "LGPL-3")
+
+
+@dataclass(frozen=True, order=True)
+class Origin:
+    """A Debian package. A library that this machine lacks, such as a GPU driver's, has only a name."""
+
+    name: str
+    version: str = ""
+    source: str = ""
+    source_version: str = ""
+    notice: str = ""
+
+
+Found = dict[tuple[Origin, str], set[str]]  # by package and linkage, the files that use it
+
+
+def run(command: list[str], directory: Path | None = None, check: bool = True) -> str:
+    environ = {**os.environ, "LC_ALL": "C", "PATH": os.environ["PATH"] + ":/usr/sbin:/sbin"}
+    done = subprocess.run(command, cwd=directory, env=environ, capture_output=True, text=True, check=False)
+    if check and done.returncode != 0:
+        sys.exit(f"sbom: {' '.join(command[:5])}: {done.stderr.strip()[-500:]}")
+    return done.stdout
+
+
+# ---- Where a file comes from ----
+
+
+@functools.cache
+def installed(package: str) -> Origin:
+    fields = run(["dpkg-query", "-W", "-f", "${Package} ${Version} ${source:Package} ${source:Version}\n", package]).split()
+    return Origin(fields[0], fields[1], fields[2], fields[3], f"/usr/share/doc/{fields[0]}/copyright")
+
+
+@functools.cache
+def dpkg_files() -> dict[str, str]:
+    """The package of each header, library and object, by its path without a leading /usr."""
+    owners = {}
+    for line in run(["dpkg-query", "-S", "*/include/*", "*.so*", "*.a", "*.o", "*.c"], check=False).splitlines():
+        packages, _, path = line.partition(": ")
+        if not packages.startswith("diversion "):
+            owners[path.removeprefix("/usr")] = packages.split(",")[0]
+    return owners
+
+
+def unpacked(path: Path) -> Origin | None:
+    """deploy/install-deps.sh unpacks some packages into a directory each, so dpkg does not know them."""
+    for root in path.parents[:-1]:
+        changelogs = list(root.glob("usr/share/doc/*/changelog.Debian.gz"))
+        if len(changelogs) == 1:
+            source, version = gzip.decompress(changelogs[0].read_bytes()).decode(errors="replace").split()[:2]
+            docs = changelogs[0].parent
+            return Origin(docs.name, version.strip("()"), source, version.strip("()"), str(docs / "copyright"))
+    return None
+
+
+@functools.cache
+def origin(path: Path) -> Origin:
+    for spelling in (path, path.resolve()):
+        if package := dpkg_files().get(str(spelling).removeprefix("/usr")):
+            return installed(package)
+    return unpacked(path) or sys.exit(f"sbom: {path} is in no Debian package, so its version is unknown")
+
+
+@functools.cache
+def shared_libraries() -> dict[str, Path]:
+    return {name: Path(path) for name, path in reversed(re.findall(r"^\t(\S+) .* => (\S+)$", run(["ldconfig", "-p"]), re.M))}
+
+
+def library_origin(soname: str, linkage: str) -> Origin:
+    path = shared_libraries().get(soname)
+    if linkage == ON_DEMAND and (path is None or str(path.resolve()).removeprefix("/usr") not in dpkg_files()):
+        return Origin(soname)
+    return origin(path.resolve()) if path else sys.exit(f"sbom: this machine lacks {soname}")
+
+
+# ---- What went into a file ----
+
+
+def build_id(path: Path) -> str:
+    found = re.search(r"Build ID: (\w+)", run(["readelf", "--notes", str(path)]))
+    return found[1] if found else ""
+
+
+class Build:
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory.resolve()
+        home = re.search(r"^CMAKE_HOME_DIRECTORY:INTERNAL=(.*)$", (directory / "CMakeCache.txt").read_text(), re.M)
+        self.sources = Path(home[1]) if home else self.directory
+        self.rules = dict(re.findall(r"^(.+): (\S+)$", self.ninja("targets", "all"), re.M))
+        self.programs = [output for output, rule in self.rules.items()
+                         if "EXECUTABLE_LINKER" in rule and not output.startswith(("tests/", "fuzz/")) and (directory / output).exists()]
+
+    def ninja(self, *tool: str) -> str:
+        return run(["ninja", "-n", "-t", *tool], self.directory)
+
+    def is_ours(self, path: Path) -> bool:
+        return path.is_relative_to(self.directory) or path.is_relative_to(self.sources)
+
+    def path(self, text: str) -> Path:
+        return Path(os.path.normpath(self.directory / text))
+
+    def output_of(self, file: Path) -> str:
+        """Installing may rename a program and change some of its bytes, but keeps its build ID."""
+        if file.suffix == ".a":
+            outputs = [output for output in self.rules if Path(output).name == file.name and not os.path.isabs(output)]
+        else:
+            wanted = build_id(file)
+            candidates = sorted(self.programs, key=lambda output: Path(output).name != file.name)
+            outputs = next(([output] for output in candidates
+                            if build_id(self.path(output)) == wanted and (wanted or Path(output).name == file.name)), [])
+        return outputs[0] if outputs else sys.exit(f"sbom: {self.directory} has not built {file}")
+
+    @functools.cache
+    def members(self, archive: str) -> list[str]:
+        return [line for line in self.ninja("inputs", archive).splitlines() if line.endswith(".o")]
+
+    def trace(self, program: str) -> Iterator[tuple[Path, str]]:
+        """Each object that the linker loads: its file, and its name if that file is an archive."""
+        command = next(words for words in map(shlex.split, self.ninja("commands", "-s", program).split("&&")) if "-o" in words)
+        command = [word for word in command if not word.startswith("-Wl,--dependency-file")]
+        with tempfile.TemporaryDirectory() as scratch:
+            command[command.index("-o") + 1] = f"{scratch}/program"
+            lines = run([*command, "-Wl,--strip-all,--trace,--trace"], self.directory).splitlines()
+        for line in lines:
+            if member := re.fullmatch(r"\((.+\.a)\)(.+)", line):
+                yield self.path(member[1]), member[2]
+            elif line.endswith(".o"):
+                yield self.path(line), ""
+
+    def inputs(self, output: str) -> tuple[set[Path], set[Path]]:
+        """The code of other projects, as archives, objects and sources; and their headers."""
+        code: set[Path] = set()
+        objects = set(self.members(output)) if output.endswith(".a") else set()
+        for path, member in () if output.endswith(".a") else self.trace(output):
+            if not self.is_ours(path):
+                code.add(path)
+            elif not member:
+                objects.add(str(path.relative_to(self.directory)))
+            else:
+                every = self.members(str(path.relative_to(self.directory)))
+                # A member that is none of these was linked from all of them.
+                objects.update([each for each in every if Path(each).name == member] or every)
+        lines = set(self.ninja("deps", *sorted(objects)).splitlines())
+        if any("deps not found" in line for line in lines if ".c.o:" in line):
+            sys.exit(f"sbom: {self.directory} has no dependency log for {output}: build it again")
+        read = {path for path in (self.path(line.strip()) for line in lines if line.startswith(" ")) if not self.is_ours(path)}
+        return code | {path for path in read if path.suffix == ".c"}, {path for path in read if path.suffix != ".c"}
+
+
+def parts(build: Build, file: Path) -> Iterator[tuple[Origin, str]]:
+    code, headers = build.inputs(build.output_of(file))
+    needed = set() if file.suffix == ".a" else set(re.findall(r"\(NEEDED\).*\[(.+)\]", run(["readelf", "--dynamic", str(file)])))
+    named = {name.decode() for name in re.findall(rb"\0(lib[\w+-]+\.so\.\d+)(?=\0)", file.read_bytes())} if needed else set()
+    libraries = {(library_origin(name, SHARED), SHARED) for name in needed}
+    libraries |= {(library_origin(name, ON_DEMAND), ON_DEMAND) for name in named - needed}
+    yield from libraries
+    yield from ((origin(path), COMPILED_IN) for path in code)
+    yield from ((origin(path), HEADERS) for path in headers)
+
+
+def settled(packages: dict[str, Found]) -> Iterator[tuple[str, Found]]:
+    """Headers count as code unless they declare a library that some program links: uthash and libbsd's trees are only macros."""
+    linked = {each.source for found in packages.values() for each, linkage in found if linkage != HEADERS}
+    for package, found in packages.items():
+        kept: Found = {}
+        for (each, linkage), files in found.items():
+            if linkage != HEADERS or not (each.source in linked or each.name in DECLARATIONS_ONLY):
+                kept.setdefault((each, COMPILED_IN if linkage == HEADERS else linkage), set()).update(files)
+        yield package, kept
+
+
+def binaries(root: Path) -> Iterator[Path]:
+    for path in sorted(root.rglob("*")):
+        if path.is_file() and not path.is_symlink():
+            with path.open("rb") as f:
+                if f.read(8).startswith((b"\x7fELF", b"!<arch>\n")):
+                    yield path
+
+
+# ---- What is written ----
+
+
+def purl(namespace: str, name: str, version: str, **qualifiers: str) -> str:
+    return f"pkg:deb/{namespace}/{name}@{urllib.parse.quote(version, safe='')}?" + urllib.parse.urlencode(sorted(qualifiers.items()))
+
+
+def component(package: Origin, linkage: str, files: Iterable[str], architecture: str) -> dict[str, object]:
+    properties = [("skep:linkage", linkage), *(("skep:file", file) for file in sorted(files))]
+    result: dict[str, object] = {"type": "library", "bom-ref": f"{linkage}:{package.name}", "name": package.name,
+                                 "scope": "required" if package.version else "optional"}
+    if package.version:
+        system = platform.freedesktop_os_release()
+        result["version"] = package.version
+        result["purl"] = purl(system["ID"], package.name, package.version, arch=architecture, distro=f"{system['ID']}-{system.get('VERSION_ID', '')}",
+                              upstream=f"{package.source}@{package.source_version}")
+        properties.insert(1, ("skep:source", f"{package.source} {package.source_version}"))
+    return {**result, "properties": [{"name": name, "value": value} for name, value in properties]}
+
+
+def document(package: str, found: Found) -> dict[str, object]:
+    """The same build gives the same bytes: the time is the changelog's, and the serial number derives from the content."""
+    changelog = Path("debian/changelog").read_text()
+    version = changelog.split()[1].strip("()")
+    time = email.utils.parsedate_to_datetime(changelog.strip().rpartition("  ")[2]).astimezone(datetime.timezone.utc)
+    architecture = run(["dpkg", "--print-architecture"]).strip()
+    own = purl("skep", package, version, arch=architecture)
+    components = [component(each, linkage, files, architecture) for (each, linkage), files in sorted(found.items())]
+    return {
+        "bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
+        "serialNumber": uuid.uuid5(uuid.NAMESPACE_URL, own + json.dumps(components)).urn,
+        "metadata": {"timestamp": time.strftime("%Y-%m-%dT%H:%M:%SZ"),
+                     "component": {"type": "application", "bom-ref": own, "name": package, "version": version, "purl": own,
+                                   "licenses": [{"license": {"id": "Apache-2.0"}}]}},
+        "components": components,
+        "dependencies": [{"ref": own, "dependsOn": [each["bom-ref"] for each in components]}],
+    }
+
+
+def notices_write(package: str, docs: Path, inside: set[Origin]) -> None:
+    (docs / "licenses").mkdir(exist_ok=True)
+    for each in inside:
+        shutil.copyfile(each.notice, docs / "licenses" / each.name)
+    for name in LICENSE_TEXTS:
+        shutil.copyfile(f"/usr/share/common-licenses/{name}", docs / "licenses" / name)
+    with open(f"debian/{package}.substvars", "a", encoding="utf-8") as f:
+        print("skep:Built-Using=" + ",".join(sorted({f"{each.source} (= {each.source_version})" for each in inside})), file=f)
+
+
+def main() -> None:
+    if len(sys.argv) < 3:
+        sys.exit("usage: debian/sbom.py BUILD_DIR PACKAGE...")
+    build = Build(Path(sys.argv[1]))
+    packages: dict[str, Found] = {package: {} for package in sys.argv[2:]}
+    for package, found in packages.items():
+        root = Path("debian", package)
+        for file in binaries(root):
+            for part in parts(build, file):
+                found.setdefault(part, set()).add(f"/{file.relative_to(root)}")
+    for package, found in settled(packages):
+        docs = Path("debian", package, "usr/share/doc", package)
+        docs.mkdir(parents=True, exist_ok=True)
+        (docs / "sbom.cdx.json").write_text(json.dumps(document(package, found), indent=2) + "\n")
+        if inside := {each for each, linkage in found if linkage == COMPILED_IN}:
+            notices_write(package, docs, inside)
+
+
+if __name__ == "__main__":
+    main()
