@@ -84,7 +84,9 @@ def unpacked(path: Path) -> Origin | None:
         if len(changelogs) == 1:
             source, version = gzip.decompress(changelogs[0].read_bytes()).decode(errors="replace").split()[:2]
             docs = changelogs[0].parent
-            return Origin(docs.name, version.strip("()"), source, version.strip("()"), str(docs / "copyright"))
+            # A binary package's version may differ from its source's.
+            listed = dict(line.split("=") for file in root.glob("versions") for line in file.read_text().split())
+            return Origin(docs.name, listed.get(docs.name, version.strip("()")), source, version.strip("()"), str(docs / "copyright"))
     return None
 
 
