@@ -102,6 +102,20 @@ static void field_omit(struct record *row, const char *key)
     row->fields_count = kept;
 }
 
+/* An end of 0 means that the row is still open. */
+static void rows_limit(const struct bundle *b, const struct source *s, struct records *answer)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < answer->rows_count; i++) {
+        uint64_t begin_ms = strtoull(record_value(&answer->rows[i], s->begin), NULL, 10);
+        uint64_t end_ms = strtoull(record_value(&answer->rows[i], s->end), NULL, 10);
+        if (begin_ms <= b->until_ms && (end_ms == 0 || end_ms >= b->since_ms)) {
+            answer->rows[kept++] = answer->rows[i];
+        }
+    }
+    answer->rows_count = kept;
+}
+
 static bool is_met(const struct source_expectation *e, const struct records *answer)
 {
     for (size_t i = 0; i < answer->rows_count; i++) {
@@ -118,6 +132,9 @@ struct status bundle_put_answer(struct bundle *b, size_t source, struct records 
 {
     const struct source *s = &evidence_sources[source];
     FILE *file;
+    if (s->begin != NULL) {
+        rows_limit(b, s, answer);
+    }
     b->files[source].rows = answer->rows_count;
     for (size_t i = 0; s->omit != NULL && i < answer->rows_count; i++) {
         field_omit(&answer->rows[i], s->omit);

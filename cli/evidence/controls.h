@@ -20,7 +20,8 @@ struct source_expectation {
 struct source {
     const char *file, *about;
     const char *query;
-    const char *omit; /* a field that may quote a function's output */
+    const char *omit;        /* a field that may quote a function's output */
+    const char *begin, *end; /* fields with a row's times: rows outside the period are left out */
     struct source_expectation expect[SOURCE_EXPECTATIONS_MAX];
     const char *actions[SOURCE_ACTIONS_MAX]; /* an action, or its group, as in skep audit list */
     const char *daily;                       /* an action that has a record every day */

@@ -35,6 +35,7 @@ if(NOT SKEP_SANITIZE)
   list(APPEND themes image)
 endif()
 list(APPEND themes exercise host metrics pools remote)
+list(APPEND themes evidence replace_ca)
 # These mostly exercise Prometheus, Chromium, nginx, HAProxy and aws.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes prometheus dashboard proxies ec2)

@@ -35,6 +35,7 @@ skep_test(scheduler_usage_test SOURCES usage_test.c LINK scheduler_world)
 skep_test(scheduler_scale_overrides_test SOURCES scale_overrides_test.c workload.c LINK scheduler_world)
 skep_test(scheduler_snapshot_keeps_test SOURCES snapshot_keeps_test.c LINK scheduler_world)
 skep_test(scheduler_audit_test SOURCES audit_test.c ../proto/values.c LINK scheduler_world)
+skep_test(scheduler_audit_summary_test SOURCES audit_summary_test.c LINK scheduler_world)
 skep_test(scheduler_chunks_test SOURCES chunks_test.c five_members.c LINK scheduler_world scheduler_server)
 skep_test(scheduler_relays_test SOURCES relays_test.c LINK scheduler_server)
 
