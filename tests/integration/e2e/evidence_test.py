@@ -73,7 +73,6 @@ class Evidence(ClusterCase):
 
     def test_it_holds_no_data_of_functions_even_if_root_exports(self):
         self.cluster.deploy_python("broken", f"raise SystemExit('{MARKERS['crash']}')")
-        self.addCleanup(self.cluster.skep, "function", "delete", "broken", "--yes")
         self.cluster.skep("spawn", "broken")
         wait_for(lambda: MARKERS["crash"] in json.dumps(self.cluster.rows("alerts")), "an alert quotes the function", 60)
         self.cluster.skep("evidence", "export", "--to", self.home / "of-root")

@@ -114,7 +114,7 @@ class ReplaceCa(unittest.TestCase):
         thief = self.as_holder("forged", "stolen/ca.crt")
         api_token = self.enter(f"{thief} token create backdoor --role viewer --in default")
         self.enter(f"{thief} ca token --role user --name mallory --grant root@cluster --valid 24h > join-token")
-        self.enter(f"{thief} access grant eve root --in cluster --reason backdoor --unseen")
+        self.enter(f"{thief} access grant eve root --in cluster --reason backdoor")
         self.assertEqual(self.api_status(api_token, "stolen/ca.crt"), 200)
 
         commands = re.findall(r"^    (\S.*)$", PAGE.read_text(encoding="utf-8"), re.M)
