@@ -55,6 +55,7 @@ skep_library(skep_cli
     common/deploy_plan.c
     common/deploy_warnings.c
     common/deployment.c
+    common/image_upload.c
     common/input.c
     common/lines.c
     common/output.c
@@ -126,6 +127,14 @@ skep_library(skep_cli
     host/membership.c
     host/recovery_file.c
     manual.c
+    packages/build.c
+    packages/conda.c
+    packages/debian.c
+    packages/layer_cache.c
+    packages/npm.c
+    packages/packages.c
+    packages/pip.c
+    packages/pip_lock.c
     parse.c
     pool/pool_runner.c
     pool/provider.c

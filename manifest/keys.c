@@ -6,6 +6,7 @@
 #include "common/function/image_ref.h"
 #include "common/function/labels.h"
 #include "common/function/zone.h"
+#include "manifest/packages.h"
 #include "manifest/rules.h"
 
 #include <string.h>
@@ -265,6 +266,11 @@ static struct status schedules_show(const struct function_spec *spec, struct buf
     FIELD(path_, MANIFEST_##kind_, field), .size = sizeof *((RECORD *)NULL)->field,                \
                                            .count_offset = offsetof(RECORD, field##_count),        \
                                            .range = {min_, max_}
+#define PACKAGES(kind_)                                                                            \
+    LIST("packages." #kind_, TEXTS, packages_##kind_, 0, PACKAGES_MAX),                            \
+        .flags = KEY_MAY_BE_FILE | KEY_FIELD_OPTIONAL, .bytes_max = PACKAGES_TEXT_BYTES_MAX,       \
+        .check = packages_entry_check, .expected = "a file name or a list of packages",            \
+        .text_field = "packages_" #kind_
 #define WORDS(...)                                                                                 \
     .words = (const char *const[])                                                                 \
     {                                                                                              \
@@ -329,6 +335,13 @@ const struct manifest_key manifest_keys[] = {
      .check = image_check,
      .help = "Root file system: `NAME` or `NAME@sha256:DIGEST` of an imported "
              "[image](../guides/images.md). `default` is the node's own."},
+    {PACKAGES(python),
+     .help = "pip [packages](../guides/packages.md), or a requirements file."},
+    {PACKAGES(conda), .help = "conda packages, or an environment file. Sets the interpreter."},
+    {PACKAGES(debian), .help = "Debian packages, or a file that lists them. Not with `image`."},
+    {PACKAGES(npm), .help = "npm packages, or a `package.json`."},
+    {LIST("layers", PAIRS, layers, 0, LAYER_KINDS), .flags = KEY_DERIVED | KEY_FIELD_OPTIONAL,
+     .check_pair = packages_layer_check, .text_field = "layers"},
 
     {NUMBER("resources.cpu", cpu_millis, CPU, 10, 1024000), .stored = {1, 1024000},
      .default_number = MANIFEST_CPU_MILLIS_DEFAULT,

@@ -33,6 +33,7 @@ enum manifest_flag {
     KEY_STORED_LOOSE = 1 << 8,  /* stored revisions may hold any text here: see check.h */
     KEY_FIELD_OPTIONAL = 1 << 9, /* older schedulers leave it out of `function show` */
     KEY_TEXT_OPTIONAL = 1 << 10, /* the same, of its text_field alone */
+    KEY_MAY_BE_FILE = 1 << 11,   /* a single value names a file with the list: see packages.h */
 };
 
 enum { MANIFEST_REWRITE_BYTES = 512 };

@@ -4,6 +4,7 @@
 #include "common/function/zone_file.h"
 #include "common/nearest.h"
 #include "manifest/check.h"
+#include "manifest/packages.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -162,10 +163,30 @@ static int by_key(const void *a, const void *b)
     return strcmp(((const struct pair *)a)->key, ((const struct pair *)b)->key);
 }
 
+static struct status file_load(const struct loader *l, const struct manifest_key *k,
+                               const struct yamlnode *n, void *record)
+{
+    const size_t count = 1, size = sizeof PACKAGES_FILE_MARK + strlen(n->text);
+    struct text *entry = arena_zalloc(l->arena, count, sizeof *entry);
+    char *text = arena_alloc(l->arena, size);
+    if (entry == NULL || text == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    (void)snprintf(text, size, PACKAGES_FILE_MARK "%s", n->text);
+    TRY(blame(l, n, k->check(text, l->msg)));
+    entry->text = text;
+    *(struct text **)(void *)((char *)record + k->offset) = entry;
+    memcpy((char *)record + k->count_offset, &count, sizeof count);
+    return status_ok();
+}
+
 static struct status list_load(const struct loader *l, const struct manifest_key *k,
                                const struct yamlnode *n, void *record)
 {
     bool pairs = k->kind == MANIFEST_PAIRS;
+    if (n->kind == YAMLNODE_SCALAR && (k->flags & KEY_MAY_BE_FILE) != 0) {
+        return file_load(l, k, n, record);
+    }
     if (n->kind != (pairs ? YAMLNODE_MAP : YAMLNODE_LIST)) {
         const char *plain = pairs ? "a mapping of keys to values" : "a list";
         return REFUSE(l, n, "must be %s", k->expected != NULL ? k->expected : plain);

@@ -1,6 +1,7 @@
 #include "manifest/rules.h"
 
 #include "common/function/egress_rule.h"
+#include "common/function/layer_kind.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -279,6 +280,10 @@ static struct status new_rules(const struct manifest_checker *c, const struct fu
     }
     if (s->rate_burst != 0 && spec_rate_nano(s) == 0) {
         return REFUSE(c, "limits.burst", "requires limits.rate");
+    }
+    if (s->packages_debian_count > 0 && !is(s->image, "") && !layer_name_is(s->image)) {
+        return REFUSE(c, "packages.debian",
+                      "cannot be combined with image: the Debian packages become the image");
     }
     return egress_rules(c, s);
 }

@@ -35,6 +35,15 @@ struct instance_how {
     const struct cell_restore *files; /* NULL: none, or what the function's snapshot gives */
 };
 
+enum { INSTANCE_IMAGES = LAYER_KINDS + 1 }; /* the layers by kind, then the root */
+
+struct instance_image {
+    struct instance *instance;
+    struct image_wait wait;
+    bool waiting, held;
+    struct fetch_progress fetch; /* at the last report */
+};
+
 struct instance {
     struct id128 id;
     struct instance_table *table;
@@ -48,12 +57,11 @@ struct instance {
     struct egress_wait net_wait;
     bool net_waiting;
     bool has_net; /* asked for, or made */
-    struct image_wait image_wait;
-    bool image_waiting;
-    bool image_held;
-    struct fetch_progress code_fetch, image_fetch; /* at the last report */
-    uint64_t fetch_us;                             /* how long it waited for both */
-    bool gvisor;                                   /* the kind of its cell; false: adopted */
+    struct instance_image images[INSTANCE_IMAGES];
+    bool image_waiting;               /* for any of them */
+    struct fetch_progress code_fetch; /* at the last report */
+    uint64_t fetch_us;                /* how long it waited for code and images */
+    bool gvisor;                      /* the kind of its cell; false: adopted */
     bool own;  /* of the agent itself: not adopted, in no list, no log kept */
     bool park; /* its runner is to say when it can be frozen */
     /* its runner waits to be frozen, and skep-cell has not reported the process yet */
@@ -196,6 +204,20 @@ void instance_warm_ask(struct instance *i);
 void instance_take_up(struct instance *i);
 
 /* ---- instance_fetch.c ---- */
+
+/* instance_images.c. A start whose images this agent cannot name is INVALID: the cell would run
+ * without them. After a failed get, the images that were asked for remain to be released. */
+NODISCARD struct status instance_images_check(const struct start *s, struct errmsg *msg);
+NODISCARD struct status instance_images_get(struct instance *i, const struct start *s,
+                                            struct errmsg *msg);
+/* An image that has arrived counts in full. */
+struct fetch_progress instance_images_progress(struct instance *i);
+void instance_images_forget(struct instance *i);
+/* For an adopted instance. NOT_FOUND if an image is not mounted; then none is held. */
+NODISCARD struct status instance_images_hold(struct instance *i);
+void instance_images_put(struct instance *i);
+/* Called when the code or an image has arrived, or cannot be fetched. */
+void instance_part_fetched(struct instance *i, struct status s, const char *message);
 
 /* Called when the instance has asked for its code and image, and when either has arrived. */
 void instance_fetch_begin(struct instance *i);

@@ -79,13 +79,10 @@ static struct status parts_hold(struct instance *i)
 {
     const struct instance_table_config *c = &i->table->config;
     TRY(code_store_hold(c->code, &i->meta.revision));
-    if (!digest_is_zero(&i->meta.image)) {
-        struct status held = image_store_hold(c->images, &i->meta.image);
-        if (!status_is_ok(held)) {
-            code_store_put(c->code, &i->meta.revision);
-            return held;
-        }
-        i->image_held = true;
+    const struct status held = instance_images_hold(i);
+    if (!status_is_ok(held)) {
+        code_store_put(c->code, &i->meta.revision);
+        return held;
     }
     i->code_held = true;
     return status_ok();

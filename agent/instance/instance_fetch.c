@@ -19,13 +19,10 @@ static struct fetch_progress progress_of(struct instance *i)
     if (i->code_waiting) {
         i->code_fetch = code_store_progress(config->code, &i->meta.revision);
     }
-    if (i->image_waiting) {
-        i->image_fetch = image_store_progress(config->images, &i->meta.image);
-    }
-    return (struct fetch_progress){
-        .done_bytes = (i->code_waiting ? i->code_fetch.done_bytes : i->code_fetch.bytes) +
-                      (i->image_waiting ? i->image_fetch.done_bytes : i->image_fetch.bytes),
-        .bytes = i->code_fetch.bytes + i->image_fetch.bytes};
+    struct fetch_progress all = instance_images_progress(i);
+    all.done_bytes += i->code_waiting ? i->code_fetch.done_bytes : i->code_fetch.bytes;
+    all.bytes += i->code_fetch.bytes;
+    return all;
 }
 
 static void on_fetches(uv_timer_t *timer)

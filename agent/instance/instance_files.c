@@ -39,6 +39,13 @@ void instance_meta_of(const struct start *s, const char *cgroup, struct instance
         (void)!status_is_ok(image_ref_parse(s->spec->image, &ref, NULL));
     }
     out->image = ref.digest;
+    for (size_t i = 0; i < s->spec->layers_count; i++) {
+        const enum layer_kind kind = layer_kind_find(s->spec->layers[i].key);
+        if (kind != LAYER_KINDS &&
+            status_is_ok(image_ref_parse(s->spec->layers[i].value, &ref, NULL))) {
+            out->layers[kind] = ref.digest;
+        }
+    }
     for (size_t i = 0; i < s->gpus_count && i < GPUS_MAX; i++) {
         (void)snprintf(out->gpus[out->gpus_count++], GPU_TEXT_BYTES, "%s", s->gpus[i].text);
     }
@@ -48,6 +55,20 @@ void instance_meta_of(const struct start *s, const char *cgroup, struct instance
 static bool unusual_put(json_t *root, const char *key, uint64_t value, uint64_t usual)
 {
     return value == usual || json_object_set_new(root, key, json_integer((json_int_t)value)) == 0;
+}
+
+/* A key for each layer that the instance has. */
+static bool layers_put(json_t *root, const struct instance_meta *m)
+{
+    for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
+        char text[DIGEST_STRING_BYTES];
+        digest_format(&m->layers[kind], text);
+        if (!digest_is_zero(&m->layers[kind]) &&
+            json_object_set_new(root, layer_places[kind].name, json_string(text)) != 0) {
+            return false;
+        }
+    }
+    return true;
 }
 
 struct status instance_meta_encode(const struct instance_meta *m, struct buffer *json)
@@ -73,7 +94,7 @@ struct status instance_meta_encode(const struct instance_meta *m, struct buffer 
         "gpus", gpus, "restored", (int)m->restored);
     if (root != NULL &&
         (!unusual_put(root, "stop_grace_ms", m->stop_grace_ms, MANIFEST_STOP_GRACE_MS_DEFAULT) ||
-         !unusual_put(root, "gpu_share_millis", m->gpu_share_millis, 0))) {
+         !unusual_put(root, "gpu_share_millis", m->gpu_share_millis, 0) || !layers_put(root, m))) {
         json_decref(root);
         return status_of(STATUS_NOMEM);
     }
@@ -86,6 +107,7 @@ struct status instance_meta_encode(const struct instance_meta *m, struct buffer 
 struct meta_texts {
     const char *instance, *revision, *function, *cgroup;
     const char *image; /* NULL: written by an agent that had none */
+    const char *layers[LAYER_KINDS];
     json_int_t concurrency, cpu_millis, memory_bytes, timeout_ms, uid, stop_grace_ms,
         gpu_share_millis;
     const json_t *gpus; /* NULL: an agent of before wrote it */
@@ -123,6 +145,9 @@ static struct status meta_of_texts(const struct meta_texts *t, struct instance_m
     TRY(id_parse(t->instance, INSTANCE_PREFIX, &m.instance, msg));
     TRY(digest_parse(t->revision, &m.revision, msg));
     TRY(t->image == NULL ? status_ok() : digest_parse(t->image, &m.image, msg));
+    for (enum layer_kind k = 0; k < LAYER_KINDS; k++) {
+        TRY(t->layers[k] == NULL ? status_ok() : digest_parse(t->layers[k], &m.layers[k], msg));
+    }
     TRY(qname_parse("function", t->function, strlen(t->function), &m.function, msg));
     if (t->concurrency < 1 || t->concurrency > ATTEMPT_FILE_SLOTS_MAX || t->cpu_millis < 0 ||
         t->cpu_millis > INT32_MAX || t->memory_bytes < 0 || t->timeout_ms < 0 || t->uid < 0 ||
@@ -148,12 +173,14 @@ struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
     struct meta_texts t = {.stop_grace_ms = MANIFEST_STOP_GRACE_MS_DEFAULT};
     if (root == NULL ||
         json_unpack_ex(root, &error, JSON_STRICT,
-                       "{ss ss ss sI sI sI sI ss s?I s?s s?o s?b s?I s?I}", "instance", &t.instance,
-                       "revision", &t.revision, "function", &t.function, "concurrency",
+                       "{ss ss ss sI sI sI sI ss s?I s?s s?o s?b s?I s?I s?s s?s s?s}", "instance",
+                       &t.instance, "revision", &t.revision, "function", &t.function, "concurrency",
                        &t.concurrency, "cpu_millis", &t.cpu_millis, "memory_bytes", &t.memory_bytes,
                        "timeout_ms", &t.timeout_ms, "cgroup", &t.cgroup, "uid", &t.uid, "image",
                        &t.image, "gpus", &t.gpus, "restored", &t.restored, "stop_grace_ms",
-                       &t.stop_grace_ms, "gpu_share_millis", &t.gpu_share_millis) != 0) {
+                       &t.stop_grace_ms, "gpu_share_millis", &t.gpu_share_millis, "python",
+                       &t.layers[LAYER_PYTHON], "npm", &t.layers[LAYER_NPM], "conda",
+                       &t.layers[LAYER_CONDA]) != 0) {
         json_decref(root);
         return status_fail(msg, STATUS_CORRUPT, "meta.json: %.200s", error.text);
     }
@@ -205,8 +232,8 @@ struct status instance_meta_read(const char *folder, struct instance_meta *out, 
 
 enum { CELL_STOP_MARGIN_MS = 1000, CELL_STOP_MS_LEAST = 5000 };
 
-/* Code, runners, the resolver's file. */
-enum { MOUNTS_PLAIN = 3 };
+/* Code, runners, the resolver's file, layers. */
+enum { MOUNTS_PLAIN = 3 + LAYER_KINDS };
 
 /* Of an image's variables together, so that there is room for the function's. */
 enum { IMAGE_ENV_BYTES_MAX = 32 << 10 };
@@ -413,6 +440,55 @@ static struct status net_fill(struct spec_parts *p, const struct instance_place 
                      "the resolver's target", msg);
 }
 
+/* Adds a directory to a variable that lists directories. */
+static struct status env_extend(struct spec_parts *p, const char *key, const char *folder,
+                                bool first, struct errmsg *msg)
+{
+    const size_t size = strlen(key);
+    for (size_t i = 0; i < p->spec.env_count; i++) {
+        if (strncmp(p->env[i], key, size) != 0 || p->env[i][size] != '=') {
+            continue;
+        }
+        char old[sizeof p->env_text[0]];
+        (void)snprintf(old, sizeof old, "%s", p->env[i] + size + 1);
+        int n = snprintf(p->env[i], sizeof old, "%s=%s%s%s", key, first ? folder : old,
+                         old[0] != '\0' ? ":" : "", first ? old : folder);
+        return n >= 0 && (size_t)n < sizeof old
+                   ? status_ok()
+                   : status_fail(msg, STATUS_LIMIT, "env: %s is too long", key);
+    }
+    return env_add(p, key, folder, msg);
+}
+
+static bool has_layer(const struct instance_place *place, enum layer_kind kind)
+{
+    return place->layers[kind] != NULL && place->layers[kind][0] != '\0';
+}
+
+/* After env_fill. */
+static struct status layers_fill(struct spec_parts *p, const struct instance_place *place,
+                                 struct errmsg *msg)
+{
+    for (enum layer_kind kind = LAYER_KINDS; kind-- > 0;) {
+        if (!has_layer(place, kind)) {
+            continue;
+        }
+        if (p->spec.mounts_count == CELL_MOUNTS_MAX) {
+            return status_fail(msg, STATUS_LIMIT, "more than %d mounts", CELL_MOUNTS_MAX);
+        }
+        struct cell_mount *m = &p->mounts[p->spec.mounts_count++];
+        TRY(text_fill(m->source, sizeof m->source, place->layers[kind], "a layer's path", msg));
+        TRY(text_fill(m->target, sizeof m->target, layer_places[kind].folder, "its target", msg));
+        TRY(env_extend(p, "PATH", layer_places[kind].programs, true, msg));
+    }
+    if (has_layer(place, LAYER_CONDA) && !env_has(p, "CONDA_PREFIX")) {
+        TRY(env_add(p, "CONDA_PREFIX", LAYER_CONDA_FOLDER, msg));
+    }
+    return has_layer(place, LAYER_PYTHON)
+               ? env_extend(p, "PYTHONPATH", LAYER_PYTHON_FOLDER, false, msg)
+               : status_ok();
+}
+
 static struct status path_fill(struct cell_mount *to, const struct cdi_path *from,
                                struct errmsg *msg)
 {
@@ -484,7 +560,8 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     if (place->gpu != NULL) {
         TRY(gpu_fill(p, &place->gpu->edits, msg));
     }
-    return env_fill(p, s, place, msg);
+    TRY(env_fill(p, s, place, msg));
+    return layers_fill(p, place, msg);
 }
 
 bool spec_has_secret_files(const struct function_spec *spec)
@@ -524,6 +601,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
         .handler = s->spec->handler,
         .command = s->spec->command_count > 0 ? words : NULL,
         .command_count = s->spec->command_count,
+        .python = has_layer(place, LAYER_CONDA) ? LAYER_CONDA_FOLDER "/bin/python3" : NULL,
     };
     struct runner_args args = {0};
     TRY(runner_args_make(&recipe, &args, msg));

@@ -90,7 +90,7 @@ static struct status uid_choose(struct instance_table *t, uint32_t *uid, struct 
 }
 
 /* A TIMEOUT would count against the revision, although the node or its link is at fault. */
-static void fetch_came(struct instance *i, struct status s, const char *message)
+void instance_part_fetched(struct instance *i, struct status s, const char *message)
 {
     if (status_is_ok(s)) {
         instance_fetch_came(i);
@@ -103,15 +103,7 @@ static void on_code(void *data, struct status s, const char *message)
     struct instance *i = data;
     i->code_waiting = false;
     i->code_held = status_is_ok(s);
-    fetch_came(i, s, message);
-}
-
-static void on_image(void *data, struct status s, const char *message)
-{
-    struct instance *i = data;
-    i->image_waiting = false;
-    i->image_held = status_is_ok(s);
-    fetch_came(i, s, message);
+    instance_part_fetched(i, s, message);
 }
 
 /* Refuses an isolation that this agent does not know, which would otherwise run as a native
@@ -204,7 +196,7 @@ static struct status place_choose(struct instance *i, const struct start *s, con
     const struct prewarm_kind kind = {
         .root = root, .resolves = resolv[0] != '\0', .has_net = has_net};
     if (!i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
-        prewarm_take(t->prewarm, &kind, &i->blank)) {
+        s->spec->layers_count == 0 && prewarm_take(t->prewarm, &kind, &i->blank)) {
         (void)snprintf(cgroup, cgroup_size, "%s", i->blank.cgroup);
         *uid = i->blank.uid;
         return status_ok();
@@ -248,6 +240,14 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     char root[CELL_STRING_BYTES_MAX];
     net_paths(t, i->id, s->spec->egress_count > 0, netns, resolv);
     root_of(i, root);
+    _Static_assert(LAYER_KINDS == 3, "the place below lists each layer");
+    char layers[LAYER_KINDS][IMAGE_STORE_PATH_BYTES];
+    for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
+        layers[kind][0] = '\0';
+        if (!digest_is_zero(&i->meta.layers[kind])) {
+            image_store_root(t->config.images, &i->meta.layers[kind], layers[kind]);
+        }
+    }
     instance_spec_close(i);
     TRY(instance_secrets_write(i, s, msg));
     if (sealed) {
@@ -257,6 +257,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
         .code = code,
         .runners = t->config.runners,
         .root = root,
+        .layers = {layers[0], layers[1], layers[2]},
         .etc = t->config.etc,
         .node = t->config.node,
         .cgroup = i->meta.cgroup,
@@ -307,37 +308,14 @@ static struct status parts_get(struct instance *i, const struct start *s, bool *
                                struct errmsg *msg)
 {
     struct instance_table *t = i->table;
-    bool image_here = true;
     *here = false;
-    if (!digest_is_zero(&i->meta.image)) {
-        const struct image_wanted wanted = {
-            .digest = i->meta.image,
-            .bytes = s->image_bytes,
-            .lists = s->image_lists,
-            .source = s->image_sources_count > 0 ? &s->image_sources[0] : NULL};
-        TRY(image_store_get(t->config.images, &wanted, &i->image_wait, &image_here, msg));
-        i->image_waiting = !image_here;
-        i->image_held = image_here;
-    }
+    TRY(instance_images_get(i, s, msg));
     TRY(code_store_get(t->config.code, &s->revision, s->spec->chunks, &i->wait, here, msg));
     i->code_waiting = !*here;
     i->code_held = *here;
-    *here = *here && image_here;
+    *here = *here && !i->image_waiting;
     instance_fetch_begin(i);
     return status_ok();
-}
-
-/* An image that this agent cannot name would be left out, and the cell get the node's root. */
-static struct status image_check(const struct start *s, struct errmsg *msg)
-{
-    struct image_ref ref;
-    if (s->spec->image == NULL || s->spec->image[0] == '\0') {
-        return status_ok();
-    }
-    TRY(image_ref_parse(s->spec->image, &ref, msg));
-    return ref.pinned && !digest_is_zero(&ref.digest)
-               ? status_ok()
-               : status_fail(msg, STATUS_INVALID, "image: has no digest");
 }
 
 /* ---- From a snapshot ---- */
@@ -524,7 +502,7 @@ static struct status instance_make(struct instance_table *t, const struct start 
         return status_fail(msg, STATUS_INVALID, "concurrency must be 1 to %d",
                            ATTEMPT_FILE_SLOTS_MAX);
     }
-    TRY(image_check(s, msg));
+    TRY(instance_images_check(s, msg));
     struct instance *i = instance_find(t, s->instance);
     if (i != NULL) {
         return status_fail(msg, STATUS_EXISTS,
@@ -572,7 +550,6 @@ struct status instance_start_as(struct instance_table *t, const struct start *s,
     code_store_folder(t->config.code, &s->revision, code);
     TRY(instance_make(t, s, code, how, &i, msg));
     i->wait = (struct code_store_wait){.done = on_code, .data = i};
-    i->image_wait = (struct image_wait){.done = on_image, .data = i};
     bool here = false;
     struct status status = net_begin(i, s->spec, msg);
     if (status_is_ok(status)) {

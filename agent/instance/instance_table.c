@@ -86,10 +86,7 @@ void instance_waits_forget(struct instance *i)
         code_store_forget(i->table->config.code, &i->meta.revision, &i->wait);
         i->code_waiting = false;
     }
-    if (i->image_waiting) {
-        image_store_forget(i->table->config.images, &i->meta.image, &i->image_wait);
-        i->image_waiting = false;
-    }
+    instance_images_forget(i);
     if (i->net_waiting) {
         egress_forget(i->table->config.egress, &i->net_wait);
         i->net_waiting = false;
@@ -128,9 +125,7 @@ void instance_free(struct instance *i)
         if (i->code_held) {
             code_store_put(t->config.code, &i->meta.revision);
         }
-        if (i->image_held) {
-            image_store_put(t->config.images, &i->meta.image);
-        }
+        instance_images_put(i);
     }
     if (i->has_net && !i->left_alone) {
         egress_remove(t->config.egress, i->id);

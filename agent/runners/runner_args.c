@@ -152,7 +152,7 @@ static struct status fill(const struct runner_recipe *r, struct runner_args *arg
     }
     if (strcmp(r->runtime, "python") == 0) {
         for (size_t i = 0; i < PYTHON_HEAD_COUNT; i++) {
-            TRY(args_add(args, python_head[i], msg));
+            TRY(args_add(args, i == 0 && r->python != NULL ? r->python : python_head[i], msg));
         }
         return args_add(args, r->handler, msg);
     }

@@ -35,6 +35,7 @@ struct runner_recipe {
         handler; /* python: FILE.py:FUNCTION; c: a path below the code; NULL or empty for command */
     const char *const *command; /* command: its words; NULL for the others */
     size_t command_count;
+    const char *python; /* the interpreter; NULL: RUNNER_PYTHON */
 };
 
 /* Makes the argument vector. INVALID, naming the key, for an unknown runtime, a missing or

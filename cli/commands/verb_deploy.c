@@ -4,6 +4,7 @@
 #include "cli/common/deploy_warnings.h"
 #include "cli/common/deployment.h"
 #include "cli/common/start_wait.h"
+#include "cli/packages/packages.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -88,7 +89,7 @@ int verb_deploy(struct cli *cli)
         return code;
     }
     deploy_warnings_print(stderr, &d.spec, &d.files);
-    if (deployment_connect(&d, &code)) {
+    if (deployment_connect(&d, &code) && packages_build(&d, &code)) {
         code = cli->options.plan != 0 ? plan(&d) : deploy(&d);
     }
     deployment_close(&d);

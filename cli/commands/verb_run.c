@@ -11,6 +11,7 @@
 #include "cli/common/source_stamp.h"
 #include "cli/common/start_wait.h"
 #include "cli/dev/run_cluster.h"
+#include "cli/packages/packages.h"
 
 #include "common/cleanup.h"
 #include "common/clock.h"
@@ -298,6 +299,21 @@ static int secrets_check(const struct run *r, const struct deployment *d)
     return code;
 }
 
+static int image_check(const struct run *r, const struct deployment *d)
+{
+    struct arena a = {0};
+    const char *image = d->spec.image;
+    const bool there = image[0] == '\0' || deployment_image_find(d, image, &a) != NULL;
+    arena_close(&a);
+    if (!there) {
+        (void)fprintf(stderr,
+                      "skep: no image is named %s in the private cluster of skep run; import it "
+                      "there: SKEP_CONTEXTS=%s/contexts.yaml skep image import %.*s SOURCE\n",
+                      image, r->cluster.home, (int)strcspn(image, "@"), image);
+    }
+    return there ? CLI_DONE : CLI_FAILED;
+}
+
 static int run_once(const struct run *r)
 {
     struct deployment d;
@@ -316,7 +332,10 @@ static int run_once(const struct run *r)
     }
     if (deployment_connect(&d, &code)) {
         code = secrets_check(r, &d);
-        code = code == CLI_DONE ? deploy_and_call(r, &d) : code;
+        code = code == CLI_DONE ? image_check(r, &d) : code;
+        if (code == CLI_DONE && packages_build(&d, &code)) {
+            code = deploy_and_call(r, &d);
+        }
     }
     deployment_close(&d);
     return code;

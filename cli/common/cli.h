@@ -46,6 +46,7 @@ struct options {
     char *every, *keep, *credentials, *endpoint, *endpoint_ca, *region;
     int no_payloads;
     char *zone, *share, *scale;
+    int locked;
 };
 
 /* How the records of a query are printed. */

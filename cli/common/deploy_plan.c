@@ -51,18 +51,15 @@ static struct status ask(struct plan *p, struct query query, struct records *out
 /* The leader binds a revision to the version that the image's name has now. */
 static void image_resolve(struct plan *p)
 {
-    struct records image;
-    struct errmsg msg = {.text = ""};
-    const struct query query = {.what = "image", .name = p->spec.image};
-    if (!status_is_ok(ask(p, query, &image, &msg))) {
-        (void)fputs("warning: image: ", stderr);
-        output_text(stderr, msg.text);
-        (void)fputc('\n', stderr);
+    const struct record *image = deployment_image_find(p->deployment, p->spec.image, &p->answer);
+    if (image == NULL) {
+        (void)fprintf(stderr, "warning: image: no image is named %s\n", p->spec.image);
         return;
     }
+    const char *name = record_value(image, "name"), *slash = strchr(name, '/');
     char *ref = mem_must(arena_alloc(&p->arena, IMAGE_REF_BYTES));
-    (void)snprintf(ref, IMAGE_REF_BYTES, "%s@sha256:%s", record_value(image.rows, "name"),
-                   record_value(image.rows, "digest"));
+    (void)snprintf(ref, IMAGE_REF_BYTES, "%s@sha256:%s", slash != NULL ? slash + 1 : name,
+                   record_value(image, "digest"));
     p->spec.image = ref;
 }
 
@@ -110,6 +107,14 @@ static struct status changes_find(struct plan *p)
                                       .next = i + 1 < rows.rows_count ? &before[i + 1] : NULL};
     }
     TRY(manifest_diff(before, after, &p->arena, &p->changes));
+    for (struct manifest_change *c = p->changes; c != NULL; c = c->next) {
+        for (size_t i = 0; i < p->deployment->layers_count && c->after != NULL; i++) {
+            const struct deployment_layer *layer = &p->deployment->layers[i];
+            c->after = layer->folder == NULL && strcmp(c->after, layer->pin) == 0
+                           ? "(not built yet)"
+                           : c->after;
+        }
+    }
     p->code_unknown = code_is_unknown(p, before);
     return status_ok();
 }
@@ -117,11 +122,16 @@ static struct status changes_find(struct plan *p)
 static struct status revision_find(struct plan *p)
 {
     struct digest revision;
-    if (p->spec.image[0] != '\0') {
+    if (p->spec.image[0] != '\0' && p->spec.packages_debian_count == 0) {
         image_resolve(p);
     }
     TRY(manifest_revision(&p->spec, &revision));
     digest_format(&revision, p->revision);
+    for (size_t i = 0; i < p->deployment->layers_count; i++) {
+        if (p->deployment->layers[i].folder == NULL) {
+            (void)snprintf(p->revision, sizeof p->revision, "unknown");
+        }
+    }
     return status_ok();
 }
 
@@ -159,6 +169,8 @@ static void fit_find(struct plan *p)
                                   .gpu_memory_bytes = s->gpu_memory_bytes,
                                   .gpu_share_millis = s->gpu_share_millis,
                                   .image = s->image,
+                                  .layers = s->layers,
+                                  .layers_count = s->layers_count,
                                   .isolation = s->isolation,
                                   .egress = s->egress,
                                   .egress_count = s->egress_count,
@@ -250,6 +262,33 @@ static json_t *files_json(const struct package_list *files)
     return all;
 }
 
+static json_t *layers_json(const struct deployment *d)
+{
+    json_t *all = json_array();
+    for (size_t i = 0; i < d->layers_count; i++) {
+        const struct deployment_layer *l = &d->layers[i];
+        (void)json_array_append_new(
+            all, json_pack("{s:s, s:s, s:s, s:s, s:b, s:s?}", "kind", l->kind, "action",
+                           l->folder != NULL ? "reuse" : "build", "tool", l->tool, "lock_file",
+                           l->lock_name, "locked", l->locked, "image",
+                           l->folder != NULL ? l->pin : NULL));
+    }
+    return all;
+}
+
+static void layers_print(const struct deployment *d)
+{
+    for (size_t i = 0; i < d->layers_count; i++) {
+        const struct deployment_layer *l = &d->layers[i];
+        if (l->folder != NULL) {
+            (void)printf("packages.%s: reuse the cached layer\n", l->kind);
+        } else {
+            (void)printf("packages.%s: build a layer with %s, %s %s\n", l->kind, l->tool,
+                         l->locked ? "from" : "and write", l->lock_name);
+        }
+    }
+}
+
 static int json_print(const struct plan *p, json_t *missing_secrets)
 {
     const struct function_spec *s = &p->spec;
@@ -270,6 +309,7 @@ static int json_print(const struct plan *p, json_t *missing_secrets)
         (json_int_t)(exists ? strtoll(record_value(p->current, "index"), NULL, 10) : 0), "revision",
         p->revision, "changed", p->changed, "changes", changes, "files",
         files_json(&p->deployment->files), "missing_secrets", missing_secrets, "fits", p->fits);
+    (void)json_object_set_new(plan, "layers", layers_json(p->deployment));
     return output_json(stdout, plan, 0);
 }
 
@@ -366,6 +406,7 @@ int deploy_plan(const struct deployment *d, const struct record *current)
         code = json_print(&p, missing_secrets);
     } else {
         text_print(&p);
+        layers_print(d);
         files_print(&d->files);
     }
     json_decref(missing_secrets);

@@ -4,6 +4,7 @@
 #include "common/cleanup.h"
 #include "common/function/cron.h"
 #include "manifest/keys.h"
+#include "manifest/packages.h"
 
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -13,11 +14,11 @@
 
 /* ---- The manifest ---- */
 
-/* Other platforms install the requirements; here the import would fail at the start. */
+/* Other platforms install the requirements unasked; here the import would fail at the start. */
 static void warn_of_requirements(FILE *to, const struct function_spec *m,
                                  const struct package_list *files)
 {
-    if (strcmp(m->runtime, "python") != 0 || m->image[0] != '\0' ||
+    if (strcmp(m->runtime, "python") != 0 || m->image[0] != '\0' || packages_are_named(m) ||
         faccessat(files->root, "requirements.txt", F_OK, 0) != 0) {
         return;
     }
@@ -28,8 +29,8 @@ static void warn_of_requirements(FILE *to, const struct function_spec *m,
             return;
         }
     }
-    (void)fprintf(to, "requirements.txt is not installed by skep; this puts the packages into the "
-                      "directory: pip install -r requirements.txt -t .\n");
+    (void)fprintf(to, "requirements.txt is not installed; add packages: {python: requirements.txt} "
+                      "to skep.yaml (see docs/guides/packages.md)\n");
 }
 
 static void warn_of_env(FILE *to, const struct function_spec *m, const struct package_list *files)

@@ -1,5 +1,6 @@
 #include "cli/common/deployment.h"
 
+#include "cli/common/image_upload.h"
 #include "common/clock.h"
 #include "common/function/zone.h"
 #include "manifest/keys.h"
@@ -107,6 +108,20 @@ static struct status name_move(struct deployment *d, const char *to, struct errm
                : status_prefix(msg, status_of(STATUS_INVALID), "--in");
 }
 
+struct status deployment_pack(struct deployment *d, struct errmsg *msg)
+{
+    package_close(&d->package);
+    package_list_close(&d->files);
+    chunk_list_close(&d->chunks);
+    TRY(package_list_open(&d->files, d->folder, d->manifest_packed ? NULL : MANIFEST_FILE, msg));
+    TRY(entry_is_packed(&d->spec, &d->files, msg));
+    TRY(package_pack(&d->package, &d->files, msg));
+    TRY(chunk_list_of_package(&d->package, &d->chunks, msg));
+    d->spec.chunks = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES);
+    d->spec.package_bytes = d->chunks.bytes;
+    return status_ok();
+}
+
 static struct status prepare(struct deployment *d, const char *folder, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
@@ -124,19 +139,13 @@ static struct status prepare(struct deployment *d, const char *folder, struct er
     }
     TRY(entry_check(&d->spec, folder, msg));
     d->manifest_packed = !has_secrets(&d->spec);
-    TRY(package_list_open(&d->files, folder, d->manifest_packed ? NULL : MANIFEST_FILE, msg));
-    TRY(entry_is_packed(&d->spec, &d->files, msg));
-    TRY(package_pack(&d->package, &d->files, msg));
-    TRY(chunk_list_of_package(&d->package, &d->chunks, msg));
-    d->spec.chunks = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES);
-    d->spec.package_bytes = d->chunks.bytes;
-    return status_ok();
+    return deployment_pack(d, msg);
 }
 
 bool deployment_open(struct deployment *d, struct cli *cli, const char *folder, int *code)
 {
     struct errmsg msg = {.text = ""};
-    *d = (struct deployment){.cli = cli};
+    *d = (struct deployment){.cli = cli, .folder = folder};
     struct status s = prepare(d, folder, &msg);
     if (!status_is_ok(s)) {
         *code = cli_fail(s, msg.text);
@@ -169,6 +178,20 @@ static struct records query(const struct deployment *d, const char *what, const 
     return status_is_ok(s) && answer.type == MESSAGE_RECORDS
                ? answer.records
                : (struct records){.code = STATUS_UNAVAILABLE};
+}
+
+const struct record *deployment_image_find(const struct deployment *d, const char *name,
+                                           struct arena *a)
+{
+    char own[NAME_BYTES_MAX + 1 + IMAGE_REF_BYTES];
+    struct name space;
+    qname_namespace(d->spec.name, &space);
+    const int head = snprintf(own, sizeof own, "%s/", space.text);
+    const char *plain = strncmp(name, own, (size_t)head) == 0 ? name + head : name;
+    (void)snprintf(own + head, sizeof own - (size_t)head, "%s", plain);
+    struct records r = query(d, "image", own, a);
+    r = r.rows_count == 0 && strchr(name, '/') == NULL ? query(d, "image", name, a) : r;
+    return r.rows_count > 0 ? &r.rows[0] : NULL;
 }
 
 void deployment_warn_of_overrides(const struct deployment *d)
@@ -312,10 +335,56 @@ static bool put_chunk(struct deployment *d, const uint8_t *digest, int *code)
     return sent;
 }
 
+/* A layer that no revision uses is put again, which keeps it from being collected. */
+static bool layer_is_in_use(const struct deployment *d, const struct deployment_layer *layer)
+{
+    struct arena a = {0};
+    const struct record *row = deployment_image_find(d, layer->pin, &a);
+    const bool used = row != NULL && record_value(row, "used_by")[0] != '\0';
+    arena_close(&a);
+    return used;
+}
+
+static bool layer_upload(const struct deployment *d, const struct deployment_layer *layer,
+                         int *code)
+{
+    struct errmsg msg = {.text = ""};
+    char path[CONFIG_PATH_BYTES_MAX + 1];
+    struct image_built image = {.fd = -1};
+    struct name space;
+    qname_namespace(d->spec.name, &space);
+    (void)snprintf(path, sizeof path, "%s/" DEPLOYMENT_LAYER_IMAGE, layer->folder);
+    struct status s = image_built_open(path, &image, &msg);
+    if (status_is_ok(s) && digest_compare(&image.digest, &layer->digest) != 0) {
+        (void)unlink(path);
+        s = status_fail(&msg, STATUS_CORRUPT, "%s was damaged and is removed; deploy again", path);
+    }
+    struct image_upload to = {.cli = d->cli,
+                              .client = d->client,
+                              .image = &image,
+                              .space = space.text,
+                              .name = layer->name,
+                              .function = d->spec.name};
+    const bool sent = status_is_ok(s) && image_upload_run(&to, code);
+    if (!status_is_ok(s)) {
+        *code = cli_fail(s, msg.text);
+    } else if (sent && to.sent > 0) {
+        (void)fprintf(stderr, "packages.%s: uploaded %u of %u chunks\n", layer->kind, to.sent,
+                      image.chunks_count);
+    }
+    image_built_close(&image);
+    return sent;
+}
+
 /* Chunks go to the leader: the connection has followed it there. */
 static bool upload(void *data, int *code)
 {
     struct deployment *d = data;
+    for (size_t i = 0; i < d->layers_count; i++) {
+        if (!layer_is_in_use(d, &d->layers[i]) && !layer_upload(d, &d->layers[i], code)) {
+            return false;
+        }
+    }
     struct arena a = {0};
     struct message answer;
     const struct message ask = {

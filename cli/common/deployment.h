@@ -1,7 +1,8 @@
 /* A function's directory on its way into a cluster. The directory becomes a deterministic package,
  * and the package chunks. The chunks that the cluster lacks are sent, then the specification.
  *
- *     deployment_open -> deployment_connect -> deployment_send -> deployment_close
+ *     deployment_open -> deployment_connect -> packages_build -> deployment_send ->
+ *     deployment_close
  *
  * A function that returns false has printed the reason and set *code to the exit code.
  *
@@ -13,14 +14,29 @@
 #include "common/function/package.h"
 #include "common/store/chunks.h"
 
+#define DEPLOYMENT_LAYER_IMAGE "image"
+enum { DEPLOYMENT_LAYERS_MAX = 4 };
+
+/* A layer, or a root image, that was built from the manifest's packages. */
+struct deployment_layer {
+    const char *kind, *tool, *lock_name;
+    bool locked;            /* the lock file was up to date */
+    const char *folder;     /* holds the file DEPLOYMENT_LAYER_IMAGE; NULL: only planned */
+    struct digest digest;   /* zero if only planned */
+    const char *name, *pin; /* of its image: NAME, and NAME@sha256:DIGEST */
+};
+
 struct deployment {
     struct cli *cli;
+    const char *folder;
     struct client *client;
     struct function_spec spec; /* in the arena */
     bool manifest_packed;      /* false: skep.yaml has sensitive values and is left out */
     struct package_list files;
     struct package package;
     struct chunk_list chunks;
+    struct deployment_layer layers[DEPLOYMENT_LAYERS_MAX];
+    size_t layers_count;
     struct arena arena;
     char revision[DIGEST_STRING_BYTES]; /* after deployment_send */
     uint64_t index;
@@ -28,6 +44,8 @@ struct deployment {
 
 /* Reads and packs the directory. After a failure there is nothing to close. */
 bool deployment_open(struct deployment *d, struct cli *cli, const char *folder, int *code);
+/* Packs the directory again, after its files have changed. */
+NODISCARD struct status deployment_pack(struct deployment *d, struct errmsg *msg);
 /* Connects to the leader, and checks that the leader understands the specification. */
 bool deployment_connect(struct deployment *d, int *code);
 /* check_index: as in the message deploy. */
@@ -35,6 +53,9 @@ bool deployment_send(struct deployment *d, uint64_t check_index, int *code);
 void deployment_close(struct deployment *d);
 
 bool deployment_cluster_is_older(const struct deployment *d, uint32_t version);
+/* The row, in the arena, of the image that the function gets by that name; NULL: there is none. */
+const struct record *deployment_image_find(const struct deployment *d, const char *name,
+                                           struct arena *a);
 /* Warns if `skep function scale` overrides values of the manifest. */
 void deployment_warn_of_overrides(const struct deployment *d);
 /* True if the leader says that a secret of the function, or its version, does not exist. name gets

@@ -24,6 +24,7 @@
     X(archive_entry_perm)                                                                          \
     X(archive_entry_set_filetype)                                                                  \
     X(archive_entry_set_gid)                                                                       \
+    X(archive_entry_mtime)                                                                         \
     X(archive_entry_set_mtime)                                                                     \
     X(archive_entry_set_pathname)                                                                  \
     X(archive_entry_set_perm)                                                                      \
@@ -89,6 +90,7 @@ NODISCARD struct status archive_load(struct errmsg *msg);
 #define archive_entry_perm archive_functions.archive_entry_perm
 #define archive_entry_set_filetype archive_functions.archive_entry_set_filetype
 #define archive_entry_set_gid archive_functions.archive_entry_set_gid
+#define archive_entry_mtime archive_functions.archive_entry_mtime
 #define archive_entry_set_mtime archive_functions.archive_entry_set_mtime
 #define archive_entry_set_pathname archive_functions.archive_entry_set_pathname
 #define archive_entry_set_perm archive_functions.archive_entry_set_perm

@@ -5,6 +5,7 @@ skep_library(skep_function
     egress_rule.c
     image_ref.c
     labels.c
+    layer_kind.c
     zone.c
   LINK skep_common)
 

@@ -8,6 +8,11 @@ static const char digest_mark[] = "@sha256:";
 struct status image_ref_parse(const char *text, struct image_ref *out, struct errmsg *msg)
 {
     struct image_ref r = {.pinned = false};
+    const size_t head = strcspn(text, "/@");
+    if (text[head] == '/') {
+        TRY(name_parse("the image's namespace", text, head, &r.space, msg));
+        text += head + 1;
+    }
     const char *at = strchr(text, '@');
     size_t size = at == NULL ? strlen(text) : (size_t)(at - text);
     TRY(name_parse("the image's name", text, size, &r.name, msg));

@@ -1,5 +1,5 @@
-/* How an image is named: NAME (its newest version) or NAME@sha256:DIGEST (that one), and what
- * bounds images everywhere.
+/* How an image is named: NAME (its newest version) or NAME@sha256:DIGEST (that one), with
+ * NAMESPACE/ in front for an image of a namespace; and what bounds images everywhere.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_FUNCTION_IMAGE_REF_H
@@ -28,6 +28,7 @@ enum {
 #define IMAGE_DEFAULT "default"
 
 struct image_ref {
+    struct name space; /* empty: none is given */
     struct name name;
     bool pinned; /* digest is given */
     struct digest digest;

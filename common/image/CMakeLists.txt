@@ -2,6 +2,7 @@
 skep_library(skep_image
   SOURCES
     beneath.c
+    bytecode.c
     image.c
     layout.c
     oci.c

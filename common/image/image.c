@@ -4,6 +4,7 @@
 #include "common/cleanup.h"
 #include "common/formats/archive_lib.h"
 #include "common/image/beneath.h"
+#include "common/image/bytecode.h"
 #include "common/image/layout.h"
 #include "common/image/unpack.h"
 #include "common/mem.h"
@@ -28,7 +29,7 @@ static const char erofs_uuid[] = "5ce9a7e1-0f5e-4b1d-9c61-736b65700001";
 /* 1980-01-02, everywhere on earth 1980 or later: zip archives know no earlier year, and programs
  * refuse to put older files into one. */
 static const char files_date[] = "-T315619200";
-enum { PATH_BYTES = 4096 };
+enum { FILES_DATE_S = 315619200, PATH_BYTES = 4096 };
 
 struct build {
     struct image_built out;
@@ -239,21 +240,26 @@ static struct status chunks_digest(struct image_built *b, struct errmsg *msg)
     return s.code == STATUS_NOMEM ? status_fail(msg, STATUS_NOMEM, "out of memory") : s;
 }
 
+static struct status file_take(struct image_built *b, const char *path, struct errmsg *msg)
+{
+    b->fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (b->fd < 0) {
+        return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+    }
+    TRY(layout_digest(b->fd, &b->digest, &b->bytes, msg));
+    if (b->bytes > IMAGE_BYTES_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "the image has %llu bytes, at most %llu are allowed",
+                           (unsigned long long)b->bytes, (unsigned long long)IMAGE_BYTES_MAX);
+    }
+    return chunks_digest(b, msg);
+}
+
 static struct status pack(struct build *b, struct errmsg *msg)
 {
     const char *const args[] = {"mkfs.erofs", "--quiet",    "-x-1",  files_date, "-U",
                                 erofs_uuid,   "--all-root", b->file, b->root,    NULL};
     TRY(process_run(args, msg));
-    b->out.fd = open(b->file, O_RDONLY | O_CLOEXEC);
-    if (b->out.fd < 0) {
-        return status_fail(msg, status_from_errno(errno), "%s: %s", b->file, strerror(errno));
-    }
-    TRY(layout_digest(b->out.fd, &b->out.digest, &b->out.bytes, msg));
-    if (b->out.bytes > IMAGE_BYTES_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "the image has %llu bytes, at most %llu are allowed",
-                           (unsigned long long)b->out.bytes, (unsigned long long)IMAGE_BYTES_MAX);
-    }
-    return chunks_digest(&b->out, msg);
+    return file_take(&b->out, b->file, msg);
 }
 
 static struct status build_run(struct build *b, struct errmsg *msg)
@@ -270,7 +276,9 @@ static struct status build_run(struct build *b, struct errmsg *msg)
     image_unpack_close(&b->unpack);
     b->out.entries = b->unpack.entries;
     b->out.skipped = b->unpack.skipped;
-    return status_is_ok(s) ? pack(b, msg) : s;
+    TRY(s);
+    TRY(bytecode_redate(root, FILES_DATE_S, msg));
+    return pack(b, msg);
 }
 
 static struct status folder_make(struct build *b, struct errmsg *msg)
@@ -323,6 +331,18 @@ struct status image_build(const char *source, struct image_built *out, struct er
         image_built_close(&b->out);
     }
     mem_free(b);
+    return s;
+}
+
+struct status image_built_open(const char *path, struct image_built *out, struct errmsg *msg)
+{
+    struct image_built b = {.fd = -1, .config = {.workdir = ""}};
+    const struct status s = file_take(&b, path, msg);
+    if (status_is_ok(s)) {
+        *out = b;
+    } else {
+        image_built_close(&b);
+    }
     return s;
 }
 

@@ -1,7 +1,7 @@
 /* An image is made: from what tools write (layout.h; a folder, or an archive of one, also from a
  * pipe), or from a root file system (a folder, or an archive of one), into one erofs file that is
  * the same, byte for byte, whenever the same files go in: one date for all, all owned by root, a
- * fixed UUID, names in order.
+ * fixed UUID, names in order. Python's bytecode is adjusted to that date (bytecode.h).
  *
  *     source -> (archive -> layout) -> layers checked and unpacked into a temporary folder
  *     -> mkfs.erofs (erofs-utils, a process of its own) -> digests of the file and its chunks
@@ -34,6 +34,9 @@ struct image_built {
  * message names the file and what is wrong. *out is written only on success. */
 NODISCARD struct status image_build(const char *source, struct image_built *out,
                                     struct errmsg *msg);
+/* The same of an erofs file that image_build made earlier; it has no configuration. */
+NODISCARD struct status image_built_open(const char *path, struct image_built *out,
+                                         struct errmsg *msg);
 void image_built_close(struct image_built *b);
 
 /* Replaces what out holds by chunk number index, or by the list of digests number index. IO,

@@ -290,7 +290,11 @@ static struct status file_make(struct unpack_entry *x, struct errmsg *msg)
         return fail_errno(msg, x->path, errno);
     }
     TRY(file_fill(x, fd, size, msg));
-    return fchmod(fd, mode_of(x->e, 0400)) == 0 ? status_ok() : fail_errno(msg, x->path, errno);
+    const struct timespec times[] = {{.tv_nsec = UTIME_OMIT},
+                                     {.tv_sec = archive_entry_mtime(x->e)}};
+    return futimens(fd, times) == 0 && fchmod(fd, mode_of(x->e, 0400)) == 0
+               ? status_ok()
+               : fail_errno(msg, x->path, errno);
 }
 
 static struct status link_make(struct unpack_entry *x, struct errmsg *msg)

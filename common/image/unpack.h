@@ -7,7 +7,7 @@
  * symbolic links (their text is whatever it is: it is followed in cells only, below their root) and
  * hard links to what is in the root already. Device nodes, pipes and sockets are left out and
  * counted. Modes are kept without the set-user-id and set-group-id bits, and with what the owner
- * needs to read; owners and times are not kept.
+ * needs to read; of owners and times, only a file's modification time is kept.
  *
  * `.wh.NAME` removes what lower layers have at NAME, `.wh..wh..opq` all that they have in its
  * folder (OCI image-spec, layer.md); what the same layer brings stays, in whatever order it comes.

@@ -84,6 +84,7 @@ skep_library(scheduler_core
     query/query_functions.c
     query/query_jobs.c
     query/query_limits.c
+    query/query_images.c
     query/query_nodes.c
     query/query_placement.c
     query/query_pool_why.c

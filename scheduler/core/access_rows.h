@@ -14,6 +14,7 @@
  *                  when it is applied
  *     NAMED        at the function or secret that the request names; without a name as SOMEWHERE
  *     SPEC         at the function of a deploy
+ *     IMAGE        in the cluster; for an image of a namespace, function.deploy there is enough
  *     ROLLBACK     at the function, with what a deploy of the chosen revision needs
  *     SCALE        at the function; a raised priority takes placement.priority, too
  *     INVOCATION   at the function of the stored invocation
@@ -55,7 +56,7 @@
     A(CHUNK_PUT, "chunk_put", UPLOAD, SOMEWHERE, NONE)                                             \
     A(DEPLOY, "deploy", FUNCTION_DEPLOY, SPEC, APPLIED)                                            \
     A(SECRET_PUT, "secret_put", SECRET_WRITE, NAMED, APPLIED)                                      \
-    A(IMAGE_PUT, "image_put", IMAGE_CHANGE, CLUSTER, APPLIED)                                      \
+    A(IMAGE_PUT, "image_put", IMAGE_CHANGE, IMAGE, APPLIED)                                        \
     A(LOGS, "logs", LOG_READ, LOGS, READ)                                                          \
     A(METRICS_QUERY, "metrics_query", METRICS_READ, CLUSTER, NONE)                                 \
     A(RENEW, "renew", ANYBODY, CLUSTER, NONE)                                                      \
@@ -133,7 +134,7 @@
     A("invocation.release", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_release))                  \
     A("dead.purge", INVOCATION_CHANGE, INVOCATION, APPLIED, CORE(admin_purge))                     \
     A("secret.delete", SECRET_WRITE, NAMED, APPLIED, COMMAND(make_secret_delete))                  \
-    A("image.delete", IMAGE_CHANGE, CLUSTER, APPLIED, COMMAND(make_image_delete))                  \
+    A("image.delete", IMAGE_CHANGE, IMAGE, APPLIED, COMMAND(make_image_delete))                    \
     A("image.gc", IMAGE_CHANGE, CLUSTER, APPLIED, COMMAND(make_image_gc))                          \
     A("node.cordon", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_cordon))                     \
     A("node.uncordon", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_node_uncordon))                 \
@@ -225,6 +226,7 @@ enum access_object {
     OBJECT_SOMEWHERE,
     OBJECT_NAMED,
     OBJECT_SPEC,
+    OBJECT_IMAGE,
     OBJECT_ROLLBACK,
     OBJECT_SCALE,
     OBJECT_INVOCATION,

@@ -465,6 +465,7 @@ void core_tick(struct core *c, struct core_time now)
     retention_watch_tick(c, now);
     rounds_tick(c, now);
     usage_tick(c, now);
+    uploads_tick(c, now);
 }
 
 /* ---- State in and out ---- */

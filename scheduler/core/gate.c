@@ -329,6 +329,31 @@ static void demand_exercise(const struct core *c, const struct admin *a, struct 
     }
 }
 
+/* Whoever may deploy a single function may upload layers, which its namespace then owns. */
+static void demand_image(const struct asker *k, const struct message *m, struct request *r)
+{
+    struct access_scope scope = access_cluster;
+    struct image_ref ref;
+    if (m->type == MESSAGE_IMAGE_PUT && image_is_owned(m->image_put.spec)) {
+        const struct image_put *put = &m->image_put;
+        const struct access_scope function = access_scope_of(put->function);
+        (void)snprintf(scope.text, sizeof scope.text, "%s", put->spec->space);
+        if (put->function[0] != '\0' && layer_name_is(put->spec->name) &&
+            access_scope_holds(&scope, &function)) {
+            scope = function;
+        }
+    } else if (m->type == MESSAGE_ADMIN &&
+               status_is_ok(image_ref_parse(m->admin.name, &ref, NULL)) &&
+               ref.space.text[0] != '\0') {
+        (void)snprintf(scope.text, sizeof scope.text, "%s", ref.space.text);
+    }
+    if (access_scope_is_cluster(&scope) || (rights_in(k, &access_cluster) & r->row->rights) != 0) {
+        demand(r, r->row->rights, &access_cluster);
+    } else {
+        demand(r, MAY(FUNCTION_DEPLOY), &scope);
+    }
+}
+
 static void request_fill(const struct core *c, const struct peer *p, const struct asker *k,
                          const struct message *m, struct request *r)
 {
@@ -351,6 +376,9 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
     case OBJECT_SPEC:
         demand_named(r, rights, m->deploy.spec->name);
         demand_revision(r, m->deploy.spec, NULL);
+        break;
+    case OBJECT_IMAGE:
+        demand_image(k, m, r);
         break;
     case OBJECT_ROLLBACK:
         demand_rollback(c, &m->admin, r);

@@ -7,6 +7,7 @@
 #include "scheduler/core/namespace_capacity.h"
 #include "scheduler/core/uploads.h"
 #include "scheduler/core/work_bounds.h"
+#include "scheduler/state/image_quota.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -113,6 +114,8 @@ struct status ask_namespace_usage(const struct core *c, const struct query *q, s
     }
     const struct stored_use code = uploads_use(c, t->now, space);
     usage_row(t, code.name, code.used, code.bound);
+    const struct stored_use images = image_quota_use(&c->catalog, space);
+    usage_row(t, images.name, images.used, images.bound);
     metrics_row(c, t, space);
     quota_rows(c, t, space);
     return status_ok();

@@ -5,15 +5,21 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/nodes.h"
 
-bool node_image_of(const struct function_spec *spec, struct digest *out)
+static bool digest_of_pin(const char *pin, struct digest *out)
 {
     struct image_ref ref;
-    if (spec->image == NULL || spec->image[0] == '\0' ||
-        !status_is_ok(image_ref_parse(spec->image, &ref, NULL)) || !ref.pinned) {
+    if (pin == NULL || pin[0] == '\0' || !status_is_ok(image_ref_parse(pin, &ref, NULL)) ||
+        !ref.pinned) {
         return false;
     }
     *out = ref.digest;
     return true;
+}
+
+/* A node with a function's layer very likely has its root image too, but not the reverse. */
+bool node_image_of(const struct function_spec *spec, struct digest *out)
+{
+    return digest_of_pin(spec->layers_count > 0 ? spec->layers[0].value : spec->image, out);
 }
 
 static bool has(const struct node *n, const struct digest *image)
@@ -26,10 +32,10 @@ static bool has(const struct node *n, const struct digest *image)
     return false;
 }
 
-void node_image_add(struct core *c, struct node *n, const struct function_spec *spec)
+static void pin_add(struct core *c, struct node *n, const char *pin)
 {
     struct digest image;
-    if (!node_image_of(spec, &image) || has(n, &image)) {
+    if (!digest_of_pin(pin, &image) || has(n, &image)) {
         return;
     }
     struct digest *slot = &n->images[n->images_count % NODE_IMAGES_MAX];
@@ -40,6 +46,14 @@ void node_image_add(struct core *c, struct node *n, const struct function_spec *
     fleet_node_stock(c->fleet, n->placed, FLEET_STOCK_IMAGE, slot, true);
 }
 
+void node_image_add(struct core *c, struct node *n, const struct function_spec *spec)
+{
+    pin_add(c, n, spec->image);
+    for (size_t i = 0; i < spec->layers_count; i++) {
+        pin_add(c, n, spec->layers[i].value);
+    }
+}
+
 void node_images_forget(struct core *c, struct node *n)
 {
     for (uint32_t i = 0; i < n->images_count && i < NODE_IMAGES_MAX; i++) {
@@ -48,11 +62,11 @@ void node_images_forget(struct core *c, struct node *n)
     n->images_count = 0;
 }
 
-size_t node_image_source(const struct core *c, const struct node *n,
-                         const struct function_spec *spec, uint64_t turn, struct pair *out)
+size_t node_image_source(const struct core *c, const struct node *n, const char *pin, uint64_t turn,
+                         struct pair *out)
 {
     struct digest image;
-    if (!node_image_of(spec, &image) || has(n, &image)) {
+    if (!digest_of_pin(pin, &image) || has(n, &image)) {
         return 0;
     }
     return nodes_with(c, FLEET_STOCK_IMAGE, &image, turn, out, 1);

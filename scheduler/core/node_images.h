@@ -4,14 +4,14 @@
 
 #include "scheduler/core/parts.h"
 
-/* Notes that an instance of that function is ready on n, so that n has its image. */
+/* Notes that an instance of that function is ready on n, so that n has its images. */
 void node_image_add(struct core *c, struct node *n, const struct function_spec *spec);
 void node_images_forget(struct core *c, struct node *n);
-/* The digest of the function's image. False: it has none. */
+/* The digest of the image or layer that placement prefers nodes by. False: it has none. */
 bool node_image_of(const struct function_spec *spec, struct digest *out);
-/* Finds another node that n can get the image of spec from, none when n has it: name and address,
- * borrowed from the node. turn spreads the choice. Returns how many, 0 or 1. */
-size_t node_image_source(const struct core *c, const struct node *n,
-                         const struct function_spec *spec, uint64_t turn, struct pair *out);
+/* Finds another node that n can get the image NAME@sha256:DIGEST from, none when n has it: name and
+ * address, borrowed from the node. turn spreads the choice. Returns how many, 0 or 1. */
+size_t node_image_source(const struct core *c, const struct node *n, const char *pin, uint64_t turn,
+                         struct pair *out);
 
 #endif

@@ -128,7 +128,9 @@ static struct verdict verdict_of(const struct core *c, const struct catalog_pool
          true);
     note(&v, FLEET_CHECK_NETWORK, spec->egress_count > 0 && !size->egress, known);
     note(&v, FLEET_CHECK_GVISOR, isolation_is_gvisor(spec) && !size->gvisor, known);
-    note(&v, FLEET_CHECK_IMAGES, spec->image != NULL && spec->image[0] != '\0' && size->no_images,
+    note(&v, FLEET_CHECK_IMAGES,
+         ((spec->image != NULL && spec->image[0] != '\0') || spec->layers_count > 0) &&
+             size->no_images,
          true);
     labels_check(&v, c, p, spec);
     if (spec->gpu_count > 0) {

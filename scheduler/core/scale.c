@@ -28,7 +28,16 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
     struct pair sources[SNAPSHOT_SOURCES_MAX], image_source;
     struct secret_value secrets[MANIFEST_SECRETS_MAX];
     const struct catalog_image *image =
-        spec.image[0] == '\0' ? NULL : images_find(&c->catalog.images, spec.image);
+        images_find_pinned(&c->catalog.images, spec.name, spec.image);
+    struct image_spec layers[LAYER_KINDS] = {0};
+    struct pair layer_sources[LAYER_KINDS] = {0};
+    const size_t layers_count = spec.layers_count < LAYER_KINDS ? spec.layers_count : LAYER_KINDS;
+    for (size_t k = 0; k < layers_count; k++) {
+        const char *pin = spec.layers[k].value;
+        const struct catalog_image *layer = images_find_pinned(&c->catalog.images, spec.name, pin);
+        layers[k] = layer == NULL ? layers[k] : layer->spec;
+        (void)node_image_source(c, i->node, pin, i->id.low, &layer_sources[k]);
+    }
     const struct message m = {
         .type = MESSAGE_START,
         .term = c->term,
@@ -39,6 +48,10 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
                   .image_bytes = image == NULL ? 0 : image->spec.bytes,
                   .image_env = image == NULL ? NULL : image->spec.env,
                   .image_env_count = image == NULL ? 0 : image->spec.env_count,
+                  .layers = layers,
+                  .layers_count = layers_count,
+                  .layer_sources = layer_sources,
+                  .layer_sources_count = layers_count,
                   .secrets = secrets,
                   .secrets_count = secret_updates_start(c, i, secrets),
                   .gpus = gpus,
@@ -47,7 +60,7 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
                   .sources_count = node_snapshot_sources(c, i->node, r, i->id.low, sources),
                   .image_sources = &image_source,
                   .image_sources_count =
-                      node_image_source(c, i->node, &spec, i->id.low, &image_source)}};
+                      node_image_source(c, i->node, spec.image, i->id.low, &image_source)}};
     c->env.send(c->env.data, i->node->peer, &m);
 }
 

@@ -1,6 +1,7 @@
 #include "scheduler/core/uploads.h"
 
 #include "scheduler/core/core_internal.h"
+#include "scheduler/state/image_quota.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,6 +10,7 @@
 enum {
     COLLECT_EVERY_US = 600 * 1000000,
     REFUSAL_SHOWN_US = 600 * 1000000,
+    LAYERS_LOOK_US = 60 * 1000000,
     RECOUNT_US = 10 * 1000000,
     IMPORT_MS_MAX = 24 * 3600 * 1000,
     /* A namespace's further chunks are counted as if they all differed. */
@@ -27,6 +29,7 @@ struct uploader {
 struct uploads {
     uint64_t store_bytes, store_bytes_max;
     uint64_t collect_us; /* no collection is proposed before */
+    uint64_t layers_us;  /* when to look for unused layers */
     /* The first and the latest of a run of uploads for images or a restore, in monotonic time. */
     uint64_t import_first_ms, import_last_ms;
     struct uploader *uploaders;
@@ -120,7 +123,7 @@ static uint64_t deployed_bytes(const struct core *c, const char *space)
     }
     HASH_CLEAR(hh, n.seen);
     arena_close(&n.arena);
-    return n.bytes;
+    return n.bytes + image_quota_use(&c->catalog, space).used;
 }
 
 static uint64_t recent_bytes(const struct uploader *u, struct core_time now)
@@ -254,6 +257,18 @@ static void collect(struct core *c, struct core_time now)
         .by = "scheduler",
         .command_image_gc = {.grace_ms = grace_ms(c->uploads, now), .chunks_only = true}};
     core_submit(c, now, &cmd, on_collected, NULL);
+}
+
+void uploads_tick(struct core *c, struct core_time now)
+{
+    if (c->uploads == NULL || now.mono_us < c->uploads->layers_us) {
+        return;
+    }
+    c->uploads->layers_us = now.mono_us + LAYERS_LOOK_US;
+    if (c->catalog.images.images != NULL && now.unix_ms > LAYER_GRACE_MS &&
+        layers_unused(&c->catalog, now.unix_ms - LAYER_GRACE_MS, NULL) > 0) {
+        collect(c, now);
+    }
 }
 
 /* ---- Admitting ---- */

@@ -48,4 +48,7 @@ void uploads_full(const struct core *c, struct core_time now,
 void uploads_forget(struct core *c, const char *space);
 void uploads_close(struct core *c);
 
+/* On the leader: proposes a collection when layers are unused. */
+void uploads_tick(struct core *c, struct core_time now);
+
 #endif

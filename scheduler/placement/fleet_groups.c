@@ -114,7 +114,7 @@ static struct ask ask_of(struct tags *t, const struct function_spec *spec,
                     .revision = *revision};
     a.able = (spec->egress_count > 0 ? ABLE_EGRESS : 0) |
              (isolation_is_gvisor(spec) ? ABLE_GVISOR : 0) |
-             (is_set(spec->image) ? ABLE_IMAGES : 0);
+             (is_set(spec->image) || spec->layers_count > 0 ? ABLE_IMAGES : 0);
     a.spread_nodes = is_set(spec->spread) && strcmp(spec->spread, "node") == 0;
     if (is_set(spec->spread) && !a.spread_nodes) {
         a.spread_key = tags_hold_text(t, TAG_KEY, spec->spread);

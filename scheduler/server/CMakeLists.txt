@@ -23,6 +23,7 @@ skep_library(scheduler_server
     function_metrics.c
     namespace_metrics.c
     image_chunks.c
+    image_proof.c
     joins.c
     member_versions.c
     members.c

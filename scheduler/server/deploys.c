@@ -5,13 +5,16 @@
  * away pull the chunks later (chunk_service.c). */
 #include "common/mem.h"
 #include "manifest/keys.h"
+#include "manifest/packages.h"
 #include "manifest/revision.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/uploads.h"
 #include "scheduler/server/chunk_service.h"
 #include "scheduler/server/image_chunks.h"
+#include "scheduler/server/image_proof.h"
 #include "scheduler/server/server_internal.h"
 #include "scheduler/state/function_spec.h"
+#include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
 
 #include <stdio.h>
@@ -20,6 +23,7 @@
 static void job_free(struct server *s, struct deploy_job *job)
 {
     HASH_DEL(s->deploys, job);
+    image_proof_free(job->proof);
     digests_close(&job->digests);
     arena_close(&job->arena);
     mem_free(job);
@@ -155,6 +159,9 @@ static uint64_t namespace_created_ms(const struct server *s, const struct name *
 
 static void job_submit(struct server *s, struct deploy_job *job)
 {
+    if (job->proof != NULL) {
+        return;
+    }
     /* The deploy was authorized when it arrived. A new namespace of that name is another team's. */
     if (job->space_ms != namespace_created_ms(s, &job->space)) {
         job_fail(s, job, STATUS_CONFLICT, "the namespace was deleted or created during the deploy");
@@ -193,11 +200,12 @@ static void job_start(struct server *s, struct session *from, uint64_t request,
 }
 
 static struct status job_complete(struct server *s, const struct session *from,
-                                  const struct deploy_job *job, struct errmsg *msg)
+                                  const struct deploy_job *job, const char *function,
+                                  struct errmsg *msg)
 {
     struct buffer missing = {0};
     struct status status =
-        chunks_missing(s, from, job->is_image ? "" : job->spec.name,
+        chunks_missing(s, from, function,
                        bytes_of(job->digests.items, job->digests.count * DIGEST_BYTES), &missing);
     bool complete = status_is_ok(status) && missing.size == 0;
     buffer_close(&missing);
@@ -238,6 +246,22 @@ static struct status package_bytes_check(struct server *s, const struct deploy_j
 
 enum { RATE_REST_VERSION = 3 }; /* of the cluster: proto/since.h */
 
+/* A layer may have been collected since the client saw it. The client uploads again after this
+ * refusal. */
+static struct status layers_check(const struct catalog *c, const struct function_spec *spec,
+                                  struct errmsg *msg)
+{
+    TRY(packages_built_check(spec, msg));
+    bool there = spec->packages_debian_count == 0 ||
+                 images_find_pinned(&c->images, spec->name, spec->image) != NULL;
+    for (size_t i = 0; i < spec->layers_count; i++) {
+        there = there && images_find_pinned(&c->images, spec->name, spec->layers[i].value) != NULL;
+    }
+    return there ? status_ok()
+                 : status_fail(msg, STATUS_CONFLICT,
+                               "not all chunks of the layers have been uploaded");
+}
+
 static struct status deploy_fill(struct server *s, const struct session *from,
                                  struct deploy_job *job, const struct deploy *deploy,
                                  struct errmsg *msg)
@@ -252,11 +276,13 @@ static struct status deploy_fill(struct server *s, const struct session *from,
     if (core_cluster_version(s->core) < IDLE_AUTO_VERSION) {
         job->spec.idle_auto = false;
     }
+    TRY(layers_check(core_catalog(s->core), &job->spec, msg));
     if (job->spec.image[0] != '\0') {
         /* A name means what it means now; the revision is bound to that version. */
         const struct catalog_image *image;
-        TRY(images_resolve(&core_catalog(s->core)->images, job->spec.image, &image, msg));
-        job->spec.image = arena_text(&job->arena, image->ref, strlen(image->ref));
+        TRY(images_resolve_for(&core_catalog(s->core)->images, job->spec.name, job->spec.image,
+                               &image, msg));
+        job->spec.image = arena_text(&job->arena, image->pin, strlen(image->pin));
         TRY(status_of(job->spec.image == NULL ? STATUS_NOMEM : STATUS_OK));
     }
     TRY(manifest_revision(&job->spec, &job->revision));
@@ -264,7 +290,7 @@ static struct status deploy_fill(struct server *s, const struct session *from,
         TRY(digests_add(&job->digests, digest_at(job->spec.chunks, i)));
     }
     TRY(check_index_take(s, deploy, &job->check_index, msg));
-    TRY(job_complete(s, from, job, msg));
+    TRY(job_complete(s, from, job, job->spec.name, msg));
     return package_bytes_check(s, job, msg);
 }
 
@@ -274,13 +300,16 @@ static struct status image_fill(struct server *s, const struct session *from,
 {
     job->is_image = true;
     TRY(image_spec_check(put->spec, msg));
+    TRY(image_quota_check(core_catalog(s->core), put->spec, msg));
     TRY(image_spec_copy(&job->arena, put->spec, &job->image));
     struct status listed = image_digests(s->chunks, &job->image, &job->digests, msg);
     if (listed.code == STATUS_NOT_FOUND || listed.code == STATUS_CORRUPT) {
         return status_fail(msg, STATUS_CONFLICT, "not all chunks of the image have been uploaded");
     }
     TRY(listed);
-    return job_complete(s, from, job, msg);
+    TRY(job_complete(s, from, job, put->function, msg));
+    /* Also a known version is verified: it may be deleted before this command is applied. */
+    return image_is_owned(&job->image) ? image_proof_new(&job->image, &job->proof) : status_ok();
 }
 
 static struct status job_admit(const struct server *s, const struct message *m,
@@ -288,8 +317,10 @@ static struct status job_admit(const struct server *s, const struct message *m,
 {
     if (m->type == MESSAGE_DEPLOY) {
         qname_namespace(m->deploy.spec->name, &job->space);
-        job->space_ms = namespace_created_ms(s, &job->space);
+    } else {
+        (void)snprintf(job->space.text, sizeof job->space.text, "%s", m->image_put.spec->space);
     }
+    job->space_ms = namespace_created_ms(s, &job->space);
     struct share_use use = {.own = 1, .total = HASH_COUNT(s->deploys) + 1};
     for (const struct deploy_job *other = s->deploys; other != NULL; other = other->hh.next) {
         use.own += strcmp(other->space.text, job->space.text) == 0;
@@ -342,9 +373,33 @@ void image_put_receive(struct server *s, struct session *from, const struct mess
     job_receive(s, from, m);
 }
 
+/* One step a tick, for the image with the least left, so that a large image delays no small one. */
+static void proofs_step(struct server *s)
+{
+    struct deploy_job *job = NULL;
+    struct errmsg msg = {.text = ""};
+    for (struct deploy_job *j = s->deploys; j != NULL; j = j->hh.next) {
+        if (j->proof != NULL && (job == NULL || image_proof_left_bytes(j->proof) <
+                                                    image_proof_left_bytes(job->proof))) {
+            job = j;
+        }
+    }
+    if (job == NULL) {
+        return;
+    }
+    const struct status status = image_proof_step(job->proof, s->chunks, &msg);
+    if (!status_is_ok(status)) {
+        job_fail(s, job, status.code, msg.text);
+    } else if (image_proof_left_bytes(job->proof) == 0) {
+        image_proof_free(job->proof);
+        job->proof = NULL;
+    }
+}
+
 void deploys_tick(struct server *s, uint64_t now_us)
 {
     struct deploy_job *job, *next;
+    proofs_step(s);
     HASH_ITER(hh, s->deploys, job, next) {
         if (job->submitted) {
             continue;

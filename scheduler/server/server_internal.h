@@ -123,8 +123,9 @@ struct deploy_job {
     struct function_spec spec; /* of a deploy */
     struct image_spec image;   /* of an image */
     bool is_image;
-    struct name space; /* of a deploy; empty for an image */
-    uint64_t space_ms; /* when that namespace was created */
+    struct image_proof *proof; /* NULL: none is needed, or it is complete */
+    struct name space;         /* empty for a shared image */
+    uint64_t space_ms;         /* when that namespace was created */
     struct digest revision;
     uint64_t check_index;
     uint64_t deadline_us;

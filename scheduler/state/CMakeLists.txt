@@ -20,6 +20,7 @@ skep_library(scheduler_state
     catalog_snapshot.c
     exercises.c
     function_spec.c
+    image_quota.c
     images.c
     isolation_policy.c
     jobs.c

@@ -381,7 +381,7 @@ ROW(command_backup_schedule,
     with_number(t, "every_ms", m->spec_count > 0 ? m->spec->every_ms : 0),
     with_number(t, "keep", m->spec_count > 0 ? m->spec->keep : 0))
 ROW(command_image_put, tell(t, "image.put", m->spec->name),
-    with(t, "digest", digest(t, &m->spec->digest)))
+    with(t, "digest", digest(t, &m->spec->digest)), with(t, "namespace", m->spec->space))
 ROW(command_image_delete, tell(t, "image.delete", m->name))
 ROW(command_image_gc, tell(t, "image.gc", ""))
 ROW(command_cluster_version, tell(t, "cluster.finalize", number(t, m->version)))

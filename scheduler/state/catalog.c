@@ -178,15 +178,6 @@ static void revision_use(struct catalog *c, struct catalog_function *f, struct c
     }
 }
 
-/* A revision's image, pinned by whoever proposed it, may have been deleted meanwhile. */
-static struct status image_is_here(const struct catalog *c, const char *ref, struct errmsg *msg)
-{
-    if (ref == NULL || ref[0] == '\0' || images_find(&c->images, ref) != NULL) {
-        return status_ok();
-    }
-    return status_fail(msg, STATUS_NOT_FOUND, "there is no image %.150s", ref);
-}
-
 /* Whether a new revision fits the cluster, before NAMESPACE_LIMITS_VERSION. f NULL: a new
  * function. */
 static struct status revision_fits_cluster(const struct catalog *c,
@@ -251,7 +242,7 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
             "no namespace is named %s; a root user can create it: skep namespace create %s",
             space.text, space.text);
     }
-    TRY(image_is_here(c, d->spec->image, msg));
+    TRY(images_are_there(&c->images, d->spec, msg));
     TRY(secrets_are_there(&c->secrets, d->spec, msg));
     if (f == NULL || catalog_revision_find(f, &d->revision) == NULL) {
         TRY(revision_fits(c, f, d->spec, space.text, msg));
@@ -321,7 +312,7 @@ static struct status apply_function_rollback(struct catalog *c, const struct com
                            "function %s has no such revision; see skep function history %s",
                            f->name, f->name);
     }
-    TRY(image_is_here(c, to->spec.image, msg));
+    TRY(images_are_there(&c->images, &to->spec, msg));
     TRY(secrets_are_there(&c->secrets, &to->spec, msg));
     revision_use(c, f, to);
     return status_ok();
@@ -494,6 +485,7 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
                                          struct errmsg *msg)
 {
     TRY(access_apply(c, cmd, msg));
+    images_namespace_end(c, cmd->command_namespace_end.name);
     struct catalog_setting *s, *next;
     HASH_ITER(hh, c->settings, s, next) {
         struct name space;

@@ -2,8 +2,10 @@
 
 #include "common/check.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/image_quota.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 static struct status check_texts(const char *field, const struct text *texts, size_t count,
@@ -22,10 +24,39 @@ static struct status check_texts(const char *field, const struct text *texts, si
     return status_ok();
 }
 
+bool image_is_owned(const struct image_spec *spec)
+{
+    return spec->space != NULL && spec->space[0] != '\0';
+}
+
+bool catalog_image_is_layer(const struct catalog_image *image)
+{
+    return image_is_owned(&image->spec) && layer_name_is(image->spec.name);
+}
+
+void image_spec_ref(const struct image_spec *spec, char out[CATALOG_IMAGE_REF_BYTES])
+{
+    const int head = image_is_owned(spec)
+                         ? snprintf(out, NAME_BYTES_MAX + 2, "%.*s/", NAME_BYTES_MAX, spec->space)
+                         : 0;
+    image_ref_format(spec->name, &spec->digest, out + head);
+}
+
+/* Refuses a text that begins with a namespace. */
+static struct status plain_name_check(const char *text, struct errmsg *msg)
+{
+    struct name name;
+    return name_parse("the image's name", text, strcspn(text, "@"), &name, msg);
+}
+
 struct status image_spec_check(const struct image_spec *s, struct errmsg *msg)
 {
     struct image_ref ref;
+    TRY(plain_name_check(s->name, msg));
     TRY(image_ref_parse(s->name, &ref, msg));
+    if (image_is_owned(s)) {
+        TRY(name_parse("the image's namespace", s->space, strlen(s->space), &ref.space, msg));
+    }
     if (ref.pinned) {
         return status_fail(msg, STATUS_INVALID, "name: holds a digest");
     }
@@ -68,11 +99,34 @@ const struct catalog_image *images_find(const struct image_table *t, const char 
 static bool is_newest(const struct catalog_image *image)
 {
     for (const struct catalog_image *i = image->hh.next; i != NULL; i = i->hh.next) {
-        if (strcmp(i->spec.name, image->spec.name) == 0) {
+        if (strcmp(i->spec.name, image->spec.name) == 0 &&
+            strcmp(i->spec.space, image->spec.space) == 0) {
             return false;
         }
     }
     return true;
+}
+
+static bool ref_matches(const struct catalog_image *i, const struct image_ref *ref)
+{
+    return strcmp(i->spec.name, ref->name.text) == 0 &&
+           strcmp(i->spec.space, ref->space.text) == 0 &&
+           (!ref->pinned || digest_compare(&i->spec.digest, &ref->digest) == 0);
+}
+
+static const struct catalog_image *newest_find(const struct image_table *t,
+                                               const struct image_ref *ref)
+{
+    const struct catalog_image *found = NULL;
+    for (const struct catalog_image *i = t->images; i != NULL; i = i->hh.next) {
+        found = ref_matches(i, ref) ? i : found;
+    }
+    return found;
+}
+
+struct status images_unknown(const char *text, struct errmsg *msg)
+{
+    return status_fail(msg, STATUS_NOT_FOUND, "no image is named %.150s", text);
 }
 
 struct status images_resolve(const struct image_table *t, const char *text,
@@ -80,18 +134,96 @@ struct status images_resolve(const struct image_table *t, const char *text,
 {
     struct image_ref ref;
     TRY(image_ref_parse(text, &ref, msg));
-    const struct catalog_image *found = NULL;
-    for (const struct catalog_image *i = t->images; i != NULL; i = i->hh.next) {
-        if (strcmp(i->spec.name, ref.name.text) == 0 &&
-            (!ref.pinned || digest_compare(&i->spec.digest, &ref.digest) == 0)) {
-            found = i;
-        }
-    }
+    const struct catalog_image *found = newest_find(t, &ref);
     if (found == NULL) {
-        return status_fail(msg, STATUS_NOT_FOUND, "no image is named %.150s", text);
+        return images_unknown(text, msg);
     }
     *out = found;
     return status_ok();
+}
+
+struct status images_resolve_for(const struct image_table *t, const char *function,
+                                 const char *text, const struct catalog_image **out,
+                                 struct errmsg *msg)
+{
+    struct image_ref ref;
+    TRY(image_ref_parse(text, &ref, msg));
+    struct image_ref own = ref;
+    qname_namespace(function, &own.space);
+    if (ref.space.text[0] != '\0' && strcmp(ref.space.text, own.space.text) != 0) {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "no image is named %.150s in namespace %s; a function can use the "
+                           "images of its own namespace and the shared images",
+                           text, own.space.text);
+    }
+    const struct catalog_image *found = newest_find(t, &own);
+    if (found == NULL) {
+        return images_resolve(t, text, out, msg);
+    }
+    *out = found;
+    return status_ok();
+}
+
+struct catalog_image *images_find_pinned(const struct image_table *t, const char *function,
+                                         const char *pin)
+{
+    char ref[CATALOG_IMAGE_REF_BYTES];
+    struct name space;
+    struct catalog_image *i;
+    if (pin == NULL || pin[0] == '\0' || strchr(pin, '/') != NULL) {
+        return NULL;
+    }
+    qname_namespace(function, &space);
+    (void)snprintf(ref, sizeof ref, "%s/%s", space.text, pin);
+    HASH_FIND_STR(t->images, ref, i);
+    if (i == NULL) {
+        HASH_FIND_STR(t->images, pin, i);
+    }
+    return i;
+}
+
+/* The layers, then the root image; NULL behind the last. */
+static const char *pin_at(const struct function_spec *spec, size_t at)
+{
+    if (at < spec->layers_count) {
+        return spec->layers[at].value;
+    }
+    return at == spec->layers_count && spec->image != NULL && spec->image[0] != '\0' ? spec->image
+                                                                                     : NULL;
+}
+
+size_t images_of_spec(const struct image_table *t, const struct function_spec *spec,
+                      struct catalog_image *out[SPEC_IMAGES_MAX])
+{
+    size_t count = 0;
+    for (size_t at = 0; at < SPEC_IMAGES_MAX && pin_at(spec, at) != NULL; at++) {
+        out[count] = images_find_pinned(t, spec->name, pin_at(spec, at));
+        count += out[count] != NULL;
+    }
+    return count;
+}
+
+struct status images_are_there(const struct image_table *t, const struct function_spec *spec,
+                               struct errmsg *msg)
+{
+    for (size_t at = 0; pin_at(spec, at) != NULL; at++) {
+        if (images_find_pinned(t, spec->name, pin_at(spec, at)) == NULL) {
+            return status_fail(msg, STATUS_NOT_FOUND, "there is no image %.150s", pin_at(spec, at));
+        }
+    }
+    return status_ok();
+}
+
+static bool spec_uses(const struct image_table *t, const struct function_spec *spec,
+                      const struct catalog_image *image)
+{
+    for (size_t at = 0; pin_at(spec, at) != NULL; at++) {
+        if (strcmp(pin_at(spec, at), image->pin) == 0 &&
+            images_find_pinned(t, spec->name, image->pin) == image) {
+            return true;
+        }
+    }
+    return false;
 }
 
 const char *images_user(const struct catalog *c, const struct catalog_image *image, bool kept)
@@ -100,7 +232,7 @@ const char *images_user(const struct catalog *c, const struct catalog_image *ima
         const struct catalog_revision *r;
         DL_FOREACH(f->revisions, r) {
             bool counts = kept || digest_compare(&r->id, &f->current) == 0;
-            if (counts && strcmp(r->spec.image, image->ref) == 0) {
+            if (counts && spec_uses(&c->images, &r->spec, image)) {
                 return f->name;
             }
         }
@@ -108,25 +240,37 @@ const char *images_user(const struct catalog *c, const struct catalog_image *ima
     return NULL;
 }
 
+/* Shared images and those of namespaces are counted apart, so that neither crowds out the other. */
+static struct status count_check(const struct image_table *t, bool owned, struct errmsg *msg)
+{
+    const unsigned max = owned ? 2 * OWNED_IMAGES_MAX : CATALOG_IMAGES_MAX;
+    unsigned count = 0;
+    for (const struct catalog_image *i = HASH_COUNT(t->images) < max ? NULL : t->images; i != NULL;
+         i = i->hh.next) {
+        count += image_is_owned(&i->spec) == owned;
+    }
+    return count < max ? status_ok()
+                       : status_fail(msg, STATUS_LIMIT,
+                                     "the cluster has %u versions of images, which is the limit; "
+                                     "skep image gc removes unused versions",
+                                     max);
+}
+
 static struct status image_add(struct image_table *t, const struct image_spec *spec, uint64_t index,
                                uint64_t time_ms, struct errmsg *msg)
 {
-    char ref[IMAGE_REF_BYTES];
+    char ref[CATALOG_IMAGE_REF_BYTES] = "";
     TRY(image_spec_check(spec, msg));
-    image_ref_format(spec->name, &spec->digest, ref);
+    image_spec_ref(spec, ref);
     struct catalog_image *i;
     HASH_FIND_STR(t->images, ref, i);
-    if (i == NULL && HASH_COUNT(t->images) >= CATALOG_IMAGES_MAX) {
-        return status_fail(msg, STATUS_LIMIT,
-                           "the cluster has %d versions of images, which is the limit; skep image "
-                           "gc removes unused versions",
-                           CATALOG_IMAGES_MAX);
-    }
+    TRY(i == NULL ? count_check(t, image_is_owned(spec), msg) : status_ok());
     if (i != NULL) {
         HASH_DEL(t->images, i); /* Put again: it becomes the newest. */
     } else {
         i = mem_must(mem_zalloc(1, sizeof *i));
         memcpy(i->ref, ref, sizeof i->ref);
+        i->pin = i->ref + (image_is_owned(spec) ? strlen(spec->space) + 1 : 0);
         struct status copied = image_spec_copy(&i->arena, spec, &i->spec);
         (void)mem_must(status_is_ok(copied) ? i : NULL);
     }
@@ -138,19 +282,16 @@ static struct status image_add(struct image_table *t, const struct image_spec *s
 
 struct status images_put(struct catalog *c, const struct image_spec *spec, struct errmsg *msg)
 {
+    TRY(image_spec_check(spec, msg));
+    TRY(image_quota_check(c, spec, msg));
     return image_add(&c->images, spec, c->index, c->time_ms, msg);
-}
-
-static bool ref_matches(const struct catalog_image *i, const struct image_ref *ref)
-{
-    return strcmp(i->spec.name, ref->name.text) == 0 &&
-           (!ref->pinned || digest_compare(&i->spec.digest, &ref->digest) == 0);
 }
 
 struct status images_delete(struct catalog *c, const char *name, struct errmsg *msg)
 {
     struct image_ref ref;
     const struct catalog_image *any;
+    TRY(catalog_cluster_version(c) < LAYERS_VERSION ? plain_name_check(name, msg) : status_ok());
     TRY(images_resolve(&c->images, name, &any, msg));
     TRY(image_ref_parse(name, &ref, msg));
     struct catalog_image *i, *next;
@@ -174,14 +315,27 @@ struct status images_delete(struct catalog *c, const char *name, struct errmsg *
 struct status images_collect(struct catalog *c, const struct command_image_gc *gc)
 {
     struct catalog_image *i, *next;
+    const uint64_t old_ms = c->time_ms > LAYER_GRACE_MS ? c->time_ms - LAYER_GRACE_MS : 0;
+    (void)layers_unused(c, gc->chunks_only ? old_ms : UINT64_MAX, image_remove);
     HASH_ITER(hh, c->images.images, i, next) {
-        if (!gc->chunks_only && !is_newest(i) && images_user(c, i, true) == NULL) {
+        if (!gc->chunks_only && !catalog_image_is_layer(i) && !is_newest(i) &&
+            images_user(c, i, true) == NULL) {
             image_remove(&c->images, i);
         }
     }
     c->images.collect_index = c->index;
     c->images.collect_before_ms = c->time_ms > gc->grace_ms ? c->time_ms - gc->grace_ms : 0;
     return status_ok();
+}
+
+void images_namespace_end(struct catalog *c, const char *space)
+{
+    struct catalog_image *i, *next;
+    HASH_ITER(hh, c->images.images, i, next) {
+        if (strcmp(i->spec.space, space) == 0) {
+            image_remove(&c->images, i);
+        }
+    }
 }
 
 struct status images_export(const struct image_table *t, struct arena *a, struct state *out)

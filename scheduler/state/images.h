@@ -1,6 +1,7 @@
 /* The images of the cluster, a part of the catalog: versions of a name, each a record that says
  * what its chunks are. A version never changes; the newest of a name is what the name means to a
- * deploy.
+ * deploy. An image is shared by all namespaces, or belongs to one. A revision names its images
+ * without a namespace: its own namespace comes first, then the shared images.
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_STATE_IMAGES_H
@@ -8,20 +9,27 @@
 
 #include "common/arena.h"
 #include "common/function/image_ref.h"
+#include "common/function/layer_kind.h"
 #include "common/hash.h"
 #include "common/status.h"
 #include "proto/message.h"
 
-enum { CATALOG_IMAGES_MAX = 1000 }; /* versions of all names */
+enum {
+    CATALOG_IMAGES_MAX = 1000, /* versions of all shared names; see also image_quota.h */
+    CATALOG_IMAGE_REF_BYTES = NAME_BYTES_MAX + 1 + IMAGE_REF_BYTES,
+    SPEC_IMAGES_MAX = 1 + LAYER_KINDS,
+};
 
 struct catalog;
 
 struct catalog_image {
-    char ref[IMAGE_REF_BYTES]; /* NAME@sha256:DIGEST */
-    struct image_spec spec;    /* in arena */
+    char ref[CATALOG_IMAGE_REF_BYTES]; /* [NAMESPACE/]NAME@sha256:DIGEST */
+    const char *pin;                   /* the end of ref, as a revision names the image */
+    struct image_spec spec;            /* in arena */
     struct arena arena;
     uint64_t index;   /* of the command that put it last */
     uint64_t time_ms; /* Unix, of the same */
+    bool marked;      /* scratch of layers_unused */
     UT_hash_handle hh;
 };
 
@@ -34,13 +42,32 @@ struct image_table {
 /* Whether this cluster can hold the image. INVALID, LIMIT; the message names the field. */
 NODISCARD struct status image_spec_check(const struct image_spec *spec, struct errmsg *msg);
 
+bool image_is_owned(const struct image_spec *spec);
+void image_spec_ref(const struct image_spec *spec, char out[CATALOG_IMAGE_REF_BYTES]);
+bool catalog_image_is_layer(const struct catalog_image *image);
+
 void images_close(struct image_table *t);
-/* Finds an image by NAME@sha256:DIGEST; NULL when there is none. */
+/* Finds an image by its ref; NULL when there is none. */
 const struct catalog_image *images_find(const struct image_table *t, const char *ref);
-/* Finds an image by NAME, its newest version, or by NAME@sha256:DIGEST. INVALID, NOT_FOUND; the
- * message names it. */
+/* Finds an image by NAME, its newest version, or by NAME@sha256:DIGEST. Only a text that begins
+ * with NAMESPACE/ finds an image of that namespace. INVALID, NOT_FOUND; the message names it. */
 NODISCARD struct status images_resolve(const struct image_table *t, const char *text,
                                        const struct catalog_image **out, struct errmsg *msg);
+/* The NOT_FOUND of images_resolve. */
+NODISCARD struct status images_unknown(const char *text, struct errmsg *msg);
+/* As images_resolve, for the manifest of that function. */
+NODISCARD struct status images_resolve_for(const struct image_table *t, const char *function,
+                                           const char *text, const struct catalog_image **out,
+                                           struct errmsg *msg);
+/* Finds the image that a revision of that function names; NULL when there is none. */
+struct catalog_image *images_find_pinned(const struct image_table *t, const char *function,
+                                         const char *pin);
+/* Lists the root image and the layers of a revision, as far as they exist. Returns how many. */
+size_t images_of_spec(const struct image_table *t, const struct function_spec *spec,
+                      struct catalog_image *out[SPEC_IMAGES_MAX]);
+/* NOT_FOUND if an image or a layer of the revision does not exist. */
+NODISCARD struct status images_are_there(const struct image_table *t,
+                                         const struct function_spec *spec, struct errmsg *msg);
 /* Returns the name of a function whose current revision uses the image, or, with `kept`, any
  * revision; NULL when none does. */
 const char *images_user(const struct catalog *c, const struct catalog_image *image, bool kept);
@@ -49,6 +76,7 @@ const char *images_user(const struct catalog *c, const struct catalog_image *ima
 struct status images_put(struct catalog *c, const struct image_spec *spec, struct errmsg *msg);
 struct status images_delete(struct catalog *c, const char *name, struct errmsg *msg);
 struct status images_collect(struct catalog *c, const struct command_image_gc *gc);
+void images_namespace_end(struct catalog *c, const char *space);
 
 /* As catalog_export, catalog_import. An import leaves what is there already. */
 NODISCARD struct status images_export(const struct image_table *t, struct arena *a,

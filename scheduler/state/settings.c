@@ -174,10 +174,12 @@ static const struct {
     {ISOLATION_SETTING, isolation_value_check, UNIT_COUNT},
     {NAMESPACE_ANY "cpu", cpu_check, UNIT_CPU},
     {NAMESPACE_ANY "gpus", count_check, UNIT_COUNT},
+    {NAMESPACE_ANY "images", bytes_check, UNIT_BYTES},
     {NAMESPACE_ANY "memory", bytes_check, UNIT_BYTES},
     {NAMESPACE_ANY "queued", count_check, UNIT_COUNT},
     {NAMESPACE_ANY "running", count_check, UNIT_COUNT},
     {NAMESPACE_ANY "weight", weight_check, UNIT_COUNT},
+    {NAMESPACES_SETTINGS "images", bytes_check, UNIT_BYTES},
     {NAMESPACES_SETTINGS "queued", count_check, UNIT_COUNT},
     {NAMESPACES_SETTINGS "running", count_check, UNIT_COUNT},
     {POLICY_SETTING, policy_check, UNIT_COUNT},
@@ -219,10 +221,13 @@ bool setting_subject(const char *key, const char *prefix, struct name *out)
            status_is_ok(name_parse("the name", key + head, (size_t)(last - key) - head, out, NULL));
 }
 
-/* The length of the key through ".NAME."; 0 for a key without a name. */
+/* The length of the key through ".NAME." or "namespaces."; 0 for any other key. */
 static size_t subject_length(const char *key)
 {
     const char *any = strstr(key, ANY);
+    if (strncmp(key, NAMESPACES_SETTINGS, strlen(NAMESPACES_SETTINGS)) == 0) {
+        return strlen(NAMESPACES_SETTINGS);
+    }
     return any == NULL ? 0 : (size_t)(any - key) + strlen(ANY);
 }
 

@@ -54,6 +54,7 @@ FLAG_FIRST, FLAG_MORE, FLAG_NAMED = 1, 2, 4
 # Wire numbers of enum status_code (common/status.h).
 OK, INVALID, LIMIT, TIMEOUT, CANCELED, FAILED = 0, 1, 4, 7, 8, 14
 
+PACKAGES_FOLDER = "/opt/packages"  # common/function/layer_kind.h
 RUNNER_FD = 3
 ARG_FINAL = 1  # of a RESULT that is an error: another attempt would fail as well
 HEADER = struct.Struct("<BBHIQQ")
@@ -736,6 +737,8 @@ def main(argv):
     sys.meta_path.insert(0, LoggingFinder)
     sys.meta_path.append(SkepModule)
     try:
+        if PACKAGES_FOLDER in sys.path:
+            part("layer").enter(PACKAGES_FOLDER)
         handler = load(folder, argv[2])
     except BaseException as error:
         if os.getpid() != pid:

@@ -330,3 +330,25 @@ def show_info(logging: types.ModuleType) -> None:
     """logging.info is in the log where the function configures nothing: functions are written with that in mind."""
     logging.root.setLevel(logging.INFO)
     logging.lastResort.setLevel(logging.NOTSET)
+
+
+# ==== layer
+"""The layer with the function's pip packages."""
+
+import os
+import site
+import sys
+
+
+def enter(folder: str) -> None:
+    """Reads the layer's .pth files, and says so if pip chose its wheels for another Python."""
+    marker = os.path.join(folder, ".python-version")
+    if not os.path.exists(marker):
+        return
+    with open(marker, "rb") as file:
+        built = file.read(16).decode("ascii", "replace").strip()
+    running = "%d.%d" % sys.version_info[:2]
+    if built != running:
+        base.log(f"the packages were installed for Python {built}, but this is Python {running}: "
+                 f"write {running} into the file .python-version beside skep.yaml, and deploy again")
+    site.addsitedir(folder)

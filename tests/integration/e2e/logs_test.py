@@ -311,7 +311,7 @@ class Logs(ClusterCase):
     def test_a_deploy_tells_that_requirements_are_not_installed(self):
         files = {"main.py": "def handle(p):\n    return p\n", "requirements.txt": "requests\n"}
         python = {"runtime": "python", "handler": "main.py:handle"}
-        self.assertIn(b"pip install -r requirements.txt", self.cluster.deploy_files("needy", files, **python).stderr)
+        self.assertIn(b"packages: {python: requirements.txt}", self.cluster.deploy_files("needy", files, **python).stderr)
         os.mkdir(os.path.join(self.cluster.folder, "code", "needy", "requests-2.32.dist-info"))
         again = self.cluster.skep("deploy", os.path.join(self.cluster.folder, "code", "needy"))
         self.assertNotIn(b"pip install", again.stderr)

@@ -1,6 +1,7 @@
 /* When a scheduler looks for chunks that it lacks, and how it removes those that nothing names. The
  * server here has no links and no loop. */
 #include "scheduler/server/image_chunks.h"
+#include "scheduler/server/image_proof.h"
 #include "tests/unit/config/folder.h"
 #include "tests/unit/scheduler/five_members.h"
 #include "tests/unit/scheduler/world.h"
@@ -247,10 +248,40 @@ static void what_was_put_lately_stays(void **state)
 
 #define CHUNKS(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+static enum status_code proof_of(struct fixture *f, const struct image_spec *spec)
+{
+    struct image_proof *p;
+    assert_int_equal(image_proof_new(spec, &p).code, STATUS_OK);
+    const struct status s = image_proof_step(p, f->server.chunks, NULL);
+    assert_int_equal(image_proof_left_bytes(p) == 0, status_is_ok(s));
+    image_proof_free(p);
+    return s.code;
+}
+
+static void an_image_must_have_the_digest_and_size_that_it_claims(void **state)
+{
+    struct fixture *f = *state;
+    struct digest list;
+    const struct bytes data = bytes_of(&f->chunk, sizeof f->chunk);
+    assert_int_equal(digest_of(&data, 1, &list).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f->server.chunks, &list, data, NULL).code, STATUS_OK);
+    struct image_spec spec = {
+        .name = "a", .digest = f->chunk, .bytes = 4, .lists = bytes_of(&list, sizeof list)};
+    assert_int_equal(proof_of(f, &spec), STATUS_OK);
+    spec.bytes = 3;
+    assert_int_equal(proof_of(f, &spec), STATUS_INVALID);
+    spec.bytes = 5;
+    assert_int_equal(proof_of(f, &spec), STATUS_INVALID);
+    spec.bytes = 4;
+    spec.digest = list;
+    assert_int_equal(proof_of(f, &spec), STATUS_INVALID);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         CHUNKS(only_commands_that_name_chunks_cause_a_look),
+        CHUNKS(an_image_must_have_the_digest_and_size_that_it_claims),
         CHUNKS(a_start_from_a_snapshot_causes_a_look),
         CHUNKS(a_damaged_chunk_causes_a_look),
         CHUNKS(only_voters_count_towards_the_majority_with_the_code),

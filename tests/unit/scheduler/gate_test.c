@@ -152,6 +152,7 @@ static int setup_report(void **state)
 struct any {
     struct message m;
     struct function_spec spec;
+    struct image_spec image;
     struct pair args[6];
 };
 
@@ -182,6 +183,8 @@ static const struct access_row *any_fill(struct any *r, size_t n, const char *na
         m->spawn = (struct spawn){.function = name, .key = ""};
     } else if (m->type == MESSAGE_DEPLOY) {
         m->deploy.spec = &r->spec;
+    } else if (m->type == MESSAGE_IMAGE_PUT) {
+        m->image_put.spec = &r->image;
     } else if (m->type == MESSAGE_LOGS) {
         m->logs.selector = name;
     } else if (m->type == MESSAGE_SECRET_PUT) {

@@ -7,7 +7,10 @@
 
 #include "proto/codec.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/image_quota.h"
 
+#include <stdio.h>
 #include <string.h>
 
 struct fixture {
@@ -223,10 +226,112 @@ static void names_of_images_are_read(void **state)
     assert_int_equal(digest_compare(&r.digest, &d), 0);
     static const char *const wrong[] = {
         "",         "A",       "a@",       "a@sha256:", "a@sha256:12",
-        "a@md5:00", "default", "a:latest", "a/b",       "@sha256:00"};
+        "a@md5:00", "default", "a:latest", "a/b/c",     "@sha256:00"};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         assert_int_not_equal(image_ref_parse(wrong[i], &r, NULL).code, STATUS_OK);
     }
+}
+
+/* ---- Images of a namespace ---- */
+
+static void namespaces_begin(struct fixture *f)
+{
+    catalog_version_put(&f->catalog, LAYERS_VERSION);
+    const struct command c = {.type = COMMAND_NAMESPACE_PUT,
+                              .by = "user/root",
+                              .command_namespace_put = {.name = "shop", .owner = ""}};
+    assert_int_equal(apply(f, c).code, STATUS_OK);
+}
+
+static struct status put_in(struct fixture *f, const char *space, const char *name, uint8_t version)
+{
+    struct image_spec spec = image(f, name, version);
+    spec.space = space;
+    return apply(f,
+                 (struct command){.type = COMMAND_IMAGE_PUT, .command_image_put = {.spec = &spec}});
+}
+
+static struct status deploy_layer(struct fixture *f, const char *name, uint8_t version)
+{
+    struct pair layer = {.key = "python", .value = ref("packages.python", version)};
+    struct function_spec spec = {.name = name, .layers = &layer, .layers_count = 1};
+    return apply(f, (struct command){.type = COMMAND_DEPLOY,
+                                     .command_deploy = {.spec = &spec, .revision = {{version}}}});
+}
+
+static void a_function_gets_its_namespaces_image_before_the_shared_one(void **state)
+{
+    struct fixture *f = *state;
+    const struct image_table *t = &f->catalog.images;
+    const struct catalog_image *i;
+    namespaces_begin(f);
+    assert_int_equal(put_in(f, "shop", "a", 1).code, STATUS_OK);
+    assert_int_equal(put(f, "a", 2).code, STATUS_OK);
+    assert_int_equal(put_in(f, "none", "a", 3).code, STATUS_NOT_FOUND);
+    assert_int_equal(images_resolve_for(t, "shop/f", "a", &i, NULL).code, STATUS_OK);
+    assert_string_equal(i->pin, ref("a", 1));
+    assert_int_equal(images_resolve_for(t, "f", "a", &i, NULL).code, STATUS_OK);
+    assert_string_equal(i->pin, ref("a", 2));
+    assert_int_equal(images_resolve_for(t, "f", "shop/a", &i, NULL).code, STATUS_NOT_FOUND);
+    assert_int_equal(deploy(f, "f", 1, ref("a", 1)).code, STATUS_NOT_FOUND);
+    assert_int_equal(deploy(f, "f", 1, resolve(f, "shop/a")->ref).code, STATUS_NOT_FOUND);
+    assert_int_equal(collect(f, 0).code, STATUS_OK);
+    assert_non_null(resolve(f, "shop/a"));
+}
+
+static void a_layer_stays_while_a_kept_revision_uses_it(void **state)
+{
+    struct fixture *f = *state;
+    struct command automatic = {.type = COMMAND_IMAGE_GC,
+                                .command_image_gc = {.chunks_only = true}};
+    namespaces_begin(f);
+    for (unsigned version = 1; version <= CATALOG_REVISIONS_MAX + 1; version++) {
+        assert_int_equal(put_in(f, "shop", "packages.python", (uint8_t)version).code, STATUS_OK);
+        assert_int_equal(deploy_layer(f, "f", (uint8_t)version).code, STATUS_NOT_FOUND);
+        assert_int_equal(deploy_layer(f, "shop/f", (uint8_t)version).code, STATUS_OK);
+    }
+    assert_int_equal(delete (f, "shop/packages.python").code, STATUS_CONFLICT);
+    assert_int_equal(apply(f, automatic).code, STATUS_OK);
+    assert_int_equal(HASH_COUNT(f->catalog.images.images), CATALOG_REVISIONS_MAX + 1);
+    f->index += LAYER_GRACE_MS;
+    assert_int_equal(apply(f, automatic).code, STATUS_OK);
+    assert_int_equal(HASH_COUNT(f->catalog.images.images), CATALOG_REVISIONS_MAX);
+    assert_null(images_find_pinned(&f->catalog.images, "shop/f", ref("packages.python", 1)));
+}
+
+static void the_quota_bounds_a_namespace_and_its_images_end_with_it(void **state)
+{
+    struct fixture *f = *state;
+    const struct command quota = {
+        .type = COMMAND_SETTING, .command_setting = {.key = "namespaces.images", .value = "512Ki"}};
+    const struct command end = {.type = COMMAND_NAMESPACE_END,
+                                .by = "user/root",
+                                .command_namespace_end = {.name = "shop"}};
+    namespaces_begin(f);
+    assert_int_equal(apply(f, quota).code, STATUS_OK);
+    assert_int_equal(put_in(f, "shop", "a", 1).code, STATUS_OK);
+    assert_int_equal(put_in(f, "shop", "a", 2).code, STATUS_OK);
+    assert_int_equal(put_in(f, "shop", "a", 3).code, STATUS_LIMIT);
+    assert_int_equal(put_in(f, "shop", "a", 1).code, STATUS_OK);
+    assert_int_equal(put_in(f, "default", "a", 3).code, STATUS_OK);
+    assert_int_equal(put(f, "a", 3).code, STATUS_OK);
+    assert_int_equal(apply(f, end).code, STATUS_OK);
+    assert_null(resolve(f, "shop/a"));
+    assert_int_equal(HASH_COUNT(f->catalog.images.images), 2);
+}
+
+static void a_namespace_at_its_count_leaves_images_to_the_others(void **state)
+{
+    struct fixture *f = *state;
+    namespaces_begin(f);
+    for (unsigned n = 0; n < OWNED_IMAGES_MAX; n++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "n%u", n);
+        assert_int_equal(put_in(f, "shop", name, 1).code, STATUS_OK);
+    }
+    assert_int_equal(put_in(f, "shop", "a", 1).code, STATUS_LIMIT);
+    assert_int_equal(put_in(f, "default", "a", 1).code, STATUS_OK);
+    assert_int_equal(put(f, "a", 1).code, STATUS_OK);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -242,6 +347,10 @@ int main(void)
         TEST(there_is_a_limit_of_versions),
         TEST(a_snapshot_keeps_images_and_their_order),
         TEST(names_of_images_are_read),
+        TEST(a_function_gets_its_namespaces_image_before_the_shared_one),
+        TEST(a_layer_stays_while_a_kept_revision_uses_it),
+        TEST(the_quota_bounds_a_namespace_and_its_images_end_with_it),
+        TEST(a_namespace_at_its_count_leaves_images_to_the_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

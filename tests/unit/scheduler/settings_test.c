@@ -127,8 +127,8 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
             "no setting is named \"%s\"; there are audit.keep, audit.sign_every, "
             "backup.since, "
             "cluster.finalize_after, exercises.allowed, isolation.interval, "
-            "isolation.required, namespace.NAME.cpu|gpus|memory|queued|running|weight, "
-            "namespaces.queued, namespaces.running, "
+            "isolation.required, namespace.NAME.cpu|gpus|images|memory|queued|running|weight, "
+            "namespaces.images|queued|running, "
             "placement.policy, placement.reclaim_after, retention.payloads, schedulers.dead_after, "
             "schedulers.expected, schedulers.stop_timeout, "
             "tenant.NAME.isolation|queued|rate|running|weight, work.hold",

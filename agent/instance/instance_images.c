@@ -1,0 +1,141 @@
+/* The images that an instance runs on: its root image and its layers. Each is fetched and mounted
+ * by the image store, and held until the instance is gone. */
+#include "agent/instance/instance.h"
+
+#include <string.h>
+
+/* Zero: the instance has no image in that slot. */
+static const struct digest *digest_in(const struct instance *i, size_t slot)
+{
+    return slot < LAYER_KINDS ? &i->meta.layers[slot] : &i->meta.image;
+}
+
+static void waiting_update(struct instance *i)
+{
+    i->image_waiting = false;
+    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
+        i->image_waiting = i->image_waiting || i->images[slot].waiting;
+    }
+}
+
+static void on_image(void *data, struct status s, const char *message)
+{
+    struct instance_image *image = data;
+    image->waiting = false;
+    image->held = status_is_ok(s);
+    waiting_update(image->instance);
+    instance_part_fetched(image->instance, s, message);
+}
+
+static struct status pinned_check(const char *text, struct errmsg *msg)
+{
+    struct image_ref ref;
+    TRY(image_ref_parse(text, &ref, msg));
+    return ref.pinned && !digest_is_zero(&ref.digest)
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "image: has no digest");
+}
+
+struct status instance_images_check(const struct start *s, struct errmsg *msg)
+{
+    const struct function_spec *f = s->spec;
+    bool seen[LAYER_KINDS] = {false};
+    if (s->layers_count != f->layers_count || s->layer_sources_count != f->layers_count) {
+        return status_fail(msg, STATUS_INVALID, "layers: the start does not describe each layer");
+    }
+    for (size_t k = 0; k < f->layers_count; k++) {
+        const enum layer_kind kind = layer_kind_find(f->layers[k].key);
+        if (kind == LAYER_KINDS || seen[kind]) {
+            return status_fail(msg, STATUS_INVALID, "layers: an unknown or repeated kind");
+        }
+        seen[kind] = true;
+        TRY(pinned_check(f->layers[k].value, msg));
+    }
+    return f->image == NULL || f->image[0] == '\0' ? status_ok() : pinned_check(f->image, msg);
+}
+
+static struct status image_get(struct instance *i, size_t slot, struct image_wanted wanted,
+                               struct errmsg *msg)
+{
+    struct instance_image *image = &i->images[slot];
+    bool here = false;
+    wanted.digest = *digest_in(i, slot);
+    *image = (struct instance_image){.instance = i, .wait = {.done = on_image, .data = image}};
+    TRY(image_store_get(i->table->config.images, &wanted, &image->wait, &here, msg));
+    image->waiting = !here;
+    image->held = here;
+    waiting_update(i);
+    return status_ok();
+}
+
+struct status instance_images_get(struct instance *i, const struct start *s, struct errmsg *msg)
+{
+    if (!digest_is_zero(&i->meta.image)) {
+        const struct image_wanted root = {
+            .bytes = s->image_bytes,
+            .lists = s->image_lists,
+            .source = s->image_sources_count > 0 ? &s->image_sources[0] : NULL};
+        TRY(image_get(i, LAYER_KINDS, root, msg));
+    }
+    for (size_t k = 0; k < s->layers_count; k++) {
+        const struct pair *source = &s->layer_sources[k];
+        const struct image_wanted layer = {
+            .bytes = s->layers[k].bytes,
+            .lists = s->layers[k].lists,
+            .source = source->key != NULL && source->key[0] != '\0' ? source : NULL};
+        TRY(image_get(i, layer_kind_find(s->spec->layers[k].key), layer, msg));
+    }
+    return status_ok();
+}
+
+struct fetch_progress instance_images_progress(struct instance *i)
+{
+    struct fetch_progress all = {0};
+    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
+        struct instance_image *image = &i->images[slot];
+        if (image->waiting) {
+            image->fetch = image_store_progress(i->table->config.images, digest_in(i, slot));
+        }
+        all.done_bytes += image->waiting ? image->fetch.done_bytes : image->fetch.bytes;
+        all.bytes += image->fetch.bytes;
+    }
+    return all;
+}
+
+void instance_images_forget(struct instance *i)
+{
+    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
+        struct instance_image *image = &i->images[slot];
+        if (image->waiting) {
+            image_store_forget(i->table->config.images, digest_in(i, slot), &image->wait);
+            image->waiting = false;
+        }
+    }
+    i->image_waiting = false;
+}
+
+struct status instance_images_hold(struct instance *i)
+{
+    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
+        if (digest_is_zero(digest_in(i, slot))) {
+            continue;
+        }
+        const struct status held = image_store_hold(i->table->config.images, digest_in(i, slot));
+        if (!status_is_ok(held)) {
+            instance_images_put(i);
+            return held;
+        }
+        i->images[slot].held = true;
+    }
+    return status_ok();
+}
+
+void instance_images_put(struct instance *i)
+{
+    for (size_t slot = 0; slot < INSTANCE_IMAGES; slot++) {
+        if (i->images[slot].held) {
+            image_store_put(i->table->config.images, digest_in(i, slot));
+            i->images[slot].held = false;
+        }
+    }
+}

@@ -1,0 +1,224 @@
+#include "cli/packages/build.h"
+
+#include "cli/common/child.h"
+#include "common/cleanup.h"
+#include "common/mem.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* ---- Texts ---- */
+
+char *build_text(struct build *b, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    const size_t size = (size_t)vsnprintf(NULL, 0, format, args) + 1;
+    va_end(args);
+    char *text = mem_must(arena_alloc(&b->project->arena, size));
+    va_start(args, format);
+    (void)vsnprintf(text, size, format, args);
+    va_end(args);
+    return text;
+}
+
+void words_add(struct build *b, struct words *w, const char *word)
+{
+    if (w->count + 1 >= w->capacity) {
+        w->capacity = 2 * w->capacity + 16;
+        const char **items = mem_must(arena_zalloc(&b->project->arena, w->capacity, sizeof *items));
+        for (size_t i = 0; i < w->count; i++) {
+            items[i] = w->items[i];
+        }
+        w->items = items;
+    }
+    w->items[w->count++] = word;
+}
+
+void words_add_all(struct build *b, struct words *w, const char *const *words)
+{
+    for (; words != NULL && *words != NULL; words++) {
+        words_add(b, w, *words);
+    }
+}
+
+char *words_join(struct build *b, const struct words *w)
+{
+    size_t size = 1;
+    for (size_t i = 0; i < w->count; i++) {
+        size += strlen(w->items[i]) + 1;
+    }
+    char *text = mem_must(arena_zalloc(&b->project->arena, size, 1));
+    for (size_t i = 0, used = 0; i < w->count; i++) {
+        used += (size_t)snprintf(text + used, size - used, "%s\n", w->items[i]);
+    }
+    return text;
+}
+
+struct words build_lines(struct build *b, const char *text)
+{
+    struct words lines = {0};
+    char *rest = build_text(b, "%s", text);
+    for (char *line; (line = strsep(&rest, "\n")) != NULL;) {
+        line += strspn(line, " \t");
+        size_t size = 0;
+        while (line[size] != '\0' &&
+               (line[size] != '#' || (size > 0 && strchr(" \t", line[size - 1]) == NULL))) {
+            size++;
+        }
+        while (size > 0 && strchr(" \t\r", line[size - 1]) != NULL) {
+            size--;
+        }
+        line[size] = '\0';
+        if (size > 0) {
+            words_add(b, &lines, line);
+        }
+    }
+    return lines;
+}
+
+void build_input(struct build *b, const char *text)
+{
+    (void)mem_must(status_is_ok(buffer_append(&b->inputs, text, strlen(text) + 1)) ? b : NULL);
+}
+
+const char *build_lock_name(struct build *b, const char *fallback)
+{
+    if (b->file == NULL) {
+        return fallback;
+    }
+    const char *dot = strrchr(b->file, '.');
+    const bool cut = dot != NULL && strchr(dot, '/') == NULL && strcmp(dot, ".lock") != 0;
+    return build_text(b, "%.*s.lock", (int)(cut ? (size_t)(dot - b->file) : strlen(b->file)),
+                      b->file);
+}
+
+const char *build_python_version(struct build *b, const char *text)
+{
+    const size_t minor =
+        text != NULL && strncmp(text, "3.", 2) == 0 ? strspn(text + 2, "0123456789") : 0;
+    return minor == 0 || minor > 2 ? NULL : build_text(b, "%.*s", (int)minor + 2, text);
+}
+
+/* ---- Files ---- */
+
+const char *build_path(struct build *b, const char *path)
+{
+    return path[0] == '/' ? path : build_text(b, "%s/%s", b->project->folder, path);
+}
+
+static struct status file_fail(struct build *b, const char *path)
+{
+    return status_fail(b->msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
+}
+
+struct status build_read(struct build *b, const char *path, char **text)
+{
+    struct stat st;
+    AUTO_CLOSE int fd = open(build_path(b, path), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &st) != 0) {
+        return file_fail(b, path);
+    }
+    if (!S_ISREG(st.st_mode) || st.st_size > BUILD_FILE_BYTES_MAX) {
+        return status_fail(b->msg, STATUS_INVALID, "%s: is not a regular file of at most %d MiB",
+                           path, BUILD_FILE_BYTES_MAX >> 20);
+    }
+    char *data = mem_must(arena_zalloc(&b->project->arena, (size_t)st.st_size + 1, 1));
+    if (read(fd, data, (size_t)st.st_size) < 0) {
+        return file_fail(b, path);
+    }
+    if (strlen(data) != (size_t)st.st_size) {
+        return status_fail(b->msg, STATUS_INVALID, "%s: is not a text file in UTF-8", path);
+    }
+    *text = strncmp(data, "\xEF\xBB\xBF", 3) == 0 ? data + 3 : data;
+    return status_ok();
+}
+
+/* Replaces the file in one step, and keeps its mode. */
+struct status build_write(struct build *b, const char *path, const char *text)
+{
+    struct stat old;
+    const char *to = build_path(b, path), *fresh = build_text(b, "%s.%d.tmp", to, (int)getpid());
+    const size_t size = strlen(text);
+    AUTO_CLOSE int fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
+    if (fd < 0) {
+        return file_fail(b, path);
+    }
+    errno = ENOSPC; /* what a short write means */
+    if (write(fd, text, size) == (ssize_t)size &&
+        (stat(to, &old) != 0 || fchmod(fd, old.st_mode & 0777) == 0) && rename(fresh, to) == 0) {
+        return status_ok();
+    }
+    const struct status s = file_fail(b, path);
+    (void)unlink(fresh);
+    return s;
+}
+
+/* ---- Tools ---- */
+
+bool build_has_tool(struct build *b, const char *program)
+{
+    if (strchr(program, '/') != NULL) {
+        return access(program, X_OK) == 0;
+    }
+    char *rest = build_text(b, "%s", getenv("PATH") != NULL ? getenv("PATH") : "/usr/bin:/bin");
+    for (const char *folder; (folder = strsep(&rest, ":")) != NULL;) {
+        if (access(build_text(b, "%s/%s", folder, program), X_OK) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct status build_need_tool(struct build *b, const char *program, const char *advice)
+{
+    return build_has_tool(b, program) ? status_ok()
+                                      : status_fail(b->msg, STATUS_UNSUPPORTED,
+                                                    "%s is not installed; %s", program, advice);
+}
+
+struct status build_run(struct build *b, const char *tool, const char *folder,
+                        const struct words *command)
+{
+    struct words argv = {0};
+    WORDS_ADD(b, &argv, "/usr/bin/env", "--chdir", folder);
+    words_add_all(b, &argv, command->items);
+    const struct child_files files = {.fds = {-1, STDERR_FILENO, STDERR_FILENO}, .count = 3};
+    pid_t pid;
+    int outcome = 0;
+    TRY(child_spawn(argv.items[0], argv.items, &files, &pid, b->msg));
+    while (waitpid(pid, &outcome, 0) < 0) {
+        if (errno != EINTR) {
+            return file_fail(b, tool);
+        }
+    }
+    return WIFEXITED(outcome) && WEXITSTATUS(outcome) == 0
+               ? status_ok()
+               : status_fail(b->msg, STATUS_FAILED, "%s failed; see its output above", tool);
+}
+
+char *build_ask(struct build *b, const char *const *argv)
+{
+    struct child c = {0};
+    struct errmsg ignored;
+    char *text = status_is_ok(child_run(&c, argv, -1, &ignored))
+                     ? build_text(b, "%s", (const char *)c.text.data)
+                     : NULL;
+    child_close(&c);
+    return text;
+}
+
+/* Packages contain files that do not compile, such as templates, so a failure is no error. */
+void build_bytecode(struct build *b, const char *python, const char *tree, const char *target)
+{
+    (void)build_ask(b, (const char *[]){python, "-I", "-B", "-W", "ignore", "-m", "compileall",
+                                        "-qq", "--invalidation-mode", "unchecked-hash", "-d",
+                                        target, tree, NULL});
+}

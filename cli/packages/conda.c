@@ -1,0 +1,126 @@
+/* packages.conda: micromamba creates an environment for the prefix that the cell has. */
+#include "cli/packages/build.h"
+
+#include "common/formats/yamldoc.h"
+#include "common/function/layer_kind.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static const struct yamlnode *child_named(const struct yamlnode *map, const char *key)
+{
+    const struct yamlnode *n = map != NULL && map->kind == YAMLNODE_MAP ? map->first : NULL;
+    while (n != NULL && strcmp(n->key, key) != 0) {
+        n = n->next;
+    }
+    return n != NULL && !n->empty ? n : NULL;
+}
+
+/* pip: where entries of a nested pip section go; NULL: none is allowed. */
+static struct status list_take(struct build *b, const struct yamldoc *d,
+                               const struct yamlnode *list, struct words *out, struct words *pip)
+{
+    if (list != NULL && list->kind != YAMLNODE_LIST) {
+        return yamldoc_fail_node(d, list, STATUS_INVALID, b->msg, "must be a list");
+    }
+    for (const struct yamlnode *n = list != NULL ? list->first : NULL; n != NULL; n = n->next) {
+        if (pip != NULL && child_named(n, "pip") != NULL) {
+            TRY(list_take(b, d, child_named(n, "pip"), pip, NULL));
+        } else if (n->kind != YAMLNODE_SCALAR || n->empty || (pip != NULL && n->text[0] == '-')) {
+            return yamldoc_fail_node(d, n, STATUS_INVALID, b->msg, "must be a single name");
+        } else {
+            words_add(b, out, build_text(b, "%s", n->text));
+        }
+    }
+    return status_ok();
+}
+
+/* The pip section goes into the python layer, which has a lock file of its own. */
+static struct status environment_take(struct build *b, const struct yamldoc *d)
+{
+    const struct yamlnode *dependencies = child_named(d->root, "dependencies");
+    if (dependencies == NULL) {
+        return status_fail(b->msg, STATUS_INVALID, "%s: has no dependencies", b->file);
+    }
+    if (child_named(d->root, "variables") != NULL) {
+        (void)fprintf(stderr, "warning: %s: variables are ignored; set env in skep.yaml\n",
+                      b->file);
+    }
+    TRY(list_take(b, d, child_named(d->root, "channels"), &b->options, NULL));
+    return list_take(b, d, dependencies, &b->wanted, &b->project->conda_pip);
+}
+
+static struct status conda_inputs(struct build *b)
+{
+    const struct project *p = b->project;
+    words_add_all(b, &b->wanted, b->named.items);
+    if (b->file != NULL) {
+        struct yamldoc *d;
+        TRY(yamldoc_open(&d, build_path(b, b->file), b->msg));
+        const struct status taken = environment_take(b, d);
+        yamldoc_close(d);
+        TRY(taken);
+    }
+    if (strcmp(p->spec->runtime, "python") == 0) {
+        words_add(b, &b->wanted, "python>=3.11"); /* What the runner needs. */
+    }
+    if (p->spec->packages_python_count > 0 || p->conda_pip.count > 0) {
+        words_add(b, &b->wanted, "pip");
+    }
+    build_input(b, words_join(b, &b->options));
+    build_input(b, words_join(b, &b->wanted));
+    b->lock_name = build_lock_name(b, "environment.lock");
+    return status_ok();
+}
+
+static struct status lock_export(struct build *b)
+{
+    const char *said = build_ask(b, (const char *[]){"micromamba", "env", "export", "--prefix",
+                                                     b->tree, "--explicit", "--md5", NULL});
+    b->lock = said != NULL ? strstr(said, "@EXPLICIT") : NULL;
+    return b->lock != NULL
+               ? status_ok()
+               : status_fail(b->msg, STATUS_FAILED, "micromamba env export --explicit failed");
+}
+
+static struct status conda_install(struct build *b)
+{
+    struct words command = {0};
+    const char *specs = build_text(b, "%s/specs.txt", b->work);
+    TRY(build_need_tool(b, "micromamba",
+                        "install it from conda-forge, as the documentation of Mamba describes"));
+    TRY(build_write(b, specs, b->lock != NULL ? b->lock : words_join(b, &b->wanted)));
+    WORDS_ADD(b, &command, "micromamba", "create", "--yes", "--no-pyc", "--prefix", b->tree,
+              "--relocate-prefix", LAYER_CONDA_FOLDER, "--file", specs);
+    for (size_t i = 0; i < b->options.count; i++) {
+        const char *channel = b->options.items[i];
+        words_add(b, &command,
+                  strcmp(channel, "nodefaults") == 0 ? "--override-channels"
+                                                     : build_text(b, "--channel=%s", channel));
+    }
+    TRY(build_run(b, "micromamba", b->project->folder, &command));
+    TRY(b->lock == NULL ? lock_export(b) : status_ok());
+    /* The history has the time and the command line. */
+    TRY(build_write(b, build_text(b, "%s/conda-meta/history", b->tree), ""));
+    build_bytecode(b, build_text(b, "%s/bin/python3", b->tree), build_text(b, "%s/lib", b->tree),
+                   LAYER_CONDA_FOLDER "/lib");
+    return status_ok();
+}
+
+static void conda_announce(struct build *b, const char *tree)
+{
+    static const char mark[] = "/python-3.";
+    const char *found = strstr(b->lock, mark);
+    b->project->conda_lock = b->lock;
+    if (found != NULL) {
+        b->project->python_version = build_python_version(b, found + strlen(mark) - strlen("3."));
+        b->project->conda_python = build_text(b, "%s/bin/python3", tree);
+    }
+}
+
+const struct ecosystem ecosystem_conda = {.name = "conda",
+                                          .tool = "micromamba",
+                                          .keeps_tree = true,
+                                          .inputs = conda_inputs,
+                                          .install = conda_install,
+                                          .announce = conda_announce};

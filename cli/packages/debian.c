@@ -1,0 +1,176 @@
+/* packages.debian: mmdebstrap makes a root file system, so that maintainer scripts run. */
+#include "cli/packages/build.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define SUITE_DEFAULT "bookworm"
+
+/* Adds the cell's user, and removes what mmdebstrap copied from this machine. */
+static const char cleanup_hook[] =
+    "--customize-hook=cd \"$1\" && echo cell:x:1000:1000:cell:/tmp:/bin/sh >>etc/passwd && "
+    "echo cell:x:1000: >>etc/group && printf '127.0.0.1 localhost\\n::1 localhost\\n' >etc/hosts "
+    "&& "
+    "rm -f etc/hostname etc/resolv.conf etc/apt/sources.list etc/apt/sources.list.d/* "
+    "etc/apt/apt.conf.d/99mmdebstrap";
+
+static const char *value_after(const struct words *lines, const char *key)
+{
+    for (size_t i = 0; i < lines->count; i++) {
+        if (strncmp(lines->items[i], key, strlen(key)) == 0) {
+            return lines->items[i] + strlen(key);
+        }
+    }
+    return "";
+}
+
+/* The release of this machine if it runs Debian; NULL otherwise. */
+static const char *own_suite(struct build *b)
+{
+    char *text;
+    if (!status_is_ok(build_read(b, "/etc/os-release", &text))) {
+        return NULL;
+    }
+    const struct words lines = build_lines(b, text);
+    const char *suite = value_after(&lines, "VERSION_CODENAME=");
+    return strcmp(value_after(&lines, "ID="), "debian") == 0 && suite[0] != '\0' ? suite : NULL;
+}
+
+static struct status debian_inputs(struct build *b)
+{
+    const struct function_spec *spec = b->project->spec;
+    words_add_all(b, &b->wanted, b->named.items);
+    if (b->file != NULL) {
+        char *text;
+        TRY(build_read(b, b->file, &text));
+        words_add_all(b, &b->wanted, build_lines(b, text).items);
+    }
+    WORDS_ADD(b, &b->wanted, "ca-certificates", "netbase", "tzdata");
+    if (spec->packages_conda_count == 0 &&
+        (strcmp(spec->runtime, "python") == 0 || spec->packages_python_count > 0)) {
+        words_add(b, &b->wanted, "python3");
+    }
+    build_input(b, own_suite(b) != NULL ? own_suite(b) : SUITE_DEFAULT);
+    build_input(b, words_join(b, &b->wanted));
+    b->lock_name = build_lock_name(b, "debian.lock");
+    return status_ok();
+}
+
+/* Debian's own archives among this machine's sources. Without any, mmdebstrap takes its default. */
+static void mirrors_add(struct build *b, const char *suite, struct words *command)
+{
+    static const char format[] = "deb $(REPO_URI) $(RELEASE) $(COMPONENT)";
+    const char *said =
+        build_ask(b, (const char *[]){"apt-get", "indextargets", "--format", format,
+                                      "Created-By: Packages", "Origin: Debian", NULL});
+    if (said == NULL || said[0] == '\0') { /* apt-get update has never run. */
+        said = build_ask(b, (const char *[]){"apt-get", "indextargets", "--no-release-info",
+                                             "--format", format, "Created-By: Packages",
+                                             "Component: main", NULL});
+    }
+    const struct words lines = build_lines(b, said != NULL ? said : "");
+    const size_t first = command->count;
+    for (size_t i = 0; i < lines.count; i++) {
+        bool wanted = strstr(lines.items[i], build_text(b, " %s ", suite)) != NULL ||
+                      strstr(lines.items[i], build_text(b, " %s-updates ", suite)) != NULL ||
+                      strstr(lines.items[i], build_text(b, " %s-security ", suite)) != NULL;
+        for (size_t k = first; k < command->count; k++) {
+            wanted = wanted && strcmp(command->items[k], lines.items[i]) != 0;
+        }
+        if (wanted) {
+            words_add(b, command, lines.items[i]);
+        }
+    }
+}
+
+/* Proxies and credentials of this machine's apt. */
+static void apt_options_add(struct build *b, struct words *command)
+{
+    const char *said =
+        build_ask(b, (const char *[]){"apt-config", "dump", "--no-empty", "Acquire::http",
+                                      "Acquire::https", "Acquire::Retries", NULL});
+    const struct words lines = build_lines(b, said != NULL ? said : "");
+    for (size_t i = 0; i < lines.count; i++) {
+        words_add(b, command, build_text(b, "--aptopt=%s", lines.items[i]));
+    }
+    WORDS_ADD(b, command, "--aptopt=Dir::Etc::netrc \"/etc/apt/auth.conf\"",
+              "--aptopt=Dir::Etc::netrcparts \"/etc/apt/auth.conf.d\"");
+}
+
+/* NAME=VERSION for each package of dpkg's status file. */
+static struct status lock_of_status(struct build *b, const char *path)
+{
+    struct words pins = {0};
+    const char *name = "";
+    char *rest;
+    TRY(build_read(b, path, &rest));
+    for (const char *line; (line = strsep(&rest, "\n")) != NULL;) {
+        if (strncmp(line, "Package: ", strlen("Package: ")) == 0) {
+            name = line + strlen("Package: ");
+        } else if (strncmp(line, "Version: ", strlen("Version: ")) == 0) {
+            words_add(b, &pins, build_text(b, "%s=%s", name, line + strlen("Version: ")));
+        }
+    }
+    b->lock = words_join(b, &pins);
+    return status_ok();
+}
+
+static struct status bootstrap(struct build *b, const struct words *packages)
+{
+    struct words command = {0};
+    const char *suite = own_suite(b);
+    /* With a fixed date the archive is reproducible, and bytecode is checked by hash. */
+    WORDS_ADD(b, &command, "SOURCE_DATE_EPOCH=315619200", "mmdebstrap", "--variant=essential",
+              "--format=tar", "--dpkgopt=path-exclude=/usr/share/doc/*",
+              "--dpkgopt=path-include=/usr/share/doc/*/copyright",
+              "--dpkgopt=path-exclude=/usr/share/man/man*/*",
+              "--dpkgopt=path-exclude=/usr/share/locale/*/*", cleanup_hook,
+              "--customize-hook=download /var/lib/dpkg/status status");
+    apt_options_add(b, &command);
+    for (size_t i = 0; i < packages->count; i++) {
+        words_add(b, &command, build_text(b, "--include=%s", packages->items[i]));
+    }
+    WORDS_ADD(b, &command, suite != NULL ? suite : SUITE_DEFAULT, b->tree);
+    if (suite != NULL) {
+        mirrors_add(b, suite, &command);
+    }
+    return build_run(b, "mmdebstrap", b->work, &command);
+}
+
+static struct status debian_install(struct build *b)
+{
+    TRY(build_need_tool(b, "mmdebstrap", "on Debian: apt install mmdebstrap uidmap"));
+    if (geteuid() != 0 && !build_has_tool(b, "fakechroot")) {
+        TRY(build_need_tool(
+            b, "newuidmap",
+            "mmdebstrap needs it to run without root; on Debian: apt install uidmap"));
+    }
+    b->tree = build_text(b, "%s/root.tar", b->work);
+    if (b->lock != NULL) {
+        const struct words pins = build_lines(b, b->lock);
+        const struct status pinned = bootstrap(b, &pins);
+        if (status_is_ok(pinned) || b->project->locked) {
+            return pinned;
+        }
+        /* Debian's mirrors drop a version once it is replaced. */
+        (void)fprintf(stderr,
+                      "packages.debian: cannot install the versions of %s; resolving again\n",
+                      b->lock_name);
+    }
+    TRY(bootstrap(b, &b->wanted));
+    return lock_of_status(b, build_text(b, "%s/status", b->work));
+}
+
+static void debian_announce(struct build *b, const char *tree)
+{
+    (void)tree;
+    const struct words lines = build_lines(b, b->lock);
+    b->project->python_version = build_python_version(b, value_after(&lines, "python3="));
+}
+
+const struct ecosystem ecosystem_debian = {.name = "debian",
+                                           .tool = "mmdebstrap",
+                                           .inputs = debian_inputs,
+                                           .install = debian_install,
+                                           .announce = debian_announce};

@@ -1,0 +1,15 @@
+/* Builds what `packages` in a manifest names, with the ecosystems' own tools.
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_PACKAGES_PACKAGES_H
+#define CLI_PACKAGES_PACKAGES_H
+
+#include "cli/common/deployment.h"
+
+/* After deployment_connect. Takes each layer from the cache or builds it, adds the layers to the
+ * deployment, and writes the lock files once all layers are there. With --plan nothing is built or
+ * written, and a layer that is not cached has no digest. On failure it has printed the reason and
+ * set *code. */
+bool packages_build(struct deployment *d, int *code);
+
+#endif

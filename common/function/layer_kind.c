@@ -1,0 +1,23 @@
+#include "common/function/layer_kind.h"
+
+#include <string.h>
+
+const struct layer_place layer_places[LAYER_KINDS] = {
+    [LAYER_PYTHON] = {"python", LAYER_PYTHON_FOLDER, LAYER_PYTHON_FOLDER "/bin"},
+    [LAYER_NPM] = {"npm", "/node_modules", "/node_modules/.bin"},
+    [LAYER_CONDA] = {"conda", LAYER_CONDA_FOLDER, LAYER_CONDA_FOLDER "/bin"},
+};
+
+enum layer_kind layer_kind_find(const char *name)
+{
+    enum layer_kind kind = 0;
+    while (kind < LAYER_KINDS && strcmp(layer_places[kind].name, name) != 0) {
+        kind++;
+    }
+    return kind;
+}
+
+bool layer_name_is(const char *image_name)
+{
+    return strncmp(image_name, LAYER_NAME_PREFIX, strlen(LAYER_NAME_PREFIX)) == 0;
+}

@@ -1,0 +1,33 @@
+/* The kinds of layers. A layer is an image with the packages of one ecosystem, which a cell has at
+ * a fixed path. Debian packages become the function's root image instead.
+ *
+ * Thread: any; constants. */
+#ifndef COMMON_FUNCTION_LAYER_KIND_H
+#define COMMON_FUNCTION_LAYER_KIND_H
+
+#include <stdbool.h>
+
+/* In a namespace, the images whose names begin so were built from `packages`. They are collected
+ * once no revision uses them. */
+#define LAYER_NAME_PREFIX "packages."
+#define LAYER_CONDA_FOLDER "/opt/conda"
+#define LAYER_PYTHON_FOLDER "/opt/packages"
+
+enum { LAYERS_VERSION = 8 }; /* of the cluster: layers, and images of a namespace */
+
+/* In the order of their programs on PATH. */
+enum layer_kind { LAYER_PYTHON, LAYER_NPM, LAYER_CONDA, LAYER_KINDS };
+
+struct layer_place {
+    const char *name;     /* the key in `packages`, and in function_spec.layers */
+    const char *folder;   /* the mount point */
+    const char *programs; /* the entry of PATH */
+};
+
+extern const struct layer_place layer_places[LAYER_KINDS];
+
+/* LAYER_KINDS: no kind has that name. */
+enum layer_kind layer_kind_find(const char *name);
+bool layer_name_is(const char *image_name);
+
+#endif

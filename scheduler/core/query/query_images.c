@@ -1,0 +1,84 @@
+/* skep image list and skep image show. */
+#include "scheduler/core/query/query_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Whoever may read a function also sees the images that it uses. */
+static bool is_seen(const struct core *c, const struct catalog_image *i)
+{
+    struct access_scope space;
+    if (!image_is_owned(&i->spec)) {
+        return true;
+    }
+    (void)snprintf(space.text, sizeof space.text, "%s", i->spec.space);
+    if (gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &space)) {
+        return true;
+    }
+    const char *user = images_user(&c->catalog, i, true);
+    return user != NULL && gate_sees(c, user);
+}
+
+static void image_row(const struct core *c, struct table *t, const struct catalog_image *i)
+{
+    const char *user = images_user(&c->catalog, i, true);
+    char hex[DIGEST_STRING_BYTES];
+    digest_format(&i->spec.digest, hex);
+    char name[CATALOG_IMAGE_REF_BYTES];
+    (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(i->ref, "@"), i->ref);
+    row_begin(t);
+    put(t, "name", VALUE_TEXT, name);
+    put(t, "namespace", VALUE_TEXT, i->spec.space);
+    put(t, "digest", VALUE_TEXT, hex);
+    put_number(t, "bytes", i->spec.bytes);
+    put(t, "used_by", VALUE_TEXT,
+        user == NULL         ? ""
+        : gate_sees(c, user) ? user
+                             : "another namespace");
+    put_number(t, "created_ms", i->time_ms);
+    put_number(t, "index", i->index);
+}
+
+struct status ask_images(const struct core *c, const struct query *q, struct table *t,
+                         struct errmsg *msg)
+{
+    (void)q;
+    (void)msg;
+    for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
+        if (is_seen(c, i)) {
+            image_row(c, t, i);
+        }
+    }
+    return status_ok();
+}
+
+static void put_texts(struct table *t, const char *key, const struct text *texts, size_t count)
+{
+    struct buffer all = {0};
+    for (size_t i = 0; i < count; i++) {
+        struct status s = buffer_append(&all, texts[i].text, strlen(texts[i].text));
+        s = status_is_ok(s) ? buffer_append(&all, i + 1 == count ? "" : " ", i + 1 < count) : s;
+        (void)mem_must(status_is_ok(s) ? t : NULL);
+    }
+    struct status ended = buffer_append(&all, "", 1);
+    (void)mem_must(status_is_ok(ended) ? t : NULL);
+    put(t, key, VALUE_TEXT, (const char *)all.data);
+    buffer_close(&all);
+}
+
+/* name: [NAMESPACE/]NAME[@sha256:DIGEST]. */
+struct status ask_image(const struct core *c, const struct query *q, struct table *t,
+                        struct errmsg *msg)
+{
+    const struct catalog_image *i;
+    TRY(images_resolve(&c->catalog.images, q->name, &i, msg));
+    if (!is_seen(c, i)) {
+        return images_unknown(q->name, msg);
+    }
+    image_row(c, t, i);
+    put_number(t, "chunks", image_chunks_count(i->spec.bytes));
+    put_texts(t, "env", i->spec.env, i->spec.env_count);
+    put(t, "workdir", VALUE_TEXT, i->spec.workdir);
+    put_texts(t, "entrypoint", i->spec.entrypoint, i->spec.entrypoint_count);
+    return status_ok();
+}

@@ -1,0 +1,121 @@
+#include "scheduler/state/image_quota.h"
+
+#include "scheduler/state/settings.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+static uint64_t quota_bytes(const struct catalog *c, const char *space)
+{
+    char key[2 * NAME_BYTES_MAX];
+    (void)snprintf(key, sizeof key, NAMESPACE_SETTINGS "%s.images", space);
+    const char *value =
+        catalog_setting_find(c, key, catalog_setting_find(c, NAMESPACES_SETTINGS "images", ""));
+    uint64_t bytes;
+    return status_is_ok(unit_parse(UNIT_BYTES, value, strlen(value), &bytes, NULL))
+               ? bytes
+               : IMAGE_QUOTA_BYTES_DEFAULT;
+}
+
+struct stored_use image_quota_use(const struct catalog *c, const char *space)
+{
+    struct stored_use use = {.name = "image_bytes",
+                             .noun = "bytes of images and layers",
+                             .bound = quota_bytes(c, space)};
+    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+        use.used += strcmp(i->spec.space, space) == 0 ? i->spec.bytes : 0;
+    }
+    return use;
+}
+
+static size_t text_bytes(const struct image_spec *s)
+{
+    size_t bytes = strlen(s->workdir);
+    for (size_t i = 0; i < s->env_count; i++) {
+        bytes += strlen(s->env[i].text);
+    }
+    for (size_t i = 0; i < s->entrypoint_count; i++) {
+        bytes += strlen(s->entrypoint[i].text);
+    }
+    return bytes;
+}
+
+static struct status count_check(const struct catalog *c, const char *space, struct errmsg *msg)
+{
+    struct share_use use = {.own = 1, .total = 1};
+    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+        use.own += strcmp(i->spec.space, space) == 0;
+        use.total += i->spec.space[0] != '\0';
+    }
+    return share_fits(use, OWNED_IMAGES_MAX)
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT,
+                             "namespace %s has %" PRIu64 " images and layers, which is its limit; "
+                             "see skep image list and skep image delete",
+                             space, use.own - 1);
+}
+
+struct status image_quota_check(const struct catalog *c, const struct image_spec *spec,
+                                struct errmsg *msg)
+{
+    char ref[CATALOG_IMAGE_REF_BYTES];
+    if (!image_is_owned(spec)) {
+        return status_ok();
+    }
+    if (!access_has_namespace(&c->access, spec->space)) {
+        return status_fail(msg, STATUS_NOT_FOUND,
+                           "no namespace is named %s; a root user can create it: skep namespace "
+                           "create %s",
+                           spec->space, spec->space);
+    }
+    if (text_bytes(spec) > OWNED_IMAGE_TEXT_BYTES_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "the image's env, workdir and entrypoint have more than %d bytes",
+                           OWNED_IMAGE_TEXT_BYTES_MAX);
+    }
+    image_spec_ref(spec, ref);
+    if (images_find(&c->images, ref) != NULL) {
+        return status_ok();
+    }
+    const struct stored_use use = image_quota_use(c, spec->space);
+    if (use.used + spec->bytes > use.bound) {
+        char quota[UNIT_STRING_BYTES];
+        unit_format(UNIT_BYTES, use.bound, quota);
+        return status_fail(msg, STATUS_LIMIT,
+                           "namespace %s would have %" PRIu64 " %s, and its quota is %s; see skep "
+                           "image list and skep image delete, or ask an operator to raise the "
+                           "setting " NAMESPACE_SETTINGS "%s.images",
+                           spec->space, use.used + spec->bytes, use.noun, quota, spec->space);
+    }
+    return count_check(c, spec->space, msg);
+}
+
+/* Mark and sweep: asking for each layer's users would take layers times revisions. */
+size_t layers_unused(struct catalog *c, uint64_t before_ms,
+                     void (*fn)(struct image_table *t, struct catalog_image *layer))
+{
+    struct catalog_image *i, *next;
+    size_t count = 0;
+    for (i = c->images.images; i != NULL; i = i->hh.next) {
+        i->marked = false;
+    }
+    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+            struct catalog_image *used[SPEC_IMAGES_MAX];
+            for (size_t k = images_of_spec(&c->images, &r->spec, used); k > 0; k--) {
+                used[k - 1]->marked = true;
+            }
+        }
+    }
+    HASH_ITER(hh, c->images.images, i, next) {
+        if (i->marked || !catalog_image_is_layer(i) || i->time_ms >= before_ms) {
+            continue;
+        }
+        count++;
+        if (fn != NULL) {
+            fn(&c->images, i);
+        }
+    }
+    return count;
+}

@@ -1,0 +1,31 @@
+/* What the images of a namespace may take, and which layers are no longer needed.
+ *
+ * Thread: the core's. */
+#ifndef SCHEDULER_STATE_IMAGE_QUOTA_H
+#define SCHEDULER_STATE_IMAGE_QUOTA_H
+
+#include "scheduler/state/namespace_limits.h"
+
+/* Without the settings namespace.NAME.images and namespaces.images. */
+#define IMAGE_QUOTA_BYTES_DEFAULT (UINT64_C(32) << 30)
+
+enum {
+    OWNED_IMAGES_MAX = 2000,               /* versions in all namespaces, by share_fits */
+    OWNED_IMAGE_TEXT_BYTES_MAX = 32 << 10, /* of the env, workdir and entrypoint of each */
+    /* A layer is uploaded before the revision that uses it. */
+    LAYER_GRACE_MS = 10 * 60 * 1000,
+};
+
+/* The bytes of the namespace's images and layers, and its quota. */
+struct stored_use image_quota_use(const struct catalog *c, const char *space);
+/* Whether the image's namespace exists and may hold it. NOT_FOUND, LIMIT. A shared image, and a
+ * version that the namespace has already, always fit. */
+NODISCARD struct status image_quota_check(const struct catalog *c, const struct image_spec *spec,
+                                          struct errmsg *msg);
+
+/* Calls fn, which may remove the image, for each layer that no kept revision uses and that was put
+ * before that Unix time. fn may be NULL. Returns how many there are. */
+size_t layers_unused(struct catalog *c, uint64_t before_ms,
+                     void (*fn)(struct image_table *t, struct catalog_image *layer));
+
+#endif

@@ -1,0 +1,100 @@
+"""Layers from conda-forge, Debian and npm, and layers under gVisor, in memory snapshots and across an agent's restart."""
+
+import json
+import os
+import shutil
+import unittest
+
+from cluster import FAILED, wait_for
+from projects import ProjectCase, write_files, write_wheel
+
+ENVIRONMENT = """
+name: any
+channels: [conda-forge]
+dependencies:
+  - python=3.12
+  - six
+  - pip:
+      - top
+"""
+
+
+class Ecosystems(ProjectCase):
+    GVISOR = True
+
+    def rebuilds_the_same(self, folder, revision):
+        self.forget_layers()
+        self.assertEqual(self.deploy(folder, "--locked")[0], revision)
+
+    @unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
+    def test_conda_sets_the_interpreter_and_pip_installs_for_it(self):
+        self.cluster.environ["MAMBA_ROOT_PREFIX"] = os.path.join(self.cluster.folder, "mamba")
+        folder = self.project("conda", "{conda: environment.yml}", {"environment.yml": ENVIRONMENT}, "import six, ssl, top")
+        revision, _ = self.deploy(folder)
+        self.assertEqual(self.value("conda", "[sys.executable, sys.version_info[:2], output('top'), output('pip', '-V')[:3], compiled]"),
+                         ["/opt/conda/bin/python3", [3, 12], "1.0", "pip", []])
+        self.rebuilds_the_same(folder, revision)
+
+    def test_debian_packages_are_configured(self):
+        folder = self.project("debian", "{debian: [python3-numpy, jq], python: [top]}", imports="import numpy, ssl, top")
+        self.deploy(folder)
+        self.assertEqual(self.value("debian", "[numpy.linalg.det(numpy.eye(2)), output('jq', '-n', '1+1'), output('top'), compiled]"),
+                         [1, "2", "1.0", []])
+        self.forget_layers()
+        self.deploy(folder, "--locked")
+        self.fails(FAILED, "deploy", self.project("unknown", "{debian: [no-such-package]}"), timeout=120,
+                   says="(?s)Unable to locate package no-such-package.*packages.debian: mmdebstrap failed")
+
+    def test_npm_packages_and_their_programs_are_found(self):
+        self.cluster.environ["npm_config_cache"] = os.path.join(self.cluster.folder, "npm")
+        files = {"package.json": json.dumps({"dependencies": {"semver": "7.6.0", "own": "file:own"}}),
+                 "own/package.json": '{"name": "own", "version": "1.0.0"}', "own/index.js": "module.exports = 'own'"}
+        folder = self.project("npm", "{npm: package.json}", files)
+        revision, _ = self.deploy(folder)
+        self.assertEqual(self.value("npm", """[output('semver', '-i', '1.0.0'), output('node', '-p', 'require("own")')]"""), ["1.0.1", "own"])
+        self.rebuilds_the_same(folder, revision)
+        self.deploy(self.project("listed", "{npm: [semver@7.6.0]}"))
+        self.assertEqual(self.value("listed", "output('semver', '-i', '2.0.0')"), "2.0.1")
+
+    def test_requirements_may_include_files_and_name_local_wheels(self):
+        files = {"deps/all.txt": "-r more.txt  # all of it\n./local/own-1.0-py3-none-any.whl\n", "deps/more.txt": "--find-links links\nnear\n"}
+        folder = self.project("local", "{python: deps/all.txt}", files, "import own, near")
+        write_wheel(os.path.join(folder, "local"), "own", "1.0")
+        write_wheel(os.path.join(folder, "deps", "links"), "near", "1.0")
+        self.deploy(folder)
+        write_wheel(os.path.join(folder, "local"), "own", "1.0", files={"own/more.py": "X = 2\n"})
+        self.fails(FAILED, "deploy", folder, "--locked", says="deps/all.lock is out of date")
+        self.deploy(folder)
+        self.assertEqual(self.value("local", "__import__('own.more').more.X"), 2)
+
+    def test_wheels_for_another_python_are_named_in_the_log(self):
+        files = {"pyproject.toml": '[project]\ndependencies = ["base"]\n', ".python-version": "3.99.1\n"}
+        self.assertIn("no bytecode", self.deploy(self.project("other", "{python: pyproject.toml}", files, "import base"))[1])
+        self.assertEqual(self.value("other", "base.VERSION"), "1.0")
+        wait_for(lambda: b"installed for Python 3.99" in self.cluster.skep("logs", "other").stdout, "the runner's line")
+
+    def test_a_snapshot_belongs_to_its_layers_in_both_sandboxes(self):
+        write_wheel(self.wheels, "kept", "1.0")
+        write_wheel(self.wheels, "kept", "2.0")
+        for isolation in ("cell", "gvisor"):
+            more = f"isolation: {isolation}\nsnapshot: memory\nscaling: {{idle: 300ms}}\n"
+            folder = self.project(isolation, "{python: requirements.txt}", imports="import kept", more=more)
+            for version in ("1.0", "2.0"):
+                write_files(folder, {"requirements.txt": f"kept=={version}\n"})
+                self.deploy(folder)
+
+                def restored():
+                    wait_for(lambda: not self.cluster.ps(isolation), "the instance stops")
+                    answer = self.cluster.call_json(isolation, json.dumps("[kept.VERSION, output('kept')]"))
+                    self.assertEqual(json.loads(answer["output"]), [version, version])
+                    return answer["origin"] in ("restored", "standby")
+
+                wait_for(restored, f"a restored instance under {isolation}", deadline=120)
+
+    def test_a_new_agent_keeps_the_layers_of_its_instances(self):
+        self.deploy(self.project("stays", "{python: [top]}", more="scaling: {min: 1}\n"))
+        instance = self.value("stays", "os.environ['SKEP_INSTANCE']")
+        self.cluster.kill("n1")
+        self.cluster.restart("n1")
+        wait_for(lambda: self.cluster.skep("call", "stays", "--data", '"1"', check=False).returncode == 0, "the agent is back")
+        self.assertEqual(self.value("stays", "[os.environ['SKEP_INSTANCE'], output('top')]"), [instance, "1.0"])
