@@ -429,14 +429,17 @@
  * nowhere. processors: how many the machine has, whatever capacity.cpu says; 0: an older agent.
  * idle_frees_cpu: the agent does not count the CPU of idle instances against a start.
  * answers_former: the result of a call goes to the scheduler that sent it, even after that
- * scheduler has lost leadership. */
+ * scheduler has lost leadership. encryption, in both: what encrypts code and images on the node's
+ * disk (agent/artifact/vault.h); "none", and then encryption_why; empty: an older agent. plaintext,
+ * in both: what is left unencrypted from before the node had encryption. */
 #define FIELDS_node_register(F, L, M)                                                              \
     F(U64, boot) F(U32, cpu_millis) F(U64, memory_bytes) L(pair, labels)                           \
     L(instance_report, instances) L(attempt_report, attempts) L(gpu_inventory, gpu)                \
     F(BOOL, walls_said) L(text, walls_not_needed) F(BOOL, egress) F(STR, gvisor)                   \
     F(STR, gvisor_why) F(BOOL, probe) L(snapshot_inventory, snapshots) F(STR, no_images)           \
     F(STR, address) F(U64, unix_ms) L(attempt_report, finished) F(U32, processors)                 \
-    F(BOOL, idle_frees_cpu) F(BOOL, answers_former)
+    F(BOOL, idle_frees_cpu) F(BOOL, answers_former) F(STR, encryption) F(STR, encryption_why)      \
+    F(STR, plaintext)
 /* leased: a leader has answered the agent within the lease. refusal: why the agent does not obey
  * the receiver, which leads another cluster; else empty. stopping: the agent is about to exit, and
  * asks for no more work. */
@@ -459,7 +462,10 @@
     F(U64, unix_ms)                                                                                \
     F(BOOL, leased)                                                                                \
     F(STR, refusal)                                                                                \
-    F(BOOL, stopping)
+    F(BOOL, stopping)                                                                              \
+    F(STR, encryption)                                                                             \
+    F(STR, encryption_why)                                                                         \
+    F(STR, plaintext)
 #define FIELDS_instance_event(F, L, M) M(instance_report, report) F(U32, code)
 #define FIELDS_result(F, L, M)                                                                     \
     F(ID, invocation)                                                                              \

@@ -26,6 +26,7 @@ struct status agent_core_new(struct agent_core **out, const struct agent_core_co
     c->env = *env;
     c->gvisor = "";
     c->gvisor_why = "";
+    c->encryption = (struct agent_encryption){"", "", ""};
     c->address = "";
     c->next_us = NEVER_US;
     c->lease_us = (uint64_t)AGENT_LEASE_MS_DEFAULT * 1000;
@@ -144,6 +145,9 @@ static struct status node_register(struct agent_core *c, const struct core_peer 
                           .gvisor_why = c->gvisor_why,
                           .probe = c->config.probe,
                           .no_images = c->config.no_images != NULL ? c->config.no_images : "",
+                          .encryption = c->encryption.method,
+                          .encryption_why = c->encryption.why,
+                          .plaintext = c->encryption.plaintext,
                           .address = c->address,
                           .unix_ms = own_clock_ms(c)},
     };
@@ -422,6 +426,11 @@ void agent_core_gvisor(struct agent_core *c, const char *platform, const char *w
     c->gvisor_why = why;
 }
 
+void agent_core_encryption(struct agent_core *c, struct agent_encryption encryption)
+{
+    c->encryption = encryption;
+}
+
 void agent_core_address(struct agent_core *c, const char *address)
 {
     c->address = address;
@@ -439,6 +448,9 @@ void agent_core_heartbeat(struct agent_core *c, uint64_t now_us, const struct he
     m.heartbeat.sequence = c->sequence;
     m.heartbeat.gvisor = c->gvisor;
     m.heartbeat.gvisor_why = c->gvisor_why;
+    m.heartbeat.encryption = c->encryption.method;
+    m.heartbeat.encryption_why = c->encryption.why;
+    m.heartbeat.plaintext = c->encryption.plaintext;
     m.heartbeat.unix_ms = own_clock_ms(c);
     m.heartbeat.stopping = c->notice_us != 0;
     m.heartbeat.leased = agent_core_has_lease(c, now_us);

@@ -200,6 +200,13 @@ void agent_core_gpus(struct agent_core *c, struct gpu_inventory *gpu);
  * borrowed until the next call; both are "" at the beginning. */
 void agent_core_gvisor(struct agent_core *c, const char *platform, const char *why);
 
+/* As the fields of node_register in proto/rows.h. */
+struct agent_encryption {
+    const char *method, *why, *plaintext;
+};
+/* Sets what registrations and heartbeats report; the texts are borrowed until the next call. */
+void agent_core_encryption(struct agent_core *c, struct agent_encryption encryption);
+
 /* Sets the address where other agents get memory snapshots from this one, for registrations;
  * borrowed. "", as at the beginning: nowhere. */
 void agent_core_address(struct agent_core *c, const char *address);

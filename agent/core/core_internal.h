@@ -104,7 +104,8 @@ struct agent_core {
     struct agent_env env;
     struct gpu_inventory *gpu;       /* of registrations; NULL: none */
     const char *gvisor, *gvisor_why; /* of registrations */
-    const char *address;             /* the same */
+    struct agent_encryption encryption;
+    const char *address; /* the same */
     struct core_peer *peers;
     struct core_instance *instances;
     struct core_attempt *attempts;

@@ -61,7 +61,7 @@ struct raw_logs {
 };
 
 struct raw_agent {
-    char *cluster, *name, *listen, *advertise, *data, *ca, *cert, *key;
+    char *cluster, *name, *listen, *advertise, *data, *data_encrypted, *ca, *cert, *key;
     char **schedulers;
     uint32_t schedulers_count;
     struct raw_capacity capacity;
@@ -167,6 +167,7 @@ static const cyaml_schema_field_t agent_fields[] = {
     YAMLDOC_TEXT("listen", struct raw_agent, listen),
     YAMLDOC_TEXT("advertise", struct raw_agent, advertise),
     YAMLDOC_REQUIRED_TEXT("data", struct raw_agent, data),
+    YAMLDOC_TEXT("data_encrypted", struct raw_agent, data_encrypted),
     YAMLDOC_REQUIRED_TEXT("ca", struct raw_agent, ca),
     YAMLDOC_REQUIRED_TEXT("cert", struct raw_agent, cert),
     YAMLDOC_REQUIRED_TEXT("key", struct raw_agent, key),
@@ -558,6 +559,10 @@ static struct status agent_fill(const struct yamldoc *d, struct raw_agent *raw,
     TRY(schedulers_take(d, raw, c, msg));
     TRY(yamldoc_numbers(d, agent_numbers, sizeof agent_numbers / sizeof agent_numbers[0], raw, c,
                         msg));
+    static const char *const answers[] = {"false", "true", NULL};
+    unsigned stated = 0;
+    TRY(config_word_take(d, "data_encrypted", answers, raw->data_encrypted, &stated, msg));
+    c->data_encrypted = stated != 0;
     TRY(labels_take(d, c, msg));
     TRY(cells_take(d, &raw->cells, c, msg));
     TRY(gvisor_take(d, &raw->gvisor, c, msg));

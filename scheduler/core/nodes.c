@@ -405,6 +405,20 @@ static void keep_gvisor(struct node *n, const char *platform, const char *why)
     (void)snprintf(n->gvisor_why, sizeof n->gvisor_why, "%s", why == NULL ? "" : why);
 }
 
+static void keep_encryption(struct node *n, const char *method, const char *why,
+                            const char *plaintext)
+{
+    struct node_encryption *e = &n->encryption;
+    (void)snprintf(e->method, sizeof e->method, "%s", method == NULL ? "" : method);
+    (void)snprintf(e->why, sizeof e->why, "%s", why == NULL ? "" : why);
+    (void)snprintf(e->plaintext, sizeof e->plaintext, "%s", plaintext == NULL ? "" : plaintext);
+}
+
+bool node_encrypts(const struct node *n)
+{
+    return n->encryption.method[0] != '\0' && strcmp(n->encryption.method, "none") != 0;
+}
+
 struct node *node_of_peer(const struct core *c, uint64_t peer)
 {
     const struct peer *p = peer_find(c, peer);
@@ -444,6 +458,8 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     label_updates_follow(c, n);
     keep_walls(n, &m->node_register);
     keep_gvisor(n, m->node_register.gvisor, m->node_register.gvisor_why);
+    keep_encryption(n, m->node_register.encryption, m->node_register.encryption_why,
+                    m->node_register.plaintext);
     node_describe(c, n);
     admit(c, now, n);
     core_settle_longer(c, now);
@@ -517,10 +533,14 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     n->beat.gvisor = "";
     n->beat.refusal = "";
     n->beat.gvisor_why = "";
+    n->beat.encryption = n->beat.encryption_why = n->beat.plaintext = "";
+    bool encrypted = node_encrypts(n);
+    keep_encryption(n, m->heartbeat.encryption, m->heartbeat.encryption_why,
+                    m->heartbeat.plaintext);
     bool had = n->gvisor[0] != '\0';
     keep_gvisor(n, m->heartbeat.gvisor, m->heartbeat.gvisor_why);
     bool has = n->gvisor[0] != '\0';
-    if (had != has) {
+    if (had != has || encrypted != node_encrypts(n)) {
         node_describe(c, n);
     }
     if (m->heartbeat.gpu_count > 0) {

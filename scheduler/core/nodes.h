@@ -16,6 +16,15 @@ enum {
     NODE_GVISOR_BYTES = 16,
     NODE_GVISOR_WHY_BYTES = 256,
     NODE_IMAGES_WHY_BYTES = 128,
+    NODE_ENCRYPTION_BYTES = 16,
+    NODE_ENCRYPTION_TEXT_BYTES = 256,
+};
+
+/* How the node protects user data on its disk, as in node_register. */
+struct node_encryption {
+    char method[NODE_ENCRYPTION_BYTES]; /* empty: its agent does not say */
+    char why[NODE_ENCRYPTION_TEXT_BYTES];
+    char plaintext[NODE_ENCRYPTION_TEXT_BYTES];
 };
 
 struct node {
@@ -77,6 +86,7 @@ struct node {
     bool gpu_unchecked;
     uint64_t gpu_doubt_us;
     struct node_isolation isolation;
+    struct node_encryption encryption;
     struct drain drain;
     struct heartbeat beat; /* the last one, without its lists */
     UT_hash_handle hh;
@@ -116,6 +126,9 @@ void nodes_clear(struct core *c);
 size_t nodes_with(const struct core *c, enum fleet_stock kind, const struct digest *id,
                   uint64_t turn, struct pair *out, size_t max);
 bool node_ready(const struct node *n);
+/* Whether all that a new instance leaves on the node's disk is encrypted, provided that the cluster
+ * has a key. */
+bool node_encrypts(const struct node *n);
 /* Returns the node whose agent the peer is; NULL when it is none, or when a newer connection took
  * over. */
 struct node *node_of_peer(const struct core *c, uint64_t peer);

@@ -63,14 +63,14 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         .lists = {{"errors", SHAPE_OUTCOME_ERROR}}},
 
     [SHAPE_NODE] = {.name = "Node", .states = "joining ready cordoned draining suspect lost",
-        TEXTS = "name state reason gpu_model build? pool?",
+        TEXTS = "name state reason gpu_model build? pool? encryption?",
         NUMBERS = "instances cpu_millis cpu_reserved_millis cpu_used_millis memory_bytes "
                   "memory_reserved_bytes memory_used_bytes instances_left instances_forced "
                   "gpu_count",
         BOOLS = "drained"},
     [SHAPE_NODE_WHOLE] = {.name = "NodeWhole", .base = SHAPE_NODE,
         TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
-                "label_sources? boot? gpu_cuda?",
+                "label_sources? boot? gpu_cuda? encryption_why? plaintext?",
         NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes?",
         BOOLS = "egress? images? gpu_shared?"},
     [SHAPE_LABELS] = {.name = "Labels", .fields[SHAPE_IS_TEXTS] = "labels"},

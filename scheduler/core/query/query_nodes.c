@@ -73,6 +73,8 @@ static void node_row(const struct core *c, struct table *t, const struct catalog
     put_number(t, "instances_left", draining ? n->instances_count : 0);
     put_number(t, "instances_forced", draining ? n->drain.forced : 0);
     put(t, "build", VALUE_TEXT, n == NULL ? "" : n->build);
+    bool said = n != NULL && n->encryption.method[0] != '\0';
+    put(t, "encryption", VALUE_TEXT, said ? n->encryption.method : "unknown");
     const struct catalog_pool *pool = catalog_pool_of(&c->catalog, k->name);
     if (pool != NULL) {
         put(t, "pool", VALUE_TEXT, pool->name);
@@ -170,6 +172,8 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
     put(t, "gvisor_why", VALUE_TEXT, n->gvisor_why);
     put_bool(t, "images", n->no_images[0] == '\0');
     put(t, "images_why", VALUE_TEXT, n->no_images);
+    put(t, "encryption_why", VALUE_TEXT, n->encryption.why);
+    put(t, "plaintext", VALUE_TEXT, n->encryption.plaintext);
     put_gpus(t, n);
     if (n->gpu_said) {
         put(t, "gpu_state", VALUE_TEXT, gpu_state_name(n->gpu.state));

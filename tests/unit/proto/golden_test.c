@@ -53,6 +53,9 @@ static void message_is(enum message_type type, const char *hex)
         m.node_register.processors = 0;
         m.node_register.idle_frees_cpu = false;
         m.node_register.answers_former = false;
+        m.node_register.encryption = "";
+        m.node_register.encryption_why = "";
+        m.node_register.plaintext = "";
     }
     if (type == MESSAGE_HELLO) {
         m.hello.has_calls = false;
