@@ -14,9 +14,11 @@ skep_library(agent_edge
     agent.c
     agent_metrics.c
     dispatch.c
+    encryption.c
     heartbeat.c
     learnt.c
     own_faults.c
+    plaintext.c
     precedence.c
     sweeper.c
   LINK agent_core agent_link agent_exchange agent_warm agent_isolation agent_instance agent_artifact agent_snapshot agent_gpu agent_egress

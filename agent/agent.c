@@ -359,6 +359,13 @@ static void tick_instances(struct agent *a)
     instance_table_tick(a->instances);
 }
 
+CLOSE_WHERE_PRESENT(plaintext, encryption.plaintext, plaintext_close)
+
+static void free_vault(struct agent *a)
+{
+    vault_close(&a->vault);
+}
+
 static uint64_t logs_queued(void *data, uint64_t peer)
 {
     struct agent *a = data;
@@ -667,6 +674,7 @@ static const struct part {
     {"code", open_code, NULL, free_code, NULL},
     {"images", open_images, NULL, free_images, NULL},
     {"instances", open_instances, close_instances, NULL, tick_instances},
+    {"encryption", encryption_open, close_plaintext, free_vault, encryption_tick},
     {"logs", open_logs, close_logs, NULL, NULL},
     {"sweeper", open_sweeper, close_sweeper, NULL, tick_sweeper},
     {"adoption", open_adoption, NULL, NULL, NULL},

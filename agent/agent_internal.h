@@ -9,6 +9,7 @@
 #include "agent/agent_metrics.h"
 #include "agent/artifact/code_store.h"
 #include "agent/artifact/image_store.h"
+#include "agent/artifact/vault.h"
 #include "agent/core/agent_core.h"
 #include "agent/egress/egress.h"
 #include "agent/exchange/chunk_sources.h"
@@ -23,11 +24,21 @@
 #include "agent/link/renewal.h"
 #include "agent/link/uplink.h"
 #include "agent/machine.h"
+#include "agent/plaintext.h"
 #include "agent/snapshot/snapshots.h"
 #include "agent/sweeper.h"
 #include "agent/warm/snapshot_maker.h"
 #include "agent/warm/spare_gpus.h"
 #include "agent/warm/standbys.h"
+
+enum cluster_key_state { CLUSTER_KEY_UNKNOWN, CLUSTER_KEY_ABSENT, CLUSTER_KEY_PRESENT };
+
+struct encryption {
+    enum cluster_key_state key; /* as the last leader said */
+    bool moved;                 /* the stores are in the mounted vault */
+    struct plaintext *plaintext;
+    char why[256];
+};
 
 struct agent {
     uv_loop_t *loop;
@@ -37,6 +48,8 @@ struct agent {
     struct certificate certificate;
     struct agent_core *core;
     struct pair labels[CONFIG_LABELS_MAX];
+    struct vault vault;
+    struct encryption encryption;
     struct code_store *code;
     struct egress *egress;
     struct image_store *images;
@@ -93,6 +106,13 @@ void agent_tick(struct agent *a);
 /* No cell reaches a scheduler from now on, neither those of the configuration nor those that the
  * leader has named. */
 void agent_shield(struct agent *a);
+
+/* ---- encryption.c ---- */
+/* After the stores and the instance table have opened, and before the adoption. */
+NODISCARD struct status encryption_open(struct agent *a, struct errmsg *msg);
+void encryption_tick(struct agent *a);
+/* The leader has said whether the cluster has a key. */
+void encryption_key_heard(struct agent *a, bool present);
 
 /* ---- own_faults.c ---- */
 NODISCARD struct status own_faults_open(struct agent *a, struct errmsg *msg);

@@ -346,6 +346,7 @@ static void secrets_take(struct agent *a, uint64_t peer, const struct message *m
     if (peer != agent_core_leader(a->core)) {
         return;
     }
+    encryption_key_heard(a, m->agent_secrets.secrets_count > 0);
     instance_table_secrets(a->instances, &m->agent_secrets);
     snapshots_secrets(a->snapshots, &m->agent_secrets);
 }

@@ -8,6 +8,7 @@
  * Exit codes: 0 done, 1 failed, 2 usage. */
 #include "agent/agent.h"
 #include "agent/artifact/image_file.h"
+#include "agent/artifact/vault.h"
 #include "agent/instance/instance_table.h"
 #include "agent/isolation/bait.h"
 #include "agent/isolation/walls_check.h"
@@ -380,6 +381,9 @@ static int stop_instances(const char *folder)
     (void)printf("%zu instances stopped\n", count);
     if (status_is_ok(s)) {
         s = image_files_unmount_all(folder, &count, &msg);
+    }
+    if (status_is_ok(s)) {
+        s = vault_discard(folder, &msg);
     }
     return status_is_ok(s) ? EXIT_DONE : fail(&msg);
 }

@@ -92,7 +92,7 @@ run_packages=(
     "libuv1$t64" libnng1 "libssl3$t64" libprotobuf-c1 libcyaml1 libyaml-0-2 libjansson4 libpopt0
     libzstd1 liblz4-1 "libarchive13$t64" "libcurl4$t64" libnftables1 libmnl0
     libnghttp2-14 "${llhttp_run_packages[@]}"
-    python3 erofs-utils ca-certificates
+    python3 erofs-utils e2fsprogs ca-certificates
 )
 build_packages=(
     gcc libc6-dev make cmake ninja-build pkg-config protobuf-c-compiler

@@ -2,6 +2,10 @@
 skep_library(agent_artifact
   SOURCES
     code_store.c
+    disk_encryption.c
+    ephemeral_fs.c
     image_file.c
     image_store.c
+    loop_device.c
+    vault.c
   LINK skep_config skep_function_files skep_store skep_proto skep_common PkgConfig::libuv PkgConfig::openssl)

@@ -1,5 +1,6 @@
 #include "agent/artifact/code_store.h"
 
+#include "agent/artifact/ephemeral_fs.h"
 #include "common/check.h"
 #include "common/function/package.h"
 #include "common/log.h"
@@ -63,7 +64,9 @@ struct code_store {
     struct code_store_env env;
     struct chunk_store *store;
     uv_mutex_t store_lock; /* the store is one thread's at a time */
-    char chunks_folder[CODE_STORE_PATH_BYTES_MAX];
+    uint64_t chunk_bytes_max;
+    char data[CODE_STORE_PATH_BYTES_MAX];
+    bool moved; /* out of `data` */
     char folder[CODE_STORE_PATH_BYTES_MAX];
     struct revision *revisions; /* oldest first */
     uint32_t unused;            /* HERE without references */
@@ -120,7 +123,7 @@ static void revision_free(struct revision *r)
     mem_free(r);
 }
 
-static void free_all(struct code_store *c)
+static void revisions_free(struct code_store *c)
 {
     struct revision *r;
     struct revision *tmp;
@@ -128,6 +131,12 @@ static void free_all(struct code_store *c)
         r->waits = NULL;
         revision_free(r);
     }
+    c->unused = 0;
+}
+
+static void free_all(struct code_store *c)
+{
+    revisions_free(c);
     chunk_store_close(c->store);
     uv_mutex_destroy(&c->store_lock);
     mem_free(c);
@@ -209,6 +218,13 @@ static void on_work(uv_work_t *work)
         code_store_folder(w->code, &w->revision->id, folder);
         w->status = folder_remove(folder, &w->msg);
         return;
+    }
+    if (w->code->moved && w->kind != WORK_SCAN) {
+        uint64_t bytes = (uint64_t)w->revision->chunks_count * CHUNK_BYTES;
+        w->status = ephemeral_fs_room(w->code->data, bytes, &w->msg);
+        if (!status_is_ok(w->status)) {
+            return;
+        }
     }
     uv_mutex_lock(&w->code->store_lock);
     if (w->kind == WORK_SCAN) {
@@ -636,6 +652,50 @@ static struct status folder_make(const char *path, struct errmsg *msg)
     return status_ok();
 }
 
+/* Begins to use the directories below `directory`. Unchanged after a failure. */
+static struct status folders_open(struct code_store *c, const char *directory, struct errmsg *msg)
+{
+    char code[CODE_STORE_PATH_BYTES_MAX], chunks[CODE_STORE_PATH_BYTES_MAX];
+    struct chunk_store *store;
+    (void)snprintf(code, sizeof code, "%s/code", directory);
+    (void)snprintf(chunks, sizeof chunks, "%s/chunks", directory);
+    TRY(folder_make(code, msg));
+    TRY(chunk_store_open(&store, chunks, c->chunk_bytes_max, msg));
+    chunk_store_close(c->store);
+    c->store = store;
+    memcpy(c->folder, code, sizeof code);
+    return status_ok();
+}
+
+bool code_store_is_idle(const struct code_store *c)
+{
+    const struct revision *r = c->revisions;
+    while (r != NULL && r->state == REVISION_HERE) {
+        r = r->hh.next;
+    }
+    return r == NULL && c->works == 0;
+}
+
+struct status code_store_move(struct code_store *c, const char *directory, struct errmsg *msg)
+{
+    CHECK(code_store_is_idle(c) && !c->moved);
+    TRY(folders_open(c, directory, msg));
+    c->moved = true;
+    revisions_free(c);
+    if (!status_is_ok(scan_folder(c, msg))) {
+        LOG_WARN("cannot read the code cache", LOG_STR("path", c->folder));
+    }
+    return status_ok();
+}
+
+bool code_store_left_behind(const struct code_store *c, const struct digest *revision)
+{
+    char text[DIGEST_STRING_BYTES], path[CODE_STORE_PATH_BYTES_MAX + sizeof text + 8];
+    digest_format(revision, text);
+    (void)snprintf(path, sizeof path, "%s/code/%s", c->data, text);
+    return c->moved && access(path, F_OK) == 0;
+}
+
 struct status code_store_open(struct code_store **out, uv_loop_t *loop, const char *data,
                               uint64_t chunk_bytes_max, const struct code_store_env *env,
                               struct errmsg *msg)
@@ -649,14 +709,11 @@ struct status code_store_open(struct code_store **out, uv_loop_t *loop, const ch
     }
     c->loop = loop;
     c->env = *env;
-    (void)snprintf(c->chunks_folder, sizeof c->chunks_folder, "%s/chunks", data);
-    (void)snprintf(c->folder, sizeof c->folder, "%s/code", data);
+    c->chunk_bytes_max = chunk_bytes_max;
+    (void)snprintf(c->data, sizeof c->data, "%s", data);
     int rc = uv_mutex_init(&c->store_lock);
     CHECK(rc == 0);
-    struct status s = folder_make(c->folder, msg);
-    if (status_is_ok(s)) {
-        s = chunk_store_open(&c->store, c->chunks_folder, chunk_bytes_max, msg);
-    }
+    struct status s = folders_open(c, data, msg);
     if (status_is_ok(s)) {
         s = scan_folder(c, msg);
     }

@@ -4,6 +4,8 @@
  *     DATA/chunks/          the chunk store
  *     DATA/code/REVISION/   unpacked; complete when it is there
  *
+ * After code_store_move, both are in the vault (vault.h).
+ *
  * A fetch: missing chunks are asked for, a few at a time -> each is checked and stored ->
  * unpacked on libuv's thread pool -> all who wait are told. The first failure ends it
  * and all are told that. Chunks that another fetch has driven out of the full store are asked for
@@ -53,6 +55,16 @@ NODISCARD struct status code_store_open(struct code_store **out, uv_loop_t *loop
 /* Calls no more `done`. The memory is freed once the work on the thread pool has ended: run the
  * loop until it is empty. NULL is fine. */
 void code_store_close(struct code_store *c);
+
+/* Whether nothing is being fetched or removed. */
+bool code_store_is_idle(const struct code_store *c);
+/* Continues in the mounted vault's directory, with the code that is there. The store is idle, and
+ * moves once. It forgets the code in the data directory and all holds on it, and leaves the files
+ * to the caller. Errors as of code_store_open; the store is unchanged then. */
+NODISCARD struct status code_store_move(struct code_store *c, const char *directory,
+                                        struct errmsg *msg);
+/* Whether the store has moved and the revision's code is still in the data directory. */
+bool code_store_left_behind(const struct code_store *c, const struct digest *revision);
 
 /* Writes the path of the revision's folder. */
 void code_store_folder(const struct code_store *c, const struct digest *revision,

@@ -1,5 +1,6 @@
 #include "agent/artifact/image_file.h"
 
+#include "agent/artifact/loop_device.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/function/image_ref.h"
@@ -9,16 +10,12 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/loop.h>
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-enum { LOOP_TRIES_MAX = 16 /* others take free devices too */ };
 
 void image_file_path(const char *folder, const struct digest *image, const char *suffix,
                      char out[IMAGE_FILE_PATH_BYTES])
@@ -209,19 +206,11 @@ void image_file_remove(const char *folder, const struct digest *image)
 
 /* ---- The mount ---- */
 
-static bool is_mounted(const char *path)
-{
-    struct statx x;
-    return statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT, STATX_TYPE, &x) == 0 &&
-           (x.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) != 0 &&
-           (x.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
-}
-
 bool image_file_mounted(const char *folder, const struct digest *image)
 {
     char path[IMAGE_FILE_PATH_BYTES];
     image_file_path(folder, image, "mnt", path);
-    return is_mounted(path);
+    return path_is_mounted(path);
 }
 
 static struct status fail_mount(const char *path, int error, struct errmsg *msg)
@@ -239,40 +228,14 @@ static struct status fail_mount(const char *path, int error, struct errmsg *msg)
 
 static const unsigned long mount_flags = MS_RDONLY | MS_NODEV | MS_NOSUID;
 
-/* Gives the file to a free loop device, which is free again when the last mount goes. */
-static int loop_take(int file, char device[32])
-{
-    AUTO_CLOSE int control = open("/dev/loop-control", O_RDWR | O_CLOEXEC);
-    for (unsigned i = 0; control >= 0 && i < LOOP_TRIES_MAX; i++) {
-        int number = ioctl(control, LOOP_CTL_GET_FREE);
-        (void)snprintf(device, 32, "/dev/loop%d", number);
-        int fd = number < 0 ? -1 : open(device, O_RDONLY | O_CLOEXEC);
-        const struct loop_config config = {
-            .fd = (__u32)file, .info = {.lo_flags = LO_FLAGS_READ_ONLY | LO_FLAGS_AUTOCLEAR}};
-        if (fd < 0) {
-            return -1;
-        }
-        if (ioctl(fd, LOOP_CONFIGURE, &config) == 0) {
-            return fd;
-        }
-        int error = errno;
-        (void)close(fd);
-        errno = error;
-        if (error != EBUSY) {
-            return -1;
-        }
-    }
-    return -1;
-}
-
 struct status image_file_mount_loop(const char *file, const char *at, struct errmsg *msg)
 {
-    char device[32];
+    char device[LOOP_DEVICE_PATH_BYTES];
     AUTO_CLOSE int fd = open(file, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0) {
         return fail(file, "open", errno, msg);
     }
-    AUTO_CLOSE int loop = loop_take(fd, device);
+    AUTO_CLOSE int loop = loop_device_attach(fd, false, device);
     if (loop < 0) {
         return status_fail(
             msg, STATUS_UNSUPPORTED,
@@ -298,7 +261,7 @@ struct status image_file_mount(const char *folder, const struct digest *image, s
     if (mkdir(at, 0700) != 0 && errno != EEXIST) {
         return fail(at, "make", errno, msg);
     }
-    if (is_mounted(at) || mount(file, at, "erofs", mount_flags, NULL) == 0) {
+    if (path_is_mounted(at) || mount(file, at, "erofs", mount_flags, NULL) == 0) {
         return status_ok();
     }
     struct status s =
@@ -311,7 +274,7 @@ struct status image_file_mount(const char *folder, const struct digest *image, s
 
 static struct status unmount(const char *at, struct errmsg *msg)
 {
-    if (is_mounted(at) && umount2(at, MNT_DETACH | UMOUNT_NOFOLLOW) != 0) {
+    if (path_is_mounted(at) && umount2(at, MNT_DETACH | UMOUNT_NOFOLLOW) != 0) {
         return fail(at, "unmount", errno, msg);
     }
     return rmdir(at) == 0 || errno == ENOENT ? status_ok() : fail(at, "remove", errno, msg);

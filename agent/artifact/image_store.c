@@ -1,5 +1,6 @@
 #include "agent/artifact/image_store.h"
 
+#include "agent/artifact/ephemeral_fs.h"
 #include "agent/artifact/image_file.h"
 #include "common/check.h"
 #include "common/config/config.h"
@@ -69,7 +70,9 @@ struct work {
 struct image_store {
     uv_loop_t *loop;
     struct image_env env;
-    char folder[IMAGE_STORE_PATH_BYTES];
+    /* One of the next two. Other threads may still read the first after the move. */
+    const char *folder;
+    char data_folder[IMAGE_STORE_PATH_BYTES], vault_folder[IMAGE_STORE_PATH_BYTES];
     uint64_t bytes_max;
     struct image *images; /* the longest unused first */
     uint32_t works;
@@ -132,7 +135,7 @@ static void image_free(struct image *i)
     mem_free(i);
 }
 
-static void free_all(struct image_store *s)
+static void images_free(struct image_store *s)
 {
     struct image *i;
     struct image *next;
@@ -140,10 +143,30 @@ static void free_all(struct image_store *s)
         i->waits = NULL;
         image_free(i);
     }
+}
+
+static void free_all(struct image_store *s)
+{
+    images_free(s);
     mem_free(s);
 }
 
 /* ---- On the thread pool ---- */
+
+/* In the vault a file's space is not reserved on the disk. Checks the space for all missing
+ * chunks after the scan, and for a window of chunks before each write. */
+static struct status room_check(struct work *w)
+{
+    const struct image *i = w->image;
+    const struct image_store *s = w->store;
+    uint64_t count = w->kind == WORK_PUT ? IMAGE_STORE_WINDOW : 0;
+    for (uint32_t k = 0; w->kind == WORK_SCAN && k < i->chunks_count; k++) {
+        count += i->missing[k];
+    }
+    return s->folder == s->vault_folder && count > 0
+               ? ephemeral_fs_room(s->data_folder, count * IMAGE_CHUNK_BYTES, &w->msg)
+               : status_ok();
+}
 
 static void on_work(uv_work_t *work)
 {
@@ -154,10 +177,14 @@ static void on_work(uv_work_t *work)
     case WORK_SCAN:
         w->status = image_file_scan(folder, &i->id, i->bytes, i->chunks, i->chunks_count,
                                     i->missing, &w->msg);
+        w->status = status_is_ok(w->status) ? room_check(w) : w->status;
         break;
     case WORK_PUT:
-        w->status = image_file_put(folder, &i->id, w->index, &i->chunks[w->index],
-                                   bytes_of(w->data.data, w->data.size), &w->msg);
+        w->status = room_check(w);
+        if (status_is_ok(w->status)) {
+            w->status = image_file_put(folder, &i->id, w->index, &i->chunks[w->index],
+                                       bytes_of(w->data.data, w->data.size), &w->msg);
+        }
         break;
     case WORK_FINISH:
         w->status = image_file_finish(folder, &i->id, &w->msg);
@@ -698,6 +725,27 @@ static struct status folder_scan(struct image_store *s, struct errmsg *msg)
     return st;
 }
 
+bool image_store_is_idle(const struct image_store *s)
+{
+    const struct image *i = s->images;
+    while (i != NULL && (i->state == IMAGE_KEPT || i->state == IMAGE_MOUNTED)) {
+        i = i->hh.next;
+    }
+    return i == NULL && s->works == 0;
+}
+
+void image_store_move(struct image_store *s, const char *directory)
+{
+    struct errmsg msg = {.text = ""};
+    CHECK(image_store_is_idle(s) && s->folder == s->data_folder);
+    images_free(s);
+    (void)snprintf(s->vault_folder, sizeof s->vault_folder, "%s/images", directory);
+    s->folder = s->vault_folder;
+    if (!status_is_ok(folder_scan(s, &msg))) {
+        LOG_WARN("cannot read the image cache", LOG_STR("why", msg.text));
+    }
+}
+
 struct status image_store_open(struct image_store **out, uv_loop_t *loop, const char *data,
                                uint64_t bytes_max, const struct image_env *env, struct errmsg *msg)
 {
@@ -709,7 +757,8 @@ struct status image_store_open(struct image_store **out, uv_loop_t *loop, const 
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *s = (struct image_store){.loop = loop, .env = *env, .bytes_max = bytes_max};
-    (void)snprintf(s->folder, sizeof s->folder, "%s/images", data);
+    (void)snprintf(s->data_folder, sizeof s->data_folder, "%s/images", data);
+    s->folder = s->data_folder;
     struct status st = folder_scan(s, msg);
     if (!status_is_ok(st)) {
         free_all(s);

@@ -68,6 +68,13 @@ NODISCARD struct status image_store_open(struct image_store **out, uv_loop_t *lo
  * pool has ended: run the loop until it is empty. NULL is fine. */
 void image_store_close(struct image_store *s);
 
+/* Whether nothing is being fetched, mounted or unmounted. */
+bool image_store_is_idle(const struct image_store *s);
+/* Continues in the mounted vault's directory (vault.h), with the images that are there. The store
+ * is idle, and moves once. It forgets the images in the data directory and all holds on them, and
+ * leaves their files and mounts to the caller. */
+void image_store_move(struct image_store *s, const char *directory);
+
 /* Writes the path where the image is mounted. */
 void image_store_root(const struct image_store *s, const struct digest *image,
                       char out[IMAGE_STORE_PATH_BYTES]);

@@ -22,6 +22,7 @@ skep_library(agent_instance
     instance_turn.c
     instance_usages.c
     log_ages.c
+    log_class.c
     log_index.c
     log_keys.c
     log_select.c

@@ -1,6 +1,7 @@
 #include "agent/instance/ended_log.h"
 
 #include "agent/cell/common/logring.h"
+#include "agent/instance/log_class.h"
 #include "agent/instance/log_spans.h"
 #include "common/cleanup.h"
 
@@ -46,6 +47,7 @@ bool ended_log_remove(const char *path)
         return false;
     }
     (void)unlink(beside(path, LOGRING_TIMES_SUFFIX, file)); /* A log may have none of them. */
+    (void)unlink(beside(path, LOG_CLASS_SUFFIX, file));
     (void)unlink(beside(path, LOG_SPANS_SUFFIX, file));
     (void)unlink(beside(path, ENDED_LOG_FUNCTION_SUFFIX, file));
     return true;

@@ -3,6 +3,7 @@
 
 #include "agent/cell/common/cgroup.h"
 #include "agent/cell/common/logring.h"
+#include "agent/instance/log_class.h"
 #include "common/check.h"
 #include "common/log.h"
 
@@ -38,7 +39,7 @@ static void end_message(const struct cell_event *e, char *out, size_t size)
 }
 
 /* Appends the last line of the instance's log, made safe to print: why a start failed is told
- * there. What a sealed log says must not get into the logs of the agent and the schedulers. */
+ * there. What the log of a phi function says must not reach the schedulers. */
 static void last_words(const struct instance *i, char *out, size_t size)
 {
     char path[INSTANCE_PATH_BYTES_MAX + 8];
@@ -49,7 +50,8 @@ static void last_words(const struct instance *i, char *out, size_t size)
     if (!status_is_ok(logring_open(&ring, path, NULL))) {
         return;
     }
-    if (logring_is_locked(&ring)) {
+    if (log_class_is_phi(&ring, path) ||
+        !status_is_ok(instance_table_unlock(i->table, &ring, NULL))) {
         size_t used = strlen(out);
         (void)snprintf(out + used, size - used, "; its log may say more");
         logring_close(&ring);

@@ -57,6 +57,7 @@ struct instance {
     struct egress_wait net_wait;
     bool net_waiting;
     bool has_net; /* asked for, or made */
+    bool left_behind; /* its code and images may be in the data directory, which the stores left */
     struct instance_image images[INSTANCE_IMAGES];
     bool image_waiting;               /* for any of them */
     struct fetch_progress code_fetch; /* at the last report */

@@ -75,7 +75,7 @@ static bool net_is_there(const struct instance_table *t, struct id128 id)
     return access(netns, F_OK) == 0;
 }
 
-static struct status parts_hold(struct instance *i)
+static struct status stores_hold(struct instance *i)
 {
     const struct instance_table_config *c = &i->table->config;
     TRY(code_store_hold(c->code, &i->meta.revision));
@@ -86,6 +86,14 @@ static struct status parts_hold(struct instance *i)
     }
     i->code_held = true;
     return status_ok();
+}
+
+/* While a revision's code is in both places, the instance may use either, and keeps both. */
+static struct status parts_hold(struct instance *i)
+{
+    i->left_behind = code_store_left_behind(i->table->config.code, &i->meta.revision);
+    struct status held = stores_hold(i);
+    return i->left_behind ? status_ok() : held;
 }
 
 /* Agents of before kept the function's environment in files that nobody needs once the cell runs.

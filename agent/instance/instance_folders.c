@@ -5,6 +5,7 @@
 
 #include "agent/instance/ended_log.h"
 #include "agent/instance/ended_log_shares.h"
+#include "agent/instance/log_class.h"
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/function/package.h"
@@ -53,12 +54,12 @@ static bool log_is_due(const struct instance_table *t, const char *path, uint64_
     }
     uint64_t ended_ms = (uint64_t)st.st_mtim.tv_sec * 1000 + (uint64_t)st.st_mtim.tv_nsec / 1000000;
     uint64_t age_ms = now_ms > ended_ms ? now_ms - ended_ms : 0;
-    if (age_ms < SEALED_LOGS_KEEP_MS_MAX || age_ms >= t->config.logs_keep_ms) {
+    if (age_ms < PHI_LOGS_KEEP_MS_MAX || age_ms >= t->config.logs_keep_ms) {
         return age_ms >= t->config.logs_keep_ms;
     }
-    bool sealed = status_is_ok(logring_open(&ring, path, NULL)) && logring_is_locked(&ring);
+    bool phi = status_is_ok(logring_open(&ring, path, NULL)) && log_class_is_phi(&ring, path);
     logring_close(&ring);
-    return sealed;
+    return phi;
 }
 
 static bool ends_with(const char *name, const char *suffix)
@@ -70,7 +71,7 @@ static bool ends_with(const char *name, const char *suffix)
 static int is_log(const struct dirent *d)
 {
     return d->d_name[0] != '.' && !ends_with(d->d_name, LOGRING_TIMES_SUFFIX) &&
-           !ends_with(d->d_name, LOG_SPANS_SUFFIX) &&
+           !ends_with(d->d_name, LOG_SPANS_SUFFIX) && !ends_with(d->d_name, LOG_CLASS_SUFFIX) &&
            !ends_with(d->d_name, ENDED_LOG_FUNCTION_SUFFIX);
 }
 
@@ -172,6 +173,7 @@ void instance_folder_remove(struct instance_table *t, struct id128 id, const cha
     (void)snprintf(from, sizeof from, "%s/log", folder);
     ended_log_of(t, text, to, sizeof to);
     if (function != NULL && rename(from, to) == 0) {
+        beside_move(from, to, LOG_CLASS_SUFFIX);
         ended_log_label(to, function);
         beside_move(from, to, LOGRING_TIMES_SUFFIX);
         beside_move(from, to, LOG_SPANS_SUFFIX);

@@ -4,6 +4,7 @@
 #include "agent/core/agent_core.h"
 #include "agent/instance/gvisor_probe.h"
 #include "agent/instance/instance.h"
+#include "agent/instance/log_class.h"
 #include "agent/runners/runner_args.h"
 #include "common/check.h"
 #include "common/cleanup.h"
@@ -222,8 +223,7 @@ static void root_of(const struct instance *i, char out[CELL_STRING_BYTES_MAX])
     }
 }
 
-/* Whether what the function prints must be sealed. */
-static bool is_private(const struct function_spec *s)
+static bool is_phi(const struct function_spec *s)
 {
     return s->data_class != NULL && strcmp(s->data_class, "phi") == 0;
 }
@@ -234,7 +234,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
 {
     const struct instance_table *t = i->table;
     struct logring_seal seal;
-    bool sealed = is_private(s->spec);
+    bool sealed = is_phi(s->spec) || log_keys_of_cluster(t->log_keys);
     char netns[EGRESS_PATH_BYTES_MAX];
     char resolv[EGRESS_PATH_BYTES_MAX];
     char root[CELL_STRING_BYTES_MAX];
@@ -252,6 +252,9 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     TRY(instance_secrets_write(i, s, msg));
     if (sealed) {
         TRY(log_keys_make(t->log_keys, &seal, msg));
+    }
+    if (sealed && !is_phi(s->spec)) {
+        log_class_set_ordinary(i->folder);
     }
     const struct instance_place place = {
         .code = code,
@@ -380,6 +383,9 @@ static struct status spec_write_cold(struct instance *i, struct errmsg *msg)
 {
     char code[CODE_STORE_PATH_BYTES_MAX];
     struct gpu_edits gpu;
+    if (i->left_behind) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "the node's code cache moved during the start");
+    }
     code_store_folder(i->table->config.code, &i->start.revision, code);
     TRY(gpus_get(i->table, &i->start, &gpu, msg));
     struct status s = spec_write(i, &i->start, code, &gpu, msg);

@@ -3,6 +3,7 @@
 #include "agent/instance/instance_table.h"
 
 #include "agent/instance/instance.h"
+#include "agent/instance/log_ages.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/clock.h"
@@ -304,13 +305,39 @@ struct status instance_table_unlock(const struct instance_table *t, struct logri
     return log_keys_unlock(t->log_keys, log, msg);
 }
 
+void instance_table_leave_behind(struct instance_table *t)
+{
+    for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
+        i->left_behind = i->code_held;
+        i->code_held = false;
+        for (size_t k = 0; k < INSTANCE_IMAGES; k++) {
+            i->images[k].held = false;
+        }
+    }
+    instance_table_end_standbys(t, NULL);
+}
+
+struct status instance_table_left_behind(const struct instance_table *t, struct buffer *digests)
+{
+    for (const struct instance *i = t->all; i != NULL; i = i->hh.next) {
+        if (i->left_behind) {
+            TRY(buffer_append(digests, &i->meta.revision, sizeof i->meta.revision));
+            TRY(buffer_append(digests, &i->meta.image, sizeof i->meta.image));
+            TRY(buffer_append(digests, i->meta.layers, sizeof i->meta.layers));
+        }
+    }
+    return status_ok();
+}
+
 void instance_table_secrets(struct instance_table *t, const struct agent_secrets *m)
 {
     struct errmsg msg = {{0}};
     struct status s = log_keys_take(t->log_keys, m, &msg);
     if (!status_is_ok(s)) {
-        LOG_ERROR("functions with data_class phi cannot start on this node",
+        LOG_ERROR("functions with an encrypted log cannot start on this node",
                   LOG_STR("status", status_name(s.code)), LOG_STR("why", msg.text));
+    } else if (log_keys_are_aging(t->log_keys)) {
+        log_ages_rewrap(t->config.data, t->log_keys);
     }
 }
 

@@ -30,8 +30,8 @@ enum {
     ENDED_LOGS_LOOK_MS = 10 * 1000, /* between two looks at the age of ended logs */
     ENDED_LOGS_NEW_MAX = 32,        /* after so many the look comes earlier */
     ENDED_LOGS_RECENT_MAX = 256,    /* that instance_table_logs finds without reading the disk */
-    /* sealed ones are kept for no longer, whatever the configuration says */
-    SEALED_LOGS_KEEP_MS_MAX = 7 * 24 * 60 * 60 * 1000,
+    /* those of phi functions are kept for no longer, whatever the configuration says */
+    PHI_LOGS_KEEP_MS_MAX = 7 * 24 * 60 * 60 * 1000,
     INSTANCE_MESSAGE_BYTES_MAX = 384,
     LAST_WORDS_BYTES_MAX = 512,    /* of the log, looked at for the reason of a failed start */
     RUNNER_ERROR_BYTES_MAX = 4096, /* of an error text of a runner that is passed on */
@@ -209,7 +209,13 @@ struct id128 instance_table_log_last(const struct instance_table *t, const char 
 /* Makes a log readable that was opened at that path. Errors of log_keys_unlock. */
 NODISCARD struct status instance_table_unlock(const struct instance_table *t, struct logring *log,
                                               struct errmsg *msg);
-/* Takes what seals the logs of functions with `data_class: phi`, as the leader sends it. */
+/* Call it when the code and image stores have moved: instances keep what they use of the old
+ * directories, and standbys end. */
+void instance_table_leave_behind(struct instance_table *t);
+/* Appends the digests of the revisions and images that instances may use there. NOMEM. */
+NODISCARD struct status instance_table_left_behind(const struct instance_table *t,
+                                                   struct buffer *digests);
+/* Takes what encrypts the keys of logs, as the leader sends it. */
 void instance_table_secrets(struct instance_table *t, const struct agent_secrets *m);
 /* Hands a running instance its secrets anew. Where that fails no answer comes, and the leader asks
  * again. */

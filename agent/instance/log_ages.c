@@ -2,6 +2,8 @@
 
 #include "agent/cell/common/logring.h"
 #include "agent/instance/ended_log.h"
+#include "agent/instance/log_class.h"
+#include "agent/instance/log_keys.h"
 #include "common/ids.h"
 #include "common/log.h"
 
@@ -21,14 +23,16 @@ struct log_file {
     char path[PATH_BYTES];
     bool ended;
     uint64_t born_ms; /* of its instance: no line is older */
+    bool tracer;      /* written by log_ages_mark */
     struct logring ring;
     uint64_t limit_ms;
     struct finding *finding; /* NULL: nobody asks */
+    struct log_keys *keys;   /* of log_ages_rewrap */
 };
 
-uint64_t log_ages_limit_ms(const struct log_ages *a, bool sealed)
+uint64_t log_ages_limit_ms(const struct log_ages *a, bool phi)
 {
-    bool longer = a->retention_ms == 0 && !sealed && a->keep_ms > RETENTION_MS_MAX;
+    bool longer = a->retention_ms == 0 && !phi && a->keep_ms > RETENTION_MS_MAX;
     return longer ? a->keep_ms : retention_of(a->retention_ms).limit_ms;
 }
 
@@ -43,12 +47,13 @@ static bool log_file_open(struct log_file *l, const char *folder, const char *na
         return false;
     }
     l->born_ms = id.high >> 16;
+    l->tracer = id_compare(id, id_make(l->born_ms, 0, 0)) == 0;
     int size = snprintf(l->path, sizeof l->path, "%s/%s%s", folder, name, l->ended ? "" : "/log");
     if (size < 0 || (size_t)size >= sizeof l->path ||
         !status_is_ok(logring_open(&l->ring, l->path, NULL))) {
         return false;
     }
-    l->limit_ms = log_ages_limit_ms(l->ages, logring_is_locked(&l->ring));
+    l->limit_ms = log_ages_limit_ms(l->ages, log_class_is_phi(&l->ring, l->path));
     return true;
 }
 
@@ -73,12 +78,11 @@ static void folder_walk(struct log_file *l, const char *name, void (*fn)(struct 
 }
 
 /* In the order in which a log moves, so that none is missed. */
-static void logs_walk(const struct log_ages *a, struct finding *f, void (*fn)(struct log_file *l))
+static void logs_walk(struct log_file *l, void (*fn)(struct log_file *l))
 {
-    struct log_file l = {.ages = a, .finding = f};
-    folder_walk(&l, "instances", fn);
-    l.ended = true;
-    folder_walk(&l, "ended", fn);
+    folder_walk(l, "instances", fn);
+    l->ended = true;
+    folder_walk(l, "ended", fn);
 }
 
 /* An ended log keeps its time of change: that is when the instance ended. */
@@ -106,7 +110,7 @@ static void trim(struct log_file *l)
 
 void log_ages_trim(const struct log_ages *a)
 {
-    logs_walk(a, NULL, trim);
+    logs_walk(&(struct log_file){.ages = a}, trim);
 }
 
 static void count(struct log_file *l)
@@ -127,7 +131,36 @@ static void count(struct log_file *l)
 void log_ages_survey(const struct log_ages *a, struct finding *f)
 {
     f->limit_ms = log_ages_limit_ms(a, false);
-    logs_walk(a, f, count);
+    logs_walk(&(struct log_file){.ages = a, .finding = f}, count);
+}
+
+static void count_plain(struct log_file *l)
+{
+    uint64_t since_ms;
+    l->finding->count += l->ring.state == LOGRING_PLAIN && !l->tracer &&
+                         (!l->ended || logring_since(&l->ring, &since_ms));
+}
+
+size_t log_ages_count_plain(const char *data)
+{
+    const struct log_ages ages = {.data = data};
+    struct finding f = {.kind = "logs"};
+    logs_walk(&(struct log_file){.ages = &ages, .finding = &f}, count_plain);
+    return f.count;
+}
+
+static void rewrap(struct log_file *l)
+{
+    struct errmsg msg = {.text = ""};
+    if (!status_is_ok(log_keys_rewrap(l->keys, &l->ring, l->path, &msg))) {
+        LOG_WARN("cannot encrypt a log's key with the current key", LOG_STR("why", msg.text));
+    }
+}
+
+void log_ages_rewrap(const char *data, struct log_keys *keys)
+{
+    const struct log_ages ages = {.data = data};
+    logs_walk(&(struct log_file){.ages = &ages, .keys = keys}, rewrap);
 }
 
 struct status log_ages_mark(const struct log_ages *a, const char *marker, struct errmsg *msg)

@@ -8,6 +8,8 @@
 #include "common/leftovers.h"
 #include "common/status.h"
 
+struct log_keys;
+
 struct log_ages {
     const char *data;      /* the agent's folder */
     uint64_t keep_ms;      /* logs.keep */
@@ -15,14 +17,18 @@ struct log_ages {
     uint64_t now_ms;       /* Unix */
 };
 
-/* How old a line may get: as the cluster's setting says; without one 7 days, or in a log that is
- * not sealed logs.keep where that is longer. */
-uint64_t log_ages_limit_ms(const struct log_ages *a, bool sealed);
+/* How old a line may get: as the cluster's setting says; without one 7 days, or, except in the
+ * log of a phi function, logs.keep where that is longer. */
+uint64_t log_ages_limit_ms(const struct log_ages *a, bool phi);
 /* Erases the lines that would pass their limit before the next call but one: call it every step of
  * the sweep. An ended log that has no younger line goes as a whole. Failures are logged. */
 void log_ages_trim(const struct log_ages *a);
 /* Counts the logs that have lines, and finds the one that is nearest to its limit. */
 void log_ages_survey(const struct log_ages *a, struct finding *f);
+/* Counts the unencrypted logs below the agent's data directory that have lines or may get some. */
+size_t log_ages_count_plain(const char *data);
+/* Calls log_keys_rewrap for every log there, on the thread that owns the keys. */
+void log_ages_rewrap(const char *data, struct log_keys *keys);
 /* Writes a marker as the log of an instance that has just ended. */
 NODISCARD struct status log_ages_mark(const struct log_ages *a, const char *marker,
                                       struct errmsg *msg);

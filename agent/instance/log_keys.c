@@ -28,6 +28,7 @@ struct log_keys {
     struct wrap_key keys[OF_CLUSTER_MAX + 1]; /* the newest first, the node's own last */
     size_t count;
     bool heard; /* of the leader; without, none of the cluster's is here */
+    bool of_cluster, aging;
 };
 
 static const char purpose[] = "skep log key 1";
@@ -105,12 +106,38 @@ struct status log_keys_take(struct log_keys *k, const struct agent_secrets *m, s
     struct wrap_key keys[OF_CLUSTER_MAX + 1];
     size_t count = 0;
     struct status s = all_derive(k, m, keys, &count, msg);
+    k->of_cluster = m->secrets_count > 0;
     if (status_is_ok(s)) {
+        k->aging = count > OF_CLUSTER_MAX / 2 && (!k->heard || keys[0].id != k->keys[0].id);
         memcpy(k->keys, keys, sizeof keys);
         k->count = count;
         k->heard = true;
     }
     mem_wipe(keys, sizeof keys);
+    return s;
+}
+
+bool log_keys_of_cluster(const struct log_keys *k)
+{
+    return k->of_cluster;
+}
+
+bool log_keys_are_aging(const struct log_keys *k)
+{
+    return k->aging;
+}
+
+static struct status note_make(struct log_keys *k, const uint8_t key[LOGRING_KEY_BYTES],
+                               uint8_t out[LOGRING_NOTE_BYTES])
+{
+    struct buffer note = {0};
+    struct status s =
+        sealer_seal(k->sealer, k->keys[0].id, &k->keys[0].key, bytes_of(purpose, sizeof purpose),
+                    bytes_of(key, LOGRING_KEY_BYTES), &note);
+    if (status_is_ok(s)) {
+        memcpy(out, note.data, LOGRING_NOTE_BYTES);
+    }
+    buffer_close(&note);
     return s;
 }
 
@@ -122,18 +149,31 @@ struct status log_keys_make(struct log_keys *k, struct logring_seal *out, struct
                            "no scheduler has sent this node the function's log encryption key yet");
     }
     AUTO_SEAL_KEY struct seal_key key;
-    struct buffer note = {0};
     struct status s = seal_key_make(&key);
     if (status_is_ok(s)) {
-        s = sealer_seal(k->sealer, k->keys[0].id, &k->keys[0].key,
-                        bytes_of(purpose, sizeof purpose), bytes_of(key.v, sizeof key.v), &note);
+        s = note_make(k, key.v, out->note);
     }
     if (status_is_ok(s)) {
         memcpy(out->key, key.v, sizeof out->key);
-        memcpy(out->note, note.data, sizeof out->note);
     }
-    buffer_close(&note);
     return status_is_ok(s) ? s : status_fail(msg, s.code, "cannot create the log's key");
+}
+
+struct status log_keys_rewrap(struct log_keys *k, struct logring *ring, const char *path,
+                              struct errmsg *msg)
+{
+    const uint32_t id = seal_key_id(bytes_of(ring->note, sizeof ring->note));
+    uint8_t note[LOGRING_NOTE_BYTES];
+    bool old = false;
+    for (size_t i = OF_CLUSTER_MAX / 2; i < k->count; i++) {
+        old = old || k->keys[i].id == id;
+    }
+    if (!old || !logring_is_locked(ring)) {
+        return status_ok();
+    }
+    TRY(log_keys_unlock(k, ring, msg));
+    TRY(note_make(k, ring->key, note));
+    return logring_replace_note(ring, path, note, msg);
 }
 
 struct status log_keys_unlock(struct log_keys *k, struct logring *ring, struct errmsg *msg)

@@ -1,4 +1,5 @@
-/* What the logs of functions with `data_class: phi` are sealed under (agent/cell/common/logring.h).
+/* The keys of encrypted logs (agent/cell/common/logring.h): of every log in a cluster with a key,
+ * and elsewhere of the logs of functions with `data_class: phi`.
  *
  * Each log has a random key, which lies in the log's own file, itself sealed (common/seal/seal.h)
  * under a secret that the leader sends and agents keep in memory only, a secret of each data key of
@@ -25,6 +26,17 @@ void log_keys_close(struct log_keys *k);
  * stay. NOMEM, INVALID; errors of the file as above. */
 NODISCARD struct status log_keys_take(struct log_keys *k, const struct agent_secrets *m,
                                       struct errmsg *msg);
+
+/* Whether the last leader said that the cluster has a key. */
+bool log_keys_of_cluster(const struct log_keys *k);
+
+/* The leader sends only the newest secrets, and a log may outlive any number of rotations. Whether
+ * the last log_keys_take brought a new secret, and some logs may need log_keys_rewrap. */
+bool log_keys_are_aging(const struct log_keys *k);
+/* Encrypts the log's key with the newest secret, if its secret is in the older half. The ring is
+ * open for reading, by that path. CORRUPT, NOMEM, IO. */
+NODISCARD struct status log_keys_rewrap(struct log_keys *k, struct logring *ring, const char *path,
+                                        struct errmsg *msg);
 
 /* Makes the seal of a new log. UNAVAILABLE while the node has no secret; NOMEM, IO. The owner wipes
  * it. */

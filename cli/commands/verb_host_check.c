@@ -153,10 +153,14 @@ static void member_check(struct check *c, const struct host_role *r, const struc
         problem(c, "%s does not run; see journalctl -u %s", r->program, r->program);
         port_check(c, r, m->listen);
     }
-    (void)json_array_append_new(
-        c->roles, json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:s}", "role", r->name, "cluster",
-                            m->cluster.text, "name", m->name.text, "address", m->address, "ca", ca,
-                            "active", active, "state", state_check(c, r, m, &a)));
+    json_t *role = json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:s}", "role", r->name, "cluster",
+                             m->cluster.text, "name", m->name.text, "address", m->address, "ca", ca,
+                             "active", active, "state", state_check(c, r, m, &a));
+    static const char *const keys[] = {"encryption", "encryption_why", "plaintext"};
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0] && r->role == ROLE_AGENT; i++) {
+        (void)json_object_set_new(role, keys[i], json_string(asker_field(&a, keys[i])));
+    }
+    (void)json_array_append_new(c->roles, role);
     asker_close(&a);
 }
 
@@ -199,6 +203,22 @@ static const char *text_of(const json_t *object, const char *key)
     return text == NULL ? "" : text;
 }
 
+static void print_encryption(const json_t *role)
+{
+    static const char *const parts[][2] = {
+        {"encryption ", "encryption"}, {": ", "encryption_why"}, {"; unencrypted: ", "plaintext"}};
+    if (text_of(role, "encryption")[0] == '\0') {
+        return;
+    }
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+        if (text_of(role, parts[i][1])[0] != '\0') {
+            (void)fputs(parts[i][0], stdout);
+            output_text(stdout, text_of(role, parts[i][1]));
+        }
+    }
+    (void)putchar('\n');
+}
+
 static void print_report(const struct check *c, const json_t *report)
 {
     const json_t *system = json_object_get(report, "system"), *item;
@@ -216,6 +236,7 @@ static void print_report(const struct check *c, const json_t *report)
                      text_of(item, "name"), text_of(item, "cluster"),
                      json_is_true(json_object_get(item, "active")) ? "running" : "stopped",
                      text_of(item, "state"));
+        print_encryption(item);
     }
     if (c->isolation_checked) {
         (void)printf("%-10s %zu layers missing\n", "isolation", json_array_size(c->missing));

@@ -559,10 +559,7 @@ static struct status agent_fill(const struct yamldoc *d, struct raw_agent *raw,
     TRY(schedulers_take(d, raw, c, msg));
     TRY(yamldoc_numbers(d, agent_numbers, sizeof agent_numbers / sizeof agent_numbers[0], raw, c,
                         msg));
-    static const char *const answers[] = {"false", "true", NULL};
-    unsigned stated = 0;
-    TRY(config_word_take(d, "data_encrypted", answers, raw->data_encrypted, &stated, msg));
-    c->data_encrypted = stated != 0;
+    TRY(config_bool_take(d, "data_encrypted", raw->data_encrypted, &c->data_encrypted, msg));
     TRY(labels_take(d, c, msg));
     TRY(cells_take(d, &raw->cells, c, msg));
     TRY(gvisor_take(d, &raw->gvisor, c, msg));

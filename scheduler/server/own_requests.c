@@ -3,6 +3,7 @@
 #include "common/mem.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/audit.h"
+#include "scheduler/core/nodes.h"
 #include "scheduler/core/shutdown_drain.h"
 
 #include <stdio.h>
@@ -75,7 +76,11 @@ static bool is_clone(struct server *s, const struct session *from)
 
 static void node_state(struct server *s, struct session *from, const struct message *m)
 {
+    const struct node *n = node_find(s->core, from->who.name.text);
     struct pair fields[] = {{"state", shutdown_drain_state(s->core, from->who.name.text), 0},
+                            {"encryption", n == NULL ? "" : n->encryption.method, 0},
+                            {"encryption_why", n == NULL ? "" : n->encryption.why, 0},
+                            {"plaintext", n == NULL ? "" : n->encryption.plaintext, 0},
                             {"clone", is_clone(s, from) ? "true" : "false", 2}};
     send_row(s, from, m, fields, sizeof fields / sizeof fields[0]);
 }

@@ -32,6 +32,8 @@ import unittest
 from collections.abc import Callable
 from typing import TypeVar
 
+from disk import vault_of
+
 Answer = TypeVar("Answer")
 
 PR_SET_CHILD_SUBREAPER = 36
@@ -342,6 +344,10 @@ class Cluster:
             mounts = [line.split()[4] for line in f if self.folder in line.split()[4]]
         for mount in mounts:
             ctypes.CDLL(None).umount2(mount.encode(), MNT_DETACH)
+        for folder, _, names in os.walk(self.folder):
+            if "agent.lock" in names and (vault := vault_of(folder)) != folder:
+                ctypes.CDLL(None).umount2(os.path.dirname(vault).encode(), MNT_DETACH)
+                os.rmdir(os.path.dirname(vault))
         for folder, _, _ in os.walk(self.folder):
             with contextlib.suppress(OSError):
                 os.chmod(folder, 0o700)
@@ -412,10 +418,18 @@ class Cluster:
         """How many times the logs of the function's instances show that a handler entered hold(gate)."""
         return self.skep("logs", function, check=False).stdout.count(f"holds {gate}.".encode())
 
+    def vault(self, node):
+        return vault_of(os.path.join(self.data, node, "data"))
+
+    def code_folders(self, revision):
+        """The unpacked copies of a revision's code on all nodes."""
+        places = {place for data in glob.glob(f"{self.data}/*/data") for place in (data, vault_of(data))}
+        return [path for place in places if os.path.isdir(path := f"{place}/code/{revision}")]
+
     def release(self, function, gate):
         """Ends hold(gate), now and later, on the nodes that have the function's current code. No agent needs to run."""
         (row,) = self.rows("function", "show", function)
-        for code in glob.glob(f"{self.data}/*/data/code/{row['revision']}"):
+        for code in self.code_folders(row["revision"]):
             with open(os.path.join(code, f"release-{gate}"), "w", encoding="ascii"):
                 pass
 

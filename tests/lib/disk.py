@@ -29,3 +29,10 @@ def written(path):
 def files_holding(folder, *texts):
     """The paths of the files that contain any of the texts."""
     return [path for path in files_below(folder) if (data := written(path)) and any(text.encode() in data for text in texts)]
+
+
+def vault_of(data):
+    """Where the agent of a data directory keeps code and images: its encrypted filesystem, or that directory."""
+    st = os.stat(data)
+    mount = f"/run/skep-vault/{st.st_dev:x}-{st.st_ino:x}"
+    return f"{mount}/data" if os.path.ismount(mount) else data

@@ -55,7 +55,7 @@ struct header {
 };
 static_assert(sizeof(struct header) <= PLAIN_HEAD_BYTES, "the header has its place");
 
-/* Follows the header of a sealed ring, and never changes. */
+/* Follows the header of a sealed ring. Only logring_replace_note changes it. */
 struct lock {
     uint8_t check[CHECK_BYTES];
     uint8_t note[LOGRING_NOTE_BYTES];
@@ -408,15 +408,31 @@ struct status logring_open(struct logring *r, const char *path, struct errmsg *m
 
 struct status logring_unlock(struct logring *r, const uint8_t *key)
 {
-    struct lock lock;
+    uint8_t expected[CHECK_BYTES], check[CHECK_BYTES];
     CHECK(r->state == LOGRING_LOCKED);
-    check_of(key, lock.check);
-    memcpy(lock.note, r->note, sizeof lock.note);
-    if (!lock_is(r->fd, &lock)) {
+    check_of(key, expected);
+    if (pread(r->fd, check, sizeof check, sizeof(struct header)) != (ssize_t)sizeof check ||
+        memcmp(check, expected, sizeof check) != 0) {
         return status_of(STATUS_CORRUPT);
     }
     memcpy(r->key, key, sizeof r->key);
     r->state = LOGRING_UNLOCKED;
+    return status_ok();
+}
+
+struct status logring_replace_note(struct logring *r, const char *path,
+                                   const uint8_t note[LOGRING_NOTE_BYTES], struct errmsg *msg)
+{
+    struct stat st;
+    CHECK(r->state == LOGRING_UNLOCKED);
+    AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (fd < 0 || fstat(fd, &st) != 0 ||
+        !pwrite_all(fd, note, LOGRING_NOTE_BYTES, sizeof(struct header) + CHECK_BYTES)) {
+        return status_fail(msg, status_from_errno(errno), "write %s: %s", path, strerror(errno));
+    }
+    const struct timespec times[2] = {st.st_atim, st.st_mtim};
+    (void)futimens(fd, times);
+    memcpy(r->note, note, sizeof r->note);
     return status_ok();
 }
 

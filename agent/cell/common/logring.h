@@ -84,6 +84,11 @@ static inline bool logring_is_locked(const struct logring *r)
 }
 /* Takes the key of LOGRING_KEY_BYTES. CORRUPT when it is not the ring's. */
 NODISCARD struct status logring_unlock(struct logring *r, const uint8_t *key);
+/* Replaces the note of an unlocked ring that is open by that path, and keeps the file's time of
+ * change. A writer goes on meanwhile. NOT_FOUND, DENIED, IO. */
+NODISCARD struct status logring_replace_note(struct logring *r, const char *path,
+                                             const uint8_t note[LOGRING_NOTE_BYTES],
+                                             struct errmsg *msg);
 /* Closes the ring and wipes its key. Safe on zeroed memory and twice. */
 void logring_close(struct logring *r);
 /* Appends, overwriting the oldest bytes. A write error loses the data; in a sealed ring a second

@@ -344,7 +344,7 @@ class Egress(ClusterCase):
     def test_a_snapshot_that_fails_leaves_the_network_to_the_cold_start(self):
         cold = self.remembered("spoiled", SPOILED, (WORLD, 4430))
         (snapshot,) = self.cluster.rows("snapshot", "list", "spoiled")
-        code = os.path.join(self.cluster.data, "n1", "data", "code", snapshot["revision"])
+        code = os.path.join(self.cluster.vault("n1"), "code", snapshot["revision"])
         with open(os.path.join(code, "spoil"), "w", encoding="utf-8"):
             pass
         answer = self.reach("spoiled", (WORLD, 4430))

@@ -237,7 +237,7 @@ class Gvisor(ClusterCase):
 
     def test_a_snapshot_that_fails_is_not_used_again_and_the_call_is_answered(self):
         self.remembered("spoiled", SPOILED)
-        code = os.path.join(self.cluster.data, "n1", "data", "code", self.snapshot("spoiled")["revision"])
+        code = os.path.join(self.cluster.vault("n1"), "code", self.snapshot("spoiled")["revision"])
         with open(os.path.join(code, "spoil"), "w", encoding="utf-8"):
             pass
         for _ in range(3):  # failures of the hook in a row

@@ -129,12 +129,12 @@ class Images(ImageCase):
     AGENTS, GVISOR = 1, True
 
     def files(self, kind):
-        folder = os.path.join(self.cluster.data, "n1", "data", "images")
+        folder = os.path.join(self.cluster.vault("n1"), "images")
         return {name for name in os.listdir(folder) if name.endswith(f".{kind}")} if os.path.isdir(folder) else set()
 
     def mounts(self, image):
         with open("/proc/self/mountinfo", encoding="utf-8") as f:
-            return [line for line in f if self.cluster.data in line and f'{image["digest"]}.mnt ' in line]
+            return [line for line in f if self.cluster.vault("n1") in line and f'{image["digest"]}.mnt ' in line]
 
     def test_a_function_sees_its_image_and_nothing_else_of_the_node(self):
         image = self.take("plain", self.source("root", "from the image"))
@@ -236,7 +236,7 @@ class Images(ImageCase):
         self.delete("repairs")
         wait_for(lambda: not self.mounts(image), "unmounted")
         self.cluster.kill("n1", signal.SIGKILL)
-        path = os.path.join(self.cluster.data, "n1", "data", "images", f'{image["digest"]}.erofs')
+        path = os.path.join(self.cluster.vault("n1"), "images", f'{image["digest"]}.erofs')
         with open(path, "r+b") as f:
             whole = f.read()
             f.seek(whole.index(b"intact intact"))

@@ -46,12 +46,13 @@ class Private(ClusterCase):
         self.cluster.restart("n1")
         wait_for(lambda: self.cluster.nodes()["n1"]["state"] == "ready", "n1 is back")
 
-    def test_the_search_finds_what_is_not_private(self):
+    def test_an_ordinary_log_is_encrypted_too(self):
         name, mark = "public", "mark-0c71"
         self.cluster.deploy_python(name, PRINTS, **{**SMALL, "env": "{PASSWORD: none}"})
         instance = self.cluster.call_json(name, f'"{mark}"')["instance"]
         wait_for(lambda: f"patient {mark}" in self.logs(instance), "the line is in the log")
-        self.assertEqual([os.path.basename(p) for p in self.holding(mark)], ["log"])
+        self.assertEqual(self.holding(mark), [])
+        self.assertIn("meta.json", [os.path.basename(p) for p in self.holding(instance)])
 
     def print_and_look(self, name, mark, **settings):
         """A live instance, its agent's successor, and the instance's log once it has ended."""

@@ -229,7 +229,7 @@ class Snapshots(ClusterCase):
 
     def spoil(self, name, revision=None):
         """Instances that wait restored already are not harmed."""
-        code = os.path.join(self.cluster.data, "n1", "data", "code", revision or self.snapshot(name)["revision"])
+        code = os.path.join(self.cluster.vault("n1"), "code", revision or self.snapshot(name)["revision"])
         with open(os.path.join(code, "spoil"), "w", encoding="utf-8"):
             pass
 

@@ -225,7 +225,7 @@ class Walls(ClusterCase):
         call = self.cluster.start_skep("call", "slow", "--data", "x", stdout=subprocess.PIPE)
         wait_for(lambda: self.quota("slow") in ("-1", "max"), "a start without a limit")
         (row,) = self.cluster.rows("function", "show", "slow")
-        for code in glob.glob(os.path.join(self.cluster.data, "n*", "data", "code", row["revision"])):
+        for code in self.cluster.code_folders(row["revision"]):
             with open(os.path.join(code, "go"), "w", encoding="ascii"):
                 pass
         self.assertEqual(call.communicate(timeout=60)[0], b"x")

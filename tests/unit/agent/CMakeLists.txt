@@ -23,4 +23,5 @@ skep_test(test_standbys
   LINK agent_core skep_proto PkgConfig::libuv)
 skep_test(snapshot_cache_test SOURCES snapshot_cache_test.c LINK agent_core)
 skep_test(test_machine SOURCES test_machine.c LINK agent_machine)
+skep_test(vault_test SOURCES vault_test.c LINK agent_artifact LABELS sandbox)
 skep_test(image_file_test SOURCES image_file_test.c LINK agent_artifact skep_image LABELS sandbox)

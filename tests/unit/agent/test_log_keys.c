@@ -191,6 +191,30 @@ static void what_is_no_secret_changes_nothing(void **state)
     assert_int_equal(log_keys_take(keys, &none, &msg).code, STATUS_DENIED);
 }
 
+static void a_log_outlives_more_rotations_than_the_leader_sends_secrets(void **state)
+{
+    (void)state;
+    enum { ROTATIONS = 20, SENT_MAX = 8 };
+    static uint8_t bytes[ROTATIONS][32];
+    struct agent_secret all[ROTATIONS];
+    char path[128];
+    (void)snprintf(path, sizeof path, "%s/kept", folder);
+    for (size_t n = 1; n <= ROTATIONS; n++) {
+        struct logring ring;
+        bytes[n - 1][0] = (uint8_t)n;
+        all[ROTATIONS - n] = (struct agent_secret){.id = "", .key = {bytes[n - 1], 32}};
+        take(&(struct agent_secrets){&all[ROTATIONS - n], n < SENT_MAX ? n : SENT_MAX});
+        if (n == 1) {
+            log_write("kept");
+        }
+        assert_int_equal(log_keys_are_aging(keys), n > SENT_MAX / 2);
+        assert_int_equal(logring_open(&ring, path, &msg).code, STATUS_OK);
+        assert_int_equal(log_keys_rewrap(keys, &ring, path, &msg).code, STATUS_OK);
+        logring_close(&ring);
+        assert_int_equal(log_read("kept"), STATUS_OK);
+    }
+}
+
 int main(void)
 {
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -198,6 +222,7 @@ int main(void)
         T(no_log_is_sealed_before_the_leader_was_heard),
         T(a_later_agent_reads_once_it_has_the_secret),
         T(logs_open_after_a_rotation),
+        T(a_log_outlives_more_rotations_than_the_leader_sends_secrets),
         T(without_a_cluster_key_the_node_has_its_own),
         T(a_note_that_was_changed_opens_nothing),
         T(what_is_no_secret_changes_nothing),
