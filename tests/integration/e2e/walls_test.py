@@ -1,7 +1,6 @@
 """Walls of cells: an agent starts with all of them, or without those that its configuration names."""
 
 import contextlib
-import glob
 import json
 import os
 import shutil
