@@ -792,7 +792,8 @@
 #define FIELDS_command_cluster_version(F, L, M) F(U32, version)
 
 /* Access. Each is judged again when it is applied, by what its `by` may do then. */
-#define FIELDS_command_namespace_put(F, L, M) F(STR, name) F(STR, owner) F(BOOL, is_private) F(BOOL, gvisor)
+#define FIELDS_command_namespace_put(F, L, M)                                                      \
+    F(STR, name) F(STR, owner) F(BOOL, is_private) F(BOOL, gvisor)
 /* Each switch is "yes", "no", or empty to keep it. */
 #define FIELDS_command_namespace_set(F, L, M) F(STR, name) F(STR, is_private) F(STR, gvisor)
 #define FIELDS_command_namespace_end(F, L, M) F(STR, name)

@@ -88,6 +88,11 @@ int verb_access_grant(struct cli *cli)
     return code;
 }
 
+int verb_access_review(struct cli *cli)
+{
+    return cli_query(cli, cli->request->query, or_empty(cli->options.in), &cli->request->listing);
+}
+
 int verb_access_who(struct cli *cli)
 {
     char words[WORDS_BYTES];

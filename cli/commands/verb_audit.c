@@ -14,6 +14,7 @@
 #include <inttypes.h>
 #include <jansson.h>
 #include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define RECORDS_FILE "records.jsonl"
@@ -184,6 +185,65 @@ static struct status list_piece(void *data, const struct audit_data *piece, stru
     return status_ok();
 }
 
+static void page_take(struct listing *l, const struct records *page)
+{
+    for (size_t i = 0; i < page->rows_count; i++) {
+        json_t *record = mem_must(json_object());
+        for (size_t k = 0; k < page->rows[i].fields_count; k++) {
+            const struct pair *f = &page->rows[i].fields[k];
+            (void)json_object_set_new(record, f->key,
+                                      f->value_kind == 1 ? json_integer(strtoll(f->value, NULL, 10))
+                                                         : json_string(f->value));
+        }
+        if (is_wanted(l, record)) {
+            row_add(l, record);
+        }
+        json_decref(record);
+    }
+}
+
+/* The leader selects the records of namespaces. Each page names the next. */
+static int namespaces_pull(struct cli *cli, struct client *c, struct listing *l)
+{
+    int code = CLI_DONE;
+    char after[NUMBER_BYTES] = "";
+    do {
+        struct arena a = {0};
+        struct message answer;
+        struct errmsg msg = {.text = ""};
+        const struct message m = {.type = MESSAGE_QUERY,
+                                  .query = {.what = "audit",
+                                            .name = cli->options.in == NULL ? "" : cli->options.in,
+                                            .after = after,
+                                            .since_ms = l->since_ms}};
+        if (cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code)) {
+            page_take(l, &answer.records);
+            (void)snprintf(after, sizeof after, "%s", answer.records.message);
+            code = l->count > LIST_MAX ? cli_fail(too_many(l, &msg), msg.text) : CLI_DONE;
+        }
+        arena_close(&a);
+    } while (code == CLI_DONE && after[0] != '\0');
+    return code;
+}
+
+/* An owner who may not read the whole log gets the records of their namespaces. */
+static int list_pull(struct cli *cli, struct listing *l)
+{
+    int code = CLI_DONE;
+    struct arena a = {0};
+    struct records me;
+    struct client *c = cli_connect(cli, &code);
+    bool whole = false;
+    if (c != NULL && cli_records(cli, c, "whoami", "", &a, &me, &code)) {
+        whole = cli->options.in == NULL &&
+                (me.rows_count != 1 || !record_is(&me.rows[0], "audit_by_namespace", "true"));
+        code = whole ? CLI_DONE : namespaces_pull(cli, c, l);
+    }
+    arena_close(&a);
+    client_close(c);
+    return whole ? audit_pull(cli, l->since_ms, list_piece, l) : code;
+}
+
 int verb_audit_list(struct cli *cli)
 {
     static const char *const columns[] = {"number", "time=time_ms", "who",     "action", "object",
@@ -192,8 +252,7 @@ int verb_audit_list(struct cli *cli)
     struct errmsg msg = {.text = ""};
     struct status s = when_parse("--since", cli->options.since == NULL ? "24h" : cli->options.since,
                                  &l.since_ms, &msg);
-    int code =
-        status_is_ok(s) ? audit_pull(cli, l.since_ms, list_piece, &l) : cli_fail(s, msg.text);
+    int code = status_is_ok(s) ? list_pull(cli, &l) : cli_fail(s, msg.text);
     if (code == CLI_DONE) {
         const struct records all = {.rows = l.rows, .rows_count = l.count};
         code = output_list(cli->json, &all, columns, "no records");

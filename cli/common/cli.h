@@ -214,6 +214,7 @@ int verb_access_can(struct cli *cli);
 int verb_access_emergency(struct cli *cli);
 int verb_access_grant(struct cli *cli);
 int verb_access_mode(struct cli *cli);
+int verb_access_review(struct cli *cli);
 int verb_access_who(struct cli *cli);
 int verb_audit_export(struct cli *cli);
 int verb_audit_list(struct cli *cli);

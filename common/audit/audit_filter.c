@@ -29,20 +29,25 @@ static const char *detail_find(const char *detail, const char *key)
     return NULL;
 }
 
-/* Whether a plain name in the object is a function or a secret of the namespace default. */
-static bool is_qualified(const struct audit_line *r)
+static bool names_function_or_secret(const struct audit_line *r)
 {
     static const char *const actions[] = {"function", "secret", "snapshot", "invocation",
                                           "dead",     "call",   "spawn",    "deploy",
                                           "logs",     "outcome"};
-    struct name name;
-    bool named = status_is_ok(name_parse("", r->object, strcspn(r->object, " "), &name, NULL));
-    for (size_t i = 0; named && i < sizeof actions / sizeof actions[0]; i++) {
+    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
         if (starts_word(r->action, actions[i], "._")) {
             return true;
         }
     }
     return false;
+}
+
+/* Whether the object is a plain name, of a function or a secret of the namespace default. */
+static bool is_qualified(const struct audit_line *r)
+{
+    struct name name;
+    return names_function_or_secret(r) &&
+           status_is_ok(name_parse("", r->object, strcspn(r->object, " "), &name, NULL));
 }
 
 /* Writes "NAMESPACE" or "NAMESPACE/FUNCTION"; empty for a record of no namespace. */
@@ -54,7 +59,8 @@ static void scope_of(const struct audit_line *r, char out[SCOPE_BYTES])
     if (in != NULL || (grant != NULL && strchr(grant, '@') != NULL)) {
         scope = in != NULL ? in : strchr(grant, '@') + 1;
         size = strcspn(scope, " ");
-    } else if (starts(r->action, "namespace.") || strcmp(r->action, "api_token.use") == 0) {
+    } else if (starts(r->action, "namespace.") || strcmp(r->action, "api_token.use") == 0 ||
+               strcmp(r->action, "audit") == 0 || strcmp(r->action, "access_review") == 0) {
         scope = r->object;
     } else if (starts(r->action, "setting.") && starts(r->object, "namespace.")) {
         scope = r->object + strlen("namespace.");
@@ -64,6 +70,34 @@ static void scope_of(const struct audit_line *r, char out[SCOPE_BYTES])
         scope = r->object;
     }
     (void)snprintf(out, SCOPE_BYTES, "%s%.*s", prefix, (int)size, scope);
+}
+
+/* An ID in place of a function's name belongs to no namespace, although it parses as a name. */
+static bool is_id(const char *text)
+{
+    struct id128 id;
+    return status_is_ok(id_parse(text, INVOCATION_PREFIX, &id, NULL)) ||
+           status_is_ok(id_parse(text, INSTANCE_PREFIX, &id, NULL));
+}
+
+struct name audit_filter_namespace(const struct audit_line *r)
+{
+    char own[SCOPE_BYTES];
+    struct name space = {.text = ""};
+    const char *exercised =
+        starts(r->action, "exercise.") ? detail_find(r->detail, "function=") : NULL;
+    scope_of(r, own);
+    const char *scope = own;
+    if (exercised != NULL) {
+        scope = exercised[strcspn(exercised, "/ ")] == '/' ? exercised : NAMESPACE_DEFAULT;
+    } else if (own[0] == '\0' && names_function_or_secret(r) && strchr(r->object, '/') != NULL) {
+        scope = r->object;
+    } else if (is_id(qname_strip_default(own))) {
+        scope = "";
+    }
+    return status_is_ok(name_parse("", scope, strcspn(scope, "/"), &space, NULL))
+               ? space
+               : (struct name){.text = ""};
 }
 
 /* An object may be two words: a function and an invocation. */

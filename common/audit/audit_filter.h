@@ -15,5 +15,8 @@ struct audit_filter {
 
 /* Reads who, action, object and detail of the record, which must not be NULL. */
 bool audit_filter_selects(const struct audit_filter *f, const struct audit_line *record);
+/* Returns the namespace whose owner may read the record; empty: it is the cluster's. Reads action,
+ * object and detail. */
+struct name audit_filter_namespace(const struct audit_line *record);
 
 #endif

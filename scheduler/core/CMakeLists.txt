@@ -1,6 +1,7 @@
 # The leader's decisions. Pure: links the structs, their codec and common, nothing that does I/O.
 skep_library(scheduler_core
   SOURCES
+    access_alerts.c
     access_notes.c
     access_rows.c
     admin.c
@@ -90,6 +91,7 @@ skep_library(scheduler_core
     query/query_pool_why.c
     query/query_pools.c
     query/query_recent.c
+    query/query_reviews.c
     query/query_scale.c
     query/query_secrets.c
     query/query_snapshots.c

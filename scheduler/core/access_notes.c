@@ -4,6 +4,11 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/state/access_holders.h"
 
+struct binding_note {
+    uint64_t id, time_ms;
+    UT_hash_handle hh;
+};
+
 bool access_founding(const struct core *c)
 {
     return c->catalog.access.mode == ACCESS_UNSET && c->config.access.mode != ACCESS_UNSET &&
@@ -58,8 +63,29 @@ void access_note_seen(struct core *c, const struct access_token *k, const struct
     }
 }
 
+void access_note_binding(struct core *c, const struct access_binding *b, uint64_t now_ms)
+{
+    struct access_notes *n = &c->access_notes;
+    struct binding_note *note;
+    if (!c->leader || core_cluster_version(c) < ACCESS_VERSION_REVIEWS ||
+        (b->used_ms != 0 && now_ms < b->used_ms + ACCESS_USED_MS)) {
+        return;
+    }
+    HASH_FIND(hh, n->bindings, &b->id, sizeof b->id, note);
+    if (note == NULL && HASH_COUNT(n->bindings) < ACCESS_NOTES_MAX &&
+        (note = mem_alloc(sizeof *note)) != NULL) {
+        *note = (struct binding_note){.id = b->id, .time_ms = now_ms};
+        HASH_ADD(hh, n->bindings, id, sizeof note->id, note);
+    }
+}
+
 void access_notes_close(struct access_notes *n)
 {
+    struct binding_note *note, *next_note;
+    HASH_ITER(hh, n->bindings, note, next_note) {
+        HASH_DEL(n->bindings, note);
+        mem_free(note);
+    }
     struct access_use *u, *next;
     HASH_ITER(hh, n->waiting, u, next) {
         HASH_DEL(n->waiting, u);
@@ -103,7 +129,12 @@ static void send_notes(struct core *c, struct core_time now)
     struct access_notes *n = &c->access_notes;
     struct command cmd = {.type = COMMAND_ACCESS_USED, .by = "scheduler"};
     struct command_access_used *used = &cmd.command_access_used;
-    used->uses = mem_must(mem_zalloc(HASH_COUNT(n->waiting), sizeof used->uses[0]));
+    used->uses = mem_must(
+        mem_zalloc(HASH_COUNT(n->waiting) + HASH_COUNT(n->bindings), sizeof used->uses[0]));
+    for (const struct binding_note *b = n->bindings; b != NULL; b = b->hh.next) {
+        used->uses[used->uses_count++] = (struct state_use){
+            .user = "", .scope = "", .permission = "", .time_ms = b->time_ms, .binding = b->id};
+    }
     for (const struct access_use *u = n->waiting; u != NULL; u = u->hh.next) {
         used->uses[used->uses_count++] =
             (struct state_use){.user = u->key.user,
@@ -123,7 +154,7 @@ void access_notes_tick(struct core *c, struct core_time now)
         return;
     }
     if (!access_founding(c)) {
-        if (n->waiting != NULL) {
+        if (n->waiting != NULL || n->bindings != NULL) {
             send_notes(c, now);
         }
     } else if (core_cluster_version(c) >= ACCESS_VERSION) {

@@ -7,12 +7,14 @@
  *     QUERIES, ACTIONS    A(name, permission, object, audit, handler)
  *
  * permission: one of scheduler/state/access.h; UPLOAD: any that brings code or images; SOME: any at
- *     all, or to be an emergency user; EXERCISES: exercise.run or function.deploy; ANYBODY: none.
+ *     all, or to be an emergency user; EXERCISES: exercise.run or function.deploy; AUDITS:
+ *     access.read or audit.read; ANYBODY: none.
  * object, where the permission is needed:
  *     CLUSTER      in the cluster
  *     SOMEWHERE    in any scope. The receiver lists only what gate_sees, or the command is judged
  *                  when it is applied
  *     NAMED        at the function or secret that the request names; without a name as SOMEWHERE
+ *     SCOPE        in the scope that a query names; without a name, or for cluster, as SOMEWHERE
  *     SPEC         at the function of a deploy
  *     IMAGE        in the cluster; for an image of a namespace, function.deploy there is enough
  *     ROLLBACK     at the function, with what a deploy of the chosen revision needs
@@ -116,6 +118,8 @@
     A("roles", SOME, SOMEWHERE, NONE, QUERY(ask_roles))                                            \
     A("bindings", SOME, SOMEWHERE, NONE, QUERY(ask_bindings))                                      \
     A("access_who", SOME, SOMEWHERE, NONE, QUERY(ask_access_who))                                  \
+    A("access_review", ACCESS_READ, SCOPE, NONE, QUERY(ask_access_review))                         \
+    A("audit", AUDITS, SCOPE, READ, SERVER(audit_owners_query))                                    \
     A("access_can", SOME, SOMEWHERE, NONE, QUERY(ask_access_can))                                  \
     A("access_adopt", ACCESS_READ, CLUSTER, NONE, QUERY(ask_access_adopt))                         \
     A("access_unchecked", ACCESS_READ, CLUSTER, NONE, QUERY(ask_access_unchecked))                 \
@@ -172,11 +176,13 @@
     A("pool.token", MEMBER_JOIN, JOINER, APPLIED, SERVER(pool_token_create))                       \
     A("ca.revoke", ACCESS_CHANGE, CLUSTER, APPLIED, CHECKED(names_check_revoke, make_ca_revoke))   \
     A("namespace.create", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_namespace_create))         \
+    A("namespace.set", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_namespace_set))              \
     A("namespace.delete", ACCESS_CHANGE, CLUSTER, APPLIED, CORE(namespace_deletions_begin))        \
     A("role.put", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_role_put))                         \
     A("role.delete", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_role_delete))                   \
     A("access.grant", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_access_grant))                \
     A("access.end", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_access_end))                    \
+    A("access.keep", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_access_keep))                  \
     A("access.mode", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_access_mode))                   \
     A("access.emergency", SOME, SOMEWHERE, APPLIED, COMMAND(make_access_emergency))                \
     A("user.emergency", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_user_emergency))             \
@@ -225,6 +231,7 @@ enum access_object {
     OBJECT_CLUSTER,
     OBJECT_SOMEWHERE,
     OBJECT_NAMED,
+    OBJECT_SCOPE,
     OBJECT_SPEC,
     OBJECT_IMAGE,
     OBJECT_ROLLBACK,

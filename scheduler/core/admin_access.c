@@ -2,7 +2,11 @@
  * applied. */
 #include "common/units.h"
 #include "scheduler/core/access_rows.h"
+#include "scheduler/core/core_internal.h"
+#include "scheduler/core/functions.h"
+#include "scheduler/core/instances.h"
 #include "scheduler/core/parts.h"
+#include "scheduler/state/isolation_policy.h"
 
 #include <string.h>
 
@@ -38,8 +42,50 @@ static struct status begin(const struct action *action, enum command_type type, 
 struct status make_namespace_create(const struct action *a, struct command *out)
 {
     out->command_namespace_put = (struct command_namespace_put){
-        .name = a->admin->name, .owner = arg_find(a->admin, "owner")};
+        .name = a->admin->name,
+        .owner = arg_find(a->admin, "owner"),
+        .is_private = strcmp(arg_find(a->admin, "private"), "yes") == 0,
+        .gvisor = strcmp(arg_find(a->admin, "gvisor"), "yes") == 0};
     return begin(a, COMMAND_NAMESPACE_PUT, out);
+}
+
+/* The state checks the current revisions. An older revision serves until its successor has taken
+ * over, and only the leader knows of that. */
+static struct status handovers_check(const struct core *c, const char *space, struct errmsg *msg)
+{
+    for (const struct instance *i = c->instances; i != NULL; i = i->hh.next) {
+        struct name own;
+        qname_namespace(i->function->name, &own);
+        if (strcmp(own.text, space) != 0 || instance_is_current(i) ||
+            !gate_sees(c, i->function->name)) {
+            continue;
+        }
+        const struct catalog_function *f = catalog_function_find(&c->catalog, i->function->name);
+        const struct catalog_revision *r =
+            f == NULL ? NULL : catalog_revision_find(f, &i->side->id);
+        if (r == NULL || !isolation_is_gvisor(&r->spec)) {
+            return status_fail(msg, STATUS_CONFLICT,
+                               "an earlier revision of %s still runs; try again when it has "
+                               "stopped, and see skep why %s",
+                               i->function->name, i->function->name);
+        }
+    }
+    return status_ok();
+}
+
+struct status make_namespace_set(const struct action *a, struct command *out)
+{
+    TRY(begin(a, COMMAND_NAMESPACE_SET, out));
+    struct command_namespace_set *set = &out->command_namespace_set;
+    *set = (struct command_namespace_set){.name = a->admin->name,
+                                          .is_private = arg_find(a->admin, "private"),
+                                          .gvisor = arg_find(a->admin, "gvisor")};
+    if (set->is_private[0] == '\0' && set->gvisor[0] == '\0') {
+        return status_fail(a->msg, STATUS_INVALID, "give --private or --gvisor, with yes or no");
+    }
+    const struct access_namespace *n = access_namespace_find(&a->core->catalog.access, set->name);
+    const bool raises = n != NULL && !n->gvisor && strcmp(set->gvisor, "yes") == 0;
+    return raises ? handovers_check(a->core, set->name, a->msg) : status_ok();
 }
 
 struct status make_role_put(const struct action *a, struct command *out)
@@ -81,6 +127,23 @@ struct status make_access_end(const struct action *a, struct command *out)
 {
     TRY(begin(a, COMMAND_BINDING_END, out));
     return number_take("a binding's id", a->admin->name, &out->command_binding_end.id, a->msg);
+}
+
+struct status make_access_keep(const struct action *a, struct command *out)
+{
+    TRY(begin(a, COMMAND_ACCESS_KEEP, out));
+    const char *id = a->admin->name;
+    const bool token = strncmp(id, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0;
+    struct command_access_keep *keep = &out->command_access_keep;
+    *keep = (struct command_access_keep){.token = token ? id : "",
+                                         .reason = arg_find(a->admin, "reason"),
+                                         .alone = strcmp(arg_find(a->admin, "self"), "yes") == 0};
+    return token || status_is_ok(number_take("ID", id, &keep->id, NULL))
+               ? status_ok()
+               : status_fail(a->msg, STATUS_INVALID,
+                             "%.80s is neither a binding's number nor token.NAME; see skep access "
+                             "review",
+                             id);
 }
 
 struct status make_access_mode(const struct action *a, struct command *out)

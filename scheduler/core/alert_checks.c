@@ -1,5 +1,6 @@
 #include "scheduler/core/alert_checks.h"
 
+#include "scheduler/core/access_alerts.h"
 #include "scheduler/core/alerts.h"
 #include "scheduler/core/conflicts.h"
 #include "scheduler/core/core_internal.h"
@@ -117,6 +118,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     }
     unstored_alert(c, now);
     check_access(c, now);
+    access_alerts_raise(c, now);
     audit_alert(c, now);
     namespace_usage_alert(c, now);
     check_members(c, now);

@@ -195,10 +195,16 @@ static void sums_queue(struct core *c, struct core_time now, const char *but)
     }
 }
 
+static bool reads_log(const struct message *m)
+{
+    return m->type == MESSAGE_AUDIT_GET ||
+           (m->type == MESSAGE_QUERY && strcmp(m->query.what, "audit") == 0);
+}
+
 /* The audit log is read also while it cannot be written: it tells why. */
 static bool needs_record(const struct core *c, const struct message *m)
 {
-    return m->type != MESSAGE_AUDIT_GET && gate_enforces(c);
+    return !reads_log(m) && gate_enforces(c);
 }
 
 static void refuse(struct core *c, uint64_t peer, const struct message *m, const char *why)
@@ -361,11 +367,13 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
                             .object = what->object,
                             .detail = what->detail,
                             .count = 1};
-    if (m->type == MESSAGE_AUDIT_GET && m->audit_get.from != 0) {
+    const bool whole = m->type == MESSAGE_AUDIT_GET;
+    if (reads_log(m) &&
+        (whole ? m->audit_get.from != 0 : m->query.after != NULL && m->query.after[0] != '\0')) {
         audit_sum_add(c, &e);
         return true;
     }
-    if (m->type != MESSAGE_AUDIT_GET && !gate_enforces(c)) {
+    if (!reads_log(m) && !gate_enforces(c)) {
         queue(c, &e, ITEM_READ);
         return true;
     }
@@ -373,7 +381,10 @@ bool audit_read(struct core *c, struct core_time now, uint64_t peer, const struc
         return true; /* The way out of a disaster. The edge keeps its record: audit_files_owe. */
     }
     const char *trouble = audit_trouble(c);
-    if (c->leader && m->type == MESSAGE_AUDIT_GET && trouble == NULL) {
+    /* An owner who reads without a pause must not turn each count of the cluster into a record. */
+    const struct audit_entry flush = {.who = e.who, .action = "flush", .object = "", .detail = ""};
+    if (c->leader && reads_log(m) && trouble == NULL &&
+        (whole || !audit_repeats(&c->audit, &flush))) {
         sums_queue(c, now, e.action); /* The reader sees all else that has happened. */
     }
     if (c->leader && trouble == NULL && hold(c, peer, m, &e)) {

@@ -2,6 +2,7 @@
 
 #include "common/retention.h"
 #include "proto/token_refusal.h"
+#include "scheduler/core/access_alerts.h"
 #include "scheduler/core/access_notes.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/audit.h"
@@ -10,9 +11,11 @@
 #include "scheduler/core/log_owners.h"
 #include "scheduler/core/revision_rights.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/access_private.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/settings.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -58,7 +61,16 @@ static uint32_t rights_in(const struct asker *k, const struct access_scope *scop
 {
     return k->founder         ? RIGHTS_ALL
            : k->token != NULL ? access_token_rights(k->access, k->token, scope, k->now_ms)
-                              : access_rights(k->user, scope, k->now_ms);
+                              : access_rights_usable(k->access, k->user, scope, k->now_ms);
+}
+
+/* Outside of mode enforce, a user lacks only what a private namespace keeps to its members. */
+static uint32_t allowed_in(const struct asker *k, const struct access_scope *scope)
+{
+    return k->held ? rights_in(k, scope)
+           : access_is_private(k->access, scope)
+               ? rights_in(k, scope) | (RIGHTS_ALL & ~RIGHTS_PRIVATE)
+               : RIGHTS_ALL;
 }
 
 static bool has_somewhere(const struct asker *k, uint32_t rights)
@@ -76,7 +88,29 @@ bool gate_may(const struct core *c, uint32_t rights, const struct access_scope *
         return true;
     }
     const struct asker k = asker_of(c, c->gate.asker);
-    return !k.held || (rights_in(&k, scope) & rights) != 0;
+    return (allowed_in(&k, scope) & rights) != 0;
+}
+
+bool gate_reads_code(const struct core *c, const struct access_scope *scope)
+{
+    if (c->gate.asker == NULL || !access_is_private(&c->catalog.access, scope)) {
+        return true;
+    }
+    const struct asker k = asker_of(c, c->gate.asker);
+    const uint32_t within = k.token == NULL ? access_rights_within(k.user, scope, k.now_ms)
+                            : access_scope_is_cluster(&k.token->scope) ? 0
+                                                                       : rights_in(&k, scope);
+    return (within & (MAY(FUNCTION_READ) | MAY(FUNCTION_DEPLOY))) != 0;
+}
+
+bool gate_reads_audit(const struct core *c, uint64_t peer, const struct access_scope *space)
+{
+    const struct peer *p = peer_find(c, peer);
+    if (p == NULL) {
+        return false;
+    }
+    const struct asker k = asker_of(c, p);
+    return (allowed_in(&k, space) & (MAY(ACCESS_READ) | MAY(AUDIT_READ))) != 0;
 }
 
 /* Nodes, alerts and metrics name every function, so cluster.read does. */
@@ -106,8 +140,8 @@ bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j
     }
     const struct asker k = asker_of(c, p);
     const struct access_scope scope = access_scope_of(j->function->name);
-    return !k.held || (rights_in(&k, &scope) &
-                       (MAY(PAYLOAD_READ) | (is_own(c, p, j) ? MAY(INVOCATION_SPAWN) : 0))) != 0;
+    return (allowed_in(&k, &scope) &
+            (MAY(PAYLOAD_READ) | (is_own(c, p, j) ? MAY(INVOCATION_SPAWN) : 0))) != 0;
 }
 
 bool gate_reads_words(const struct core *c, const char *function)
@@ -148,8 +182,9 @@ struct request {
     struct name named;     /* room for it */
     const struct job *job; /* that it is about; NULL: none, or none that is there */
     bool own;
-    bool lookup; /* it reads nothing yet, and is authorized again before it does */
-    bool absent; /* what it would read does not exist */
+    bool lookup;  /* it reads nothing yet, and is authorized again before it does */
+    bool absent;  /* what it would read does not exist */
+    bool unowned; /* a log that may be of a private namespace */
 };
 
 static void demand(struct request *r, uint32_t rights, const struct access_scope *scope)
@@ -170,6 +205,16 @@ static void demand_named(struct request *r, uint32_t rights, const char *name)
         rights == MAY(SECRET_WRITE) ? access_scope_namespace(&named) : named;
     demand(r, rights, &scope);
     r->object = name;
+}
+
+/* The handler refuses a text that is no scope. */
+static void demand_scope(struct request *r, const char *text)
+{
+    struct access_scope scope;
+    const bool named =
+        status_is_ok(access_scope_parse(text, &scope, NULL)) && !access_scope_is_cluster(&scope);
+    demand(r, r->row->rights, named ? &scope : NULL);
+    r->object = text;
 }
 
 static const char *name_in(const struct message *m)
@@ -264,7 +309,8 @@ static bool redrive_exposes(const struct core *c, const struct peer *p, const st
 bool gate_may_redrive(const struct core *c, const struct peer *p, const struct job *j)
 {
     const struct asker k = asker_of(c, p);
-    return !k.held || !redrive_exposes(c, p, &k, j);
+    const struct access_scope scope = access_scope_of(j->function->name);
+    return (!k.held && !access_is_private(k.access, &scope)) || !redrive_exposes(c, p, &k, j);
 }
 
 /* After demand_invocation. Of a function's dead letters, later batches ask gate_may_redrive. */
@@ -299,7 +345,11 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
     r->object = s.function.text[0] == '\0' ? m->selector : r->named.text;
     r->lookup = s.unknown && (!k->held || has_somewhere(k, r->row->rights));
     r->absent = !by_id && catalog_function_find(&c->catalog, m->selector) == NULL;
+    r->unowned = s.function.text[0] == '\0' && access_any_private(k->access);
     demand(r, r->row->rights, hidden ? &access_cluster : &scope);
+    if (hidden && access_is_private(k->access, &scope)) {
+        demand(r, r->row->rights, &scope);
+    }
 }
 
 /* The record decides where there is one, also the record that a new run replaces. The handlers
@@ -372,6 +422,9 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
         } else {
             demand_named(r, rights, name_in(m));
         }
+        break;
+    case OBJECT_SCOPE:
+        demand_scope(r, m->query.name);
         break;
     case OBJECT_SPEC:
         demand_named(r, rights, m->deploy.spec->name);
@@ -568,9 +621,43 @@ static bool refuse(struct core *c, const struct peer *p, const struct asker *k,
     return false;
 }
 
-/* Returns whether the request may go on at once. */
+/* A private namespace holds its visitors to their bindings in every mode. */
+static bool enters_private(const struct asker *k, const struct request *r)
+{
+    for (size_t i = 0; i < r->count; i++) {
+        const struct demand *d = &r->demands[i];
+        if (!d->somewhere && d->rights != 0 && (d->rights & ~RIGHTS_PRIVATE) == 0 &&
+            access_is_private(k->access, &d->scope)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Notes the use of the bindings that meet the demands, and returns the last one; NULL: none does.
+ * What everybody with any binding may ask uses no binding. A demand in any scope counts only where
+ * the request has no other. */
+static const struct access_binding *bindings_use(struct core *c, const struct asker *k,
+                                                 const struct request *r)
+{
+    const struct access_binding *b = NULL;
+    for (size_t i = 0; i < r->count && k->user != NULL; i++) {
+        const struct demand *d = &r->demands[i];
+        if (d->rights == 0 || d->rights == RIGHTS_ALL || (d->somewhere && r->count > 1)) {
+            continue;
+        }
+        b = access_binding_giving(k->access, k->user, d->rights, d->somewhere ? NULL : &d->scope,
+                                  k->now_ms);
+        if (b != NULL) {
+            access_note_binding(c, b, k->now_ms);
+        }
+    }
+    return b;
+}
+
+/* Returns whether the request may go on at once. b allowed it, and may be NULL. */
 static bool audited(struct core *c, const struct peer *p, const struct message *m,
-                    const struct request *r)
+                    const struct request *r, const struct access_binding *b)
 {
     bool unknown = m->type == MESSAGE_OUTCOME_QUERY && r->job == NULL;
     bool again = m->type == MESSAGE_BACKUP_GET &&
@@ -587,7 +674,12 @@ static bool audited(struct core *c, const struct peer *p, const struct message *
             id_format(r->job->id, INVOCATION_PREFIX, id);
             (void)snprintf(object, sizeof object, "%s %s", r->job->function->name, id);
         }
+        char detail[sizeof "binding=" + 20] = "";
+        if (b != NULL) {
+            (void)snprintf(detail, sizeof detail, "binding=%" PRIu64, b->id);
+        }
         const struct audit_entry what = {.action = r->row->name,
+                                         .detail = detail,
                                          .object = r->job != NULL ? object : r->object};
         return audit_read(c, c->gate.now, p->handle, m, &what);
     }
@@ -622,10 +714,12 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
         gate_refuse_unknown(c, peer, m);
         return false;
     }
-    const struct asker k = asker_of(c, p);
+    struct asker k = asker_of(c, p);
     request_fill(c, p, &k, m, &r);
+    k.held = k.held || enters_private(&k, &r);
     bool lacks = demand_unmet(&k, &r) != NULL;
-    if (!c->leader && ((lacks && k.held) || !followers_answer(m))) {
+    if (!c->leader && ((lacks && k.held) || !followers_answer(m) ||
+                       (m->type == MESSAGE_QUERY && r.row->audit == AUDITED_READ))) {
         send_not_leader(c, peer, m);
         return false;
     }
@@ -643,16 +737,25 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
     if (k.token != NULL || !p->by_token) {
         access_note_seen(c, k.token, k.user, p->who.name.text, k.now_ms);
     }
+    access_alerts_tell(c, p, k.user, k.now_ms);
     if (r.lookup) {
         return true;
     }
     if (lacks && k.held) {
         return refuse(c, p, &k, m, &r);
     }
+    if (r.unowned) {
+        audit_count(c, p->by, r.row->name, r.object, STATUS_DENIED);
+        gate_refuse(c, peer, m, STATUS_DENIED,
+                    "the function of this log is unknown, and may be of a private namespace; name "
+                    "the function");
+        return false;
+    }
     if (lacks && !recorded) {
         would_refuse(c, p, &k, &r);
     }
-    return recorded || (!c->leader && r.row->audit != AUDITED_READ) || audited(c, p, m, &r);
+    const struct access_binding *b = bindings_use(c, &k, &r);
+    return recorded || (!c->leader && r.row->audit != AUDITED_READ) || audited(c, p, m, &r, b);
 }
 
 bool core_admit(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
@@ -683,7 +786,7 @@ struct status core_may_follow(struct core *c, struct core_time now, uint64_t pee
     if (p->by_token && k.token == NULL) {
         return status_fail(msg, STATUS_DENIED, "the token has expired or was revoked");
     }
-    return !k.held || (rights_in(&k, &scope) & MAY(LOG_READ)) != 0
+    return (allowed_in(&k, &scope) & MAY(LOG_READ)) != 0
                ? status_ok()
                : access_refusal(&c->catalog.access, p->who.name.text, MAY(LOG_READ), &scope,
                                 k.now_ms, msg);

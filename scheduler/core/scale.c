@@ -15,6 +15,7 @@
 #include "scheduler/core/rollout.h"
 #include "scheduler/core/start_failures.h"
 #include "scheduler/placement/autoscale.h"
+#include "scheduler/state/access_private.h"
 
 enum {
     CALLS_ROOM_WAIT_MS = 1000, /* for room towards a node, until another instance is asked for */
@@ -185,12 +186,18 @@ static uint32_t starts_wanted(const struct core *c, struct core_time now,
     return wanted > handover ? wanted : handover;
 }
 
+/* A backup restore can bring a function without gVisor into a namespace that requires it. */
+static bool isolation_suffices(const struct core *c, const struct function_state *f)
+{
+    return status_is_ok(access_gvisor_check(&c->catalog.access, &f->current->spec, NULL));
+}
+
 uint32_t scale_wanted(const struct core *c, struct core_time now, const struct function_state *f)
 {
     /* No deploy lets a concurrency of 0 in; the round tells those who wait. */
     if (!c->leader || f->current == NULL || f->current->spec.concurrency == 0 ||
         start_backs_off(c, now, f) || !core_settled(c, now) ||
-        HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX) {
+        HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX || !isolation_suffices(c, f)) {
         return 0;
     }
     return starts_wanted(c, now, f);
@@ -225,7 +232,7 @@ struct instance *scale_prewarm(struct core *c, struct core_time now, struct func
                                const char *why)
 {
     struct fleet_choice choice;
-    if (f->side->failures > 0 || start_backs_off(c, now, f)) {
+    if (f->side->failures > 0 || start_backs_off(c, now, f) || !isolation_suffices(c, f)) {
         return NULL;
     }
     if (HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX || !place_find(c, now, f, &choice) ||

@@ -117,7 +117,7 @@ static const char *objection(const struct core *c, const struct function_state *
 {
     struct errmsg ignored = {.text = ""};
     if (!status_is_ok(isolation_allow(&c->catalog, &r->spec, "", &ignored))) {
-        return "less isolation than the cluster requires";
+        return "less isolation than the cluster or its namespace requires";
     }
     bool undoes = digest_compare(&r->id, &f->trial.replaced) == 0;
     return undoes ? NULL : revision_gain(&r->spec, &f->current->spec);

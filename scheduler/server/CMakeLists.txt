@@ -6,6 +6,7 @@ skep_library(scheduler_server
     audit_files.c
     audit_leader.c
     audit_owed.c
+    audit_owners.c
     audit_readers.c
     audit_shelf.c
     backup_fetch.c
@@ -56,4 +57,4 @@ skep_library(scheduler_server
     surveys.c
   LINK scheduler_core scheduler_payloads scheduler_replica scheduler_backup skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
     skep_injector skep_config skep_common
-    PkgConfig::libuv PkgConfig::openssl)
+    PkgConfig::jansson PkgConfig::libuv PkgConfig::openssl)

@@ -381,6 +381,12 @@ void audit_files_tick(struct server *s)
     }
 }
 
+void audit_files_read(struct audit_files *a, const struct audit_reader *r)
+{
+    audit_readers_put(a, *r);
+    step(a);
+}
+
 void audit_files_receive(struct server *s, struct session *from, const struct message *m)
 {
     struct audit_files *a = s->audit;

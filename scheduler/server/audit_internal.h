@@ -24,12 +24,15 @@ struct audit_task {
     struct errmsg msg;
 };
 
-/* A user's audit_get, or a member's audit_fetch. */
+/* A user's audit_get or query `audit`, or a member's audit_fetch. */
 struct audit_reader {
     uint64_t session, request;
     bool member;
     uint64_t number; /* from, or last */
     uint64_t since_ms, until_us;
+    bool of_namespaces;      /* the query; the rest is for it */
+    struct name user, space; /* space empty: all that the user may read */
+    uint32_t skips;
 };
 
 /* Puts a signed head beside the backups. */
@@ -88,8 +91,17 @@ void audit_files_link(struct audit_files *a);
 uint64_t audit_files_stored(const struct audit_files *a);
 /* Notes the end of a task, for audit_files_stop. True: `a` may be gone. */
 bool audit_files_ended(struct audit_files *a);
+/* Queues a user's reader, and serves the queue. */
+void audit_files_read(struct audit_files *a, const struct audit_reader *r);
+
+/* audit_owners.c */
+/* Answers from a segment that ends with `last`. False: the segment has nothing for the reader, who
+ * now wants the next one. */
+bool audit_owners_answer(struct audit_files *a, struct audit_reader *r, const struct buffer *lines,
+                         uint64_t last);
 
 /* audit_readers.c */
+void audit_readers_put(struct audit_files *a, struct audit_reader r);
 void audit_readers_add(struct audit_files *a, struct session *from, const struct message *m);
 /* Answers whom the state can answer. Returns the file that is to be read for a->reading; NULL:
  * none. */

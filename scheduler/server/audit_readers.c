@@ -19,14 +19,37 @@ static void send_data(struct server *s, const struct audit_reader *r, struct aud
 static void fail(struct server *s, const struct audit_reader *r, enum status_code code,
                  const char *text)
 {
+    struct session *to = session_find(s, r->session);
+    if (r->of_namespaces) {
+        if (to != NULL) {
+            session_records_fail(s, to, r->request, code, text);
+        }
+        return;
+    }
     const char *leader = code == STATUS_NOT_LEADER ? members_leader_address(s) : "";
     send_data(s, r, (struct audit_data){.code = code, .message = text, .leader = leader});
+}
+
+static void enqueue(struct audit_files *a, const struct audit_reader *r)
+{
+    if (a->readers_count == AUDIT_READERS_MAX) {
+        fail(a->server, r, STATUS_LIMIT, "too many concurrent readers of the audit log; try again");
+    } else {
+        a->readers[a->readers_count++] = *r;
+    }
 }
 
 /* A user's reading ends with the newest record, and the head that names it. */
 static void answer(struct audit_files *a, const struct audit_reader *r, const struct buffer *lines,
                    uint64_t last)
 {
+    if (r->of_namespaces) {
+        struct audit_reader next = *r;
+        if (!audit_owners_answer(a, &next, lines, last)) {
+            enqueue(a, &next);
+        }
+        return;
+    }
     struct buffer head = {0};
     struct errmsg msg = {.text = ""};
     bool ends = !r->member && last == audit_files_chain(a)->number;
@@ -41,26 +64,11 @@ static void answer(struct audit_files *a, const struct audit_reader *r, const st
     buffer_close(&head);
 }
 
-static void enqueue(struct audit_files *a, const struct audit_reader *r)
-{
-    if (a->readers_count == AUDIT_READERS_MAX) {
-        fail(a->server, r, STATUS_LIMIT, "too many concurrent readers of the audit log; try again");
-    } else {
-        a->readers[a->readers_count++] = *r;
-    }
-}
-
-void audit_readers_add(struct audit_files *a, struct session *from, const struct message *m)
+void audit_readers_put(struct audit_files *a, struct audit_reader r)
 {
     struct server *s = a->server;
-    bool member = m->type == MESSAGE_AUDIT_FETCH;
-    const struct audit_reader r = {.session = from->handle,
-                                   .request = m->request,
-                                   .member = member,
-                                   .number = member ? m->audit_fetch.last : m->audit_get.from,
-                                   .since_ms = member ? 0 : m->audit_get.since_ms,
-                                   .until_us = server_now(s).mono_us + GAP_WAIT_US};
-    if (!member && !core_is_leader(s->core)) {
+    r.until_us = server_now(s).mono_us + GAP_WAIT_US;
+    if (!r.member && !core_is_leader(s->core)) {
         fail(s, &r, STATUS_NOT_LEADER, "this scheduler is not the leader");
     } else if (audit_files_chain(a)->number == 0) {
         fail(s, &r, STATUS_UNSUPPORTED,
@@ -68,6 +76,17 @@ void audit_readers_add(struct audit_files *a, struct session *from, const struct
     } else {
         enqueue(a, &r);
     }
+}
+
+void audit_readers_add(struct audit_files *a, struct session *from, const struct message *m)
+{
+    bool member = m->type == MESSAGE_AUDIT_FETCH;
+    audit_readers_put(
+        a, (struct audit_reader){.session = from->handle,
+                                 .request = m->request,
+                                 .member = member,
+                                 .number = member ? m->audit_fetch.last : m->audit_get.from,
+                                 .since_ms = member ? 0 : m->audit_get.since_ms});
 }
 
 /* What a reader gets. Neither file nor segment: nothing. */

@@ -7,6 +7,7 @@
 #include "scheduler/server/drills.h"
 #include "scheduler/server/server_internal.h"
 #include "scheduler/server/surveys.h"
+#include "scheduler/state/access_reviews.h"
 
 #include <string.h>
 
@@ -290,8 +291,17 @@ static uint64_t read_count(void *count)
     return *(const uint64_t *)count;
 }
 
+static double read_overdue(void *data)
+{
+    struct server *s = data;
+    return (double)access_reviews_overdue(core_catalog(s->core), server_now(s).unix_ms);
+}
+
 static void access_open(struct server *s)
 {
+    static const struct metric_def overdue = {"skep_access_reviews_overdue",
+                                              "Bindings and API tokens whose review is overdue.", 1,
+                                              NULL, 0};
     static const struct metric_def denied = {
         "skep_access_denied_total", "Requests denied for a missing permission." /* by permission */,
         1, NULL, 0};
@@ -299,6 +309,7 @@ static void access_open(struct server *s)
         "skep_access_would_deny_total",
         "Requests that mode enforce would deny." /* by permission */, 1, NULL, 0};
     struct core_stats *stats = &s->own_metrics->core;
+    metrics_gauge_callback(s->metrics, &overdue, METRIC_NO_LABELS, read_overdue, s);
     for (unsigned p = 0; p < PERMISSION_COUNT_; p++) {
         const struct metric_labels labels =
             METRIC_LABELS({"permission", permission_name((enum permission)p)});

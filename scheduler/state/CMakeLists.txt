@@ -7,9 +7,11 @@ skep_library(scheduler_state
     access_gifts.c
     access_holders.c
     access_joins.c
-    access_review.c
+    access_private.c
+    access_reviews.c
     access_snapshot.c
     access_tokens.c
+    access_unchecked.c
     access_words.c
     audit_chain.c
     audit_rows.c

@@ -1,5 +1,6 @@
 /* The tables of access, and the rights that follow from them. */
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_private.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -8,23 +9,46 @@ enum { GRANTORS_LOOKED_AT = 64, GRANTORS_NAMED = 3 };
 
 /* ---- Finding ---- */
 
+struct access_namespace *access_namespace_find(const struct access *a, const char *name)
+{
+    struct access_namespace *n;
+    HASH_FIND_STR(a->namespaces, name, n);
+    return n;
+}
+
 bool access_has_namespace(const struct access *a, const char *name)
 {
-    const struct access_namespace *n;
-    HASH_FIND_STR(a->namespaces, name, n);
-    return n != NULL || strcmp(name, "default") == 0;
+    return access_namespace_find(a, name) != NULL || strcmp(name, "default") == 0;
+}
+
+struct access_binding *access_binding_find(const struct access *a, uint64_t id)
+{
+    struct access_binding *b;
+    HASH_FIND(hh, a->bindings, &id, sizeof id, b);
+    return b;
 }
 
 const struct access_role *access_role_find(const struct access *a, const char *name)
 {
     const struct access_role *r;
-    for (size_t i = 0; (r = access_role_built_in(i)) != NULL; i++) {
-        if (strcmp(r->name, name) == 0) {
-            return r;
+    HASH_FIND_STR(a->roles, name, r);
+    for (size_t i = 0; r == NULL && access_role_built_in(i) != NULL; i++) {
+        const struct access_role *each = access_role_built_in(i);
+        if (strcmp(each->name, name) == 0 && (a->reviews_ms != 0 || !access_role_is_reader(each))) {
+            r = each;
         }
     }
-    HASH_FIND_STR(a->roles, name, r);
     return r;
+}
+
+size_t access_role_weakest(const struct access *a, uint32_t right)
+{
+    size_t i = 0;
+    for (const struct access_role *r = access_role_built_in(0);
+         (r->rights & right) == 0 || access_role_find(a, r->name) != r;) {
+        r = access_role_built_in(++i);
+    }
+    return i;
 }
 
 struct access_user *access_user_find(const struct access *a, const char *name)
@@ -170,12 +194,13 @@ void access_token_free(struct access *a, struct access_token *k)
     mem_free(k);
 }
 
-void access_namespace_put(struct access *a, const char *name, uint64_t time_ms)
+struct access_namespace *access_namespace_put(struct access *a, const char *name, uint64_t time_ms)
 {
     struct access_namespace *n = mem_must(mem_zalloc(1, sizeof *n));
     (void)snprintf(n->name, sizeof n->name, "%s", name);
     n->time_ms = time_ms;
     HASH_ADD_STR(a->namespaces, name, n);
+    return n;
 }
 
 void access_role_put(struct access *a, const char *name, uint32_t rights)
@@ -285,18 +310,62 @@ static uint32_t holding_rights(const struct access_holding *h, uint64_t at_ms)
     return rights;
 }
 
+uint32_t access_rights_within(const struct access_user *u, const struct access_scope *scope,
+                              uint64_t at_ms)
+{
+    if (u == NULL || u->suspended || access_scope_is_cluster(scope)) {
+        return 0;
+    }
+    size_t space = strcspn(scope->text, "/"), whole = strlen(scope->text);
+    uint32_t rights = holding_rights(holding_find(u, scope->text, space), at_ms);
+    return whole == space ? rights
+                          : rights | holding_rights(holding_find(u, scope->text, whole), at_ms);
+}
+
 uint32_t access_rights(const struct access_user *u, const struct access_scope *scope,
                        uint64_t at_ms)
 {
     if (u == NULL || u->suspended) {
         return 0;
     }
-    size_t space = strcspn(scope->text, "/"), whole = strlen(scope->text);
-    uint32_t rights =
-        holding_rights(holding_find(u, access_cluster.text, strlen(access_cluster.text)), at_ms);
-    rights |= holding_rights(holding_find(u, scope->text, space), at_ms);
-    return whole == space ? rights
-                          : rights | holding_rights(holding_find(u, scope->text, whole), at_ms);
+    return access_rights_within(u, scope, at_ms) |
+           holding_rights(holding_find(u, access_cluster.text, strlen(access_cluster.text)), at_ms);
+}
+
+static const struct access_binding *holding_giving(const struct access_holding *h, uint32_t rights,
+                                                   uint64_t at_ms)
+{
+    const struct access_binding *b = h == NULL ? NULL : h->bindings;
+    while (b != NULL && (!access_binding_live(b, at_ms) ||
+                         (access_role_rights(b->role, &b->scope) & rights) == 0)) {
+        b = b->next;
+    }
+    return b;
+}
+
+const struct access_binding *access_binding_giving(const struct access *a,
+                                                   const struct access_user *u, uint32_t rights,
+                                                   const struct access_scope *scope, uint64_t at_ms)
+{
+    const struct access_binding *b = NULL;
+    if (u == NULL || u->suspended) {
+        return NULL;
+    }
+    if (scope == NULL) {
+        for (const struct access_holding *h = u->holdings; h != NULL && b == NULL; h = h->hh.next) {
+            b = holding_giving(h, rights, at_ms);
+        }
+        return b;
+    }
+    const size_t sizes[] = {strlen(scope->text), strcspn(scope->text, "/")};
+    for (size_t i = 0; i < 2 && b == NULL; i++) {
+        b = holding_giving(holding_find(u, scope->text, sizes[i]), rights, at_ms);
+    }
+    return b != NULL
+               ? b
+               : holding_giving(holding_find(u, access_cluster.text, strlen(access_cluster.text)),
+                                access_is_private(a, scope) ? rights & ~RIGHTS_PRIVATE : rights,
+                                at_ms);
 }
 
 bool access_somewhere(const struct access_user *u, uint32_t rights, uint64_t at_ms)
@@ -331,7 +400,10 @@ uint32_t access_token_rights(const struct access *a, const struct access_token *
 {
     bool holds =
         k != NULL && at_ms < k->until_ms && (scope == NULL || access_scope_holds(&k->scope, scope));
-    uint32_t rights = holds ? access_role_rights(k->role, &k->scope) & RIGHTS_OF_TOKENS : 0;
+    uint32_t rights =
+        holds ? access_role_usable(a, k->role, &k->scope, scope == NULL ? &k->scope : scope) &
+                    RIGHTS_OF_TOKENS
+              : 0;
     if (rights == 0) {
         return 0;
     }
@@ -362,6 +434,19 @@ static void grantors_text(const struct access *a, uint32_t rights, uint64_t now_
     }
 }
 
+/* Whether the user would have the right if the namespace were not private. */
+static bool privacy_refuses(const struct access *a, const char *user, uint32_t right,
+                            const struct access_scope *scope, uint64_t now_ms)
+{
+    const struct access_token *k = access_token_find(a, user);
+    const uint32_t elsewhere =
+        k != NULL ? access_token_rights(a, k, &access_cluster, now_ms)
+        : a->mode != ACCESS_ENFORCE
+            ? RIGHTS_ALL
+            : access_rights(access_user_find(a, user), &access_cluster, now_ms);
+    return (elsewhere & right & RIGHTS_PRIVATE) != 0 && access_is_private(a, scope);
+}
+
 /* Owners are not named: that would tell which namespaces exist. */
 struct status access_refusal(const struct access *a, const char *user, uint32_t rights,
                              const struct access_scope *scope, uint64_t now_ms, struct errmsg *msg)
@@ -371,10 +456,8 @@ struct status access_refusal(const struct access *a, const char *user, uint32_t 
     const uint32_t lacking = UINT32_C(1) << p;
     const struct access_user *u = access_user_find(a, user);
     const struct access_token *k = access_token_find(a, user);
-    const struct access_role *role = access_role_built_in(0);
-    for (size_t i = 1; (role->rights & lacking) == 0; i++) {
-        role = access_role_built_in(i);
-    }
+    const struct access_role *role = access_role_built_in(access_role_weakest(a, lacking));
+    const char *limit = access_role_is_reader(role) ? " --for 4h --reason TEXT" : "";
     bool spaced =
         (lacking & RIGHTS_OF_NAMESPACES) != 0 && (scope == NULL || !access_scope_is_cluster(scope));
     const struct access_scope space = !spaced         ? access_cluster
@@ -387,6 +470,14 @@ struct status access_refusal(const struct access *a, const char *user, uint32_t 
         return status_fail(msg, STATUS_DENIED,
                            "%s is suspended; %s can resume the user: skep user resume %s", user,
                            who, user);
+    }
+    if (scope != NULL && privacy_refuses(a, user, lacking, scope, now_ms)) {
+        return status_fail(
+            msg, STATUS_DENIED,
+            "namespace %s is private, so %s needs %s from a role in it; its owner can "
+            "give that: skep %s %s %s --in %s%s",
+            space.text, user, permission_name(p), k != NULL ? "token create NAME" : "access grant",
+            k != NULL ? "--role" : user, role->name, space.text, k != NULL ? "" : limit);
     }
     if (k != NULL && (lacking & RIGHTS_OF_TOKENS) == 0) {
         return status_fail(msg, STATUS_DENIED,
@@ -409,10 +500,10 @@ struct status access_refusal(const struct access *a, const char *user, uint32_t 
             scope == NULL ? "" : space.text, who);
     }
     return status_fail(
-        msg, STATUS_DENIED, "%s lacks %s%s%s; %s%s can grant it: skep access grant %s %s --in %s",
+        msg, STATUS_DENIED, "%s lacks %s%s%s; %s%s can grant it: skep access grant %s %s --in %s%s",
         user, permission_name(p), scope == NULL ? "" : " in ", scope == NULL ? "" : space.text,
         spaced && p != PERMISSION_PLACEMENT_PRIORITY ? "an owner of the namespace or " : "", who,
-        user, role->name, space.text);
+        user, role->name, space.text, limit);
 }
 
 /* ---- Who can always change access ---- */

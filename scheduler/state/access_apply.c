@@ -2,6 +2,8 @@
  * right that ended while the command was on its way gives nothing. */
 #include "proto/drill.h"
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_private.h"
+#include "scheduler/state/access_reviews.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
 
@@ -73,8 +75,7 @@ static struct status apply_binding_end(struct catalog *c, const struct command *
                                        struct errmsg *msg)
 {
     const uint64_t id = cmd->command_binding_end.id;
-    struct access_binding *b;
-    HASH_FIND(hh, c->access.bindings, &id, sizeof id, b);
+    struct access_binding *b = access_binding_find(&c->access, id);
     if (b == NULL || access_is_hidden(c, access_actor(cmd), &b->scope)) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "no binding has the id %" PRIu64 "; see skep access list", id);
@@ -145,8 +146,10 @@ static struct status apply_namespace_put(struct catalog *c, const struct command
     TRY(access_person_check(owner, msg));
     TRY(access_may_give(c, actor, access_role_rights(g.role, &g.scope), &g.scope, 0, msg));
     TRY(access_bindings_make_room(c, 1, msg));
-    access_namespace_put(&c->access, name.text, c->time_ms);
+    struct access_namespace *n = access_namespace_put(&c->access, name.text, c->time_ms);
     access_binding_make(c, owner, &g, actor, "");
+    n->is_private = put->is_private;
+    n->gvisor = put->gvisor;
     return status_ok();
 }
 
@@ -207,6 +210,7 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
     struct access_scope space;
     TRY(access_scope_parse(name, &space, msg));
     TRY(namespace_is_empty(c, &space, msg));
+    TRY(access_private_end_check(c, access_actor(cmd), &space, msg));
     struct access_binding *b, *next_binding;
     HASH_ITER(hh, a->bindings, b, next_binding) {
         if (access_scope_holds(&space, &b->scope)) {
@@ -267,6 +271,9 @@ static struct status apply_role_put(struct catalog *c, const struct command *cmd
     }
     access_joins_sweep(c);
     access_tokens_delegate(c);
+    if (r != NULL) {
+        access_private_role_widened(c, access_actor(cmd), r, rights & ~r->rights);
+    }
     access_role_put(&c->access, name.text, rights);
     return status_ok();
 }
@@ -530,6 +537,13 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
     for (size_t i = 0; i < cmd->command_access_used.uses_count; i++) {
         const struct state_use *use = &cmd->command_access_used.uses[i];
         struct access_use_key key;
+        if (use->binding != 0) {
+            struct access_binding *b = access_binding_find(&c->access, use->binding);
+            if (b != NULL && use->time_ms > b->used_ms) {
+                b->used_ms = use->time_ms;
+            }
+            continue;
+        }
         if (!status_is_ok(access_use_parse(use, &key, NULL)) ||
             (key.permission == PERMISSION_EXERCISE_RUN &&
              catalog_cluster_version(c) < EXERCISE_VERSION) ||
@@ -560,6 +574,8 @@ struct status access_apply(struct catalog *c, const struct command *cmd, struct 
         struct catalog *, const struct command *, struct errmsg *) = {
         [COMMAND_NAMESPACE_PUT] = apply_namespace_put,
         [COMMAND_NAMESPACE_END] = apply_namespace_end,
+        [COMMAND_NAMESPACE_SET] = access_namespace_apply_set,
+        [COMMAND_ACCESS_KEEP] = access_reviews_apply_keep,
         [COMMAND_ROLE_PUT] = apply_role_put,
         [COMMAND_ROLE_END] = apply_role_end,
         [COMMAND_BINDING_PUT] = apply_binding_put,

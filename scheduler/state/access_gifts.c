@@ -1,6 +1,8 @@
 /* What somebody may give, and the bindings that come of it. In mode enforce, nobody gives what he
  * does not have, or for longer than he has it. */
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_private.h"
+#include "scheduler/state/access_reviews.h"
 #include "scheduler/state/namespace_limits.h"
 
 #include <stdio.h>
@@ -144,9 +146,7 @@ struct status access_bindings_make_room(struct catalog *c, size_t count, struct 
 static uint64_t binding_id(const struct catalog *c)
 {
     for (uint64_t id = c->index;; id += UINT64_C(1000000000000)) {
-        const struct access_binding *taken;
-        HASH_FIND(hh, c->access.bindings, &id, sizeof id, taken);
-        if (taken == NULL) {
+        if (access_binding_find(&c->access, id) == NULL) {
             return id;
         }
     }
@@ -156,6 +156,7 @@ void access_binding_make(struct catalog *c, const char *user, const struct acces
                          const char *actor, const char *reason)
 {
     access_joins_sweep(c);
+    access_private_given(c, actor, user, g->role, &g->scope, g->until_ms);
     struct access_binding like = {.id = binding_id(c),
                                   .user = access_user_put(&c->access, user),
                                   .role = g->role,
@@ -169,6 +170,10 @@ void access_binding_make(struct catalog *c, const char *user, const struct acces
     for (struct access_binding *b = h == NULL ? NULL : h->bindings, *next; b != NULL; b = next) {
         next = b->next;
         bool outlasted = b->role == g->role && b->until_ms - 1 <= g->until_ms - 1;
+        if (outlasted && access_binding_live(b, c->time_ms)) {
+            like.used_ms = b->used_ms;
+            like.review = access_review_carried(&c->access, &b->review, b->time_ms);
+        }
         if (outlasted || !access_binding_live(b, c->time_ms)) {
             access_binding_free(&c->access, b);
         }

@@ -22,7 +22,7 @@ void access_token_older_put(struct access *a, struct access_token *newer,
                             const struct access_token *like);
 void access_token_older_free(struct access *a, struct access_token *newer);
 void access_token_free(struct access *a, struct access_token *k);
-void access_namespace_put(struct access *a, const char *name, uint64_t time_ms);
+struct access_namespace *access_namespace_put(struct access *a, const char *name, uint64_t time_ms);
 void access_role_put(struct access *a, const char *name, uint32_t rights);
 /* At the limit, the use that was not repeated for the longest time makes room. */
 void access_use_put(struct access *a, const struct access_use_key *key, uint64_t time_ms);
@@ -149,6 +149,9 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
                                      struct errmsg *msg);
 struct status access_token_apply_end(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg);
+
+/* Whether it is log-reader or payload-reader, which came with ACCESS_VERSION_REVIEWS. */
+bool access_role_is_reader(const struct access_role *r);
 
 /* What somebody must hold to give those rights. The roles operator and root got exercise.run in
  * cluster version 7. Whoever could give them before still can, so older logs replay as they ran. */

@@ -1,5 +1,6 @@
 /* Access where certificates are made and revoked: who makes a certificate can be that person. */
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_private.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -123,6 +124,7 @@ void access_welcome(struct catalog *c, const struct catalog_token *t, const char
     if (strcmp(t->role, role_name(ROLE_USER)) != 0) {
         return;
     }
+    access_private_user_opened(c, t->by, name, "made a certificate for");
     if (t->grant[0] != '\0') {
         CHECK(status_is_ok(grant_judge(c, t->by, t->grant, &g, NULL)));
         access_binding_make(c, name, &g, t->by, reason);

@@ -45,7 +45,9 @@ static struct status export_tokens(const struct access *a, struct arena *arena, 
                                          .used_ms = v->used_ms,
                                          .short_name = plain ? "" : v->name,
                                          .delegated = v->delegated,
-                                         .replaced = v != k};
+                                         .replaced = v != k,
+                                         .reviewed_ms = v->review.time_ms,
+                                         .reviewed_by = v->review.by};
         }
     }
     return status_ok();
@@ -56,10 +58,16 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
     out->access_mode = a->mode;
     out->access_inherit = a->inherit;
     out->access_lowered_ms = a->lowered_ms;
+    out->access_reviews_ms = a->reviews_ms;
     EXPORT_BEGIN(namespaces, namespaces)
     for (const struct access_namespace *n = a->namespaces; n != NULL; n = n->hh.next) {
         out->namespaces[out->namespaces_count++] =
-            (struct state_namespace){.name = n->name, .time_ms = n->time_ms};
+            (struct state_namespace){.name = n->name,
+                                     .time_ms = n->time_ms,
+                                     .is_private = n->is_private,
+                                     .gvisor = n->gvisor,
+                                     .opened_ms = n->opened_ms,
+                                     .opened = n->opened};
     }
     EXPORT_BEGIN(roles, roles)
     for (const struct access_role *r = a->roles; r != NULL; r = r->hh.next) {
@@ -81,14 +89,18 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
     }
     EXPORT_BEGIN(bindings, bindings)
     for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
-        out->bindings[out->bindings_count++] = (struct state_binding){.id = b->id,
-                                                                      .user = b->user->name,
-                                                                      .role = b->role->name,
-                                                                      .scope = b->scope.text,
-                                                                      .until_ms = b->until_ms,
-                                                                      .by = b->by,
-                                                                      .reason = b->reason,
-                                                                      .time_ms = b->time_ms};
+        out->bindings[out->bindings_count++] =
+            (struct state_binding){.id = b->id,
+                                   .user = b->user->name,
+                                   .role = b->role->name,
+                                   .scope = b->scope.text,
+                                   .until_ms = b->until_ms,
+                                   .by = b->by,
+                                   .reason = b->reason,
+                                   .time_ms = b->time_ms,
+                                   .used_ms = b->used_ms,
+                                   .reviewed_ms = b->review.time_ms,
+                                   .reviewed_by = b->review.by};
     }
     TRY(export_tokens(a, arena, out));
     EXPORT_BEGIN(token_users, token_users)
@@ -124,7 +136,9 @@ static struct status import_binding(struct access *a, const struct state_binding
                                .user = access_user_find(a, from->user),
                                .role = access_role_find(a, from->role),
                                .until_ms = from->until_ms,
-                               .time_ms = from->time_ms};
+                               .time_ms = from->time_ms,
+                               .used_ms = from->used_ms,
+                               .review = {.time_ms = from->reviewed_ms}};
     const struct access_binding *twin;
     HASH_FIND(hh, a->bindings, &b.id, sizeof b.id, twin);
     if (b.user == NULL || b.role == NULL || twin != NULL) {
@@ -135,6 +149,8 @@ static struct status import_binding(struct access *a, const struct state_binding
     TRY(access_scope_parse(from->scope, &b.scope, msg));
     TRY(catalog_take_text("binding's creator", from->by, b.by, sizeof b.by, msg));
     TRY(catalog_take_text("binding's reason", from->reason, b.reason, sizeof b.reason, msg));
+    TRY(catalog_take_text("binding's reviewer", from->reviewed_by, b.review.by, sizeof b.review.by,
+                          msg));
     access_binding_put(a, &b);
     return status_ok();
 }
@@ -163,7 +179,8 @@ static struct status import_token(struct access *a, const struct state_api_token
                              .until_ms = from->until_ms,
                              .time_ms = from->time_ms,
                              .used_ms = from->used_ms,
-                             .delegated = from->delegated};
+                             .delegated = from->delegated,
+                             .review = {.time_ms = from->reviewed_ms}};
     TRY(name_is_new("token", from->name,
                     !from->replaced && access_token_find(a, from->name) != NULL, msg));
     if (k.role == NULL ||
@@ -176,6 +193,8 @@ static struct status import_token(struct access *a, const struct state_api_token
     TRY(catalog_take_text("token's name", name, k.name, sizeof k.name, msg));
     TRY(access_scope_parse(from->scope, &k.scope, msg));
     TRY(catalog_take_text("token's creator", from->by, k.by, sizeof k.by, msg));
+    TRY(catalog_take_text("token's reviewer", from->reviewed_by, k.review.by, sizeof k.review.by,
+                          msg));
     if (from->replaced) {
         return import_older_value(a, &k, msg);
     }
@@ -223,17 +242,24 @@ struct status access_import(struct access *a, const struct state *s, struct errm
     a->mode = s->access_mode;
     a->inherit = s->access_inherit;
     a->lowered_ms = s->access_lowered_ms;
+    a->reviews_ms = s->access_reviews_ms;
     for (size_t i = 0; i < s->namespaces_count; i++) {
         const struct state_namespace *n = &s->namespaces[i];
         TRY(name_is_new(
             "namespace", n->name,
             access_has_namespace(a, n->name) || strcmp(n->name, access_cluster.text) == 0, msg));
-        access_namespace_put(a, n->name, n->time_ms);
+        struct access_namespace *made = access_namespace_put(a, n->name, n->time_ms);
+        made->is_private = n->is_private;
+        made->gvisor = n->gvisor;
+        made->opened_ms = n->opened_ms;
+        TRY(catalog_take_text("namespace's opening", n->opened, made->opened, sizeof made->opened,
+                              msg));
     }
     for (size_t i = 0; i < s->roles_count; i++) {
         const struct state_role *r = &s->roles[i];
         uint32_t rights = 0;
-        TRY(name_is_new("role", r->name, access_role_find(a, r->name) != NULL, msg));
+        const struct access_role *known = access_role_find(a, r->name);
+        TRY(name_is_new("role", r->name, known != NULL && !access_role_is_reader(known), msg));
         TRY(access_rights_parse(r->may, r->may_count, &rights, msg));
         access_role_put(a, r->name, rights);
     }
@@ -263,8 +289,13 @@ struct status access_import(struct access *a, const struct state *s, struct errm
 void access_adopt(struct access *a, const struct state *s)
 {
     for (size_t i = 0; i < s->namespaces_count; i++) {
-        if (!access_has_namespace(a, s->namespaces[i].name)) {
-            access_namespace_put(a, s->namespaces[i].name, s->namespaces[i].time_ms);
+        const struct state_namespace *from = &s->namespaces[i];
+        struct access_namespace *n = access_has_namespace(a, from->name)
+                                         ? access_namespace_find(a, from->name)
+                                         : access_namespace_put(a, from->name, from->time_ms);
+        if (n != NULL) {
+            n->is_private = n->is_private || from->is_private;
+            n->gvisor = n->gvisor || from->gvisor;
         }
     }
 }
@@ -283,12 +314,24 @@ static uint64_t numbers(uint64_t h, uint64_t one, uint64_t two, uint64_t three)
     return state_hash(h, all, sizeof all);
 }
 
+/* Replicas of older builds compare their digests until the cluster has reviews. */
+static uint64_t review_digest(uint64_t h, const struct access *a, const struct access_review *r,
+                              uint64_t used_ms)
+{
+    return a->reviews_ms == 0
+               ? h
+               : numbers(texts(h, r->by, "", ""), r->time_ms, used_ms, a->reviews_ms);
+}
+
 uint64_t access_digest(uint64_t h, const struct access *a)
 {
     h = numbers(h, a->mode, a->inherit, HASH_COUNT(a->namespaces));
     h = numbers(h, HASH_COUNT(a->roles), HASH_COUNT(a->users), HASH_COUNT(a->bindings));
     for (const struct access_namespace *n = a->namespaces; n != NULL; n = n->hh.next) {
         h = numbers(texts(h, n->name, "", ""), n->time_ms, 0, 0);
+        if (a->reviews_ms != 0) {
+            h = numbers(texts(h, n->opened, "", ""), n->is_private, n->gvisor, n->opened_ms);
+        }
     }
     for (const struct access_role *r = a->roles; r != NULL; r = r->hh.next) {
         h = numbers(texts(h, r->name, "", ""), r->rights, 0, 0);
@@ -301,6 +344,7 @@ uint64_t access_digest(uint64_t h, const struct access *a)
     for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
         h = texts(texts(h, b->user->name, b->role->name, b->scope.text), b->by, b->reason, "");
         h = numbers(h, b->id, b->until_ms, b->time_ms);
+        h = review_digest(h, a, &b->review, b->used_ms);
     }
     for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
         for (const struct access_token *v = k; v != NULL; v = v->older) {
@@ -309,6 +353,7 @@ uint64_t access_digest(uint64_t h, const struct access *a)
             h = numbers(state_hash(h, &v->hash, sizeof v->hash), v->until_ms, v->time_ms,
                         v->used_ms);
         }
+        h = review_digest(h, a, &k->review, 0);
     }
     h = numbers(h, a->lowered_ms, HASH_COUNT(a->token_users), 0);
     for (const struct access_token_user *r = a->token_users; r != NULL; r = r->hh.next) {

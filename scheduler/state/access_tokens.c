@@ -9,6 +9,8 @@
  * value tied to somebody else. */
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_private.h"
+#include "scheduler/state/access_reviews.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
 
@@ -272,6 +274,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     (void)snprintf(like.name, sizeof like.name, "%s", put->name);
     like.delegated = begins_delegated(c, &like);
     access_token_user_take(c, &like);
+    access_private_given(c, like.by, like.user, like.role, &like.scope, like.until_ms);
     access_token_put(&c->access, &like);
     return status_ok();
 }
@@ -352,7 +355,10 @@ struct status access_token_apply_rotate(struct catalog *c, const struct command 
     if (access_token_shown(&c->access, &r->hash, 0) != NULL) {
         return status_fail(msg, STATUS_EXISTS, "another token has that hash");
     }
+    access_private_given(c, access_actor(cmd), k->user, k->role, &k->scope, g.until_ms);
     access_token_older_put(&c->access, k, k);
+    k->older->review = (struct access_review){0};
+    k->review = access_review_carried(&c->access, &k->review, k->time_ms);
     HASH_DELETE(by_hash, c->access.tokens_by_hash, k);
     k->hash = r->hash;
     HASH_ADD(by_hash, c->access.tokens_by_hash, hash, sizeof k->hash, k);

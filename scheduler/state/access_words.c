@@ -70,6 +70,8 @@ const char *access_mode_name(uint32_t mode)
 
 static const struct access_role built_in[] = {
     {.name = "viewer", .rights = VIEWER},
+    {.name = "log-reader", .rights = MAY(FUNCTION_READ) | MAY(LOG_READ)},
+    {.name = "payload-reader", .rights = MAY(FUNCTION_READ) | MAY(PAYLOAD_READ)},
     {.name = "invoker", .rights = INVOKER},
     {.name = "developer", .rights = DEVELOPER},
     {.name = "auditor", .rights = AUDITOR},
@@ -83,6 +85,11 @@ static const struct access_role built_in[] = {
 const struct access_role *access_role_built_in(size_t i)
 {
     return i < sizeof built_in / sizeof built_in[0] ? &built_in[i] : NULL;
+}
+
+bool access_role_is_reader(const struct access_role *r)
+{
+    return r == &built_in[1] || r == &built_in[2];
 }
 
 uint32_t access_rights_to_give(uint32_t rights)

@@ -58,6 +58,11 @@ static const char *id(struct audit_record *t, struct id128 value)
     return t->id;
 }
 
+static void with_switch(struct audit_record *t, const char *key, const char *value)
+{
+    with(t, key, strcmp(value, "yes") == 0 || strcmp(value, "no") == 0 ? value : "");
+}
+
 static void with_all(struct audit_record *t, const char *key, const struct text *values,
                      size_t count)
 {
@@ -388,8 +393,8 @@ ROW(command_cluster_version, tell(t, "cluster.finalize", number(t, m->version)))
 ROW(command_audit, NO_RECORD) /* Its entries are the records. */
 ROW(command_namespace_put, tell(t, "namespace.create", m->name), with(t, "owner", m->owner),
     with(t, "private", m->is_private ? "yes" : ""), with(t, "gvisor", m->gvisor ? "yes" : ""))
-ROW(command_namespace_set, tell(t, "namespace.set", m->name), with(t, "private", m->is_private),
-    with(t, "gvisor", m->gvisor))
+ROW(command_namespace_set, tell(t, "namespace.set", m->name),
+    with_switch(t, "private", m->is_private), with_switch(t, "gvisor", m->gvisor))
 ROW(command_namespace_end, tell(t, "namespace.delete", m->name))
 ROW(command_role_put, tell(t, "role.put", m->name), with_all(t, "may", m->may, m->may_count))
 ROW(command_role_end, tell(t, "role.delete", m->name))

@@ -2,6 +2,8 @@
 
 #include "proto/codec.h"
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_private.h"
+#include "scheduler/state/access_reviews.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/function_spec.h"
@@ -244,6 +246,7 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
     }
     TRY(images_are_there(&c->images, d->spec, msg));
     TRY(secrets_are_there(&c->secrets, d->spec, msg));
+    TRY(access_gvisor_check(&c->access, d->spec, msg));
     if (f == NULL || catalog_revision_find(f, &d->revision) == NULL) {
         TRY(revision_fits(c, f, d->spec, space.text, msg));
     }
@@ -314,6 +317,7 @@ static struct status apply_function_rollback(struct catalog *c, const struct com
     }
     TRY(images_are_there(&c->images, &to->spec, msg));
     TRY(secrets_are_there(&c->secrets, &to->spec, msg));
+    TRY(access_gvisor_check(&c->access, &to->spec, msg));
     revision_use(c, f, to);
     return status_ok();
 }
@@ -540,6 +544,7 @@ static struct status apply_cluster_version(struct catalog *c, const struct comma
     }
     catalog_version_put(c, version);
     revision_history_begin(c);
+    access_reviews_begin(c);
     return status_ok();
 }
 
@@ -664,6 +669,8 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_CLUSTER_VERSION] = apply_cluster_version,
         [COMMAND_NAMESPACE_PUT] = access_apply,
         [COMMAND_NAMESPACE_END] = apply_namespace_end,
+        [COMMAND_NAMESPACE_SET] = access_apply,
+        [COMMAND_ACCESS_KEEP] = access_apply,
         [COMMAND_ROLE_PUT] = access_apply,
         [COMMAND_ROLE_END] = access_apply,
         [COMMAND_BINDING_PUT] = access_apply,

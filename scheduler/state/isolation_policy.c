@@ -1,5 +1,6 @@
 #include "scheduler/state/isolation_policy.h"
 
+#include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog.h"
 
 #include <stdio.h>
@@ -36,7 +37,7 @@ struct status isolation_allow(const struct catalog *c, const struct function_spe
             msg, STATUS_DENIED,
             "isolation: gvisor is required (setting %s), and the function asks for cell", setting);
     }
-    return status_ok();
+    return access_gvisor_check(&c->access, spec, msg);
 }
 
 struct status isolation_value_check(const char *value, struct errmsg *msg)

@@ -15,8 +15,8 @@ struct catalog;
 /* Whether the function runs only on nodes with gVisor. */
 bool isolation_is_gvisor(const struct function_spec *spec);
 
-/* Checks what the settings demand of the tenant. DENIED, naming the setting, when they demand more
- * than the spec asks for. */
+/* Checks what the settings demand of the tenant, and the namespace of its functions. DENIED, naming
+ * the setting or namespace, when they demand more than the spec asks for. */
 NODISCARD struct status isolation_allow(const struct catalog *c, const struct function_spec *spec,
                                         const char *tenant, struct errmsg *msg);
 

@@ -7,6 +7,7 @@
 #include "common/retention.h"
 #include "common/units.h"
 #include "common/utf8.h"
+#include "scheduler/state/access_reviews.h"
 #include "scheduler/state/isolation_policy.h"
 
 #include <stdio.h>
@@ -29,6 +30,15 @@ static struct status retention_check(const char *value, struct errmsg *msg)
     return ms >= RETENTION_MS_MIN && ms <= RETENTION_MS_MAX
                ? status_ok()
                : status_fail(msg, STATUS_INVALID, "%s is not between 10s and 168h, 7 days", value);
+}
+
+static struct status review_check(const char *value, struct errmsg *msg)
+{
+    uint64_t ms;
+    TRY(unit_parse(UNIT_DURATION, value, strlen(value), &ms, msg));
+    return ms >= REVIEW_EVERY_MS_MIN && ms <= ACCESS_FOR_MS_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "%s is not between 1s and ten years", value);
 }
 
 /* Whoever may change settings must not be able to erase what he did lately. */
@@ -165,6 +175,7 @@ static const struct {
     struct status (*check)(const char *value, struct errmsg *msg);
     enum unit unit;
 } settings[] = {
+    {REVIEW_SETTING, review_check, UNIT_DURATION},
     {AUDIT_KEEP_SETTING, audit_keep_check, UNIT_DURATION},
     {AUDIT_SIGN_SETTING, audit_sign_check, UNIT_DURATION},
     {BACKUP_SINCE_SETTING, date_check, UNIT_COUNT},
@@ -269,7 +280,7 @@ struct status setting_check(const char *key, const char *value, struct errmsg *m
 /* By prefix, so that a new key of these groups is guarded from the start. */
 bool setting_guards_retention(const char *key)
 {
-    static const char *const groups[] = {"audit.", "backup.", "retention."};
+    static const char *const groups[] = {"access.", "audit.", "backup.", "retention."};
     for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
         if (strncmp(key, groups[i], strlen(groups[i])) == 0) {
             return true;

@@ -54,6 +54,7 @@ bool setting_subject(const char *key, const char *prefix, struct name *out);
 #define STOP_TIMEOUT_SETTING "schedulers.stop_timeout"
 /* yes or no: exercises.h. */
 #define EXERCISES_SETTING "exercises.allowed"
+#define REVIEW_SETTING "access.review_every"
 #define STOP_TIMEOUT_DEFAULT "5m"
 enum { STOP_TIMEOUT_MS_MAX = 3600 * 1000 };
 /* A date that is further ahead is in the future, not an effect of clock skew. */

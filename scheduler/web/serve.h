@@ -11,6 +11,7 @@
  * of them by their first field; a page of invocations, which the leader cuts; an action. */
 void serve_one(struct exchange *x);
 void serve_list(struct exchange *x);
+void serve_audit(struct exchange *x);
 void serve_sorted(struct exchange *x);
 void serve_invocations(struct exchange *x);
 void serve_action(struct exchange *x);

@@ -117,6 +117,27 @@ void serve_list(struct exchange *x)
     exchange_ask(x, &m, on_list);
 }
 
+static void on_audit(struct upstream_request *e, const struct message *m)
+{
+    struct exchange *x = e->data;
+    if (!exchange_expect(x, m, MESSAGE_RECORDS)) {
+        return;
+    }
+    list_begin(x);
+    for (size_t i = 0; i < m->records.rows_count; i++) {
+        json_out_record(&x->json, NULL, &m->records.rows[i]);
+    }
+    list_answer(x, m->records.message[0] != '\0' ? m->records.message : NULL);
+}
+
+void serve_audit(struct exchange *x)
+{
+    struct message m = question_of(x);
+    m.query.after = params_text(&x->params, PARAM_AFTER);
+    m.query.since_ms = params_number(&x->params, PARAM_SINCE_MS, 0);
+    exchange_ask(x, &m, on_audit);
+}
+
 static void on_invocations(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;

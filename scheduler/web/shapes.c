@@ -128,13 +128,20 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "failed_ms scale_max durable_waiting no_room_ms",
         BOOLS = "start_fails never_fits"},
     [SHAPE_NAMESPACE] = {.name = "Namespace",
-        TEXTS = "namespace owners",
+        TEXTS = "namespace owners opened?", BOOLS = "private? gvisor?",
         NUMBERS = "functions created_ms weight? share_percent? fair_share_percent? "
                   "cpu_reserved_millis? cpu_quota_millis? memory_reserved_bytes? "
-                  "memory_quota_bytes? gpu_reserved_millis? gpu_quota_millis?"},
+                  "memory_quota_bytes? gpu_reserved_millis? gpu_quota_millis? opened_ms?"},
+    [SHAPE_AUDIT] = {.name = "AuditRecord",
+        TEXTS = "who serial address action object detail code",
+        NUMBERS = "number time_ms index count"},
+    [SHAPE_REVIEW] = {.name = "Review",
+        TEXTS = "id kind user role scope by reason reviewed_by",
+        NUMBERS = "created_ms until_ms used_ms reviewed_ms due_ms",
+        BOOLS = "self_reviewed overdue"},
     [SHAPE_USAGE] = {.name = "Usage", TEXTS = "resource", NUMBERS = "used limit"},
     [SHAPE_WHOAMI] = {.name = "Whoami", .states = "active suspended revoked",
-        TEXTS = "user kind state roles mode", NUMBERS = "seen_ms"},
+        TEXTS = "user kind state roles mode", NUMBERS = "seen_ms", BOOLS = "audit_by_namespace?"},
 
     [SHAPE_LINE] = {.name = "Line",
         TEXTS = "instance node text", NUMBERS = "attempt?",

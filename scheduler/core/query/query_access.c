@@ -5,6 +5,7 @@
 #include "scheduler/core/namespace_capacity.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/access_private.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -111,6 +112,10 @@ struct status ask_whoami(const struct core *c, const struct query *q, struct tab
     user_row(c, t, asker_name(c),
              token ? access_token_shown(&c->catalog.access, &c->gate.asker->token, 0) : NULL);
     put(t, "mode", VALUE_TEXT, access_mode_name(core_access_mode(c)));
+    put_bool(t, "audit_by_namespace",
+             !gate_may(c, MAY(AUDIT_READ), &access_cluster) &&
+                 access_somewhere(access_user_find(&c->catalog.access, asker_name(c)),
+                                  MAY(ACCESS_READ), core_wall_ms(c, t->now)));
     return status_ok();
 }
 
@@ -198,7 +203,10 @@ struct status ask_roles(const struct core *c, const struct query *q, struct tabl
     (void)q;
     (void)msg;
     for (size_t i = 0; access_role_built_in(i) != NULL; i++) {
-        role_row(t, access_role_built_in(i), true);
+        const struct access_role *r = access_role_built_in(i);
+        if (access_role_find(&c->catalog.access, r->name) == r) {
+            role_row(t, r, true);
+        }
     }
     for (const struct access_role *r = c->catalog.access.roles; r != NULL; r = r->hh.next) {
         role_row(t, r, false);
@@ -247,6 +255,17 @@ static void put_capacity(struct table *t, struct namespace_capacity n)
     put_quota(t, "gpu_quota_millis", n.gpu_quota_millis);
 }
 
+static void put_switches(const struct core *c, struct table *t, const struct access_scope *space)
+{
+    const struct access_namespace *n = access_namespace_find(&c->catalog.access, space->text);
+    put_bool(t, "private", n != NULL && n->is_private);
+    put_bool(t, "gvisor", n != NULL && n->gvisor);
+    if (n != NULL && n->opened_ms != 0) {
+        put_number(t, "opened_ms", n->opened_ms);
+        put(t, "opened", VALUE_TEXT, n->opened);
+    }
+}
+
 struct status ask_namespaces(const struct core *c, const struct query *q, struct table *t,
                              struct errmsg *msg)
 {
@@ -284,6 +303,7 @@ struct status ask_namespaces(const struct core *c, const struct query *q, struct
         put(t, "owners", VALUE_TEXT, k->owners);
         put_number(t, "functions", k->functions);
         put_number(t, "created_ms", k->time_ms);
+        put_switches(c, t, &k->space);
         put_capacity(t, namespace_capacity_among(c, k->space.text, active_weight));
     }
     HASH_CLEAR(hh, all);
@@ -321,11 +341,12 @@ static struct status inquiry_parse(const char *text, bool with_user, struct inqu
                               msg);
 }
 
-static bool binding_gives(const struct access_binding *b, const struct inquiry *i, uint64_t now_ms)
+static bool binding_gives(const struct access *a, const struct access_binding *b,
+                          const struct inquiry *i, uint64_t now_ms)
 {
     return access_binding_live(b, now_ms) && !b->user->suspended &&
            access_scope_holds(&b->scope, &i->scope) &&
-           (access_role_rights(b->role, &b->scope) & i->right) != 0;
+           (access_role_usable(a, b->role, &b->scope, &i->scope) & i->right) != 0;
 }
 
 static void holder_row(struct table *t, const char *user, const struct access_role *role,
@@ -364,7 +385,7 @@ struct status ask_access_who(const struct core *c, const struct query *q, struct
     }
     for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
         const struct inquiry at = inquiry_at(c, &i, &b->scope);
-        if (binding_gives(b, &at, now_ms)) {
+        if (binding_gives(a, b, &at, now_ms)) {
             holder_row(t, b->user->name, b->role, &b->scope, b->until_ms, b->id);
         }
     }
@@ -377,20 +398,6 @@ struct status ask_access_who(const struct core *c, const struct query *q, struct
     return status_ok();
 }
 
-static const struct access_binding *binding_giving(const struct access_user *u,
-                                                   const struct inquiry *i, uint64_t now_ms)
-{
-    for (const struct access_holding *h = u == NULL ? NULL : u->holdings; h != NULL;
-         h = h->hh.next) {
-        for (const struct access_binding *b = h->bindings; b != NULL; b = b->next) {
-            if (binding_gives(b, i, now_ms)) {
-                return b;
-            }
-        }
-    }
-    return NULL;
-}
-
 struct status ask_access_can(const struct core *c, const struct query *q, struct table *t,
                              struct errmsg *msg)
 {
@@ -401,7 +408,8 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
     if (strcmp(i.user, asker_name(c)) != 0 && !gate_may(c, MAY(ACCESS_READ), &i.scope)) {
         return access_refusal(a, asker_name(c), MAY(ACCESS_READ), &i.scope, now_ms, msg);
     }
-    const struct access_binding *b = binding_giving(access_user_find(a, i.user), &i, now_ms);
+    const struct access_binding *b =
+        access_binding_giving(a, access_user_find(a, i.user), i.right, &i.scope, now_ms);
     const struct access_token *k = access_token_find(a, i.user);
     /* A refusal names a token's role and scope, which may be another namespace. */
     bool hidden = strncmp(i.user, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0 &&
@@ -450,23 +458,13 @@ static void wanted_add(struct table *t, struct wanted **all, const char *user,
     w->rights |= right;
 }
 
-/* The first of the built-in roles that has a permission is the weakest. */
-static size_t role_weakest(uint32_t right)
-{
-    size_t i = 0;
-    while ((access_role_built_in(i)->rights & right) == 0) {
-        i++;
-    }
-    return i;
-}
-
 /* The strongest role that a use needs comes first, and may make others needless. */
-static void wanted_rows(struct table *t, const struct wanted *w)
+static void wanted_rows(const struct access *a, struct table *t, const struct wanted *w)
 {
     for (uint32_t left = w->rights; left != 0;) {
         size_t strongest = 0;
         for (uint32_t each = left; each != 0; each &= each - 1) {
-            size_t i = role_weakest(each & -each);
+            size_t i = access_role_weakest(a, each & -each);
             strongest = i > strongest ? i : strongest;
         }
         const struct access_role *role = access_role_built_in(strongest);
@@ -502,7 +500,7 @@ struct status ask_access_adopt(const struct core *c, const struct query *q, stru
         }
     }
     for (const struct wanted *w = all; w != NULL; w = w->hh.next) {
-        wanted_rows(t, w);
+        wanted_rows(a, t, w);
     }
     HASH_CLEAR(hh, all);
     return status_ok();

@@ -82,7 +82,17 @@ struct status find_function(const struct core *c, const char *name,
     return *out != NULL ? status_ok() : function_unknown(c, name, "", msg);
 }
 
-static struct status put_keys(struct table *t, const struct function_spec *s, struct buffer *text)
+/* The settings that outsiders see of a private function: numbers, fixed words, and where it may be
+ * placed. A new key with free text is hidden unless it is added here. */
+static bool shows_outside(const struct manifest_key *k)
+{
+    return k->words != NULL || k->number_field != NULL ||
+           strncmp(k->path, "placement.", strlen("placement.")) == 0 ||
+           strncmp(k->path, "resources.", strlen("resources.")) == 0;
+}
+
+static struct status put_keys(struct table *t, const struct function_spec *s, bool whole,
+                              struct buffer *text)
 {
     for (const struct manifest_key *k = manifest_keys; k->path != NULL; k++) {
         if (k->shown_if != NULL && !k->shown_if(s)) {
@@ -93,7 +103,8 @@ static struct status put_keys(struct table *t, const struct function_spec *s, st
         }
         if (k->text_field != NULL) {
             TRY(manifest_text_show(k, s, text));
-            put(t, k->text_field, VALUE_TEXT, (const char *)text->data);
+            put(t, k->text_field, VALUE_TEXT,
+                whole || shows_outside(k) ? (const char *)text->data : "(private)");
         }
     }
     return status_ok();
@@ -110,7 +121,8 @@ struct status ask_function(const struct core *c, const struct query *q, struct t
     put_scale_bounds(c, t, f);
     put_number(t, "package_bytes", s->package_bytes);
     struct buffer text = {0};
-    struct status shown = put_keys(t, s, &text);
+    const struct access_scope scope = access_scope_of(f->name);
+    struct status shown = put_keys(t, s, gate_reads_code(c, &scope), &text);
     buffer_close(&text);
     return shown;
 }

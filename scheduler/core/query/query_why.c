@@ -15,6 +15,7 @@
 #include "scheduler/core/start_phases.h"
 #include "scheduler/core/trials.h"
 #include "scheduler/core/unstored.h"
+#include "scheduler/state/access_private.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -176,6 +177,11 @@ static void why_starts(const struct core *c, const struct function_state *f, con
     }
     struct trial_withheld w;
     char verdict[REASON_BYTES_MAX], text[3 * REASON_BYTES_MAX];
+    struct errmsg isolation;
+    if (!status_is_ok(access_gvisor_check(&c->catalog.access, &f->current->spec, &isolation))) {
+        (void)snprintf(text, sizeof text, "no instance starts: %s", isolation.text);
+        row_now(t, name, text);
+    }
     trial_verdict(c, f, verdict);
     if (trial_withheld(c, f, &w)) {
         (void)snprintf(text, sizeof text, "%s, and %s; deploy a fix, or run %s", verdict, w.why,

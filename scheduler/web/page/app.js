@@ -12,6 +12,7 @@ import { cluster, whoami } from "./page_cluster.js";
 import { eventList } from "./page_events.js";
 import { functionList, matching, oneFunction } from "./page_functions.js";
 import { invocationList, oneInvocation } from "./page_invocations.js";
+import { accessList } from "./page_access.js";
 import { namespaceList } from "./page_namespaces.js";
 import { nodeList, oneNode } from "./page_nodes.js";
 import { overview } from "./page_overview.js";
@@ -28,6 +29,7 @@ const PAGES = [
   { page: "functions", title: "Functions", all: functionList, one: oneFunction, icon: "M7 5l-5 5 5 5M13 5l5 5-5 5" },
   { page: "invocations", title: "Invocations", all: invocationList, one: oneInvocation, icon: "M3 5h14M3 10h14M3 15h8" },
   { page: "namespaces", title: "Namespaces", all: namespaceList, icon: "M10 2.5a7.5 7.5 0 1 0 .01 0zM10 2.5V10h7.5M10 10l-5.3 5.3" },
+  { page: "access", title: "Access", all: accessList, icon: "M4.5 9h11v8h-11zM7 9V6a3 3 0 0 1 6 0v3" },
   { page: "nodes", title: "Nodes", all: nodeList, one: oneNode, icon: "M3 3h14v5H3zM3 12h14v5H3zM6 5.5h0M6 14.5h0" },
   { page: "pools", title: "Pools", all: poolList, one: onePool, icon: "M3 3h5v5H3zM12 3h5v5h-5zM3 12h5v5H3zM14.5 12v5M12 14.5h5" },
   { page: "events", title: "Events", all: eventList, icon: "M10 2.5a7.5 7.5 0 1 0 .01 0zM10 6v4l3 2" },

@@ -33,7 +33,8 @@ function namespaceCard(n) {
   return h("li.card", { key: n.namespace, "aria-label": n.namespace },
     h("div.card-head", h("h2", n.namespace), known && h("small", `weight ${format.count(n.weight)}`)),
     known && bars(n),
-    h("small", format.plural(n.functions, "function")));
+    n.opened && h("p.quiet", `Opened ${format.age(n.opened_ms)} ago: ${n.opened}`),
+    h("small", [format.plural(n.functions, "function"), n.private && "private", n.gvisor && "requires gVisor"].filter(Boolean).join(", ")));
 }
 
 export function namespaceList({ filters }) {

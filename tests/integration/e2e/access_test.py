@@ -95,7 +95,7 @@ class Team(ClusterCase):
     def test_the_page_has_the_roles_of_the_cluster(self) -> None:
         text = next(text for text in SECTIONS if "\n| `developer` |" in text)
         roles: dict[str, set[str]] = {}
-        for name, may in re.findall(r"^\| `([a-z]+)` \| (.*) \|$", text, re.M):
+        for name, may in re.findall(r"^\| `([a-z-]+)` \| (.*) \|$", text, re.M):
             named = re.findall(r"^\| `(\w+\.\w+)`", text, re.M) if may == "all" else re.findall(r"`(.*?)`", may)
             roles[name] = {p for word in named for p in roles.get(word, [word])}
         self.assertEqual(roles, {r["role"]: set(r["may"].split(",")) for r in self.rows("dana", "role", "list") if r["built_in"]})

@@ -79,6 +79,7 @@ class Dashboard(ClusterCase):
             "#/invocations": [f"ValueError: {MARKUP}"],
             f"#/invocations/{dead}": [f"ValueError: {MARKUP}", f"Key{MARKUP}", f"got {MARKUP}"],
             "#/namespaces": ["weight 3"],
+            "#/access": ["root in cluster"],
             "#/nodes": [MARKUP],
             "#/nodes/n2": [MARKUP, "skep node uncordon n2"],
             "#/pools": ["2 to 5 machines"],

@@ -164,6 +164,8 @@ class WebTest(WebCase):
             wait_for(lambda: api.ok("GET", path)["items"], path)
         self.assertEqual(api.ok("GET", "/namespaces?limit=1")["items"][0]["weight"], 1)
         self.assertEqual(api.ok("GET", "/namespaces/default")["namespace"], "default")
+        self.assertIn("hello", [r["object"] for r in api.ok("GET", "/namespaces/default/audit")["items"]])
+        self.assertIn("root", [r["role"] for r in api.ok("GET", "/access/review")["items"]])
         self.assertEqual(len(api.ok("GET", "/why?limit=2")["items"]), 2)
         self.assertEqual(api.ok("GET", "/nodes/n1")["state"], "ready")
         api.ok("POST", "/nodes/n1/labels", {"labels": ["rack=r1", "zone-"]})

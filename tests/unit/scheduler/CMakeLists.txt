@@ -3,6 +3,7 @@ foreach(test access_test access_ends_test keys_test autoscale_test catalog_acces
 endforeach()
 skep_test(scheduler_auto_idle_test SOURCES auto_idle_test.c LINK scheduler_placement)
 skep_test(scheduler_access_rotation_test SOURCES access_rotation_test.c LINK scheduler_core)
+skep_test(scheduler_access_owners_test SOURCES access_owners_test.c LINK scheduler_core skep_audit)
 skep_test(scheduler_answer_queue_test SOURCES answer_queue_test.c ${CMAKE_SOURCE_DIR}/scheduler/server/answer_queue.c LINK scheduler_core)
 skep_test(scheduler_log_stream_test SOURCES log_stream_test.c LINK scheduler_core)
 skep_test(scheduler_answer_table_test SOURCES answer_table_test.c LINK scheduler_core)

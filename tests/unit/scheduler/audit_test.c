@@ -192,7 +192,7 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
         }
         reasons += strncmp(word, "reason-", strlen("reason-")) == 0;
     }
-    assert_int_equal(reasons, 2); /* of a grant and of an emergency */
+    assert_int_equal(reasons, 3); /* of a grant, a confirmation and an emergency */
     catalog_close(&c);
     arena_close(&a);
 }

@@ -10,6 +10,7 @@
 
 #include "common/function/manifest_limits.h"
 #include "scheduler/core/access_rows.h"
+#include "scheduler/state/access_private.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <stdio.h>
@@ -876,6 +877,81 @@ static void a_token_lets_nobody_join(void **state)
     assert_false(pass(w, TOKEN, &m));
 }
 
+static void hidden_becomes_private(struct world *w)
+{
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_REVIEWS);
+    ALICE_DOES(w, NAMESPACE_SET, namespace_set, .name = "hidden", .is_private = "yes",
+               .gvisor = "");
+}
+
+/* The invocations are alice's own, so the root here is another user. */
+static void a_root_gets_no_data_of_a_private_namespace_by_any_request(void **state)
+{
+    struct world *w = *state;
+    char ids[2][ID_STRING_BYTES];
+    id_format(invocation_n(w, 1), INVOCATION_PREFIX, ids[0]);
+    id_format(instance_n(w, 1), INSTANCE_PREFIX, ids[1]);
+    const char *const names[] = {"hidden/f", ids[0], ids[1], "", "hidden", "n1"};
+    grant(w, "nobody", "root", "cluster");
+    hidden_becomes_private(w);
+    for (size_t n = 0; n < COUNT(questions) * COUNT(names); n++) {
+        (void)ask(w, NOBODY, questions[n % COUNT(questions)], names[n / COUNT(questions)]);
+        if (strstr(w->records, "hidden-error") != NULL ||
+            strstr(w->records, "hidden-key") != NULL) {
+            fail_msg("%s: %s", questions[n % COUNT(questions)], w->records);
+        }
+    }
+    for (size_t n = 0; n < REQUESTS; n++) {
+        struct any r;
+        const struct access_row *row = any_fill(&r, n, "hidden/f", "hidden/f");
+        const bool by_id = row->object == OBJECT_OWN || row->object == OBJECT_INVOCATION ||
+                           row->object == OBJECT_REDRIVE;
+        (void)any_fill(&r, n, by_id ? ids[0] : "hidden/f", "hidden/f");
+        if (row->rights != 0 && (row->rights & ~RIGHTS_PRIVATE) == 0 &&
+            row->object != OBJECT_SOMEWHERE && pass(w, NOBODY, &r.m)) {
+            fail_msg("%s: %s", row->name, w->text);
+        }
+    }
+    assert_true(ask(w, NOBODY, "function", "hidden/f"));
+    expect_records(w, "handler=(private)");
+    assert_true(read_log(w, NOBODY, "a/f", (struct id128){0}));
+}
+
+static void no_instance_id_leads_around_a_private_namespace(void **state)
+{
+    struct world *w = *state;
+    const struct id128 forgotten = id_make(w->now.unix_ms, 2, 3);
+    ALICE_DOES(w, ROLE_PUT, role_put, .name = "logs", .may = &(struct text){"log.read"},
+               .may_count = 1);
+    grant(w, "nobody", "logs", "cluster");
+    assert_true(read_log(w, NOBODY, "", forgotten));
+    hidden_becomes_private(w);
+    assert_false(read_log(w, NOBODY, "", forgotten));
+    assert_false(read_log(w, NOBODY, "hidden/f", forgotten));
+    assert_false(read_log(w, NOBODY, "a/f", instance_n(w, 1)));
+    assert_int_equal(core_may_follow(w->core, w->now, NOBODY, "hidden/f", NULL).code,
+                     STATUS_DENIED);
+}
+
+static void the_narrowest_binding_has_its_use_noted_once_a_day(void **state)
+{
+    struct world *w = *state;
+    const struct catalog *c = core_catalog(w->core);
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_REVIEWS);
+    grant(w, "nobody", "viewer", "cluster");
+    const struct access_binding *wide = access_binding_find(&c->access, c->index);
+    grant(w, "nobody", "log-reader", "a");
+    const struct access_binding *narrow = access_binding_find(&c->access, c->index);
+    assert_true(ask(w, NOBODY, "function", "a/f"));
+    world_run(w, 2100);
+    const uint64_t used_ms = narrow->used_ms;
+    assert_int_not_equal(used_ms, 0);
+    assert_true(ask(w, NOBODY, "function", "a/f"));
+    world_run(w, 2100);
+    assert_int_equal(narrow->used_ms, used_ms);
+    assert_int_equal(wide->used_ms, 0);
+}
+
 #define WITH(begin, test) cmocka_unit_test_setup_teardown(test, begin, world_teardown)
 
 int main(void)
@@ -918,6 +994,10 @@ int main(void)
         WITH(setup, a_read_whose_token_ends_before_its_record_is_refused_as_a_new_request),
         WITH(setup, an_own_invocation_does_not_look_gone_when_a_binding_ends),
         WITH(setup, an_output_above_the_askers_limit_is_left_out),
+        WITH(setup, a_root_gets_no_data_of_a_private_namespace_by_any_request),
+        WITH(setup_report, a_root_gets_no_data_of_a_private_namespace_by_any_request),
+        WITH(setup, no_instance_id_leads_around_a_private_namespace),
+        WITH(setup, the_narrowest_binding_has_its_use_noted_once_a_day),
     };
     return cmocka_run_group_tests_name("gate", tests, NULL, NULL);
 }

@@ -124,8 +124,8 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
         char why[512];
         (void)snprintf(
             why, sizeof why,
-            "no setting is named \"%s\"; there are audit.keep, audit.sign_every, "
-            "backup.since, "
+            "no setting is named \"%s\"; there are access.review_every, audit.keep, "
+            "audit.sign_every, backup.since, "
             "cluster.finalize_after, exercises.allowed, isolation.interval, "
             "isolation.required, namespace.NAME.cpu|gpus|images|memory|queued|running|weight, "
             "namespaces.images|queued|running, "
