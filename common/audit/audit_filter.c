@@ -86,11 +86,15 @@ struct name audit_filter_namespace(const struct audit_line *r)
     struct name space = {.text = ""};
     const char *exercised =
         starts(r->action, "exercise.") ? detail_find(r->detail, "function=") : NULL;
+    const bool image = starts(r->action, "image.");
     scope_of(r, own);
     const char *scope = own;
     if (exercised != NULL) {
         scope = exercised[strcspn(exercised, "/ ")] == '/' ? exercised : NAMESPACE_DEFAULT;
-    } else if (own[0] == '\0' && names_function_or_secret(r) && strchr(r->object, '/') != NULL) {
+    } else if (image && detail_find(r->detail, "namespace=") != NULL) {
+        scope = detail_find(r->detail, "namespace=");
+    } else if (own[0] == '\0' && (image || names_function_or_secret(r)) &&
+               strchr(r->object, '/') != NULL) {
         scope = r->object;
     } else if (is_id(qname_strip_default(own))) {
         scope = "";

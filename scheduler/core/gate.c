@@ -397,7 +397,8 @@ static void demand_image(const struct asker *k, const struct message *m, struct 
                ref.space.text[0] != '\0') {
         (void)snprintf(scope.text, sizeof scope.text, "%s", ref.space.text);
     }
-    if (access_scope_is_cluster(&scope) || (rights_in(k, &access_cluster) & r->row->rights) != 0) {
+    if (access_scope_is_cluster(&scope) || ((rights_in(k, &access_cluster) & r->row->rights) != 0 &&
+                                            !access_is_private(k->access, &scope))) {
         demand(r, r->row->rights, &access_cluster);
     } else {
         demand(r, MAY(FUNCTION_DEPLOY), &scope);

@@ -4,7 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Whoever may read a function also sees the images that it uses. */
+/* Whoever may read a function also sees the images that it uses. Outsiders see no image of a
+ * private namespace. */
 static bool is_seen(const struct core *c, const struct catalog_image *i)
 {
     struct access_scope space;
@@ -12,11 +13,12 @@ static bool is_seen(const struct core *c, const struct catalog_image *i)
         return true;
     }
     (void)snprintf(space.text, sizeof space.text, "%s", i->spec.space);
-    if (gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &space)) {
+    if (gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &space) && gate_reads_code(c, &space)) {
         return true;
     }
     const char *user = images_user(&c->catalog, i, true);
-    return user != NULL && gate_sees(c, user);
+    const struct access_scope function = access_scope_of(user == NULL ? "" : user);
+    return user != NULL && gate_sees(c, user) && gate_reads_code(c, &function);
 }
 
 static void image_row(const struct core *c, struct table *t, const struct catalog_image *i)

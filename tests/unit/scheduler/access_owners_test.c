@@ -219,6 +219,9 @@ static void a_record_belongs_to_the_namespace_that_it_is_about(void **state)
         {"namespace.opened", "shop", "reason=in=bank", "shop"},
         {"setting.set", "namespace.shop.cpu", "value=1", "shop"},
         {"exercise.begin", "slow", "function=shop/f", "shop"},
+        {"image.put", "base", "digest=1 namespace=shop", "shop"},
+        {"image.delete", "shop/base", "", "shop"},
+        {"image.delete", "shop", "", ""},
         {"ca.revoke", "user/bob", "", ""},
         {"node.cordon", "shop", "", ""}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

@@ -917,6 +917,31 @@ static void a_root_gets_no_data_of_a_private_namespace_by_any_request(void **sta
     assert_true(read_log(w, NOBODY, "a/f", (struct id128){0}));
 }
 
+static void the_images_of_a_private_namespace_are_its_members_alone(void **state)
+{
+    struct world *w = *state;
+    static const uint8_t list[DIGEST_BYTES] = {1};
+    struct image_spec spec = {.name = "base",
+                              .space = "hidden",
+                              .digest = {{1}},
+                              .bytes = 4096,
+                              .lists = bytes_of(list, sizeof list),
+                              .workdir = ""};
+    const struct message put = {
+        .type = MESSAGE_IMAGE_PUT, .request = 7, .image_put = {.spec = &spec, .function = ""}};
+    hidden_becomes_private(w);
+    ALICE_DOES(w, IMAGE_PUT, image_put, .spec = &spec);
+    assert_false(pass(w, ALICE, &put));
+    assert_true(ask(w, ALICE, "images", ""));
+    expect(w, "u1 records 7 OK rows=0\n");
+    assert_true(ask(w, ALICE, "image", "hidden/base"));
+    assert_non_null(strstr(w->text, "NOT_FOUND"));
+    grant(w, "olga", "developer", "hidden");
+    assert_true(pass(w, OLGA, &put));
+    assert_true(ask(w, OLGA, "image", "hidden/base"));
+    expect_records(w, "namespace=hidden");
+}
+
 static void no_instance_id_leads_around_a_private_namespace(void **state)
 {
     struct world *w = *state;
@@ -997,6 +1022,7 @@ int main(void)
         WITH(setup, a_root_gets_no_data_of_a_private_namespace_by_any_request),
         WITH(setup_report, a_root_gets_no_data_of_a_private_namespace_by_any_request),
         WITH(setup, no_instance_id_leads_around_a_private_namespace),
+        WITH(setup, the_images_of_a_private_namespace_are_its_members_alone),
         WITH(setup, the_narrowest_binding_has_its_use_noted_once_a_day),
     };
     return cmocka_run_group_tests_name("gate", tests, NULL, NULL);
