@@ -1,0 +1,116 @@
+/* The gate at private namespaces, and the uses of bindings that it notes. */
+#include "tests/unit/scheduler/gate_world.h"
+
+#include "scheduler/state/access_private.h"
+
+static void hidden_becomes_private(struct world *w)
+{
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_REVIEWS);
+    ALICE_DOES(w, NAMESPACE_SET, namespace_set, .name = "hidden", .is_private = "yes",
+               .gvisor = "");
+}
+
+/* The invocations are alice's own, so the root here is another user. */
+static void a_root_gets_no_data_of_a_private_namespace_by_any_request(void **state)
+{
+    struct world *w = *state;
+    char ids[2][ID_STRING_BYTES];
+    id_format(invocation_n(w, 1), INVOCATION_PREFIX, ids[0]);
+    id_format(instance_n(w, 1), INSTANCE_PREFIX, ids[1]);
+    const char *const names[] = {"hidden/f", ids[0], ids[1], "", "hidden", "n1"};
+    grant(w, "nobody", "root", "cluster");
+    hidden_becomes_private(w);
+    for (size_t n = 0; n < COUNT(questions) * COUNT(names); n++) {
+        (void)ask(w, NOBODY, questions[n % COUNT(questions)], names[n / COUNT(questions)]);
+        if (strstr(w->records, "hidden-error") != NULL ||
+            strstr(w->records, "hidden-key") != NULL) {
+            fail_msg("%s: %s", questions[n % COUNT(questions)], w->records);
+        }
+    }
+    for (size_t n = 0; n < REQUESTS; n++) {
+        struct any r;
+        const struct access_row *row = any_fill(&r, n, "hidden/f", "hidden/f");
+        const bool by_id = row->object == OBJECT_OWN || row->object == OBJECT_INVOCATION ||
+                           row->object == OBJECT_REDRIVE;
+        (void)any_fill(&r, n, by_id ? ids[0] : "hidden/f", "hidden/f");
+        if (row->rights != 0 && (row->rights & ~RIGHTS_PRIVATE) == 0 &&
+            row->object != OBJECT_SOMEWHERE && pass(w, NOBODY, &r.m)) {
+            fail_msg("%s: %s", row->name, w->text);
+        }
+    }
+    assert_true(ask(w, NOBODY, "function", "hidden/f"));
+    expect_records(w, "handler=(private)");
+    assert_true(read_log(w, NOBODY, "a/f", (struct id128){0}));
+}
+
+static void the_images_of_a_private_namespace_are_its_members_alone(void **state)
+{
+    struct world *w = *state;
+    static const uint8_t list[DIGEST_BYTES] = {1};
+    struct image_spec spec = {.name = "base",
+                              .space = "hidden",
+                              .digest = {{1}},
+                              .bytes = 4096,
+                              .lists = bytes_of(list, sizeof list),
+                              .workdir = ""};
+    const struct message put = {
+        .type = MESSAGE_IMAGE_PUT, .request = 7, .image_put = {.spec = &spec, .function = ""}};
+    hidden_becomes_private(w);
+    ALICE_DOES(w, IMAGE_PUT, image_put, .spec = &spec);
+    assert_false(pass(w, ALICE, &put));
+    assert_true(ask(w, ALICE, "images", ""));
+    expect(w, "u1 records 7 OK rows=0\n");
+    assert_true(ask(w, ALICE, "image", "hidden/base"));
+    assert_non_null(strstr(w->text, "NOT_FOUND"));
+    grant(w, "olga", "developer", "hidden");
+    assert_true(pass(w, OLGA, &put));
+    assert_true(ask(w, OLGA, "image", "hidden/base"));
+    expect_records(w, "namespace=hidden");
+}
+
+static void no_instance_id_leads_around_a_private_namespace(void **state)
+{
+    struct world *w = *state;
+    const struct id128 forgotten = id_make(w->now.unix_ms, 2, 3);
+    ALICE_DOES(w, ROLE_PUT, role_put, .name = "logs", .may = &(struct text){"log.read"},
+               .may_count = 1);
+    grant(w, "nobody", "logs", "cluster");
+    assert_true(read_log(w, NOBODY, "", forgotten));
+    hidden_becomes_private(w);
+    assert_false(read_log(w, NOBODY, "", forgotten));
+    assert_false(read_log(w, NOBODY, "hidden/f", forgotten));
+    assert_false(read_log(w, NOBODY, "a/f", instance_n(w, 1)));
+    assert_int_equal(core_may_follow(w->core, w->now, NOBODY, "hidden/f", NULL).code,
+                     STATUS_DENIED);
+}
+
+static void the_narrowest_binding_has_its_use_noted_once_a_day(void **state)
+{
+    struct world *w = *state;
+    const struct catalog *c = core_catalog(w->core);
+    ALICE_DOES(w, CLUSTER_VERSION, cluster_version, .version = ACCESS_VERSION_REVIEWS);
+    grant(w, "nobody", "viewer", "cluster");
+    const struct access_binding *wide = access_binding_find(&c->access, c->index);
+    grant(w, "nobody", "log-reader", "a");
+    const struct access_binding *narrow = access_binding_find(&c->access, c->index);
+    assert_true(ask(w, NOBODY, "function", "a/f"));
+    world_run(w, 2100);
+    const uint64_t used_ms = narrow->used_ms;
+    assert_int_not_equal(used_ms, 0);
+    assert_true(ask(w, NOBODY, "function", "a/f"));
+    world_run(w, 2100);
+    assert_int_equal(narrow->used_ms, used_ms);
+    assert_int_equal(wide->used_ms, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        WITH(setup, a_root_gets_no_data_of_a_private_namespace_by_any_request),
+        WITH(setup_report, a_root_gets_no_data_of_a_private_namespace_by_any_request),
+        WITH(setup, no_instance_id_leads_around_a_private_namespace),
+        WITH(setup, the_images_of_a_private_namespace_are_its_members_alone),
+        WITH(setup, the_narrowest_binding_has_its_use_noted_once_a_day),
+    };
+    return cmocka_run_group_tests_name("gate_private", tests, NULL, NULL);
+}
