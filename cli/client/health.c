@@ -108,7 +108,8 @@ static void set(struct record *r, const char *key, const char *text, uint32_t ki
 /* The members as the best answer lists them, each with its own word where it gave one. */
 static void make_rows(struct health *h, const struct fanout_scheduler *view)
 {
-    static const char *const own[] = {"term", "commit_index", "applied_index", "skep", "protocol"};
+    static const char *const own[] = {"term", "commit_index", "applied_index",
+                                      "skep", "protocol",     "has_code"};
     size_t count = view->records.rows_count;
     h->rows = (struct records){
         .rows = mem_must(arena_zalloc(&h->survey.arena, count, sizeof(struct record))),

@@ -204,7 +204,8 @@ static struct status restore_rehearse(struct rehearsal *r, struct errmsg *msg)
 
 /* ---- majority-lost ---- */
 
-/* Waits until all schedulers vote and have applied what is committed now, and names a follower. */
+/* Waits until all schedulers vote, have applied what is committed now and have fetched its code.
+ * Names a follower. */
 static struct status settled_wait(struct rehearsal *r, size_t *follower, struct errmsg *msg)
 {
     struct view v = {.term = 0};
@@ -218,7 +219,7 @@ static struct status settled_wait(struct rehearsal *r, size_t *follower, struct 
         for (size_t i = 0; i < SCHEDULERS && v.health == HEALTH_GOOD; i++) {
             const char *name = r->dev.daemons[i].name;
             const struct view_scheduler *s = view_scheduler_find(&v, name);
-            settled += s != NULL && s->voter && s->applied >= commit;
+            settled += s != NULL && s->voter && s->applied >= commit && s->has_code;
             *follower = view_is_leader(&v, name) ? *follower : i;
         }
     }
@@ -227,30 +228,6 @@ static struct status settled_wait(struct rehearsal *r, size_t *follower, struct 
                           : status_fail(msg, STATUS_TIMEOUT,
                                         "the shadow did not get three current voters: %s", v.why);
     view_close(&v);
-    return s;
-}
-
-/* A follower fetches restored code in the background. It has all of it once it can make a
- * backup. */
-static struct status code_wait(struct rehearsal *r, size_t survivor, struct errmsg *msg)
-{
-    char address[32], *addresses[] = {address};
-    (void)snprintf(address, sizeof address, "127.0.0.1:%d", r->dev.daemons[survivor].port);
-    struct context alone = *r->link.context;
-    alone.schedulers = addresses;
-    alone.schedulers_count = 1;
-    struct leader_link link = {.context = NULL};
-    TRY(leader_link_open(&link, &alone, msg));
-    const struct message ask = {.type = MESSAGE_BACKUP_GET,
-                                .backup_get = {.stale = true, .name = ""}};
-    struct message answer;
-    struct status s = leader_link_ask(&link, &ask, WAIT_MS, &answer, msg);
-    for (uint64_t until_ms = now_ms() + WAIT_MS;
-         s.code == STATUS_UNAVAILABLE && now_ms() < until_ms;) {
-        dev_process_pause();
-        s = leader_link_ask(&link, &ask, WAIT_MS, &answer, msg);
-    }
-    leader_link_close(&link);
     return s;
 }
 
@@ -327,8 +304,7 @@ static struct status majority_prepare(struct rehearsal *r, size_t *survivor, str
         TRY(probe_spawn(r, i, &r->spawned[i], msg));
         r->spawned_ms[i] = now_ms();
     }
-    TRY(settled_wait(r, survivor, msg));
-    return code_wait(r, *survivor, msg);
+    return settled_wait(r, survivor, msg);
 }
 
 static struct status majority_rehearse(struct rehearsal *r, struct errmsg *msg)

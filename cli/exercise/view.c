@@ -37,6 +37,7 @@ static void schedulers_take(struct view *v, const struct health *h)
         *s = (struct view_scheduler){.voter = record_is(row, "role", "voter"),
                                      .answered = record_is(row, "answered", "true"),
                                      .connected = record_is(row, "connected", "true"),
+                                     .has_code = record_is(row, "has_code", "true"),
                                      .applied = record_number(row, "applied_index")};
         name_copy(&s->name, row);
         if (s->answered && record_is(row, "leader", "true")) {

@@ -15,6 +15,7 @@ struct view_scheduler {
     struct name name;
     bool voter, answered;
     bool connected; /* to the leader */
+    bool has_code;  /* it has fetched all code and images */
     uint64_t applied;
 };
 

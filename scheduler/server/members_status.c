@@ -22,7 +22,7 @@ static void protocol_text(const struct version_range *r, char out[VERSION_TEXT_B
     }
 }
 
-enum { ROW_FIELDS = 22, WEB_BUILDS_BYTES = 2048 };
+enum { ROW_FIELDS = 23, WEB_BUILDS_BYTES = 2048 };
 
 /* What all rows have in common, as text. */
 struct shared {
@@ -113,6 +113,7 @@ static void row_put(struct server *s, const struct replica_member *m, const stru
         {"work_hold", all->hold, 0},
         {"cluster_id", out->cluster_id, 0},
         {"log", log, 0},
+        {"has_code", truth(self && s->pulled_index == core_catalog(s->core)->chunks_index), 2},
         {"answered", truth(self), 2}};
     memcpy(out->fields, fields, sizeof fields);
 }

@@ -106,7 +106,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "name address role skep build? web_builds? protocol cluster_version_why "
                 "work_hold access_mode? cluster_id? log?",
         NUMBERS = "term commit_index applied_index cluster_version cluster_version_possible",
-        BOOLS = "leader connected answered encrypted? bootstrapping?"},
+        BOOLS = "leader connected answered encrypted? bootstrapping? has_code?"},
     [SHAPE_BACKUP] = {.name = "Backup",
         TEXTS = "name time payloads", NUMBERS = "time_ms index bytes"},
     [SHAPE_BACKUP_SCHEDULE] = {.name = "BackupSchedule",
