@@ -51,6 +51,7 @@ skep_library(skep_cli
     common/backup_source.c
     common/cells.c
     common/child.c
+    common/chunk_upload.c
     common/cloud_init.c
     common/deploy_plan.c
     common/deploy_warnings.c

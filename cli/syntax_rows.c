@@ -506,6 +506,8 @@ static const struct verb_row verbs[] = {
 
 {"key", "create", "FILE", JSON, "Create a cluster key for encryption at rest", "cluster.key",
  .section = "Security", .run = verb_key_create},
+{"key", "status", "", LISTS, "Show what is encrypted at rest on each scheduler and node", "-o json",
+ LIST("encryption", "no status", "kind", "name", "state", "phi", "detail")},
 {"key", "list", "", LISTS, "List data keys and the cluster keys that wrap them", "-o json",
  LIST("keys", "no keys", "key", "seals", "wrapped_by", "cluster_key_current", "created=created_ms",
       "index")},

@@ -14,6 +14,7 @@
 #include "common/join/join_data.h"
 #include "common/mem.h"
 #include "common/seal/wrap.h"
+#include "scheduler/state/settings.h"
 
 #include <errno.h>
 #include <string.h>
@@ -224,6 +225,12 @@ static struct status bootstrap_finish(struct init *in, struct errmsg *msg)
     for (size_t i = 0; i < in->keys.users_count; i++) {
         const struct admin put = {.action = "user.emergency", .name = in->keys.users[i].text};
         TRY(asker_admin(&in->asker, &put, msg));
+    }
+    struct pair yes = {.key = "value", .value = "yes"};
+    const struct admin seal = {
+        .action = "setting.set", .name = SEAL_SETTING, .args = &yes, .args_count = 1};
+    if (in->options->restore == 0) { /* A backup brings its own setting. */
+        TRY(asker_admin(&in->asker, &seal, msg));
     }
     TRY(bootstrap_forbid(in, msg));
     return unlink(in->pending.text) == 0

@@ -1,11 +1,13 @@
 #include "cli/common/deployment.h"
 
+#include "cli/common/chunk_upload.h"
 #include "cli/common/image_upload.h"
 #include "common/clock.h"
 #include "common/function/zone.h"
 #include "manifest/keys.h"
 #include "manifest/load.h"
 #include "proto/need.h"
+#include "scheduler/state/function_spec.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -288,8 +290,9 @@ bool deployment_lacks_secret(const struct deployment *d, const struct secret_use
 
 /* ---- Sending ---- */
 
-static void progress(size_t done, size_t all)
+static void progress(void *data, size_t done, size_t all)
 {
+    (void)data;
     if (isatty(STDERR_FILENO) != 0) {
         (void)fprintf(stderr, "\rupload %zu/%zu chunks%s", done, all, done == all ? "\n" : "");
     } else if (done == all) {
@@ -297,42 +300,17 @@ static void progress(size_t done, size_t all)
     }
 }
 
-static size_t index_of(const struct deployment *d, const uint8_t *digest)
+static struct status chunk_read(void *data, const struct digest *digest, struct buffer *out,
+                                struct errmsg *msg)
 {
+    const struct deployment *d = data;
     for (size_t i = 0; i < d->chunks.count; i++) {
-        if (memcmp(d->chunks.digests[i].v, digest, DIGEST_BYTES) == 0) {
-            return i;
+        if (digest_compare(&d->chunks.digests[i], digest) == 0) {
+            return chunk_of_package(&d->package, i, out, msg);
         }
     }
-    return d->chunks.count;
-}
-
-static bool put_chunk(struct deployment *d, const uint8_t *digest, int *code)
-{
-    struct errmsg msg = {.text = ""};
-    struct buffer data = {0};
-    struct arena a = {0};
-    struct message answer;
-    bool sent = false;
-    size_t at = index_of(d, digest);
-    if (at == d->chunks.count) {
-        *code = cli_fail(status_of(STATUS_INTERNAL),
-                         "the scheduler asked for a chunk that the package does not have");
-        return false;
-    }
-    struct status s = chunk_of_package(&d->package, at, &data, &msg);
-    if (!status_is_ok(s)) {
-        *code = cli_fail(s, msg.text);
-    } else {
-        const struct message put = {.type = MESSAGE_CHUNK_PUT,
-                                    .chunk_put = {.digest = d->chunks.digests[at],
-                                                  .data = bytes_of(data.data, data.size),
-                                                  .function = d->spec.name}};
-        sent = cli_ask(d->cli, d->client, &put, CLIENT_REQUEST_MS, &a, &answer, code);
-    }
-    buffer_close(&data);
-    arena_close(&a);
-    return sent;
+    return status_fail(msg, STATUS_INTERNAL,
+                       "the scheduler asked for a chunk that the package does not have");
 }
 
 /* A layer that no revision uses is put again, which keeps it from being collected. */
@@ -380,23 +358,24 @@ static bool layer_upload(const struct deployment *d, const struct deployment_lay
 static bool upload(void *data, int *code)
 {
     struct deployment *d = data;
-    for (size_t i = 0; i < d->layers_count; i++) {
-        if (!layer_is_in_use(d, &d->layers[i]) && !layer_upload(d, &d->layers[i], code)) {
-            return false;
-        }
-    }
     struct arena a = {0};
     struct message answer;
     const struct message ask = {
         .type = MESSAGE_CHUNK_QUERY,
-        .chunk_query = {.digests = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES)}};
+        .chunk_query = {.digests = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES),
+                        .sensitive = spec_is_sensitive(&d->spec)}};
     bool ok = cli_ask(d->cli, d->client, &ask, CLIENT_REQUEST_MS, &a, &answer, code);
-    size_t missing = ok && answer.type == MESSAGE_CHUNK_MISSING
-                         ? answer.chunk_missing.digests.size / DIGEST_BYTES
-                         : 0;
-    for (size_t i = 0; i < missing && ok; i++) {
-        ok = put_chunk(d, answer.chunk_missing.digests.data + i * DIGEST_BYTES, code);
-        progress(i + 1, missing);
+    if (ok && answer.type == MESSAGE_CHUNK_MISSING) {
+        const struct chunk_upload missing = {.digests = answer.chunk_missing.digests,
+                                             .function = d->spec.name,
+                                             .data = d,
+                                             .read = chunk_read,
+                                             .stored = progress};
+        ok = chunk_upload_run(d->client, &missing, code);
+    }
+    /* After the question about the code, which may refuse the function's data class. */
+    for (size_t i = 0; i < d->layers_count && ok; i++) {
+        ok = layer_is_in_use(d, &d->layers[i]) || layer_upload(d, &d->layers[i], code);
     }
     arena_close(&a);
     return ok;

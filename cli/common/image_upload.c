@@ -1,5 +1,6 @@
 #include "cli/common/image_upload.h"
 
+#include "cli/common/chunk_upload.h"
 #include "common/store/chunks.h"
 
 #include <inttypes.h>
@@ -13,6 +14,7 @@ struct transfer {
     const struct image_built *image;
     const char *owner; /* a name in the namespace that the chunks count against; may be empty */
     struct digest lists[IMAGE_LISTS_MAX];
+    uint32_t next; /* where the search for a missing chunk goes on */
 };
 
 static bool put(struct transfer *im, const struct digest *digest, struct bytes data, int *code)
@@ -27,23 +29,30 @@ static bool put(struct transfer *im, const struct digest *digest, struct bytes d
     return ok;
 }
 
-static bool put_chunk(struct transfer *im, uint32_t index, int *code)
+static struct status chunk_read(void *data, const struct digest *digest, struct buffer *out,
+                                struct errmsg *msg)
 {
-    struct errmsg msg = {.text = ""};
-    struct buffer data = {0};
-    struct status s = image_built_chunk(im->image, index, &data, &msg);
-    if (!status_is_ok(s)) {
-        *code = cli_fail(s, msg.text);
+    struct transfer *im = data;
+    /* The scheduler lists missing chunks in the order of the question. */
+    for (; im->next < im->image->chunks_count; im->next++) {
+        if (digest_compare(&im->image->chunks[im->next], digest) == 0) {
+            return image_built_chunk(im->image, im->next++, out, msg);
+        }
     }
-    bool ok =
-        status_is_ok(s) && put(im, &im->image->chunks[index], bytes_of(data.data, data.size), code);
-    buffer_close(&data);
-    im->to->sent += ok;
-    if (ok && isatty(STDERR_FILENO) != 0) {
+    return status_fail(msg, STATUS_INTERNAL,
+                       "the scheduler asked for a chunk that the image does not have");
+}
+
+static void chunk_stored(void *data, size_t count, size_t all)
+{
+    struct transfer *im = data;
+    (void)count;
+    (void)all;
+    im->to->sent++;
+    if (isatty(STDERR_FILENO) != 0) {
         (void)fprintf(stderr, "\rupload %" PRIu32 " of at most %" PRIu32 " chunks", im->to->sent,
                       im->image->chunks_count);
     }
-    return ok;
 }
 
 /* Sends what the leader lacks of count chunks from first on. */
@@ -56,21 +65,14 @@ static bool put_some(struct transfer *im, uint32_t first, uint32_t count, int *c
         .type = MESSAGE_CHUNK_QUERY,
         .chunk_query = {.digests = bytes_of(chunks, (size_t)count * DIGEST_BYTES)}};
     bool ok = cli_ask(im->to->cli, im->to->client, &ask, CLIENT_REQUEST_MS, &a, &answer, code);
-    struct bytes missing = ok && answer.type == MESSAGE_CHUNK_MISSING ? answer.chunk_missing.digests
-                                                                      : (struct bytes){0};
-    for (size_t i = 0; i < missing.size / DIGEST_BYTES && ok; i++) {
-        uint32_t at = 0;
-        while (at < count &&
-               memcmp(chunks[at].v, missing.data + i * DIGEST_BYTES, DIGEST_BYTES) != 0) {
-            at++;
-        }
-        if (at == count) {
-            *code = cli_fail(status_of(STATUS_INTERNAL),
-                             "the scheduler asked for a chunk that the image does not have");
-            ok = false;
-        } else {
-            ok = put_chunk(im, first + at, code);
-        }
+    if (ok && answer.type == MESSAGE_CHUNK_MISSING) {
+        const struct chunk_upload missing = {.digests = answer.chunk_missing.digests,
+                                             .function = im->owner,
+                                             .data = im,
+                                             .read = chunk_read,
+                                             .stored = chunk_stored};
+        im->next = first;
+        ok = chunk_upload_run(im->to->client, &missing, code);
     }
     arena_close(&a);
     return ok;

@@ -3,8 +3,12 @@ skep_library(skep_digest SOURCES digest.c LINK skep_common PkgConfig::openssl)
 # Bytes on a disk that are named by their digest.
 skep_library(skep_store
   SOURCES
+    chunk_conversion.c
+    chunk_files.c
+    chunk_store.c
+    chunk_writes.c
     chunks.c
     disk_space.c
     payload_files.c
     payload_store.c
-  LINK skep_digest skep_function_files skep_common PkgConfig::openssl Threads::Threads)
+  LINK skep_digest skep_function_files skep_seal skep_common PkgConfig::openssl Threads::Threads)

@@ -1,6 +1,8 @@
 /* Packages in pieces: chunks of 256 KiB named by their SHA-256, and a folder that stores them.
  *
- * Thread: the owner's, blocking. One store has one owner at a time; nothing checks that. */
+ * A store that is given data keys can encrypt its chunks and their file names.
+ *
+ * Thread: blocking. Any thread may look up, read, put and convert; one owner does the rest. */
 #ifndef COMMON_STORE_CHUNKS_H
 #define COMMON_STORE_CHUNKS_H
 
@@ -10,12 +12,14 @@
 #include "common/status.h"
 #include "common/store/digest.h"
 
+#include <stdatomic.h>
 #include <stdint.h>
 
 enum {
     CHUNK_BYTES = 256 << 10,
     CHUNKS_MAX = PACKAGE_BYTES_MAX / CHUNK_BYTES, /* of one package */
-    CHUNK_FOLDERS = 256,                          /* of a store, by the digests' first byte */
+    CHUNK_FOLDERS = 256,                          /* of a store, by the names' first byte */
+    CHUNK_BATCH_MAX = 32,                         /* written together */
 };
 
 /* The digests of a package's chunks, in order; the last chunk may be shorter. */
@@ -38,6 +42,7 @@ NODISCARD struct status chunk_of_package(const struct package *p, size_t index, 
                                          struct errmsg *msg);
 
 struct chunk_store;
+struct payload_names;
 
 /* Opens the folder, making it when it is not there, and removes what an interrupted put left.
  * bytes_max bounds all chunks together; what is there may exceed it, then nothing more is taken.
@@ -51,14 +56,23 @@ void chunk_store_close(struct chunk_store *s); /* frees s; NULL is fine */
  * is full, IO. Unchanged after a failure. */
 NODISCARD struct status chunk_store_put(struct chunk_store *s, const struct digest *digest,
                                         struct bytes data, struct errmsg *msg);
+/* The same for up to CHUNK_BATCH_MAX chunks, which share the waits for the disk. */
+struct chunk_write {
+    struct digest digest;
+    struct bytes data;
+    struct status status; /* the result, with msg */
+    struct errmsg msg;
+};
+void chunk_store_put_all(struct chunk_store *s, struct chunk_write *writes, size_t count);
 bool chunk_store_has(const struct chunk_store *s, const struct digest *digest);
 /* The same, and the chunk counts as asked for at this time: see chunk_collection. */
-bool chunk_store_renew(const struct chunk_store *s, const struct digest *digest);
+bool chunk_store_renew(struct chunk_store *s, const struct digest *digest);
 /* The chunk's size if it was last put or renewed before that Unix time; else 0. */
 uint64_t chunk_store_bytes_before(const struct chunk_store *s, const struct digest *digest,
                                   uint64_t before_ms);
 /* Replaces what out holds by the chunk. NOT_FOUND. CORRUPT when the disk gave other bytes: the
- * chunk is then removed, so that it can be fetched and put again. */
+ * chunk is then removed, so that it can be fetched and put again. UNAVAILABLE: its data key is not
+ * known, and the store does not encrypt yet. */
 NODISCARD struct status chunk_store_get(struct chunk_store *s, const struct digest *digest,
                                         struct buffer *out, struct errmsg *msg);
 /* The same on any thread, beside the owner's use: a damaged chunk is left where it is. */
@@ -84,6 +98,24 @@ struct chunk_collection {
 /* IO for the first chunk that could not be removed; the rest of that folder is left out. */
 NODISCARD struct status chunk_store_collect_part(struct chunk_store *s, struct chunk_collection *c,
                                                  struct errmsg *msg);
+
+/* Lets the store read encrypted chunks. names, with its keyring, is borrowed for the store's life.
+ * Call it before other threads use the store. */
+void chunk_store_use_keys(struct chunk_store *s, struct payload_names *names);
+/* From now on chunks are written encrypted. The keyring must have all of the cluster's keys: a
+ * chunk under an unknown key counts as damaged. */
+void chunk_store_encrypt(struct chunk_store *s);
+/* Rewrites the chunks that are unencrypted or under an older data key, in a store that encrypts.
+ * A damaged chunk is removed and counts as a miss. CANCELED, NOMEM, and the errors of a put. */
+NODISCARD struct status chunk_store_convert(struct chunk_store *s, const atomic_bool *canceled,
+                                            struct errmsg *msg);
+/* Whether a conversion has nothing to do. */
+bool chunk_store_is_converted(const struct chunk_store *s);
+/* old_key is an upper bound until a conversion has counted. */
+struct chunk_census {
+    uint64_t chunks, plain, old_key;
+};
+struct chunk_census chunk_store_census(const struct chunk_store *s);
 
 uint64_t chunk_store_bytes(const struct chunk_store *s);
 /* How often chunk_store_get found a chunk missing or damaged since the store was opened. */

@@ -29,6 +29,7 @@ skep_library(scheduler_core
     drain.c
     durable.c
     effort.c
+    encryption.c
     evictions.c
     exercise_requests.c
     exercise_runs.c

@@ -107,6 +107,7 @@
     A("tenants", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_tenants))                                  \
     A("settings", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_settings))                                \
     A("keys", CLUSTER_READ, CLUSTER, NONE, SERVER(seals_query))                                    \
+    A("encryption", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_encryption))                            \
     A("backups", CLUSTER_READ, CLUSTER, NONE, SERVER(backups_query))                               \
     A("backup_schedule", CLUSTER_READ, CLUSTER, NONE, SERVER(backup_settings_query))               \
     A("tokens", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_tokens))                                    \

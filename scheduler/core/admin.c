@@ -9,6 +9,7 @@
 #include "scheduler/core/isolation.h"
 #include "scheduler/core/revision_rights.h"
 #include "scheduler/core/uploads.h"
+#include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/settings.h"
 
@@ -52,6 +53,7 @@ struct status make_function_rollback(const struct action *a, struct command *out
     TRY(revision_choose(a->core, f, arg_find(a->admin, "revision"), &found, a->msg));
     const char *slash = strchr(out->by, '/'); /* ROLE/NAME */
     TRY(isolation_allow(&a->core->catalog, &found->spec, slash != NULL ? slash + 1 : "", a->msg));
+    TRY(spec_is_sensitive(&found->spec) ? encryption_admit_input(a->core, a->msg) : status_ok());
     char to[DIGEST_STRING_BYTES];
     digest_format(&found->id, to);
     bool served =

@@ -119,6 +119,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     unstored_alert(c, now);
     check_access(c, now);
     access_alerts_raise(c, now);
+    encryption_alert(c, now);
     audit_alert(c, now);
     namespace_usage_alert(c, now);
     check_members(c, now);
@@ -187,6 +188,7 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
     if (n == NULL) {
         return;
     }
+    encryption_alert_node(c, now, n);
     if (n->isolation.failed[0] != '\0') {
         const struct alert_found breach = {.kind = ALERT_ISOLATION_BREACH,
                                            .object = n->name,

@@ -14,6 +14,7 @@
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/trials.h"
 #include "scheduler/core/work_bounds.h"
+#include "scheduler/state/function_spec.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -222,6 +223,10 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
         return;
     }
     struct errmsg full;
+    if (spec_is_sensitive(&f->current->spec) && !status_is_ok(encryption_admit_input(c, &full))) {
+        refuse(c, peer, m, STATUS_DENIED, full.text);
+        return;
+    }
     if (!status_is_ok(work_bounds_call(c, now, f, m->call.payload.size, &full))) {
         refuse_for_limit(c, now, peer, m, f, full.text);
         return;

@@ -351,6 +351,7 @@ struct status core_apply(struct core *c, struct core_time now, uint64_t index,
     if (status_is_ok(s)) {
         pool_rounds_applied(c, now, cmd);
         exercise_runs_applied(c, now, cmd);
+        encryption_applied(c, cmd);
     }
     if (cmd->type == COMMAND_NAMESPACE_END && status_is_ok(s)) {
         decisions_forget(c, cmd->command_namespace_end.name);

@@ -82,7 +82,7 @@ static const char *stop_reason(const struct core *c, struct core_time now, struc
     }
     if (rollout_is_of(i) && !rollout_serves(i)) {
         return current && i->rotation.outdated   ? "it has an old secret"
-               : current && i->misplaced_us != 0 ? LABEL_MISSING
+               : current && i->misplaced_us != 0 ? label_updates_reason(c, i)
                : current                         ? "the node is draining"
                : core_settled(c, now)            ? "its revision is not current"
                                                  : NULL;
@@ -125,7 +125,7 @@ static void look(struct core *c, struct core_time now, struct instance *i)
     } else if (i->state == INSTANCE_STARTING && i->node->drain.on) {
         instance_retire(c, now, i, "the node is draining");
     } else if (i->state == INSTANCE_STARTING && i->misplaced_us != 0) {
-        instance_retire(c, now, i, LABEL_MISSING);
+        instance_retire(c, now, i, label_updates_reason(c, i));
     } else if (overdue && !instance_is_current(i)) {
         instance_kill(c, now, i, "its revision was replaced while it started");
     } else if (overdue) {

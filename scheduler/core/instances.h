@@ -49,7 +49,7 @@ struct instance {
     bool reported;      /* the registration being taken names it */
     /* set while its READY event is handled: calls that it gets meanwhile have waited for it */
     bool just_ready;
-    uint64_t misplaced_us; /* since when its node lacks a required label; 0: it has them all */
+    uint64_t misplaced_us; /* since when it must leave its node (label_updates.h); 0: it may stay */
     enum holding holding;
     enum excess excess;
     enum shelf shelf;

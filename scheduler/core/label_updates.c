@@ -6,6 +6,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
+#include "scheduler/state/function_spec.h"
 #include "scheduler/state/node_labels.h"
 
 #include <string.h>
@@ -63,16 +64,36 @@ static const struct pair *label_missing(const struct core *c, const struct insta
     return NULL;
 }
 
+static bool lacks_encryption(const struct core *c, const struct instance *i)
+{
+    const struct function_spec *spec = secret_updates_spec(c, i);
+    return spec != NULL && spec_is_sensitive(spec) && encryption_excludes(c, i->node);
+}
+
+const char *label_updates_reason(const struct core *c, const struct instance *i)
+{
+    return lacks_encryption(c, i) ? "its node lacks the encryption that data_class phi needs"
+                                  : "its node lacks a required label";
+}
+
 void label_updates_look(struct core *c, struct core_time now, struct node *n)
 {
     for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
         const struct pair *missing = label_missing(c, i);
-        if ((missing != NULL) == (i->misplaced_us != 0)) {
+        const bool exposed = lacks_encryption(c, i), misplaced = missing != NULL || exposed;
+        if (misplaced == (i->misplaced_us != 0) && (!exposed || i->given_up)) {
             continue;
         }
-        if (missing != NULL) {
+        if (misplaced && i->misplaced_us == 0) {
             i->misplaced_us = now.mono_us > 0 ? now.mono_us : 1;
             i->function->outdated++;
+        }
+        if (exposed) {
+            i->given_up = true; /* It gets no further input while a replacement starts. */
+            decisions_of(c, now, ABOUT(.function = i->function->name),
+                         "an instance on %s is replaced: %s; see skep key status", n->name,
+                         label_updates_reason(c, i));
+        } else if (misplaced) {
             decisions_of(c, now, ABOUT(.function = i->function->name),
                          "an instance on %s is replaced: the node lacks the label %s=%s", n->name,
                          missing->key, missing->value);
@@ -82,6 +103,9 @@ void label_updates_look(struct core *c, struct core_time now, struct node *n)
             i->given_up = i->given_up && (n->drain.on || i->rotation.outdated);
         }
         instance_changed(c, i);
+        if (exposed) {
+            instance_refile(c, i);
+        }
     }
 }
 

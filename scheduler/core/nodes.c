@@ -128,6 +128,7 @@ void node_describe(struct core *c, struct node *n)
                                       .gvisor = n->gvisor[0] != '\0',
                                       .no_images = n->no_images[0] != '\0',
                                       .egress = n->egress,
+                                      .no_phi = encryption_excludes(c, n),
                                       .labels = n->labels,
                                       .labels_count = n->labels_count,
                                       .gpus = n->gpu_said ? &n->gpu : NULL};
@@ -542,6 +543,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     bool has = n->gvisor[0] != '\0';
     if (had != has || encrypted != node_encrypts(n)) {
         node_describe(c, n);
+        node_look_at(c, n, 0);
     }
     if (m->heartbeat.gpu_count > 0) {
         node_gpus_keep(c, now, n, &m->heartbeat.gpu[0]);
@@ -556,7 +558,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
         }
     }
     send_reply(c, peer, m->request, STATUS_OK, "");
-    if (has && !had) {
+    if ((has && !had) || (node_encrypts(n) && !encrypted)) {
         rounds_node_gained(c, now);
     }
 }

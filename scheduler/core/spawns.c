@@ -9,6 +9,7 @@
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/work_bounds.h"
+#include "scheduler/state/function_spec.h"
 
 #include <string.h>
 
@@ -141,9 +142,11 @@ static struct status spawn_check(struct core *c, struct core_time now,
                                  struct errmsg *msg)
 {
     const struct function_state *f = function_state_find(c, s->function);
-    return f == NULL || f->current == NULL
-               ? function_unknown(c, s->function, SEE_FUNCTION_LIST, msg)
-               : work_bounds_spawn(c, now, s, storing, msg);
+    if (f == NULL || f->current == NULL) {
+        return function_unknown(c, s->function, SEE_FUNCTION_LIST, msg);
+    }
+    TRY(spec_is_sensitive(&f->current->spec) ? encryption_admit_input(c, msg) : status_ok());
+    return work_bounds_spawn(c, now, s, storing, msg);
 }
 
 /* Also has the checks that core_submit_work and the replicas make later. */

@@ -33,6 +33,7 @@ enum {
 #define ABLE_GVISOR (ABLE_EGRESS << 1)
 #define ABLE_IMAGES (ABLE_EGRESS << 2)
 #define ABLE_SHARES (ABLE_EGRESS << 3)
+#define ABLE_PHI (ABLE_EGRESS << 4)
 
 struct fleet_node {
     struct tag_set tags; /* labels and stock; first, so that a carrier of a tag is its node */

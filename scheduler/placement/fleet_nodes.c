@@ -106,7 +106,7 @@ static void totals_count(struct fleet_totals *t, const struct fleet_node *n, boo
 void fleet_node_describe(struct fleet *f, struct fleet_node *n, const struct fleet_facts *facts)
 {
     const uint64_t able = (facts->egress ? ABLE_EGRESS : 0) | (facts->gvisor ? ABLE_GVISOR : 0) |
-                          (facts->no_images ? 0 : ABLE_IMAGES);
+                          (facts->no_images ? 0 : ABLE_IMAGES) | (facts->no_phi ? 0 : ABLE_PHI);
     const uint32_t reads = facts->reads == 0 ? UINT32_MAX : facts->reads;
     const bool normal = facts->mode == NODE_MODE_NORMAL;
     const bool same_labels = labels_match(n, facts);

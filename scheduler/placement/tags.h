@@ -49,7 +49,7 @@ struct tag_set {
     uint64_t marks; /* of its tags */
 };
 
-enum { TAG_MARKS_MAX = 60 };
+enum { TAG_MARKS_MAX = 59 };
 
 struct tags {
     struct tag *all;

@@ -15,6 +15,8 @@ skep_library(scheduler_server
     backup_settings.c
     backups.c
     ca_key.c
+    chunk_encryption.c
+    chunk_queue.c
     chunk_service.c
     core_env.c
     deploys.c

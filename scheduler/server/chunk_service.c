@@ -2,7 +2,10 @@
 
 #include "common/check.h"
 #include "common/log.h"
+#include "scheduler/core/encryption.h"
 #include "scheduler/core/uploads.h"
+#include "scheduler/server/chunk_encryption.h"
+#include "scheduler/server/chunk_queue.h"
 #include "scheduler/server/image_chunks.h"
 #include "scheduler/server/server_internal.h"
 #include "scheduler/state/function_spec.h"
@@ -39,53 +42,75 @@ struct status chunks_missing(struct server *s, const struct session *from, const
 
 /* ---- Requests ---- */
 
-static void answer_query(struct server *s, struct session *from, const struct message *m)
+void chunks_answer(struct server *s, struct session *from, uint64_t request, struct bytes digests)
 {
-    struct bytes digests = m->chunk_query.digests;
-    if (digests.size % DIGEST_BYTES != 0 || digests.size / DIGEST_BYTES > SPEC_CHUNKS_MAX) {
-        session_reply(s, from, m->request, STATUS_INVALID,
-                      "chunk_query.digests: not a list of digests, or too long");
-        return;
-    }
     struct buffer missing = {0};
     if (status_is_ok(chunks_missing(s, from, "", digests, &missing))) {
         const struct message answer = {
             .type = MESSAGE_CHUNK_MISSING,
-            .request = m->request,
+            .request = request,
             .chunk_missing = {.digests = bytes_of(missing.data, missing.size)}};
         session_send(s, from, &answer);
     } else {
-        session_reply(s, from, m->request, STATUS_NOMEM, "out of memory");
+        session_reply(s, from, request, STATUS_NOMEM, "out of memory");
     }
     buffer_close(&missing);
 }
 
-void chunks_report(struct server *s)
+static void answer_query(struct server *s, struct session *from, const struct message *m)
 {
-    uploads_store(s->core, chunk_store_bytes(s->chunks), s->config->chunk_bytes_max);
+    struct bytes digests = m->chunk_query.digests;
+    struct errmsg msg = {.text = ""};
+    if (digests.size % DIGEST_BYTES != 0 || digests.size / DIGEST_BYTES > SPEC_CHUNKS_MAX) {
+        session_reply(s, from, m->request, STATUS_INVALID,
+                      "chunk_query.digests: not a list of digests, or too long");
+    } else if (m->chunk_query.sensitive && !core_is_leader(s->core)) {
+        session_reply(s, from, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
+    } else if (m->chunk_query.sensitive && !status_is_ok(encryption_admit_code(s->core, &msg))) {
+        session_reply(s, from, m->request, STATUS_DENIED, msg.text); /* before any code is stored */
+    } else if (from->who.role == ROLE_SCHEDULER) {
+        chunk_queue_query(s, from, m->request, digests); /* It asks behind the chunks it sent. */
+    } else {
+        chunks_answer(s, from, m->request, digests);
+    }
 }
 
-static struct status put_take(struct server *s, const struct session *from,
-                              const struct chunk_put *put, struct errmsg *msg)
+void chunks_report(struct server *s)
 {
-    if (chunk_store_has(s->chunks, &put->digest)) {
-        if (!renewal_admit(s, from, put->function, bytes_of(&put->digest, DIGEST_BYTES))) {
-            return status_ok();
-        }
-    } else if (from->who.role == ROLE_USER) {
-        const struct upload upload = {from->handle, put->function, put->data.size};
-        chunks_report(s);
-        TRY(uploads_admit(s->core, server_now(s), &upload, msg));
+    uploads_store(s->core, chunk_store_bytes(s->chunks) + chunk_queue_bytes(s),
+                  s->config->chunk_bytes_max);
+}
+
+/* *stores: false when the store has the chunk, and the user must not renew it. */
+static struct status put_admit(struct server *s, const struct session *from,
+                               const struct chunk_put *put, bool *stores, struct errmsg *msg)
+{
+    *stores = true;
+    if (from->who.role != ROLE_USER) {
+        return status_ok();
     }
-    return chunk_store_put(s->chunks, &put->digest, put->data, msg);
+    if (!chunk_encryption_decide(s) && !core_is_leader(s->core)) {
+        return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
+    }
+    if (chunk_store_has(s->chunks, &put->digest)) {
+        *stores = renewal_admit(s, from, put->function, bytes_of(&put->digest, DIGEST_BYTES));
+        return status_ok();
+    }
+    const struct upload upload = {from->handle, put->function, put->data.size};
+    chunks_report(s);
+    return uploads_admit(s->core, server_now(s), &upload, msg);
 }
 
 static void answer_put(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
-    const struct status put = put_take(s, from, &m->chunk_put, &msg);
-    chunks_report(s);
-    session_reply(s, from, m->request, put.code, msg.text);
+    bool stores;
+    const struct status admitted = put_admit(s, from, &m->chunk_put, &stores, &msg);
+    if (status_is_ok(admitted) && stores) {
+        chunk_queue_put(s, from->handle, m->request, &m->chunk_put.digest, m->chunk_put.data);
+    } else {
+        session_reply(s, from, m->request, admitted.code, msg.text);
+    }
 }
 
 static void answer_get(struct server *s, struct session *from, const struct message *m)
@@ -108,13 +133,8 @@ static void answer_get(struct server *s, struct session *from, const struct mess
 
 static void take_data(struct server *s, const struct message *m)
 {
-    struct errmsg msg = {.text = ""};
-    if (m->chunk_data.code != STATUS_OK) {
-        return; /* The next pull asks somebody else. */
-    }
-    struct status put = chunk_store_put(s->chunks, &m->chunk_data.digest, m->chunk_data.data, &msg);
-    if (!status_is_ok(put)) {
-        LOG_WARN("cannot store a chunk", LOG_STR("why", msg.text));
+    if (m->chunk_data.code == STATUS_OK) { /* Otherwise the next pull asks another scheduler. */
+        chunk_queue_put(s, 0, 0, &m->chunk_data.digest, m->chunk_data.data);
     }
 }
 

@@ -24,5 +24,7 @@ static inline const struct digest *digest_at(struct bytes digests, size_t i)
 NODISCARD struct status chunks_missing(struct server *s, const struct session *from,
                                        const char *function, struct bytes digests,
                                        struct buffer *out);
+/* Answers a chunk_query for that list. */
+void chunks_answer(struct server *s, struct session *from, uint64_t request, struct bytes digests);
 
 #endif

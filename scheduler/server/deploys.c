@@ -8,6 +8,7 @@
 #include "manifest/packages.h"
 #include "manifest/revision.h"
 #include "scheduler/core/audit.h"
+#include "scheduler/core/encryption.h"
 #include "scheduler/core/uploads.h"
 #include "scheduler/server/chunk_service.h"
 #include "scheduler/server/image_chunks.h"
@@ -268,6 +269,7 @@ static struct status deploy_fill(struct server *s, const struct session *from,
 {
     TRY(function_spec_check(deploy->spec, MANIFEST_NEW, msg));
     TRY(isolation_allow(core_catalog(s->core), deploy->spec, from->who.name.text, msg));
+    TRY(spec_is_sensitive(deploy->spec) ? encryption_admit_code(s->core, msg) : status_ok());
     TRY(core_quota_check(s->core, deploy->spec, msg));
     TRY(function_spec_copy(&job->arena, deploy->spec, &job->spec));
     if (core_cluster_version(s->core) < RATE_REST_VERSION && job->spec.rate_milli > 0) {

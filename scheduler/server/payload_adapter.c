@@ -32,15 +32,7 @@ static bool leader(void *data)
 
 static bool settled(void *data)
 {
-    struct server *s = data;
-    struct replica_status st = replica_status(s->replica);
-    if (!s->payload_log_known) {
-        s->payload_log_known = true;
-        s->payload_log_last = st.last_index;
-    }
-    /* A new leader may have cut off what the log ended with. */
-    uint64_t last = s->payload_log_last < st.last_index ? s->payload_log_last : st.last_index;
-    return (st.leader || st.leader_id != 0) && st.applied_index >= last;
+    return server_is_caught_up(data);
 }
 
 static size_t majority(void *data)

@@ -10,6 +10,8 @@
 #include "scheduler/server/answers.h"
 #include "scheduler/server/audit_files.h"
 #include "scheduler/server/backups.h"
+#include "scheduler/server/chunk_encryption.h"
+#include "scheduler/server/chunk_queue.h"
 #include "scheduler/server/drills.h"
 #include "scheduler/server/image_chunks.h"
 #include "scheduler/server/origins.h"
@@ -76,6 +78,8 @@ static void on_maintenance(uv_timer_t *timer)
     relays_tick(s);
     drills_tick(s, now);
     forwards_prune(s);
+    chunk_encryption_tick(s);
+    chunk_queue_tick(s);
     chunks_pull(s);
     chunks_collect(s);
     chunks_report(s);
@@ -126,6 +130,8 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     (void)snprintf(folder, sizeof folder, "%s/chunks", s->config->data);
     TRY(seals_open(s, msg));
     TRY(chunk_store_open(&s->chunks, folder, s->config->chunk_bytes_max, msg));
+    TRY(chunk_encryption_open(s, msg));
+    TRY(chunk_queue_open(s, msg));
     TRY(backups_open(s, msg));
     TRY(audit_files_open(s, msg));
     TRY(surveys_open(s, msg));
@@ -150,6 +156,18 @@ bool server_founds(const struct server *s)
     char folder[SERVER_PATH_BYTES];
     server_replica_path(s, folder);
     return s->config->bootstrap && replica_folder_empty(folder) && !replica_folder_waits(folder);
+}
+
+bool server_is_caught_up(struct server *s)
+{
+    struct replica_status st = replica_status(s->replica);
+    if (!s->start_log_known) {
+        s->start_log_known = true;
+        s->start_log_last = st.last_index;
+    }
+    /* A new leader may have cut off what the log ended with. */
+    uint64_t last = s->start_log_last < st.last_index ? s->start_log_last : st.last_index;
+    return (st.leader || st.leader_id != 0) && st.applied_index >= last;
 }
 
 static struct status open_replica(struct server *s, struct errmsg *msg)
@@ -199,6 +217,8 @@ static void server_free(struct server *s)
     seals_close(s);
     digests_close(&s->collection.named);
     chunk_store_close(s->chunks);
+    chunk_queue_close(s);
+    chunk_encryption_close(s);
     payload_store_close(s->payload_store);
     payload_names_close(&s->payload_names);
     revocations_free(s->revocations);
@@ -294,9 +314,19 @@ static void close_replica(struct server *s)
     replica_close(s->replica, on_replica_closed, s);
 }
 
+static void stop_conversion(struct server *s)
+{
+    chunk_encryption_stop(s, close_replica);
+}
+
+static void stop_chunk_queue(struct server *s)
+{
+    chunk_queue_stop(s, stop_conversion);
+}
+
 static void stop_surveys(struct server *s)
 {
-    surveys_stop(s, close_replica);
+    surveys_stop(s, stop_chunk_queue);
 }
 
 static void stop_audit(struct server *s)

@@ -73,10 +73,11 @@ struct session {
     int64_t renewed_until_s; /* the end of the certificate that was signed for it here */
     uint64_t told_index;     /* a scheduler: the last outside_index that it was told here */
     bool told_keys;
-    bool has_calls;            /* as its last hello says */
-    bool outside;              /* it says that this scheduler is no member */
-    struct cluster_id cluster; /* of a scheduler's last hello */
-    bool foreign;              /* a scheduler of another cluster */
+    bool has_calls;             /* as its last hello says */
+    struct chunk_census chunks; /* likewise, of a scheduler */
+    bool outside;               /* it says that this scheduler is no member */
+    struct cluster_id cluster;  /* of a scheduler's last hello */
+    bool foreign;               /* a scheduler of another cluster */
     struct session_agent agent;
     struct session *aside_prev, *aside_next; /* of server.foreign or server.standby */
     bool refused_logged;
@@ -158,11 +159,13 @@ struct server {
     struct replica *replica;
     struct core *core;
     struct chunk_store *chunks;
+    struct chunk_queue *chunk_queue;
+    struct chunk_encryption *chunk_encryption;
     struct payload_store *payload_store;
     struct payload_names payload_names; /* of its files */
     struct payloads *payloads;
-    bool payload_log_known;
-    uint64_t payload_log_last; /* the log's last entry at the start */
+    bool start_log_known;
+    uint64_t start_log_last; /* the log's last entry at the start */
     struct revocations *revocations;
     struct metrics *metrics;
     char *ca_pem, *cert_pem, *key_pem;
@@ -236,6 +239,8 @@ NODISCARD struct status server_make_folder(const char *folder, struct errmsg *ms
 void server_replica_path(const struct server *s, char out[SERVER_PATH_BYTES]);
 /* Whether this start makes a new cluster. Call it before the replica is opened. */
 bool server_founds(const struct server *s);
+/* Whether the log known at the start has been applied, and a leader is known. */
+bool server_is_caught_up(struct server *s);
 
 /* core_env.c */
 /* What the core and the replica call, without their data: the server. */

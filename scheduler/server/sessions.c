@@ -90,6 +90,8 @@ void session_who(const struct session *p, char out[2 * NAME_BYTES_MAX])
 
 void session_hello(struct server *s, struct session *p, uint64_t outside_index, struct bytes keys)
 {
+    const struct chunk_census chunks =
+        p->who.role == ROLE_SCHEDULER ? chunk_store_census(s->chunks) : (struct chunk_census){0};
     const struct message m = {.type = MESSAGE_HELLO,
                               .hello = {.version_min = version_own.min,
                                         .version_max = version_own.max,
@@ -98,6 +100,9 @@ void session_hello(struct server *s, struct session *p, uint64_t outside_index, 
                                         .outside_index = outside_index,
                                         .keys = keys,
                                         .has_calls = s->told_has_calls,
+                                        .chunks = chunks.chunks,
+                                        .chunks_plain = chunks.plain,
+                                        .chunks_old_key = chunks.old_key,
                                         .cluster = &s->origin.record.cluster,
                                         .cluster_count = 1}};
     session_send(s, p, &m);
@@ -167,6 +172,8 @@ static void take_hello(struct server *s, struct session *p, const struct message
         return;
     }
     p->has_calls = m->hello.has_calls;
+    p->chunks =
+        (struct chunk_census){m->hello.chunks, m->hello.chunks_plain, m->hello.chunks_old_key};
     if (p->hello) {
         nonmembers_hear(s, p, &m->hello);
         return;

@@ -199,6 +199,7 @@ static const struct {
     {"schedulers.dead_after", duration_check, UNIT_DURATION},
     {SCHEDULERS_EXPECTED_SETTING, count_check, UNIT_COUNT},
     {STOP_TIMEOUT_SETTING, stop_timeout_check, UNIT_DURATION},
+    {SEAL_SETTING, yes_or_no_check, UNIT_COUNT},
     {TENANT_ANY "isolation", isolation_value_check, UNIT_COUNT},
     {TENANT_ANY "queued", count_check, UNIT_COUNT},
     {TENANT_ANY "rate", rate_check, UNIT_RATE},
@@ -280,7 +281,7 @@ struct status setting_check(const char *key, const char *value, struct errmsg *m
 /* By prefix, so that a new key of these groups is guarded from the start. */
 bool setting_guards_retention(const char *key)
 {
-    static const char *const groups[] = {"access.", "audit.", "backup.", "retention."};
+    static const char *const groups[] = {"access.", "audit.", "backup.", "retention.", "seal."};
     for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
         if (strncmp(key, groups[i], strlen(groups[i])) == 0) {
             return true;

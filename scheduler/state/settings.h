@@ -52,6 +52,8 @@ bool setting_subject(const char *key, const char *prefix, struct name *out);
 /* How long a scheduler that is told to stop waits for running calls. The unit's TimeoutStopSec is
  * above the maximum. */
 #define STOP_TIMEOUT_SETTING "schedulers.stop_timeout"
+/* yes or no: functions with data_class phi stay where everything is encrypted at rest. */
+#define SEAL_SETTING "seal.required"
 /* yes or no: exercises.h. */
 #define EXERCISES_SETTING "exercises.allowed"
 #define REVIEW_SETTING "access.review_every"
@@ -60,8 +62,8 @@ enum { STOP_TIMEOUT_MS_MAX = 3600 * 1000 };
 /* A date that is further ahead is in the future, not an effect of clock skew. */
 enum { SETTING_FUTURE_MS_MAX = 60 * 1000 };
 
-/* Whether the setting decides how long data or audit records are kept. Changing or removing such a
- * setting also takes the permission access.change. */
+/* Whether the setting decides how, or how long, data or audit records are kept. Changing or
+ * removing such a setting also takes the permission access.change. */
 bool setting_guards_retention(const char *key);
 /* Refuses a date in the future for a value that setting_check accepts. INVALID. */
 NODISCARD struct status setting_check_date(const char *key, const char *value, uint64_t now_ms,

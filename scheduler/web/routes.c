@@ -115,6 +115,8 @@ const struct route routes[] = {
           serve_list, .what = "why", .params = PARAM_BIT(SUBJECT) | PARAM_BIT(LIMIT), LIST(WHY)),
     ROUTE("GET", ROUTE_ROOT "/alerts", "listAlerts", "List alerts",
           serve_list, .what = "alerts", LIST(ALERT)),
+    ROUTE("GET", ROUTE_ROOT "/encryption", "listEncryption", "List what is encrypted at rest",
+          serve_list, .what = "encryption", LIST(ENCRYPTION)),
     ROUTE("GET", ROUTE_ROOT "/recent", "listRecent", "List call statistics of the last 15 minutes",
           serve_list, .what = "recent", .params = PARAM_BIT(FUNCTION), LIST(RECENT)),
     ROUTE("GET", ROUTE_ROOT "/recent/functions", "listRecentFunctions",

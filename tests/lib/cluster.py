@@ -225,12 +225,13 @@ def cgroup_folders(names):
 
 
 class Cluster:
-    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None, gvisor=True, pool=None):
+    def __init__(self, schedulers=3, agents=2, programs=BIN, parent=None, election_timeout=None, gvisor=True, pool=None, encrypted=True):
         """programs: their directory; parent: of the cluster's directory, the temporary directory by default;
         election_timeout: of the schedulers, such as "2s", instead of the product's default;
         gvisor: whether agents look for gVisor, which takes seconds of CPU time at each of their starts;
-        pool: the name of a node pool with the local provider."""
-        self.pool = pool
+        pool: the name of a node pool with the local provider;
+        encrypted: whether the schedulers have a cluster key."""
+        self.pool, self.encrypted = pool, encrypted
         self.election_timeout, self.gvisor = election_timeout, gvisor
         self.schedulers, self.agents, self.programs = schedulers, agents, programs
         self.folder = tempfile.mkdtemp(prefix="skep-e2e.", dir=parent)
@@ -272,16 +273,19 @@ class Cluster:
             lines["skep-scheduler"] = f"raft: {{election_timeout: {self.election_timeout}}}"
         if not self.gvisor:
             lines["skep-agent"] = "gvisor: {enabled: off}"
-        if not lines:
+        edits = {name: f'grep -q ^{line.split()[0]} "$2" || echo {shlex.quote(line)} >>"$2"\n' for name, line in lines.items()}
+        if not self.encrypted:
+            edits["skep-scheduler"] = edits.get("skep-scheduler", "") + 'sed -i /^seal:/d "$2"\n'
+        if not edits:
             return self.programs
         programs, launcher = os.path.abspath(self.programs), os.path.join(self.folder, "launcher")
         os.mkdir(launcher)
         shutil.copy(os.path.join(programs, "skep"), launcher)
-        for name in set(os.listdir(programs)) - {"skep", *lines}:
+        for name in set(os.listdir(programs)) - {"skep", *edits}:
             os.symlink(os.path.join(programs, name), os.path.join(launcher, name))
-        for name, line in lines.items():
+        for name, edit in edits.items():
             with open(os.path.join(launcher, name), "w", encoding="utf-8") as f:
-                f.write(f'#!/bin/sh\n[ "$1" != --config ] || grep -q ^{line.split()[0]} "$2" || echo {shlex.quote(line)} >>"$2"\n'
+                f.write(f'#!/bin/sh\nif [ "$1" = --config ]; then\n{edit}fi\n'
                         f'exec {shlex.quote(os.path.join(programs, name))} "$@"\n')
             os.chmod(f.name, 0o755)
         return launcher
@@ -599,12 +603,12 @@ class ClusterCase(unittest.TestCase):
 
     SCHEDULERS, AGENTS, PROGRAMS = 1, 2, BIN
     ELECTION_TIMEOUT, GVISOR = STABLE_ELECTION_TIMEOUT, False
-    POOL = None
+    POOL, ENCRYPTED = None, True
     cluster = None
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(cls.SCHEDULERS, cls.AGENTS, cls.PROGRAMS, gvisor=cls.GVISOR, pool=cls.POOL,
+        cls.cluster = Cluster(cls.SCHEDULERS, cls.AGENTS, cls.PROGRAMS, gvisor=cls.GVISOR, pool=cls.POOL, encrypted=cls.ENCRYPTED,
                               election_timeout=cls.ELECTION_TIMEOUT if cls.SCHEDULERS > 1 else None)
         cls.addClassCleanup(cls._clean)
         cls.cluster.start()

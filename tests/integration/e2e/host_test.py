@@ -80,6 +80,7 @@ class Hosts(unittest.TestCase):
         self.assertEqual(self.recovery.stat().st_mode & 0o777, 0o600)
         status, = self.json("cluster", "status")
         self.assertEqual((status["access_mode"], status["encrypted"]), ("enforce", True))
+        self.assertTrue(self.json("key", "status")[0]["required"])
         self.assertFalse(self.init(h1)["changed"])
         self.assertIn(b"first run skep host leave", self.skep("host", "init", "--cluster", "other", "--root", "alice", on=h1, code=FAILED))
 

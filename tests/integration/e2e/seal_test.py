@@ -109,8 +109,10 @@ class Seal(SealCase):
         shown = self.cluster.rows("invocation", "show", waits)[0]
         self.assertEqual(shown["state"], "delayed", shown)
         self.assertIn(setting, self.cluster.skep("ca", "list", "-o", "json").stdout.decode())
-        # The search sees the schedulers' files: code is not sealed.
-        self.assertEqual(len({p.split("/data/chunks/")[0] for p in self.holding("def handle(p)")}), 3)
+        self.assertEqual(self.holding("def handle(p)"), [])
+        # The search sees the schedulers' files: the fingerprint of the cluster key is not encrypted.
+        fingerprint = self.cluster.rows("key", "list")[0]["wrapped_by"]
+        self.assertEqual(len({p.rsplit("/data/", 1)[0] for p in self.holding(fingerprint)}), 3)
 
     def test_snapshots_are_sealed(self):
         mark = "snapshot-mark-b8e2"

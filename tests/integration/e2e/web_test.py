@@ -173,6 +173,7 @@ class WebTest(WebCase):
         self.refused(400, "INVALID", "write KEY=VALUE", "POST", "/nodes/n1/labels", {"labels": ["rack"]})
         self.assertEqual(api.ok("GET", "/gpus?node=n1")["items"], [])
         wait_for(lambda: api.ok("GET", "/alerts")["items"], "the dead letter's alert")
+        self.assertTrue(api.ok("GET", "/encryption")["items"][0]["encrypted"])
         wait_for(lambda: api.ok("GET", "/recent?function=hello")["items"], "recent numbers")
         wait_for(lambda: api.ok("GET", "/recent/functions")["items"], "their sums")
         with api.events(f"/instances/{self.cluster.ps('hello')[0]['instance']}/logs") as lines:

@@ -130,7 +130,7 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
             "isolation.required, namespace.NAME.cpu|gpus|images|memory|queued|running|weight, "
             "namespaces.images|queued|running, "
             "placement.policy, placement.reclaim_after, retention.payloads, schedulers.dead_after, "
-            "schedulers.expected, schedulers.stop_timeout, "
+            "schedulers.expected, schedulers.stop_timeout, seal.required, "
             "tenant.NAME.isolation|queued|rate|running|weight, work.hold",
             keys[i]);
         refused(keys[i], "1", why);

@@ -1,0 +1,239 @@
+/* The chunk store: opening it, looking chunks up, reading and collecting them. */
+#include "common/store/chunk_store_internal.h"
+
+#include "common/check.h"
+#include "common/folders.h"
+#include "common/mem.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+static struct status count_one(struct chunk_store *s, const struct chunk_file *f, void *arg,
+                               struct errmsg *msg)
+{
+    struct stat st;
+    (void)arg;
+    (void)msg;
+    if (chunk_file_stat(s, f, &st)) {
+        chunk_file_count(s, f, &st, true);
+    }
+    return status_ok();
+}
+
+/* Removes what interrupted puts left. */
+static struct status store_clean(struct chunk_store *s, struct errmsg *msg)
+{
+    DIR *dir = folders_list(s->folder, ".");
+    if (dir == NULL) {
+        return chunk_store_fail(s, "open", errno, msg);
+    }
+    for (struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+        if (strncmp(d->d_name, CHUNK_TEMPORARY_PREFIX, strlen(CHUNK_TEMPORARY_PREFIX)) == 0) {
+            (void)unlinkat(s->folder, d->d_name, 0);
+        }
+    }
+    (void)closedir(dir);
+    return status_ok();
+}
+
+struct status chunk_store_open(struct chunk_store **out, const char *folder, uint64_t bytes_max,
+                               struct errmsg *msg)
+{
+    struct chunk_store *s = mem_zalloc(1, sizeof *s);
+    char *path = mem_strdup(folder);
+    if (s == NULL || path == NULL) {
+        mem_free(s);
+        mem_free(path);
+        return status_fail(msg, STATUS_NOMEM, "%s: out of memory", folder);
+    }
+    *s = (struct chunk_store){.folder = -1, .path = path, .bytes_max = bytes_max};
+    CHECK(pthread_mutex_init(&s->lock, NULL) == 0);
+    struct status st = status_ok();
+    if (mkdir(folder, 0700) != 0 && errno != EEXIST) {
+        st = chunk_store_fail(s, "create the directory", errno, msg);
+    } else {
+        s->folder = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        st = s->folder >= 0 ? store_clean(s, msg) : chunk_store_fail(s, "open", errno, msg);
+    }
+    for (unsigned i = 0; i < CHUNK_FOLDERS && status_is_ok(st); i++) {
+        st = chunk_files_each(s, i, count_one, NULL, msg);
+    }
+    if (!status_is_ok(st)) {
+        chunk_store_close(s);
+        return st;
+    }
+    *out = s;
+    return status_ok();
+}
+
+void chunk_store_close(struct chunk_store *s)
+{
+    if (s != NULL) {
+        if (s->folder >= 0) {
+            (void)close(s->folder);
+        }
+        (void)pthread_mutex_destroy(&s->lock);
+        mem_free(s->path);
+        mem_free(s);
+    }
+}
+
+void chunk_store_use_keys(struct chunk_store *s, struct payload_names *names)
+{
+    s->names = names;
+}
+
+void chunk_store_encrypt(struct chunk_store *s)
+{
+    CHECK(s->names != NULL);
+    s->encrypts = true;
+}
+
+uint64_t chunk_store_bytes(const struct chunk_store *s)
+{
+    return s->bytes;
+}
+
+uint64_t chunk_store_misses(const struct chunk_store *s)
+{
+    return s->misses;
+}
+
+static bool find(const struct chunk_store *s, const struct digest *digest, uint64_t *bytes,
+                 struct stat *st)
+{
+    struct chunk_file files[2];
+    for (size_t i = 0, count = chunk_files_of(s, digest, files); i < count; i++) {
+        if (chunk_file_stat(s, &files[i], st)) {
+            *bytes = chunk_file_bytes(&files[i], st);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool chunk_store_has(const struct chunk_store *s, const struct digest *digest)
+{
+    struct stat st;
+    uint64_t bytes;
+    return find(s, digest, &bytes, &st);
+}
+
+bool chunk_store_renew(struct chunk_store *s, const struct digest *digest)
+{
+    struct chunk_file files[2];
+    const size_t count = chunk_files_of(s, digest, files);
+    bool found = false;
+    CHECK(pthread_mutex_lock(&s->lock) == 0);
+    for (size_t i = 0; i < count; i++) {
+        found = utimensat(s->folder, files[i].name, NULL, AT_SYMLINK_NOFOLLOW) == 0 || found;
+    }
+    CHECK(pthread_mutex_unlock(&s->lock) == 0);
+    return found;
+}
+
+uint64_t chunk_store_bytes_before(const struct chunk_store *s, const struct digest *digest,
+                                  uint64_t before_ms)
+{
+    struct stat st;
+    uint64_t bytes;
+    return find(s, digest, &bytes, &st) && st.st_mtim.tv_sec < (time_t)(before_ms / 1000) ? bytes
+                                                                                          : 0;
+}
+
+/* *last: the file that the status is about. */
+static struct status read_any(const struct chunk_store *s, const struct digest *digest,
+                              struct buffer *out, struct chunk_file *last, struct errmsg *msg)
+{
+    struct chunk_file files[2];
+    const size_t count = chunk_files_of(s, digest, files);
+    struct errmsg why = {.text = ""};
+    struct status st = status_of(STATUS_NOT_FOUND);
+    for (size_t i = 0; i < count && st.code == STATUS_NOT_FOUND; i++) {
+        *last = files[i];
+        st = chunk_file_read(s, last, digest, out, &why);
+    }
+    return status_is_ok(st) ? st : status_fail(msg, st.code, "%s", why.text);
+}
+
+struct status chunk_store_read(const struct chunk_store *s, const struct digest *digest,
+                               struct buffer *out, struct errmsg *msg)
+{
+    struct chunk_file file;
+    return read_any(s, digest, out, &file, msg);
+}
+
+struct status chunk_store_get(struct chunk_store *s, const struct digest *digest,
+                              struct buffer *out, struct errmsg *msg)
+{
+    struct chunk_file file;
+    struct errmsg why = {.text = ""};
+    struct status st = read_any(s, digest, out, &file, &why);
+    s->misses += st.code == STATUS_NOT_FOUND || st.code == STATUS_CORRUPT;
+    if (st.code == STATUS_CORRUPT) {
+        (void)!status_is_ok(chunk_file_remove(s, &file, NULL, NULL));
+        return status_fail(msg, STATUS_CORRUPT, "%s; it was removed", why.text);
+    }
+    return status_is_ok(st) ? st : status_fail(msg, st.code, "%s", why.text);
+}
+
+/* An encrypted file of an earlier cluster in this directory can never be read again. */
+static bool is_wanted(const struct chunk_store *s, const struct chunk_file *f,
+                      const struct chunk_collection *c)
+{
+    struct digest digest;
+    const struct status named = chunk_file_digest(s, f, &digest);
+    return status_is_ok(named) ? c->keep(c->data, &digest) : named.code != STATUS_CORRUPT;
+}
+
+static struct status collect_one(struct chunk_store *s, const struct chunk_file *f, void *arg,
+                                 struct errmsg *msg)
+{
+    struct chunk_collection *c = arg;
+    struct stat file;
+    c->seen++;
+    if (!chunk_file_stat(s, f, &file) || file.st_mtim.tv_sec < 0 ||
+        (uint64_t)file.st_mtim.tv_sec >= c->before_ms / 1000 || is_wanted(s, f, c)) {
+        return status_ok();
+    }
+    uint64_t size = 0;
+    struct status st = chunk_file_remove(s, f, &size, msg);
+    c->removed_bytes += size;
+    return st;
+}
+
+struct status chunk_store_collect_part(struct chunk_store *s, struct chunk_collection *c,
+                                       struct errmsg *msg)
+{
+    return chunk_files_each(s, c->folder++, collect_one, c, msg);
+}
+
+struct status chunk_store_collect(struct chunk_store *s,
+                                  bool (*keep)(void *data, const struct digest *digest), void *data,
+                                  uint64_t *removed_bytes, struct errmsg *msg)
+{
+    struct chunk_collection c = {.before_ms = UINT64_MAX, .keep = keep, .data = data};
+    struct status st = status_ok();
+    while (c.folder < CHUNK_FOLDERS && status_is_ok(st)) {
+        st = chunk_store_collect_part(s, &c, msg);
+    }
+    if (removed_bytes != NULL) {
+        *removed_bytes = c.removed_bytes;
+    }
+    return st;
+}
+
+struct status chunk_reader_read(void *reader, struct bytes *piece, struct errmsg *msg)
+{
+    struct chunk_reader *r = reader;
+    if (r->next == r->count) {
+        *piece = bytes_of(NULL, 0);
+        return status_ok();
+    }
+    TRY(chunk_store_get(r->store, &r->digests[r->next], &r->buffer, msg));
+    r->next++;
+    *piece = bytes_of(r->buffer.data, r->buffer.size);
+    return status_ok();
+}

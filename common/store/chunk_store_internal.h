@@ -1,0 +1,82 @@
+/* What the files of the chunk store share. On disk:
+ *
+ *     FOLDER/ab/cdef...   64 hex digits in all: the digest; the file is the chunk
+ *     FOLDER/ab/cdef...   80 hex digits in all: the encrypted digest; the file is a sealed text
+ *     FOLDER/new.N        while a chunk is written
+ *
+ * A conversion publishes the encrypted file before it removes the unencrypted file, so a reader
+ * that tries them in the order of chunk_files_of never misses both. */
+#ifndef COMMON_STORE_CHUNK_STORE_INTERNAL_H
+#define COMMON_STORE_CHUNK_STORE_INTERNAL_H
+
+#include "common/seal/payload_name.h"
+#include "common/store/chunks.h"
+
+#include <stdatomic.h>
+#include <sys/stat.h>
+
+#define CHUNK_TEMPORARY_PREFIX "new."
+
+enum { CHUNK_FAN_BYTES = 2, CHUNK_NAME_BYTES = 2 * PAYLOAD_NAME_BYTES + 2 };
+
+struct chunk_file {
+    char name[CHUNK_NAME_BYTES];
+    bool sealed;
+};
+
+struct chunk_store {
+    int folder;
+    char *path; /* for messages */
+    uint64_t bytes_max;
+    struct payload_names *names; /* NULL: there is no cluster key */
+    atomic_bool encrypts;
+    /* Held while a file gets or loses its name, or is renewed, and the counts follow. */
+    pthread_mutex_t lock;
+    _Atomic uint64_t bytes;    /* of the chunks themselves, so a conversion changes nothing */
+    _Atomic uint64_t reserved; /* for chunks that are being written */
+    _Atomic uint64_t files[2]; /* unencrypted, encrypted */
+    _Atomic uint64_t puts;     /* names temporary files */
+    _Atomic uint64_t misses;
+    _Atomic uint32_t counted_key; /* the data key that old_key was counted against; 0: none */
+    _Atomic uint64_t old_key;
+};
+
+/* chunk_files.c */
+struct status chunk_store_fail(const struct chunk_store *s, const char *what, int error,
+                               struct errmsg *msg);
+/* The names that a chunk may have, the unencrypted name first. Returns how many. */
+size_t chunk_files_of(const struct chunk_store *s, const struct digest *digest,
+                      struct chunk_file out[2]);
+/* CORRUPT: the name is of another cluster. UNAVAILABLE: the data key is not known yet. NOMEM. */
+NODISCARD struct status chunk_file_digest(const struct chunk_store *s, const struct chunk_file *f,
+                                          struct digest *out);
+/* False when there is no such file. */
+bool chunk_file_stat(const struct chunk_store *s, const struct chunk_file *f, struct stat *out);
+/* The size of the chunk in a file. */
+uint64_t chunk_file_bytes(const struct chunk_file *f, const struct stat *st);
+/* Adds a file to the store's counts, or subtracts it. */
+void chunk_file_count(struct chunk_store *s, const struct chunk_file *f, const struct stat *st,
+                      bool comes);
+/* Removes a file, if it is there, and returns its chunk's size in *bytes, which may be NULL. */
+struct status chunk_file_remove(struct chunk_store *s, const struct chunk_file *f, uint64_t *bytes,
+                                struct errmsg *msg);
+/* Replaces what out holds by the verified chunk. As chunk_store_read. */
+NODISCARD struct status chunk_file_read(const struct chunk_store *s, const struct chunk_file *f,
+                                        const struct digest *digest, struct buffer *out,
+                                        struct errmsg *msg);
+/* Appends the content of the chunk's encrypted file. NOT_FOUND (the key), NOMEM. */
+NODISCARD struct status chunk_file_seal(const struct chunk_store *s, uint32_t key_id,
+                                        const struct digest *digest, struct bytes data,
+                                        struct buffer *out);
+/* Calls fn for every chunk file in that folder; stops at its first failure. Other names are left
+ * alone. */
+typedef struct status (*chunk_file_fn)(struct chunk_store *s, const struct chunk_file *f, void *arg,
+                                       struct errmsg *msg);
+NODISCARD struct status chunk_files_each(struct chunk_store *s, unsigned folder, chunk_file_fn fn,
+                                         void *arg, struct errmsg *msg);
+
+/* chunk_writes.c: as chunk_store_put_all, for verified chunks that the store has. Each gets a file
+ * under the newest data key, which keeps the time of its last renewal. */
+void chunk_store_rewrite(struct chunk_store *s, struct chunk_write *writes, size_t count);
+
+#endif
