@@ -33,6 +33,7 @@ skep_library(skep_cli
     commands/verb_image.c
     commands/verb_isolation.c
     commands/verb_key.c
+    commands/verb_login.c
     commands/verb_logs.c
     commands/verb_metrics.c
     commands/verb_node.c
@@ -45,6 +46,7 @@ skep_library(skep_cli
     commands/verb_secret.c
     commands/verb_snapshot.c
     commands/verb_spawn.c
+    commands/verb_sso.c
     commands/verb_token.c
     common/api_token.c
     common/backup_file.c
@@ -58,6 +60,8 @@ skep_library(skep_cli
     common/image_upload.c
     common/input.c
     common/lines.c
+    common/login_redirect.c
+    common/login_wait.c
     common/output.c
     common/payload_lines.c
     common/printed.c

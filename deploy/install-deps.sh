@@ -21,7 +21,7 @@ fail() {
 }
 
 usage() {
-    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--packages] [--list]"
+    echo "usage: deploy/install-deps.sh [--run] [--dev] [--gvisor] [--bench] [--examples] [--ec2] [--trust] [--packages] [--list]"
 }
 
 with_build=true
@@ -30,6 +30,7 @@ with_gvisor=false
 with_bench=false
 with_examples=false
 with_ec2=false
+with_trust=false
 with_packaging=false
 only_list=false
 for option in "$@"; do
@@ -40,6 +41,7 @@ for option in "$@"; do
     --bench) with_bench=true ;;
     --examples) with_examples=true ;;
     --ec2) with_ec2=true ;;
+    --trust) with_trust=true ;;
     --packages) with_packaging=true ;;
     --list) only_list=true ;;
     -h | --help)
@@ -90,7 +92,7 @@ esac
 # What the programs load and start.
 run_packages=(
     "libuv1$t64" libnng1 "libssl3$t64" libprotobuf-c1 libcyaml1 libyaml-0-2 libjansson4 libpopt0
-    libzstd1 liblz4-1 "libarchive13$t64" "libcurl4$t64" libnftables1 libmnl0
+    libzstd1 liblz4-1 "libarchive13$t64" "libcurl4$t64" libnftables1 libmnl0 libcjose0
     libnghttp2-14 "${llhttp_run_packages[@]}"
     python3 erofs-utils e2fsprogs ca-certificates
 )
@@ -99,7 +101,7 @@ build_packages=(
     libuv1-dev libnng-dev libssl-dev liblz4-dev libprotobuf-c-dev libcyaml-dev libyaml-dev libcmocka-dev
     libseccomp-dev libcap-dev libarchive-dev libjansson-dev uthash-dev libbsd-dev libpopt-dev
     libzstd-dev libcurl4-openssl-dev libnghttp2-dev "${llhttp_packages[@]}"
-    libnftables-dev libmnl-dev nettle-dev tzdata valgrind
+    libnftables-dev libmnl-dev libcjose-dev nettle-dev tzdata valgrind
     python3 python3-pil openssl iproute2 erofs-utils
     "${raft_packages[@]}"
 )
@@ -287,6 +289,31 @@ if $with_dev; then
     unpack "$cache/skep-prometheus" true "${prometheus_packages[@]}"
     # The same holds for the proxies that deploy/proxies is tested with.
     unpack "$cache/skep-proxies" true nginx haproxy
+fi
+
+# skep login is tested against two identity providers. Installing glewlwyd would start it, so only its libraries are installed.
+finish_glewlwyd() {
+    local libraries
+    mapfile -t libraries < <(LC_ALL=C apt-cache depends glewlwyd | sed -n 's/^ *Depends: \(lib.*\)/\1/p')
+    apt install --no-install-recommends "${libraries[@]}"
+}
+oidc_provider=$cache/skep-oidc-provider
+oidc_provider_from_npm() {
+    local scratch status=0
+    need_root "$oidc_provider"
+    scratch=$(mktemp -d)
+    echo "install-deps: installing npm's oidc-provider into $oidc_provider"
+    timeout 300 npm install --prefix "$scratch" --no-save --ignore-scripts --no-audit --no-fund --loglevel=error oidc-provider@9 </dev/null &&
+        "${as_root[@]}" rm -rf "$oidc_provider.new" &&
+        "${as_root[@]}" mkdir "$oidc_provider.new" &&
+        "${as_root[@]}" cp -r "$scratch/node_modules" "$oidc_provider.new" &&
+        "${as_root[@]}" mv "$oidc_provider.new" "$oidc_provider" || status=$?
+    rm -rf "$scratch"
+    return "$status"
+}
+if $with_trust; then
+    unpack "$cache/skep-glewlwyd" finish_glewlwyd glewlwyd
+    [ -d "$oidc_provider" ] || oidc_provider_from_npm || fail "could not install oidc-provider; --dev installs npm"
 fi
 
 # A test stores backups in `rclone serve s3`, which exists since rclone 1.65. Debian 12 and 13 have 1.60, so it comes from conda-forge, as a

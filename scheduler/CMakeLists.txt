@@ -4,6 +4,7 @@ add_subdirectory(core)
 add_subdirectory(payloads)
 add_subdirectory(replica)
 add_subdirectory(backup)
+add_subdirectory(sso)
 add_subdirectory(server)
 add_subdirectory(web)
 

@@ -482,8 +482,9 @@ static bool own_expired(struct client *c)
     if (!has_expired(c)) {
         return false;
     }
-    (void)snprintf(c->failed, sizeof c->failed, "%s: the client certificate has expired",
-                   c->servers[c->preferred].address);
+    (void)snprintf(c->failed, sizeof c->failed, "%s: %s", c->servers[c->preferred].address,
+                   c->login ? "your login has expired; run skep login"
+                            : "the client certificate has expired");
     return true;
 }
 
@@ -609,7 +610,8 @@ static struct status open_with(struct client **out, char *ca, char *cert, char *
     CHECK(uv_loop_init(&c->loop) == 0);
     CHECK(uv_timer_init(&c->loop, &c->timer) == 0);
     c->timer.data = c;
-    const struct tls_identity own = {.ca_pem = ca, .cert_pem = cert, .key_pem = key};
+    const struct tls_identity own = {
+        .ca_pem = ca, .cert_pem = cert, .key_pem = key, .guest = cert == NULL};
     const struct link_events events = {.data = c,
                                        .on_open = on_open,
                                        .on_message = on_message,
@@ -620,7 +622,7 @@ static struct status open_with(struct client **out, char *ca, char *cert, char *
     if (status_is_ok(s)) {
         c->own = *link_hub_own(c->hub);
     }
-    if (!status_is_ok(s) || has_expired(c)) {
+    if (!own.guest && (!status_is_ok(s) || has_expired(c))) {
         s = own_blame(c, s, msg);
     }
     for (size_t i = 0; i < count && i < CLIENT_ADDRESSES_MAX && status_is_ok(s); i++) {
@@ -638,8 +640,30 @@ static struct status open_with(struct client **out, char *ca, char *cert, char *
     return status_ok();
 }
 
+static struct status login_check(const struct context *context, struct errmsg *msg)
+{
+    char *cert = NULL;
+    struct identity who;
+    const struct status read = pki_read(context->cert, false, &cert, NULL);
+    const bool expired = status_is_ok(read) && status_is_ok(pki_identity_of(cert, &who, NULL)) &&
+                         (int64_t)time(NULL) >= who.not_after_s;
+    mem_free(cert);
+    return expired || read.code == STATUS_NOT_FOUND
+               ? status_fail(msg, STATUS_DENIED, "context %s: %s; run skep login", context->name,
+                             expired ? "your login has expired" : "you are not logged in")
+               : status_ok();
+}
+
+struct status client_open_guest(struct client **out, const char *ca, const struct context *context,
+                                struct errmsg *msg)
+{
+    return open_with(out, mem_must(mem_strdup(ca)), NULL, NULL,
+                     (const char *const *)context->schedulers, context->schedulers_count, msg);
+}
+
 struct status client_open(struct client **out, const struct context *context, struct errmsg *msg)
 {
+    TRY(context_is_login(context) ? login_check(context, msg) : status_ok());
     char *ca = NULL;
     struct pki_pair own = {.cert_path = context->cert, .key_path = context->key};
     struct status s = pki_read(context->ca, false, &ca, msg);
@@ -658,6 +682,9 @@ struct status client_open(struct client **out, const struct context *context, st
     }
     s = open_with(out, ca, own.cert_pem, own.key_pem, (const char *const *)context->schedulers,
                   context->schedulers_count, msg);
+    if (status_is_ok(s)) {
+        (*out)->login = context_is_login(context);
+    }
     return pki_files_blame(s, context->ca, &own, msg);
 }
 

@@ -33,6 +33,9 @@ enum {
  * cure. */
 NODISCARD struct status client_open(struct client **out, const struct context *context,
                                     struct errmsg *msg);
+/* The same without a certificate, for skep login. Only the context's schedulers are used. */
+NODISCARD struct status client_open_guest(struct client **out, const char *ca,
+                                          const struct context *context, struct errmsg *msg);
 /* The same for a join token: a connection that may only join. */
 struct pki_token;
 NODISCARD struct status client_open_token(struct client **out, const struct pki_token *token,

@@ -40,6 +40,7 @@ struct client {
     uv_timer_t timer;
     struct link_hub *hub;
     struct identity own;
+    bool login; /* the certificate is from skep login */
     char *ca, *cert, *key;
     struct server_slot servers[CLIENT_ADDRESSES_MAX];
     size_t servers_count;

@@ -104,7 +104,7 @@ static bool is_due(const struct context *k, int64_t *end_s)
     struct identity who;
     struct stat st;
     char *cert = NULL;
-    if (stat(k->key, &st) != 0 || st.st_uid != geteuid() ||
+    if (context_is_login(k) || stat(k->key, &st) != 0 || st.st_uid != geteuid() ||
         !status_is_ok(pki_read(k->cert, false, &cert, NULL))) {
         return false;
     }

@@ -121,7 +121,7 @@ struct client *cli_connect(struct cli *cli, int *code)
         const char *file = getenv("SKEP_CONTEXTS");
         bool named = file != NULL && file[0] != '\0';
         (void)cli_usage("no cluster is configured; start one with skep dev --detach, or join one "
-                        "with skep join%s%s",
+                        "with skep join or skep login%s%s",
                         named ? "; contexts are looked for in SKEP_CONTEXTS=" : "",
                         named ? file : "");
         return NULL;

@@ -273,6 +273,15 @@ struct context {
     char *key;
 };
 
+/* The endings of the files that skep login writes. A context without cert and key has these. */
+#define CONTEXT_LOGIN_CERT ".login.pem"
+#define CONTEXT_LOGIN_KEY ".login.key"
+enum { CONTEXT_STEM_BYTES = CONFIG_PATH_BYTES_MAX + NAME_BYTES_MAX + 2 };
+bool context_is_login(const struct context *c);
+/* Writes the path of a context's login files without their ending; they lie beside the contexts
+ * file. */
+void context_login_stem(const char *file, const char *name, char out[CONTEXT_STEM_BYTES]);
+
 struct context_config {
     char *current; /* NULL: none chosen */
     struct context *contexts;

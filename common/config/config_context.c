@@ -7,7 +7,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -19,8 +21,8 @@ static const cyaml_schema_field_t context_fields[] = {
     CYAML_FIELD_SEQUENCE("schedulers", CYAML_FLAG_POINTER, struct context, schedulers,
                          &address_schema, 1, CONFIG_SCHEDULERS_MAX),
     YAMLDOC_REQUIRED_TEXT("ca", struct context, ca),
-    YAMLDOC_REQUIRED_TEXT("cert", struct context, cert),
-    YAMLDOC_REQUIRED_TEXT("key", struct context, key),
+    YAMLDOC_TEXT("cert", struct context, cert),
+    YAMLDOC_TEXT("key", struct context, key),
     CYAML_FIELD_END,
 };
 static const cyaml_schema_value_t context_schema = {
@@ -98,7 +100,9 @@ static struct status context_check(const struct context *c, char key[YAMLDOC_PAT
     } paths[] = {{"ca", c->ca}, {"cert", c->cert}, {"key", c->key}};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         (void)snprintf(key, YAMLDOC_PATH_BYTES, "%s", paths[i].key);
-        TRY(path_check(paths[i].path, msg));
+        TRY(paths[i].path != NULL
+                ? path_check(paths[i].path, msg)
+                : status_fail(msg, STATUS_INVALID, "is missing; give cert and key, or neither"));
     }
     return status_ok();
 }
@@ -126,12 +130,50 @@ static struct status contexts_check(const struct yamldoc *d, const struct contex
     return status_ok();
 }
 
+bool context_is_login(const struct context *c)
+{
+    const size_t size = strlen(c->cert), suffix = strlen(CONTEXT_LOGIN_CERT);
+    return size > suffix && strcmp(c->cert + size - suffix, CONTEXT_LOGIN_CERT) == 0;
+}
+
+void context_login_stem(const char *file, const char *name, char out[CONTEXT_STEM_BYTES])
+{
+    char resolved[PATH_MAX];
+    const char *path = file[0] != '/' && realpath(file, resolved) != NULL ? resolved : file;
+    const char *slash = strrchr(path, '/');
+    (void)snprintf(out, CONTEXT_STEM_BYTES, "%.*s%s", slash == NULL ? 0 : (int)(slash + 1 - path),
+                   path, name);
+}
+
+static char *login_path(const char *file, const char *name, const char *suffix)
+{
+    char stem[CONTEXT_STEM_BYTES], path[CONTEXT_STEM_BYTES + sizeof CONTEXT_LOGIN_CERT];
+    context_login_stem(file, name, stem);
+    (void)snprintf(path, sizeof path, "%s%s", stem, suffix);
+    return mem_strdup(path);
+}
+
+/* A context without a certificate and a key gets them from skep login. */
+static struct status logins_fill(const char *file, struct context_config *all)
+{
+    for (uint32_t i = 0; i < all->contexts_count; i++) {
+        struct context *c = &all->contexts[i];
+        if (c->cert == NULL && c->key == NULL) {
+            c->cert = login_path(file, c->name, CONTEXT_LOGIN_CERT);
+            c->key = login_path(file, c->name, CONTEXT_LOGIN_KEY);
+            TRY(status_of(c->cert == NULL || c->key == NULL ? STATUS_NOMEM : STATUS_OK));
+        }
+    }
+    return status_ok();
+}
+
 /* Takes the document. */
-static struct status contexts_take(struct yamldoc *d, struct context_config **out,
+static struct status contexts_take(struct yamldoc *d, const char *file, struct context_config **out,
                                    struct errmsg *msg)
 {
     void *raw = NULL;
     struct status s = yamldoc_load(d, &contexts_schema, &raw, msg);
+    s = status_is_ok(s) ? logins_fill(file, raw) : s;
     if (status_is_ok(s)) {
         s = contexts_check(d, raw, msg);
     }
@@ -148,7 +190,7 @@ struct status context_config_load(const char *path, struct context_config **out,
 {
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
-    return contexts_take(d, out, msg);
+    return contexts_take(d, path, out, msg);
 }
 
 struct status context_config_parse(const char *name, struct bytes text, struct context_config **out,
@@ -156,7 +198,7 @@ struct status context_config_parse(const char *name, struct bytes text, struct c
 {
     struct yamldoc *d;
     TRY(yamldoc_parse(&d, name, text, msg));
-    return contexts_take(d, out, msg);
+    return contexts_take(d, name, out, msg);
 }
 
 struct status context_find(const struct context_config *c, const char *name,

@@ -170,6 +170,11 @@ static struct status link_prepare(struct link *l)
     return status_of(l->recv_data == NULL ? STATUS_NOMEM : STATUS_OK);
 }
 
+static bool is_outsider(enum role role)
+{
+    return role == ROLE_JOIN || role == ROLE_NONE;
+}
+
 /* An accepted link has no TLS before its first bytes: silence costs us little. */
 static bool tls_begin(struct link *l)
 {
@@ -182,6 +187,10 @@ static bool tls_begin(struct link *l)
     if (!status_is_ok(tls_conn_open(&l->tls, hub->tls, !l->dialled, &check))) {
         link_end(l, status_of(STATUS_NOMEM), "out of memory");
         return false;
+    }
+    if (!l->dialled && hub->events.allow_guests != NULL &&
+        hub->events.allow_guests(hub->events.data)) {
+        SSL_set_verify(l->tls.ssl, SSL_VERIFY_PEER, NULL); /* A certificate must still be valid. */
     }
     if (l->dialled && (hub->own.role == ROLE_USER || hub->own.role == ROLE_WEB ||
                        hub->own.role == ROLE_SCHEDULER)) {
@@ -371,7 +380,7 @@ static void link_opens(struct link *l)
     link_move(l, LINK_OPEN);
     l->opened = true;
     watch_try(l);
-    if (l->peer.role != ROLE_JOIN) {
+    if (!is_outsider(l->peer.role)) {
         l->reader.payload_max = LINK_FRAME_BYTES_MAX;
     }
     hub_look_by(l, hub_now(hub) + hub->limits.heartbeat_ms);
@@ -517,7 +526,7 @@ static void link_received(struct link *l, struct bytes wire)
 static void recv_grow(struct link *l, size_t count)
 {
     if (count < l->recv_capacity || l->recv_capacity == RECV_BYTES_MAX || !l->opened ||
-        l->peer.role == ROLE_JOIN) {
+        is_outsider(l->peer.role)) {
         return;
     }
     uint8_t *larger = mem_alloc(2 * l->recv_capacity);
@@ -823,7 +832,7 @@ struct status link_send(struct link *l, const struct bytes *parts, size_t count)
     if (l->state != LINK_OPEN) {
         return status_of(STATUS_UNAVAILABLE);
     }
-    size_t max = l->hub->own.role == ROLE_JOIN ? LINK_FRAME_BYTES_MAX_JOIN : LINK_FRAME_BYTES_MAX;
+    size_t max = is_outsider(l->hub->own.role) ? LINK_FRAME_BYTES_MAX_JOIN : LINK_FRAME_BYTES_MAX;
     size_t total = 0;
     for (size_t i = 0; i < count; i++) {
         if (parts[i].size > max - total) {

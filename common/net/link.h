@@ -82,6 +82,9 @@ struct link_events {
     /* Policy of ours beyond the CA: may this identity connect at all (revocation)? Asked in the
      * handshake, and again before on_open. Must not block and must not call the link. NULL: yes. */
     bool (*allow)(void *data, const struct identity *peer);
+    /* May a guest connect now: a peer without a certificate? Its role is ROLE_NONE, and it has the
+     * limits of role join. Asked before the handshake. NULL: no. */
+    bool (*allow_guests)(void *data);
 };
 
 /* Texts of own and events are copied. INVALID with the reason for certificates that cannot be

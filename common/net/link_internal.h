@@ -207,6 +207,7 @@ struct lobby {
     struct link *urgent, *later;     /* whose bytes wait for us, newest first */
     struct slot *crowd, **crowd_end; /* accepted streams without a place, oldest first */
     size_t members;                  /* accepted links whose peer is known */
+    size_t guests;                   /* those of them without a certificate */
     const struct clock *work;        /* this thread's processor time */
     uint64_t left_us;                /* when handshakes were left undone; 0: none were */
 };

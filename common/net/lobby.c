@@ -208,7 +208,13 @@ bool lobby_member(struct link *l, char text[LINK_REASON_BYTES])
     size_t reserve = max / RESERVE_PART < RESERVE_MIN ? RESERVE_MIN : max / RESERVE_PART;
     bool reserved =
         l->peer.role == ROLE_USER || l->peer.role == ROLE_WEB || l->peer.role == ROLE_SCHEDULER;
+    const bool guest = l->peer.role == ROLE_NONE;
+    if (guest && l->hub->lobby.guests > max / RESERVE_PART) {
+        (void)snprintf(text, LINK_REASON_BYTES, "too many logins are in progress");
+        return false;
+    }
     if (l->hub->lobby.members < max + (reserved ? reserve : 0)) {
+        l->hub->lobby.guests += guest;
         l->hub->lobby.members++;
         l->place.member = true;
         return true;
@@ -228,4 +234,5 @@ bool lobby_member(struct link *l, char text[LINK_REASON_BYTES])
 void lobby_forget(struct link *l)
 {
     l->hub->lobby.members -= l->place.member;
+    l->hub->lobby.guests -= l->place.member && l->peer.role == ROLE_NONE;
 }

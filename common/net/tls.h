@@ -11,6 +11,7 @@ struct tls_identity {
     const char *ca_pem;   /* the cluster's CA certificate(s): the only trust anchors */
     const char *cert_pem; /* ours, with the chain if any */
     const char *key_pem;  /* ours */
+    bool guest;           /* we dial without a certificate and a key (link.h) */
 };
 
 #endif

@@ -139,7 +139,7 @@ static int policy_judge(struct tls_check *check, X509 *certificate)
     }
     char uri[IDENTITY_URI_BYTES];
     identity_format(&peer, uri);
-    if (strcmp(peer.cluster.text, check->cluster.text) != 0) {
+    if (check->cluster.text[0] != '\0' && strcmp(peer.cluster.text, check->cluster.text) != 0) {
         refuse(check, REFUSAL_IDENTITY, "%s is not a member of cluster %s", uri,
                check->cluster.text);
         return X509_V_ERR_APPLICATION_VERIFICATION;
@@ -423,10 +423,10 @@ struct status tls_context_new(const struct tls_identity *texts, SSL_CTX **out, s
     if (status_is_ok(s)) {
         s = anchors_load(ctx, texts->ca_pem, msg);
     }
-    if (status_is_ok(s)) {
+    if (status_is_ok(s) && !texts->guest) {
         s = certificate_load(ctx, texts->cert_pem, own, msg);
     }
-    if (status_is_ok(s)) {
+    if (status_is_ok(s) && !texts->guest) {
         s = key_load(ctx, texts->key_pem, msg);
     }
     if (!status_is_ok(s)) {

@@ -15,7 +15,7 @@ enum { TLS_REASON_BYTES = 256 };
 
 /* One connection's policy and what came of it. The SSL object borrows it. */
 struct tls_check {
-    struct name cluster;    /* ours: the peer must be a member */
+    struct name cluster;    /* ours: the peer must be a member; empty for a guest */
     struct identity expect; /* role and name, where set, must match */
     bool (*allow)(void *data, const struct identity *peer); /* may be NULL */
     void *data;

@@ -6,6 +6,7 @@ skep_library(scheduler_core
     access_rows.c
     admin.c
     admin_access.c
+    admin_sso.c
     alert_checks.c
     alerts.c
     allocation.c
@@ -79,6 +80,7 @@ skep_library(scheduler_core
     query/job_search.c
     query/query.c
     query/query_access.c
+    query/query_sso.c
     query/query_allocation.c
     query/query_exercises.c
     query/query_fit.c

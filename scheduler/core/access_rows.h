@@ -123,6 +123,9 @@
     A("access_can", SOME, SOMEWHERE, NONE, QUERY(ask_access_can))                                  \
     A("access_adopt", ACCESS_READ, CLUSTER, NONE, QUERY(ask_access_adopt))                         \
     A("access_unchecked", ACCESS_READ, CLUSTER, NONE, QUERY(ask_access_unchecked))                 \
+    A("sso", ACCESS_READ, CLUSTER, NONE, QUERY(ask_sso))                                           \
+    A("sso_groups", ACCESS_READ, CLUSTER, NONE, QUERY(ask_sso_groups))                             \
+    A("sso_users", ACCESS_READ, CLUSTER, NONE, QUERY(ask_sso_users))                               \
     A("users", ACCESS_READ, CLUSTER, NONE, QUERY(ask_users))                                       \
     A("api_tokens", ACCESS_READ, SOMEWHERE, NONE, QUERY(ask_api_tokens))
 
@@ -189,6 +192,11 @@
     A("user.suspend", ACCESS_CHANGE, CLUSTER, APPLIED,                                             \
       CHECKED(names_check_user, make_user_suspend))                                                \
     A("user.remove", ACCESS_CHANGE, CLUSTER, APPLIED, CHECKED(names_check_user, make_user_remove)) \
+    A("sso.set", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_sso_set))                           \
+    A("sso.unset", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_sso_unset))                       \
+    A("sso.link", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_sso_link))                         \
+    A("sso.unlink", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_sso_unlink))                     \
+    A("sso.logout", ANYBODY, CLUSTER, APPLIED, COMMAND(make_sso_logout))                           \
     A("user.resume", ACCESS_CHANGE, CLUSTER, APPLIED, COMMAND(make_user_resume))                   \
     A("api_token.create", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_create))        \
     A("api_token.rotate", ACCESS_GRANT, SOMEWHERE, APPLIED, COMMAND(make_api_token_rotate))        \

@@ -14,6 +14,7 @@
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/settings.h"
+#include "scheduler/state/sso.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -730,7 +731,13 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
         return false;
     }
     struct errmsg former;
-    if (!status_is_ok(access_certificate_check(k.user, &p->who, &former))) {
+    const bool logged_in =
+        status_is_ok(sso_certificate_check(k.user, &p->who, c->gate.now.unix_ms, &former));
+    if (!logged_in && !c->leader) { /* A follower may not have applied the login yet. */
+        send_not_leader(c, peer, m);
+        return false;
+    }
+    if (!logged_in || !status_is_ok(access_certificate_check(k.user, &p->who, &former))) {
         audit_count(c, p->by, r.row->name, r.object, STATUS_DENIED);
         gate_refuse(c, peer, m, STATUS_DENIED, former.text);
         return false;

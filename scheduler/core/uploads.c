@@ -2,6 +2,7 @@
 
 #include "scheduler/core/core_internal.h"
 #include "scheduler/state/image_quota.h"
+#include "scheduler/state/sso.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -174,11 +175,15 @@ static struct access_scope deploy_scope(const struct core *c, const struct peer 
         return k == NULL ? access_cluster : k->scope;
     }
     const struct access_user *u = access_user_find(a, p->who.name.text);
-    const struct access_holding *h = u == NULL ? NULL : u->holdings;
-    while (h != NULL && !gate_may(c, MAY(FUNCTION_DEPLOY), &h->scope)) {
-        h = h->hh.next;
+    const struct access_user *part;
+    for (size_t i = 0; (part = sso_user_or_group(u, i)) != NULL; i++) {
+        for (const struct access_holding *h = part->holdings; h != NULL; h = h->hh.next) {
+            if (gate_may(c, MAY(FUNCTION_DEPLOY), &h->scope)) {
+                return h->scope;
+            }
+        }
     }
-    return h == NULL ? access_cluster : h->scope;
+    return access_cluster;
 }
 
 /* The function that the chunk names counts only if the asker may deploy it. False: the chunk is

@@ -26,6 +26,7 @@ skep_library(scheduler_server
     image_chunks.c
     image_proof.c
     joins.c
+    logins.c
     member_versions.c
     members.c
     members_dial.c
@@ -55,6 +56,6 @@ skep_library(scheduler_server
     stopping.c
     survey_own.c
     surveys.c
-  LINK scheduler_core scheduler_payloads scheduler_replica scheduler_backup skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
+  LINK scheduler_core scheduler_payloads scheduler_replica scheduler_backup scheduler_sso skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
     skep_injector skep_config skep_common
     PkgConfig::jansson PkgConfig::libuv PkgConfig::openssl)

@@ -13,6 +13,7 @@
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pool_joins.h"
 #include "scheduler/state/pools.h"
+#include "scheduler/state/sso.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -333,6 +334,11 @@ void renew_receive(struct server *s, struct session *from, const struct message 
         return;
     }
     int64_t now_s = (int64_t)time(NULL);
+    signs = u == NULL ? status_ok() : sso_unlinked_check(access, u->name, &msg);
+    if (!status_is_ok(signs)) {
+        join_fail(s, from->handle, m->request, signs.code, msg.text);
+        return;
+    }
     signs = renewable(from, now_s, &msg);
     if (!status_is_ok(signs)) {
         join_fail(s, from->handle, m->request, signs.code, msg.text);

@@ -12,6 +12,7 @@
 #include "scheduler/server/backups.h"
 #include "scheduler/server/drills.h"
 #include "scheduler/server/image_chunks.h"
+#include "scheduler/server/logins.h"
 #include "scheduler/server/origins.h"
 #include "scheduler/server/own_faults.h"
 #include "scheduler/server/payload_adapter.h"
@@ -76,6 +77,7 @@ static void on_maintenance(uv_timer_t *timer)
     relays_tick(s);
     drills_tick(s, now);
     forwards_prune(s);
+    logins_tick(s, now);
     chunks_pull(s);
     chunks_collect(s);
     chunks_report(s);
@@ -304,6 +306,11 @@ static void stop_audit(struct server *s)
     audit_files_stop(s, stop_surveys);
 }
 
+static void stop_backups(struct server *s)
+{
+    backups_stop(s, stop_audit);
+}
+
 static void on_hub_closed(void *data)
 {
     struct server *s = data;
@@ -312,7 +319,7 @@ static void on_hub_closed(void *data)
         HASH_DEL(s->sessions, p);
         mem_free(p);
     }
-    backups_stop(s, stop_audit);
+    logins_stop(s, stop_backups);
 }
 
 static void close_now(struct server *s)

@@ -59,6 +59,7 @@ struct session_agent {
 struct session {
     uint64_t handle;
     struct link *link;
+    uint64_t opened_us;
     struct identity who; /* who asks: the link's peer, or the token that skep-web has forwarded */
     struct session *carrier; /* of a token: skep-web's session, whose link it shares; else NULL */
     struct session *carried; /* of skep-web: its tokens' sessions, by their hashes */
@@ -212,6 +213,11 @@ struct server {
     struct backups *backups;
     struct audit_files *audit;
     struct surveys *surveys;
+    struct {
+        struct login_job *jobs;
+        uint64_t sweep_us;
+        void (*stopped)(struct server *s);
+    } logins;               /* logins.h */
     struct making *makings; /* backups that are being made */
     uint64_t random[RANDOM_POOL];
     size_t random_left;

@@ -10,6 +10,7 @@
 #include "scheduler/server/agent_sessions.h"
 #include "scheduler/server/answers.h"
 #include "scheduler/server/backups.h"
+#include "scheduler/server/logins.h"
 #include "scheduler/server/origins.h"
 #include "scheduler/server/own_requests.h"
 #include "scheduler/server/roles.h"
@@ -118,6 +119,7 @@ static void on_open(void *data, struct link *l)
     }
     p->handle = ++s->handle_last;
     p->link = l;
+    p->opened_us = server_now(s).mono_us;
     p->who = *link_peer(l);
     link_set_data(l, p);
     HASH_ADD(hh, s->sessions, handle, sizeof p->handle, p);
@@ -142,7 +144,7 @@ void session_refuse(struct server *s, struct session *p, uint64_t request, enum 
 /* Each command of a user is a connection: they would be most of the log. */
 static enum log_level level_of(enum role role)
 {
-    return role == ROLE_USER ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO;
+    return role == ROLE_USER || role == ROLE_NONE ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO;
 }
 
 static void take_hello(struct server *s, struct session *p, const struct message *m)
@@ -198,6 +200,10 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     if (!status_is_ok(decoded)) {
         s->refused_malformed++;
         session_refuse(s, p, 0, decoded.code, msg.text);
+        return;
+    }
+    if (p->who.role == ROLE_NONE) {
+        logins_receive(s, p, &m);
         return;
     }
     if (own_requests_take(s, p, &m)) {
@@ -290,6 +296,7 @@ const struct link_events *sessions_events(void)
                                               .on_message = on_message,
                                               .on_close = on_close,
                                               .on_dial_failed = on_dial_failed,
-                                              .allow = allow};
+                                              .allow = allow,
+                                              .allow_guests = logins_allow_guests};
     return &events;
 }

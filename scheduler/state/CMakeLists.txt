@@ -46,4 +46,8 @@ skep_library(scheduler_state
     scale_overrides.c
     secrets.c
     settings.c
+    sso.c
+    sso_apply.c
+    sso_options.c
+    sso_snapshot.c
   LINK skep_audit_line skep_digest skep_function skep_identity skep_manifest skep_proto skep_message skep_common)

@@ -1,6 +1,7 @@
 /* The tables of access, and the rights that follow from them. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
+#include "scheduler/state/sso.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -114,7 +115,8 @@ struct access_user *access_user_put(struct access *a, const char *name)
 
 bool access_user_configured(const struct access_user *u)
 {
-    return u != NULL && (u->holdings != NULL || u->emergency || u->suspended);
+    return u != NULL && (u->holdings != NULL || u->emergency || u->suspended || u->link != NULL ||
+                         u->members != 0);
 }
 
 void access_user_tidy(struct access *a, struct access_user *u)
@@ -244,6 +246,7 @@ void access_use_put(struct access *a, const struct access_use_key *key, uint64_t
 
 void access_close(struct access *a)
 {
+    sso_close(a);
     for (struct access_user *u = a->users; u != NULL; u = u->hh.next) {
         TABLE_FREE(struct access_holding, u->holdings);
     }
@@ -310,26 +313,34 @@ static uint32_t holding_rights(const struct access_holding *h, uint64_t at_ms)
     return rights;
 }
 
+/* The union over the user and the user's groups, in the scope of the first `size` bytes. */
+static uint32_t rights_at(const struct access_user *u, const char *scope, size_t size,
+                          uint64_t at_ms)
+{
+    uint32_t rights = 0;
+    const struct access_user *part;
+    for (size_t i = 0; (part = sso_user_or_group(u, i)) != NULL && !u->suspended; i++) {
+        rights |= part->suspended ? 0 : holding_rights(holding_find(part, scope, size), at_ms);
+    }
+    return rights;
+}
+
 uint32_t access_rights_within(const struct access_user *u, const struct access_scope *scope,
                               uint64_t at_ms)
 {
-    if (u == NULL || u->suspended || access_scope_is_cluster(scope)) {
+    if (access_scope_is_cluster(scope)) {
         return 0;
     }
-    size_t space = strcspn(scope->text, "/"), whole = strlen(scope->text);
-    uint32_t rights = holding_rights(holding_find(u, scope->text, space), at_ms);
-    return whole == space ? rights
-                          : rights | holding_rights(holding_find(u, scope->text, whole), at_ms);
+    const size_t space = strcspn(scope->text, "/"), whole = strlen(scope->text);
+    const uint32_t rights = rights_at(u, scope->text, space, at_ms);
+    return whole == space ? rights : rights | rights_at(u, scope->text, whole, at_ms);
 }
 
 uint32_t access_rights(const struct access_user *u, const struct access_scope *scope,
                        uint64_t at_ms)
 {
-    if (u == NULL || u->suspended) {
-        return 0;
-    }
     return access_rights_within(u, scope, at_ms) |
-           holding_rights(holding_find(u, access_cluster.text, strlen(access_cluster.text)), at_ms);
+           rights_at(u, access_cluster.text, strlen(access_cluster.text), at_ms);
 }
 
 static const struct access_binding *holding_giving(const struct access_holding *h, uint32_t rights,
@@ -343,38 +354,44 @@ static const struct access_binding *holding_giving(const struct access_holding *
     return b;
 }
 
+/* Searches the user, then the user's groups. scope NULL: in any scope. */
+static const struct access_binding *binding_at(const struct access_user *u, uint32_t rights,
+                                               const char *scope, size_t size, uint64_t at_ms)
+{
+    const struct access_binding *b = NULL;
+    const struct access_user *part;
+    for (size_t i = 0; b == NULL && (part = sso_user_or_group(u, i)) != NULL && !u->suspended;
+         i++) {
+        const struct access_holding *h =
+            scope == NULL ? part->holdings : holding_find(part, scope, size);
+        for (; h != NULL && b == NULL && !part->suspended; h = scope == NULL ? h->hh.next : NULL) {
+            b = holding_giving(h, rights, at_ms);
+        }
+    }
+    return b;
+}
+
 const struct access_binding *access_binding_giving(const struct access *a,
                                                    const struct access_user *u, uint32_t rights,
                                                    const struct access_scope *scope, uint64_t at_ms)
 {
-    const struct access_binding *b = NULL;
-    if (u == NULL || u->suspended) {
-        return NULL;
-    }
     if (scope == NULL) {
-        for (const struct access_holding *h = u->holdings; h != NULL && b == NULL; h = h->hh.next) {
-            b = holding_giving(h, rights, at_ms);
-        }
-        return b;
+        return binding_at(u, rights, NULL, 0, at_ms);
     }
+    const struct access_binding *b = NULL;
     const size_t sizes[] = {strlen(scope->text), strcspn(scope->text, "/")};
     for (size_t i = 0; i < 2 && b == NULL; i++) {
-        b = holding_giving(holding_find(u, scope->text, sizes[i]), rights, at_ms);
+        b = binding_at(u, rights, scope->text, sizes[i], at_ms);
     }
     return b != NULL
                ? b
-               : holding_giving(holding_find(u, access_cluster.text, strlen(access_cluster.text)),
-                                access_is_private(a, scope) ? rights & ~RIGHTS_PRIVATE : rights,
-                                at_ms);
+               : binding_at(u, access_is_private(a, scope) ? rights & ~RIGHTS_PRIVATE : rights,
+                            access_cluster.text, strlen(access_cluster.text), at_ms);
 }
 
 bool access_somewhere(const struct access_user *u, uint32_t rights, uint64_t at_ms)
 {
-    const struct access_holding *h = u == NULL || u->suspended ? NULL : u->holdings;
-    while (h != NULL && (holding_rights(h, at_ms) & rights) == 0) {
-        h = h->hh.next;
-    }
-    return h != NULL;
+    return binding_at(u, rights, NULL, 0, at_ms) != NULL;
 }
 
 bool access_use_allowed(const struct access *a, const struct access_use *use, uint64_t at_ms)
@@ -518,7 +535,8 @@ static bool is_keeper(const struct catalog *c, const struct access_user *u,
         keeps =
             keeps || (b != loss->binding && b->until_ms == 0 && strcmp(b->role->name, "root") == 0);
     }
-    if (!keeps || u->suspended || u == loss->user) {
+    if (!keeps || u->suspended || u == loss->user || u->link != NULL ||
+        sso_is_group(&c->access, u)) {
         return false;
     }
     const struct catalog_revoked *r = catalog_revoked_find(c, role_name(ROLE_USER), u->name);

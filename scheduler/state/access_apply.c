@@ -6,6 +6,7 @@
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/sso.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -327,6 +328,7 @@ static struct status user_change_check(const struct catalog *c, const struct com
     const char *actor = access_actor(cmd), *name = cmd->command_user_put.name;
     switch (cmd->command_user_put.change) {
     case USER_EMERGENCY:
+        TRY(sso_unlinked_check(&c->access, name, msg));
         return access_may_give(c, actor, RIGHTS_ALL, &access_cluster, 0, msg);
     case USER_ORDINARY:
         return u != NULL && u->emergency
@@ -588,6 +590,9 @@ struct status access_apply(struct catalog *c, const struct command *cmd, struct 
         [COMMAND_API_TOKEN_END] = access_token_apply_end,
         [COMMAND_API_TOKEN_ROTATE] = access_token_apply_rotate,
         [COMMAND_ACCESS_USED] = apply_used,
+        [COMMAND_SSO_SET] = sso_apply_set,
+        [COMMAND_SSO_USER] = sso_apply_user,
+        [COMMAND_SSO_LOGIN] = sso_apply_login,
     };
     CHECK(appliers[cmd->type] != NULL);
     TRY(appliers[cmd->type](c, cmd, msg));

@@ -4,6 +4,7 @@
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/sso.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -32,7 +33,7 @@ bool access_name_vacant(const struct catalog *c, const char *name, uint64_t at_m
 struct status access_certificate_check(const struct access_user *u, const struct identity *who,
                                        struct errmsg *msg)
 {
-    if (u == NULL || who->not_before_s == 0 ||
+    if (u == NULL || u->link != NULL || who->not_before_s == 0 ||
         who->not_before_s + ACCESS_BACKDATE_S >= (int64_t)(u->since_ms / 1000) ||
         (u->family[0] != '\0' && serial_is_of(who->serial, u->family))) {
         return status_ok();
@@ -161,6 +162,7 @@ void access_user_remove(struct catalog *c, struct access_user *u, struct errmsg 
     }
     u->emergency = false;
     u->suspended = false;
+    sso_link_reset(&c->access, u);
     name_reset(c, u);
     access_tenant_settings_end(c, u->name);
     (void)status_fail(msg, STATUS_OK, "revoked %u binding%s", bindings, bindings == 1 ? "" : "s");

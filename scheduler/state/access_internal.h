@@ -8,7 +8,7 @@
 
 /* access.c: the tables. Texts have been checked, and there is room. */
 struct access_user *access_user_put(struct access *a, const char *name);
-/* Returns whether the user has a binding, is suspended, or is a break-glass user. */
+/* Returns whether the user has a binding, a mark, a link or members. */
 bool access_user_configured(const struct access_user *u);
 /* Forgets a user of whom nothing is left to know. */
 void access_user_tidy(struct access *a, struct access_user *u);

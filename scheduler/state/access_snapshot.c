@@ -1,6 +1,7 @@
 /* Access in the state's snapshot, and in its digest. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/sso.h"
 #include "scheduler/state/state_hash.h"
 
 #include <string.h>
@@ -116,7 +117,7 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
                                .permission = permission_name((enum permission)u->key.permission),
                                .time_ms = u->time_ms};
     }
-    return status_ok();
+    return sso_export(a, arena, out);
 }
 
 /* ---- Import ---- */
@@ -283,7 +284,7 @@ struct status access_import(struct access *a, const struct state *s, struct errm
         }
         access_use_put(a, &key, s->uses[i].time_ms);
     }
-    return status_ok();
+    return sso_import(a, s, msg);
 }
 
 void access_adopt(struct access *a, const struct state *s)
@@ -362,5 +363,5 @@ uint64_t access_digest(uint64_t h, const struct access *a)
     for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
         h = numbers(state_hash(h, &u->key, sizeof u->key), u->time_ms, 0, 0);
     }
-    return h;
+    return sso_digest(h, a);
 }

@@ -683,6 +683,9 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_API_TOKEN_END] = access_apply,
         [COMMAND_API_TOKEN_ROTATE] = access_apply,
         [COMMAND_ACCESS_USED] = access_apply,
+        [COMMAND_SSO_SET] = access_apply,
+        [COMMAND_SSO_USER] = access_apply,
+        [COMMAND_SSO_LOGIN] = access_apply,
     };
     CHECK(index > c->index);
     CHECK(cmd->type > COMMAND_NONE);

@@ -130,6 +130,14 @@ struct status catalog_user_revoke(struct catalog *c, const char *name, const cha
     return status_ok();
 }
 
+struct status catalog_user_keep_family(struct catalog *c, const char *name, const char *family,
+                                       struct errmsg *msg)
+{
+    char who[CATALOG_TEXT_BYTES_MAX];
+    who_format(role_name(ROLE_USER), name, who);
+    return revoked_put(c, who, given_anew, family, msg);
+}
+
 struct status catalog_node_forget(struct catalog *c, const char *name, struct errmsg *msg)
 {
     if (!pool_certificate_end(c, name) && catalog_cluster_version(c) >= CATALOG_VERSION_NAMES) {

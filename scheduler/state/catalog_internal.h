@@ -32,6 +32,9 @@ struct status catalog_apply_revoke(struct catalog *c, const struct command *cmd,
 /* Revokes all certificates of a user, and the join tokens made by or for the user. LIMIT. */
 struct status catalog_user_revoke(struct catalog *c, const char *name, const char *reason,
                                   struct errmsg *msg);
+/* Of a user whose name has a revocation: accepts the certificates of that family, and no others. */
+struct status catalog_user_keep_family(struct catalog *c, const char *name, const char *family,
+                                       struct errmsg *msg);
 /* Takes the certificates again that a scheduler's name had before it was given anew. */
 void catalog_scheduler_left(struct catalog *c, const char *name);
 

@@ -141,7 +141,8 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "self_reviewed overdue"},
     [SHAPE_USAGE] = {.name = "Usage", TEXTS = "resource", NUMBERS = "used limit"},
     [SHAPE_WHOAMI] = {.name = "Whoami", .states = "active suspended revoked",
-        TEXTS = "user kind state roles mode", NUMBERS = "seen_ms", BOOLS = "audit_by_namespace?"},
+        TEXTS = "user kind state roles mode login_strength?", NUMBERS = "seen_ms login_until_ms?",
+        BOOLS = "audit_by_namespace?"},
 
     [SHAPE_LINE] = {.name = "Line",
         TEXTS = "instance node text", NUMBERS = "attempt?",

@@ -6,6 +6,7 @@
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_private.h"
+#include "scheduler/state/sso.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -39,11 +40,23 @@ static void binding_row(struct table *t, const struct access_binding *b)
     put_number(t, "created_ms", b->time_ms);
 }
 
+/* Returns whether the binding is the user's own, or one of the user's groups. */
+static bool binding_applies(const struct core *c, const struct access_binding *b, const char *user)
+{
+    const struct access_user *u = access_user_find(&c->catalog.access, user), *part;
+    for (size_t i = 0; (part = sso_user_or_group(u, i)) != NULL; i++) {
+        if (part == b->user) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool binding_shows(const struct core *c, const struct table *t,
                           const struct access_binding *b)
 {
     return access_binding_live(b, core_wall_ms(c, t->now)) &&
-           (strcmp(b->user->name, asker_name(c)) == 0 || gate_may(c, MAY(ACCESS_READ), &b->scope));
+           (binding_applies(c, b, asker_name(c)) || gate_may(c, MAY(ACCESS_READ), &b->scope));
 }
 
 struct status ask_bindings(const struct core *c, const struct query *q, struct table *t,
@@ -51,7 +64,7 @@ struct status ask_bindings(const struct core *c, const struct query *q, struct t
 {
     (void)msg;
     for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
-        if ((q->name[0] == '\0' || strcmp(q->name, b->user->name) == 0) && binding_shows(c, t, b)) {
+        if ((q->name[0] == '\0' || binding_applies(c, b, q->name)) && binding_shows(c, t, b)) {
             binding_row(t, b);
         }
     }
@@ -66,6 +79,18 @@ static void roles_append(char *out, size_t size, const struct access_role *role,
                    scope->text);
 }
 
+static void own_roles_append(char *out, size_t size, const struct access_holding *h,
+                             uint64_t now_ms)
+{
+    for (; h != NULL; h = h->hh.next) {
+        for (const struct access_binding *b = h->bindings; b != NULL; b = b->next) {
+            if (access_binding_live(b, now_ms)) {
+                roles_append(out, size, b->role, &b->scope);
+            }
+        }
+    }
+}
+
 /* The text is cut; skep access list has all. */
 static void put_roles(struct table *t, const struct access_user *u, const struct access_token *k,
                       uint64_t now_ms)
@@ -74,13 +99,10 @@ static void put_roles(struct table *t, const struct access_user *u, const struct
     if (k != NULL) {
         roles_append(text, sizeof text, k->role, &k->scope);
     }
-    for (const struct access_holding *h = u == NULL ? NULL : u->holdings; h != NULL;
-         h = h->hh.next) {
-        for (const struct access_binding *b = h->bindings; b != NULL; b = b->next) {
-            if (access_binding_live(b, now_ms)) {
-                roles_append(text, sizeof text, b->role, &b->scope);
-            }
-        }
+    const struct access_user *part;
+    for (size_t i = 0; (part = sso_user_or_group(u, i)) != NULL; i++) {
+        own_roles_append(text, sizeof text, i > 0 && part->suspended ? NULL : part->holdings,
+                         now_ms);
     }
     put(t, "roles", VALUE_TEXT, text);
 }
@@ -92,9 +114,10 @@ static void user_row(const struct core *c, struct table *t, const char *name,
     row_begin(t);
     put(t, "user", VALUE_TEXT, name);
     put(t, "kind", VALUE_TEXT,
-        k != NULL                   ? "token"
-        : u != NULL && u->emergency ? "emergency"
-                                    : "person");
+        k != NULL                             ? "token"
+        : u != NULL && u->emergency           ? "emergency"
+        : sso_is_group(&c->catalog.access, u) ? "group"
+                                              : "person");
     put(t, "state", VALUE_TEXT,
         access_user_revoked(&c->catalog, name) ? "revoked"
         : u != NULL && u->suspended            ? "suspended"
@@ -116,6 +139,11 @@ struct status ask_whoami(const struct core *c, const struct query *q, struct tab
              !gate_may(c, MAY(AUDIT_READ), &access_cluster) &&
                  access_somewhere(access_user_find(&c->catalog.access, asker_name(c)),
                                   MAY(ACCESS_READ), core_wall_ms(c, t->now)));
+    const struct access_user *u = access_user_find(&c->catalog.access, asker_name(c));
+    if (u != NULL && u->link != NULL) {
+        put(t, "login_strength", VALUE_TEXT, u->link->strength);
+        put_number(t, "login_until_ms", (uint64_t)c->gate.asker->who.not_after_s * 1000);
+    }
     return status_ok();
 }
 
@@ -360,6 +388,18 @@ static void holder_row(struct table *t, const char *user, const struct access_ro
     put_number(t, "binding", binding);
 }
 
+/* Lists the users who have a group's binding, as of their last logins. */
+static void member_rows(const struct core *c, struct table *t, const struct access_binding *b)
+{
+    for (const struct access_user *u = c->catalog.access.users; u != NULL && b->user->members > 0;
+         u = u->hh.next) {
+        if (u->link != NULL && !u->suspended && binding_applies(c, b, u->name)) {
+            holder_row(t, u->name, b->role, &b->scope, b->until_ms, b->id);
+            put(t, "group", VALUE_TEXT, b->user->name);
+        }
+    }
+}
+
 /* Narrows the inquiry to a holder's scope that lies inside it. Everybody may ask about the cluster,
  * but learns only of the namespaces that are visible to them. */
 static struct inquiry inquiry_at(const struct core *c, const struct inquiry *i,
@@ -387,6 +427,7 @@ struct status ask_access_who(const struct core *c, const struct query *q, struct
         const struct inquiry at = inquiry_at(c, &i, &b->scope);
         if (binding_gives(a, b, &at, now_ms)) {
             holder_row(t, b->user->name, b->role, &b->scope, b->until_ms, b->id);
+            member_rows(c, t, b);
         }
     }
     for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
@@ -408,8 +449,8 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
     if (strcmp(i.user, asker_name(c)) != 0 && !gate_may(c, MAY(ACCESS_READ), &i.scope)) {
         return access_refusal(a, asker_name(c), MAY(ACCESS_READ), &i.scope, now_ms, msg);
     }
-    const struct access_binding *b =
-        access_binding_giving(a, access_user_find(a, i.user), i.right, &i.scope, now_ms);
+    const struct access_user *u = access_user_find(a, i.user);
+    const struct access_binding *b = access_binding_giving(a, u, i.right, &i.scope, now_ms);
     const struct access_token *k = access_token_find(a, i.user);
     /* A refusal names a token's role and scope, which may be another namespace. */
     bool hidden = strncmp(i.user, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0 &&
@@ -420,7 +461,9 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
     const char *scope = b != NULL ? b->scope.text : k != NULL ? k->scope.text : "";
     struct errmsg why = {.text = ""};
     if (b != NULL || k != NULL) {
-        (void)snprintf(why.text, sizeof why.text, "%s is %s in %s", i.user, role, scope);
+        (void)snprintf(why.text, sizeof why.text, "%s is %s in %s%s%s", i.user, role, scope,
+                       b != NULL && b->user != u ? " through " : "",
+                       b != NULL && b->user != u ? b->user->name : "");
     } else if (hidden) {
         (void)snprintf(why.text, sizeof why.text,
                        "%s is not a token with that permission; see skep token list", i.user);

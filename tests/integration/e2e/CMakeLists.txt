@@ -38,7 +38,7 @@ list(APPEND themes exercise host metrics pools remote)
 list(APPEND themes evidence replace_ca)
 # These mostly exercise Prometheus, Chromium, nginx, HAProxy and aws.
 if(NOT SKEP_SANITIZE)
-  list(APPEND themes prometheus dashboard proxies ec2)
+  list(APPEND themes prometheus dashboard proxies ec2 sso)
 endif()
 foreach(theme ${themes})
   add_test(NAME e2e_${theme}

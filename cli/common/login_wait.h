@@ -1,0 +1,33 @@
+/* Waits for the identity provider's redirect, on a loopback port and on standard input at once.
+ *
+ *     login_wait_open -> login_wait_run -> login_wait_close, which answers the browser
+ *
+ * Thread: one, blocking. */
+#ifndef CLI_COMMON_LOGIN_WAIT_H
+#define CLI_COMMON_LOGIN_WAIT_H
+
+#include "cli/common/login_redirect.h"
+
+enum { LOGIN_READERS_MAX = 9 }; /* standard input, and connections that browsers open in advance */
+
+struct login_reader {
+    int fd; /* -1: none */
+    struct buffer text;
+};
+
+struct login_wait {
+    int listener; /* -1: the port is not available */
+    int browser;  /* the connection that brought the redirect; -1: none */
+    size_t turn;  /* the reader that the next connection replaces */
+    struct login_reader readers[LOGIN_READERS_MAX];
+};
+
+/* Returns the errno of a port that is not available, or 0. Standard input works in both cases. */
+int login_wait_open(struct login_wait *w, uint16_t port);
+/* DENIED as login_redirect_parse. TIMEOUT; INVALID when no source is left. */
+NODISCARD struct status login_wait_run(struct login_wait *w, const char *state, uint64_t timeout_ms,
+                                       char code[LOGIN_CODE_BYTES], struct errmsg *msg);
+/* The browser shows the outcome as plain text. */
+void login_wait_close(struct login_wait *w, const char *outcome);
+
+#endif

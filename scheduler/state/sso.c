@@ -1,0 +1,181 @@
+/* The tables of single sign-on, and the checks that follow from them. */
+#include "scheduler/state/sso.h"
+
+#include "common/hex.h"
+#include "common/store/digest.h"
+#include "scheduler/state/access_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { GROUP_DIGEST_BYTES = 10, GROUP_READABLE_BYTES = 32 };
+
+const struct sso_options *sso_options_find(const struct access *a)
+{
+    return a->sso != NULL && a->sso->options.values[SSO_ISSUER] != NULL ? &a->sso->options : NULL;
+}
+
+struct access_user *sso_user_find(const struct access *a, const char *subject)
+{
+    const struct sso_options *o = sso_options_find(a);
+    for (struct access_user *u = a->users; u != NULL && o != NULL; u = u->hh.next) {
+        if (u->link != NULL && strcmp(u->link->subject, subject) == 0 &&
+            strcmp(u->link->issuer, sso_option_get(o, SSO_ISSUER)) == 0) {
+            return u;
+        }
+    }
+    return NULL;
+}
+
+/* ---- Groups ---- */
+
+/* Only names with a digest contain "--", so no text can imitate the name of another text. */
+struct name sso_group_name(const char *text)
+{
+    struct name name;
+    char whole[2 * NAME_BYTES_MAX];
+    (void)snprintf(whole, sizeof whole, SSO_GROUP_PREFIX "%s", text);
+    if (strstr(text, "--") == NULL &&
+        status_is_ok(name_parse("group", whole, strlen(whole), &name, NULL))) {
+        return name;
+    }
+    char readable[GROUP_READABLE_BYTES + 1] = "", hex[2 * GROUP_DIGEST_BYTES + 1];
+    for (size_t i = 0; i < GROUP_READABLE_BYTES && text[i] != '\0'; i++) {
+        const int c = text[i] >= 'A' && text[i] <= 'Z' ? text[i] - 'A' + 'a' : text[i];
+        readable[i] = (char)((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') ? c : '-');
+    }
+    struct digest digest;
+    const struct bytes part = bytes_of(text, strlen(text));
+    (void)mem_must(status_is_ok(digest_of(&part, 1, &digest)) ? &digest : NULL);
+    hex_format(bytes_of(digest.v, GROUP_DIGEST_BYTES), hex);
+    name = (struct name){{0}};
+    (void)snprintf(name.text, sizeof name.text, SSO_GROUP_PREFIX "%s--%s", readable, hex);
+    return name;
+}
+
+static bool has_group_prefix(const char *name)
+{
+    return strncmp(name, SSO_GROUP_PREFIX, strlen(SSO_GROUP_PREFIX)) == 0;
+}
+
+bool sso_is_group(const struct access *a, const struct access_user *u)
+{
+    return a->sso != NULL && u != NULL && has_group_prefix(u->name) && u->holder_ms == 0 &&
+           !u->emergency;
+}
+
+const struct access_user *sso_user_or_group(const struct access_user *u, size_t i)
+{
+    if (u == NULL || i == 0) {
+        return u;
+    }
+    return u->link != NULL && i <= u->link->groups_count ? u->link->groups[i - 1] : NULL;
+}
+
+/* ---- Checks ---- */
+
+struct status sso_certificate_check(const struct access_user *u, const struct identity *who,
+                                    uint64_t unix_ms, struct errmsg *msg)
+{
+    if (u == NULL || u->link == NULL) {
+        return status_ok();
+    }
+    /* The bound also refuses a renewal by a scheduler that did not know of the link yet. */
+    if (u->link->family[0] == '\0' || !serial_is_of(who->serial, u->link->family) ||
+        who->not_after_s > (int64_t)(u->link->until_ms / 1000)) {
+        return status_fail(msg, STATUS_DENIED,
+                           "this certificate is not from a current login of %s; run skep login",
+                           u->name);
+    }
+    return who->not_after_s >= (int64_t)(unix_ms / 1000)
+               ? status_ok()
+               : status_fail(msg, STATUS_DENIED, "your login has expired; run skep login");
+}
+
+struct status sso_unlinked_check(const struct access *a, const char *name, struct errmsg *msg)
+{
+    const struct access_user *u = access_user_find(a, name);
+    if (u != NULL && u->link != NULL) {
+        return status_fail(msg, STATUS_DENIED,
+                           "%s is linked to the identity provider and gets certificates only from "
+                           "skep login; see skep sso unlink",
+                           name);
+    }
+    if (u != NULL ? sso_is_group(a, u) : a->sso != NULL && has_group_prefix(name)) {
+        return status_fail(msg, STATUS_DENIED,
+                           "%s: names that begin with " SSO_GROUP_PREFIX
+                           " are reserved for the identity provider's groups",
+                           name);
+    }
+    return status_ok();
+}
+
+/* ---- Changing ---- */
+
+struct sso *sso_put(struct access *a)
+{
+    a->sso = a->sso != NULL ? a->sso : mem_must(mem_zalloc(1, sizeof *a->sso));
+    return a->sso;
+}
+
+struct sso_link *sso_link_put(struct access_user *u)
+{
+    u->link = u->link != NULL ? u->link : mem_must(mem_zalloc(1, sizeof *u->link));
+    return u->link;
+}
+
+void sso_link_group_add(struct sso_link *l, struct access_user *group)
+{
+    for (size_t i = 0; i < l->groups_count; i++) {
+        if (l->groups[i] == group) {
+            return;
+        }
+    }
+    CHECK(l->groups_count < SSO_GROUPS_MAX);
+    l->groups[l->groups_count++] = group;
+    group->members++;
+}
+
+void sso_link_groups_clear(struct access *a, struct sso_link *l)
+{
+    while (l->groups_count > 0) {
+        struct access_user *group = l->groups[--l->groups_count];
+        group->members--;
+        access_user_tidy(a, group);
+    }
+}
+
+void sso_link_reset(struct access *a, struct access_user *u)
+{
+    if (u->link != NULL) {
+        sso_link_groups_clear(a, u->link);
+        u->link->family[0] = '\0';
+        u->link->until_ms = 0;
+    }
+}
+
+void sso_nonce_put(struct sso *s, const struct digest *nonce, uint64_t until_ms)
+{
+    struct sso_nonce *n = mem_must(mem_zalloc(1, sizeof *n));
+    *n = (struct sso_nonce){.nonce = *nonce, .until_ms = until_ms};
+    HASH_ADD(hh, s->nonces, nonce, sizeof n->nonce, n);
+}
+
+void sso_close(struct access *a)
+{
+    if (a->sso == NULL) {
+        return;
+    }
+    for (struct access_user *u = a->users; u != NULL; u = u->hh.next) {
+        mem_free(u->link);
+    }
+    struct sso_nonce *n = a->sso->nonces;
+    HASH_CLEAR(hh, a->sso->nonces);
+    while (n != NULL) {
+        struct sso_nonce *next = n->hh.next;
+        mem_free(n);
+        n = next;
+    }
+    sso_options_close(&a->sso->options);
+    mem_free(a->sso);
+}

@@ -1,0 +1,96 @@
+/* Single sign-on in the replicated state: the identity provider's options, the users who are linked
+ * to its accounts, and the nonces of recent logins. docs/operate/sso.md is the manual.
+ *
+ * A group is a user record named group.NAME, with ordinary bindings. A linked user has the rights
+ * of the groups of the last login, so a command is authorized by its actor's name alone. The only
+ * valid certificates of a linked user are those that logins issued.
+ *
+ * Thread: the core's. */
+#ifndef SCHEDULER_STATE_SSO_H
+#define SCHEDULER_STATE_SSO_H
+
+#include "scheduler/state/catalog.h"
+#include "scheduler/state/sso_options.h"
+
+#define SSO_GROUP_PREFIX "group."
+
+enum {
+    SSO_VERSION = 8,       /* of the cluster */
+    SSO_GROUPS_MAX = 64,   /* of one user, counting only groups that have bindings */
+    SSO_MAPPINGS_MAX = 64, /* of one command */
+    SSO_STRENGTH_BYTES = 128,
+    SSO_NONCES_MAX = 20000,        /* beyond it the oldest is dropped */
+    SSO_NONCE_MS = 15 * 60 * 1000, /* longer than an ID token is accepted */
+};
+
+struct sso_link {
+    char issuer[SSO_TEXT_BYTES];
+    char subject[SSO_TEXT_BYTES];          /* empty: the first login with the user's name sets it */
+    char strength[SSO_STRENGTH_BYTES];     /* of the last login, such as "acr:phr" */
+    char family[SERIAL_FAMILY_DIGITS + 1]; /* of the valid certificates; empty: there are none */
+    uint64_t login_ms;
+    uint64_t until_ms; /* no valid certificate expires later */
+    size_t groups_count;
+    struct access_user *groups[SSO_GROUPS_MAX];
+};
+
+struct sso_nonce {
+    struct digest nonce;
+    uint64_t until_ms;
+    UT_hash_handle hh;
+};
+
+struct sso {
+    struct sso_options options; /* without an issuer, logins are off */
+    uint64_t index;             /* of the last change of the options */
+    struct sso_nonce *nonces;   /* the oldest first */
+};
+
+/* ---- sso.c ---- */
+
+/* Returns NULL while logins are off. */
+const struct sso_options *sso_options_find(const struct access *a);
+/* Returns the user who is linked to that account of the current provider, or NULL. */
+struct access_user *sso_user_find(const struct access *a, const char *subject);
+/* Returns the user name of a provider's group. A text that is not a valid name is shortened and
+ * gets a digest of itself, so different texts give different names. */
+struct name sso_group_name(const char *text);
+/* A certificate holder whose name begins with the prefix is not a group. */
+bool sso_is_group(const struct access *a, const struct access_user *u);
+/* Returns the records whose bindings apply to a user: the user for i = 0, then the user's groups,
+ * then NULL. u may be NULL. */
+const struct access_user *sso_user_or_group(const struct access_user *u, size_t i);
+/* DENIED if the user is linked, and the certificate is not that of a current login. u may be
+ * NULL. */
+NODISCARD struct status sso_certificate_check(const struct access_user *u,
+                                              const struct identity *who, uint64_t unix_ms,
+                                              struct errmsg *msg);
+/* DENIED for a linked user or a group, which cannot join, renew or be a break-glass user. */
+NODISCARD struct status sso_unlinked_check(const struct access *a, const char *name,
+                                           struct errmsg *msg);
+
+/* ---- For scheduler/state ---- */
+
+struct sso *sso_put(struct access *a);
+struct sso_link *sso_link_put(struct access_user *u);
+void sso_link_group_add(struct sso_link *l, struct access_user *group);
+/* Invalidates the user's certificates and drops the user's groups. u may have no link. */
+void sso_link_reset(struct access *a, struct access_user *u);
+void sso_link_groups_clear(struct access *a, struct sso_link *l);
+void sso_nonce_put(struct sso *s, const struct digest *nonce, uint64_t until_ms);
+/* Call before the users are freed. */
+void sso_close(struct access *a);
+
+/* sso_apply.c. In command_sso_set, an empty value removes an option or all bindings of a group; a
+ * group's value is otherwise ROLE@SCOPE. command_sso_login has what the leader verified under the
+ * options of options_index, and a fresh family for a user who has none. */
+struct status sso_apply_set(struct catalog *c, const struct command *cmd, struct errmsg *msg);
+struct status sso_apply_user(struct catalog *c, const struct command *cmd, struct errmsg *msg);
+struct status sso_apply_login(struct catalog *c, const struct command *cmd, struct errmsg *msg);
+
+/* sso_snapshot.c, as the functions of access.h. Import the users first. */
+NODISCARD struct status sso_export(const struct access *a, struct arena *arena, struct state *out);
+NODISCARD struct status sso_import(struct access *a, const struct state *s, struct errmsg *msg);
+uint64_t sso_digest(uint64_t h, const struct access *a);
+
+#endif
