@@ -482,8 +482,8 @@ static bool own_expired(struct client *c)
     if (!has_expired(c)) {
         return false;
     }
-    (void)snprintf(c->failed, sizeof c->failed, "%s: %s", c->servers[c->preferred].address,
-                   c->login ? "your login has expired; run skep login"
+    (void)snprintf(c->failed, sizeof c->failed, "%s: the client certificate has expired",
+                   c->servers[c->preferred].address); run skep login"
                             : "the client certificate has expired");
     return true;
 }
@@ -594,6 +594,12 @@ void client_close(struct client *c)
  * reading them takes longer than a call. */
 static struct status own_blame(const struct client *c, struct status s, struct errmsg *msg)
 {
+    if (c->cert == NULL) {
+        return s;
+    }
+    if (c->login && (int64_t)time(NULL) >= c->own.not_after_s) {
+        return status_fail(msg, STATUS_DENIED, "your login has expired; run skep login");
+    }
     struct errmsg own = {.text = ""};
     struct status why = pki_check(c->ca, c->cert, c->key, (int64_t)time(NULL), &own);
     return status_is_ok(why) ? s : status_fail(msg, why.code, "%s", own.text);
@@ -622,7 +628,7 @@ static struct status open_with(struct client **out, char *ca, char *cert, char *
     if (status_is_ok(s)) {
         c->own = *link_hub_own(c->hub);
     }
-    if (!own.guest && (!status_is_ok(s) || has_expired(c))) {
+    if (!status_is_ok(s) || has_expired(c)) {
         s = own_blame(c, s, msg);
     }
     for (size_t i = 0; i < count && i < CLIENT_ADDRESSES_MAX && status_is_ok(s); i++) {

@@ -6,6 +6,7 @@ sign_in(url, ...) does what a user does in a browser, and returns the address of
 import glob
 import json
 import os
+import socket
 import sqlite3
 import ssl
 import urllib.error
@@ -50,16 +51,16 @@ class _Provider:
         os.makedirs(folder)
         self.folder, self.port, self.process = folder, reserve_port(), None
 
-    def _run(self, command, ready):
+    def _run(self, command):
         path = os.path.join(self.folder, "log")
         with open(path, "wb") as log:
             self.process = spawn(command, stdout=log, stderr=log, cwd=self.folder)
 
         def started():
             with open(path, encoding="utf-8") as f:
-                said = f.read()
-            assert self.process.poll() is None, said
-            return ready in said
+                assert self.process.poll() is None, f.read()
+            with socket.socket() as probe:
+                return probe.connect_ex(("127.0.0.1", self.port)) == 0
 
         wait_for(started, "the provider listens", START_SECONDS)
 
@@ -82,7 +83,7 @@ class OidcProvider(_Provider):
                       "-subj", "/CN=provider", "-addext", "subjectAltName=IP:127.0.0.1")
 
     def start(self):
-        self._run(["node", os.path.join(os.path.dirname(__file__), "oidc_provider.mjs"), NODE_MODULES, self.port, "cert.pem", "key.pem"], "listening")
+        self._run(["node", os.path.join(os.path.dirname(__file__), "oidc_provider.mjs"), NODE_MODULES, self.port, "cert.pem", "key.pem"])
 
     def spoil(self, **how):
         Session(self.ca).send(f"{self.issuer}/spoil", how)
@@ -113,7 +114,7 @@ class Glewlwyd(_Provider):
         with open(os.path.join(self.folder, "config"), "w", encoding="utf-8") as f:
             f.write(f'port={self.port}\ncookie_secure=0\ndatabase={{type="sqlite3"; path="state.db";}};\n')
             f.writelines(f'{key}="{value}"\n' for key, value in texts.items())
-        self._run([f"{GLEWLWYD}/usr/bin/glewlwyd", "-c", "config"], "started on port")
+        self._run([f"{GLEWLWYD}/usr/bin/glewlwyd", "-c", "config"])
         self._configure(redirect_uri)
 
     def _key_pair(self):

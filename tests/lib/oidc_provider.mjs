@@ -1,6 +1,6 @@
 // An OpenID provider for tests, on loopback: node oidc_provider.mjs MODULES PORT CERT KEY. MODULES has the npm package oidc-provider.
 // Its sign-in form asks who the user is, the user's groups, and the strength. Each start has new signing keys.
-// POST /spoil with {claims, alg, replay} changes the next ID token; {lenient: true} answers every code with the last token.
+// POST /spoil with {claims, alg, replay} changes the next ID token.
 import { createHmac, generateKeyPairSync, sign } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
@@ -41,9 +41,7 @@ function spoiled(token, { claims = {}, alg = "RS256", replay = false }) {
 }
 provider.use(async (context, next) => {
   await next();
-  if (context.path === "/token" && spoil?.lenient) {
-    [context.status, context.body, spoil] = [200, { id_token: lastToken }, null];
-  } else if (context.body?.id_token && spoil) {
+  if (context.body?.id_token && spoil) {
     [context.body.id_token, spoil] = [spoiled(context.body.id_token, spoil), null];
   } else if (context.body?.id_token) {
     lastToken = context.body.id_token;
@@ -70,4 +68,4 @@ createServer({ cert: readFileSync(cert), key: readFileSync(key) }, async (reques
   if (url.pathname !== "/spoil") return serve(request, response);
   spoil = await json(request);
   return response.end();
-}).listen(Number(port), "127.0.0.1", () => console.log("listening"));
+}).listen(Number(port), "127.0.0.1");

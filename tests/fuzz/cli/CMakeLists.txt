@@ -23,3 +23,4 @@ skep_fuzz(cli_exercise_file_fuzz
   SOURCES exercise_file_fuzz.c
   LINK skep_cli
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_exercise_file_fuzz)
+skep_fuzz(login_redirect_fuzz SOURCES login_redirect_fuzz.c LINK skep_cli CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/login_redirect_fuzz)

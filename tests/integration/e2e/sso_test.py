@@ -1,20 +1,16 @@
 """skep login against two real identity providers."""
 
-import base64
 import functools
-import glob
-import hashlib
 import json
 import os
 import socket
-import ssl
 import subprocess
 import time
 import unittest
 
 import browser
 import identity_providers
-from cluster import DENIED, DONE, UNREACHABLE, USAGE, ClusterCase, reserve_port, run, spawn, wait_for
+from cluster import DENIED, DONE, UNREACHABLE, USAGE, ClusterCase, reserve_port, spawn, wait_for
 from identity_providers import Glewlwyd, OidcProvider, Session
 
 
@@ -24,7 +20,7 @@ class LoginCase(ClusterCase):
     @classmethod
     def prepare(cls):
         cls.port = reserve_port()
-        (cls.ca,) = glob.glob(f"{cls.cluster.data}/ca/ca.crt")
+        cls.ca = f"{cls.cluster.data}/ca/ca.crt"
 
     def machine(self, name):
         """The environment of a machine without contexts."""

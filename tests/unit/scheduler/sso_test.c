@@ -1,0 +1,231 @@
+/* Single sign-on in the replicated state: links, groups, nonces and certificates. */
+#define ACCESS_TEST_VERSION SSO_VERSION
+#include "scheduler/state/sso.h"
+#include "tests/unit/scheduler/access_commands.h"
+
+#define FAMILY "4111111111111111"
+#define OTHER_FAMILY "4222222222222222"
+#define TAIL "3333333333333333"
+
+static struct digest nonce;
+static const char *family;
+
+static enum status_code set(const char *by, const char *key, const char *value)
+{
+    struct pair option = {.key = key, .value = value};
+    return AS(by, SSO_SET, sso_set, .options = &option, .options_count = 1);
+}
+
+static enum status_code map(const char *group, const char *given)
+{
+    struct pair mapping = {.key = group, .value = given};
+    return AS("alice", SSO_SET, sso_set, .groups = &mapping, .groups_count = 1);
+}
+
+static enum status_code link_change(const char *by, const char *name, enum sso_change how)
+{
+    return AS(by, SSO_USER, sso_user, .name = name, .change = how, .subject = "");
+}
+
+static enum status_code replay(const char *name, const char *subject, const char *group)
+{
+    const struct name group_name = sso_group_name(group);
+    return AS(name, SSO_LOGIN, sso_login, .name = name, .subject = subject,
+              .groups = &(struct text){group_name.text}, .groups_count = 1, .strength = "acr:phr",
+              .nonce = nonce, .family = family, .options_index = catalog.access.sso->index,
+              .address = "");
+}
+
+static enum status_code login(const char *name, const char *subject, const char *group)
+{
+    memcpy(nonce.v, &catalog.index, sizeof catalog.index);
+    return replay(name, subject, group);
+}
+
+static enum status_code presents(const char *name, const char *serial, uint64_t until_ms)
+{
+    struct identity who = {.not_after_s = (int64_t)(until_ms / 1000)};
+    (void)snprintf(who.serial, sizeof who.serial, "%s", serial);
+    return sso_certificate_check(access_user_find(&catalog.access, name), &who, now_ms, &said).code;
+}
+
+static int setup_sso(void **state)
+{
+    struct pair options[] = {{"issuer", "https://id.invalid", 0}, {"client", "skep", 0}};
+    (void)setup(state);
+    family = FAMILY;
+    IS(OK, AS("alice", SSO_SET, sso_set, .options = options, .options_count = 2));
+    IS(OK, map("sre", "operator@cluster"));
+    IS(OK, map("A Team", "owner@a"));
+    return 0;
+}
+
+static void rights_follow_the_groups_of_the_last_login(void **state)
+{
+    (void)state;
+    IS(OK, login("bob", "1", "A Team"));
+    assert_int_equal(rights("bob", "a"), rights("olga", "a"));
+    assert_int_equal(rights("bob", "ab"), 0);
+    IS(OK, token("bob", "ci", "invoker", "a"));
+    const struct access_token *k = access_token_find(&catalog.access, "token.ci");
+    assert_int_not_equal(access_token_rights(&catalog.access, k, NULL, now_ms), 0);
+    IS(OK, login("bob", "1", "a team"));
+    assert_int_equal(rights("bob", "a"), 0);
+    assert_int_equal(access_token_rights(&catalog.access, k, NULL, now_ms), 0);
+}
+
+static void unmapping_and_suspension_act_at_once(void **state)
+{
+    (void)state;
+    IS(OK, login("bob", "1", "sre"));
+    IS(OK, change("alice", "bob", USER_SUSPEND));
+    assert_int_equal(rights("bob", "cluster"), 0);
+    IS(DENIED, login("bob", "1", "sre"));
+    IS(OK, change("alice", "bob", USER_RESUME));
+    assert_int_not_equal(rights("bob", "cluster"), 0);
+    IS(OK, map("sre", ""));
+    assert_int_equal(rights("bob", "cluster"), 0);
+    IS(OK, login("bob", "1", "sre"));
+    assert_null(access_user_find(&catalog.access, "group.sre"));
+}
+
+static void a_replay_is_refused_by_a_replica_from_a_snapshot(void **state)
+{
+    (void)state;
+    struct arena a = {0};
+    struct state s;
+    struct catalog copy = {0};
+    IS(OK, login("bob", "1", "sre"));
+    assert_true(status_is_ok(catalog_export(&catalog, &a, &s)));
+    assert_true(status_is_ok(catalog_import(&copy, &s, &said)));
+    catalog_close(&catalog);
+    arena_close(&a);
+    catalog = copy;
+    IS(DENIED, replay("bob", "1", "sre"));
+    SAID("replayed");
+    assert_int_not_equal(rights("bob", "cluster"), 0);
+}
+
+static void nonces_are_bounded_by_count_and_time(void **state)
+{
+    (void)state;
+    for (int i = 0; i <= SSO_NONCES_MAX; i++) {
+        IS(OK, login("bob", "1", "sre"));
+    }
+    assert_int_equal(HASH_COUNT(catalog.access.sso->nonces), SSO_NONCES_MAX);
+    now_ms += SSO_NONCE_MS + 1;
+    IS(OK, login("bob", "1", "sre"));
+    assert_int_equal(HASH_COUNT(catalog.access.sso->nonces), 1);
+}
+
+static void an_account_takes_no_name_of_another(void **state)
+{
+    (void)state;
+    IS(OK, invite("alice", "t1", "carl", "viewer@a"));
+    IS(OK, join("t1", "carl"));
+    IS(OK, login("bob", "1", "sre"));
+    static const char *const taken[] = {"alice", "sam", "carl", "bob", "group.sre", "group.new"};
+    for (size_t i = 0; i < sizeof taken / sizeof taken[0]; i++) {
+        IS(DENIED, login(taken[i], "2", "sre"));
+    }
+    IS(INVALID, login("token.ci", "2", "sre"));
+    IS(DENIED, login("dan", "2", "unmapped"));
+    IS(OK, login("olga", "2", "unmapped")); /* A binding may precede the first login. */
+    IS(DENIED, link_change("sam", "carl", SSO_LINK));
+    IS(OK, link_change("alice", "carl", SSO_LINK));
+    IS(OK, login("carl", "3", "unmapped"));
+    IS(OK, set("alice", "issuer", "https://other.invalid"));
+    assert_int_equal(rights("bob", "cluster"), 0);
+    IS(DENIED, login("bob", "1", "sre"));
+}
+
+static void only_a_current_login_is_a_valid_certificate(void **state)
+{
+    (void)state;
+    const uint64_t until_ms = now_ms + 8 * (uint64_t)HOUR_MS;
+    IS(OK, invite("alice", "t1", "bob", ""));
+    IS(OK, login("bob", "1", "sre"));
+    IS(DENIED, join("t1", "bob"));
+    IS(DENIED, invite("alice", "t2", "bob", ""));
+    IS(DENIED, invite("alice", "t3", "group.sre", ""));
+    IS(DENIED, presents("bob", OTHER_FAMILY TAIL, until_ms));
+    IS(DENIED, presents("bob", FAMILY TAIL, until_ms + 1000));
+    family = OTHER_FAMILY;
+    IS(OK, login("bob", "1", "sre"));
+    IS(OK, set("alice", "port", "8000"));
+    IS(OK, presents("bob", FAMILY TAIL, until_ms));
+    IS(OK, AS("alice", REVOKE, revoke, .what = FAMILY TAIL, .reason = ""));
+    IS(OK, login("bob", "1", "sre"));
+    now_ms = until_ms;
+    IS(OK, presents("bob", OTHER_FAMILY TAIL, until_ms));
+    now_ms += 1000;
+    IS(DENIED, presents("bob", OTHER_FAMILY TAIL, until_ms));
+    SAID("expired");
+    IS(OK, login("bob", "1", "sre"));
+    IS(OK, set("alice", "strong", "phr"));
+    IS(DENIED, presents("bob", OTHER_FAMILY TAIL, now_ms));
+    IS(OK, link_change("alice", "bob", SSO_UNLINK));
+    assert_non_null(catalog_revoked_find(&catalog, "user", "bob"));
+}
+
+static void the_last_roots_do_not_depend_on_the_provider(void **state)
+{
+    (void)state;
+    IS(OK, map("admins", "root@cluster"));
+    IS(OK, login("bob", "1", "admins"));
+    IS(OK, grant("bob", "bob", "root", "cluster", 0));
+    assert_int_equal(access_keepers(&catalog), 1);
+    IS(CONFLICT, link_change("bob", "alice", SSO_LINK));
+    IS(DENIED, change("alice", "bob", USER_EMERGENCY));
+    IS(DENIED, change("alice", "group.admins", USER_EMERGENCY));
+    IS(OK, change("alice", "eve", USER_EMERGENCY));
+    IS(DENIED, link_change("alice", "eve", SSO_LINK));
+    IS(DENIED, login("eve", "2", "admins"));
+}
+
+static void a_bad_option_changes_nothing(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {{"issuer", "http://id.invalid"},
+                                          {"issuer", "http://127.0.0.1.id.invalid"},
+                                          {"issuer", "http://localhost:1@id.invalid"},
+                                          {"issuer", ""},
+                                          {"valid", "25h"},
+                                          {"port", "80"},
+                                          {"strong", ","},
+                                          {"ca", "text"},
+                                          {"color", "red"}};
+    const uint64_t before = sso_digest(0, &catalog.access);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        IS(INVALID, set("alice", rows[i][0], rows[i][1]));
+    }
+    IS(DENIED, set("sam", "client", "other"));
+    IS(INVALID, map("sre", "operator"));
+    IS(NOT_FOUND, map("sre", "owner@nowhere"));
+    assert_int_equal(sso_digest(0, &catalog.access), before);
+}
+
+static void no_group_imitates_the_name_of_another(void **state)
+{
+    (void)state;
+    const struct name name = sso_group_name("A Team");
+    assert_string_not_equal(sso_group_name(name.text + strlen(SSO_GROUP_PREFIX)).text, name.text);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup_sso, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(rights_follow_the_groups_of_the_last_login),
+        TEST(unmapping_and_suspension_act_at_once),
+        TEST(a_replay_is_refused_by_a_replica_from_a_snapshot),
+        TEST(nonces_are_bounded_by_count_and_time),
+        TEST(an_account_takes_no_name_of_another),
+        TEST(only_a_current_login_is_a_valid_certificate),
+        TEST(the_last_roots_do_not_depend_on_the_provider),
+        TEST(a_bad_option_changes_nothing),
+        TEST(no_group_imitates_the_name_of_another),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
