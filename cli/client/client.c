@@ -483,8 +483,7 @@ static bool own_expired(struct client *c)
         return false;
     }
     (void)snprintf(c->failed, sizeof c->failed, "%s: the client certificate has expired",
-                   c->servers[c->preferred].address); run skep login"
-                            : "the client certificate has expired");
+                   c->servers[c->preferred].address);
     return true;
 }
 

@@ -236,6 +236,6 @@ class GlewlwydTest(LoginCase):
         self.refused(provider.sign_in, "no claim preferred_username")
         self.cluster.skep("sso", "set", "--name-claim", "email", "--groups-claim", "teams", "--strong", "phr")
         self.refused(provider.sign_in, "weaker than demanded")
-        self.cluster.skep("sso", "set", "--strength-claim", "amr", "--strong", "password")
+        self.cluster.skep("sso", "set", "--strength-claim", "amr", "--strong", "session")  # What glewlwyd reports for a session cookie.
         me = self.logs_in(self.machine("laptop"), provider.sign_in)
         self.assertEqual((me["user"], me["roles"]), ("test_example.com", "developer@default"))
