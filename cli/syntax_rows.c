@@ -564,10 +564,10 @@ static const struct verb_row verbs[] = {
 {"logout", NULL, "", ASKS, "Delete the certificate of your login", "--all", .run = verb_logout,
  OPTIONS(OPT("all", NULL, "Also revoke your logins on all machines"))},
 {"sso", "set", "", ASKS, "Set up single sign-on with an OpenID Connect provider",
- "--issuer https://id.example.com --client skep --map sre=operator@cluster",
+ "--issuer https://id.example.com --client skep --strong phr",
  .details = "Changes only the options that you give; an empty value restores the default. Changing "
             "the issuer, the client, the groups claim or a demand logs everybody out.",
- .run = verb_sso_set,
+ .run = verb_sso_set, ACTION("sso.set", "set"),
  OPTIONS(GIVEN("issuer", "URL", "The provider's issuer"),
          GIVEN("client", "ID", "The client ID"),
          GIVEN("client-secret-file", "FILE", "The client secret, if there is one; - is stdin"),

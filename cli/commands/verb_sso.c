@@ -48,9 +48,9 @@ int verb_sso_set(struct cli *cli)
         }
         arg->key = secret ? sso_option_key(SSO_CLIENT_SECRET) : key;
     }
-    const int code = status_is_ok(s)
-                         ? cli_admin(cli, "sso.set", "", cli->sent, cli->sent_count, "set")
-                         : cli_fail(s, msg.text);
+    const int code = status_is_ok(s) ? cli_admin(cli, cli->request->action, "", cli->sent,
+                                                 cli->sent_count, cli->request->done)
+                                     : cli_fail(s, msg.text);
     arena_close(&a);
     return code;
 }

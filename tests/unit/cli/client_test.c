@@ -358,7 +358,7 @@ static void a_scheduler_of_another_version_is_not_asked(void **state)
     (void)state;
     enum status_code answered;
     struct errmsg msg = {.text = ""};
-    scheduler.newer = 7;
+    scheduler.newer = VERSION_LATEST;
     scheduler_run(leaderless);
     struct status s = ask_spawn("k", ASK_MS, &answered, &msg);
     scheduler_stop();

@@ -9,7 +9,7 @@ static void a_person_without_a_binding_is_refused_everywhere(void **state)
         struct any r;
         const struct access_row *row = any_fill(&r, n / 2, n % 2 == 0 ? "" : "a/f", "");
         if (pass(w, NOBODY, &r.m)) {
-            assert_non_null(strstr("whoami renew call_cancel", row->name));
+            assert_non_null(strstr("whoami renew call_cancel sso.logout", row->name));
             open++;
         } else if (r.m.type == MESSAGE_QUERY || r.m.type == MESSAGE_ADMIN) {
             assert_non_null(strstr(w->text, "DENIED"));
