@@ -146,6 +146,20 @@ void access_private_user_opened(struct catalog *c, const char *actor, const char
     }
 }
 
+/* A login can be a linked user, a group's member, or a name that has no certificate holder. */
+void access_private_provider_changed(struct catalog *c, const char *actor)
+{
+    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        struct access_namespace *n =
+            b->user->link != NULL || b->user->holder_ms == 0
+                ? opened_by(c, actor, b->role->rights, &b->scope, b->until_ms)
+                : NULL;
+        if (n != NULL) {
+            opening_record(c, n, actor, "changed the identity provider");
+        }
+    }
+}
+
 static void role_widened(struct catalog *c, struct access_namespace *n, const char *actor,
                          const struct access_role *role)
 {

@@ -47,6 +47,8 @@ void access_private_given(struct catalog *c, const char *actor, const char *user
 /* Call when the actor becomes able to act as the user. did: "made a certificate for". */
 void access_private_user_opened(struct catalog *c, const char *actor, const char *user,
                                 const char *did);
+/* Call when the actor changes which identity provider or claims decide who a user is. */
+void access_private_provider_changed(struct catalog *c, const char *actor);
 /* Call before the actor adds those rights to a custom role. */
 void access_private_role_widened(struct catalog *c, const char *actor,
                                  const struct access_role *role, uint32_t added);

@@ -2,6 +2,7 @@
 
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/sso.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -56,8 +57,8 @@ uint64_t access_reviews_overdue(const struct catalog *c, uint64_t at_ms)
 
 bool access_review_is_own(const struct access *a, const struct review_item *item, const char *user)
 {
-    (void)a;
-    return strcmp(item->binding != NULL ? item->binding->user->name : item->token->by, user) == 0;
+    return item->binding != NULL ? sso_binding_applies(access_user_find(a, user), item->binding)
+                                 : strcmp(item->token->by, user) == 0;
 }
 
 void access_reviews_begin(struct catalog *c)

@@ -72,6 +72,17 @@ const struct access_user *sso_user_or_group(const struct access_user *u, size_t 
     return u->link != NULL && i <= u->link->groups_count ? u->link->groups[i - 1] : NULL;
 }
 
+bool sso_binding_applies(const struct access_user *u, const struct access_binding *b)
+{
+    const struct access_user *part;
+    for (size_t i = 0; (part = sso_user_or_group(u, i)) != NULL; i++) {
+        if (part == b->user) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- Checks ---- */
 
 struct status sso_certificate_check(const struct access_user *u, const struct identity *who,

@@ -60,6 +60,8 @@ bool sso_is_group(const struct access *a, const struct access_user *u);
 /* Returns the records whose bindings apply to a user: the user for i = 0, then the user's groups,
  * then NULL. u may be NULL. */
 const struct access_user *sso_user_or_group(const struct access_user *u, size_t i);
+/* Returns whether the binding is the user's own, or one of the user's groups. u may be NULL. */
+bool sso_binding_applies(const struct access_user *u, const struct access_binding *b);
 /* DENIED if the user is linked, and the certificate is not that of a current login. u may be
  * NULL. */
 NODISCARD struct status sso_certificate_check(const struct access_user *u,

@@ -2,6 +2,7 @@
  * because the provider decides who is which user. */
 #include "common/units.h"
 #include "scheduler/state/access_internal.h"
+#include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/sso.h"
@@ -143,6 +144,18 @@ static unsigned logins_end(struct catalog *c, bool other_issuer)
     return count;
 }
 
+static bool same_identities(const struct sso_options *a, const struct sso_options *b)
+{
+    static const enum sso_option deciding[] = {SSO_ISSUER, SSO_CLIENT, SSO_CA, SSO_NAME_CLAIM,
+                                               SSO_GROUPS_CLAIM};
+    for (size_t i = 0; i < sizeof deciding / sizeof deciding[0]; i++) {
+        if (strcmp(sso_option_get(a, deciding[i]), sso_option_get(b, deciding[i])) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void set_tell(const struct catalog *c, unsigned ended, struct errmsg *msg)
 {
     char logins[48] = "";
@@ -169,6 +182,9 @@ struct status sso_apply_set(struct catalog *c, const struct command *cmd, struct
     access_tokens_delegate(c);
     mappings_apply(c, cmd);
     struct sso *s = sso_put(&c->access);
+    if (!cmd->command_sso_set.off && !same_identities(&s->options, &options)) {
+        access_private_provider_changed(c, access_actor(cmd));
+    }
     unsigned ended = 0;
     if (!sso_options_same_policy(&s->options, &options)) {
         s->index = c->index;
@@ -207,8 +223,8 @@ static struct sso_link *link_make(struct catalog *c, const char *name, const cha
     return l;
 }
 
-static struct status link_apply(struct catalog *c, const struct command_sso_user *m,
-                                struct errmsg *msg)
+static struct status link_apply(struct catalog *c, const char *actor,
+                                const struct command_sso_user *m, struct errmsg *msg)
 {
     char subject[SSO_TEXT_BYTES];
     TRY(sso_options_find(&c->access) == NULL ? off_fail(msg) : status_ok());
@@ -227,6 +243,7 @@ static struct status link_apply(struct catalog *c, const struct command_sso_user
         TRY(catalog_user_keep_family(c, m->name, NO_FAMILY, msg));
     }
     access_tokens_delegate(c);
+    access_private_user_opened(c, actor, m->name, "linked an account to");
     (void)link_make(c, m->name, subject);
     sso_link_reset(&c->access, access_user_find(&c->access, m->name));
     return status_ok();
@@ -242,7 +259,7 @@ struct status sso_apply_user(struct catalog *c, const struct command *cmd, struc
         TRY(root_check(c, cmd, msg));
     }
     if (m->change == SSO_LINK) {
-        return link_apply(c, m, msg);
+        return link_apply(c, access_actor(cmd), m, msg);
     }
     struct access_user *u = access_user_find(&c->access, m->name);
     if (u == NULL || u->link == NULL) {

@@ -40,16 +40,9 @@ static void binding_row(struct table *t, const struct access_binding *b)
     put_number(t, "created_ms", b->time_ms);
 }
 
-/* Returns whether the binding is the user's own, or one of the user's groups. */
 static bool binding_applies(const struct core *c, const struct access_binding *b, const char *user)
 {
-    const struct access_user *u = access_user_find(&c->catalog.access, user), *part;
-    for (size_t i = 0; (part = sso_user_or_group(u, i)) != NULL; i++) {
-        if (part == b->user) {
-            return true;
-        }
-    }
-    return false;
+    return sso_binding_applies(access_user_find(&c->catalog.access, user), b);
 }
 
 static bool binding_shows(const struct core *c, const struct table *t,
@@ -393,7 +386,7 @@ static void member_rows(const struct core *c, struct table *t, const struct acce
 {
     for (const struct access_user *u = c->catalog.access.users; u != NULL && b->user->members > 0;
          u = u->hh.next) {
-        if (u->link != NULL && !u->suspended && binding_applies(c, b, u->name)) {
+        if (u->link != NULL && !u->suspended && sso_binding_applies(u, b)) {
             holder_row(t, u->name, b->role, &b->scope, b->until_ms, b->id);
             put(t, "group", VALUE_TEXT, b->user->name);
         }

@@ -1,5 +1,7 @@
 /* Single sign-on in the replicated state: links, groups, nonces and certificates. */
 #define ACCESS_TEST_VERSION SSO_VERSION
+#include "scheduler/state/access_private.h"
+#include "scheduler/state/access_reviews.h"
 #include "scheduler/state/sso.h"
 #include "tests/unit/scheduler/access_commands.h"
 
@@ -183,6 +185,27 @@ static void the_last_roots_do_not_depend_on_the_provider(void **state)
     IS(DENIED, login("eve", "2", "admins"));
 }
 
+static void groups_count_in_private_namespaces_and_reviews(void **state)
+{
+    (void)state;
+    const struct access *a = &catalog.access;
+    const struct access_scope space = {.text = "a"};
+    IS(OK, login("bob", "1", "A Team"));
+    IS(OK, AS("bob", NAMESPACE_SET, namespace_set, .name = "a", .is_private = "yes", .gvisor = ""));
+    const struct access_user *bob = access_user_find(a, "bob");
+    assert_int_not_equal(access_rights_usable(a, bob, &space, now_ms) & MAY(LOG_READ), 0);
+    const struct access_binding *b = access_binding_giving(a, bob, MAY(LOG_READ), &space, now_ms);
+    assert_true(
+        access_review_is_own(a, &(struct review_item){.binding = (void *)(uintptr_t)b}, "bob"));
+    IS(OK, set("alice", "strong", "phr"));
+    assert_string_equal(access_namespace_find(a, "a")->opened, "");
+    IS(OK, set("alice", "groups_claim", "nickname"));
+    assert_string_equal(access_namespace_find(a, "a")->opened,
+                        "alice changed the identity provider");
+    IS(OK, link_change("alice", "olga", SSO_LINK));
+    assert_string_equal(access_namespace_find(a, "a")->opened, "alice linked an account to olga");
+}
+
 static void a_bad_option_changes_nothing(void **state)
 {
     (void)state;
@@ -224,6 +247,7 @@ int main(void)
         TEST(an_account_takes_no_name_of_another),
         TEST(only_a_current_login_is_a_valid_certificate),
         TEST(the_last_roots_do_not_depend_on_the_provider),
+        TEST(groups_count_in_private_namespaces_and_reviews),
         TEST(a_bad_option_changes_nothing),
         TEST(no_group_imitates_the_name_of_another),
     };
