@@ -593,6 +593,12 @@ void client_close(struct client *c)
  * reading them takes longer than a call. */
 static struct status own_blame(const struct client *c, struct status s, struct errmsg *msg)
 {
+    if (c->cert == NULL) {
+        return s;
+    }
+    if (c->login && (int64_t)time(NULL) >= c->own.not_after_s) {
+        return status_fail(msg, STATUS_DENIED, "your login has expired; run skep login");
+    }
     struct errmsg own = {.text = ""};
     struct status why = pki_check(c->ca, c->cert, c->key, (int64_t)time(NULL), &own);
     return status_is_ok(why) ? s : status_fail(msg, why.code, "%s", own.text);
@@ -609,7 +615,8 @@ static struct status open_with(struct client **out, char *ca, char *cert, char *
     CHECK(uv_loop_init(&c->loop) == 0);
     CHECK(uv_timer_init(&c->loop, &c->timer) == 0);
     c->timer.data = c;
-    const struct tls_identity own = {.ca_pem = ca, .cert_pem = cert, .key_pem = key};
+    const struct tls_identity own = {
+        .ca_pem = ca, .cert_pem = cert, .key_pem = key, .guest = cert == NULL};
     const struct link_events events = {.data = c,
                                        .on_open = on_open,
                                        .on_message = on_message,
@@ -638,8 +645,30 @@ static struct status open_with(struct client **out, char *ca, char *cert, char *
     return status_ok();
 }
 
+static struct status login_check(const struct context *context, struct errmsg *msg)
+{
+    char *cert = NULL;
+    struct identity who;
+    const struct status read = pki_read(context->cert, false, &cert, NULL);
+    const bool expired = status_is_ok(read) && status_is_ok(pki_identity_of(cert, &who, NULL)) &&
+                         (int64_t)time(NULL) >= who.not_after_s;
+    mem_free(cert);
+    return expired || read.code == STATUS_NOT_FOUND
+               ? status_fail(msg, STATUS_DENIED, "context %s: %s; run skep login", context->name,
+                             expired ? "your login has expired" : "you are not logged in")
+               : status_ok();
+}
+
+struct status client_open_guest(struct client **out, const char *ca, const struct context *context,
+                                struct errmsg *msg)
+{
+    return open_with(out, mem_must(mem_strdup(ca)), NULL, NULL,
+                     (const char *const *)context->schedulers, context->schedulers_count, msg);
+}
+
 struct status client_open(struct client **out, const struct context *context, struct errmsg *msg)
 {
+    TRY(context_is_login(context) ? login_check(context, msg) : status_ok());
     char *ca = NULL;
     struct pki_pair own = {.cert_path = context->cert, .key_path = context->key};
     struct status s = pki_read(context->ca, false, &ca, msg);
@@ -658,6 +687,9 @@ struct status client_open(struct client **out, const struct context *context, st
     }
     s = open_with(out, ca, own.cert_pem, own.key_pem, (const char *const *)context->schedulers,
                   context->schedulers_count, msg);
+    if (status_is_ok(s)) {
+        (*out)->login = context_is_login(context);
+    }
     return pki_files_blame(s, context->ca, &own, msg);
 }
 

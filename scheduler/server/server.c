@@ -14,6 +14,7 @@
 #include "scheduler/server/chunk_queue.h"
 #include "scheduler/server/drills.h"
 #include "scheduler/server/image_chunks.h"
+#include "scheduler/server/logins.h"
 #include "scheduler/server/origins.h"
 #include "scheduler/server/own_faults.h"
 #include "scheduler/server/payload_adapter.h"
@@ -80,6 +81,7 @@ static void on_maintenance(uv_timer_t *timer)
     forwards_prune(s);
     chunk_encryption_tick(s);
     chunk_queue_tick(s);
+    logins_tick(s, now);
     chunks_pull(s);
     chunks_collect(s);
     chunks_report(s);
@@ -334,6 +336,11 @@ static void stop_audit(struct server *s)
     audit_files_stop(s, stop_surveys);
 }
 
+static void stop_backups(struct server *s)
+{
+    backups_stop(s, stop_audit);
+}
+
 static void on_hub_closed(void *data)
 {
     struct server *s = data;
@@ -342,7 +349,7 @@ static void on_hub_closed(void *data)
         HASH_DEL(s->sessions, p);
         mem_free(p);
     }
-    backups_stop(s, stop_audit);
+    logins_stop(s, stop_backups);
 }
 
 static void close_now(struct server *s)
