@@ -12,6 +12,7 @@
 #include "common/log.h"
 #include "common/pki/pki.h"
 #include "proto/cluster_id.h"
+#include "proto/nested.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,6 +53,10 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m)
     enum { OUTPUTS_QUEUED_BYTES_MAX = 2 << 20 };
     struct agent *a = data;
     bool result = m->type == MESSAGE_RESULT;
+    if (message_caller(m) != NULL &&
+        uplink_queued(a->uplink, peer) > OUTPUTS_QUEUED_BYTES_MAX / 2) {
+        return false; /* Results go first. */
+    }
     if ((result && m->result.output.size > RESULT_SMALL_BYTES &&
          uplink_queued(a->uplink, peer) > OUTPUTS_QUEUED_BYTES_MAX) ||
         !uplink_send(a->uplink, peer, m)) {
@@ -93,6 +98,12 @@ static void env_cancel(void *data, struct id128 instance, struct id128 invocatio
 {
     struct agent *a = data;
     instance_table_cancel(a->instances, instance, invocation, attempt);
+}
+
+static void env_answer(void *data, struct id128 instance, const struct runner_answer *answer)
+{
+    struct agent *a = data;
+    instance_table_answer(a->instances, instance, answer);
 }
 
 static void term_path(const struct agent *a, char out[CONFIG_PATH_BYTES_MAX + 8])
@@ -231,6 +242,12 @@ static void on_result(void *data, const struct result *r)
     }
     agent_core_result(a->core, agent_now_us(), r);
     dispatch_arm(a);
+}
+
+static void on_ask(void *data, const struct attempt_report *of, const struct runner_ask *ask)
+{
+    struct agent *a = data;
+    agent_core_ask(a->core, agent_now_us(), of, ask);
 }
 
 void dispatch_turn(void *data, struct id128 instance, enum instance_turn turn)
@@ -534,6 +551,7 @@ struct agent_env dispatch_core(struct agent *a)
         .stop = env_stop,
         .invoke = env_invoke,
         .cancel = env_cancel,
+        .answer = env_answer,
         .lead = env_lead,
         .unix_ms = env_unix_ms,
     };
@@ -541,7 +559,7 @@ struct agent_env dispatch_core(struct agent *a)
 
 struct instance_table_events dispatch_instances(struct agent *a)
 {
-    return (struct instance_table_events){a, on_ready, on_parked, on_ended, on_result};
+    return (struct instance_table_events){a, on_ready, on_parked, on_ended, on_result, on_ask};
 }
 
 struct instance_table_adoption dispatch_adoption(struct agent *a)

@@ -20,6 +20,11 @@ static struct status function_name_check(const char *text, struct errmsg *msg)
     return qname_parse("the function's name", text, strlen(text), &name, msg);
 }
 
+static struct status callee_check(const char *text, struct errmsg *msg)
+{
+    return function_name_check(qname_strip_default(text), msg);
+}
+
 static struct status schedule_name_check(const char *text, struct errmsg *msg)
 {
     struct name name;
@@ -460,6 +465,11 @@ const struct manifest_key manifest_keys[] = {
      .text_field = "secrets", .show_text = secrets_show,
      .help = "[Secrets](../guides/secrets.md) of the function's namespace. The entry `db` is short "
              "for `{name: db}` and becomes the file `/run/secrets/db`."},
+    {LIST("calls", TEXTS, calls, 0, MANIFEST_CALLS_MAX), .flags = KEY_FIELD_OPTIONAL,
+     .expected = "a list of function names, such as [square, shop/resize]", .check = callee_check,
+     .text_field = "calls",
+     .help = "[Functions that the handler may call](../guides/calling-functions.md). A name "
+             "without a namespace is in the function's own."},
     {LIST("network.egress", TEXTS, egress, 0, MANIFEST_EGRESS_MAX), .default_text = "none",
      .flags = KEY_MAY_BE_OFF, .expected = "none or a list of rules, such as [\"10.0.0.0/8:443\"]",
      .rewrite = egress_rewrite, .check = egress_check, .text_field = "egress",

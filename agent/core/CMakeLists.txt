@@ -10,5 +10,6 @@ skep_library(agent_core
     snapshot_cache.c
     start_line.c
     core_exit.c
+    core_requests.c
     core_results.c
   LINK skep_message)

@@ -3,6 +3,7 @@
 
 #include "common/check.h"
 #include "common/wall.h"
+#include "proto/nested.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -39,6 +40,7 @@ void agent_core_free(struct agent_core *c)
     if (c == NULL) {
         return;
     }
+    core_requests_free(c);
     core_attempts_free(c);
     core_kept_free(c);
     core_instances_free(c);
@@ -237,6 +239,7 @@ void agent_core_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer)
     }
     HASH_DEL(c->peers, p);
     mem_free(p);
+    core_requests_peer_close(c, peer);
     if (c->leader == peer) {
         c->leader = 0;
     }
@@ -338,6 +341,7 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     }
     c->lease_us = (uint64_t)lease_ms * 1000;
     c->retention_ms = m->lead.retention_ms;
+    c->leader_takes_nested = m->lead.nested;
     c->lease_seen_us = now_us;
     c->env.lead(c->env.data, peer, m->term, &m->lead);
     /* Before the registration: what is done is not run again for want of its result. */
@@ -346,7 +350,19 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
         /* With a request the leader asks: it had given this node up for lost. */
         peer_register(c, now_us, p);
     }
+    if (other) {
+        core_requests_lead(c);
+    }
     core_held_flush(c, now_us);
+}
+
+static void nested_take(struct agent_core *c, uint64_t peer, const struct message *m)
+{
+    if ((m->request & NESTED_REQUEST) != 0) {
+        core_requests_answer(c, peer, m);
+    } else {
+        c->stats.messages_unexpected++;
+    }
 }
 
 /* The leader's answer to a heartbeat renews the lease; an answer to one of long ago proves
@@ -355,7 +371,7 @@ static void reply_take(struct agent_core *c, uint64_t now_us, uint64_t peer,
                        const struct message *m)
 {
     if ((m->request & AGENT_HEARTBEAT_REQUEST) == 0) {
-        c->stats.messages_unexpected++;
+        nested_take(c, peer, m);
         return;
     }
     uint64_t sequence = m->request & ~AGENT_HEARTBEAT_REQUEST;
@@ -386,6 +402,11 @@ void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
         return;
     case MESSAGE_REPLY:
         reply_take(c, now_us, peer, m);
+        return;
+    case MESSAGE_CALL_REPLY:
+    case MESSAGE_SPAWN_REPLY:
+    case MESSAGE_OUTCOME:
+        nested_take(c, peer, m);
         return;
     case MESSAGE_RESULT_ACK:
         core_kept_ack(c, &m->result_ack); /* What is committed stays so, whoever says it. */

@@ -24,6 +24,7 @@
 #ifndef AGENT_CORE_AGENT_CORE_H
 #define AGENT_CORE_AGENT_CORE_H
 
+#include "common/runner/runner_ask.h"
 #include "common/status.h"
 #include "proto/message.h"
 
@@ -86,6 +87,8 @@ struct agent_env {
     void (*lead)(void *data, uint64_t peer, uint64_t term, const struct lead *l);
     /* The node's wall clock, by which schedulers judge their own; NULL: not told. */
     uint64_t (*unix_ms)(void *data);
+    /* Answers a request of agent_core_ask; called for nothing else. */
+    void (*answer)(void *data, struct id128 instance, const struct runner_answer *a);
 };
 
 /* Facts about this node. Texts and labels are borrowed for the core's life. */
@@ -191,6 +194,11 @@ void agent_core_instance_ended(struct agent_core *c, uint64_t now_us, struct id1
 /* An attempt's outcome: output when code is OK, message otherwise; the core fills in run_us.
  * Unknown and answered ones are counted and dropped. */
 void agent_core_result(struct agent_core *c, uint64_t now_us, const struct result *r);
+
+/* A request that the attempt makes of another function. env.answer follows once, at once or later,
+ * unless the kind of request has no answer. */
+void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_report *of,
+                    const struct runner_ask *ask);
 
 /* Sets the GPUs that registrations report, borrowed until the next call; NULL, as at the beginning:
  * none. Heartbeats carry what the caller puts into them. */

@@ -18,8 +18,8 @@
 #include <stdio.h>
 #include <string.h>
 
-static struct core_attempt *attempt_find(const struct agent_core *c, struct id128 invocation,
-                                         uint32_t attempt)
+struct core_attempt *core_attempt_find(const struct agent_core *c, struct id128 invocation,
+                                       uint32_t attempt)
 {
     const struct core_attempt_key key = {invocation, attempt};
     struct core_attempt *a;
@@ -70,6 +70,7 @@ static struct status attempt_new(struct agent_core *c, struct core_instance *i,
 static void attempt_free(struct agent_core *c, struct core_attempt *a)
 {
     CHECK(a->instance->inflight > 0);
+    core_requests_end(c, a);
     a->instance->inflight--;
     DL_DELETE(a->instance->attempts, a);
     HASH_DEL(c->attempts, a);
@@ -169,7 +170,7 @@ static bool invoke_admit(struct agent_core *c, uint64_t now_us, const struct inv
  * of the same durable invocation runs here, and the invoke is refused with CONFLICT. */
 static bool invoke_is_known(struct agent_core *c, const struct invoke *i)
 {
-    const struct core_attempt *a = attempt_find(c, i->invocation, i->attempt);
+    const struct core_attempt *a = core_attempt_find(c, i->invocation, i->attempt);
     const struct core_attempt *other = i->durable ? durable_find(c, i->invocation) : NULL;
     bool same = a != NULL && (!i->durable || (a->durable && a->attempt_term == c->term));
     if (same || held_repeats(c, i) ||
@@ -247,7 +248,7 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
     if (i == NULL) {
         return status_of(STATUS_NOT_FOUND);
     }
-    if (attempt_find(c, r->invocation, r->attempt) != NULL ||
+    if (core_attempt_find(c, r->invocation, r->attempt) != NULL ||
         (r->durable && durable_find(c, r->invocation) != NULL)) {
         return status_of(STATUS_EXISTS);
     }
@@ -268,11 +269,12 @@ static void attempt_give_up(struct agent_core *c, struct core_attempt *a, enum s
     a->due_us = due_us;
     core_due(c, due_us);
     c->env.cancel(c->env.data, a->instance->id, a->key.invocation, (uint32_t)a->key.attempt);
+    core_requests_end(c, a);
 }
 
 bool core_call_is_from(const struct agent_core *c, uint64_t peer, const struct cancel *x)
 {
-    const struct core_attempt *a = attempt_find(c, x->invocation, x->attempt);
+    const struct core_attempt *a = core_attempt_find(c, x->invocation, x->attempt);
     return a != NULL && a->origin == peer;
 }
 
@@ -280,7 +282,7 @@ bool core_call_is_from(const struct agent_core *c, uint64_t peer, const struct c
  * other attempt; otherwise the attempt's own timeout ends it. */
 void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
 {
-    struct core_attempt *a = attempt_find(c, x->invocation, x->attempt);
+    struct core_attempt *a = core_attempt_find(c, x->invocation, x->attempt);
     if (a == NULL) {
         /* Its result may have given way to others: the leader still counts its place as taken. */
         const struct result r = {.invocation = x->invocation,
@@ -325,7 +327,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
 
 void agent_core_result(struct agent_core *c, uint64_t now_us, const struct result *r)
 {
-    struct core_attempt *a = attempt_find(c, r->invocation, r->attempt);
+    struct core_attempt *a = core_attempt_find(c, r->invocation, r->attempt);
     if (a == NULL) {
         c->stats.results_late++;
         return;

@@ -34,6 +34,7 @@ enum { INSTANCE_MESSAGE_BYTES = 256, VERDICT_BYTES = 96 };
 
 struct core_attempt;
 struct core_kept;
+struct core_request;
 struct core_result_share;
 
 struct core_instance {
@@ -43,6 +44,7 @@ struct core_instance {
     uint32_t state; /* enum instance_state, never ENDED */
     uint32_t concurrency;
     uint32_t inflight; /* attempts that its runner has */
+    uint32_t waiting;  /* those that wait for children */
     uint32_t cpu_millis;
     uint64_t memory_bytes;
     uint64_t timeout_ms;                 /* of an attempt whose invoke names none */
@@ -84,6 +86,8 @@ struct core_attempt {
     /* TIMEOUT or CANCELED once it is given up, with verdict_text; OK before. */
     enum status_code verdict;
     char verdict_text[VERDICT_BYTES];
+    struct core_request *requests; /* open ones, oldest first */
+    uint32_t requests_count, waits;
     struct core_attempt *prev, *next; /* of its instance */
     UT_hash_handle hh;
     UT_hash_handle hh_durable; /* durable ones, by their invocation alone */
@@ -132,6 +136,9 @@ struct agent_core {
     uint64_t next_us;   /* nothing is due before this time; may be too early, never too late */
     uint64_t memory_bytes_used;
     uint64_t gpu_changes;
+    struct core_request *requests;
+    uint64_t request_last;
+    bool leader_takes_nested;
     struct agent_core_stats stats;
 };
 
@@ -158,7 +165,8 @@ bool core_is_former_leader(const struct agent_core *c, uint64_t origin, uint64_t
 /* instances.c */
 struct core_instance *core_instance_find(const struct agent_core *c, struct id128 id);
 void core_instance_report(const struct core_instance *i, struct instance_report *out);
-/* The CPU of the instances that start or work. Idle instances reserve none. */
+/* The CPU of the instances that start or work. Idle instances reserve none, nor do those whose
+ * attempts all wait for children. */
 uint64_t core_cpu_reserved(const struct agent_core *c);
 void core_start(struct agent_core *c, uint64_t now_us, const struct start *s);
 void core_stop(struct agent_core *c, uint64_t now_us, const struct stop *s);
@@ -190,6 +198,8 @@ NODISCARD struct status core_gpus_hold(struct agent_core *c, struct core_instanc
 void core_gpus_let_go(struct agent_core *c, struct core_instance *i);
 
 /* attempts.c */
+struct core_attempt *core_attempt_find(const struct agent_core *c, struct id128 invocation,
+                                       uint32_t attempt);
 void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i);
 void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x);
 /* Whether the peer has sent that call, which it may cancel even after it has lost leadership. */
@@ -207,6 +217,17 @@ bool core_attempts_go_on(const struct core_instance *i);
 /* Enforces timeouts; returns when the next is due. */
 uint64_t core_attempts_tick(struct agent_core *c, uint64_t now_us);
 void core_attempts_free(struct agent_core *c);
+
+/* core_requests.c */
+#define CORE_PARENT_OVER_TEXT "the calling invocation was canceled, has timed out or has finished"
+/* Takes a scheduler's answer to a request with NESTED_REQUEST. */
+void core_requests_answer(struct agent_core *c, uint64_t peer, const struct message *m);
+/* Another leader has the node's registration. */
+void core_requests_lead(struct agent_core *c);
+void core_requests_peer_close(struct agent_core *c, uint64_t peer);
+/* Cancels the attempt's open requests. */
+void core_requests_end(struct agent_core *c, struct core_attempt *a);
+void core_requests_free(struct agent_core *c);
 
 /* core_results.c */
 /* Sends the result of a call, or holds it until a leader takes it. origin: as in core_attempt. */

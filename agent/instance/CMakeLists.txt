@@ -8,6 +8,7 @@ skep_library(agent_instance
     gvisor_probe.c
     instance.c
     instance_adopt.c
+    instance_asks.c
     instance_fetch.c
     instance_files.c
     instance_folders.c

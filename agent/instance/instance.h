@@ -326,4 +326,7 @@ void instance_folder_remove(struct instance_table *t, struct id128 id, const cha
 /* Removes logs of ended instances that are too old or too many, when it is time to look. */
 void instance_logs_look(struct instance_table *t);
 
+/* instance_asks.c */
+void instance_ask_take(struct instance *i, const struct runner_frame *f);
+
 #endif

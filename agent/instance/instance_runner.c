@@ -251,6 +251,8 @@ static void on_frame(void *data, const struct runner_frame *frame)
 {
     if (frame->type == RUNNER_RESULT) {
         result_take(data, frame);
+    } else if (frame->type == RUNNER_ASK) {
+        instance_ask_take(data, frame);
     } else if (frame->type == RUNNER_READY) {
         ready_take(data, frame->arg, frame->id);
     } else if (frame->type == RUNNER_RESTORED) {

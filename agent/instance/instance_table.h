@@ -20,6 +20,7 @@
 #include "agent/gpu/agent_gpus.h"
 #include "agent/instance/prewarm.h"
 #include "agent/snapshot/snapshots.h"
+#include "common/runner/runner_ask.h"
 #include "common/status.h"
 #include "common/wall.h"
 #include "proto/message.h"
@@ -73,6 +74,8 @@ struct instance_table_events {
     void (*parked)(void *data, struct id128 instance, int pid, const char *why);
     void (*ended)(void *data, struct id128 instance, enum status_code code, const char *message);
     void (*result)(void *data, const struct result *r);
+    /* A running attempt asks something of another function; see instance_table_answer. */
+    void (*ask)(void *data, const struct attempt_report *of, const struct runner_ask *ask);
 };
 
 /* Texts are borrowed for the life of the module. */
@@ -192,6 +195,9 @@ NODISCARD struct status instance_table_invoke(struct instance_table *t, const st
                                               uint64_t term, struct errmsg *msg);
 void instance_table_cancel(struct instance_table *t, struct id128 instance, struct id128 invocation,
                            uint32_t attempt);
+/* Passes an answer to the instance's runner, if the channel takes it. */
+void instance_table_answer(struct instance_table *t, struct id128 instance,
+                           const struct runner_answer *a);
 
 /* The path of the log of an instance that lives or ended lately. NOT_FOUND. *alive says which. */
 NODISCARD struct status instance_table_log(const struct instance_table *t, struct id128 instance,

@@ -15,6 +15,7 @@ enum {
     MANIFEST_REQUIRE_MAX = 16,
     MANIFEST_PREFER_MAX = 16,
     MANIFEST_ANTI_AFFINITY_MAX = 16,
+    MANIFEST_CALLS_MAX = 64,
     MANIFEST_LABEL_BYTES_MAX = 63, /* key and value of a label, each */
     MANIFEST_EGRESS_MAX = 32,      /* rules */
     MANIFEST_SECRETS_MAX = 16,

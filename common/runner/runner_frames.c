@@ -59,6 +59,12 @@ static struct runner_frame frame_of(const struct runner_header *h, struct bytes 
     return (struct runner_frame){h->type, h->status, h->id, h->arg, data, h->invocation};
 }
 
+static size_t frame_bytes_max(uint8_t type)
+{
+    const bool ask = type == RUNNER_ASK || type == RUNNER_ANSWER;
+    return RUNNER_FRAME_BYTES_MAX + (ask ? RUNNER_ASK_EXTRA_BYTES : 0);
+}
+
 /* Begins the frame of a first packet that has more behind it; returns its slot. */
 static size_t open_begin(struct runner_frames *f, const struct runner_header *h)
 {
@@ -90,9 +96,10 @@ static struct status open_append(struct runner_frames *f, size_t i, struct bytes
                                  struct errmsg *msg)
 {
     struct runner_frame_open *o = &f->open[i];
-    CHECK(o->data.size <= RUNNER_FRAME_BYTES_MAX);
+    const size_t max = frame_bytes_max(o->head.type);
+    CHECK(o->data.size <= max);
     uint64_t id = o->head.id;
-    if (data.size > RUNNER_FRAME_BYTES_MAX - o->data.size) {
+    if (data.size > max - o->data.size) {
         open_drop(f, i);
         return status_fail(msg, STATUS_LIMIT, "frame %" PRIu64 " is over the limit of %d bytes", id,
                            RUNNER_FRAME_BYTES_MAX);
@@ -141,7 +148,7 @@ struct status runner_frames_take(struct runner_frames *f, struct bytes packet,
 struct status runner_split_init(struct runner_split *s, const struct runner_frame *frame,
                                 struct errmsg *msg)
 {
-    if (frame->data.size > RUNNER_FRAME_BYTES_MAX) {
+    if (frame->data.size > frame_bytes_max(frame->type)) {
         return status_fail(msg, STATUS_LIMIT, "frame of %zu bytes is over the limit of %d",
                            frame->data.size, RUNNER_FRAME_BYTES_MAX);
     }

@@ -64,7 +64,7 @@ struct status runner_header_read(struct reader *r, struct runner_header *h, stru
         return status_fail(msg, STATUS_INVALID, "packet of %zu bytes is shorter than its header",
                            size);
     }
-    if (read.type < RUNNER_READY || read.type > RUNNER_WARM) {
+    if (read.type < RUNNER_READY || read.type > RUNNER_ANSWER) {
         return status_fail(msg, STATUS_INVALID, "packet has unknown type %u", read.type);
     }
     if ((read.flags & ~RUNNER_FLAGS_ALL) != 0) {

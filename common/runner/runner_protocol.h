@@ -36,6 +36,8 @@
  *     WARM      agent -> runner   to a restored one that waits to be used: touch the memory that
  *     the next frames will need. Answered by WARM with the same id
  *     STOP      agent -> runner   finish what runs, then exit 0
+ *     ASK       runner -> agent   a request to another function: runner_ask.h
+ *     ANSWER    agent -> runner   only to an ASK
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_RUNNER_PROTOCOL_H
@@ -58,6 +60,7 @@ enum {
     RUNNER_PACKET_DATA_MAX = 32 << 10,
     RUNNER_PACKET_BYTES_MAX = RUNNER_HEADER_BYTES + RUNNER_PACKET_DATA_MAX,
     RUNNER_FRAME_BYTES_MAX = 4 << 20,
+    RUNNER_ASK_EXTRA_BYTES = 1024, /* that an ASK or ANSWER may have beyond that */
 };
 
 enum runner_frame_type {
@@ -69,6 +72,8 @@ enum runner_frame_type {
     RUNNER_RESTORED = 6,
     RUNNER_STOP = 7,
     RUNNER_WARM = 8,
+    RUNNER_ASK = 9,
+    RUNNER_ANSWER = 10,
 };
 enum { RUNNER_ARG_FINAL = 1 }; /* of a RESULT */
 enum { RUNNER_FLAG_FIRST = 1, RUNNER_FLAG_MORE = 2, RUNNER_FLAG_NAMED = 4 };

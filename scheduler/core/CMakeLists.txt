@@ -55,6 +55,10 @@ skep_library(scheduler_core
     namespace_states.c
     namespace_deletions.c
     namespace_usage.c
+    nested_cancels.c
+    nested_deadlocks.c
+    nested_gate.c
+    nested_waits.c
     node_gpus.c
     node_images.c
     node_snapshots.c
@@ -81,6 +85,7 @@ skep_library(scheduler_core
     query/query_access.c
     query/query_allocation.c
     query/query_exercises.c
+    query/query_family.c
     query/query_fit.c
     query/query_functions.c
     query/query_jobs.c

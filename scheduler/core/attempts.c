@@ -13,6 +13,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/keep_warm.h"
+#include "scheduler/core/nested_waits.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/rollout.h"
 
@@ -27,6 +28,9 @@ void attempt_free(struct core *c, struct attempt *a)
 {
     CHECK(a->instance == NULL);
     wheel_remove(&a->deadline);
+    if (a->wait != NULL) {
+        nested_wait_end(c, a->wait);
+    }
     struct peer *p = peer_find(c, a->peer);
     if (p != NULL) {
         p->calls--;

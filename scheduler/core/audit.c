@@ -102,8 +102,10 @@ void audit_applied(struct core *c, const struct command *cmd, const struct audit
     } else if (c->leader && strcmp(spawn->function, JOB_MARKER_NAME) == 0) {
         audit_note(c, c->applying, "", "retention.marker", "", outcome); /* of no user */
     } else if (c->leader && (spawn->schedule == NULL || spawn->schedule[0] == '\0')) {
-        char who[sizeof "user/" + TEXT_BYTES] = "user/";
-        (void)audit_text_put(who + strlen("user/"), spawn->tenant);
+        const bool nested = spawn->lineage_count > 0;
+        char who[sizeof "function/" + TEXT_BYTES];
+        (void)audit_text_put(who + snprintf(who, sizeof who, "%s/", nested ? "function" : "user"),
+                             nested ? spawn->lineage->function : spawn->tenant);
         audit_count(c, who, "spawn", spawn->function, outcome);
     }
 }

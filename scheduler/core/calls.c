@@ -117,6 +117,13 @@ void calls_fail(struct core *c, struct core_time now, struct attempt *a, enum st
     call_end(c, now, a, &reply);
 }
 
+void calls_fail_queued(struct core *c, struct core_time now, struct attempt *a,
+                       enum status_code code, const char *message)
+{
+    leave_queue(a);
+    calls_fail(c, now, a, code, message);
+}
+
 static void run(struct core *c, struct core_time now, struct attempt *a, struct instance *i)
 {
     const struct attempt_input input = {.payload = bytes_of(a->payload, a->payload_size)};

@@ -20,6 +20,9 @@ void calls_expire(struct core *c, struct core_time now, struct attempt *a);
 /* Answers a call that has left its instance or queue, and frees it. */
 void calls_fail(struct core *c, struct core_time now, struct attempt *a, enum status_code code,
                 const char *message);
+/* The same for a call that is in its queue. */
+void calls_fail_queued(struct core *c, struct core_time now, struct attempt *a,
+                       enum status_code code, const char *message);
 /* Leadership is lost. A queued call certainly did not run: the client asks the new leader. A
  * running call goes on (former_calls.h), or else may have been done. */
 void calls_lost(struct core *c, struct core_time now, struct attempt *a);

@@ -1,5 +1,6 @@
 /* The entry of every event (core.h): peers, messages, applied commands, role changes and ticks.
  * Each is passed to the part of the core that handles it. */
+#include "proto/nested.h"
 #include "scheduler/core/access_rows.h"
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/audit.h"
@@ -16,6 +17,9 @@
 #include "scheduler/core/instances.h"
 #include "scheduler/core/isolation.h"
 #include "scheduler/core/namespace_deletions.h"
+#include "scheduler/core/nested_cancels.h"
+#include "scheduler/core/nested_gate.h"
+#include "scheduler/core/nested_waits.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/outcomes.h"
 #include "scheduler/core/pool_rounds.h"
@@ -76,6 +80,7 @@ void core_free(struct core *c)
     former_calls_close(c, CALLS_LOST_TEXT);
     durable_role_lost(c, (struct core_time){0});
     snapshot_orders_forget_peer(c, 0);
+    nested_close(c);
     instances_clear(c);
     function_states_clear(c);
     pool_states_clear(c);
@@ -176,6 +181,7 @@ void core_peer_close(struct core *c, struct core_time now, uint64_t peer)
     }
     if (p->who.role == ROLE_AGENT) {
         nodes_peer_close(c, now, peer);
+        nested_waits_forget(c, peer, 0);
         snapshot_orders_forget_peer(c, peer);
     }
     audit_forget(c, peer, 0);
@@ -210,6 +216,7 @@ static void take_cancel(struct core *c, uint64_t peer, uint64_t request)
 {
     if (request != 0) {
         audit_forget(c, peer, request);
+        nested_waits_forget(c, peer, request);
         if (!outcomes_forget_peer(c, peer, request)) {
             calls_forget_peer(c, peer, request);
             former_calls_cancel(c, peer, request);
@@ -234,6 +241,9 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
         break;
     case MESSAGE_RESULT:
         former_calls_result(c, peer, &m->result);
+        if (m->result.code == STATUS_TIMEOUT || m->result.code == STATUS_CANCELED) {
+            nested_cancels_call(c, now, peer, &m->result);
+        }
         take_result(c, now, peer, &m->result);
         break;
     case MESSAGE_HEARTBEAT:
@@ -279,7 +289,12 @@ void core_receive(struct core *c, struct core_time now, uint64_t peer, const str
     const struct peer *p = peer_find(c, peer);
     c->gate.now = now;
     c->gate.asker = p != NULL && p->who.role == ROLE_USER ? p : NULL;
-    route(c, now, peer, m);
+    if (m->type != MESSAGE_SPAWN && message_caller(m) != NULL && p != NULL &&
+        p->who.role == ROLE_AGENT) {
+        nested_receive(c, now, peer, m);
+    } else {
+        route(c, now, peer, m);
+    }
     c->gate.asker = NULL;
 }
 
@@ -420,6 +435,8 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
         dispatch_fail_all(c, now);
         durable_role_lost(c, now);
         snapshot_orders_forget_peer(c, 0);
+        nested_waits_forget(c, 0, 0);
+        nested_cancels_clear(c);
         instances_clear(c);
         function_states_clear(c);
     }
@@ -442,6 +459,7 @@ void core_role(struct core *c, struct core_time now, bool leader, uint64_t term,
         trial_begin(c, f);
     }
     nodes_begin(c, now);
+    nested_cancels_begin(c);
     decisions_add(c, now, "cluster", "%s is the leader in term %llu", leader_name,
                   (unsigned long long)term);
 }
@@ -463,6 +481,7 @@ void core_tick(struct core *c, struct core_time now)
     dispatch_expire(c, now);
     durable_tick(c, now);
     retention_watch_tick(c, now);
+    nested_tick(c, now);
     rounds_tick(c, now);
     usage_tick(c, now);
     uploads_tick(c, now);

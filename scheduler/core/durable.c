@@ -14,6 +14,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/limit_turns.h"
+#include "scheduler/core/nested_cancels.h"
 #include "scheduler/core/outcomes.h"
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/tenants.h"
@@ -139,6 +140,7 @@ static void on_changed(void *data, struct job *j, enum job_change change)
     }
     if (change == JOB_ENDED) {
         count_end(c, j);
+        nested_cancels_job(c, j);
     }
     if (j->running != NULL) {
         running_less(j);
@@ -195,6 +197,7 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
         j = spawned(c, &cmd->command_spawn, outcome);
         if (j != NULL) {
             *invocation = j->id;
+            nested_cancels_job(c, j);
             if (j->tenant->jobs == 1) {
                 tenant_limits(c, j->tenant);
             }

@@ -30,6 +30,12 @@ struct former_calls {
     uint64_t leader_us; /* when a leader was last known */
 };
 
+/* An agent is in both roles when its functions call others. */
+static struct former_call **made_by(struct peer *p)
+{
+    return p->who.role == ROLE_AGENT ? &p->former_made : &p->former;
+}
+
 bool former_calls_keep(struct core *c, struct core_time now, const struct attempt *a)
 {
     const struct node *n = a->instance->node;
@@ -59,7 +65,7 @@ bool former_calls_keep(struct core *c, struct core_time now, const struct attemp
     memcpy(k->function, a->function->name, sizeof k->function);
     HASH_ADD(hh, c->former->by_id, id, sizeof k->id, k);
     wheel_add(&c->former->deadlines, &k->deadline, a->due_us + DISPATCH_TIMEOUT_GRACE_US);
-    DL_APPEND2(k->caller->former, k, caller_prev, caller_next);
+    DL_APPEND2(*made_by(k->caller), k, caller_prev, caller_next);
     DL_APPEND2(k->agent->former, k, agent_prev, agent_next);
     k->caller->calls++;
     c->former->leader_us = now.mono_us;
@@ -69,7 +75,7 @@ bool former_calls_keep(struct core *c, struct core_time now, const struct attemp
 static void call_free(struct core *c, struct former_call *k)
 {
     k->caller->calls--;
-    DL_DELETE2(k->caller->former, k, caller_prev, caller_next);
+    DL_DELETE2(*made_by(k->caller), k, caller_prev, caller_next);
     DL_DELETE2(k->agent->former, k, agent_prev, agent_next);
     wheel_remove(&k->deadline);
     HASH_DEL(c->former->by_id, k);
@@ -162,8 +168,8 @@ static void call_abandon(struct core *c, struct former_call *k)
 
 void former_calls_cancel(struct core *c, uint64_t peer, uint64_t request)
 {
-    const struct peer *p = peer_find(c, peer);
-    struct former_call *k = p == NULL || p->who.role == ROLE_AGENT ? NULL : p->former;
+    struct peer *p = peer_find(c, peer);
+    struct former_call *k = p == NULL ? NULL : *made_by(p);
     while (k != NULL && k->request != request) {
         k = k->caller_next;
     }
@@ -174,15 +180,14 @@ void former_calls_cancel(struct core *c, uint64_t peer, uint64_t request)
 
 void former_calls_peer_close(struct core *c, uint64_t peer)
 {
-    const struct peer *p = peer_find(c, peer);
+    struct peer *p = peer_find(c, peer);
+    while (*made_by(p) != NULL) {
+        call_abandon(c, *made_by(p));
+    }
     while (p->former != NULL) {
-        if (p->former->caller == p) {
-            call_abandon(c, p->former);
-        } else {
-            call_fail(c, p->former, STATUS_UNKNOWN,
-                      "the leader changed and the node disconnected while the call ran; it may "
-                      "have been done");
-        }
+        call_fail(c, p->former, STATUS_UNKNOWN,
+                  "the leader changed and the node disconnected while the call ran; it may have "
+                  "been done");
     }
 }
 

@@ -1,6 +1,7 @@
 #include "scheduler/core/gate.h"
 
 #include "common/retention.h"
+#include "proto/nested.h"
 #include "proto/token_refusal.h"
 #include "scheduler/core/access_alerts.h"
 #include "scheduler/core/access_notes.h"
@@ -124,7 +125,7 @@ bool gate_sees(const struct core *c, const char *name)
  * restored backup are, although the user has joined this cluster after they were spawned. */
 static bool is_own(const struct core *c, const struct peer *p, const struct job *j)
 {
-    if (strcmp(j->tenant->name, p->who.name.text) != 0) {
+    if (j->child != NULL || strcmp(j->tenant->name, p->who.name.text) != 0) {
         return false;
     }
     const struct access_user *u = access_user_find(&c->catalog.access, p->who.name.text);
@@ -137,6 +138,9 @@ bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j
     const struct peer *p = peer_find(c, peer);
     if (p == NULL) {
         return false;
+    }
+    if (p->who.role == ROLE_AGENT) {
+        return j->child != NULL; /* core_admit_nested has checked whose child it is. */
     }
     const struct asker k = asker_of(c, p);
     const struct access_scope scope = access_scope_of(j->function->name);
@@ -165,7 +169,7 @@ bool gate_reads_error(const struct core *c, const struct job *j)
 
 /* ---- What a request needs ---- */
 
-enum { DEMANDS_MAX = 3 };
+enum { DEMANDS_MAX = 4 };
 
 /* One of those rights, in the scope or anywhere. */
 struct demand {
@@ -236,9 +240,25 @@ static const char *name_in(const struct message *m)
     }
 }
 
+/* One demand suffices: that for the first callee which the asker may not call. */
+static void demand_callees(const struct asker *k, const struct function_spec *to, struct request *r)
+{
+    for (size_t i = 0; i < to->calls_count && i < MANIFEST_CALLS_MAX; i++) {
+        struct name callee;
+        if (!status_is_ok(nested_callee(to->name, to->calls[i].text, &callee, NULL))) {
+            continue; /* No call can name it either. */
+        }
+        const struct access_scope scope = access_scope_of(callee.text);
+        if ((rights_in(k, &scope) & MAY(FUNCTION_CALL)) == 0) {
+            demand(r, MAY(FUNCTION_CALL), &scope);
+            return;
+        }
+    }
+}
+
 /* After the demand at the function. */
-static void demand_revision(struct request *r, const struct function_spec *to,
-                            const struct function_spec *current)
+static void demand_revision(const struct asker *k, struct request *r,
+                            const struct function_spec *to, const struct function_spec *current)
 {
     const struct access_scope space = access_scope_namespace(&r->demands[0].scope);
     uint32_t rights = revision_rights(to, current);
@@ -248,16 +268,18 @@ static void demand_revision(struct request *r, const struct function_spec *to,
     if ((rights & MAY(SECRET_WRITE)) != 0) {
         demand(r, MAY(SECRET_WRITE), &space);
     }
+    demand_callees(k, to, r);
 }
 
 /* The handler answers for a function or a revision that does not exist. */
-static void demand_rollback(const struct core *c, const struct admin *a, struct request *r)
+static void demand_rollback(const struct core *c, const struct asker *k, const struct admin *a,
+                            struct request *r)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, a->name);
     const struct catalog_revision *to;
     demand_named(r, r->row->rights, a->name);
     if (f != NULL && status_is_ok(revision_choose(c, f, arg_find(a, "revision"), &to, NULL))) {
-        demand_revision(r, &to->spec, &catalog_current(f)->spec);
+        demand_revision(k, r, &to->spec, &catalog_current(f)->spec);
     }
 }
 
@@ -429,13 +451,13 @@ static void request_fill(const struct core *c, const struct peer *p, const struc
         break;
     case OBJECT_SPEC:
         demand_named(r, rights, m->deploy.spec->name);
-        demand_revision(r, m->deploy.spec, NULL);
+        demand_revision(k, r, m->deploy.spec, NULL);
         break;
     case OBJECT_IMAGE:
         demand_image(k, m, r);
         break;
     case OBJECT_ROLLBACK:
-        demand_rollback(c, &m->admin, r);
+        demand_rollback(c, k, &m->admin, r);
         break;
     case OBJECT_SCALE:
         demand_scale(c, m->admin.name, r);

@@ -65,6 +65,13 @@ void idle_cpu_adopt(struct core *c, struct instance *i, bool idle)
     }
 }
 
+void idle_cpu_lend(struct core *c, struct instance *i)
+{
+    if (!i->cpu_released && i->node->idle_frees_cpu && i->waiting > 0 && !instance_works(i)) {
+        released_set(c, i, true);
+    }
+}
+
 void idle_cpu_take_back(struct core *c, struct instance *i)
 {
     released_set(c, i, false);
@@ -77,7 +84,7 @@ void idle_cpu_take_back(struct core *c, struct instance *i)
 
 static bool works_and_stays(const struct instance *i)
 {
-    return i->holding == HOLDING_STAYING && !i->ending && i->inflight + i->foreign > 0;
+    return i->holding == HOLDING_STAYING && !i->ending && instance_works(i);
 }
 
 static bool has_excess_at_work(const struct node *n)

@@ -21,6 +21,8 @@ void idle_cpu_look(struct core *c, struct core_time now, struct instance *i);
 bool idle_cpu_release_early(struct core *c);
 /* For an adopted instance: an idle one on an overbooked node releases its CPU at once. */
 void idle_cpu_adopt(struct core *c, struct instance *i, bool idle);
+/* Releases the CPU of an instance whose attempts all wait for children. */
+void idle_cpu_lend(struct core *c, struct instance *i);
 /* Reserves the CPU of an instance that has released it. */
 void idle_cpu_take_back(struct core *c, struct instance *i);
 /* Corrects a lasting overbooking, and schedules the next look at the node while it has any. */

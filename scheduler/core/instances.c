@@ -77,6 +77,11 @@ bool instance_is_current(const struct instance *i)
     return i->side == i->function->side && i->function->current != NULL;
 }
 
+bool instance_works(const struct instance *i)
+{
+    return i->inflight + i->foreign > i->waiting;
+}
+
 bool instance_usable(const struct instance *i)
 {
     return i->state == INSTANCE_READY && (!rollout_is_of(i) || rollout_serves(i)) &&
@@ -168,7 +173,7 @@ void instance_refile(struct core *c, struct instance *i)
         DL_APPEND2(f->free, i, free_prev, free_next); /* Those that stay come first. */
     }
     i->in_free = want;
-    if (i->cpu_released && (i->inflight + i->foreign > 0 || !i->node->idle_frees_cpu)) {
+    if (i->cpu_released && (instance_works(i) || !i->node->idle_frees_cpu)) {
         idle_cpu_take_back(c, i);
     }
     bool idle = usable && i->inflight + i->foreign == 0;

@@ -37,6 +37,8 @@ struct instance {
     uint32_t concurrency;
     uint32_t inflight; /* calls of this leader that run here */
     uint32_t foreign;  /* how many foreigners there are */
+    uint32_t waiting;  /* of both kinds, those that wait for children: nested_waits.h */
+    uint32_t stuck;    /* of those; 0 outside of nested_deadlocks.c */
     uint32_t withheld; /* slots left free, since the agent refused calls for lack of room */
     bool counted_leaving;
     bool in_free;
@@ -44,7 +46,7 @@ struct instance {
     bool unheard;       /* its agent has not said what became of its start */
     bool given_up;      /* it is to leave, and no other instance takes over from it */
     bool forced;        /* ended before its work was: by a drain or a preemption */
-    bool cpu_released;  /* it is idle, and reserves no CPU: idle_cpu.h */
+    bool cpu_released;  /* it is idle or waits, and reserves no CPU: idle_cpu.h */
     bool pause_renewed; /* set while preemption.c updates the pauses of a claim */
     bool reported;      /* the registration being taken names it */
     /* set while its READY event is handled: calls that it gets meanwhile have waited for it */
@@ -97,6 +99,8 @@ void instance_refile(struct core *c, struct instance *i);
 void instance_changed(struct core *c, struct instance *i);
 bool instance_usable(const struct instance *i);
 bool instance_is_current(const struct instance *i);
+/* Whether an attempt runs there that does not wait for children. */
+bool instance_works(const struct instance *i);
 /* Whether the instance counts towards neither scaling.min nor scaling.max. */
 bool instance_is_leaving(const struct instance *i);
 /* Whether anything but durable attempts of this leader runs there. */

@@ -90,7 +90,7 @@ static void check_node(const struct core *c, const struct node *n)
     for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
         CHECK(i->node == n);
         cpu += i->cpu_released ? 0 : i->cpu_millis;
-        CHECK_IMPLIES(i->cpu_released, n->idle_frees_cpu && i->inflight + i->foreign == 0);
+        CHECK_IMPLIES(i->cpu_released, n->idle_frees_cpu && !instance_works(i));
         memory += i->memory_bytes;
         count++;
         stopping += i->state == INSTANCE_STOPPING;

@@ -5,6 +5,7 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/dispatch.h"
 #include "scheduler/core/durable.h"
+#include "scheduler/core/nested_waits.h"
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/unstored.h"
 #include "scheduler/core/work_bounds.h"
@@ -116,6 +117,9 @@ static struct outcome_asker waiter_asker(const struct waiter *w)
 static void waiter_free(struct core *c, struct waiter *w)
 {
     wheel_remove(&w->deadline);
+    if (w->wait != NULL) {
+        nested_wait_end(c, w->wait);
+    }
     DL_DELETE(w->job->waiters, w);
     HASH_DEL(c->waiters, w);
     c->waiters_count--;
@@ -290,12 +294,16 @@ void outcomes_tell(struct core *c, struct job *j, enum job_change change)
     }
 }
 
+void outcomes_fail_waiter(struct core *c, struct waiter *w, enum status_code code, const char *text)
+{
+    outcome_fail(c, w->key.peer, w->key.request, code, text);
+    waiter_free(c, w);
+}
+
 void outcomes_role_lost(struct core *c)
 {
     while (c->waiters != NULL) {
-        struct waiter *w = c->waiters;
-        outcome_fail(c, w->key.peer, w->key.request, STATUS_NOT_LEADER,
-                     "this scheduler is no longer the leader");
-        waiter_free(c, w);
+        outcomes_fail_waiter(c, c->waiters, STATUS_NOT_LEADER,
+                             "this scheduler is no longer the leader");
     }
 }

@@ -10,7 +10,8 @@ struct waiter {
     struct waiter_key {
         uint64_t peer, request;
     } key;
-    uint32_t output_max; /* of the query */
+    uint32_t output_max;      /* of the query */
+    struct nested_wait *wait; /* of the parent that asks; NULL: a user does */
     struct wheel_entry deadline;
     struct waiter *prev, *next; /* of the job */
     struct waiter *peer_prev, *peer_next;
@@ -36,6 +37,9 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
 void outcomes_tell(struct core *c, struct job *j, enum job_change change);
 /* Answers those whose wait is over. */
 void outcomes_expire(struct core *c, struct core_time now);
+/* Ends the wait with an error. */
+void outcomes_fail_waiter(struct core *c, struct waiter *w, enum status_code code,
+                          const char *text);
 /* request 0: all of his. True: one waited. */
 bool outcomes_forget_peer(struct core *c, uint64_t peer, uint64_t request);
 void outcomes_role_lost(struct core *c);

@@ -1,5 +1,6 @@
 #include "scheduler/core/revision_rights.h"
 
+#include "proto/nested.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/isolation_policy.h"
@@ -29,6 +30,13 @@ const char *revision_gain(const struct function_spec *to, const struct function_
     for (size_t i = 0; i < to->secrets_count; i++) {
         if (!uses_secret(current, to->secrets[i].name)) {
             return "another secret";
+        }
+    }
+    for (size_t i = 0; i < to->calls_count; i++) {
+        struct name callee;
+        if (status_is_ok(nested_callee(to->name, to->calls[i].text, &callee, NULL)) &&
+            !nested_names(current, callee.text)) {
+            return "another function in calls";
         }
     }
     if ((revision_rights(to, current) & MAY(PLACEMENT_PRIORITY)) != 0) {

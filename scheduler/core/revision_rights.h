@@ -7,10 +7,11 @@
 
 /* The permissions that the revision `to` needs besides function.deploy: placement.priority at the
  * function, and secret.write in its namespace. current: the revision that a rollback replaces,
- * whose priority may be kept; NULL for a deploy. */
+ * whose priority may be kept; NULL for a deploy. The gate also demands function.call at each
+ * function in `calls`. */
 uint32_t revision_rights(const struct function_spec *to, const struct function_spec *current);
 
-/* What `to` has that `current` lacks, for people: another secret, a priority that needs a
+/* What `to` has that `current` lacks, for people: another secret or callee, a priority that needs a
  * permission, or weaker isolation. NULL: none of these. */
 const char *revision_gain(const struct function_spec *to, const struct function_spec *current);
 

@@ -8,6 +8,7 @@
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/function_names.h"
 #include "scheduler/core/functions.h"
+#include "scheduler/core/nested_gate.h"
 #include "scheduler/core/work_bounds.h"
 
 #include <string.h>
@@ -136,6 +137,15 @@ static struct status spawn_command(struct core *c, struct core_time now, const s
     return status_ok();
 }
 
+/* An agent spawns for a function, which is then the tenant. out points into n. */
+static struct status spawn_from(const struct core *c, const struct peer *p, const struct spawn *m,
+                                struct nested_spawn *n, struct command_spawn *out,
+                                struct errmsg *msg)
+{
+    return p->who.role == ROLE_AGENT ? nested_spawn_fill(c, p->handle, m, n, out, msg)
+                                     : status_ok();
+}
+
 static struct status spawn_check(struct core *c, struct core_time now,
                                  const struct command_spawn *s, const struct core_storing *storing,
                                  struct errmsg *msg)
@@ -172,6 +182,8 @@ struct status core_spawn_check(struct core *c, struct core_time now, uint64_t pe
     c->gate.asker = p; /* An error suggests only names that this user may see. */
     struct status s = spawn_command(c, now, spawn, p->who.name.text, &cmd.command_spawn, msg);
     cmd.command_spawn.payload_bytes = spawn->payload_bytes;
+    struct nested_spawn nested;
+    s = status_is_ok(s) ? spawn_from(c, p, spawn, &nested, &cmd.command_spawn, msg) : s;
     s = status_is_ok(s) ? spawn_foresee(c, now, &cmd, storing, msg) : s;
     c->gate.asker = asker;
     c->stats.spawns += !status_is_ok(s);
@@ -194,8 +206,9 @@ void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const s
     c->stats.spawns++;
     struct errmsg msg = {.text = ""};
     struct command cmd = {.type = COMMAND_SPAWN, .by = ""};
-    const char *tenant = p->who.name.text;
-    struct status s = spawn_command(c, now, &m->spawn, tenant, &cmd.command_spawn, &msg);
+    struct nested_spawn nested;
+    struct status s = spawn_command(c, now, &m->spawn, p->who.name.text, &cmd.command_spawn, &msg);
+    s = status_is_ok(s) ? spawn_from(c, p, &m->spawn, &nested, &cmd.command_spawn, &msg) : s;
     if (status_is_ok(s)) {
         s = spawn_check(c, now, &cmd.command_spawn, &(struct core_storing){0}, &msg);
     }
@@ -211,5 +224,5 @@ void spawns_receive(struct core *c, struct core_time now, uint64_t peer, const s
     }
     *w = (struct spawning){c, peer, m->request};
     cmd.command_spawn.invocation = core_new_id(c, now);
-    core_submit_work(c, now, &cmd, tenant, spawn_done, w);
+    core_submit_work(c, now, &cmd, cmd.command_spawn.tenant, spawn_done, w);
 }

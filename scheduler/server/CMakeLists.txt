@@ -19,6 +19,7 @@ skep_library(scheduler_server
     core_env.c
     deploys.c
     drills.c
+    egress_notices.c
     exercise_metrics.c
     forwards.c
     function_metrics.c

@@ -10,6 +10,7 @@
 #include "scheduler/core/audit.h"
 #include "scheduler/core/uploads.h"
 #include "scheduler/server/chunk_service.h"
+#include "scheduler/server/egress_notices.h"
 #include "scheduler/server/image_chunks.h"
 #include "scheduler/server/image_proof.h"
 #include "scheduler/server/server_internal.h"
@@ -365,6 +366,7 @@ static void job_receive(struct server *s, struct session *from, const struct mes
 
 void deploys_receive(struct server *s, struct session *from, const struct message *m)
 {
+    egress_notices_send(s, from, m->deploy.spec);
     job_receive(s, from, m);
 }
 

@@ -164,6 +164,7 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_SPAWN] = payload_adapter_receive,
         [MESSAGE_OUTCOME_QUERY] = to_core,
         [MESSAGE_CALL] = to_core,
+        [MESSAGE_CHILD_CHANGE] = to_core,
         [MESSAGE_CALL_CANCEL] = on_cancel,
         [MESSAGE_FORWARD] = on_forward,
         [MESSAGE_CHUNK_QUERY] = chunks_receive,
@@ -215,9 +216,19 @@ static void route(struct server *s, struct session *from, const struct message *
     fn(s, from, m);
 }
 
+static bool is_admitted(struct server *s, const struct session *from, const struct message *m)
+{
+    if (from->who.role == ROLE_USER) {
+        return core_admit(s->core, server_now(s), from->handle, m);
+    }
+    const bool nested = m->type == MESSAGE_CALL || m->type == MESSAGE_SPAWN ||
+                        m->type == MESSAGE_OUTCOME_QUERY || m->type == MESSAGE_CHILD_CHANGE;
+    return !nested || core_admit_nested(s->core, server_now(s), from->handle, m);
+}
+
 void requests_receive(struct server *s, struct session *from, const struct message *m)
 {
-    if (from->who.role != ROLE_USER || core_admit(s->core, server_now(s), from->handle, m)) {
+    if (is_admitted(s, from, m)) {
         route(s, from, m);
     }
 }

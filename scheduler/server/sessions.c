@@ -32,7 +32,9 @@ void session_send(struct server *s, struct session *to, const struct message *m)
 {
     s->encode.size = 0;
     struct status encoded = message_encode(m, &s->encode);
-    if (status_is_ok(encoded) && to->who.role == ROLE_USER) {
+    /* The outputs that functions ask for must not overflow their agent's link. */
+    const bool output = m->type == MESSAGE_CALL_REPLY || m->type == MESSAGE_OUTCOME;
+    if (status_is_ok(encoded) && (to->who.role == ROLE_USER || output)) {
         encoded = answers_send(s, to, m);
     } else if (status_is_ok(encoded)) {
         const struct bytes part = bytes_of(s->encode.data, s->encode.size);

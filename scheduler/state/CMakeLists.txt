@@ -27,6 +27,7 @@ skep_library(scheduler_state
     isolation_policy.c
     jobs.c
     jobs_apply.c
+    jobs_family.c
     jobs_limits.c
     jobs_retention.c
     jobs_schedules.c

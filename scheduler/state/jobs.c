@@ -1,6 +1,8 @@
 /* The table of jobs and the places where they lie. */
 #include "scheduler/state/jobs_internal.h"
 
+#include "scheduler/state/jobs_family.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -417,11 +419,14 @@ void jobs_order(struct job_table *t)
 
 /* ---- Life ---- */
 
-static void count(struct job *j, bool in)
+static void count(struct job_table *t, struct job *j, bool in)
 {
     uint64_t one = in ? 1 : UINT64_MAX;
     job_usage_count(j, in);
     list_put(j, in);
+    if (j->child != NULL) {
+        job_family_count(t, j, in);
+    }
     if (j->state == INVOCATION_QUEUED) {
         j->function->queued += one;
         j->function->space->queued += one;
@@ -435,11 +440,11 @@ static void count(struct job *j, bool in)
 void job_set(struct job_table *t, struct job *j, const struct state_job *s, uint64_t end_ms)
 {
     RB_REMOVE(job_ends, &t->ends, j);
-    count(j, false);
+    count(t, j, false);
     j->state = (uint8_t)s->state;
     j->release = (uint8_t)s->release;
     j->end_ms = end_ms;
-    count(j, true);
+    count(t, j, true);
     RB_INSERT(job_ends, &t->ends, j);
 }
 
@@ -468,10 +473,13 @@ struct job *job_new(struct job_table *t, const struct state_job *s, uint64_t now
     }
     jobs_payload_ref(t, j, &s->payload_ref, s->payload_bytes, true);
     jobs_payload_ref(t, j, &s->output_ref, s->output_bytes, false);
+    if (s->lineage_count > 0) {
+        job_family_join(t, j, s->lineage);
+    }
     if (job_is_marker(t, s->function)) {
         job_marker_add(t, j, &s->payload_ref);
     }
-    count(j, true);
+    count(t, j, true);
     RB_INSERT(job_ends, &t->ends, j);
     HASH_ADD(hh, t->jobs, id, sizeof j->id, j);
     t->sum += job_sum(j);
@@ -493,7 +501,10 @@ void job_free(struct job_table *t, struct job *j)
     t->sum -= job_sum(j);
     job_unfile(t, j);
     RB_REMOVE(job_ends, &t->ends, j);
-    count(j, false);
+    count(t, j, false);
+    if (j->child != NULL) {
+        job_family_leave(t, j);
+    }
     if (j->key != NULL) {
         HASH_DEL(t->keys, j->key);
         mem_free(j->key);

@@ -20,6 +20,8 @@ a skep.Final no further attempt is made:
     def resize(payload):
         raise skep.Final("there is no such picture")
 
+The same module calls other functions: skep_runner_calls.py.
+
 The handler's module may define hooks around a memory snapshot, plain functions without parameters:
 
     def before_snapshot(): ...   # all is loaded: close what cannot be carried, such as connections
@@ -49,7 +51,7 @@ import sys
 import threading
 import time
 
-READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM = 1, 2, 3, 4, 5, 6, 7, 8
+READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, ASK, ANSWER = range(1, 11)
 FLAG_FIRST, FLAG_MORE, FLAG_NAMED = 1, 2, 4
 # Wire numbers of enum status_code (common/status.h).
 OK, INVALID, LIMIT, TIMEOUT, CANCELED, FAILED = 0, 1, 4, 7, 8, 14
@@ -62,6 +64,7 @@ NAME = struct.Struct("<QQ")
 VERSION = 1
 PACKET_DATA_MAX = 32 << 10
 FRAME_BYTES_MAX = 4 << 20
+ASK_EXTRA_BYTES = 1024
 FRAMES_OPEN_MAX = 8
 CONCURRENCY_MAX = 1024
 ENTROPY_BYTES = 48
@@ -107,7 +110,7 @@ class Frames:
             raise ProtocolError(f"{len(packet)} bytes are shorter than the header")
         kind, flags, status, size, ident, arg = HEADER.unpack_from(packet)
         data = packet[HEADER.size:]
-        if not READY <= kind <= WARM:
+        if not READY <= kind <= ANSWER:
             raise ProtocolError(f"packet has unknown type {kind}")
         if flags & ~(FLAG_FIRST | FLAG_MORE | FLAG_NAMED):
             raise ProtocolError(f"packet has unknown flags {flags:#x}")
@@ -129,7 +132,7 @@ class Frames:
         frame = self.open.get(key)
         if frame is None:
             raise ProtocolError(f"packet continues frame {ident}, which was never started")
-        if len(frame[2]) + len(data) > FRAME_BYTES_MAX:
+        if len(frame[2]) + len(data) > FRAME_BYTES_MAX + (ASK_EXTRA_BYTES if kind == ANSWER else 0):
             del self.open[key]
             raise ProtocolError(f"frame {ident} is over the limit of {FRAME_BYTES_MAX} bytes")
         frame[2] += data
@@ -182,7 +185,9 @@ class Channel:
                 log(f"packet ignored: {error}")
                 continue
             if frame is not None:
-                return frame
+                if frame[0] != ANSWER:
+                    return frame
+                part("asks").on_answer(frame)
 
     def send(self, kind, ident=0, arg=0, status=OK, data=b""):
         with self.lock:
@@ -215,7 +220,7 @@ class Channel:
 class Context:
     """What a handler may know about its invocation."""
 
-    __slots__ = ("_name", "attempt", "deadline", "_canceled", "_look")
+    __slots__ = ("_name", "attempt", "deadline", "_canceled", "_look", "_parent")
 
     def __init__(self, name, left_ms, attempt=0, look=None):
         self._name = name
@@ -557,7 +562,7 @@ def read_parts() -> dict:
     """What most functions do without is compiled when it is needed: each start would pay for it. It is read at once,
     so that a runner never meets a part of another version. Parts share nothing but `base`."""
     parts = {}
-    for name in ("parts", "values", "snapshot"):
+    for name in ("parts", "values", "snapshot", "calls"):
         path = f"{os.path.abspath(RUNNER_FILES)}_{name}.py"
         with open(path, "rb", buffering=0) as file:
             text = file.read()
@@ -625,7 +630,7 @@ class LoggingFinder:
 
 
 class SkepModule:
-    """Finds `import skep` where the function has no module of that name. It holds Final."""
+    """Finds `import skep` where the function has no module of that name. The part "skep" is loaded for any name but Final."""
 
     @classmethod
     def find_spec(cls, name, path=None, target=None):
@@ -640,6 +645,16 @@ class SkepModule:
     @staticmethod
     def exec_module(module):
         module.Final = Final
+        module.__getattr__ = SkepModule.attribute
+
+    @staticmethod
+    def attribute(name):
+        if not name.startswith("_") or name == "__all__":
+            if not PARTS:
+                PARTS.update(read_parts())
+            if name == "__all__" or name in part("skep").__all__:
+                return getattr(part("skep"), name)
+        raise AttributeError(f"module 'skep' has no attribute {name!r} inside a function")
 
 
 def load(folder, spec):
@@ -750,7 +765,7 @@ def main(argv):
         part("children").leave_child(None)
     concurrency = concurrency_of(os.environ)
     kind = part("async").AsyncRunner if handler.is_async else Runner
-    runner = kind(channel, handler, concurrency)
+    runner = PARTS["runner"] = kind(channel, handler, concurrency)
     handlers.append(runner.on_sigterm)
     if signal.getsignal(signal.SIGTERM) is interrupt:
         signal.signal(signal.SIGTERM, runner.on_sigterm)

@@ -159,6 +159,8 @@ part_at_fork()
 
 from concurrent.futures import ThreadPoolExecutor
 
+current = base.part("current").invocation
+
 
 class Pool:
     def __init__(self, runner: object) -> None:
@@ -167,10 +169,14 @@ class Pool:
         self.has_thread = False
         self.warned = False
 
+    def run(self, ident: int, context: object, data: bytes) -> None:
+        current.set((ident, context))
+        self.runner.run_sync(ident, context, data)
+
     def submit(self, ident: int, context: object, data: bytes) -> None:
         """Where a limit allows no further thread, the invocation waits for a busy thread. Without any thread it fails."""
         try:
-            self.executor.submit(self.runner.run_sync, ident, context, data)
+            self.executor.submit(self.run, ident, context, data)
             self.has_thread = True
         except RuntimeError as error:  # The executor has queued the invocation all the same.
             text = f"{error}; raise resources.processes or resources.memory"
@@ -188,7 +194,10 @@ class Pool:
 
 import os
 import socket
+import threading
 import time
+
+current = base.part("current").invocation
 
 
 class AsyncRunner(base.Runner):
@@ -197,7 +206,8 @@ class AsyncRunner(base.Runner):
     def __init__(self, channel, handler, concurrency):
         super().__init__(channel, handler, concurrency)
         self.tasks = {}
-        self.stopped = None
+        self.stopped = self.loop = None
+        self.reading = threading.Lock()
 
     def on_invoke(self, ident, name, left_ms, data, attempt):
         import asyncio
@@ -222,6 +232,7 @@ class AsyncRunner(base.Runner):
     async def run_async(self, ident, context, data):
         import asyncio
 
+        current.set((ident, context))
         try:
             left = None if context.deadline is None else context.deadline - time.monotonic()
             async with asyncio.timeout(left) as limit:
@@ -254,17 +265,27 @@ class AsyncRunner(base.Runner):
         import asyncio
 
         try:
-            frame = self.channel.receive(socket.MSG_DONTWAIT)
+            with self.reading:
+                frame = self.ahead.pop(0) if self.ahead else self.channel.receive(socket.MSG_DONTWAIT)
         except BlockingIOError:
             return
         if frame is None or not self.dispatch(frame):
             asyncio.get_running_loop().remove_reader(self.channel.sock)
             self.stopped.set()
 
+    def read_ahead(self) -> None:
+        """For a blocking wait for another function, during which the loop may stand still."""
+        with self.reading:
+            try:
+                self.ahead.append(self.channel.receive(socket.MSG_DONTWAIT))
+            except BlockingIOError:
+                return
+        self.loop.call_soon_threadsafe(self.on_readable)
+
     async def main(self):
         import asyncio
 
-        self.stopped = asyncio.Event()
+        self.stopped, self.loop = asyncio.Event(), asyncio.get_running_loop()
         asyncio.get_running_loop().add_reader(self.channel.sock, self.on_readable)
         await self.stopped.wait()
         while self.tasks:

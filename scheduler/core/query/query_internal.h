@@ -51,4 +51,8 @@ void put_scale_bounds(const struct core *c, struct table *t, const struct catalo
 void why_scale_overrides(const struct core *c, const char *function, const char *subject,
                          struct table *t);
 
+/* query_family.c: the parent and the children of an invocation. */
+void family_put(const struct core *c, struct table *t, const struct job *j);
+void why_family(const struct core *c, const char *name, struct table *t);
+
 #endif

@@ -116,6 +116,7 @@ static void job_shown(const struct core *c, struct table *t, const struct job *j
     }
     job_row(c, t, j);
     put(t, "held", VALUE_TEXT, held);
+    family_put(c, t, j);
 }
 
 /* name: an id or a prefix of one; all that fit, so that a prefix that is too short shows. */

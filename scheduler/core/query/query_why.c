@@ -326,6 +326,7 @@ struct status ask_why(const struct core *c, const struct query *q, struct table 
         why_held(c, q->name, t);
         why_blocked(c, q->name, t);
         why_invocation(c, q->name, t);
+        why_family(c, q->name, t);
         why_instance(c, q->name, t);
     }
     if (all) {

@@ -7,3 +7,8 @@ skep_fuzz(runner_program_fuzz
   SOURCES runner_program_fuzz.c
   LINK agent_runners_failure
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/runner_program_fuzz)
+
+skep_fuzz(runner_ask_fuzz
+  SOURCES runner_ask_fuzz.c
+  LINK skep_runner_protocol
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/runner_ask_fuzz)

@@ -89,7 +89,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK_IMPLIES(!status_is_ok(s), !complete);
         CHECK_IMPLIES(!status_is_ok(s), msg.text[0] != '\0');
         if (complete) {
-            CHECK(frame.data.size <= RUNNER_FRAME_BYTES_MAX);
+            CHECK(frame.data.size <=
+                  RUNNER_FRAME_BYTES_MAX + (frame.type >= RUNNER_ASK ? RUNNER_ASK_EXTRA_BYTES : 0));
             if (frame.data.size <= ROUND_TRIP_BYTES_MAX) {
                 round_trip(&frame);
             }

@@ -34,6 +34,7 @@ set(themes smoke tutorials ordinary access owners audit backup hold disaster dur
 if(NOT SKEP_SANITIZE)
   list(APPEND themes image vault layers ecosystems)
 endif()
+list(APPEND themes nested)
 list(APPEND themes exercise host metrics pools remote)
 list(APPEND themes evidence replace_ca)
 # These mostly exercise Prometheus, Chromium, nginx, HAProxy and aws.

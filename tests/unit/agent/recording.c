@@ -123,6 +123,12 @@ static void on_lead(void *data, uint64_t peer, uint64_t term, const struct lead 
     note(data, "lead %llu term=%llu\n", (unsigned long long)peer, (unsigned long long)term);
 }
 
+static void on_answer(void *data, struct id128 instance, const struct runner_answer *a)
+{
+    (void)instance;
+    note(data, "answer %llu %s\n", (unsigned long long)a->id, status_name(a->code));
+}
+
 static int setup(void **state, uint64_t term_heard)
 {
     struct recording *r = mem_must(mem_zalloc(1, sizeof *r));
@@ -131,8 +137,8 @@ static int setup(void **state, uint64_t term_heard)
                                              .cpu_millis = RECORDING_CPU,
                                              .memory_bytes = RECORDING_MEMORY,
                                              .held_bytes_max = RECORDING_HELD_BYTES};
-    const struct agent_env env = {r,         on_send,   on_start, on_stop,
-                                  on_invoke, on_cancel, on_lead,  on_clock};
+    const struct agent_env env = {r,         on_send, on_start, on_stop,  on_invoke,
+                                  on_cancel, on_lead, on_clock, on_answer};
     assert_true(status_is_ok(agent_core_new(&r->core, &config, &env)));
     r->now_us = SECOND_US;
     *state = r;

@@ -244,7 +244,9 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     default:
         note(w, "%s\n", message_type_name(m->type));
     }
-    if (agent && m->type != MESSAGE_REPLY && m->term == 0) {
+    const bool answer = m->type == MESSAGE_REPLY || m->type == MESSAGE_CALL_REPLY ||
+                        m->type == MESSAGE_SPAWN_REPLY || m->type == MESSAGE_OUTCOME;
+    if (agent && !answer && m->term == 0) {
         fail_msg("a command without a term");
     }
 }

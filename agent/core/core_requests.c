@@ -1,0 +1,315 @@
+/* Requests that running attempts make of other functions. The agent adds who asks, passes the
+ * request to the leader, and passes the answer back. It repeats nothing: the runner does.
+ *
+ *     ask -> open -> the scheduler's answer
+ *              | another leader: NOT_LEADER, but a call stays with the scheduler that runs it
+ *              | the connection closes: UNKNOWN
+ *              | the attempt is given up or ends: CANCELED, and the scheduler is told */
+#include "agent/core/core_internal.h"
+
+#include "proto/nested.h"
+
+#include <stdio.h>
+#include <string.h>
+
+struct core_request {
+    uint64_t number; /* of the message */
+    uint64_t id;     /* the runner's */
+    uint64_t peer;
+    uint64_t told; /* a later leader that knows of this wait; 0: none */
+    bool call;
+    bool waits; /* for a child to finish */
+    struct core_attempt *attempt;
+    struct core_request *prev, *next; /* of the attempt */
+    UT_hash_handle hh;
+};
+
+static struct bytes text_bytes(const char *text)
+{
+    return bytes_of(text, text == NULL ? 0 : strlen(text));
+}
+
+static void refuse(struct agent_core *c, struct id128 instance, uint64_t id, enum status_code code,
+                   const char *text)
+{
+    c->env.answer(c->env.data, instance,
+                  &(struct runner_answer){.id = id, .code = code, .data = text_bytes(text)});
+}
+
+static void cancel_send(struct agent_core *c, uint64_t peer, const struct core_request *r)
+{
+    const struct message m = {.type = MESSAGE_CALL_CANCEL, .call_cancel = {.call = r->number}};
+    (void)(peer != 0 && c->env.send(c->env.data, peer, &m));
+}
+
+static void request_free(struct agent_core *c, struct core_request *r)
+{
+    struct core_attempt *a = r->attempt;
+    cancel_send(c, r->told, r);
+    a->requests_count--;
+    if (r->waits && --a->waits == 0) {
+        a->instance->waiting--;
+    }
+    DL_DELETE(a->requests, r);
+    HASH_DEL(c->requests, r);
+    mem_free(r);
+}
+
+static void request_fail(struct agent_core *c, struct core_request *r, enum status_code code,
+                         const char *text)
+{
+    refuse(c, r->attempt->instance->id, r->id, code, text);
+    request_free(c, r);
+}
+
+static struct core_request *request_new(struct agent_core *c, struct core_attempt *a,
+                                        const struct runner_ask *ask)
+{
+    struct core_request *r = mem_alloc(sizeof *r);
+    if (r == NULL) {
+        return NULL;
+    }
+    const bool call = ask->kind == RUNNER_ASK_CALL;
+    *r = (struct core_request){.number = NESTED_REQUEST | ++c->request_last,
+                               .id = ask->id,
+                               .peer = c->leader,
+                               .call = call,
+                               .waits =
+                                   call || (ask->kind == RUNNER_ASK_RESULT && ask->timeout_ms > 0),
+                               .attempt = a};
+    HASH_ADD(hh, c->requests, number, sizeof r->number, r);
+    if (!HASH_IN(r)) {
+        mem_free(r);
+        return NULL;
+    }
+    DL_APPEND(a->requests, r);
+    a->requests_count++;
+    if (r->waits && a->waits++ == 0) {
+        a->instance->waiting++;
+    }
+    return r;
+}
+
+/* ---- From the runner ---- */
+
+static struct message message_of(const struct runner_ask *ask, const char *function,
+                                 struct caller *caller)
+{
+    switch (ask->kind) {
+    case RUNNER_ASK_CALL:
+        return (struct message){.type = MESSAGE_CALL,
+                                .call = {.function = function,
+                                         .payload = ask->payload,
+                                         .timeout_ms = ask->timeout_ms,
+                                         .caller = caller,
+                                         .caller_count = 1}};
+    case RUNNER_ASK_SPAWN:
+        return (struct message){.type = MESSAGE_SPAWN,
+                                .spawn = {.function = function,
+                                          .payload = ask->payload,
+                                          .key = ask->text,
+                                          .priority = ask->priority,
+                                          .delay_ms = ask->delay_ms,
+                                          .at_ms = ask->at_ms,
+                                          .deadline_ms = ask->deadline_ms,
+                                          .ttl_ms = ask->ttl_ms,
+                                          .timeout_ms = ask->timeout_ms,
+                                          .caller = caller,
+                                          .caller_count = 1}};
+    case RUNNER_ASK_RESULT:
+        return (struct message){.type = MESSAGE_OUTCOME_QUERY,
+                                .outcome_query = {.invocation = ask->invocation,
+                                                  .wait_ms = ask->timeout_ms,
+                                                  .output_max = (ask->flags & RUNNER_ASK_SMALL) != 0
+                                                                    ? RUNNER_SMALL_OUTPUT_BYTES
+                                                                    : 0,
+                                                  .caller = caller,
+                                                  .caller_count = 1}};
+    default:
+        return (struct message){.type = MESSAGE_CHILD_CHANGE,
+                                .child_change = {.change = ask->kind == RUNNER_ASK_CANCEL
+                                                               ? CHILD_CANCEL
+                                                               : CHILD_RELEASE,
+                                                 .invocation = ask->invocation,
+                                                 .reason = ask->text,
+                                                 .caller = caller,
+                                                 .caller_count = 1}};
+    }
+}
+
+static struct status request_send(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+                                  const struct runner_ask *ask, struct errmsg *msg)
+{
+    struct name callee = {{0}};
+    if (ask->kind == RUNNER_ASK_CALL || ask->kind == RUNNER_ASK_SPAWN) {
+        TRY(nested_callee(a->instance->function.text, ask->function, &callee, msg));
+    }
+    if (a->requests_count >= NESTED_PARENT_REQUESTS_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "this invocation has %d open calls and waits, the most that one may "
+                           "have; use map for more inputs",
+                           NESTED_PARENT_REQUESTS_MAX);
+    }
+    if (!agent_core_has_lease(c, now_us)) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "the node has no connection to a leader");
+    }
+    if (!c->leader_takes_nested) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the leader is too old for calls between functions; upgrade it");
+    }
+    struct core_request *r = request_new(c, a, ask);
+    if (r == NULL) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "the agent is out of memory");
+    }
+    struct caller caller = {.invocation = a->key.invocation,
+                            .instance = a->instance->id,
+                            .detach = (ask->flags & RUNNER_ASK_DETACH) != 0};
+    struct message m = message_of(ask, callee.text, &caller);
+    m.request = r->number;
+    if (!c->env.send(c->env.data, r->peer, &m)) {
+        request_free(c, r);
+        return status_fail(msg, STATUS_UNAVAILABLE, "the node's connection to the leader is busy");
+    }
+    return status_ok();
+}
+
+static struct core_request *request_find(const struct core_attempt *a, uint64_t id)
+{
+    struct core_request *r;
+    DL_SEARCH_SCALAR(a->requests, r, id, id);
+    return r;
+}
+
+void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_report *of,
+                    const struct runner_ask *ask)
+{
+    struct core_attempt *a = core_attempt_find(c, of->invocation, of->attempt);
+    if (a == NULL || a->verdict != STATUS_OK) {
+        refuse(c, of->instance, ask->id, STATUS_CANCELED, CORE_PARENT_OVER_TEXT);
+    } else if (ask->kind == RUNNER_ASK_DROP) {
+        struct core_request *r = request_find(a, ask->id);
+        if (r != NULL) {
+            cancel_send(c, r->peer, r);
+            request_free(c, r);
+        }
+    } else if (ask->kind == RUNNER_ASK_CHECK) {
+        if (request_find(a, ask->id) == NULL) {
+            refuse(c, of->instance, ask->id, STATUS_UNKNOWN,
+                   "the answer was lost: the agent restarted, or too many outputs were not read");
+        }
+    } else {
+        struct errmsg msg = {.text = ""};
+        const struct status s = request_send(c, now_us, a, ask, &msg);
+        if (!status_is_ok(s)) {
+            refuse(c, of->instance, ask->id, s.code, msg.text);
+        }
+    }
+}
+
+/* ---- From a scheduler ---- */
+
+static struct runner_answer answer_of_outcome(const struct outcome *o)
+{
+    const bool done = o->code == STATUS_OK && o->state == INVOCATION_DONE;
+    return (struct runner_answer){
+        .code = status_from_wire(o->code),
+        .invocation = o->invocation,
+        .state = (uint8_t)o->state,
+        .flags = done && o->output.size < o->output_bytes ? RUNNER_ANSWER_OMITTED : 0,
+        .result_code = (uint16_t)o->result_code,
+        .data =
+            done ? o->output : text_bytes(o->code == STATUS_OK ? o->result_message : o->message)};
+}
+
+static struct runner_answer answer_of(const struct message *m)
+{
+    const struct call_reply *call = &m->call_reply;
+    const struct spawn_reply *spawn = &m->spawn_reply;
+    switch (m->type) {
+    case MESSAGE_CALL_REPLY:
+        return (struct runner_answer){.code = status_from_wire(call->code),
+                                      .retry_after_ms = call->retry_after_ms,
+                                      .invocation = call->invocation,
+                                      .flags = id_is_zero(call->instance) ? 0 : RUNNER_ANSWER_RAN,
+                                      .data = call->code == STATUS_OK ? call->output
+                                                                      : text_bytes(call->message)};
+    case MESSAGE_SPAWN_REPLY:
+        return (struct runner_answer){.code = status_from_wire(spawn->code),
+                                      .retry_after_ms = spawn->retry_after_ms,
+                                      .invocation = spawn->invocation,
+                                      .flags = spawn->existing ? RUNNER_ANSWER_EXISTING : 0,
+                                      .data = text_bytes(spawn->message)};
+    case MESSAGE_OUTCOME:
+        return answer_of_outcome(&m->outcome);
+    default:
+        return (struct runner_answer){.code = status_from_wire(m->reply.code),
+                                      .retry_after_ms = m->reply.retry_after_ms,
+                                      .data = text_bytes(m->reply.message)};
+    }
+}
+
+void core_requests_answer(struct agent_core *c, uint64_t peer, const struct message *m)
+{
+    struct core_request *r;
+    HASH_FIND(hh, c->requests, &m->request, sizeof m->request, r);
+    if (r != NULL && r->peer == peer) {
+        struct runner_answer answer = answer_of(m);
+        answer.id = r->id;
+        c->env.answer(c->env.data, r->attempt->instance->id, &answer);
+        request_free(c, r);
+    }
+}
+
+/* The new leader must know that the attempt waits, or it would not lend the instance's CPU. */
+static void wait_tell(struct agent_core *c, struct core_request *r)
+{
+    struct caller caller = {.invocation = r->attempt->key.invocation,
+                            .instance = r->attempt->instance->id};
+    const struct message m = {
+        .type = MESSAGE_CHILD_CHANGE,
+        .request = r->number,
+        .child_change = {.change = CHILD_AWAITED, .caller = &caller, .caller_count = 1}};
+    r->told = c->leader_takes_nested && c->env.send(c->env.data, c->leader, &m) ? c->leader : 0;
+}
+
+void core_requests_lead(struct agent_core *c)
+{
+    struct core_request *r, *next;
+    HASH_ITER(hh, c->requests, r, next) {
+        if (r->call) {
+            wait_tell(c, r);
+        } else {
+            cancel_send(c, r->peer, r);
+            request_fail(c, r, STATUS_UNKNOWN, "the leader changed");
+        }
+    }
+}
+
+void core_requests_peer_close(struct agent_core *c, uint64_t peer)
+{
+    struct core_request *r, *next;
+    HASH_ITER(hh, c->requests, r, next) {
+        r->told = r->told == peer ? 0 : r->told;
+        if (r->peer == peer) {
+            request_fail(c, r, STATUS_UNKNOWN,
+                         "the connection to the leader closed; the request may have been done");
+        }
+    }
+}
+
+void core_requests_end(struct agent_core *c, struct core_attempt *a)
+{
+    while (a->requests != NULL) {
+        cancel_send(c, a->requests->peer, a->requests);
+        request_fail(c, a->requests, STATUS_CANCELED, CORE_PARENT_OVER_TEXT);
+    }
+}
+
+void core_requests_free(struct agent_core *c)
+{
+    struct core_request *r, *next;
+    HASH_ITER(hh, c->requests, r, next) {
+        r->told = 0;
+        request_free(c, r);
+    }
+}

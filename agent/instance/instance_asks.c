@@ -1,0 +1,47 @@
+/* The frames ASK and ANSWER of an instance's runner: calls to other functions. */
+#include "agent/instance/instance.h"
+
+#include <string.h>
+
+static struct status answer_send(struct instance *i, const struct runner_answer *a)
+{
+    struct buffer data = {0};
+    struct runner_frame frame;
+    bool queued;
+    struct status s = runner_answer_encode(a, &data, &frame);
+    if (status_is_ok(s)) {
+        s = runner_channel_send(&i->channel, &frame, &queued);
+    }
+    buffer_close(&data);
+    return s;
+}
+
+/* The runner learns of an answer that does not fit into the channel by its next CHECK. */
+void instance_table_answer(struct instance_table *t, struct id128 instance,
+                           const struct runner_answer *a)
+{
+    struct instance *i = instance_find(t, instance);
+    if (i != NULL && i->channel_open) {
+        (void)!status_is_ok(answer_send(i, a));
+    }
+}
+
+void instance_ask_take(struct instance *i, const struct runner_frame *f)
+{
+    const struct attempt_slot *slot = attempt_file_find(&i->attempts, f->arg);
+    struct runner_ask ask;
+    struct errmsg msg = {.text = ""};
+    struct status s = runner_ask_decode(f, &ask, &msg);
+    if (status_is_ok(s) && slot != NULL) {
+        const struct attempt_report of = {
+            .invocation = slot->invocation, .attempt = slot->attempt, .instance = i->id};
+        i->table->events.ask(i->table->events.data, &of, &ask);
+        return;
+    }
+    if (status_is_ok(s)) {
+        s = status_fail(&msg, STATUS_CANCELED, "the calling invocation has finished");
+    }
+    const struct runner_answer refusal = {
+        .id = f->id, .code = s.code, .data = bytes_of(msg.text, strlen(msg.text))};
+    (void)!status_is_ok(answer_send(i, &refusal));
+}

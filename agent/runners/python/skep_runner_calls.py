@@ -1,0 +1,771 @@
+"""Parts of skep_runner.py (see read_parts there) by which a handler calls other functions."""
+
+# ==== current
+"""Tells the invocations of one instance apart."""
+
+import contextvars
+
+invocation = contextvars.ContextVar("skep invocation", default=None)  # (id, Context)
+
+
+# ==== errors
+"""The errors of the client (clients/python/skep.py)."""
+
+__name__ = "skep"
+
+
+class Error(Exception):
+    """All errors of this module. `code` is the status name, as `skep` prints it; the other fields are None where they do not apply."""
+
+    code = "INTERNAL"
+    invocation = key = index = retry_after = None
+
+
+def _kind(name: str, code: str, meaning: str, parent: type = Error) -> type:
+    return type(name, (parent,), {"code": code, "__doc__": meaning, "__module__": "skep"})
+
+
+Failed = _kind("Failed", "FAILED", "The function failed.")
+Crashed = _kind("Crashed", "CRASHED", "The function's instance ended.", Failed)
+Timeout = _kind("Timeout", "TIMEOUT", "The invocation's time was up.")
+NotEnded = _kind("NotEnded", "TIMEOUT", "The wait for a result is over, and the invocation goes on.")
+Gone = _kind("Gone", "NOT_FOUND", "The invocation is not known, or this function has not spawned it.")
+Canceled = _kind("Canceled", "CANCELED", "The invocation, or the invocation that waits for it, was canceled.")
+Busy = _kind("Busy", "LIMIT", "A limit is reached, or waiting parents keep the child from starting.")
+Denied = _kind("Denied", "DENIED", "The manifest does not allow the call.")
+Invalid = _kind("Invalid", "INVALID", "The request is wrong, or there is no such function.")
+Unreachable = _kind("Unreachable", "UNAVAILABLE", "The leader was not reached, and nothing was done.")
+Unknown = _kind("Unknown", "UNKNOWN", "The answer was lost: it may have been done.")
+
+# By wire number (common/status.h).
+CODES = ("OK INVALID NOT_FOUND EXISTS LIMIT DENIED UNAVAILABLE TIMEOUT CANCELED UNKNOWN IO NOMEM CORRUPT NOT_LEADER FAILED CRASHED "
+         "UNSUPPORTED CONFLICT INTERNAL").split()
+OF_WORK = {"FAILED": Failed, "CRASHED": Crashed, "TIMEOUT": Timeout, "CANCELED": Canceled}
+OF_REQUEST = {
+    **OF_WORK, "LIMIT": Busy, "DENIED": Denied, "UNAVAILABLE": Unreachable, "NOT_LEADER": Unreachable, "UNKNOWN": Unknown,
+    **dict.fromkeys(("INVALID", "NOT_FOUND", "EXISTS", "CONFLICT", "UNSUPPORTED"), Invalid),
+}
+
+
+def code_name(number: int) -> str:
+    return CODES[number] if number < len(CODES) else "INTERNAL"
+
+
+def make(kind: type, text: str, **fields: object) -> Error:
+    error = kind(text)
+    error.__dict__.update(fields)
+    return error
+
+
+# ==== asks
+"""Requests over the channel (docs/reference/runner-protocol.md). The agent repeats nothing, so a request is sent again from here."""
+
+import collections
+import itertools
+import math
+import os
+import select
+import struct
+import threading
+import time
+
+errors = base.part("errors")
+
+CALL, SPAWN, RESULT, CANCEL, RELEASE, DROP, CHECK = range(1, 8)
+DETACH, SMALL = 1, 2
+EXISTING, RAN, OMITTED = 1, 2, 4
+QUEUED, DONE, DEAD, CANCELED = range(1, 5)
+ASK_HEAD = struct.Struct("<IBBBBQQQQQQ")
+ANSWER_HEAD = struct.Struct("<QQBBH")
+PATIENCE_S = 60.0  # for an election, or for a limit that passes
+CHECK_S = 3.0
+BACKOFF_S, BACKOFF_S_MAX = 0.02, 1.0
+WAIT_S = 60.0  # of one request for a result
+READ_S = 0.1  # another thread may take the frame that a reading thread waits for
+LOOP_S = 0.02  # after which a thread reads in place of the event loop, which may be waiting for that thread
+
+numbers = itertools.count(1)
+sent = {}  # id -> Request
+abandoned = collections.deque()  # to be dropped later: a finalizer's thread may hold the channel's lock
+
+
+def on_answer(frame: tuple) -> None:
+    """Called by the thread that reads the channel."""
+    request = sent.pop(frame[2], None)
+    if request is not None:
+        request.frame = frame
+        request.wake()
+
+
+def drop_abandoned() -> None:
+    try:
+        while True:
+            abandoned.popleft().drop()
+    except IndexError:
+        pass
+
+
+def id_text(high: int, low: int) -> str | None:
+    return base.Context((high, low), 0).invocation_id if high or low else None
+
+
+def id_parts(text: str) -> tuple[int, int]:
+    digits = text[2:].upper() if isinstance(text, str) and text.startswith("v-") else ""
+    if len(digits) != 26 or digits[0] > "7" or not set(digits) <= set(base.BASE32):
+        raise errors.Invalid(f"{text!r} is not an invocation id")
+    return divmod(sum(base.BASE32.index(digit) << 5 * at for at, digit in enumerate(reversed(digits))), 1 << 64)
+
+
+class Parent:
+    """The invocation that asks."""
+
+    def __init__(self, ident: int, context: object) -> None:
+        self.ident, self.context = ident, context
+        self.counters = {}
+
+    def count(self, what: object) -> int:
+        """How often that was counted before."""
+        return next(self.counters.setdefault(what, itertools.count()))
+
+    def check(self) -> None:
+        runner = base.PARTS["runner"]
+        if self.context.remaining_ms == 0:
+            raise errors.Timeout("the calling invocation has timed out")
+        if self.context._canceled or runner.running.get(self.ident) is not self.context or None in runner.ahead:
+            raise errors.Canceled("the calling invocation was canceled or has finished")
+
+
+parents_lock = threading.Lock()
+
+
+def parent_now() -> Parent | None:
+    runner = base.PARTS.get("runner")
+    if runner is None or runner.pid != os.getpid():
+        return None
+    found = next(iter(list(runner.running.items())), None) if runner.concurrency == 1 else base.part("current").invocation.get()
+    if found is None:
+        return None
+    with parents_lock:
+        if not hasattr(found[1], "_parent"):
+            found[1]._parent = Parent(*found)
+        return found[1]._parent
+
+
+def parent_of(creator: Parent | None) -> Parent:
+    """creator: the invocation that made the object which asks. A thread that the handler has started knows no other."""
+    runner = base.PARTS.get("runner")
+    if runner is not None and runner.pid == os.getpid() and (parent := parent_now() or creator):
+        return parent
+    raise errors.Invalid(
+        "only a running handler can call functions: not while its module loads, in a hook, or in another process. "
+        "For a thread, call skep.function() in the handler and pass the object"
+    )
+
+
+class Answer:
+    def __init__(self, frame: tuple) -> None:
+        _, status, _, retry_ms, data, _ = frame
+        high, low, self.state, self.flags, result = ANSWER_HEAD.unpack_from(data)
+        self.code, self.result_code = errors.code_name(status), errors.code_name(result)
+        self.invocation, self.data, self.retry_after = id_text(high, low), data[ANSWER_HEAD.size:], retry_ms / 1000 or None
+
+    def error(self, kind: type, code: str) -> Exception:
+        text = self.data.decode(errors="replace") or code
+        return errors.make(kind, text, code=code, invocation=self.invocation, retry_after=self.retry_after)
+
+
+class Request:
+    """One request with its repeats. It has ended when `answer` or `error` is set."""
+
+    def __init__(self, parent: Parent, kind: int, *, function: str = "", text: str = "", payload: bytes = b"", invocation: str | None = None,
+                 flags: int = 0, repeatable: bool = True, timeout_ms: int = 0, priority: int = 0, delay_ms: int = 0, at_ms: int = 0,
+                 deadline_ms: int = 0, ttl_ms: int = 0) -> None:
+        parent.check()
+        drop_abandoned()
+        try:
+            names = function.encode(), text.encode()
+            head = ASK_HEAD.pack(timeout_ms, flags, priority, *map(len, names), delay_ms, at_ms, deadline_ms, ttl_ms,
+                                 *(id_parts(invocation) if invocation else (0, 0)))
+        except (struct.error, UnicodeError) as error:
+            raise errors.Invalid(f"a name or an option is out of range: {error}") from None
+        self.parent, self.kind, self.data = parent, kind, b"".join((head, *names, payload))
+        self.repeatable, self.waits = repeatable, kind == RESULT and timeout_ms > 0
+        self.frame = self.answer = self.error = self.failing_since = None
+        self.wake = lambda: None
+        self.backoff, self.in_doubt = BACKOFF_S, False
+        self.send()
+
+    def tell(self, kind: int, data: bytes = b"") -> None:
+        base.PARTS["channel"].send(base.ASK, self.number, self.parent.ident, kind, data)
+
+    def send(self) -> None:
+        self.number, self.due = next(numbers), time.monotonic() + CHECK_S
+        sent[self.number] = self
+        self.tell(self.kind, self.data)
+
+    def drop(self) -> None:
+        if sent.pop(self.number, None) is not None:
+            self.tell(DROP)
+
+    def repeat(self, now: float, least: float = 0.0) -> None:
+        self.number, self.due = None, now + max(self.backoff, least)
+        self.backoff = min(2 * self.backoff, BACKOFF_S_MAX)
+
+    def take(self, answer: Answer, now: float) -> None:
+        if answer.code == "OK":
+            self.failing_since = None
+            if self.waits and answer.state == QUEUED:
+                self.repeat(now)
+            else:
+                self.answer = answer
+            return
+        if answer.flags & RAN and answer.code != "UNKNOWN":
+            kind = errors.OF_WORK.get(answer.code, errors.Failed)
+        elif answer.code == "NOT_FOUND" and self.kind not in (CALL, SPAWN):
+            kind = errors.Gone
+        else:
+            kind = errors.OF_REQUEST.get(answer.code, errors.Error)
+        passes = kind is errors.Unreachable or (kind is errors.Unknown and self.repeatable) or (kind is errors.Busy and answer.retry_after)
+        self.failing_since = self.failing_since or now
+        self.in_doubt |= kind is errors.Unknown and self.kind != RESULT
+        if passes and now - self.failing_since < PATIENCE_S:
+            self.repeat(now, answer.retry_after or 0.0)
+        elif self.in_doubt and kind in (errors.Unreachable, errors.Busy, errors.Denied):
+            self.error = errors.Unknown(f"an answer was lost, and then: {answer.error(kind, answer.code)}")
+        else:
+            self.error = answer.error(kind, answer.code)
+
+    def advance(self, now: float) -> bool:
+        """Does what is due, and returns whether the request has ended."""
+        if self.frame is not None:
+            frame, self.frame = self.frame, None
+            self.take(Answer(frame), now)
+        if self.answer is not None or self.error is not None:
+            return True
+        if now >= self.due and self.number is None:
+            self.send()
+        elif now >= self.due:
+            self.due = now + CHECK_S
+            self.tell(CHECK)
+        return False
+
+
+def is_read_by_waiters() -> bool:
+    """With one plain invocation at a time, the runner's only thread is in the handler."""
+    runner = base.PARTS["runner"]
+    return runner.concurrency == 1 and not runner.handler.is_async
+
+
+class Blocking:
+    """Waits without ever suspending its coroutine, so `run` takes that to its end in one step."""
+
+    reading = threading.Lock()
+    others = set()  # the events of threads that wait while another reads
+
+    def __init__(self) -> None:
+        self.event = threading.Event()
+        self.wake = self.event.set
+
+    @staticmethod
+    def read(seconds: float, take: object) -> None:
+        poller = select.poll()
+        poller.register(base.PARTS["channel"].sock, select.POLLIN)
+        if poller.poll(min(seconds, READ_S) * 1000):
+            take()
+
+    async def pause(self, seconds: float) -> None:
+        runner = base.PARTS["runner"]
+        if runner.handler.is_async and threading.current_thread() is threading.main_thread():
+            self.read(seconds, runner.read_ahead)
+        elif runner.handler.is_async:
+            self.event.wait(min(seconds, LOOP_S)) or runner.read_ahead()
+        elif not is_read_by_waiters():
+            self.event.wait(seconds)
+        else:
+            self.others.add(self.event)
+            if self.reading.acquire(blocking=False):
+                try:
+                    self.event.is_set() or self.read(seconds, runner.look)
+                finally:
+                    self.reading.release()
+            else:
+                self.event.wait(min(seconds, READ_S))
+        self.event.clear()
+
+    def close(self) -> None:
+        self.others.discard(self.event)
+        for event in list(self.others)[:1]:
+            event.set()  # That thread reads now.
+
+
+class Looping:
+    """Waits on the running event loop."""
+
+    readers = {}  # loop -> how many wait on it
+
+    def __init__(self) -> None:
+        import asyncio
+
+        self.loop, self.event = asyncio.get_running_loop(), asyncio.Event()
+        if is_read_by_waiters():
+            self.readers[self.loop] = self.readers.get(self.loop, 0) + 1
+            self.loop.add_reader(base.RUNNER_FD, base.PARTS["runner"].look)
+
+    def wake(self) -> None:
+        try:
+            self.loop.call_soon_threadsafe(self.event.set)
+        except RuntimeError:
+            pass  # The loop is closed.
+
+    async def pause(self, seconds: float) -> None:
+        timer = self.loop.call_later(seconds, self.event.set)
+        try:
+            await self.event.wait()
+        finally:
+            timer.cancel()
+        self.event.clear()
+
+    def close(self) -> None:
+        if self.loop in self.readers:
+            self.readers[self.loop] -= 1
+            if self.readers[self.loop] == 0:
+                del self.readers[self.loop]
+                self.loop.remove_reader(base.RUNNER_FD)
+
+
+def run(coroutine: object) -> object:
+    try:
+        coroutine.send(None)
+    except StopIteration as stop:
+        return stop.value
+    raise RuntimeError("a blocking wait was suspended")
+
+
+async def wait_any(how: type, requests: list, until: float = math.inf) -> None:
+    """Returns when one of the requests has ended, or at `until`."""
+    waiter = how()
+    try:
+        for request in requests:
+            request.wake = waiter.wake
+        while (now := time.monotonic()) < until and not any([request.advance(now) for request in requests]):
+            requests[0].parent.check()
+            await waiter.pause(max(0.0, min(until, *(request.due for request in requests)) - now))
+    finally:
+        waiter.close()
+
+
+async def answer_of(how: type, request: Request, until: float = math.inf) -> Answer | None:
+    """None: `until` has come. That, or an interrupt, drops the request."""
+    try:
+        await wait_any(how, [request], until)
+    finally:
+        request.drop()
+    if request.error is not None:
+        raise request.error
+    return request.answer
+
+
+# ==== skep
+"""What `import skep` has in a function: the names of the client (clients/python/skep.py) that need no address and no token."""
+
+import collections
+import hashlib
+import json
+import math
+import re
+import sys
+import time
+from collections.abc import AsyncIterator, Iterator
+
+__name__ = "skep"
+asks, errors = base.part("asks"), base.part("errors")
+ERRORS = ["Busy", "Canceled", "Crashed", "Denied", "Error", "Failed", "Gone", "Invalid", "NotEnded", "Timeout", "Unknown", "Unreachable"]
+globals().update({name: getattr(errors, name) for name in ERRORS})
+Final = base.Final
+__all__ = [*ERRORS, "AsyncMap", "Final", "Function", "Invocation", "Map", "Progress", "function", "invocation"]
+
+KEY_BYTES_MAX = 128
+GRACE_S = 1.0  # for the leader's own answer that a timeout has passed
+MAP_SPAWNS_MAX, MAP_WAITS_MAX = 64, 192  # open requests of one map
+PROGRESS_S = 10.0
+UNIT_S = {"ms": 0.001, "s": 1, "min": 60, "m": 60, "h": 3600, "d": 86400}
+AMOUNT = r"(\d+(?:\.\d+)?) ?(ms|s|min|m|h|d)"
+END = object()
+
+Progress = collections.namedtuple("Progress", "spawned ended failed total")
+
+
+def seconds_of(name: str, value: object) -> float:
+    if hasattr(value, "total_seconds"):
+        value = value.total_seconds()
+    if isinstance(value, str) and re.fullmatch(f"(?:{AMOUNT})+", value):
+        return sum(float(number) * UNIT_S[unit] for number, unit in re.findall(AMOUNT, value))
+    if isinstance(value, (int, float)) and 0 <= value < math.inf:
+        return value
+    raise errors.Invalid(f'{name}: {value!r} is not a duration: give seconds, a timedelta, or a string such as "1h30m"')
+
+
+def options_of(priority: int | None = None, at: object = None, detach: bool = False, **durations: object) -> dict:
+    """The arguments of asks.Request. A duration is at least 1 ms, since 0 means "not given"."""
+    options = {f"{name}_ms": max(1, round(seconds_of(name, value) * 1000)) for name, value in durations.items() if value is not None}
+    if at is not None:
+        if not callable(getattr(at, "timestamp", None)):
+            raise errors.Invalid(f"at: {at!r} is not a datetime")
+        options["at_ms"] = round(at.timestamp() * 1000)
+    return {**options, "priority": priority or 0, "flags": asks.DETACH if detach else 0}
+
+
+def key_check(key: object, room: int = 0) -> str:
+    if not isinstance(key, str) or not key.isprintable() or key != key.strip() or not 1 <= len(key.encode()) <= KEY_BYTES_MAX - room:
+        raise errors.Invalid(f"key: {key!r} is not 1 to {KEY_BYTES_MAX - room} bytes of printable text without leading or trailing spaces")
+    return key
+
+
+def output_check(output: str) -> str:
+    if output not in ("auto", "bytes", "text", "json"):
+        raise errors.Invalid(f"output: {output!r} is not one of auto, bytes, text, json")
+    return output
+
+
+def encode(payload: object) -> bytes:
+    status, data = (base.OK, b"") if payload is None else base.encode(payload)
+    if status != base.OK:
+        raise errors.Invalid(re.sub(r"^the (result|output)", "the payload", data.decode()))
+    return data
+
+
+def finite(text: str) -> float:
+    if not math.isfinite(number := float(text)):
+        raise ValueError(f"{text[:40]} is not a finite float")
+    return number
+
+
+def decode(answer: object, output: str) -> object:
+    if output == "bytes":
+        return answer.data
+    try:
+        text = answer.data.decode()
+        if output == "text":
+            return text
+        return json.loads(text, parse_constant=finite, parse_float=finite) if text else None
+    except (ValueError, RecursionError) as error:
+        if output == "auto":
+            return answer.data
+        raise errors.make(errors.Failed, f"the output is not valid {output}: {error}", invocation=answer.invocation) from None
+
+
+def value_of(outcome: object, output: str) -> object:
+    """Of an invocation that has ended; raises what it ended with."""
+    if outcome.state != asks.DONE:
+        code = "CANCELED" if outcome.state == asks.CANCELED else outcome.result_code
+        raise outcome.error(errors.OF_WORK.get(code, errors.Failed), code)
+    return decode(outcome, output)
+
+
+def input_tag(data: bytes) -> str:
+    return hashlib.blake2b(data, digest_size=10).hexdigest()
+
+
+def input_key(parent: object, name: str, data: bytes) -> str:
+    """The same in each attempt of the parent, in whatever order its threads or tasks spawn. The id is in the hash, so
+    that equal inputs of two parents cannot be told by their keys."""
+    own = parent.context.invocation_id
+    tag = input_tag(f"{own} {name} ".encode() + data)
+    return f"{own}.{tag}.{parent.count(tag)}"
+
+
+class Invocation:
+    """A durable invocation that this function has spawned. `existing`: its key was known, as in a retry of the parent."""
+
+    def __init__(self, invocation_id: str, output: str = "auto", creator: object = None) -> None:
+        self.id, self._output, self._creator = asks.id_text(*asks.id_parts(invocation_id)), output_check(output), creator
+        self.key, self.existing = None, False
+
+    def __repr__(self) -> str:
+        return f"<skep.Invocation {self.id}>"
+
+    def result(self, timeout: object = None) -> object:
+        """Waits for the end and returns the output, or raises what it ended with. NotEnded after `timeout`; 0 only looks."""
+        return asks.run(self._result(asks.Blocking, timeout))
+
+    async def aresult(self, timeout: object = None) -> object:
+        return await self._result(asks.Looping, timeout)
+
+    def cancel(self, reason: str = "") -> bool:
+        """Whether it is canceled; False when it had ended in another way."""
+        return asks.run(self._cancel(asks.Blocking, reason))
+
+    async def acancel(self, reason: str = "") -> bool:
+        return await self._cancel(asks.Looping, reason)
+
+    def release(self) -> None:
+        """Deletes the output; `result` then raises Gone, also in a retry of the parent."""
+        asks.run(self._ask(asks.Blocking, asks.RELEASE))
+
+    async def arelease(self) -> None:
+        await self._ask(asks.Looping, asks.RELEASE)
+
+    def _request(self, kind: int, **fields: object) -> object:
+        return asks.Request(asks.parent_of(self._creator), kind, invocation=self.id, **fields)
+
+    async def _ask(self, how: type, kind: int, until: float = math.inf, **fields: object) -> object:
+        try:
+            return await asks.answer_of(how, self._request(kind, **fields), until)
+        except errors.Error as error:
+            error.invocation = self.id
+            raise
+
+    async def _result(self, how: type, timeout: object) -> object:
+        seconds = math.inf if timeout is None else seconds_of("timeout", timeout)
+        outcome = await self._ask(how, asks.RESULT, time.monotonic() + seconds, timeout_ms=int(asks.WAIT_S * 1000)) if seconds else None
+        outcome = outcome or await self._ask(how, asks.RESULT, time.monotonic() + GRACE_S)
+        if outcome is None or outcome.state == asks.QUEUED:
+            raise errors.make(errors.NotEnded, f"{self.id} has not finished yet", invocation=self.id)
+        return value_of(outcome, self._output)
+
+    async def _cancel(self, how: type, reason: str) -> bool:
+        try:
+            await self._ask(how, asks.CANCEL, text=" ".join(reason.split()).encode()[:200].decode(errors="ignore"))
+        except errors.Invalid as error:
+            if error.code != "CONFLICT":
+                raise
+            return (await self._ask(how, asks.RESULT, flags=asks.SMALL)).state == asks.CANCELED
+        return True
+
+
+class Function:
+    """A function that `calls` in the manifest names. A payload is bytes as they are, None for nothing, and anything else as JSON."""
+
+    def __init__(self, name: str, output: str = "auto") -> None:
+        if not isinstance(name, str):
+            raise errors.Invalid(f"{name!r} is not a function's name")
+        self.name, self._output, self._creator = name, output_check(output), asks.parent_now()
+
+    def __repr__(self) -> str:
+        return f"<skep.Function {self.name}>"
+
+    def call(self, payload: object = None, *, timeout: object = None, again: bool = False) -> object:
+        """Runs it and returns the output. The call is sent once, unless `again` says that twice is harmless."""
+        return asks.run(self._call(asks.Blocking, payload, timeout, again))
+
+    async def acall(self, payload: object = None, *, timeout: object = None, again: bool = False) -> object:
+        return await self._call(asks.Looping, payload, timeout, again)
+
+    def spawn(self, payload: object = None, *, key: str | None = None, priority: int | None = None, delay: object = None, at: object = None,
+              deadline: object = None, ttl: object = None, timeout: object = None, detach: bool = False) -> Invocation:
+        """Returns once the cluster has promised to run it. With `detach`, a cancel or timeout of this invocation does not reach it."""
+        return asks.run(self._spawn(asks.Blocking, payload, key, options_of(priority, at, detach, delay=delay, deadline=deadline, ttl=ttl, timeout=timeout)))
+
+    async def aspawn(self, payload: object = None, *, key: str | None = None, priority: int | None = None, delay: object = None, at: object = None,
+                     deadline: object = None, ttl: object = None, timeout: object = None, detach: bool = False) -> Invocation:
+        return await self._spawn(asks.Looping, payload, key, options_of(priority, at, detach, delay=delay, deadline=deadline, ttl=ttl, timeout=timeout))
+
+    def map(self, inputs: object, **options: object) -> "Map":
+        """One durable invocation an input, and an iterator over their outputs. MapBase has the options."""
+        return Map(self, iter(inputs), **options)
+
+    def amap(self, inputs: object, **options: object) -> "AsyncMap":
+        return AsyncMap(self, aiter(inputs) if hasattr(inputs, "__aiter__") else iter(inputs), **options)
+
+    async def _call(self, how: type, payload: object, timeout: object, again: bool) -> object:
+        until = math.inf if timeout is None else time.monotonic() + seconds_of("timeout", timeout) + GRACE_S
+        request = asks.Request(asks.parent_of(self._creator), asks.CALL, function=self.name, payload=encode(payload), repeatable=again,
+                               **options_of(timeout=timeout))
+        answer = await asks.answer_of(how, request, until)
+        if answer is None:
+            raise errors.Timeout(f"the call of {self.name} was not answered within its timeout")
+        return decode(answer, self._output)
+
+    def _spawned(self, parent: object, answer: object, key: str) -> Invocation:
+        spawned = Invocation(answer.invocation, self._output, parent)
+        spawned.key, spawned.existing = key, bool(answer.flags & asks.EXISTING)
+        return spawned
+
+    async def _spawn(self, how: type, payload: object, key: str | None, options: dict) -> Invocation:
+        parent, data = asks.parent_of(self._creator), encode(payload)
+        key = input_key(parent, self.name, data) if key is None else key_check(key)
+        try:
+            answer = await asks.answer_of(how, asks.Request(parent, asks.SPAWN, function=self.name, text=key, payload=data, **options))
+        except errors.Error as error:
+            error.key = key
+            raise
+        return self._spawned(parent, answer, key)
+
+
+def function(name: str, *, output: str = "auto") -> Function:
+    """`name` is of this function's namespace, unless it is NAMESPACE/NAME."""
+    return Function(name, output)
+
+
+def invocation(invocation_id: str, *, output: str = "auto") -> Invocation:
+    return Invocation(invocation_id, output, asks.parent_now())
+
+
+class MapBase:
+    """A map works while it is read. At most `window` inputs are spawned and not yet read, and a large output is fetched when it is read.
+    Outputs are kept for a retry of the parent, unless `release` is true."""
+
+    def __init__(self, callee: Function, inputs: object, *, ordered: bool = True, errors: str = "raise", window: int = 1000, key: str | None = None,
+                 progress: object = False, priority: int | None = None, deadline: object = None, ttl: object = None, timeout: object = None,
+                 release: bool | None = None, detach: bool = False) -> None:
+        if errors not in ("raise", "return") or not isinstance(window, int) or window < 1:
+            raise base.part("errors").Invalid('errors must be "raise" or "return", and window at least 1')
+        self.key = None if key is None else key_check(key, room=20)
+        self._callee, self._inputs, self._parent = callee, inputs, asks.parent_of(callee._creator)
+        self._ordered, self._raises, self._window, self._release = ordered, errors == "raise", window, release
+        self._options = options_of(priority, None, detach, deadline=deadline, ttl=ttl, timeout=timeout)
+        self._report = progress if callable(progress) else self._print if progress else None
+        self._total = inputs.__length_hint__() if hasattr(inputs, "__length_hint__") else None
+        self._prefix, self._reported, self._printed = None, None, time.monotonic()
+        self._taken = self._spawned = self._finished = self._failed = self._given = 0
+        # An input moves through these four, by its index.
+        self._spawning = {}  # (Request, key)
+        self._queued = {}  # Invocation
+        self._waiting = {}  # (Request, Invocation)
+        self._ended = {}  # (outcome or Error, Invocation)
+
+    @property
+    def progress(self) -> Progress:
+        return Progress(self._spawned, self._finished, self._failed, self._total)
+
+    def __del__(self) -> None:
+        asks.abandoned.extend(request for request, _ in getattr(self, "_waiting", {}).values())
+
+    def _print(self, now: Progress) -> None:
+        if now.ended == now.total or time.monotonic() - self._printed >= PROGRESS_S:
+            self._printed = time.monotonic()
+            print(f"{self._callee.name}: {now.ended} of {'?' if now.total is None else now.total} ended, {now.failed} failed", file=sys.stderr)
+
+    def _key(self, index: int, data: bytes) -> str:
+        if self.key is not None:
+            return f"{self.key}-{index + 1}"
+        self._prefix = self._prefix or input_key(self._parent, self._callee.name, data)
+        return f"{self._prefix}.{index}.{input_tag(self._prefix.encode() + data)}"
+
+    def _end(self, index: int, outcome: object, child: Invocation | None) -> None:
+        self._ended[index] = outcome, child
+        self._finished += 1
+        self._failed += isinstance(outcome, errors.Error) or outcome.state != asks.DONE
+
+    async def _spawn_more(self) -> None:
+        while self._inputs is not None and self._taken - self._given < self._window and len(self._spawning) < MAP_SPAWNS_MAX:
+            payload = await anext(self._inputs, END) if hasattr(self._inputs, "__anext__") else next(self._inputs, END)
+            if payload is END:
+                self._inputs, self._total = None, self._taken
+                return
+            index, self._taken = self._taken, self._taken + 1
+            try:
+                data = encode(payload)
+            except errors.Invalid as error:
+                self._end(index, error, None)
+                continue
+            key = self._key(index, data)
+            self._spawning[index] = asks.Request(self._parent, asks.SPAWN, function=self._callee.name, text=key, payload=data, **self._options), key
+
+    def _collect(self) -> None:
+        """An error of a request, unlike the failure of an invocation, ends the whole map."""
+        for index, (request, key) in list(self._spawning.items()):
+            if request.error is not None:
+                request.error.index, request.error.key = index, key
+                raise request.error
+            if request.answer is not None:
+                del self._spawning[index]
+                self._queued[index] = self._callee._spawned(self._parent, request.answer, key)
+                self._spawned += 1
+        for index, (request, child) in list(self._waiting.items()):
+            if request.error is not None and not isinstance(request.error, errors.Gone):
+                request.error.index = index
+                raise request.error
+            if request.answer is not None or request.error is not None:
+                del self._waiting[index]
+                self._end(index, request.answer or request.error, child)
+                for spawn, _ in self._spawning.values():
+                    spawn.failing_since = None  # A full queue empties.
+        while self._queued and len(self._waiting) < MAP_WAITS_MAX:
+            index = next(iter(self._queued))
+            self._waiting[index] = self._queued[index]._request(asks.RESULT, flags=asks.SMALL, timeout_ms=int(asks.WAIT_S * 1000)), self._queued[index]
+            del self._queued[index]
+
+    async def _read(self, how: type, outcome: object, child: Invocation | None) -> object:
+        if isinstance(outcome, errors.Error):
+            raise outcome
+        value = value_of(await child._ask(how, asks.RESULT) if outcome.flags & asks.OMITTED else outcome, child._output)
+        if self._release and outcome.flags & asks.OMITTED:
+            await child._ask(how, asks.RELEASE)
+        return value
+
+    async def _next(self, how: type) -> tuple[int, object] | None:
+        while (index := self._given if self._ordered else next(iter(self._ended), None)) not in self._ended:
+            await self._spawn_more()
+            requests = [request for request, _ in (*self._spawning.values(), *self._waiting.values())]
+            if requests:
+                await asks.wait_any(how, requests)
+            elif not self._ended and not self._queued:
+                return None
+            self._collect()
+            if self._report is not None and self.progress != self._reported:
+                self._reported = self.progress
+                self._report(self._reported)
+        outcome, child = self._ended.pop(index)
+        self._given += 1
+        try:
+            return index, await self._read(how, outcome, child)
+        except errors.Error as error:
+            error.index, error.key = index, child and child.key
+            if self._raises:
+                raise
+            return index, error
+
+    async def _cancel(self, how: type, reason: str) -> int:
+        self._inputs = None
+        children = list(self._queued.values())
+        for request, child in self._waiting.values():
+            request.drop()
+            children.append(child)
+        for request, key in self._spawning.values():
+            if request.error is None:
+                children.append(self._callee._spawned(self._parent, await asks.answer_of(how, request), key))
+        self._spawning, self._queued, self._waiting, self._ended = {}, {}, {}, {}
+        return sum([await child._cancel(how, reason) for child in reversed(children)])
+
+
+class Map(MapBase):
+    """The outputs of Function.map. What is spawned goes on when the reader stops."""
+
+    def __iter__(self) -> "Map":
+        return self
+
+    def __next__(self) -> object:
+        found = asks.run(self._next(asks.Blocking))
+        if found is None:
+            raise StopIteration
+        return found[1]
+
+    def numbered(self) -> Iterator[tuple[int, object]]:
+        """The outputs, each with the index of its input."""
+        while (found := asks.run(self._next(asks.Blocking))) is not None:
+            yield found
+
+    def cancel(self, reason: str = "") -> int:
+        """Ends the map and cancels what it has spawned; returns how many had not ended."""
+        return asks.run(self._cancel(asks.Blocking, reason))
+
+
+class AsyncMap(MapBase):
+    """The outputs of Function.amap, for one task at a time."""
+
+    def __aiter__(self) -> "AsyncMap":
+        return self
+
+    async def __anext__(self) -> object:
+        found = await self._next(asks.Looping)
+        if found is None:
+            raise StopAsyncIteration
+        return found[1]
+
+    async def numbered(self) -> AsyncIterator[tuple[int, object]]:
+        while (found := await self._next(asks.Looping)) is not None:
+            yield found
+
+    async def acancel(self, reason: str = "") -> int:
+        return await self._cancel(asks.Looping, reason)

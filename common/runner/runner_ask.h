@@ -1,0 +1,67 @@
+/* The frames by which a running invocation calls other functions: ASK from the runner, and one
+ * ANSWER to it from the agent. docs/reference/runner-protocol.md has their layout and the rules for
+ * a runner.
+ *
+ * Thread: any; no shared state. */
+#ifndef COMMON_RUNNER_RUNNER_ASK_H
+#define COMMON_RUNNER_RUNNER_ASK_H
+
+#include "common/runner/runner_frames.h"
+
+/* In the status of an ASK. */
+enum runner_ask_kind {
+    RUNNER_ASK_CALL = 1,
+    RUNNER_ASK_SPAWN = 2,
+    RUNNER_ASK_RESULT = 3,
+    RUNNER_ASK_CANCEL = 4,
+    RUNNER_ASK_RELEASE = 5,
+    /* The next two have no data, and the id of an earlier ASK. */
+    RUNNER_ASK_DROP = 6,  /* nobody waits for the answer any more */
+    RUNNER_ASK_CHECK = 7, /* answered, with UNKNOWN, only if that request is not open */
+};
+
+enum {
+    RUNNER_ASK_HEAD_BYTES = 56,
+    RUNNER_ANSWER_HEAD_BYTES = 20,
+    RUNNER_ASK_TEXT_BYTES = 256,
+    RUNNER_ASK_DETACH = 1, /* of a spawn */
+    RUNNER_ASK_SMALL = 2,  /* of a result: leave out an output over RUNNER_SMALL_OUTPUT_BYTES */
+    RUNNER_SMALL_OUTPUT_BYTES = 4096,
+    RUNNER_ANSWER_EXISTING = 1, /* the spawn's key was known */
+    RUNNER_ANSWER_RAN = 2,      /* the status is of the call's work, not of the request */
+    RUNNER_ANSWER_OMITTED = 4,  /* the output was left out */
+};
+
+struct runner_ask {
+    uint64_t id;
+    enum runner_ask_kind kind;
+    uint8_t flags, priority;
+    uint32_t timeout_ms; /* of a result: how long to wait */
+    uint64_t delay_ms, at_ms, deadline_ms, ttl_ms;
+    struct id128 invocation;
+    char function[RUNNER_ASK_TEXT_BYTES];
+    char text[RUNNER_ASK_TEXT_BYTES]; /* a spawn's key, or the reason of a cancel */
+    struct bytes payload;
+};
+
+struct runner_answer {
+    uint64_t id;
+    enum status_code code;
+    uint32_t retry_after_ms;
+    struct id128 invocation;
+    uint8_t state; /* of a result: enum invocation_state */
+    uint8_t flags;
+    uint16_t result_code; /* of a result */
+    struct bytes data;    /* the output, or an error text */
+};
+
+/* Decodes an ASK, which comes from a function's process. out->payload borrows from the frame. The
+ * texts are UTF-8 without control characters. INVALID; LIMIT for a payload over
+ * RUNNER_FRAME_BYTES_MAX. */
+NODISCARD struct status runner_ask_decode(const struct runner_frame *f, struct runner_ask *out,
+                                          struct errmsg *msg);
+/* Fills an ANSWER whose data is appended to `data`, which must be empty. NOMEM. */
+NODISCARD struct status runner_answer_encode(const struct runner_answer *a, struct buffer *data,
+                                             struct runner_frame *out);
+
+#endif

@@ -1,0 +1,185 @@
+/* The parents and children of calls between functions. An invocation of a function that the asker
+ * may not see is counted, but not named. */
+#include "scheduler/core/attempts.h"
+#include "scheduler/core/functions.h"
+#include "scheduler/core/instances.h"
+#include "scheduler/core/nested_waits.h"
+#include "scheduler/core/outcomes.h"
+#include "scheduler/core/query/query_internal.h"
+#include "scheduler/state/jobs_family.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { NAMED_MAX = 10, MEMBER_BYTES = ID_STRING_BYTES + NAME_BYTES_MAX + 32 };
+
+/* Some invocations, of which the first are named. */
+struct members {
+    uint32_t count, named;
+    char text[NAMED_MAX * MEMBER_BYTES];
+};
+
+static void member_add(const struct core *c, struct members *m, struct id128 invocation,
+                       const char *function, const char *state)
+{
+    m->count++;
+    if (m->named < NAMED_MAX && gate_sees(c, function)) {
+        char id[ID_STRING_BYTES];
+        const size_t used = strlen(m->text);
+        id_format(invocation, INVOCATION_PREFIX, id);
+        (void)snprintf(m->text + used, sizeof m->text - used, "%s%s (%s%s%s)",
+                       m->named++ > 0 ? ", " : "", id, function, state[0] != '\0' ? ", " : "",
+                       state);
+    }
+}
+
+static const char *members_text(struct members *m)
+{
+    const size_t used = strlen(m->text);
+    if (m->count > m->named) {
+        (void)snprintf(m->text + used, sizeof m->text - used, m->named > 0 ? " and %u more" : "%u",
+                       m->count - m->named);
+    }
+    return m->text;
+}
+
+static void spawned_add(const struct core *c, const struct job_family *f, struct members *m)
+{
+    const struct job_child *const lists[] = {f->attached, f->others};
+    const uint32_t before = m->count;
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        for (const struct job_child *k = lists[i]; k != NULL && m->named < NAMED_MAX; k = k->next) {
+            member_add(c, m, k->job->id, k->job->function->name, query_job_state(k->job));
+        }
+    }
+    m->count = before + f->count;
+}
+
+/* calls_only: the spawned children are listed otherwise. */
+static void awaited_add(const struct core *c, const struct nested_parent *p, bool calls_only,
+                        struct members *m)
+{
+    for (const struct nested_wait *w = p == NULL ? NULL : p->waits; w != NULL; w = w->next) {
+        if (w->call != NULL) {
+            member_add(c, m, w->call->id, w->call->function->name,
+                       w->call->state == ATTEMPT_QUEUED ? "queued" : "running");
+        } else if (w->waiter == NULL) {
+            m->count++;
+        } else if (!calls_only) {
+            const struct job *j = w->waiter->job;
+            member_add(c, m, j->id, j->function->name, query_job_state(j));
+        }
+    }
+}
+
+static const struct nested_parent *parent_of(const struct core *c, const struct attempt *a)
+{
+    return a == NULL || a->instance == NULL ? NULL : nested_parent_find(c, a->id, a->instance->id);
+}
+
+void family_put(const struct core *c, struct table *t, const struct job *j)
+{
+    const struct job_family *up = j->child == NULL ? NULL : j->child->family;
+    const struct job_family *own = job_family_find(&c->catalog.jobs, j->id);
+    const bool shows = up != NULL && gate_sees(c, up->function.text);
+    char parent[ID_STRING_BYTES] = "";
+    struct members children = {0};
+    if (shows) {
+        id_format(up->parent, INVOCATION_PREFIX, parent);
+    }
+    awaited_add(c, parent_of(c, j->running), true, &children);
+    if (own != NULL) {
+        spawned_add(c, own, &children);
+    }
+    put(t, "parent", VALUE_TEXT, parent);
+    put(t, "parent_function", VALUE_TEXT, shows ? up->function.text : "");
+    put_number(t, "children_count", children.count);
+    put(t, "children", VALUE_TEXT, children.named > 0 ? members_text(&children) : "");
+}
+
+static void row_put(struct table *t, const char *name, const char *lead, const char *members)
+{
+    char text[REASON_BYTES_MAX + NAMED_MAX * MEMBER_BYTES];
+    (void)snprintf(text, sizeof text, "%s: %s", lead, members);
+    row_begin(t);
+    put_number(t, "time_ms", t->now.unix_ms);
+    put(t, "subject", VALUE_TEXT, name);
+    put(t, "decision", VALUE_TEXT, text);
+}
+
+static void why_parent(const struct core *c, const char *name, struct id128 id, struct table *t)
+{
+    const struct job *j = jobs_find(&c->catalog.jobs, id);
+    const struct attempt *a = attempt_find(c, id);
+    struct members m = {0};
+    if (j != NULL && j->child != NULL) {
+        member_add(c, &m, j->child->family->parent, j->child->family->function.text, "");
+    } else if (a != NULL && a->wait != NULL && gate_sees(c, a->function->name)) {
+        member_add(c, &m, a->wait->parent->key.invocation, a->wait->parent->function.text, "");
+    }
+    if (m.count > 0) {
+        row_put(t, name, j != NULL && j->child->detached ? "parent (detached)" : "parent",
+                m.named > 0 ? m.text : "a function that you may not see");
+    }
+}
+
+static void why_waits(const struct core *c, const char *name, const struct nested_parent *p,
+                      struct table *t)
+{
+    const struct instance *i = p == NULL ? NULL : nested_parent_instance(c, p);
+    if (i == NULL || !gate_sees(c, p->function.text)) {
+        return;
+    }
+    char id[ID_STRING_BYTES], lead[REASON_BYTES_MAX];
+    struct members m = {0};
+    awaited_add(c, p, false, &m);
+    id_format(p->key.invocation, INVOCATION_PREFIX, id);
+    (void)snprintf(lead, sizeof lead, "%s %swaits for children", id,
+                   i->cpu_released ? "lends its CPU and " : "");
+    row_put(t, name, lead, members_text(&m));
+}
+
+static void why_function(const struct core *c, const struct function_state *f, struct table *t)
+{
+    struct members callers = {0};
+    uint32_t rows = 0;
+    for (const struct nested_parent *p = c->nested->parents; p != NULL; p = p->hh.next) {
+        if (strcmp(p->function.text, f->name) == 0 && rows++ < NAMED_MAX) {
+            why_waits(c, f->name, p, t);
+        }
+        const struct nested_wait *w = p->waits;
+        while (w != NULL && (w->call == NULL || w->call->function != f) &&
+               (w->waiter == NULL || w->waiter->job->function != f->jobs)) {
+            w = w->next;
+        }
+        if (w != NULL) {
+            member_add(c, &callers, p->key.invocation, p->function.text, "");
+        }
+    }
+    if (callers.count > 0) {
+        row_put(t, f->name, "parents that wait for it", members_text(&callers));
+    }
+}
+
+void why_family(const struct core *c, const char *name, struct table *t)
+{
+    struct id128 id;
+    if (!status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, NULL))) {
+        const struct function_state *f = function_state_find(c, name);
+        if (f != NULL && c->nested != NULL) {
+            why_function(c, f, t);
+        }
+        return;
+    }
+    why_parent(c, name, id, t);
+    why_waits(c, name, parent_of(c, attempt_find(c, id)), t);
+    const struct job_family *f = job_family_find(&c->catalog.jobs, id);
+    if (f != NULL && gate_sees(c, f->function.text)) {
+        char lead[REASON_BYTES_MAX];
+        struct members m = {0};
+        spawned_add(c, f, &m);
+        (void)snprintf(lead, sizeof lead, "spawned children, %u of %u unfinished", f->queued,
+                       f->count);
+        row_put(t, name, lead, members_text(&m));
+    }
+}

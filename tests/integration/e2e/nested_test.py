@@ -1,0 +1,185 @@
+"""Functions call functions: `calls` in the manifest, and `import skep` in the handler."""
+
+import json
+import os
+import unittest
+
+from cluster import HOLD, ClusterCase, run, wait_for
+
+RUNSC = "/usr/bin/runsc"
+CHILD = HOLD + """
+def handle(p):
+    if isinstance(p, bytes):
+        return p[::-1]
+    if p == "fail":
+        raise ValueError("as asked")
+    if isinstance(p, str):
+        hold(p)
+        return p
+    print(f"input {p}.", flush=True)
+    return p * p
+"""
+
+PARENT = HOLD + """
+import asyncio, concurrent.futures, skep
+square = skep.function("square")
+try:
+    square.call(1)
+except skep.Invalid as error:
+    AT_IMPORT = str(error)
+
+def caught(work):
+    try:
+        return work()
+    except skep.Error as error:
+        return f"{type(error).__name__}: {error}"
+
+async def together():
+    called = await asyncio.gather(*(square.acall(n) for n in range(3)))
+    return [called, await (await square.aspawn(4)).aresult(), [y async for y in square.amap([5, 6])]]
+
+def everything():
+    own = skep.function("square")
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        threads = list(pool.map(own.call, range(8)))
+    large = b"\\xff" + bytes((4 << 20) - 1)
+    late = square.spawn(1, delay="1h")
+    return {
+        "call": square.call(3), "threads": threads, "map": [getattr(y, "index", y) for y in square.map([3, "fail", 2], errors="return")],
+        "large": [square.call(large) == large[::-1], list(square.map([large])) == [large[::-1]]],
+        "failed": caught(lambda: square.call("fail")).split("\\n")[0], "unnamed": caught(lambda: skep.function("other").call()),
+        "late": [caught(lambda: late.result(0))[:8], late.cancel(), caught(late.result)[:8]], "import": AT_IMPORT[:22],
+    }
+
+def handle(p, context):
+    if p == "everything":
+        return {**everything(), "together": asyncio.run(together())}
+    if p == "family":
+        square.spawn(1, delay="1h", detach=True)
+        return square.spawn(1, delay="1h").result()
+    if p == "retry":
+        children = [square.spawn(7), square.spawn(7)]
+        if context.attempt == 1:
+            raise RuntimeError("once")
+        return [[child.existing, child.result()] for child in children] + [children[0].id != children[1].id]
+    if p == "map":
+        return list(square.map("gate" if n == 1500 else n for n in range(1000, 2001)))
+    if isinstance(p, dict):
+        hold(p["hold"])
+        return caught(lambda: square.call(5))
+    return square.call(p)
+
+async def handle_async(p):
+    return {**everything(), "together": await together()}
+"""
+
+EVERYTHING = {
+    "call": 9, "threads": [n * n for n in range(8)], "map": [9, 1, 4], "large": [True, True], "failed": "Failed: ValueError: as asked",
+    "unnamed": "Denied: parent may not call other; add this line to its skep.yaml and deploy it again: calls: [square, other]",
+    "late": ["NotEnded", True, "Canceled"], "import": "only a running handler", "together": [[0, 1, 4], 16, [25, 36]],
+}
+
+
+class Nested(ClusterCase):
+    SCHEDULERS, AGENTS, ELECTION_TIMEOUT, GVISOR = 3, 1, None, True
+
+    @classmethod
+    def prepare(cls):
+        cls.cluster.deploy_python("square", CHILD, scaling="{max: 1, concurrency: 8}", timeout="10m")
+
+    def deploy(self, name="parent", handler="handle", **settings):
+        self.cluster.deploy_files(name, {"main.py": PARENT}, runtime="python", handler=f"main.py:{handler}", calls="[square]", timeout="10m", **settings)
+        self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes", check=False)
+
+    def spawn(self, function, value):
+        return self.cluster.skep("spawn", function, "--data", json.dumps(value)).stdout.decode().strip()
+
+    def result(self, invocation):
+        return json.loads(self.cluster.skep("result", invocation, "--wait", timeout=300).stdout)
+
+    def shown(self, invocation):
+        return self.cluster.rows("invocation", "show", invocation)[0]
+
+    def test_plain_threaded_and_async_handlers(self):
+        for settings in ({}, {"scaling": "{concurrency: 4}"}, {"handler": "handle_async"}):
+            with self.subTest(settings):
+                self.deploy(**settings)
+                self.assertEqual(json.loads(self.cluster.call("parent", '"everything"')), EVERYTHING)
+
+    @unittest.skipIf(not os.path.exists(RUNSC), "no runsc")
+    def test_under_gvisor(self):
+        self.deploy(isolation="gvisor")
+        self.assertEqual(json.loads(self.cluster.call("parent", '"everything"')), EVERYTHING)
+
+    def test_from_a_memory_snapshot(self):
+        self.deploy(snapshot="memory", scaling="{idle: 300ms}")
+
+        def restored():
+            wait_for(lambda: not self.cluster.ps("parent"), "the instance stops")
+            answer = self.cluster.call_json("parent", "6")
+            self.assertEqual(answer["output"], "36")
+            return answer["origin"] in ("restored", "standby")
+        wait_for(restored, "a restored instance calls")
+
+    def test_an_egress_rule_for_the_node_gets_a_warning(self):
+        addresses = run(["hostname", "-I"]).stdout.decode().split()
+        own = next((address for address in addresses if "." in address), None)
+        self.cluster.skep("node", "cordon", "n1")  # An instance would get a network.
+        self.addCleanup(self.cluster.skep, "node", "uncordon", "n1")
+        self.addCleanup(self.cluster.skep, "function", "delete", "outward", "--yes")
+        for address, warns in [("198.51.100.7", False)] + ([(own, True)] if own else []):
+            said = self.cluster.deploy_python("outward", CHILD, network=f'{{egress: ["{address}:443"]}}').stderr
+            self.assertEqual(b"names a node or scheduler" in said, warns, said)
+
+    def test_a_function_with_its_own_skep_module_keeps_it(self):
+        files = {"main.py": "import skep\ndef handle(p):\n    return skep.function\n", "skep.py": "function = 'own'\n"}
+        self.cluster.deploy_files("own", files, runtime="python", handler="main.py:handle")
+        self.assertEqual(self.cluster.call("own").strip(), b'"own"')
+
+    def test_two_parents_that_fill_a_node_both_finish(self):
+        self.cluster.deploy_python("square", CHILD, scaling="{idle: 300ms}")
+        self.addCleanup(self.prepare)
+        wait_for(lambda: not self.cluster.ps("square"), "the child has no instance")
+        self.deploy(resources=f"{{cpu: {os.cpu_count() * 500}m}}")
+        parents = [self.spawn("parent", {"hold": "full"}) for _ in range(2)]
+        wait_for(lambda: self.cluster.holding("parent", "full") == 2, "both parents run")
+        self.cluster.release("parent", "full")
+        self.assertEqual([self.result(parent) for parent in parents], [25, 25])
+
+    def test_recursion_without_a_slot_fails_and_names_the_parent(self):
+        code = "import skep\ndef handle(p):\n    return skep.function('again').call(p)\n"
+        self.cluster.deploy_python("again", code, calls="[again]", scaling="{max: 1}", timeout="10m")
+        self.fails(1, "call", "again", says=r"skep.Busy: deadlock: again cannot start.*scaling.max.*: again \(v-")
+
+    def test_a_cancel_reaches_the_children_that_are_not_detached(self):
+        self.deploy()
+        parent = self.spawn("parent", "family")
+        wait_for(lambda: b"waits for children" in self.cluster.skep("why", parent).stdout, "the parent waits")
+        attached, detached = (child.split()[0] for child in self.shown(parent)["children"].split("), "))
+        self.assertEqual((self.shown(attached)["parent"], self.shown(attached)["parent_function"]), (parent, "parent"))
+        self.assertIn(f"parent (detached): {parent}", self.cluster.skep("why", detached).stdout.decode())
+        self.cluster.skep("cancel", parent)
+        wait_for(lambda: self.shown(attached)["state"] == "canceled", "the child is canceled")
+        self.assertEqual(self.shown(detached)["state"], "delayed")
+
+    def test_a_retried_parent_doubles_no_spawn(self):
+        self.deploy(retries="{max: 1, backoff: 10ms}")
+        self.assertEqual(self.result(self.spawn("parent", "retry")), [[True, 49], [True, 49], True])
+
+    def test_a_map_survives_a_dead_leader_and_a_restart_of_the_agent(self):
+        self.deploy()
+        parent = self.spawn("parent", "map")
+        wait_for(lambda: self.cluster.holding("square", "gate"), "half of the map is done")
+        for daemon in (self.cluster.leader(), *self.cluster.nodes()):
+            self.cluster.kill(daemon)
+            self.cluster.restart(daemon)
+            self.cluster.elected()
+        self.cluster.release("square", "gate")
+        self.assertEqual(self.result(parent), ["gate" if n == 1500 else n * n for n in range(1000, 2001)])
+        self.assertEqual((self.shown(parent)["attempts"], self.shown(parent)["children_count"]), (1, 1001))
+        log = self.cluster.skep("logs", "square", "--tail", "100000").stdout.decode()
+        self.assertEqual([n for n in range(1000, 2001) if log.count(f"input {n}.") != 1], [1500])
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,111 @@
+/* Requests that running attempts make of other functions. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "proto/nested.h"
+#include "tests/unit/agent/recording.h"
+
+#include <string.h>
+
+static void lead(struct recording *r, uint64_t peer, uint64_t term)
+{
+    const struct message m = {
+        .type = MESSAGE_LEAD, .term = term, .lead = {.leader = "s", .nested = true}};
+    agent_core_receive(r->core, r->now_us, peer, &m);
+}
+
+static int setup(void **state)
+{
+    (void)recording_setup_led(state);
+    lead(*state, 1, 5);
+    have_ready(*state, 1, 1);
+    receive_invoke(*state, 1, 5, 1, 1, 60000);
+    recording_clear(*state);
+    return 0;
+}
+
+static void ask(struct recording *r, uint64_t id, enum runner_ask_kind kind)
+{
+    const struct attempt_report of = {
+        .invocation = invocation_n(1), .attempt = 1, .instance = instance_n(1)};
+    agent_core_ask(r->core, r->now_us, &of,
+                   &(struct runner_ask){.id = id, .kind = kind, .function = "child"});
+}
+
+static void reply(struct recording *r, uint64_t peer, uint64_t number)
+{
+    const struct message m = {.type = MESSAGE_CALL_REPLY, .request = NESTED_REQUEST | number};
+    agent_core_receive(r->core, r->now_us, peer, &m);
+}
+
+static void a_waiting_attempt_reserves_no_cpu(void **state)
+{
+    struct recording *r = *state;
+    ask(r, 7, RUNNER_ASK_CALL);
+    ask(r, 7, RUNNER_ASK_CHECK);
+    assert_int_equal(agent_core_stats(r->core).cpu_millis_used, 0);
+    reply(r, 1, 1);
+    assert_int_equal(agent_core_stats(r->core).cpu_millis_used, 100);
+    ask(r, 7, RUNNER_ASK_CHECK);
+    recording_expect(r, "send 1 call\nanswer 7 OK\nanswer 7 UNKNOWN\n");
+}
+
+static void a_cancel_ends_open_and_later_requests(void **state)
+{
+    struct recording *r = *state;
+    ask(r, 7, RUNNER_ASK_CALL);
+    receive_cancel(r, 1, 5, 1);
+    ask(r, 8, RUNNER_ASK_SPAWN);
+    recording_expect(
+        r,
+        "send 1 call\ncancel v1.1 i1\nsend 1 call_cancel\nanswer 7 CANCELED\nanswer 8 CANCELED\n");
+}
+
+static void a_call_stays_with_the_former_leader(void **state)
+{
+    struct recording *r = *state;
+    ask(r, 7, RUNNER_ASK_CALL);
+    ask(r, 8, RUNNER_ASK_SPAWN);
+    assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 2)));
+    lead(r, 2, 6);
+    assert_non_null(strstr(r->text, "send 2 child_change\nsend 1 call_cancel\nanswer 8 UNKNOWN\n"));
+    recording_clear(r);
+    reply(r, 2, 1);
+    reply(r, 1, 1);
+    recording_expect(r, "answer 7 OK\nsend 2 call_cancel\n");
+}
+
+static void open_requests_are_bounded(void **state)
+{
+    struct recording *r = *state;
+    for (uint64_t id = 1; id <= NESTED_PARENT_REQUESTS_MAX; id++) {
+        ask(r, id, RUNNER_ASK_CALL);
+        recording_expect(r, "send 1 call\n");
+    }
+    ask(r, 0, RUNNER_ASK_CALL);
+    recording_expect(r, "answer 0 LIMIT\n");
+}
+
+static void an_older_leader_gets_no_request(void **state)
+{
+    struct recording *r = *state;
+    receive_lead(r, 1, 5, 1000);
+    recording_clear(r);
+    ask(r, 7, RUNNER_ASK_CALL);
+    recording_expect(r, "answer 7 UNSUPPORTED\n");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, recording_teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(a_waiting_attempt_reserves_no_cpu),   TEST(a_cancel_ends_open_and_later_requests),
+        TEST(a_call_stays_with_the_former_leader), TEST(open_requests_are_bounded),
+        TEST(an_older_leader_gets_no_request),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

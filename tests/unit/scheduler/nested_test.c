@@ -1,0 +1,328 @@
+/* Calls between functions in the leader's core. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "proto/nested.h"
+#include "proto/version.h"
+#include "scheduler/core/nested_deadlocks.h"
+#include "scheduler/state/jobs_family.h"
+#include "tests/unit/scheduler/world.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { AGENT = 101, DEADLOCK_MS = NESTED_DEADLOCK_MS + 1000 };
+
+static struct text callees[] = {{"child"}, {"parent"}, {"shop/child"}};
+
+static void said(struct world *w, const char *text)
+{
+    if (strstr(w->text, text) == NULL) {
+        fail_msg("\"%s\" is not in:\n%s", text, w->text);
+    }
+    forget_lines(w);
+    core_check(w->core);
+}
+
+static void apply(struct world *w, struct command cmd)
+{
+    cmd.by = "user/user1";
+    cmd.time_ms = w->now.unix_ms;
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+}
+
+static void ask(struct world *w, uint64_t peer, struct message m)
+{
+    m.request = 7;
+    forget_lines(w);
+    if (peer == AGENT ? core_admit_nested(w->core, w->now, peer, &m)
+                      : core_admit(w->core, w->now, peer, &m)) {
+        core_receive(w->core, w->now, peer, &m);
+    }
+    world_commit(w);
+}
+
+/* Invocation n runs on instance n. */
+#define FROM(n)                                                                                    \
+    .caller = &(struct caller){invocation_n(w, n), instance_n(w, n), false}, .caller_count = 1
+#define CALL(n, name)                                                                              \
+    ask(w, AGENT, (struct message){.type = MESSAGE_CALL, .call = {.function = name, FROM(n)}})
+#define SPAWN(n, name, text)                                                                       \
+    ask(w, AGENT,                                                                                  \
+        (struct message){.type = MESSAGE_SPAWN,                                                    \
+                         .spawn = {.function = name, .key = text, FROM(n)}})
+#define AWAIT(n, child)                                                                            \
+    ask(w, AGENT,                                                                                  \
+        (struct message){                                                                          \
+            .type = MESSAGE_OUTCOME_QUERY,                                                         \
+            .outcome_query = {.invocation = invocation_n(w, child), .wait_ms = 60000, FROM(n)}})
+
+static int setup(void **state)
+{
+    (void)world_setup_led(state);
+    struct world *w = *state;
+    apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
+                              .command_cluster_version = {VERSION_LATEST}});
+    apply(w, (struct command){.type = COMMAND_NAMESPACE_PUT,
+                              .command_namespace_put = {.name = "shop", .owner = "user2"}});
+    agent_close(w, 1);
+    agent_open(w, 1);
+    agent_register(w, 1, &(struct node_register){.idle_frees_cpu = true});
+    w->spec.idle_ms = w->spec.timeout_ms = w->spec.startup_timeout_ms = 600000;
+    world_deploy(w, "child", 2);
+    world_deploy(w, "shop/child", 3);
+    w->spec.calls = callees;
+    w->spec.calls_count = sizeof callees / sizeof callees[0];
+    return 0;
+}
+
+/* The durable invocations v1 to vN run on i1 to iN. */
+static void parents_run(struct world *w, unsigned count)
+{
+    world_deploy(w, "parent", 4);
+    for (unsigned n = 1; n <= count; n++) {
+        user_spawn(w, 1, n, &(struct spawn){.function = "parent"});
+        world_run(w, 1100);
+        agent_ready(w, 1, n);
+        said(w, "invoke");
+    }
+}
+
+static uint32_t state_of(struct world *w, unsigned n)
+{
+    return jobs_find(&core_catalog(w->core)->jobs, invocation_n(w, n))->state;
+}
+
+static void parents_that_fill_the_cpu_lend_it(void **state)
+{
+    struct world *w = *state;
+    w->spec.cpu_millis = WORLD_CPU / 2;
+    parents_run(w, 2);
+    CALL(1, "child");
+    said(w, "a1 start i3 child");
+    agent_ready(w, 1, 3);
+    world_run(w, DEADLOCK_MS);
+    agent_result(w, 1, 3, 1, 3, STATUS_OK, "out");
+    said(w, "a1 call_reply 7 OK out");
+    user_query(w, 9, "nodes", "");
+    expect_records(w, "cpu_reserved_millis=1100 ");
+}
+
+static void of_parents_that_fill_the_memory_the_newest_fails(void **state)
+{
+    struct world *w = *state;
+    w->spec.memory_bytes = WORLD_MEMORY / 2;
+    parents_run(w, 2);
+    CALL(1, "child");
+    world_run(w, DEADLOCK_MS);
+    assert_null(strstr(w->text, "deadlock")); /* v2 works, and will free its memory. */
+    SPAWN(2, "child", "k");
+    AWAIT(2, 3);
+    world_run(w, DEADLOCK_MS);
+    assert_null(strstr(w->text, "call_reply"));
+    said(w, "outcome 7 LIMIT deadlock: child cannot start, since parents that wait for children "
+            "hold the memory that it needs: parent (v-");
+}
+
+static void a_quota_that_parents_fill_is_a_deadlock(void **state)
+{
+    struct world *w = *state;
+    apply(w, (struct command){.type = COMMAND_SETTING,
+                              .command_setting = {"namespace.default.cpu", "100m"}});
+    parents_run(w, 1);
+    CALL(1, "child");
+    world_run(w, DEADLOCK_MS);
+    said(w, "hold the quota of its namespace");
+}
+
+static void a_running_limit_that_parents_fill_is_a_deadlock(void **state)
+{
+    struct world *w = *state;
+    w->spec.running_max = 1;
+    parents_run(w, 1);
+    SPAWN(1, "parent", "k");
+    AWAIT(1, 2);
+    world_run(w, DEADLOCK_MS);
+    said(w, "limits.running");
+}
+
+static void the_depth_is_bounded(void **state)
+{
+    struct world *w = *state;
+    parents_run(w, 1);
+    for (unsigned n = 1; n <= NESTED_DEPTH_MAX; n++) {
+        CALL(n, "parent");
+        agent_ready(w, 1, n + 1);
+        said(w, "invoke");
+    }
+    CALL(NESTED_DEPTH_MAX + 1, "child");
+    said(w, "LIMIT parent cannot call child: calls between functions nest at most 8 deep");
+}
+
+static void only_named_callees_of_the_same_class_and_running_callers_pass(void **state)
+{
+    struct world *w = *state;
+    w->spec.data_class = "phi";
+    parents_run(w, 1);
+    CALL(1, "shop/other");
+    said(w, "calls: [child, parent, shop/child, shop/other]");
+    SPAWN(1, "child", "k");
+    said(w, "DENIED parent has data_class: phi");
+    CALL(5, "parent");
+    said(w, "UNAVAILABLE");
+    ask(w, AGENT, (struct message){.type = MESSAGE_CALL, .call = {.function = "child"}});
+    said(w, "DENIED");
+}
+
+static void a_function_sees_only_its_own_children(void **state)
+{
+    struct world *w = *state;
+    parents_run(w, 1);
+    world_deploy(w, "shop/parent", 5);
+    user_spawn(w, 2, 2, &(struct spawn){.function = "shop/parent"});
+    agent_ready(w, 1, 2);
+    SPAWN(1, "shop/child", "k");
+    said(w, "spawn_reply 7 OK v3\n");
+    SPAWN(2, "shop/child", "k");
+    said(w, "spawn_reply 7 OK v4\n");
+    AWAIT(2, 3);
+    said(w, "NOT_FOUND");
+    AWAIT(2, 1);
+    said(w, "NOT_FOUND");
+}
+
+static void a_new_leader_cancels_the_children_of_a_canceled_parent(void **state)
+{
+    struct world *w = *state;
+    struct buffer snapshot = {0};
+    parents_run(w, 1);
+    SPAWN(1, "child", "k");
+    user_on_invocation(w, 8, "invocation.cancel", 1);
+    world_follow(w, "");
+    world_snapshot(w, &snapshot);
+    assert_true(
+        status_is_ok(core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL)));
+    buffer_close(&snapshot);
+    assert_int_equal(state_of(w, 2), INVOCATION_QUEUED);
+    world_lead(w, WORLD_TERM + 1);
+    world_run(w, 100);
+    assert_int_equal(state_of(w, 2), INVOCATION_CANCELED);
+}
+
+static void a_parent_that_timed_out_spawns_anew_after_a_redrive(void **state)
+{
+    struct world *w = *state;
+    char key[ID_STRING_BYTES];
+    parents_run(w, 1);
+    id_format(invocation_n(w, 1), INVOCATION_PREFIX, key);
+    SPAWN(1, "child", key);
+    SPAWN(1, "child", key);
+    said(w, "OK v2 existing");
+    agent_durable_result(w, 1, 1, 1, 1, STATUS_TIMEOUT, "late");
+    world_run(w, 100);
+    assert_int_equal(state_of(w, 2), INVOCATION_CANCELED);
+    user_on_invocation(w, 8, "dead.redrive", 1);
+    SPAWN(1, "child", key);
+    world_run(w, 100);
+    said(w, "spawn_reply 7 OK v3\n");
+    assert_int_equal(state_of(w, 3), INVOCATION_QUEUED);
+}
+
+static void a_call_that_times_out_cancels_its_spawns(void **state)
+{
+    struct world *w = *state;
+    world_deploy(w, "parent", 4);
+    world_run(w, 1100);
+    user_call(w, 1, 1, "parent", "", 0);
+    agent_ready(w, 1, 1);
+    SPAWN(1, "child", "k");
+    agent_result(w, 1, 1, 1, 1, STATUS_TIMEOUT, "late");
+    world_run(w, 100);
+    assert_int_equal(state_of(w, 2), INVOCATION_CANCELED);
+}
+
+static void the_children_of_a_parent_are_bounded(void **state)
+{
+    struct world *w = *state;
+    parents_run(w, 1);
+    struct lineage lineage = {invocation_n(w, 1), "parent", 1, false};
+    for (uint64_t n = 1; n < NESTED_PARENT_CHILDREN_MAX; n++) {
+        apply(w, (struct command){.type = COMMAND_SPAWN,
+                                  .command_spawn = {.invocation = {9, n},
+                                                    .function = "child",
+                                                    .tenant = "t",
+                                                    .key = "",
+                                                    .schedule = "",
+                                                    .priority = 5,
+                                                    .not_before_ms = w->now.unix_ms + 50000,
+                                                    .deadline_at_ms = w->now.unix_ms + 90000,
+                                                    .lineage = &lineage,
+                                                    .lineage_count = 1}});
+    }
+    SPAWN(1, "child", "last");
+    said(w, "spawn_reply 7 OK");
+    SPAWN(1, "child", "beyond");
+    said(w, "LIMIT this invocation of parent has 10000 unfinished children");
+    SPAWN(1, "child", "last");
+    said(w, "existing");
+}
+
+static int setup_enforced(void **state)
+{
+    const struct core_config config = {
+        .access = {.mode = ACCESS_ENFORCE, .roots = {{"user1"}}, .roots_count = 1}};
+    struct world *w = *state = world_new(&config);
+    world_lead(w, WORLD_TERM);
+    user_open(w, 2);
+    apply(w, (struct command){.type = COMMAND_CLUSTER_VERSION,
+                              .command_cluster_version = {VERSION_LATEST}});
+    world_tick(w, 10);
+    apply(w, (struct command){.type = COMMAND_NAMESPACE_PUT,
+                              .command_namespace_put = {.name = "shop", .owner = "user2"}});
+    return 0;
+}
+
+static void a_deploy_and_a_rollback_need_the_right_to_call(void **state)
+{
+    struct world *w = *state;
+    struct text names[] = {{"child"}, {"default/child"}};
+    const struct message deploy = {.type = MESSAGE_DEPLOY, .deploy = {.spec = &w->spec}};
+    w->spec.calls = names;
+    w->spec.calls_count = 2;
+    world_deploy(w, "shop/parent", 5);
+    ask(w, 2, deploy);
+    said(w, "function.call");
+    w->spec.calls_count = 1;
+    world_deploy(w, "shop/parent", 6);
+    assert_true(core_admit(w->core, w->now, 2, &deploy));
+    struct pair revision = {.key = "revision", .value = "05"};
+    ask(w, 2,
+        (struct message){.type = MESSAGE_ADMIN,
+                         .admin = {"function.rollback", "shop/parent", &revision, 1}});
+    said(w, "function.call");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(parents_that_fill_the_cpu_lend_it),
+        TEST(of_parents_that_fill_the_memory_the_newest_fails),
+        TEST(a_quota_that_parents_fill_is_a_deadlock),
+        TEST(a_running_limit_that_parents_fill_is_a_deadlock),
+        TEST(the_depth_is_bounded),
+        TEST(only_named_callees_of_the_same_class_and_running_callers_pass),
+        TEST(a_function_sees_only_its_own_children),
+        TEST(a_new_leader_cancels_the_children_of_a_canceled_parent),
+        TEST(a_parent_that_timed_out_spawns_anew_after_a_redrive),
+        TEST(a_call_that_times_out_cancels_its_spawns),
+        TEST(the_children_of_a_parent_are_bounded),
+        cmocka_unit_test_setup_teardown(a_deploy_and_a_rollback_need_the_right_to_call,
+                                        setup_enforced, world_teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
