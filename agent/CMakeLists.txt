@@ -17,12 +17,13 @@ skep_library(agent_edge
     encryption.c
     heartbeat.c
     learnt.c
+    node_packages.c
     own_faults.c
     plaintext.c
     precedence.c
     sweeper.c
   LINK agent_core agent_link agent_exchange agent_warm agent_isolation agent_instance agent_artifact agent_snapshot agent_gpu agent_egress
-    agent_machine skep_injector skep_config skep_net skep_pki skep_proto PkgConfig::libuv)
+    agent_machine skep_vuln_files skep_injector skep_config skep_net skep_pki skep_proto PkgConfig::libuv)
 
 skep_program(skep-agent
   SOURCES main.c

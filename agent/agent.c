@@ -7,6 +7,7 @@
 #include "common/mem.h"
 #include "common/memory_limit.h"
 #include "common/retention.h"
+#include "common/vuln/vuln_terms.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -384,6 +385,22 @@ static void close_logs(struct agent *a)
     log_server_close(a->logs);
 }
 
+static struct status open_packages(struct agent *a, struct errmsg *msg)
+{
+    (void)msg;
+    const struct node_packages_config config = {a->loop, "/", a, dispatch_send};
+    return node_packages_open(&a->packages, &config);
+}
+
+CLOSE_WHERE_PRESENT(packages, packages, node_packages_close)
+
+static void tick_packages(struct agent *a)
+{
+    const uint64_t leader = agent_core_leader(a->core);
+    node_packages_tick(a->packages, agent_now_us(),
+                       uplink_reads(a->uplink, leader) >= VULNS_VERSION ? leader : 0);
+}
+
 static struct status open_sweeper(struct agent *a, struct errmsg *msg)
 {
     (void)msg;
@@ -677,6 +694,7 @@ static const struct part {
     {"encryption", encryption_open, close_plaintext, free_vault, encryption_tick},
     {"logs", open_logs, close_logs, NULL, NULL},
     {"sweeper", open_sweeper, close_sweeper, NULL, tick_sweeper},
+    {"inventory", open_packages, close_packages, NULL, tick_packages},
     {"adoption", open_adoption, NULL, NULL, NULL},
     {"snapshot maker", open_maker, close_maker, NULL, tick_maker},
     {"standbys", open_standbys, close_standbys, NULL, NULL},

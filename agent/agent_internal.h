@@ -24,6 +24,7 @@
 #include "agent/link/renewal.h"
 #include "agent/link/uplink.h"
 #include "agent/machine.h"
+#include "agent/node_packages.h"
 #include "agent/plaintext.h"
 #include "agent/snapshot/snapshots.h"
 #include "agent/sweeper.h"
@@ -71,6 +72,7 @@ struct agent {
     struct log_server *logs;
     uint64_t retention_ms; /* the setting, as the last leader sent it; 0: the default */
     struct sweeper *sweeper;
+    struct node_packages *packages;
     struct agent_metrics *metrics;
     struct agent_gpus *gpus;
     struct spare_gpus spare;

@@ -441,6 +441,13 @@ static void start_take(struct agent *a, uint64_t peer, const struct message *m)
     core_take(a, peer, m);
 }
 
+static void inventory_held_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (is_leaders(a, peer, m)) {
+        node_packages_held(a->packages, peer, &m->inventory_held);
+    }
+}
+
 static void drill_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     own_faults_take(a, peer, m, is_leaders(a, peer, m));
@@ -459,6 +466,7 @@ static const struct route {
     {MESSAGE_SNAPSHOT_KEEP, snapshot_keep_take},
     {MESSAGE_RETENTION_CHECK, retention_check_take},
     {MESSAGE_METRICS_QUERY, metrics_answer},
+    {MESSAGE_INVENTORY_HELD, inventory_held_take},
     {MESSAGE_DRILL, drill_take},
     {MESSAGE_LEAD, lead_take},
     {MESSAGE_REVOCATION, revocation_take},

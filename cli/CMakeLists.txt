@@ -157,6 +157,10 @@ skep_library(skep_cli
     remote/verb_node_roll.c
     syntax.c
     syntax_rows.c
+    vuln/scan_archive.c
+    vuln/scan_result.c
+    vuln/scanner.c
+    vuln/verb_vuln.c
   LINK skep_load skep_image skep_join skep_audit skep_backup scheduler_backup scheduler_core skep_net skep_proto skep_pki skep_seal skep_config skep_common PkgConfig::libuv PkgConfig::popt
     skep_manifest_load PkgConfig::jansson m)
 skep_program(skep SOURCES main.c LINK skep_cli skep_build_stamp)

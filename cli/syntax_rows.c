@@ -122,6 +122,9 @@ static const struct verb_option common[] = {
     OPT("recovery-file", "FILE", "Take the backup's key from this recovery file"),                 \
     BACKUP_KEY, BACKUP_CA, SHADOW_DIR
 #define SHADOW_DIR OPT("dir", "DIR", "Where the shadow keeps its data (default TMPDIR or /var/tmp)")
+#define FINDINGS SENT("reason", "TEXT", "Why (required)", .missing = "--reason TEXT is required"), \
+    SENT("package", "NAME", "Only in this package"),                                               \
+    SENT("in", "SCOPE", "Only in this namespace, or cluster for nodes and shared images")
 #define SCOPES "A scope is cluster, NAMESPACE or NAMESPACE/FUNCTION."
 
 /* Each row begins with: noun, verb, arguments, flags, summary, example. */
@@ -535,6 +538,36 @@ static const struct verb_row verbs[] = {
 {"evidence", "verify", "DIR", ASKS, "Verify an evidence export offline", "./evidence --ca ca.crt",
  .details = "Exits with code 1 if a file was changed, added or removed.",
  .run = verb_evidence_verify, OPTIONS(BACKUP_CA)},
+{"vuln", "scan", "COMMAND [ARGUMENT...]", ASKS, "Scan all package inventories for vulnerabilities",
+ "-- osv-scanner scan image -f json --archive {}", .run = verb_vuln_scan,
+ .details = "Put -- before the command. It runs once for each distinct inventory, and must print "
+            "the JSON of osv-scanner, trivy or grype. {} stands for an image archive, which is "
+            "otherwise the last argument. Exits with code 1 if the scan is incomplete.",
+ OPTIONS(OPT("exploited", "FILE", "CISA's list of known exploited vulnerabilities, as JSON",
+             .field = "file"),
+         OPT("timeout", "TIME", "Time limit of each run (default 15m)"))},
+{"vuln", "list", "", LISTS, "List vulnerability findings, the most urgent first", "--in shop",
+ .run = verb_vuln_list,
+ LIST("vulns", "no findings", "id", "advisory", "package", "?namespace", "severity", "state",
+      "due=due_ms", "fixed", "affects"),
+ OPTIONS(OPT("all", NULL, "Include closed findings"),
+         OPT("in", "SCOPE", "Only this namespace, or cluster for nodes and shared images"))},
+{"vuln", "show", "ID", SHOWS, "Show the findings of a vulnerability", "CVE-2024-0727",
+ SHOW("vuln")},
+{"vuln", "status", "", SHOWS, "Show the last scan, counts and deadlines", "-o json",
+ SHOW("vuln_status")},
+{"vuln", "inventory", "", LISTS, "List what a scan covers, and what has no inventory",
+ "--sort state",
+ LIST("inventories", "nothing to scan", "subject", "state", "packages", "without_fix",
+      "scanned=scanned_ms", "?note")},
+{"vuln", "rate", "ID SEVERITY", ASKS, "Change the severity of open findings",
+ "CVE-2024-0727 low --reason 'PKCS12 is not used'", ACTION("vuln.rate", "rated"),
+ .details = "SEVERITY is critical, high, medium, low, or scanner to remove the rating.",
+ OPTIONS(FINDINGS)},
+{"vuln", "except", "ID", ASKS, "Suspend the deadline of open findings for a time",
+ "CVE-2024-0727 --for 14d --reason 'the fix breaks TLS'", ACTION("vuln.except", "changed"),
+ OPTIONS(SENT("for", "TIME", "At most 365d; 0 ends the exception (required)",
+              .missing = "--for TIME is required: an exception needs an end"), FINDINGS)},
 {"isolation", "status", "[NODE]", SHOWS, "Show the latest isolation check results", "n1",
  .run = verb_isolation_status},
 {"isolation", "run", "[NODE]", ASKS, "Run the isolation checks now", "n1",

@@ -34,6 +34,7 @@ skep_library(skep_common
     wall.c
   LINK)
 add_subdirectory(formats)
+add_subdirectory(vuln)
 add_subdirectory(function)
 add_subdirectory(runner)
 add_subdirectory(store)

@@ -289,26 +289,33 @@ if $with_dev; then
     unpack "$cache/skep-proxies" true nginx haproxy
 fi
 
-# A test stores backups in `rclone serve s3`, which exists since rclone 1.65. Debian 12 and 13 have 1.60, so it comes from conda-forge, as a
-# single static program. Without it the test is skipped, so no failure here stops the script.
-rclone=$cache/skep-rclone/usr/bin/rclone
-rclone_from_conda_forge() {
-    local scratch status=0
+# static_program NAME OLDEST_VERSION TEST: installs a single static program of conda-forge. Without it the test is skipped, so no failure here stops
+# the script.
+program_from_conda_forge() {
+    local name=$1 spec=$2 program=$3 scratch status=0
     can_be_root && scratch=$(mktemp -d) || return
-    need_root "$rclone"
-    echo "install-deps: installing conda-forge's rclone as $rclone"
-    CONDA_PKGS_DIRS=$scratch/packages timeout 300 micromamba create -y -q -p "$scratch/env" -c conda-forge 'rclone>=1.65' </dev/null &&
-        "${as_root[@]}" install -D "$scratch/env/bin/rclone" "$rclone.new" &&
-        "${as_root[@]}" mv "$rclone.new" "$rclone" || status=$?
+    need_root "$program"
+    echo "install-deps: installing conda-forge's $name as $program"
+    CONDA_PKGS_DIRS=$scratch/packages timeout 300 micromamba create -y -q -p "$scratch/env" -c conda-forge "$spec" </dev/null &&
+        "${as_root[@]}" install -D "$scratch/env/bin/$name" "$program.new" &&
+        "${as_root[@]}" mv "$program.new" "$program" || status=$?
     rm -rf "$scratch"
     return "$status"
 }
-if $with_dev && [ ! -x "$rclone" ]; then
-    if ! command -v micromamba >/dev/null; then
-        echo "install-deps: without micromamba there is no rclone 1.65 or later: the S3 test is skipped"
-    elif ! rclone_from_conda_forge; then
-        echo "install-deps: warning: could not install conda-forge's rclone: the S3 test is skipped" >&2
+static_program() {
+    local name=$1 oldest=$2 test=$3 program=$cache/skep-$1/usr/bin/$1
+    if [ -x "$program" ]; then
+        return
+    elif ! command -v micromamba >/dev/null; then
+        echo "install-deps: without micromamba there is no $name $oldest or later: the $test test is skipped"
+    elif ! program_from_conda_forge "$name" "$name>=$oldest" "$program"; then
+        echo "install-deps: warning: could not install conda-forge's $name: the $test test is skipped" >&2
     fi
+}
+if $with_dev; then
+    # A test stores backups in `rclone serve s3`, which exists since rclone 1.65. Debian 12 and 13 have 1.60.
+    static_program rclone 1.65 S3
+    static_program osv-scanner 2.2 scanner
 fi
 
 # Debian 12 has no moto. A conda environment cannot be moved, so it is made in place. Without it the test is skipped.

@@ -281,7 +281,7 @@
 #define FIELDS_chunk_data(F, L, M) F(U32, code) F(DIGEST, digest) F(BYTES, data)
 /* check_index 0: deploy whatever is there; CHECK_INDEX_NEW (message.h): only where there is no such
  * function; else only when the function was last changed by that index. inventory, here and in
- * image_put: the packages in the files (common/inventory/inventory.h); empty: not known. */
+ * image_put: the packages in the files (common/vuln/package_inventory.h); empty: not known. */
 #define FIELDS_deploy(F, L, M) M(function_spec, spec) F(U64, check_index) F(BYTES, inventory)
 /* All its chunks have been uploaded. function: the function that a layer was built for. */
 #define FIELDS_image_put(F, L, M) M(image_spec, spec) F(STR, function) F(BYTES, inventory)
@@ -519,10 +519,10 @@
 #define FIELDS_vuln_match(F, L, M)                                                                 \
     F(STR, id) F(STR, aliases) F(STR, package) F(STR, installed) F(STR, fixed) F(STR, summary)     \
     F(U32, severity) F(BOOL, exploited)
-/* What a scanner found in one inventory. unfixed: matches without a fix. partial: matches were left
- * out. */
+/* What a scanner found in one inventory, in one or more messages. offset: how many matches were
+ * sent before. partial: more follow. unfixed: how many matches have no fix. */
 #define FIELDS_vuln_report(F, L, M)                                                                \
-    F(DIGEST, inventory) L(vuln_match, matches) F(U32, unfixed) F(BOOL, partial)
+    F(DIGEST, inventory) L(vuln_match, matches) F(U32, unfixed) F(BOOL, partial) F(U32, offset)
 /* text may be empty if the state has it. */
 #define FIELDS_command_node_inventory(F, L, M) F(STR, node) F(DIGEST, digest) F(BYTES, text)
 #define FIELDS_command_vuln_report(F, L, M) M(vuln_report, report)

@@ -40,8 +40,8 @@
     N(state_audit_segment, 2, 5, "the audit log")                                                  \
     N(state_audit, 4, 5, "the audit log")                                                          \
     N(vuln_match, 8, 8, "vulnerability tracking")                                                  \
-    N(vuln_report, 4, 8, "vulnerability tracking")                                                 \
-    N(state_inventory, 5, 8, "vulnerability tracking")                                             \
+    N(vuln_report, 5, 8, "vulnerability tracking")                                                 \
+    N(state_inventory, 6, 8, "vulnerability tracking")                                             \
     N(state_inventory_use, 6, 8, "vulnerability tracking")                                         \
     N(state_finding, 24, 8, "vulnerability tracking")                                              \
     N(state_vulns, 7, 8, "vulnerability tracking")                                                 \

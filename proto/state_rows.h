@@ -63,7 +63,8 @@
 #define FIELDS_state_pool_certificate(F, L, M) F(STR, name) F(U64, family) F(STR, join_key)
 /* scheduler/state/inventories.h and vulns.h explain these. */
 #define FIELDS_state_inventory(F, L, M)                                                            \
-    F(BYTES, text) F(STR, space) F(U64, scanned_ms) F(BOOL, partial) F(U32, unfixed)
+    F(BYTES, text) F(STR, space) F(U64, scanned_ms) F(BOOL, partial) F(U32, unfixed)              \
+    F(U32, matches)
 #define FIELDS_state_inventory_use(F, L, M)                                                        \
     F(U32, kind) F(STR, name) F(DIGEST, version) F(STR, space) F(DIGEST, inventory)                \
     F(U64, time_ms)

@@ -22,6 +22,7 @@ struct peer {
     struct link *link; /* NULL: free */
     uint64_t handle;
     bool open; /* hellos exchanged */
+    uint32_t reads;
 };
 
 struct dial {
@@ -218,6 +219,7 @@ static void hello_take(struct uplink *u, struct peer *p, const struct hello *h)
         return;
     }
     p->open = true;
+    p->reads = h->version_max;
     LOG_INFO("scheduler connected", LOG_STR("scheduler", link_peer(p->link)->name.text),
              LOG_STR("address", link_address(p->link)), LOG_STR("build", h->build));
     u->events.peer_open(u->events.data, p->handle, link_peer(p->link)->name.text, h);
@@ -474,6 +476,16 @@ void uplink_revoke_one(struct uplink *u, const char *what)
 }
 
 /* ---- The rest ---- */
+
+uint32_t uplink_reads(const struct uplink *u, uint64_t peer)
+{
+    for (size_t i = 0; i < UPLINK_PEERS_MAX; i++) {
+        if (u->peers[i].open && u->peers[i].handle == peer) {
+            return u->peers[i].reads;
+        }
+    }
+    return 0;
+}
 
 uint64_t uplink_queued(const struct uplink *u, uint64_t peer)
 {

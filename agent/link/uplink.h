@@ -72,6 +72,8 @@ bool uplink_send(struct uplink *u, uint64_t peer, const struct message *m);
  * no answer comes. */
 NODISCARD struct status uplink_ask(struct uplink *u, uint64_t peer, struct message *m,
                                    uplink_answer answer, void *data);
+/* The highest version that the peer speaks; 0 when it is gone. */
+uint32_t uplink_reads(const struct uplink *u, uint64_t peer);
 /* Bytes waiting to go to the peer. */
 uint64_t uplink_queued(const struct uplink *u, uint64_t peer);
 /* Gives up requests that are too old. Call it about once a second. */

@@ -292,5 +292,7 @@ int verb_token_create(struct cli *cli);
 int verb_token_rotate(struct cli *cli);
 int verb_user_emergency(struct cli *cli);
 int verb_version(struct cli *cli);
+int verb_vuln_list(struct cli *cli);
+int verb_vuln_scan(struct cli *cli);
 
 #endif

@@ -3,6 +3,7 @@
 #include "cli/common/image_upload.h"
 #include "common/clock.h"
 #include "common/function/zone.h"
+#include "common/vuln/package_search.h"
 #include "manifest/keys.h"
 #include "manifest/load.h"
 #include "proto/need.h"
@@ -14,6 +15,15 @@
 enum { ZONE_EXCEPTIONS_VERSION = 7 }; /* of the cluster: proto/since.h */
 
 /* ---- The directory ---- */
+
+static struct status inventory_make(struct deployment *d)
+{
+    struct package_inventory found = {.count = 0};
+    for (size_t i = 0; i < d->files.count; i++) {
+        package_search_file(d->files.root, d->files.entries[i].path, &found);
+    }
+    return package_inventory_finish(&found, &d->inventory);
+}
 
 /* Code is stored unencrypted on schedulers and nodes, while the spec is encrypted there. So a
  * manifest with values that may be secrets is left out of the package. */
@@ -113,9 +123,11 @@ struct status deployment_pack(struct deployment *d, struct errmsg *msg)
     package_close(&d->package);
     package_list_close(&d->files);
     chunk_list_close(&d->chunks);
+    buffer_close(&d->inventory);
     TRY(package_list_open(&d->files, d->folder, d->manifest_packed ? NULL : MANIFEST_FILE, msg));
     TRY(entry_is_packed(&d->spec, &d->files, msg));
     TRY(package_pack(&d->package, &d->files, msg));
+    TRY(inventory_make(d));
     TRY(chunk_list_of_package(&d->package, &d->chunks, msg));
     d->spec.chunks = bytes_of(d->chunks.digests, d->chunks.count * DIGEST_BYTES);
     d->spec.package_bytes = d->chunks.bytes;
@@ -355,6 +367,10 @@ static bool layer_upload(const struct deployment *d, const struct deployment_lay
     qname_namespace(d->spec.name, &space);
     (void)snprintf(path, sizeof path, "%s/" DEPLOYMENT_LAYER_IMAGE, layer->folder);
     struct status s = image_built_open(path, &image, &msg);
+    if (status_is_ok(s)) { /* Without the file, the layer is listed as having no inventory. */
+        (void)snprintf(path, sizeof path, "%s/" DEPLOYMENT_LAYER_INVENTORY, layer->folder);
+        (void)status_is_ok(input_read(path, PACKAGE_INVENTORY_BYTES_MAX, &image.inventory, NULL));
+    }
     if (status_is_ok(s) && digest_compare(&image.digest, &layer->digest) != 0) {
         (void)unlink(path);
         s = status_fail(&msg, STATUS_CORRUPT, "%s was damaged and is removed; deploy again", path);
@@ -406,8 +422,11 @@ bool deployment_send(struct deployment *d, uint64_t check_index, int *code)
 {
     struct arena a = {0};
     struct message answer;
-    const struct message m = {.type = MESSAGE_DEPLOY,
-                              .deploy = {.spec = &d->spec, .check_index = check_index}};
+    const struct message m = {
+        .type = MESSAGE_DEPLOY,
+        .deploy = {.spec = &d->spec,
+                   .check_index = check_index,
+                   .inventory = bytes_of(d->inventory.data, d->inventory.size)}};
     bool sent = cli_upload(d->client, upload, d, &m, CLIENT_REQUEST_MS, &a, &answer, code);
     if (sent && answer.type == MESSAGE_REPLY && answer.reply.detail.size == DIGEST_BYTES) {
         struct digest revision;

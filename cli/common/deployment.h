@@ -15,6 +15,7 @@
 #include "common/store/chunks.h"
 
 #define DEPLOYMENT_LAYER_IMAGE "image"
+#define DEPLOYMENT_LAYER_INVENTORY "inventory"
 enum { DEPLOYMENT_LAYERS_MAX = 4 };
 
 /* A layer, or a root image, that was built from the manifest's packages. */
@@ -35,6 +36,7 @@ struct deployment {
     struct package_list files;
     struct package package;
     struct chunk_list chunks;
+    struct buffer inventory; /* of the files */
     struct deployment_layer layers[DEPLOYMENT_LAYERS_MAX];
     size_t layers_count;
     struct arena arena;

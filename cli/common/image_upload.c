@@ -147,8 +147,11 @@ bool image_upload_run(struct image_upload *to, int *code)
                               .workdir = c->workdir,
                               .entrypoint = entrypoint,
                               .entrypoint_count = c->entrypoint_count};
-    const struct message m = {.type = MESSAGE_IMAGE_PUT,
-                              .image_put = {.spec = &spec, .function = to->function}};
+    const struct message m = {
+        .type = MESSAGE_IMAGE_PUT,
+        .image_put = {.spec = &spec,
+                      .function = to->function,
+                      .inventory = bytes_of(to->image->inventory.data, to->image->inventory.size)}};
     bool done = false;
     if (owned && !record_try(&im, &m, &done, code)) {
         return false;

@@ -122,6 +122,9 @@ static struct status image_store(struct build *b, const struct image_built *imag
             return file_fail(b, path);
         }
     }
+    TRY(build_write(
+        b, build_text(b, "%s/" DEPLOYMENT_LAYER_INVENTORY, folder),
+        build_text(b, "%.*s", (int)image->inventory.size, (const char *)image->inventory.data)));
     digest_format(&image->digest, hex);
     return build_write(b, build_text(b, "%s/digest", folder), hex);
 }

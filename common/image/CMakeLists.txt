@@ -8,4 +8,4 @@ skep_library(skep_image
     oci.c
     packed.c
     unpack.c
-  LINK skep_store skep_function_files skep_formats skep_common PkgConfig::jansson PkgConfig::openssl)
+  LINK skep_vuln_files skep_store skep_function_files skep_formats skep_common PkgConfig::jansson PkgConfig::openssl)

@@ -10,6 +10,7 @@
 #include "common/mem.h"
 #include "common/store/chunks.h"
 #include "common/units.h"
+#include "common/vuln/package_search.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -278,6 +279,7 @@ static struct status build_run(struct build *b, struct errmsg *msg)
     b->out.skipped = b->unpack.skipped;
     TRY(s);
     TRY(bytecode_redate(root, FILES_DATE_S, msg));
+    TRY(package_search_image(root, &b->out.inventory));
     return pack(b, msg);
 }
 
@@ -352,6 +354,7 @@ void image_built_close(struct image_built *b)
         (void)close(b->fd);
     }
     mem_free(b->chunks);
+    buffer_close(&b->inventory);
     arena_close(&b->arena);
     *b = (struct image_built){.fd = -1};
 }

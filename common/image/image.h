@@ -27,6 +27,7 @@ struct image_built {
     uint32_t chunks_count;
     struct oci_config config; /* in arena; empty for a folder */
     struct arena arena;
+    struct buffer inventory;   /* common/vuln/package_inventory.h; empty after image_built_open */
     uint64_t entries, skipped; /* skipped: device nodes, pipes, sockets */
 };
 

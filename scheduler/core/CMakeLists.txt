@@ -95,6 +95,7 @@ skep_library(scheduler_core
     query/query_scale.c
     query/query_secrets.c
     query/query_snapshots.c
+    query/query_vulns.c
     query/query_why.c
     quotas.c
     quotes.c
@@ -129,6 +130,7 @@ skep_library(scheduler_core
     uploads.c
     usage.c
     victims.c
+    vuln_requests.c
     waves.c
     wheel.c
     work_bounds.c

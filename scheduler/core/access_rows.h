@@ -59,6 +59,7 @@
     A(DEPLOY, "deploy", FUNCTION_DEPLOY, SPEC, APPLIED)                                            \
     A(SECRET_PUT, "secret_put", SECRET_WRITE, NAMED, APPLIED)                                      \
     A(IMAGE_PUT, "image_put", IMAGE_CHANGE, IMAGE, APPLIED)                                        \
+    A(VULN_REPORT, "vuln_report", NODE_CHANGE, CLUSTER, APPLIED)                                   \
     A(LOGS, "logs", LOG_READ, LOGS, READ)                                                          \
     A(METRICS_QUERY, "metrics_query", METRICS_READ, CLUSTER, NONE)                                 \
     A(RENEW, "renew", ANYBODY, CLUSTER, NONE)                                                      \
@@ -98,6 +99,11 @@
     A("machines", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_machines))                                \
     A("pool_orders", NODE_CHANGE, CLUSTER, NONE, CORE(pool_orders_query))                          \
     A("exercises", SOME, SOMEWHERE, NONE, QUERY(ask_exercises))                                    \
+    A("vulns", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_vulns))                                   \
+    A("vuln", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_vuln))                                     \
+    A("vuln_status", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_vuln_status))                       \
+    A("inventories", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_inventories))                       \
+    A("inventory", NODE_CHANGE, CLUSTER, NONE, QUERY(ask_inventory))                               \
     A("gpus", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_gpus))                                        \
     A("isolation", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_isolation))                              \
     A("isolation_checks", CLUSTER_READ, CLUSTER, NONE, QUERY(ask_isolation_checks))                \
@@ -159,6 +165,9 @@
     A("exercise.forget", EXERCISES, EXERCISE, APPLIED, COMMAND(make_exercise_forget))              \
     A("exercise.stop", EXERCISES, SOMEWHERE, APPLIED, LOCAL(drills_stop))                          \
     A("isolation.run", NODE_CHANGE, CLUSTER, NOTED, CORE(admin_isolation_run))                     \
+    A("vuln.scan", NODE_CHANGE, CLUSTER, APPLIED, COMMAND(make_vuln_scan))                         \
+    A("vuln.rate", SETTING_CHANGE, CLUSTER, APPLIED, COMMAND(make_vuln_rate))                      \
+    A("vuln.except", SETTING_CHANGE, CLUSTER, APPLIED, COMMAND(make_vuln_except))                  \
     A("alert.take", NODE_CHANGE, CLUSTER, NOTED, CORE(alerts_take))                                \
     A("evidence.begin", AUDIT_READ, CLUSTER, NOTED, CORE(evidence_begin))                          \
     A("evidence.export", AUDIT_READ, CLUSTER, NOTED, CORE(evidence_export))                        \

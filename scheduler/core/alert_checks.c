@@ -12,6 +12,7 @@
 #include "scheduler/core/pool_rounds.h"
 #include "scheduler/core/schedules.h"
 #include "scheduler/core/unstored.h"
+#include "scheduler/core/vuln_requests.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/pools.h"
@@ -128,6 +129,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     recovery_watch_alert(c, now);
     pool_alerts_raise(c, now);
     exercise_alerts(c, now);
+    vuln_alerts(c, now);
 }
 
 /* ---- Nodes ---- */

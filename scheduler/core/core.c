@@ -28,6 +28,7 @@
 #include "scheduler/core/tenants.h"
 #include "scheduler/core/trials.h"
 #include "scheduler/core/uploads.h"
+#include "scheduler/core/vuln_requests.h"
 #include "scheduler/state/audit_rows.h"
 
 #include <stdio.h>
@@ -255,6 +256,12 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
         break;
     case MESSAGE_SECRETS_HELD:
         secret_updates_held(c, now, peer, &m->secrets_held);
+        break;
+    case MESSAGE_NODE_INVENTORY:
+        vuln_requests_inventory(c, now, peer, m);
+        break;
+    case MESSAGE_VULN_REPORT:
+        vuln_requests_report(c, now, peer, m);
         break;
     case MESSAGE_ISOLATION_REPORT:
         isolation_report(c, now, peer, m);

@@ -3,6 +3,7 @@
 #include "common/backup/backup.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/state/function_spec.h"
+#include "scheduler/state/vulns.h"
 
 #include <inttypes.h>
 
@@ -19,7 +20,7 @@ _Static_assert(STATE_SIZE_OUTPUTS_BYTES_MAX + REST_BYTES <= BACKUP_STATE_BYTES_M
 
 static uint64_t catalog_bytes(const struct core *c)
 {
-    return c->catalog.spec_bytes + c->catalog.secrets.bytes +
+    return c->catalog.spec_bytes + c->catalog.secrets.bytes + vulns_bytes(&c->catalog) +
            HASH_COUNT(c->catalog.functions) * (uint64_t)FUNCTION_OVERHEAD_BYTES;
 }
 

@@ -55,6 +55,7 @@ skep_library(scheduler_server
     stopping.c
     survey_own.c
     surveys.c
+    vuln_metrics.c
   LINK scheduler_core scheduler_payloads scheduler_replica scheduler_backup skep_audit skep_backup skep_proto skep_net skep_pki skep_seal skep_store
     skep_injector skep_config skep_common
     PkgConfig::jansson PkgConfig::libuv PkgConfig::openssl)

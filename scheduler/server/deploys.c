@@ -4,6 +4,7 @@
  * revision: a committed revision's code survives what the commit survives. Schedulers that were
  * away pull the chunks later (chunk_service.c). */
 #include "common/mem.h"
+#include "common/vuln/package_inventory.h"
 #include "manifest/keys.h"
 #include "manifest/packages.h"
 #include "manifest/revision.h"
@@ -172,10 +173,13 @@ static void job_submit(struct server *s, struct deploy_job *job)
     if (job->is_image) {
         cmd.type = COMMAND_IMAGE_PUT;
         cmd.command_image_put.spec = &job->image;
+        cmd.command_image_put.inventory = job->inventory;
     } else {
         cmd.type = COMMAND_DEPLOY;
-        cmd.command_deploy = (struct command_deploy){
-            .spec = &job->spec, .revision = job->revision, .check_index = job->check_index};
+        cmd.command_deploy = (struct command_deploy){.spec = &job->spec,
+                                                     .revision = job->revision,
+                                                     .check_index = job->check_index,
+                                                     .inventory = job->inventory};
     }
     core_submit(s->core, server_now(s), &cmd, on_deployed, job);
 }
@@ -312,6 +316,22 @@ static struct status image_fill(struct server *s, const struct session *from,
     return image_is_owned(&job->image) ? image_proof_new(&job->image, &job->proof) : status_ok();
 }
 
+/* An older cluster cannot store an inventory, and a very large manifest leaves no space for it in
+ * the command. The deploy succeeds without it. */
+static struct status inventory_fill(struct server *s, struct deploy_job *job, struct bytes text,
+                                    struct errmsg *msg)
+{
+    struct package_summary summary;
+    if (text.size == 0 || core_cluster_version(s->core) < VULNS_VERSION ||
+        (!job->is_image && function_spec_bytes(&job->spec) > REPLICA_COMMAND_BYTES_MAX / 2)) {
+        return status_ok();
+    }
+    TRY(package_inventory_check(text, &summary, msg));
+    job->inventory =
+        bytes_of(arena_text(&job->arena, (const char *)text.data, text.size), text.size);
+    return status_of(job->inventory.data == NULL ? STATUS_NOMEM : STATUS_OK);
+}
+
 static struct status job_admit(const struct server *s, const struct message *m,
                                struct deploy_job *job, struct errmsg *msg)
 {
@@ -345,6 +365,10 @@ static void job_receive(struct server *s, struct session *from, const struct mes
     if (status_is_ok(status)) {
         status = m->type == MESSAGE_DEPLOY ? deploy_fill(s, from, job, &m->deploy, &msg)
                                            : image_fill(s, from, job, &m->image_put, &msg);
+    }
+    if (status_is_ok(status)) {
+        status = inventory_fill(s, job,
+                                job->is_image ? m->image_put.inventory : m->deploy.inventory, &msg);
     }
     if (status_is_ok(status)) {
         job_start(s, from, m->request, job);

@@ -174,6 +174,8 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_DEPLOY] = deploys_receive,
         [MESSAGE_IMAGE_PUT] = image_put_receive,
         [MESSAGE_SECRET_PUT] = on_secret_put,
+        [MESSAGE_NODE_INVENTORY] = to_core,
+        [MESSAGE_VULN_REPORT] = to_core,
         [MESSAGE_SECRETS_HELD] = to_core,
         [MESSAGE_QUERY] = on_request,
         [MESSAGE_ADMIN] = on_request,

@@ -138,6 +138,7 @@ struct deploy_job {
     bool submitted;
     struct server *server;
     char by[2 * NAME_BYTES_MAX];
+    struct bytes inventory; /* in arena */
     UT_hash_handle hh;
 };
 

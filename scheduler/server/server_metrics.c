@@ -7,6 +7,7 @@
 #include "scheduler/server/drills.h"
 #include "scheduler/server/server_internal.h"
 #include "scheduler/server/surveys.h"
+#include "scheduler/server/vuln_metrics.h"
 #include "scheduler/state/access_reviews.h"
 
 #include <string.h>
@@ -417,5 +418,6 @@ struct status server_metrics_print(struct server *s, struct buffer *out)
     TRY(namespace_metrics_print(s->core, out));
     TRY(pool_metrics_print(s->core, out));
     TRY(exercise_metrics_print(s->core, out));
+    TRY(vuln_metrics_print(s->core, core_wall_ms(s->core, server_now(s)), out));
     return function_metrics_print(s->core, server_now(s), out);
 }

@@ -21,9 +21,11 @@ skep_library(scheduler_state
     catalog_digest.c
     catalog_snapshot.c
     exercises.c
+    findings.c
     function_spec.c
     image_quota.c
     images.c
+    inventories.c
     isolation_policy.c
     jobs.c
     jobs_apply.c
@@ -46,4 +48,5 @@ skep_library(scheduler_state
     scale_overrides.c
     secrets.c
     settings.c
-  LINK skep_audit_line skep_digest skep_function skep_identity skep_manifest skep_proto skep_message skep_common)
+    vulns.c
+  LINK skep_audit_line skep_vuln skep_digest skep_function skep_identity skep_manifest skep_proto skep_message skep_common)

@@ -6,6 +6,7 @@
 #include "scheduler/state/audit_rows.h"
 
 #include "common/hex.h"
+#include "common/vuln/vuln_terms.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/exercises.h"
@@ -343,6 +344,7 @@ ROW(command_vuln_report, tell(t, "vuln.report", digest(t, &m->report->inventory)
     with(t, "partial", m->report->partial ? "yes" : ""))
 ROW(command_vuln_scan, tell(t, "vuln.scan", m->scanner))
 ROW(command_vuln_decision, tell(t, m->exception ? "vuln.except" : "vuln.rate", m->id),
+    with(t, "severity", vuln_severity_name(m->severity)),
     with(t, "package", m->package), with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms),
     with(t, "reason", m->reason))
 ROW(command_pool_learn, NO_RECORD)

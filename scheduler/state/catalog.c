@@ -13,6 +13,7 @@
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
+#include "scheduler/state/vulns.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -115,6 +116,7 @@ void catalog_close(struct catalog *c)
     }
     pools_close(c);
     exercises_close(c);
+    vulns_close(c);
     for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
         node_labels_clear(c, n);
     }
@@ -645,6 +647,10 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_POOL_LEARN] = pools_apply_learn,
         [COMMAND_MACHINE_MOVE] = machines_apply_move,
         [COMMAND_EXERCISE] = exercises_apply,
+        [COMMAND_NODE_INVENTORY] = inventories_apply_node,
+        [COMMAND_VULN_REPORT] = vulns_apply_report,
+        [COMMAND_VULN_SCAN] = vulns_apply_scan,
+        [COMMAND_VULN_DECISION] = vulns_apply_decision,
         [COMMAND_TOKEN_CREATE] = catalog_apply_token_create,
         [COMMAND_TOKEN_USE] = catalog_apply_token_use,
         [COMMAND_REVOKE] = catalog_apply_revoke,
@@ -695,5 +701,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         return status_fail(msg, STATUS_UNSUPPORTED, "no state is changed by %s",
                            command_type_name(cmd->type));
     }
-    return appliers[cmd->type](c, cmd, msg);
+    TRY(appliers[cmd->type](c, cmd, msg));
+    vulns_follow(c, cmd);
+    return status_ok();
 }

@@ -9,6 +9,7 @@
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/state_hash.h"
+#include "scheduler/state/vulns.h"
 
 #include <string.h>
 
@@ -144,6 +145,7 @@ uint64_t catalog_digest(const struct catalog *c)
     const uint64_t collects[] = {c->images.collect_index, c->images.collect_before_ms};
     h = state_hash(h, collects, sizeof collects);
     h = audit_chain_digest(&c->audit, h);
+    h = vulns_digest(c, h);
     h = hash_pools(h, c);
     for (const struct catalog_exercise *e = c->exercises; e != NULL; e = e->next) {
         h = digest_state_exercise(h, &e->record);

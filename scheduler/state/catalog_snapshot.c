@@ -8,6 +8,7 @@
 #include "scheduler/state/pool_certificates.h"
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
+#include "scheduler/state/vulns.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -130,6 +131,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     TRY(secrets_export(&c->secrets, a, out));
     TRY(pools_export(c, a, out));
     TRY(exercises_export(c, a, out));
+    TRY(vulns_export(c, a, out));
     backup_spec_export(c, out);
     out->schedulers_most = c->schedulers_most;
     TRY(export_texts(c->settings, a, &out->settings, &out->settings_count));
@@ -264,6 +266,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     TRY(secrets_import(&c->secrets, s, msg));
     TRY(pools_import(c, s, msg));
     TRY(exercises_import(c, s, msg));
+    TRY(vulns_import(c, s, msg));
     TRY(backup_spec_import(c, s, msg));
     c->schedulers_most = s->schedulers_most;
     for (size_t i = 0; i < s->schedulers_count; i++) {
@@ -342,4 +345,5 @@ void catalog_adopt(struct catalog *c, const struct state *s)
     c->chunks_index = c->index;
     pools_adopt(c, s);
     exercises_adopt(c, s);
+    vulns_adopt(c, s);
 }

@@ -106,6 +106,15 @@ static struct status reclaim_check(const char *value, struct errmsg *msg)
                : status_fail(msg, STATUS_INVALID, "%s is not between 1s and 168h, 7 days", value);
 }
 
+static struct status vuln_time_check(const char *value, struct errmsg *msg)
+{
+    uint64_t ms;
+    TRY(unit_parse(UNIT_DURATION, value, strlen(value), &ms, msg));
+    return ms <= UINT64_C(365) * 24 * 3600 * 1000
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "%s is more than 365d", value);
+}
+
 static struct status stop_timeout_check(const char *value, struct errmsg *msg)
 {
     uint64_t ms;
@@ -204,6 +213,11 @@ static const struct {
     {TENANT_ANY "rate", rate_check, UNIT_RATE},
     {TENANT_ANY "running", count_check, UNIT_COUNT},
     {TENANT_ANY "weight", count_check, UNIT_COUNT},
+    {VULN_SETTINGS "critical", vuln_time_check, UNIT_DURATION},
+    {VULN_SETTINGS "high", vuln_time_check, UNIT_DURATION},
+    {VULN_SETTINGS "low", vuln_time_check, UNIT_DURATION},
+    {VULN_SETTINGS "medium", vuln_time_check, UNIT_DURATION},
+    {VULN_SCAN_SETTING, vuln_time_check, UNIT_DURATION},
     {HOLD_SETTING, reason_check, UNIT_COUNT},
 };
 enum { SETTINGS = sizeof settings / sizeof settings[0] };
@@ -232,14 +246,10 @@ bool setting_subject(const char *key, const char *prefix, struct name *out)
            status_is_ok(name_parse("the name", key + head, (size_t)(last - key) - head, out, NULL));
 }
 
-/* The length of the key through ".NAME." or "namespaces."; 0 for any other key. */
+/* The length of the key through its last dot. */
 static size_t subject_length(const char *key)
 {
-    const char *any = strstr(key, ANY);
-    if (strncmp(key, NAMESPACES_SETTINGS, strlen(NAMESPACES_SETTINGS)) == 0) {
-        return strlen(NAMESPACES_SETTINGS);
-    }
-    return any == NULL ? 0 : (size_t)(any - key) + strlen(ANY);
+    return (size_t)(strrchr(key, '.') - key) + 1;
 }
 
 /* Keys of one subject are listed as tenant.NAME.queued|rate. */
@@ -249,7 +259,7 @@ static struct status unknown(const char *key, struct errmsg *msg)
     for (size_t i = 0, used = 0; i < SETTINGS; i++) {
         const char *row = settings[i].key;
         const size_t head = subject_length(row);
-        const bool joins = i > 0 && head > 0 && strncmp(row, settings[i - 1].key, head) == 0;
+        const bool joins = i > 0 && strncmp(row, settings[i - 1].key, head) == 0;
         used += (size_t)snprintf(all + used, sizeof all - used, "%s%s",
                                  joins    ? "|"
                                  : i == 0 ? ""

@@ -57,6 +57,9 @@ bool setting_subject(const char *key, const char *prefix, struct name *out);
 #define REVIEW_SETTING "access.review_every"
 #define STOP_TIMEOUT_DEFAULT "5m"
 enum { STOP_TIMEOUT_MS_MAX = 3600 * 1000 };
+/* With a severity behind it: the time to fix a finding (vulns.h). */
+#define VULN_SETTINGS "vuln."
+#define VULN_SCAN_SETTING "vuln.scan_every"
 /* A date that is further ahead is in the future, not an effect of clock skew. */
 enum { SETTING_FUTURE_MS_MAX = 60 * 1000 };
 

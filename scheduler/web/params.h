@@ -42,6 +42,10 @@ enum param {
     PARAM_MAX,
     PARAM_BUFFER,
     PARAM_FOR_MS,
+    PARAM_ALL,
+    PARAM_SEVERITY,
+    PARAM_PACKAGE,
+    PARAM_IN,
     PARAM_KEY, /* headers from here on */
     PARAM_IF_MATCH,
     PARAM_IF_NONE_MATCH,

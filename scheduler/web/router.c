@@ -107,6 +107,11 @@ static struct status names_take(struct exchange *x, const struct place *p, struc
     }
     (void)snprintf(x->name.text, sizeof x->name.text, "%.*s", (int)p->value.size,
                    (const char *)p->value.data);
+    if (begins(p->variable, "{vuln}")) {
+        return strlen(x->name.text) == p->value.size
+                   ? status_ok()
+                   : status_fail(msg, STATUS_INVALID, "vuln: give an ID such as CVE-2024-0727");
+    }
     return id_parse(x->name.text,
                     begins(p->variable, "{instance}") ? INSTANCE_PREFIX : INVOCATION_PREFIX, &x->id,
                     msg);

@@ -17,6 +17,7 @@
 #define ONE(shape_) .answer = ROUTE_OBJECT, .shape = SHAPE_##shape_
 #define LIST(shape_) .answer = ROUTE_LIST, .shape = SHAPE_##shape_
 #define EVENTS(shape_) .answer = ROUTE_EVENTS, .shape = SHAPE_##shape_
+#define OF_FINDINGS (PARAM_BIT(REASON) | PARAM_BIT(PACKAGE) | PARAM_BIT(IN))
 #define BODY(shape_) .body = ROUTE_OBJECT, .body_shape = SHAPE_##shape_
 
 const struct route routes[] = {
@@ -103,6 +104,20 @@ const struct route routes[] = {
           serve_sorted, .what = "machines", .params = PAGED, LIST(MACHINE)),
     ROUTE("GET", ROUTE_ROOT "/exercises", "listExercises", "List exercises with their last runs",
           serve_list, .what = "exercises", LIST(EXERCISE)),
+    ROUTE("GET", ROUTE_ROOT "/vulns", "listFindings", "List vulnerability findings",
+          serve_sorted, .what = "vulns", .params = PAGED | PARAM_BIT(ALL), LIST(FINDING)),
+    ROUTE("GET", ROUTE_ROOT "/vulns/{vuln}", "listFindingsOf", "List a vulnerability's findings",
+          serve_list, .what = "vuln", LIST(FINDING)),
+    ROUTE("POST", ROUTE_ROOT "/vulns/{vuln}/rating", "rateFindings", "Change a severity",
+          serve_vuln_decision, .what = "vuln.rate", ONE(CHANGE),
+          .params = OF_FINDINGS | PARAM_BIT(SEVERITY)),
+    ROUTE("POST", ROUTE_ROOT "/vulns/{vuln}/exception", "exceptFindings",
+          "Suspend a deadline for for_ms", serve_vuln_decision, .what = "vuln.except", ONE(CHANGE),
+          .params = OF_FINDINGS | PARAM_BIT(FOR_MS)),
+    ROUTE("GET", ROUTE_ROOT "/vuln-status", "getVulnStatus", "Show the last vulnerability scan",
+          serve_one, .what = "vuln_status", ONE(VULN_STATUS)),
+    ROUTE("GET", ROUTE_ROOT "/inventories", "listInventories", "List package inventories",
+          serve_sorted, .what = "inventories", .params = PAGED, LIST(INVENTORY)),
     ROUTE("GET", ROUTE_ROOT "/isolation", "listIsolation", "List nodes' last isolation checks",
           serve_sorted, .what = "isolation", .params = PAGED, LIST(ISOLATION)),
     ROUTE("GET", ROUTE_ROOT "/cluster", "listSchedulers", "List the schedulers",

@@ -29,7 +29,7 @@ enum route_form {
 
 struct route {
     const char *method;
-    const char *path; /* with at most one of {function}, {node}, {pool}, {invocation}, {instance} */
+    const char *path; /* with at most one variable besides {namespace}; router.c reads them */
     const char *id;
     const char *summary;
     void (*serve)(struct exchange *x); /* answers, now or later */

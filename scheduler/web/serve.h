@@ -19,6 +19,7 @@ void serve_action(struct exchange *x);
 void serve_action_with(struct exchange *x, struct pair *args, size_t count);
 void serve_scale(struct exchange *x);
 void serve_scale_reset(struct exchange *x);
+void serve_vuln_decision(struct exchange *x);
 void serve_labels(struct exchange *x);
 
 /* serve_pools.c */

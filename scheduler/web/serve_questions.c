@@ -17,7 +17,7 @@ static const char *subject_of(const struct exchange *x)
             return qname_strip_default(x->params.texts[subjects[i]]);
         }
     }
-    return x->name.text;
+    return x->params.numbers[PARAM_ALL] != 0 ? "all" : x->name.text;
 }
 
 static struct message question_of(const struct exchange *x)
@@ -426,6 +426,20 @@ void serve_scale(struct exchange *x)
 void serve_scale_reset(struct exchange *x)
 {
     serve_action_with(x, &(struct pair){.key = "reset", .value = "true"}, 1);
+}
+
+void serve_vuln_decision(struct exchange *x)
+{
+    char lasting[24] = "";
+    if ((x->params.given & PARAM_BIT(FOR_MS)) != 0) {
+        (void)snprintf(lasting, sizeof lasting, "%" PRIu64 "ms", x->params.numbers[PARAM_FOR_MS]);
+    }
+    struct pair args[] = {{.key = "value", .value = params_text(&x->params, PARAM_SEVERITY)},
+                          {.key = "package", .value = params_text(&x->params, PARAM_PACKAGE)},
+                          {.key = "in", .value = params_text(&x->params, PARAM_IN)},
+                          {.key = "reason", .value = params_text(&x->params, PARAM_REASON)},
+                          {.key = "for", .value = lasting}};
+    serve_action_with(x, args, sizeof args / sizeof args[0]);
 }
 
 static struct status labels_read(struct exchange *x, struct pair **out, size_t *count,

@@ -99,6 +99,20 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
     [SHAPE_EXERCISE] = {.name = "Exercise",
         TEXTS = "name function state run by targets fault report why",
         NUMBERS = "since_ms until_ms ended_ms step affected every_ms due_ms", BOOLS = "overdue"},
+    [SHAPE_FINDING] = {.name = "Finding",
+        .states = "open due_soon overdue excepted fixed withdrawn",
+        TEXTS = "finding id advisory package namespace severity state installed fixed affects "
+                "summary aliases scanner_severity rated_by rating_reason exception_by "
+                "exception_reason",
+        NUMBERS = "found_ms due_ms closed_ms rated_ms exception_until_ms",
+        BOOLS = "late exploited"},
+    [SHAPE_INVENTORY] = {.name = "Inventory",
+        .states = "scanned partial not_scanned no_packages no_inventory",
+        TEXTS = "subject kind name version namespace state inventory note",
+        NUMBERS = "packages without_fix scanned_ms"},
+    [SHAPE_VULN_STATUS] = {.name = "VulnStatus", TEXTS = "scanner scanned_by",
+        NUMBERS = "scanned_ms open due_soon overdue excepted without_fix without_inventory "
+                  "not_scanned forgotten critical_ms high_ms medium_ms low_ms"},
     [SHAPE_ISOLATION] = {.name = "Isolation",
         TEXTS = "node isolation checks failed why node_state",
         NUMBERS = "held breached not_applicable not_run time_ms round interval_ms"},

@@ -44,7 +44,7 @@ class Daemon:
 
 DAEMONS = [
     Daemon("Schedulers", [f"scheduler/server/{name}.c" for name in ("server_metrics", "function_metrics", "namespace_metrics", "pool_metrics",
-                                                                    "exercise_metrics", "metrics_gather")], [
+                                                                    "exercise_metrics", "vuln_metrics", "metrics_gather")], [
         Table("Calls and instances", "calls|instance|responses|results|reports|nodes|alert"),
         Table("Functions", "function", "Each series has the label `function`. A new leader starts at 0. Beyond 500 functions, the rest are summed as `(others)`\n"
               "until one is deleted or unused for 15 minutes. Abandoned calls are not counted."),
@@ -54,6 +54,7 @@ DAEMONS = [
         Table("Payloads", "payloads"),
         Table("Backups", "backup"),
         Table("Exercises", "exercise"),
+        Table("Vulnerabilities", "vuln"),
         Table("Security", "access|audit|isolation|retention|certificate"),
         Table("Cluster and Raft", "build|cluster|raft|daemon|link|messages"),
     ]),

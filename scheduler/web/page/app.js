@@ -17,6 +17,7 @@ import { namespaceList } from "./page_namespaces.js";
 import { nodeList, oneNode } from "./page_nodes.js";
 import { overview } from "./page_overview.js";
 import { onePool, poolList } from "./page_pools.js";
+import { oneVuln, vulnList } from "./page_vulns.js";
 import { command, heading, quiet } from "./parts.js";
 import * as route from "./route.js";
 import * as usage from "./usage.js";
@@ -32,6 +33,7 @@ const PAGES = [
   { page: "access", title: "Access", all: accessList, icon: "M4.5 9h11v8h-11zM7 9V6a3 3 0 0 1 6 0v3" },
   { page: "nodes", title: "Nodes", all: nodeList, one: oneNode, icon: "M3 3h14v5H3zM3 12h14v5H3zM6 5.5h0M6 14.5h0" },
   { page: "pools", title: "Pools", all: poolList, one: onePool, icon: "M3 3h5v5H3zM12 3h5v5h-5zM3 12h5v5H3zM14.5 12v5M12 14.5h5" },
+  { page: "vulnerabilities", title: "Vulnerabilities", all: vulnList, one: oneVuln, icon: "M10 2.5l6.5 2.5v5c0 3.5-2.7 6.2-6.5 7.5C6.2 16.2 3.5 13.5 3.5 10V5zM10 6.5v4M10 13.3h0" },
   { page: "events", title: "Events", all: eventList, icon: "M10 2.5a7.5 7.5 0 1 0 .01 0zM10 6v4l3 2" },
   { page: "cluster", title: "Cluster", all: cluster, icon: "M8 2h4v4H8zM2 13h4v4H2zM14 13h4v4h-4zM8 8l-3 3M12 8l3 3M8.5 15h3" },
 ];

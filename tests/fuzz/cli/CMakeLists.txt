@@ -23,3 +23,7 @@ skep_fuzz(cli_exercise_file_fuzz
   SOURCES exercise_file_fuzz.c
   LINK skep_cli
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_exercise_file_fuzz)
+skep_fuzz(cli_vuln_fuzz
+  SOURCES vuln_fuzz.c
+  LINK skep_cli
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cli_vuln_fuzz)

@@ -15,7 +15,7 @@ FAKES = {
     "depmod": 'test -d "$2/lib/modules/$3"',
     "micromamba": """
         echo "micromamba $*" >>"$FAKE/calls"
-        [ ! -e "$FAKE/no-conda" ] && mkdir -p "$5/bin" && printf conda >"$5/bin/rclone"
+        [ ! -e "$FAKE/no-conda" ] && mkdir -p "$5/bin" && printf conda | tee "$5/bin/rclone" >"$5/bin/osv-scanner"
         """,
     "apt-config": 'echo "lists=$FAKE/known"',
     "apt-cache": """
@@ -84,7 +84,7 @@ class InstallDeps(unittest.TestCase):
             self.assertEqual(self.install("--dev"), "")
             self.assertEqual(self.calls, "")
         self.assertEqual(self.file("promtool").read_text(), "1")
-        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted({*UNPACKED.values(), "skep-rclone"}))
+        self.assertEqual(sorted(os.listdir(self.root / "cache")), sorted({*UNPACKED.values(), "skep-rclone", "skep-osv-scanner"}))
 
     def test_another_version_replaces_only_its_own_directory(self):
         self.install("--dev")

@@ -36,6 +36,7 @@ if(NOT SKEP_SANITIZE)
 endif()
 list(APPEND themes exercise host metrics pools remote)
 list(APPEND themes evidence replace_ca)
+list(APPEND themes vulns osv_scanner)
 # These mostly exercise Prometheus, Chromium, nginx, HAProxy and aws.
 if(NOT SKEP_SANITIZE)
   list(APPEND themes prometheus dashboard proxies ec2)

@@ -186,9 +186,23 @@ class WebTest(WebCase):
         self.a_pool_is_set_shown_and_deleted()
         # ServiceTest has backups.
         self.assertEqual(api.ok("GET", "/exercises")["items"], [])
+        self.a_finding_is_listed_rated_and_excepted()
         self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backups")
         self.refused(404, "NOT_FOUND", "no scheduled backups", "GET", "/cluster/backup-schedule")
         self.assertEqual({operation["operationId"] for _, _, operation in api.operations()} - api.served, {"listBackups", "getBackupSchedule"})
+
+    def a_finding_is_listed_rated_and_excepted(self):
+        api = self.api
+        wait_for(lambda: any(row["packages"] > 0 for row in api.ok("GET", "/inventories")["items"]), "a node's inventory")
+        report = {"matches": [{"vulnerability": {"id": "CVE-2020-1", "fix": {"state": "fixed"}}, "artifact": {"name": "shed"}}]}
+        self.cluster.skep("vuln", "scan", "--", "sh", "-c", 'echo "$0"', json.dumps(report))
+        self.refused(400, "INVALID", "needs an end", "POST", "/vulns/CVE-2020-1/exception?reason=x")
+        api.ok("POST", "/vulns/CVE-2020-1/rating?severity=low&reason=unused")
+        api.ok("POST", "/vulns/CVE-2020-1/exception?for_ms=86400000&reason=later&in=cluster&package=shed")
+        finding, = api.ok("GET", "/vulns/CVE-2020-1")["items"]
+        self.assertEqual((finding["severity"], finding["state"]), ("low", "excepted"))
+        self.assertEqual(api.ok("GET", "/vulns?all=true")["items"][0]["finding"], finding["finding"])
+        self.assertEqual(api.ok("GET", "/vuln-status")["excepted"], 1)
 
     def a_pool_is_set_shown_and_deleted(self):
         api = self.api

@@ -122,17 +122,17 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
                                        "tenant.A B.running",   "batch.running"};
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         char why[512];
-        (void)snprintf(
-            why, sizeof why,
-            "no setting is named \"%s\"; there are access.review_every, audit.keep, "
-            "audit.sign_every, backup.since, "
-            "cluster.finalize_after, exercises.allowed, isolation.interval, "
-            "isolation.required, namespace.NAME.cpu|gpus|images|memory|queued|running|weight, "
-            "namespaces.images|queued|running, "
-            "placement.policy, placement.reclaim_after, retention.payloads, schedulers.dead_after, "
-            "schedulers.expected, schedulers.stop_timeout, "
-            "tenant.NAME.isolation|queued|rate|running|weight, work.hold",
-            keys[i]);
+        (void)snprintf(why, sizeof why,
+                       "no setting is named \"%s\"; there are access.review_every, "
+                       "audit.keep|sign_every, backup.since, "
+                       "cluster.finalize_after, exercises.allowed, isolation.interval|"
+                       "required, namespace.NAME.cpu|gpus|images|memory|queued|running|weight, "
+                       "namespaces.images|queued|running, "
+                       "placement.policy|reclaim_after, retention.payloads, schedulers.dead_after|"
+                       "expected|stop_timeout, "
+                       "tenant.NAME.isolation|queued|rate|running|weight, "
+                       "vuln.critical|high|low|medium|scan_every, work.hold",
+                       keys[i]);
         refused(keys[i], "1", why);
     }
 }

@@ -1,0 +1,241 @@
+/* skep vuln scan, list and show. */
+#include "cli/common/cli.h"
+#include "cli/vuln/scanner.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    SCANNER_MS = 15 * 60 * 1000,
+    FAILURES_IN_A_ROW_MAX = 3, /* then the command itself is at fault */
+    NAMED_MAX = 10,            /* subjects that a scan warns of */
+};
+
+/* ---- Scanning ---- */
+
+struct scan {
+    struct cli *cli;
+    struct client *client;
+    struct scanner scanner;
+    const char *name; /* of the scanner, from its reports */
+    unsigned scanned, failed, failed_in_a_row, uncovered;
+    bool lossy; /* findings did not fit into the cluster */
+};
+
+static struct status ask(struct scan *s, const struct message *m, struct arena *a,
+                         struct message *answer, struct errmsg *msg)
+{
+    const char *text, *leader;
+    TRY(client_ask(s->client, m, CLIENT_REQUEST_MS, a, answer, msg));
+    const struct status status = client_answer_status(answer, &text, &leader);
+    return status_fail(msg, status.code, "%s", text);
+}
+
+static struct status result_send(struct scan *s, const struct digest *inventory,
+                                 const struct scan_result *r, struct arena *a, struct errmsg *msg)
+{
+    size_t at = 0;
+    do {
+        const size_t left = r->count - at;
+        const size_t count = left < VULN_REPORT_MATCHES_MAX ? left : VULN_REPORT_MATCHES_MAX;
+        const struct message m = {.type = MESSAGE_VULN_REPORT,
+                                  .vuln_report = {.inventory = *inventory,
+                                                  .matches = count == 0 ? NULL : r->matches + at,
+                                                  .matches_count = count,
+                                                  .unfixed = r->unfixed,
+                                                  .partial = count < left,
+                                                  .offset = (uint32_t)at}};
+        struct message answer;
+        TRY(ask(s, &m, a, &answer, msg));
+        if (msg->text[0] != '\0' && !s->lossy) {
+            (void)cli_fail(status_of(STATUS_LIMIT), msg->text);
+            s->lossy = true;
+        }
+        at += count;
+    } while (at < r->count);
+    return status_ok();
+}
+
+/* A scanner's failure is counted and printed. The status is that of the cluster's answers. */
+static struct status inventory_scan(struct scan *s, const struct record *row, struct arena *a,
+                                    struct errmsg *msg)
+{
+    const char *hex = record_value(row, "inventory");
+    const struct message get = {.type = MESSAGE_QUERY, .query = {.what = "inventory", .name = hex}};
+    struct message answer;
+    struct digest digest;
+    struct package_summary summary;
+    TRY(digest_parse(hex, &digest, msg));
+    TRY(ask(s, &get, a, &answer, msg));
+    const char *text = answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0
+                           ? record_value(&answer.records.rows[0], "text")
+                           : "";
+    const struct bytes inventory = bytes_of(text, strlen(text));
+    TRY(package_inventory_check(inventory, &summary, msg));
+    struct scan_result result;
+    struct status status = scanner_run(&s->scanner, inventory, &result, msg);
+    if (!status_is_ok(status)) {
+        (void)cli_fail(status_prefix(msg, status, "%s", record_value(row, "subject")), msg->text);
+        s->failed++;
+        s->failed_in_a_row++;
+        return status_ok();
+    }
+    s->name = result.scanner;
+    s->scanned++;
+    s->failed_in_a_row = 0;
+    status = result_send(s, &digest, &result, a, msg);
+    scan_result_close(&result);
+    return status;
+}
+
+static int by_inventory(const void *a, const void *b)
+{
+    return strcmp(record_value(a, "inventory"), record_value(b, "inventory"));
+}
+
+static void uncovered_warn(struct scan *s, const struct records *all)
+{
+    for (size_t i = 0; i < all->rows_count; i++) {
+        const struct record *row = &all->rows[i];
+        if (!record_is(row, "note", "") && s->uncovered++ < NAMED_MAX) {
+            char text[ERRMSG_BYTES_MAX];
+            (void)snprintf(
+                text, sizeof text, "warning: %s has %s inventory: %s", record_value(row, "subject"),
+                record_is(row, "inventory", "") ? "no" : "a partial", record_value(row, "note"));
+            output_text(stderr, text);
+            (void)fputc('\n', stderr);
+        }
+    }
+    if (s->uncovered > NAMED_MAX) {
+        (void)fprintf(stderr, "warning: so have %u more; see skep vuln inventory\n",
+                      s->uncovered - NAMED_MAX);
+    }
+}
+
+static int scan_end(struct scan *s, struct arena *a)
+{
+    const struct message end = {.type = MESSAGE_ADMIN,
+                                .admin = {.action = "vuln.scan", .name = s->name}};
+    struct message answer;
+    struct records status;
+    int code = CLI_DONE;
+    if (!cli_ask(s->cli, s->client, &end, CLIENT_REQUEST_MS, a, &answer, &code) ||
+        !cli_records(s->cli, s->client, "vuln_status", "", a, &status, &code)) {
+        return code;
+    }
+    const struct record *row = status.rows_count > 0 ? status.rows : &(struct record){0};
+    const char *closed = answer.type == MESSAGE_REPLY ? answer.reply.message : "";
+    char scanned[16];
+    (void)snprintf(scanned, sizeof scanned, "%u", s->scanned);
+    struct pair fields[] = {
+        {"scanner", s->name, 0},
+        {"inventories", scanned, 1},
+        {"open", record_value(row, "open"), 1},
+        {"overdue", record_value(row, "overdue"), 1},
+        {"closed", closed, 1}, /* The message begins with the number. */
+        {"without_fix", record_value(row, "without_fix"), 1},
+        {"without_inventory", record_value(row, "without_inventory"), 1},
+    };
+    code = output_done(s->cli, fields, sizeof fields / sizeof fields[0],
+                       "scanned %u inventor%s; findings: %s open, %s overdue, %s", s->scanned,
+                       s->scanned == 1 ? "y" : "ies", fields[2].value, fields[3].value, closed);
+    return s->lossy ? CLI_FAILED : code;
+}
+
+static int scan_all(struct cli *cli, struct cli_answer *answer)
+{
+    struct scan s = {.cli = cli,
+                     .client = answer->client,
+                     .scanner = *(const struct scanner *)answer->data,
+                     .name = "none"};
+    struct records *all = &answer->records;
+    struct errmsg msg = {.text = ""};
+    if (all->rows_count > 0) {
+        qsort(all->rows, all->rows_count, sizeof all->rows[0], by_inventory);
+    }
+    for (size_t i = 0; i < all->rows_count && s.failed_in_a_row < FAILURES_IN_A_ROW_MAX; i++) {
+        const struct record *row = &all->rows[i];
+        if (record_is(row, "packages", "0") || (i > 0 && by_inventory(row - 1, row) == 0)) {
+            continue;
+        }
+        struct arena a = {0};
+        const struct status status = inventory_scan(&s, row, &a, &msg);
+        arena_close(&a);
+        if (!status_is_ok(status) && status.code != STATUS_NOT_FOUND) { /* It has been replaced. */
+            return cli_fail(status, msg.text);
+        }
+    }
+    uncovered_warn(&s, all);
+    return s.failed == 0 ? scan_end(&s, &answer->arena)
+                         : cli_fail(status_of(STATUS_FAILED),
+                                    "the scan is incomplete, so no finding was closed");
+}
+
+static struct status exploited_read(const char *path, struct exploited_list *out,
+                                    struct errmsg *msg)
+{
+    struct buffer json = {0};
+    struct status s = input_read(path, SCAN_RESULT_BYTES_MAX, &json, msg);
+    if (status_is_ok(s)) {
+        s = status_prefix(msg, exploited_list_parse(bytes_of(json.data, json.size), out, msg),
+                          "--exploited %s", path);
+    }
+    buffer_close(&json);
+    return s;
+}
+
+int verb_vuln_scan(struct cli *cli)
+{
+    struct errmsg msg = {.text = ""};
+    struct scanner scanner = {.argv = cli->args};
+    struct status s =
+        duration_of("--timeout", cli->options.timeout, SCANNER_MS, &scanner.timeout_ms, &msg);
+    if (status_is_ok(s) && cli->options.file != NULL) {
+        s = exploited_read(cli->options.file, &scanner.exploited, &msg);
+    }
+    const int code = status_is_ok(s) ? cli_query_then(cli, "inventories", "", scan_all, &scanner)
+                                     : cli_fail(s, msg.text);
+    exploited_list_close(&scanner.exploited);
+    return code;
+}
+
+/* ---- Reading ---- */
+
+/* Open findings come first, the most urgent at the top. */
+static int by_urgency(const void *a, const void *b)
+{
+    const uint64_t x = strtoull(record_value(a, "due_ms"), NULL, 10);
+    const uint64_t y = strtoull(record_value(b, "due_ms"), NULL, 10);
+    const int order = record_is(b, "closed_ms", "0") - record_is(a, "closed_ms", "0");
+    return order != 0 ? order
+           : x != y   ? (x < y ? -1 : 1)
+                      : strcmp(record_value(a, "finding"), record_value(b, "finding"));
+}
+
+static int list_print(struct cli *cli, struct cli_answer *answer)
+{
+    const char *in = cli->options.in;
+    const struct cli_listing *listing = &cli->request->listing;
+    struct records *r = &answer->records;
+    struct errmsg msg = {.text = ""};
+    size_t kept = 0;
+    for (size_t i = 0; i < r->rows_count; i++) {
+        if (in == NULL ||
+            record_is(&r->rows[i], "namespace", strcmp(in, "cluster") == 0 ? "" : in)) {
+            r->rows[kept++] = r->rows[i];
+        }
+    }
+    r->rows_count = kept;
+    if (kept > 0) {
+        qsort(r->rows, kept, sizeof r->rows[0], by_urgency);
+    }
+    const struct status sorted = records_sort(r, listing->columns, cli->options.sort, &msg);
+    return status_is_ok(sorted) ? output_list(cli->json, r, listing->columns, listing->none)
+                                : cli_fail(sorted, msg.text);
+}
+
+int verb_vuln_list(struct cli *cli)
+{
+    return cli_query_then(cli, "vulns", cli->options.all != 0 ? "all" : "", list_print, NULL);
+}

@@ -1,0 +1,128 @@
+#include "common/vuln/package_search.h"
+
+#include "common/cleanup.h"
+#include "common/folders.h"
+#include "common/vuln/package_files.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <string.h>
+#include <sys/stat.h>
+
+enum { IMAGE_DEPTH_MAX = 64, NODE_DEPTH_MAX = 6 };
+
+/* Debian installs these packages, and its fixes do not change their upstream versions. */
+static const char *const of_distribution[] = {"usr/lib/python3/dist-packages", "usr/share/nodejs"};
+
+struct search {
+    int root;
+    bool is_node_modules; /* the root holds what npm installed, as a layer does */
+    struct package_inventory found;
+    char path[PATH_MAX];
+};
+
+static void file_read(int root, const char *path, enum package_file kind,
+                      struct package_inventory *to)
+{
+    struct stat st;
+    AUTO_CLOSE int fd = openat(root, path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &st) != 0) {
+        to->unreadable = to->unreadable || (errno != ENOENT && errno != ENOTDIR && errno != ELOOP);
+        return;
+    }
+    if (!S_ISREG(st.st_mode)) {
+        return;
+    }
+    const size_t size = kind == PACKAGE_FILE_RPM ? 0 : (size_t)st.st_size;
+    struct buffer content = {0};
+    if (size <= PACKAGE_FILE_BYTES_MAX && !status_is_ok(buffer_reserve(&content, size))) {
+        to->out_of_memory = true;
+    } else if (size > PACKAGE_FILE_BYTES_MAX || read(fd, content.data, size) != (ssize_t)size) {
+        to->unreadable = true;
+    } else {
+        package_file_read(kind, bytes_of(content.data, size), to);
+    }
+    buffer_close(&content);
+}
+
+void package_search_file(int root, const char *path, struct package_inventory *to)
+{
+    const enum package_file kind = package_file_of(path);
+    if (kind != PACKAGE_FILE_NONE) {
+        file_read(root, path, kind, to);
+    }
+}
+
+static void installed_read(struct search *s)
+{
+    enum package_file kind = package_file_of(s->path);
+    if (kind == PACKAGE_FILE_NONE && s->is_node_modules) {
+        char below[sizeof "node_modules/" + PATH_MAX];
+        (void)snprintf(below, sizeof below, "node_modules/%s", s->path);
+        kind = package_file_of(below);
+    }
+    if (kind != PACKAGE_FILE_NONE && kind < PACKAGE_FILE_REQUIREMENTS) {
+        file_read(s->root, s->path, kind, &s->found);
+    }
+}
+
+static bool is_of_distribution(const char *path)
+{
+    for (size_t i = 0; i < sizeof of_distribution / sizeof of_distribution[0]; i++) {
+        if (strcmp(path, of_distribution[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Searches s->path, which is a file or a directory, and leaves it unchanged. */
+static void tree_search(struct search *s, unsigned depth)
+{
+    const size_t size = strlen(s->path);
+    DIR *dir = folders_list(s->root, size == 0 ? "." : s->path);
+    if (dir == NULL) {
+        s->found.unreadable = s->found.unreadable || errno == EACCES || errno == EMFILE;
+        installed_read(s);
+        return;
+    }
+    for (const struct dirent *d; (d = readdir(dir)) != NULL; s->path[size] = '\0') {
+        const int added = snprintf(s->path + size, sizeof s->path - size, "%s%s",
+                                   size == 0 ? "" : "/", d->d_name);
+        if (strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0 ||
+            (size_t)added >= sizeof s->path - size) {
+            continue;
+        }
+        if (d->d_type == DT_REG) {
+            installed_read(s);
+        } else if ((d->d_type == DT_DIR || d->d_type == DT_UNKNOWN) && depth > 0 &&
+                   !is_of_distribution(s->path)) {
+            tree_search(s, depth - 1);
+        }
+    }
+    (void)closedir(dir);
+}
+
+struct status package_search_image(int root, struct buffer *out)
+{
+    struct search s = {.root = root,
+                       .is_node_modules = faccessat(root, ".package-lock.json", F_OK, 0) == 0};
+    tree_search(&s, IMAGE_DEPTH_MAX);
+    return package_inventory_finish(&s.found, out);
+}
+
+struct status package_search_node(int root, struct buffer *out)
+{
+    static const char *const places[] = {"etc/os-release",       "usr/lib/os-release",
+                                         "var/lib/dpkg/status",  "var/lib/rpm/rpmdb.sqlite",
+                                         "lib/apk/db/installed", "usr/lib/node_modules",
+                                         "usr/local/lib"};
+    struct search s = {.root = root};
+    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
+        (void)snprintf(s.path, sizeof s.path, "%s", places[i]);
+        tree_search(&s, NODE_DEPTH_MAX);
+    }
+    return package_inventory_finish(&s.found, out);
+}

@@ -1,0 +1,18 @@
+/* Finds the package files of a function, an image or a node, and makes their inventory. No search
+ * follows a symbolic link to a file. What cannot be read becomes a gap in the inventory.
+ *
+ * Thread: any, blocking; no shared state. */
+#ifndef COMMON_VULN_PACKAGE_SEARCH_H
+#define COMMON_VULN_PACKAGE_SEARCH_H
+
+#include "common/vuln/package_inventory.h"
+
+/* Adds one uploaded file of a function, if it is a package file or a lock file. */
+void package_search_file(int root, const char *path, struct package_inventory *to);
+/* Both append the inventory's text to out. NOMEM. Lock files do not count here: they say nothing
+ * about what is installed. */
+NODISCARD struct status package_search_image(int root, struct buffer *out);
+/* Reads the system's package database, and what pip and npm install for all users. */
+NODISCARD struct status package_search_node(int root, struct buffer *out);
+
+#endif
