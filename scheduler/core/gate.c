@@ -402,7 +402,7 @@ static void demand_exercise(const struct core *c, const struct admin *a, struct 
     }
 }
 
-/* Whoever may deploy a single function may upload layers, which its namespace then owns. */
+/* For a layer, function.deploy at its function is enough, although the namespace owns it. */
 static void demand_image(const struct asker *k, const struct message *m, struct request *r)
 {
     struct access_scope scope = access_cluster;
