@@ -4,6 +4,7 @@
 #include "common/cleanup.h"
 #include "common/mem.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
@@ -159,6 +160,21 @@ struct status build_write(struct build *b, const char *path, const char *text)
     const struct status s = file_fail(b, path);
     (void)unlink(fresh);
     return s;
+}
+
+struct words build_list(struct build *b, const char *folder)
+{
+    struct words paths = {0};
+    DIR *dir = opendir(folder);
+    for (const struct dirent *e; dir != NULL && (e = readdir(dir)) != NULL;) {
+        if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0) {
+            words_add(b, &paths, build_text(b, "%s/%s", folder, e->d_name));
+        }
+    }
+    if (dir != NULL) {
+        (void)closedir(dir);
+    }
+    return paths;
 }
 
 /* ---- Tools ---- */

@@ -83,6 +83,8 @@ const char *build_python_version(struct build *b, const char *text);
 const char *build_path(struct build *b, const char *path);
 NODISCARD struct status build_read(struct build *b, const char *path, char **text);
 NODISCARD struct status build_write(struct build *b, const char *path, const char *text);
+/* The paths of a directory's entries; none if it cannot be read. */
+struct words build_list(struct build *b, const char *folder);
 
 bool build_has_tool(struct build *b, const char *program);
 /* UNSUPPORTED, with the advice, if the program is not on PATH. */

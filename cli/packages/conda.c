@@ -3,7 +3,10 @@
 
 #include "common/formats/yamldoc.h"
 #include "common/function/layer_kind.h"
+#include "common/json_buffer.h"
+#include "common/mem.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -83,6 +86,36 @@ static struct status lock_export(struct build *b)
                : status_fail(b->msg, STATUS_FAILED, "micromamba env export --explicit failed");
 }
 
+/* A record also tells how its package was requested, and where this machine caches it. Only what
+ * identifies the package stays, so that a lock file gives the same layer everywhere. */
+static struct status record_trim(struct build *b, const char *path)
+{
+    static const char *const kept[] = {"name", "version", "build", "subdir"};
+    struct buffer text = {0};
+    json_t *record = json_load_file(path, 0, NULL), *trimmed = mem_must(json_object());
+    for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++) {
+        (void)json_object_set(trimmed, kept[i], json_object_get(record, kept[i]));
+    }
+    struct status s = buffer_append_json(&text, trimmed, JSON_INDENT(2));
+    if (status_is_ok(s) && record != NULL) {
+        s = build_write(b, path, build_text(b, "%.*s\n", (int)text.size, (const char *)text.data));
+    }
+    buffer_close(&text);
+    json_decref(trimmed);
+    json_decref(record);
+    return s;
+}
+
+static struct status records_trim(struct build *b)
+{
+    const char *folder = build_text(b, "%s/conda-meta", b->tree);
+    const struct words names = build_list(b, folder);
+    for (size_t i = 0; i < names.count; i++) {
+        TRY(record_trim(b, names.items[i]));
+    }
+    return build_write(b, build_text(b, "%s/history", folder), "");
+}
+
 static struct status conda_install(struct build *b)
 {
     struct words command = {0};
@@ -90,8 +123,8 @@ static struct status conda_install(struct build *b)
     TRY(build_need_tool(b, "micromamba",
                         "install it from conda-forge, as the documentation of Mamba describes"));
     TRY(build_write(b, specs, b->lock != NULL ? b->lock : words_join(b, &b->wanted)));
-    WORDS_ADD(b, &command, "micromamba", "create", "--yes", "--no-pyc", "--prefix", b->tree,
-              "--relocate-prefix", LAYER_CONDA_FOLDER, "--file", specs);
+    WORDS_ADD(b, &command, "MAMBA_REGISTER_ENVS=false", "micromamba", "create", "--yes", "--no-pyc",
+              "--prefix", b->tree, "--relocate-prefix", LAYER_CONDA_FOLDER, "--file", specs);
     for (size_t i = 0; i < b->options.count; i++) {
         const char *channel = b->options.items[i];
         words_add(b, &command,
@@ -100,8 +133,7 @@ static struct status conda_install(struct build *b)
     }
     TRY(build_run(b, "micromamba", b->project->folder, &command));
     TRY(b->lock == NULL ? lock_export(b) : status_ok());
-    /* The history has the time and the command line. */
-    TRY(build_write(b, build_text(b, "%s/conda-meta/history", b->tree), ""));
+    TRY(records_trim(b));
     build_bytecode(b, build_text(b, "%s/bin/python3", b->tree), build_text(b, "%s/lib", b->tree),
                    LAYER_CONDA_FOLDER "/lib");
     return status_ok();

@@ -6,7 +6,6 @@
 #include "common/function/layer_kind.h"
 #include "common/image/layout.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -260,14 +259,7 @@ static struct status script_adapt(struct build *b, const char *path)
 
 static struct status scripts_adapt(struct build *b)
 {
-    struct words paths = {0};
-    DIR *dir = opendir(build_text(b, "%s/bin", b->tree));
-    for (const struct dirent *e; dir != NULL && (e = readdir(dir)) != NULL;) {
-        words_add(b, &paths, build_text(b, "%s/bin/%s", b->tree, e->d_name));
-    }
-    if (dir != NULL) {
-        (void)closedir(dir);
-    }
+    const struct words paths = build_list(b, build_text(b, "%s/bin", b->tree));
     for (size_t i = 0; i < paths.count; i++) {
         TRY(script_adapt(b, paths.items[i]));
     }
