@@ -80,8 +80,7 @@ copy_installed() {
         grep -vE '^(bin|sbin|lib|lib64)$|^usr/share/(doc|man|locale|lintian)(/|$)' | sort -u >"$work/list"
     tar -c -C / --no-recursion --ignore-failed-read -T "$work/list" 2>"$work/missing" | tar -x -C "$out" --keep-directory-symlink
     for package in $packages; do
-        dpkg-query --control-show "$package:$(dpkg --print-architecture)" postinst 2>/dev/null ||
-            dpkg-query --control-show "$package" postinst 2>/dev/null || true
+        cat "/var/lib/dpkg/info/$package"{,:*}.postinst 2>/dev/null || true
     done >"$work/scripts"
 }
 
