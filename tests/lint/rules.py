@@ -153,6 +153,8 @@ def check_functions(path, code, found):
         mark = match.group(0)
         if mark == "{":
             if depth == 0:
+                # Macro calls without a semicolon may stand before the head, above an empty line.
+                head_start = max(head_start, code.rfind("\n\n", head_start, at))
                 head = FUNCTION_HEAD.match(code[head_start:at].lstrip())
                 body = (head.group(1), at) if head else None
                 first = head_start + len(code[head_start:at]) - len(code[head_start:at].lstrip())
