@@ -204,10 +204,11 @@ static void with_binding(struct audit_record *t, const struct catalog *c, uint64
     }
 }
 
-static void with_api_token(struct audit_record *t, const struct catalog *c,
-                           const struct command_api_token_end *m)
+static void with_api_token(struct audit_record *t, const struct catalog *c, const char *name,
+                           const char *scope)
 {
-    const struct command cmd = {.by = t->who, .command_api_token_end = *m};
+    const struct command cmd = {.by = t->who,
+                                .command_api_token_end = {.name = name, .scope = scope}};
     struct access_token *k;
     if (c != NULL && status_is_ok(access_token_named(c, &cmd, &k, NULL))) {
         with(t, "role", k->role->name);
@@ -420,9 +421,10 @@ ROW(command_sso_login, tell(t, "login", m->name), with(t, "strength", m->strengt
     with_all(t, "groups", m->groups, m->groups_count))
 ROW(command_api_token_put, tell(t, "api_token.create", m->name), with(t, "role", m->role),
     with(t, "in", m->scope), with_number(t, "for_ms", m->for_ms))
-ROW(command_api_token_end, tell(t, "api_token.end", m->name), with_api_token(t, c, m))
+ROW(command_api_token_end, tell(t, "api_token.end", m->name),
+    with_api_token(t, c, m->name, m->scope))
 ROW(command_api_token_rotate, tell(t, "api_token.rotate", m->name),
-    with_api_token(t, c, &(struct command_api_token_end){.name = m->name, .scope = m->scope}),
+    with_api_token(t, c, m->name, m->scope),
     with_number(t, "for_ms", m->for_ms), with_number(t, "overlap_ms", m->overlap_ms))
 ROW(command_access_used, NO_RECORD) /* The uses have records or counts of their own. */
 ROW(command_secret_put, tell(t, "secret.set", m->name))
