@@ -7,6 +7,7 @@ import pathlib
 import re
 import subprocess
 import threading
+import sys
 
 from cluster import BIN, FAILED, HOLD, UNKNOWN, USAGE, ClusterCase, spawn, wait_for
 
@@ -488,10 +489,16 @@ class AgentCrashes(ClusterCase):
         invocation = cluster.skep("spawn", function, "--data", "x").stdout.decode().strip()
         node = self.running(function)["node"]
         log = pathlib.Path(cluster.data, node, "data", "instances", cluster.ps(function)[0]["instance"], "log")
-        before = losses()
+
+        def logged_bytes():
+            """The log is encrypted, but its header says how much was written."""
+            return int.from_bytes(log.read_bytes()[24:32], sys.byteorder)
+
+        wait_for(lambda: cluster.holding(function, "work"), "the handler holds")
+        before, held_bytes = losses(), logged_bytes()
         cluster.kill(node)
         cluster.release(function, "work")
-        wait_for(lambda: b"has finished" in log.read_bytes(), "the handler has finished")
+        wait_for(lambda: logged_bytes() >= held_bytes + len("has finished"), "the handler has finished")
         cluster.restart(node)
         results_after_release(cluster, function, invocation.encode())
         return cluster.rows("result", invocation)[0] if losses() == before else None

@@ -50,6 +50,10 @@ class Retention(ClusterCase):
     def below(self, daemon: str, pattern: str) -> list[str]:
         return glob.glob(os.path.join(self.cluster.data, daemon, "data", pattern))
 
+    def logged(self) -> bool:
+        """Logs are encrypted, so a search of the files does not tell."""
+        return TEXT.encode() in self.cluster.skep("logs", "prints").stdout
+
     def holding(self, text: str) -> list[str]:
         """Among all files of all daemons, their own logs too."""
         return files_holding(self.cluster.data, text)
@@ -83,7 +87,7 @@ class Retention(ClusterCase):
         for invocation in ids:
             self.assertIn(TEXT.encode(), cluster.skep("result", invocation, "--wait").stdout)
         cluster.skep("spawn", "prints", "--delay", "100h", "--data", json.dumps(TEXT))
-        wait_for(lambda: self.holding(TEXT), "the search finds the function's log")
+        wait_for(self.logged, "the function's log has the text")
         payloads = self.below("s*", "payloads/*/*")
         self.assertTrue(payloads)
         self.schedule_backups()
@@ -115,7 +119,7 @@ class Retention(ClusterCase):
         wait_for(lambda: not cluster.rows("invocation", "list"), "the state forgets, and shows no marker", PATIENCE)
         wait_for(lambda: not any(map(os.path.exists, files)), "payload files and segments go", PATIENCE)
         wait_for(lambda: not glob.glob(f"{self.backups}/*.since-*"), "backups with invocations go", PATIENCE)
-        wait_for(lambda: not self.holding(TEXT), "the text is nowhere", PATIENCE)
+        wait_for(lambda: not self.logged() and not self.holding(TEXT), "the text is nowhere", PATIENCE)
         wait_for(lambda: not self.findings(), "the survey agrees", PATIENCE)
         rows = wait_for(self.good_survey, "the last survey is good", PATIENCE)
         self.assertEqual({r["where"] for r in rows}, {"agent/n1", *(f"scheduler/{name}" for name in SCHEDULERS)})

@@ -141,7 +141,8 @@ class Secrets(ClusterCase):
         # The new agent was never sent the first value.
         self.fails(FAILED, "spawn", "file", "--wait", "--data", '"raise"', says=BOTH_HIDDEN)
         self.assertIn(b"x***...", cluster.skep("call", "pinned", "-o", "json", "--data", '"raise at the limit"', check=False).stdout)
-        self.assertEqual([os.path.basename(path) for path in holding(cluster, "whole ***")], ["log"])
+        self.assertIn(b"whole ***", cluster.skep("logs", "file").stdout)
+        self.assertIn("meta.json", [os.path.basename(path) for path in holding(cluster, instances["file"])])
 
         self.fails(FAILED, "secret", "delete", "db", "--yes", says="function file uses secret db")
         backup = os.path.join(cluster.folder, "backup")
