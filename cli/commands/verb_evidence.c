@@ -205,7 +205,8 @@ static struct status answers_gather(struct client *c, struct bundle *b, struct e
         struct arena a = {0};
         struct records answer;
         struct errmsg why = {.text = ""};
-        struct status asked = cli_records_ask(c, source->query, "", &a, &answer, &why);
+        struct status asked = cli_records_ask(
+            c, source->query, source->name == NULL ? "" : source->name, &a, &answer, &why);
         struct status s = status_is_ok(asked) ? bundle_put_answer(b, i, &answer, msg) : status_ok();
         arena_close(&a);
         TRY(s);

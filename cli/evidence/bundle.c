@@ -120,7 +120,8 @@ static bool is_met(const struct source_expectation *e, const struct records *ans
 {
     for (size_t i = 0; i < answer->rows_count; i++) {
         const char *value = record_value(&answer->rows[i], e->key);
-        if (value[0] != '\0' && strcmp(value, e->value) != 0) {
+        if (value[0] == '\0' ? e->value == NULL
+                             : e->value != NULL && strcmp(value, e->value) != 0) {
             return false;
         }
     }

@@ -10,7 +10,7 @@
 
 enum { SOURCE_EXPECTATIONS_MAX = 3, SOURCE_ACTIONS_MAX = 12, CONTROL_FILES_MAX = 10 };
 
-/* A row whose field `key` has another value is a gap. */
+/* A row whose field `key` has another value is a gap. value NULL: any but the empty text. */
 struct source_expectation {
     const char *key, *value, *gap;
 };
@@ -19,9 +19,9 @@ struct source_expectation {
  * the audit log. */
 struct source {
     const char *file, *about;
-    const char *query;
-    const char *omit;        /* a field that may quote a function's output */
-    const char *begin, *end; /* fields with a row's times: rows outside the period are left out */
+    const char *query, *name; /* name: the query's argument; may be NULL */
+    const char *omit;         /* a field that may quote a function's output */
+    const char *begin, *end;  /* fields with a row's times: rows outside the period are left out */
     struct source_expectation expect[SOURCE_EXPECTATIONS_MAX];
     const char *actions[SOURCE_ACTIONS_MAX]; /* an action, or its group, as in skep audit list */
     const char *daily;                       /* an action that has a record every day */

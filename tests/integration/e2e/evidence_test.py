@@ -61,8 +61,8 @@ class Evidence(ClusterCase):
         for name, state in states.items():
             self.assertEqual((self.export / name).exists(), state == "written", name)
         gaps = {gap["file"] for gap in self.index["gaps"]}
-        self.assertLessEqual({"backups.json", "exercises.json", "audit/records.jsonl"}, gaps)
-        self.assertFalse({"keys.json", "cluster.json", "isolation.jsonl", "alerts.jsonl"} & gaps)
+        self.assertLessEqual({"backups.json", "exercises.json", "sso.json", "scans.jsonl", "reviews.jsonl", "audit/records.jsonl"}, gaps)
+        self.assertFalse({"keys.json", "cluster.json", "reviews.json", "isolation.jsonl", "alerts.jsonl"} & gaps)
         self.assertEqual(self.made["gaps"], len(self.index["gaps"]))
         recovery, = (control for control in self.index["controls"] if control["control"] == "164.308(a)(7)")
         self.assertIn("no scheduled backups are configured", json.dumps(recovery["gaps"]))

@@ -8,6 +8,7 @@ add_dependencies(cli_command_test skep)
 target_compile_definitions(cli_command_test PRIVATE SKEP_PROGRAM="$<TARGET_FILE:skep>")
 
 skep_test(cli_syntax_test SOURCES syntax_test.c LINK skep_cli)
+target_compile_definitions(cli_syntax_test PRIVATE PROMISES_PAGE="${CMAKE_SOURCE_DIR}/docs/operate/security-promises.md")
 skep_test(cli_upload_test SOURCES upload_test.c LINK skep_cli)
 target_link_options(cli_upload_test PRIVATE LINKER:--wrap=client_ask)
 skep_test(cli_remote_test SOURCES remote_test.c LINK skep_cli)

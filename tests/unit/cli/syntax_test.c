@@ -108,6 +108,30 @@ static void each_example_parses_as_its_command_and_as_its_alias(void **state)
     }
 }
 
+static void each_command_of_the_security_promises_parses(void **state)
+{
+    (void)state;
+    FILE *page = fopen(PROMISES_PAGE, "re");
+    assert_non_null(page);
+    char line[TEXT_BYTES];
+    int commands = 0;
+    while (fgets(line, sizeof line, page) != NULL) {
+        for (char *at = line, *end; (at = strstr(at, "`skep ")) != NULL; at = end + 1) {
+            end = strchr(++at, '`');
+            assert_non_null(end);
+            *end = '\0';
+            struct parsed p;
+            if (parse_line(&p, at) != CLI_DONE || p.verb == NULL) {
+                fail_msg("%s does not parse", at);
+            }
+            parse_close(&p);
+            commands++;
+        }
+    }
+    assert_int_equal(fclose(page), 0);
+    assert_true(commands >= 20);
+}
+
 static void each_command_does_something_and_can_be_confirmed(void **state)
 {
     (void)state;
@@ -257,6 +281,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_example_parses_as_its_command_and_as_its_alias),
+        cmocka_unit_test(each_command_of_the_security_promises_parses),
         cmocka_unit_test(each_command_does_something_and_can_be_confirmed),
         cmocka_unit_test(each_option_has_a_text_and_takes_effect),
         cmocka_unit_test(each_field_belongs_to_an_option),
