@@ -241,19 +241,28 @@ static const char *name_in(const struct message *m)
     }
 }
 
-/* One demand suffices: that for the first callee which the asker may not call. */
+/* One demand suffices: that for the first callee which the asker may not call. A private callee
+ * takes precedence, because it is refused in every mode. */
 static void demand_callees(const struct asker *k, const struct function_spec *to, struct request *r)
 {
+    struct access_scope first = {.text = ""};
     for (size_t i = 0; i < to->calls_count && i < MANIFEST_CALLS_MAX; i++) {
         struct name callee;
         if (!status_is_ok(nested_callee(to->name, to->calls[i].text, &callee, NULL))) {
             continue; /* No call can name it either. */
         }
         const struct access_scope scope = access_scope_of(callee.text);
-        if ((rights_in(k, &scope) & MAY(FUNCTION_CALL)) == 0) {
-            demand(r, MAY(FUNCTION_CALL), &scope);
-            return;
+        if ((rights_in(k, &scope) & MAY(FUNCTION_CALL)) != 0) {
+            continue;
         }
+        if (access_is_private(k->access, &scope)) {
+            first = scope;
+            break;
+        }
+        first = first.text[0] == '\0' ? scope : first;
+    }
+    if (first.text[0] != '\0') {
+        demand(r, MAY(FUNCTION_CALL), &first);
     }
 }
 

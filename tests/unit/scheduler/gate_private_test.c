@@ -84,6 +84,16 @@ static void no_instance_id_leads_around_a_private_namespace(void **state)
                      STATUS_DENIED);
 }
 
+static void an_outsider_deploys_no_caller_of_a_private_function(void **state)
+{
+    struct world *w = *state;
+    struct text callees[] = {{"a/f"}, {"hidden/f"}};
+    struct function_spec spec = {.name = "g", .calls = callees, .calls_count = COUNT(callees)};
+    const struct message deploy = {.type = MESSAGE_DEPLOY, .request = 7, .deploy.spec = &spec};
+    hidden_becomes_private(w);
+    assert_false(pass(w, NOBODY, &deploy));
+}
+
 static void the_narrowest_binding_has_its_use_noted_once_a_day(void **state)
 {
     struct world *w = *state;
@@ -110,6 +120,7 @@ int main(void)
         WITH(setup_report, a_root_gets_no_data_of_a_private_namespace_by_any_request),
         WITH(setup, no_instance_id_leads_around_a_private_namespace),
         WITH(setup, the_images_of_a_private_namespace_are_its_members_alone),
+        WITH(setup_report, an_outsider_deploys_no_caller_of_a_private_function),
         WITH(setup, the_narrowest_binding_has_its_use_noted_once_a_day),
     };
     return cmocka_run_group_tests_name("gate_private", tests, NULL, NULL);
