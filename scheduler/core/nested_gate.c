@@ -147,7 +147,7 @@ static struct status callee_check(const struct core *c, const struct asker *k, c
     qname_namespace(callee, &space);
     const struct access_namespace *n;
     HASH_FIND_STR(c->catalog.access.namespaces, space.text, n);
-    if (gate_enforces(c) && n != NULL && n->time_ms > k->revision->time_ms &&
+    if (n != NULL && (gate_enforces(c) || n->is_private) && n->time_ms > k->revision->time_ms &&
         !same_namespace(k->function, callee)) {
         return status_fail(msg, STATUS_DENIED,
                            "namespace %s was created after this revision of %s; deploy a new "
