@@ -11,6 +11,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { SWEEP_MS = 30 * 1000, LEFT_BYTES = 128 };
 
@@ -82,11 +83,21 @@ static size_t cache_sweep(struct plaintext *p, const char *name)
     return kept;
 }
 
+/* A scheduler that was given the same data directory keeps the cluster's code in DATA/chunks. */
+static bool has_scheduler(const struct plaintext *p)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/raft", p->data);
+    return access(path, F_OK) == 0;
+}
+
 static void on_work(uv_work_t *work)
 {
     struct plaintext *p = work->data;
     p->failed = false;
-    (void)cache_sweep(p, "chunks");
+    if (!has_scheduler(p)) {
+        (void)cache_sweep(p, "chunks");
+    }
     p->revisions = cache_sweep(p, "code");
     p->images = cache_sweep(p, "images");
     p->logs = log_ages_count_plain(p->data);
