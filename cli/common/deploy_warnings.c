@@ -140,7 +140,7 @@ static void warn_of_secret_files(FILE *to, const struct package_list *files)
     if (count > 0) {
         (void)fprintf(
             to,
-            " may hold secrets and %s uploaded, and code is stored unencrypted; add the name "
+            " may hold secrets and %s uploaded, and code may be stored unencrypted; add the name "
             "to " IGNORE_FILE
             " and use skep secret set, or add !NAME to upload the file without this warning\n",
             count == 1 ? "is" : "are");

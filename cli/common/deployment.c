@@ -27,8 +27,8 @@ static struct status inventory_make(struct deployment *d)
     return package_inventory_finish(&found, &d->inventory);
 }
 
-/* Code is stored unencrypted on schedulers and nodes, while the spec is encrypted there. So a
- * manifest with values that may be secrets is left out of the package. */
+/* A node may store code unencrypted, but never the spec. So a manifest with values that may be
+ * secrets is left out of the package. */
 static bool has_secrets(const struct function_spec *m)
 {
     bool found = m->env_count > 0;
