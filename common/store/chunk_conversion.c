@@ -97,7 +97,7 @@ static struct status convert_one(struct chunk_store *s, const struct chunk_file 
     } else {
         if (w->status.code == STATUS_CORRUPT || w->status.code == STATUS_NOT_FOUND) {
             const bool damaged = w->status.code == STATUS_CORRUPT;
-            w->status = damaged ? chunk_file_remove(s, f, NULL, &w->msg) : status_ok();
+            w->status = damaged ? chunk_file_remove(s, f, &w->msg) : status_ok();
             s->misses += damaged; /* The owner fetches the chunk again. */
         }
         note(s, c, w, f->sealed);

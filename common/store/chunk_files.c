@@ -118,21 +118,31 @@ void chunk_file_count(struct chunk_store *s, const struct chunk_file *f, const s
     count_change(&s->files[f->sealed], 1, comes);
 }
 
-struct status chunk_file_remove(struct chunk_store *s, const struct chunk_file *f, uint64_t *bytes,
-                                struct errmsg *msg)
+struct status chunk_file_remove_older(struct chunk_store *s, const struct chunk_file *f,
+                                      uint64_t before_ms, uint64_t *bytes, struct errmsg *msg)
 {
     struct stat st;
     CHECK(pthread_mutex_lock(&s->lock) == 0);
-    const int error =
-        chunk_file_stat(s, f, &st) && unlinkat(s->folder, f->name, 0) == 0 ? 0 : errno;
-    if (error == 0) {
+    int error = chunk_file_stat(s, f, &st) ? 0 : errno;
+    const bool old = error == 0 && st.st_mtim.tv_sec < (time_t)(before_ms / 1000);
+    if (old && unlinkat(s->folder, f->name, 0) != 0) {
+        error = errno;
+    }
+    const bool removed = old && error == 0;
+    if (removed) {
         chunk_file_count(s, f, &st, false);
     }
     CHECK(pthread_mutex_unlock(&s->lock) == 0);
     if (bytes != NULL) {
-        *bytes = error == 0 ? chunk_file_bytes(f, &st) : 0;
+        *bytes = removed ? chunk_file_bytes(f, &st) : 0;
     }
     return error == 0 || error == ENOENT ? status_ok() : chunk_store_fail(s, f->name, error, msg);
+}
+
+struct status chunk_file_remove(struct chunk_store *s, const struct chunk_file *f,
+                                struct errmsg *msg)
+{
+    return chunk_file_remove_older(s, f, UINT64_MAX, NULL, msg);
 }
 
 /* ---- Content ---- */

@@ -173,7 +173,7 @@ struct status chunk_store_get(struct chunk_store *s, const struct digest *digest
     struct status st = read_any(s, digest, out, &file, &why);
     s->misses += st.code == STATUS_NOT_FOUND || st.code == STATUS_CORRUPT;
     if (st.code == STATUS_CORRUPT) {
-        (void)!status_is_ok(chunk_file_remove(s, &file, NULL, NULL));
+        (void)!status_is_ok(chunk_file_remove(s, &file, NULL));
         return status_fail(msg, STATUS_CORRUPT, "%s; it was removed", why.text);
     }
     return status_is_ok(st) ? st : status_fail(msg, st.code, "%s", why.text);
@@ -199,7 +199,7 @@ static struct status collect_one(struct chunk_store *s, const struct chunk_file 
         return status_ok();
     }
     uint64_t size = 0;
-    struct status st = chunk_file_remove(s, f, &size, msg);
+    struct status st = chunk_file_remove_older(s, f, c->before_ms, &size, msg);
     c->removed_bytes += size;
     return st;
 }

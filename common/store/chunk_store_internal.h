@@ -57,9 +57,13 @@ uint64_t chunk_file_bytes(const struct chunk_file *f, const struct stat *st);
 /* Adds a file to the store's counts, or subtracts it. */
 void chunk_file_count(struct chunk_store *s, const struct chunk_file *f, const struct stat *st,
                       bool comes);
-/* Removes a file, if it is there, and returns its chunk's size in *bytes, which may be NULL. */
-struct status chunk_file_remove(struct chunk_store *s, const struct chunk_file *f, uint64_t *bytes,
+/* Removes a file, if it is there. */
+struct status chunk_file_remove(struct chunk_store *s, const struct chunk_file *f,
                                 struct errmsg *msg);
+/* The same, unless another thread has renewed the file since before_ms. *bytes, which may be NULL,
+ * gets the size of the removed chunk. */
+struct status chunk_file_remove_older(struct chunk_store *s, const struct chunk_file *f,
+                                      uint64_t before_ms, uint64_t *bytes, struct errmsg *msg);
 /* Replaces what out holds by the verified chunk. As chunk_store_read. */
 NODISCARD struct status chunk_file_read(const struct chunk_store *s, const struct chunk_file *f,
                                         const struct digest *digest, struct buffer *out,

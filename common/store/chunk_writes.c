@@ -39,7 +39,7 @@ static void draft_fail(struct chunk_store *s, struct draft *d, int error)
 {
     d->write->status = chunk_store_fail(s, d->file.name, error, &d->write->msg);
     if (d->published && !d->replaced) {
-        (void)!status_is_ok(chunk_file_remove(s, &d->file, NULL, NULL));
+        (void)!status_is_ok(chunk_file_remove(s, &d->file, NULL));
     }
     draft_close(s, d);
 }
@@ -223,7 +223,7 @@ static void batch_write(struct chunk_store *s, struct chunk_write *writes, size_
     }
     for (struct draft *d = drafts; d < end; d++) {
         if (d->fd >= 0 && rewrites) {
-            d->write->status = chunk_file_remove(s, &d->plain, NULL, &d->write->msg);
+            d->write->status = chunk_file_remove(s, &d->plain, &d->write->msg);
         }
         draft_close(s, d);
     }
