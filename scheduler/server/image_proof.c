@@ -81,8 +81,9 @@ struct status image_proof_step(struct image_proof *p, struct chunk_store *chunks
             (last && EVP_DigestFinal_ex(p->sha, whole.v, NULL) != 1)) {
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
-        if (last &&
-            (p->chunk.size != p->left_bytes || digest_compare(&whole, &p->spec->digest) != 0)) {
+        /* Nodes write each chunk at a multiple of IMAGE_CHUNK_BYTES. */
+        if (p->chunk.size != (last ? p->left_bytes : IMAGE_CHUNK_BYTES) ||
+            (last && digest_compare(&whole, &p->spec->digest) != 0)) {
             return differs(p, msg);
         }
         p->left_bytes -= p->chunk.size;

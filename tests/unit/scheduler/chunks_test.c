@@ -277,11 +277,30 @@ static void an_image_must_have_the_digest_and_size_that_it_claims(void **state)
     assert_int_equal(proof_of(f, &spec), STATUS_INVALID);
 }
 
+static void only_the_last_chunk_of_an_image_may_be_short(void **state)
+{
+    struct fixture *f = *state;
+    struct digest list, chunks[2];
+    const struct bytes parts[] = {bytes_of("ab", 2), bytes_of("cd", 2)};
+    const struct bytes data = bytes_of(chunks, sizeof chunks);
+    struct image_spec spec = {.name = "a", .bytes = 4, .lists = bytes_of(&list, sizeof list)};
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(digest_of(&parts[i], 1, &chunks[i]).code, STATUS_OK);
+        assert_int_equal(chunk_store_put(f->server.chunks, &chunks[i], parts[i], NULL).code,
+                         STATUS_OK);
+    }
+    assert_int_equal(digest_of(parts, 2, &spec.digest).code, STATUS_OK);
+    assert_int_equal(digest_of(&data, 1, &list).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f->server.chunks, &list, data, NULL).code, STATUS_OK);
+    assert_int_equal(proof_of(f, &spec), STATUS_INVALID);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         CHUNKS(only_commands_that_name_chunks_cause_a_look),
         CHUNKS(an_image_must_have_the_digest_and_size_that_it_claims),
+        CHUNKS(only_the_last_chunk_of_an_image_may_be_short),
         CHUNKS(a_start_from_a_snapshot_causes_a_look),
         CHUNKS(a_damaged_chunk_causes_a_look),
         CHUNKS(only_voters_count_towards_the_majority_with_the_code),
