@@ -268,9 +268,15 @@ static struct status unknown(const char *key, struct errmsg *msg)
                                  joins ? row + head : row);
         CHECK(used < sizeof all);
     }
-    text_quote(key, strlen(key), quoted);
-    return status_fail(msg, STATUS_INVALID, "no setting is named \"%s\"; there are %s", quoted,
-                       all);
+    /* A long key is shortened, so that the list fits into the message. */
+    const size_t others = sizeof "no setting is named \"...\"; there are " + strlen(all);
+    size_t size = strnlen(key, QUOTE_STRING_BYTES);
+    text_quote(key, size, quoted);
+    while (size > 0 && others + strlen(quoted) > ERRMSG_BYTES_MAX) {
+        text_quote(key, --size, quoted);
+    }
+    return status_fail(msg, STATUS_INVALID, "no setting is named \"%s%s\"; there are %s", quoted,
+                       key[size] == '\0' ? "" : "...", all);
 }
 
 struct status setting_check(const char *key, const char *value, struct errmsg *msg)

@@ -135,6 +135,12 @@ static void another_key_is_refused_with_those_that_there_are(void **state)
                        keys[i]);
         refused(keys[i], "1", why);
     }
+    struct errmsg msg = {.text = ""};
+    const char *long_key = "namespace.machine-learning-research-and-development.memroy";
+    assert_int_equal(setting_check(long_key, "1", &msg).code, STATUS_INVALID);
+    assert_non_null(strstr(msg.text, "named \"namespace.machine"));
+    assert_non_null(strstr(msg.text, "...\"; there are access.review_every, "));
+    assert_non_null(strstr(msg.text, ", work.hold"));
 }
 
 static void whatever_is_set_can_be_removed(void **state)
