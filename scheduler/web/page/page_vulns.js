@@ -7,7 +7,7 @@ import * as parts from "./parts.js";
 import * as route from "./route.js";
 
 const TONES = { open: "info", due_soon: "warn", overdue: "bad", excepted: "idle", fixed: "good", withdrawn: "idle" };
-const SCAN = "skep vuln scan -- osv-scanner scan image -f json --archive {}";
+const SCAN = "skep vuln scan -- osv-scanner scan image --allow-no-lockfiles -f json --archive {}";
 const SLOWLY = { everyMs: 10000, all: true };
 
 const words = (state) => state.replace("_", " ");
