@@ -32,7 +32,7 @@ class LoginCase(ClusterCase):
     def login(self, env, sign_in, *args, paste=False):
         """Returns the exit code and all that skep login printed. sign_in takes the printed address."""
         args = args or (() if os.path.exists(env["SKEP_CONTEXTS"]) else self.first())
-        with spawn([os.path.join(self.cluster.programs, "skep"), "login", "--no-browser", "--timeout", "60s", *args], env=env, text=True,
+        with spawn([os.path.join(self.cluster.programs, "skep"), "login", "--no-browser", *args], env=env, text=True,
                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
             try:
                 said = ""

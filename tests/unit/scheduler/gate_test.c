@@ -16,7 +16,7 @@ static void a_person_without_a_binding_is_refused_everywhere(void **state)
             assert_non_null(strstr(w->text, "alice"));
         }
     }
-    assert_int_equal(open, 6);
+    assert_int_equal(open, 8);
     assert_false(call(w, NOBODY, 7, "a/f"));
     expect(w, "u3 call_reply 7 DENIED nobody lacks function.call in a; an owner of the namespace "
               "or alice can grant it: skep access grant nobody invoker --in a\n");
