@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <poll.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -60,7 +59,7 @@ static struct status process_run(const struct scanner *s, char *archive, int out
         } else if ((clock_now_us(clock_real()) - start_us) / 1000 > s->timeout_ms) {
             status = status_fail(msg, STATUS_TIMEOUT, "the scanner ran longer than --timeout");
         }
-        (void)poll(NULL, 0, POLL_MS);
+        client_pause(s->client, POLL_MS);
     }
     *code = child.code;
     child_close(&child);

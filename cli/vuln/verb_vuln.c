@@ -35,6 +35,11 @@ static struct status ask(struct scan *s, const struct message *m, struct arena *
 static struct status result_send(struct scan *s, const struct digest *inventory,
                                  const struct scan_result *r, struct arena *a, struct errmsg *msg)
 {
+    /* Reading a large report may outlast the connection. A query connects again, whereas a report
+     * would have an unknown outcome. */
+    const struct message probe = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
+    struct message answer;
+    TRY(ask(s, &probe, a, &answer, msg));
     size_t at = 0;
     do {
         const size_t left = r->count - at;
@@ -46,7 +51,6 @@ static struct status result_send(struct scan *s, const struct digest *inventory,
                                                   .unfixed = r->unfixed,
                                                   .partial = count < left,
                                                   .offset = (uint32_t)at}};
-        struct message answer;
         TRY(ask(s, &m, a, &answer, msg));
         if (msg->text[0] != '\0' && !s->lossy) {
             (void)cli_fail(status_of(STATUS_LIMIT), msg->text);
@@ -149,6 +153,7 @@ static int scan_all(struct cli *cli, struct cli_answer *answer)
                      .client = answer->client,
                      .scanner = *(const struct scanner *)answer->data,
                      .name = "none"};
+    s.scanner.client = s.client;
     struct records *all = &answer->records;
     struct errmsg msg = {.text = ""};
     if (all->rows_count > 0) {
