@@ -253,7 +253,8 @@ static void a_function_is_shown_with_its_spec(void **state)
     struct world *w = *state;
     user_query(w, 7, "function", "f");
     expect(w, "u1 records 7 OK rows=1\n");
-    expect_records(w, "handler=f.py:f command= image=default cpu_millis=100 memory_bytes=100");
+    expect_records(w, "handler=f.py:f command= image=default packages_python= packages_conda= "
+                      "packages_debian= packages_npm= layers= cpu_millis=100 memory_bytes=100");
     expect_records(w, "scale_max=10 concurrency=1 idle_ms=1000 idle_setting=1s warm=normal "
                       "queue_max=2 scale_buffer=0 timeout_ms=10000 startup_timeout_ms=5000");
     user_query(w, 8, "function", "none");
@@ -322,7 +323,8 @@ static void a_node_is_shown_with_its_measures_and_labels(void **state)
     expect(w, "u1 records 7 OK rows=1\n");
     expect_records(w, "cpu_millis=1000 cpu_reserved_millis=0 cpu_used_millis=11 memory_bytes=1000 "
                       "memory_reserved_bytes=0 memory_used_bytes=22 drained=false instances_left=0 "
-                      "instances_forced=0 build= boot=0000000000000001 load1_milli=33 "
+                      "instances_forced=0 build= encryption=unknown "
+                      "boot=0000000000000001 load1_milli=33 "
                       "psi_cpu_milli=44 psi_memory_milli=55 psi_io_milli=66 disk_free_bytes=77 "
                       "labels=zone=a,disk=ssd");
     user_query(w, 8, "node", "n9");

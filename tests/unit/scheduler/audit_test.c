@@ -157,9 +157,10 @@ static void refusals_that_take_no_permission_are_counted(void **state)
 /* Each text of these commands begins with its field's name, and all their bytes with 00 ff. */
 static void only_these_texts_of_commands_reach_a_record(void **state)
 {
-    static const char *const named[] = {"name",  "what",  "key",      "value", "address", "role",
-                                        "grant", "owner", "text",     "user",  "scope",   "reason",
-                                        "by",    "to",    "endpoint", "pool"};
+    static const char *const named[] = {
+        "name",  "what",    "key",   "value",   "address", "role",    "grant",    "owner",
+        "text",  "user",    "scope", "reason",  "by",      "to",      "endpoint", "pool",
+        "space", "scanner", "id",    "package", "subject", "strength"};
     struct arena a = {0};
     struct catalog c = {.cluster_version = AUDIT_VERSION};
     (void)state;
@@ -192,7 +193,7 @@ static void only_these_texts_of_commands_reach_a_record(void **state)
         }
         reasons += strncmp(word, "reason-", strlen("reason-")) == 0;
     }
-    assert_int_equal(reasons, 3); /* of a grant, a confirmation and an emergency */
+    assert_int_equal(reasons, 4); /* grant, confirmation, emergency, vulnerability */
     catalog_close(&c);
     arena_close(&a);
 }

@@ -1,5 +1,6 @@
-/* What a namespace's uploads and deploys may take of a scheduler. The server here has no links and
- * no loop, so no deploy finds its majority until a test gives it one. */
+/* What a namespace's uploads and deploys may take of a scheduler. The server here has no links,
+ * so no deploy finds its majority until a test gives it one. */
+#include "scheduler/server/chunk_queue.h"
 #include "scheduler/server/image_chunks.h"
 #include "tests/unit/config/folder.h"
 #include "tests/unit/scheduler/five_members.h"
@@ -11,6 +12,7 @@ static struct fixture {
     struct world *world;
     struct folder folder;
     struct scheduler_config config;
+    uv_loop_t loop; /* for the thread that writes chunks */
     struct server server;
     struct session user;
     enum status_code code; /* of the last reply, with its text in msg; UNKNOWN: none yet */
@@ -66,6 +68,9 @@ static int setup_server(void **state)
     f.server.core = f.world->core;
     f.server.config = &f.config;
     f.server.replica = five_members_new();
+    assert_int_equal(uv_loop_init(&f.loop), 0);
+    f.server.loop = &f.loop;
+    assert_int_equal(chunk_queue_open(&f.server, NULL).code, STATUS_OK);
     folder_open(&f.folder);
     assert_int_equal(chunk_store_open(&f.server.chunks, folder_path(&f.folder, "chunks", path),
                                       f.config.chunk_bytes_max, NULL)
@@ -79,6 +84,8 @@ static int teardown_server(void **state)
     deploys_tick(&f.server, UINT64_MAX);
     five_members_free(f.server.replica);
     digests_close(&f.server.collection.named);
+    chunk_queue_close(&f.server);
+    assert_int_equal(uv_loop_close(&f.loop), 0);
     chunk_store_close(f.server.chunks);
     folder_close(&f.folder);
     return world_teardown(state);
@@ -102,6 +109,7 @@ static enum status_code chunk_put(struct world *w, const char *space, unsigned n
 {
     chunks_receive(&f.server, &f.user,
                    &(struct message){.type = MESSAGE_CHUNK_PUT, .chunk_put = chunk_n(space, n)});
+    (void)uv_run(&f.loop, UV_RUN_DEFAULT);
     world_commit(w);
     return f.code;
 }
