@@ -84,7 +84,7 @@ static void query_read(const char *query, struct arena *a)
     CHECK(status_is_ok(params_read(&p, UINT64_MAX, query, a, &msg)) || msg.text[0] != '\0');
     for (unsigned i = 0; i < PARAMS_COUNT; i++) {
         uint64_t value = p.texts[i] != NULL ? strlen(p.texts[i]) : p.numbers[i];
-        CHECK((p.given & 1U << i) == 0 ||
+        CHECK((p.given & PARAM_AT(i)) == 0 ||
               (value >= param_rows[i].min && value <= param_rows[i].max));
     }
 }
