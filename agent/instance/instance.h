@@ -56,7 +56,7 @@ struct instance {
     bool code_held;
     struct egress_wait net_wait;
     bool net_waiting;
-    bool has_net; /* asked for, or made */
+    bool has_net;     /* asked for, or made */
     bool left_behind; /* its code and images may be in the data directory, which the stores left */
     struct instance_image images[INSTANCE_IMAGES];
     bool image_waiting;               /* for any of them */
