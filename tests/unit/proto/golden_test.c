@@ -444,6 +444,145 @@ static void a_state_of_version_7_keeps_its_bytes(void **state)
     buffer_close(&made);
 }
 
+static void access_commands_of_version_8_keep_their_bytes(void **state)
+{
+    (void)state;
+    const struct digest digest = {{1}};
+    struct pair pair = {.key = "k", .value = "v"};
+    struct text text = {.text = "t"};
+    command_is(&(struct command){.type = COMMAND_NAMESPACE_PUT,
+                                 .command_namespace_put = {.is_private = true, .gvisor = true}},
+               "c2020418012001");
+    command_is(
+        &(struct command){.type = COMMAND_NAMESPACE_SET, .command_namespace_set = {"a", "b", "c"}},
+        "b20a090a01611201621a0163");
+    command_is(
+        &(struct command){.type = COMMAND_ACCESS_KEEP, .command_access_keep = {2, "a", "b", true}},
+        "ba0a0a08021201611a01622001");
+    command_is(
+        &(struct command){.type = COMMAND_SSO_SET, .command_sso_set = {&pair, 1, &pair, 1, true}},
+        "8a04120a060a016b12017612060a016b1201761801");
+    command_is(&(struct command){.type = COMMAND_SSO_USER, .command_sso_user = {"a", 2, "b"}},
+               "9204080a016110021a0162");
+    command_is(
+        &(struct command){.type = COMMAND_SSO_LOGIN,
+                          .command_sso_login = {"a", "b", &text, 1, "c", digest, "d", 2, "e"}},
+        "9a04380a01611201621a030a01742201632a20010000000000000000000000000000000000000000"
+        "00000000000000000000003201643802420165");
+}
+
+static void vulnerability_commands_keep_their_bytes(void **state)
+{
+    (void)state;
+    const struct digest digest = {{1}};
+    const struct bytes bytes = bytes_of("i", 1);
+    struct vuln_match match = {"a", "b", "c", "d", "e", "f", 2, true};
+    struct vuln_report report = {digest, &match, 1, 3, true, 4};
+    command_is(&(struct command){.type = COMMAND_NODE_INVENTORY,
+                                 .command_node_inventory = {"a", digest, bytes}},
+               "b209280a016112200100000000000000000000000000000000000000000000000000000000000000"
+               "1a0169");
+    command_is(&(struct command){.type = COMMAND_VULN_REPORT, .command_vuln_report = {&report}},
+               "ba09420a400a20010000000000000000000000000000000000000000000000000000000000000012"
+               "160a01611201621a01632201642a016532016638024001180320012804");
+    command_is(&(struct command){.type = COMMAND_VULN_SCAN, .command_vuln_scan = {"a"}},
+               "c209030a0161");
+    command_is(&(struct command){.type = COMMAND_VULN_DECISION,
+                                 .command_vuln_decision = {"a", "b", "c", true, 2, 3, "d"}},
+               "ca09120a01611201621a01632001280230033a0164");
+}
+
+/* Only the fields that version 8 added. */
+static void layers_and_lineages_keep_their_bytes(void **state)
+{
+    (void)state;
+    struct pair pair = {.key = "k", .value = "v"};
+    struct text text = {.text = "t"};
+    const struct bytes bytes = bytes_of("i", 1);
+    struct text python = {.text = "p"}, conda = {.text = "c"}, debian = {.text = "d"},
+                npm = {.text = "n"};
+    struct function_spec spec = {.packages_python = &python,
+                                 .packages_python_count = 1,
+                                 .packages_conda = &conda,
+                                 .packages_conda_count = 1,
+                                 .packages_debian = &debian,
+                                 .packages_debian_count = 1,
+                                 .packages_npm = &npm,
+                                 .packages_npm_count = 1,
+                                 .layers = &pair,
+                                 .layers_count = 1,
+                                 .calls = &text,
+                                 .calls_count = 1};
+    struct image_spec image = {.space = "a"};
+    struct lineage lineage = {.function = "a", .depth = 3, .detached = true};
+    memset(&lineage.parent, 2, sizeof lineage.parent);
+    command_is(&(struct command){.type = COMMAND_DEPLOY,
+                                 .command_deploy = {.spec = &spec, .inventory = bytes}},
+               "82012c0a279203030a01709a03030a0163a203030a0164aa03030a016eb203060a016b120176ba03"
+               "030a0174520169");
+    command_is(&(struct command){.type = COMMAND_IMAGE_PUT,
+                                 .command_image_put = {.spec = &image, .inventory = bytes}},
+               "a202080a03420161520169");
+    command_is(&(struct command){.type = COMMAND_SPAWN,
+                                 .command_spawn = {.lineage = &lineage, .lineage_count = 1}},
+               "e2011c8201190a100202020202020202020202020202020212016118032001");
+    struct buffer job = {0};
+    assert_int_equal(
+        state_job_encode(&(struct state_job){.lineage = &lineage, .lineage_count = 1}, &job).code,
+        STATUS_OK);
+    expect_bytes(&job, "8a02190a100202020202020202020202020202020212016118032001");
+    buffer_close(&job);
+}
+
+/* Only the fields that version 8 added. */
+static void a_state_of_version_8_keeps_its_bytes(void **state)
+{
+    (void)state;
+    const struct digest digest = {{1}};
+    struct pair pair = {.key = "k", .value = "v"};
+    struct text text = {.text = "t"};
+    const struct bytes bytes = bytes_of("i", 1);
+    struct state_namespace space = {
+        .is_private = true, .gvisor = true, .opened_ms = 2, .opened = "a"};
+    struct state_binding binding = {.used_ms = 3, .reviewed_ms = 4, .reviewed_by = "b"};
+    struct state_api_token token = {.reviewed_ms = 5, .reviewed_by = "c"};
+    struct state_use use = {.binding = 6};
+    struct state_sso_user user = {"a", "b", "c", &text, 1, "d", "e", 2, 3};
+    struct state_sso_nonce nonce = {digest, 4};
+    struct state_sso sso = {&pair, 1, 7, &user, 1, &nonce, 1};
+    struct state_inventory inventory = {bytes, "a", 2, true, 3, 4};
+    struct state_inventory_use subject = {2, "a", digest, "b", digest, 3};
+    struct state_finding finding = {"a",  "b", "c", "d", "e",  "f", "g", "h", bytes, 2,  3,   4,
+                                    true, 5,   6,   7,   true, 8,   "j", 9,   "k",   10, "l", "m"};
+    struct state_vulns vulns = {&inventory, 1, &subject, 1, &finding, 1, 2, "a", "b", 3};
+    const struct state s = {.cluster_version = 8,
+                            .access_reviews_ms = 9,
+                            .namespaces = &space,
+                            .namespaces_count = 1,
+                            .bindings = &binding,
+                            .bindings_count = 1,
+                            .api_tokens = &token,
+                            .api_tokens_count = 1,
+                            .uses = &use,
+                            .uses_count = 1,
+                            .sso = &sso,
+                            .sso_count = 1,
+                            .vulns = &vulns,
+                            .vulns_count = 1};
+    struct buffer made = {0};
+    assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
+    expect_bytes(&made,
+                 "800108aa0109180120012802320161ba0107480350045a0162ca010560056a0163d201022806d002"
+                 "09ea024a0a060a016b12017610071a180a01611201621a016322030a01742a016432016538024003"
+                 "22240a2001000000000000000000000000000000000000000000000000000000000000001004b209"
+                 "b2010a0e0a01691201611802200128033004124e08021201611a2001000000000000000000000000"
+                 "000000000000000000000000000000000000002201622a2001000000000000000000000000000000"
+                 "0000000000000000000000000000000030031a460a01611201621a01632201642a01653201663a01"
+                 "674201684a01695002580360046801700578068001078801019001089a01016aa00109aa01016bb0"
+                 "010aba01016cc201016d20022a01613201623803");
+    buffer_close(&made);
+}
+
 /* The numbers of an envelope of nothing but a hello, as the protobuf specification says they
  * are. */
 static void a_plain_hello_is_as_the_specification_says(void **state)
@@ -487,6 +626,10 @@ int main(void)
         cmocka_unit_test(pools_and_machines_keep_their_bytes),
         cmocka_unit_test(pool_joins_and_labels_keep_their_bytes),
         cmocka_unit_test(a_state_of_version_7_keeps_its_bytes),
+        cmocka_unit_test(access_commands_of_version_8_keep_their_bytes),
+        cmocka_unit_test(vulnerability_commands_keep_their_bytes),
+        cmocka_unit_test(layers_and_lineages_keep_their_bytes),
+        cmocka_unit_test(a_state_of_version_8_keeps_its_bytes),
         cmocka_unit_test(a_plain_hello_is_as_the_specification_says),
     };
     return cmocka_run_group_tests_name("proto golden bytes", tests, NULL, NULL);

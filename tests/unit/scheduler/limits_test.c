@@ -10,12 +10,16 @@
 
 #include <cmocka.h>
 
+#include "manifest/packages.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/backup_restore.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/catalog.h"
 #include "scheduler/state/function_spec.h"
+#include "scheduler/state/image_quota.h"
 #include "scheduler/state/namespace_limits.h"
+#include "scheduler/state/sso.h"
+#include "scheduler/state/vulns.h"
 
 static void limits_of_version_1_stay(void **state)
 {
@@ -134,6 +138,38 @@ static void limits_of_version_7_stay(void **state)
     assert_true(override_fits(SCALE_BUFFER, 1000) && !override_fits(SCALE_BUFFER, 1001));
 }
 
+static void limits_of_version_8_stay(void **state)
+{
+    (void)state;
+    assert_int_equal(ACCESS_OPENED_BYTES, 256);
+    assert_int_equal(SSO_GROUPS_MAX, 64);
+    assert_int_equal(SSO_MAPPINGS_MAX, 64);
+    assert_int_equal(SSO_STRENGTH_BYTES, 128);
+    assert_int_equal(SSO_NONCES_MAX, 20000);
+    assert_int_equal(SSO_NONCE_MS, 15 * 60 * 1000);
+    assert_int_equal(SSO_TEXT_BYTES, 256);
+    assert_int_equal(SSO_CA_BYTES_MAX, 32 << 10);
+    assert_int_equal(SSO_VALID_MS_MAX, 24 * 3600 * 1000);
+    assert_int_equal(IMAGE_QUOTA_BYTES_DEFAULT, UINT64_C(32) << 30);
+    assert_int_equal(OWNED_IMAGES_MAX, 2000);
+    assert_int_equal(OWNED_IMAGE_TEXT_BYTES_MAX, 32 << 10);
+    assert_int_equal(LAYER_GRACE_MS, 10 * 60 * 1000);
+    assert_int_equal(SPEC_IMAGES_MAX, 4);
+    assert_int_equal(MANIFEST_CALLS_MAX, 64);
+    assert_int_equal(PACKAGES_MAX, 256);
+    assert_int_equal(PACKAGES_TEXT_BYTES_MAX, 511);
+    assert_int_equal(PACKAGE_INVENTORY_BYTES_MAX, 384 << 10);
+    assert_int_equal(INVENTORIES_BYTES_MAX, 64 << 20);
+    assert_int_equal(INVENTORY_USE_BYTES, 256);
+    assert_int_equal(FINDINGS_BYTES_MAX, 64 << 20);
+    assert_int_equal(FINDING_BYTES, 2048);
+    assert_int_equal(VULN_ID_BYTES_MAX, 63);
+    assert_int_equal(VULN_TEXT_BYTES_MAX, 214);
+    assert_int_equal(VULN_REPORT_MATCHES_MAX, 500);
+    assert_int_equal(VULN_REOPEN_MS, UINT64_C(30) * 24 * 3600 * 1000);
+    assert_int_equal(VULN_EXCEPTION_MS_MAX, UINT64_C(365) * 24 * 3600 * 1000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -145,6 +181,7 @@ int main(void)
         cmocka_unit_test(limits_of_version_6_stay),
         cmocka_unit_test(totals_of_all_namespaces_rise_with_version_6),
         cmocka_unit_test(limits_of_version_7_stay),
+        cmocka_unit_test(limits_of_version_8_stay),
     };
     return cmocka_run_group_tests_name("limits of the state", tests, NULL, NULL);
 }
