@@ -22,6 +22,10 @@ SNAPSHOT_ENTRIES = 1024  # after how many entries (at the most half as many more
 BATCH = 2 * SNAPSHOT_ENTRIES
 CONNECTED_SECONDS = 30
 PLACEMENT = ("gpu_share_millis", "prefer", "spread", "anti_affinity", "priority")  # what `function show` tells of version 4
+# Only a login would contact the issuer.
+OF_VERSION_8 = (("namespace", "create", "clinic", "--private"), ("namespace", "set", "clinic", "--gvisor", "yes"),
+                ("sso", "set", "--issuer", "https://id.example.com", "--client", "skep"),
+                ("setting", "set", "seal.required", "yes"), ("setting", "set", "access.review_every", "720h"))
 
 
 class Stream:
@@ -275,6 +279,9 @@ class FromTheVersionBefore(Rolling):
                             ("pool", "set", "group", "--external"), ("node", "label", "n1", "rack=3"))
             for command in of_version_7:
                 self.refused(USAGE, *command, says="needs cluster version 7.*skep cluster (finalize|status)")
+            for command in OF_VERSION_8:
+                self.refused(USAGE, *command, says="needs cluster version 8.*skep cluster (finalize|status)")
+            self.refused(USAGE, "deploy", self.placed("calls: [hello]"), says="calls needs cluster version 8, this cluster has 1")
             for key, value in (("warm", "high"), ("buffer", 1)):
                 self.refused(USAGE, "deploy", self.placed(f"scaling: {{{key}: {value}}}"),
                              says=f"scaling.{key} needs cluster version 7, this cluster has 1: run `skep cluster finalize`")
@@ -300,7 +307,7 @@ class FromTheVersionBefore(Rolling):
             self.skep_of(BIN, "setting", "set", "placement.policy", "fgd")
             self.skep_of(BIN, *secret)
             self.skep_of(BIN, "access", "grant", "leaver", "invoker", "--in", "default")
-            for command in of_version_6 + of_version_7:
+            for command in of_version_6 + of_version_7 + OF_VERSION_8:
                 self.skep_of(BIN, *command)
             # A name that was revoked before is given anew.
             gone = {**cluster.environ, "SKEP_CONTEXTS": os.path.join(cluster.folder, "gone", "contexts.yaml")}
@@ -317,6 +324,8 @@ class FromTheVersionBefore(Rolling):
             (space,) = cluster.rows("namespace", "show", "default")
             self.assertEqual((space["weight"], space["memory_quota_bytes"]), (2, 64 << 30))
             wait_for(lambda: [row["state"] for row in cluster.rows("function", "history", "tuned")] == ["served"], "it has served")
+            self.assertEqual([(row["private"], row["gvisor"]) for row in cluster.rows("namespace", "show", "clinic")], [(True, True)])
+            self.assertTrue(cluster.rows("sso", "show")[0]["enabled"])
             self.assertNotIn("leaver", [row["user"] for row in cluster.rows("access", "list")])
             self.assertRegex(cluster.skep("setting", "list").stdout.decode(), r"namespaces\.queued +100000")
             self.assertEqual(self.skep_of(BIN, "cluster", "finalize"),
@@ -582,7 +591,7 @@ class FilesOfVersionSix(FilesOfVersionFive):
         super().is_whole(interval)
         (schedule,) = self.rows("backup", "schedule")
         self.assertEqual((schedule["to"], schedule["keep"]), ("file:/proc/self/cwd/backups", 3))
-        result = run([os.path.join(BIN, "skep"), "result", self.rows("invocation", "list")[-1]["invocation"]], env=self.environ)
+        result = run([os.path.join(BIN, "skep"), "result", self.rows("invocation", "list")[4]["invocation"]], env=self.environ)
         self.assertEqual(result.returncode, FAILED)
         self.assertIn(b"released", result.stderr)
         self.assertIn("its name was revoked", self.skep("ca", "list"))
@@ -615,6 +624,61 @@ class FilesOfVersionSeven(FilesOfVersionSix):
         tokens, _ = json.JSONDecoder().raw_decode(self.skep("ca", "list", "-o", "json"))  # The revocations follow as a second array.
         self.assertEqual([(row["uses"], row["uses_max"]) for row in tokens if row.get("pool") == "group"], [(2, 5)])
         self.assertIn("rack=3", self.rows("node", "show", "n1")[0]["labels"])
+
+
+class FilesOfVersionEight(FilesOfVersionSeven):
+    """They also have single sign-on, a private namespace, an access review, encrypted code, an image of a namespace, inventories with
+    findings, and an invocation that a function spawned."""
+
+    VERSION = 8
+    FUNCTIONS = (*FilesOfVersionSeven.FUNCTIONS, "team/weaver")
+    STATES = (*FilesOfVersionSeven.STATES, "done", "delayed")
+    SETTINGS = (*FilesOfVersionSeven.SETTINGS, ("seal.required", "yes"), ("access.review_every", "720h"), ("vuln.high", "240h"),
+                ("namespace.team.images", "1Gi"))
+    USERS = (FilesOfVersionSeven.USERS[0], ("olga", "person", "active", "owner@team,owner@clinic,owner@vault"), *FilesOfVersionSeven.USERS[2:],
+             ("pia", "person", "active", "log-reader@clinic"), ("group.ops", "group", "active", "viewer@team"))
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        spaces = [self.rows("namespace", "show", name)[0] for name in ("clinic", "vault")]
+        self.assertEqual([(row["private"], row["gvisor"]) for row in spaces], [(True, False), (False, True)])
+        self.assertIn("dev gave pia the role log-reader", self.skep("audit", "list", "--action", "namespace.opened"))
+        self.assertEqual([(row["user"], row["reviewed_by"]) for row in self.rows("access", "review") if row["reviewed_by"]], [("pia", "dev")])
+        self.assertEqual(self.rows("sso", "show")[0]["issuer"], "https://id.example.com")
+        self.assertEqual([(row["group"], row["role"], row["scope"]) for row in self.rows("sso", "groups")], [("group.ops", "viewer", "team")])
+        self.assertEqual([(row["user"], row["subject"]) for row in self.rows("sso", "users")], [("pia", "id-pia")])
+        parent, child = (row["invocation"] for row in self.rows("invocation", "list")[-2:])
+        (shown,) = self.rows("invocation", "show", child)
+        self.assertEqual((shown["parent"], shown["parent_function"]), (parent, "team/weaver"))
+        self.assertEqual([row["name"] for row in self.rows("image", "list")], ["team/base"])
+        self.assertEqual({row["kind"] for row in self.rows("vuln", "inventory") if row["packages"]}, {"node", "image", "function"})
+        findings = {row["id"]: row for row in self.rows("vuln", "list", "--all")}
+        self.assertEqual({cve: (row["namespace"], row["package"], row["severity"], row["state"]) for cve, row in findings.items()},
+                         {"CVE-2020-1": ("team", "shed", "high", "open"), "CVE-2020-3": ("team", "moth-ball", "low", "excepted")})
+        wait_for(lambda: [row["encrypted"] for row in self.rows("key", "status") if row["kind"] == "scheduler"] == [True], "the code is encrypted")
+
+
+class FromVersionSeven(Files):
+    VERSION, CLUSTER, SEAL = FilesOfVersionSeven.VERSION, FilesOfVersionSeven.CLUSTER, FilesOfVersionSeven.SEAL
+
+    def test_version_8_waits_for_the_switch_and_a_custom_role_keeps_its_name(self) -> None:
+        os.mkdir(os.path.join(self.folder, "caller"))
+        self.write("caller/skep.yaml", "name: caller\ncommand: [cat]\ncalls: [greet]\n")
+        commands = (*OF_VERSION_8, ("deploy", "caller", "--at-once"), ("image", "import", "team/base", "caller"))
+        process = self.serve(BIN)
+        for command in (*commands, ("vuln", "rate", "CVE-2020-1", "low", "--reason", "unused")):
+            done = run([os.path.join(BIN, "skep"), *command], env=self.environ, cwd=self.folder)
+            self.assertEqual(done.returncode, USAGE, done.stderr)
+            self.assertRegex(done.stderr.decode(), "needs cluster version 8.*skep cluster finalize")
+        self.skep("role", "put", "log-reader", "--may", "function.read")
+        self.skep("cluster", "finalize")
+        for command in commands:
+            self.skep(*command)
+        self.end(process)
+        process = self.serve(BIN)
+        self.assertEqual([row["may"] for row in self.rows("role", "list") if row["role"] == "log-reader"], ["function.read"])
+        self.assertTrue(self.rows("namespace", "show", "clinic")[0]["private"])
+        self.end(process)
 
 
 class FromVersionSix(Files):

@@ -13,10 +13,14 @@ import subprocess
 import sys
 import tarfile
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from cluster import BIN, Cluster, wait_for
+from projects import write_files
+from vulns_test import SCANNER
 
 GREET = 'def handle(p):\n    return "hello, " + p["name"]\n'
+WEAVER = 'import skep\ndef handle(p):\n    return skep.function("keeper").spawn(p, delay="144h", detach=True).id\n'
 BIG = json.dumps({"name": "x" * 20000})
 YEARS_DAYS = 64 * 365
 BACKUPS = "file:/proc/self/cwd/backups"  # in the working directory of whichever scheduler opens the files
@@ -59,6 +63,30 @@ def fill_version_7(cluster: Cluster) -> None:
                        input=token, env=cluster.environ, check=True)
 
 
+def fill_version_8(cluster: Cluster) -> None:
+    for key, value in (("seal.required", "yes"), ("access.review_every", "720h"), ("vuln.high", "240h"), ("namespace.team.images", "1Gi")):
+        cluster.skep("setting", "set", key, value)
+    cluster.skep("namespace", "create", "clinic", "--owner", "olga", "--private")
+    cluster.skep("namespace", "create", "vault", "--owner", "olga")
+    cluster.skep("namespace", "set", "vault", "--gvisor", "yes")
+    (binding,) = cluster.rows("access", "grant", "pia", "log-reader", "--in", "clinic")
+    cluster.skep("access", "keep", str(binding["id"]), "--reason", "on call")
+    # Only a login would contact the issuer.
+    cluster.skep("sso", "set", "--issuer", "https://id.example.com", "--client", "skep", "--map", "ops=viewer@team")
+    cluster.skep("sso", "link", "pia", "--subject", "id-pia")
+    cluster.deploy_files("team/weaver", {"main.py": WEAVER, "requirements.txt": "Moth_Ball==4.0\n"},
+                         runtime="python", handler="main.py:handle", calls="[keeper]")
+    cluster.skep("spawn", "team/weaver", "--data", '{"name": "five"}', "--wait")
+    root = Path(cluster.folder, "root")
+    write_files(root, {"etc/os-release": 'ID=debian\nVERSION_ID="12"\n',
+                       "var/lib/dpkg/status": "Package: libshed1\nStatus: install ok installed\nSource: shed\nVersion: 1\n\n"})
+    cluster.skep("image", "import", "team/base", root)
+    wait_for(lambda: any(row["kind"] == "node" and row["packages"] > 0 for row in cluster.rows("vuln", "inventory")), "the node's inventory")
+    cluster.skep("vuln", "scan", "--", sys.executable, "-c", SCANNER, "trivy")
+    cluster.skep("vuln", "rate", "CVE-2020-1", "high", "--reason", "it parses uploads")
+    cluster.skep("vuln", "except", "CVE-2020-3", "--for", "336h", "--reason", "the fix breaks uploads")
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -77,6 +105,7 @@ def fill(cluster: Cluster) -> None:
     cluster.skep("spawn", "greet", "--data", BIG, "--delay", "144h")
     fill_version_6(cluster)
     fill_version_7(cluster)
+    fill_version_8(cluster)
     # More commands than make a state snapshot due. They repeat a value, so the audit log only counts them.
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda _: cluster.skep("setting", "set", "isolation.interval", "60s"), range(1600)))
