@@ -71,6 +71,7 @@ const struct source evidence_sources[] = {
  .expect = {{"late", "false", "a vulnerability was not fixed by its deadline"}}},
 {"scan.json", "The last vulnerability scan, and the deadlines", .query = "vuln_status",
  .expect = {{"overdue", "0", "a vulnerability is overdue"},
+            {"forgotten", "0", "closed findings were dropped to make space"},
             {"not_scanned", "0", "an inventory has not been scanned"},
             {"without_inventory", "0", "a node, image or function has no inventory"}}},
 {"inventories.json", "What was scanned, and when", .query = "inventories"},

@@ -8,7 +8,7 @@
 #define EVIDENCE_AUDIT_DIRECTORY "audit"
 #define EVIDENCE_AUDIT_FILE EVIDENCE_AUDIT_DIRECTORY "/records.jsonl"
 
-enum { SOURCE_EXPECTATIONS_MAX = 3, SOURCE_ACTIONS_MAX = 12, CONTROL_FILES_MAX = 10 };
+enum { SOURCE_EXPECTATIONS_MAX = 4, SOURCE_ACTIONS_MAX = 12, CONTROL_FILES_MAX = 10 };
 
 /* A row whose field `key` has another value is a gap. value NULL: any but the empty text. */
 struct source_expectation {

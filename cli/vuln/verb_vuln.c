@@ -177,9 +177,16 @@ static int scan_all(struct cli *cli, struct cli_answer *answer)
         }
     }
     uncovered_warn(&s, all);
-    return s.failed == 0 ? scan_end(&s, &answer->arena)
+    if (s.failed > 0 && (s.scanned == 0 || s.failed_in_a_row >= FAILURES_IN_A_ROW_MAX)) {
+        return cli_fail(status_of(STATUS_FAILED),
+                        "the scan is incomplete, so no finding was closed");
+    }
+    /* One namespace's inventory must not keep the findings of other namespaces open. */
+    const int code = scan_end(&s, &answer->arena);
+    return s.failed == 0 ? code
                          : cli_fail(status_of(STATUS_FAILED),
-                                    "the scan is incomplete, so no finding was closed");
+                                    "the scan is incomplete; the findings of the inventories "
+                                    "named above stay open");
 }
 
 static struct status exploited_read(const char *path, struct exploited_list *out,

@@ -103,5 +103,9 @@ class Vulns(ClusterCase):
                              ("echo '{\"matches\": ['", "not valid JSON"), ("echo '{ }'", "not the JSON report"), ("true", "empty")]:
             self.fails(FAILED, "vuln", "scan", "--", "sh", "-c", script, says=f"(?s){says}.*no finding was closed")
         self.assertEqual(len(self.findings()), 2)
-        self.assertEqual(scan("trivy")["closed"], 1)
+        # The scanner fails on the function of shop alone, so the image's finding closes.
+        picky = 'for archive; do :; done; ! tar -xOf "$archive" | grep -aqi moth && exec "$@"'
+        self.fails(FAILED, "vuln", "scan", "--", "sh", "-c", picky, "sh", sys.executable, "-c", SCANNER, "trivy", says="(?s)shop/f.*stay open")
+        self.assertEqual(len(self.findings()), 1)
+        self.assertEqual(scan("trivy")["closed"], 0)
         self.assertEqual({cve: f["state"] for cve, f in self.findings("--all").items()}, {"CVE-2020-3": "open", "CVE-2020-1": "fixed"})

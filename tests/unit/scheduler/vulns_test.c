@@ -294,7 +294,7 @@ static void inventories_go_with_their_revisions(void **state)
 {
     (void)state;
     const uint64_t before = vulns_bytes(&catalog);
-    for (uint8_t i = 1; i <= 2 * CATALOG_REVISIONS_MAX; i++) {
+    for (uint8_t i = 1; i <= (uint8_t)(2 * CATALOG_REVISIONS_MAX); i++) {
         char text[64];
         (void)snprintf(text, sizeof text, HEAD "pypi a %u - -\n", i);
         deploy(i, "", text);
