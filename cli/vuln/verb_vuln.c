@@ -88,12 +88,7 @@ static struct status inventory_scan(struct scan *s, const struct record *row, st
     s->name = result.scanner;
     s->scanned++;
     s->failed_in_a_row = 0;
-    /* The scheduler closes a connection that was silent while the scanner ran. The client sends a
-     * query again on a new connection, which it would not do for a report. */
-    status = ask(s, &get, a, &answer, msg);
-    if (status_is_ok(status)) {
-        status = result_send(s, &digest, &result, a, msg);
-    }
+    status = result_send(s, &digest, &result, a, msg);
     scan_result_close(&result);
     return status;
 }
