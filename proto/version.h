@@ -41,8 +41,8 @@
  * backup schedule. 7: which revisions have served, a function's creation time, token rotation,
  * irregular time zones, weights and quotas, scaling overrides, scaling.idle: auto, warm, buffer,
  * node pools with their join tokens, operators' node labels, exercises. 8: single sign-on, access
- * reviews, private namespaces, encrypted code and images, vulnerabilities, layers, volumes, calls
- * between functions, large payloads. */
+ * reviews, private namespaces, encrypted code and images, vulnerabilities, layers, calls between
+ * functions. */
 enum { VERSION_LATEST = 8 };
 
 struct version_range {
