@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Whoever may read a function also sees the images that it uses. Outsiders see no image of a
+/* A reader of a function also sees the images that it uses. Outsiders see no image of a
  * private namespace. */
 static bool is_seen(const struct core *c, const struct catalog_image *i)
 {
