@@ -91,6 +91,19 @@ static const char *value_of(const char *line, const char *key, int *size)
     return at;
 }
 
+/* The record of an allowed read has no detail but the binding that allowed it. */
+static bool is_allowed_read(const char *line)
+{
+    static const char binding[] = "binding=", ok[] = "\",\"code\":\"OK\"";
+    int size;
+    const char *at = value_of(line, "\"detail\":\"", &size);
+    if (strncmp(at, binding, strlen(binding)) == 0) {
+        at += strlen(binding);
+        at += strspn(at, "0123456789");
+    }
+    return strncmp(at, ok, strlen(ok)) == 0;
+}
+
 static void record_take(struct reads *r, struct bytes bytes)
 {
     struct audit_span one;
@@ -104,8 +117,7 @@ static void record_take(struct reads *r, struct bytes bytes)
     }
     char line[AUDIT_LINE_BYTES_MAX] = "", key[KEY_BYTES];
     memcpy(line, bytes.data, bytes.size);
-    if (strstr(line, "\"action\":\"outcome_query\"") != NULL &&
-        strstr(line, "\"detail\":\"\",\"code\":\"OK\"") != NULL) {
+    if (strstr(line, "\"action\":\"outcome_query\"") != NULL && is_allowed_read(line)) {
         int who_size, object_size;
         const char *who = value_of(line, "\"who\":\"", &who_size);
         const char *object = value_of(line, "\"object\":\"", &object_size);
