@@ -3,6 +3,7 @@
 #include "agent/cell/common/logring.h"
 #include "common/cleanup.h"
 #include "tests/lib/cell_blank.h"
+#include "tests/lib/mounts.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -251,10 +252,7 @@ size_t cell_once_count_mounts(void)
 {
     FILE *f = fopen("/proc/self/mountinfo", "re");
     cell_once_must(f != NULL, "mountinfo");
-    size_t lines = 0;
-    for (int c = fgetc(f); c != EOF; c = fgetc(f)) {
-        lines += c == '\n' ? 1 : 0;
-    }
+    const size_t lines = mounts_count_in(f);
     (void)fclose(f);
     return lines;
 }

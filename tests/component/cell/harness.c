@@ -10,6 +10,7 @@
 #include "agent/cell/common/logring.h"
 #include "common/process_stat.h"
 #include "tests/lib/cell_blank.h"
+#include "tests/lib/mounts.h"
 
 #include <dirent.h>
 #include <fcntl.h>
@@ -36,10 +37,7 @@ static size_t mounts_count(void)
 {
     FILE *f = fopen("/proc/self/mountinfo", "re");
     assert_non_null(f);
-    size_t lines = 0;
-    for (int c = fgetc(f); c != EOF; c = fgetc(f)) {
-        lines += c == '\n' ? 1 : 0;
-    }
+    const size_t lines = mounts_count_in(f);
     (void)fclose(f);
     return lines;
 }
