@@ -541,7 +541,7 @@ static const struct verb_row verbs[] = {
  .details = "Exits with code 1 if a file was changed, added or removed.",
  .run = verb_evidence_verify, OPTIONS(BACKUP_CA)},
 {"vuln", "scan", "COMMAND [ARGUMENT...]", ASKS, "Scan all package inventories for vulnerabilities",
- "-- osv-scanner scan image --allow-no-lockfiles -f json --archive {}",
+ "-- trivy image --format json --input {}",
  .run = verb_vuln_scan,
  .details = "Put -- before the command. It runs once for each distinct inventory, and must print "
             "the JSON of osv-scanner, trivy or grype. {} stands for an image archive, which is "

@@ -175,6 +175,7 @@ void deployment_close(struct deployment *d)
     package_close(&d->package);
     package_list_close(&d->files);
     chunk_list_close(&d->chunks);
+    buffer_close(&d->inventory);
     arena_close(&d->arena);
     *d = (struct deployment){0};
 }
