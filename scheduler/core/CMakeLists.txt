@@ -26,6 +26,7 @@ skep_library(scheduler_core
     core.c
     crash_loops.c
     decisions.c
+    demands.c
     dispatch.c
     drain.c
     durable.c
