@@ -25,9 +25,11 @@ struct conversion {
 struct chunk_census chunk_store_census(const struct chunk_store *s)
 {
     const uint64_t plain = s->files[0], sealed = s->files[1];
-    const bool counted = s->names == NULL || s->counted_key == keyring_current(s->names->ring);
-    return (struct chunk_census){
-        .chunks = plain + sealed, .plain = plain, .old_key = counted ? s->old_key : sealed};
+    const uint32_t key_id = s->names == NULL ? KEYRING_FIRST : keyring_current(s->names->ring);
+    const uint64_t old_key = key_id == KEYRING_FIRST    ? 0
+                             : s->counted_key == key_id ? s->old_key
+                                                        : sealed;
+    return (struct chunk_census){.chunks = plain + sealed, .plain = plain, .old_key = old_key};
 }
 
 static bool is_due(const struct chunk_store *s, const struct chunk_file *f, uint32_t key_id,

@@ -140,6 +140,7 @@ static void neither_name_nor_content_confirms_a_guess(void **state)
     assert_int_equal(files_with_marker(f), 0);
     assert_int_equal(get(f, 0), STATUS_OK);
     assert_int_equal(chunk_store_bytes(f->store), strlen("marker 000"));
+    expect_census(f, 1, 0, 0); /* Without a count, too: no key is older than the first. */
 }
 
 static void a_full_store_is_converted_and_keeps_its_renewal_times(void **state)
