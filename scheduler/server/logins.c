@@ -250,6 +250,13 @@ void logins_stop(struct server *s, void (*next)(struct server *s))
 
 /* ---- Requests ---- */
 
+/* Both addresses are HOST:PORT. */
+static bool same_host(const char *a, const char *b)
+{
+    const char *port = strrchr(a, ':');
+    return port != NULL && strncmp(a, b, (size_t)(port - a) + 1) == 0;
+}
+
 static struct status request_check(struct server *s, const struct session *from, struct errmsg *msg)
 {
     if (!core_is_leader(s->core)) {
@@ -258,13 +265,14 @@ static struct status request_check(struct server *s, const struct session *from,
     if (!logins_allow_guests(s)) {
         return status_fail(msg, STATUS_DENIED, "single sign-on is not set up; see skep sso set");
     }
-    size_t running = 0;
+    size_t running = 0, from_host = 0;
     bool again = false;
     for (const struct login_job *job = s->logins.jobs; job != NULL; job = job->next) {
         running++;
+        from_host += same_host(job->address, link_address(from->link));
         again = again || job->client == from->handle;
     }
-    if (again || running >= LOGINS_RUNNING_MAX) {
+    if (again || running >= LOGINS_RUNNING_MAX || from_host >= LOGINS_HOST_RUNNING_MAX) {
         return status_fail(msg, STATUS_LIMIT, "too many logins are in progress; try again");
     }
     return ca_key_check(s, msg);

@@ -15,7 +15,8 @@
 #include "scheduler/server/server_internal.h"
 
 enum {
-    LOGINS_RUNNING_MAX = 32, /* requests that wait for the provider or for the log */
+    LOGINS_RUNNING_MAX = 32,     /* requests that wait for the provider or for the log */
+    LOGINS_HOST_RUNNING_MAX = 8, /* of those, from one address: a host cannot take all */
     LOGINS_GUEST_MS = 60 * 1000,
     LOGINS_GUEST_QUEUE_BYTES_MAX = 64 << 10,
 };
