@@ -85,7 +85,8 @@
 /* A root file system for cells: an erofs image, its SHA-256 and size. lists: SHA-256 digests of
  * chunks that hold, one behind the other, the digests of the image's chunks. env (KEY=VALUE),
  * workdir and entrypoint: what its makers meant to run, for people. space: the namespace that owns
- * the image; empty: all namespaces share it. */
+ * the image; empty: all namespaces share it. content_lists: the same as lists for an image that is
+ * stored in content_chunks content-defined chunks (common/store/image_map.h). */
 #define FIELDS_image_spec(F, L, M)                                                                 \
     F(STR, name)                                                                                   \
     F(DIGEST, digest)                                                                              \
@@ -93,7 +94,7 @@
     F(BYTES, lists)                                                                                \
     L(text, env)                                                                                   \
     F(STR, workdir)                                                                                \
-    L(text, entrypoint) F(STR, space)
+    L(text, entrypoint) F(STR, space) F(BYTES, content_lists) F(U32, content_chunks)
 /* A part of the time that a start took, in the order in which the parts came. */
 #define FIELDS_start_phase(F, L, M) F(STR, name) F(U64, us)
 /* gpus: the uuids of the devices that it holds. origin: how it was made, "cold", "restored" or
@@ -375,6 +376,7 @@
     M(function_spec, spec)                                                                         \
     F(BYTES, image_lists)                                                                          \
     F(U64, image_bytes)                                                                            \
+    F(BYTES, image_content_lists) F(U32, image_content_chunks)                                     \
     L(image_spec, layers) L(pair, layer_sources)                                                   \
     L(text, gpus)                                                                                  \
     L(pair, sources) L(pair, image_sources) L(text, image_env) L(secret_value, secrets)
@@ -543,8 +545,9 @@
 /* pieces: one a chunk, or one of the manifest, which has total bytes. */
 #define FIELDS_snapshot_data(F, L, M)                                                              \
     F(U32, code) F(STR, message) F(U32, total) L(snapshot_piece, pieces)
-/* A chunk of an image, by its number: whoever asks knows its digest. */
-#define FIELDS_image_get(F, L, M) F(DIGEST, image) F(U32, chunk)
+/* A chunk of an image, whose digest the sender knows: size bytes from offset on, or with size 0 the
+ * fixed-size chunk of that number. Agents before version 9 read only the number. */
+#define FIELDS_image_get(F, L, M) F(DIGEST, image) F(U32, chunk) F(U64, offset) F(U32, size)
 #define FIELDS_image_data(F, L, M) F(U32, code) F(BYTES, data)
 
 /* Durable work. payload_ref is set by the scheduler that took a payload over

@@ -226,6 +226,8 @@
     L(function_spec, packages_npm, 8, "packages")                                                  \
     L(function_spec, layers, 8, "packages")                                                        \
     F(STR, image_spec, space, 8, "an image of a namespace")                                        \
+    F(BYTES, image_spec, content_lists, 9, "an image over 4 GiB or in content-defined chunks")     \
+    F(U32, image_spec, content_chunks, 9, "an image over 4 GiB or in content-defined chunks")      \
     L(state_function, overrides, 7, "skep function scale")                                         \
     L(state, secrets, 5, "secrets")                                                                \
     F(BOOL, command_image_gc, chunks_only, 6, "automatic removal of unused code")                  \

@@ -533,7 +533,7 @@ static bool preemption_make(struct image_store *s, uint64_t need)
 
 static struct status wanted_check(const struct image_wanted *w, struct errmsg *msg)
 {
-    if (w->bytes == 0 || w->bytes > IMAGE_BYTES_MAX ||
+    if (w->bytes == 0 || w->bytes > IMAGE_FIXED_BYTES_MAX ||
         w->lists.size != (size_t)image_lists_count(w->bytes) * DIGEST_BYTES) {
         return status_fail(msg, STATUS_INVALID,
                            "image: the scheduler sent an invalid size or chunk list");

@@ -10,13 +10,14 @@
 
 #include <stdint.h>
 
-/* Of the erofs file. */
-#define IMAGE_BYTES_MAX (UINT64_C(4) << 30)
+/* Of the erofs file, and of a file that has fixed-size chunks (common/store/image_map.h). */
+#define IMAGE_BYTES_MAX (UINT64_C(32) << 30)
+#define IMAGE_FIXED_BYTES_MAX (UINT64_C(4) << 30)
 
 enum {
     IMAGE_CHUNK_BYTES = 256 << 10,
     IMAGE_LIST_CHUNKS = IMAGE_CHUNK_BYTES / DIGEST_BYTES, /* whose digests one list chunk holds */
-    IMAGE_CHUNKS_MAX = (int)(IMAGE_BYTES_MAX / IMAGE_CHUNK_BYTES),
+    IMAGE_CHUNKS_MAX = (int)(IMAGE_FIXED_BYTES_MAX / IMAGE_CHUNK_BYTES),
     IMAGE_LISTS_MAX = (IMAGE_CHUNKS_MAX + IMAGE_LIST_CHUNKS - 1) / IMAGE_LIST_CHUNKS,
     IMAGE_REF_BYTES = NAME_BYTES_MAX + sizeof "@sha256:" + DIGEST_STRING_BYTES,
     IMAGE_ENV_MAX = 64,   /* variables of an image's configuration */
@@ -40,7 +41,8 @@ NODISCARD struct status image_ref_parse(const char *text, struct image_ref *out,
 /* NAME@sha256:DIGEST */
 void image_ref_format(const char *name, const struct digest *digest, char out[IMAGE_REF_BYTES]);
 
-/* How many chunks, and how many chunks of their digests, an image of so many bytes has. */
+/* How many fixed-size chunks, and how many chunks of their digests, an image of so many bytes
+ * has. */
 uint32_t image_chunks_count(uint64_t bytes);
 uint32_t image_lists_count(uint64_t bytes);
 

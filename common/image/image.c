@@ -248,9 +248,9 @@ static struct status file_take(struct image_built *b, const char *path, struct e
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
     }
     TRY(layout_digest(b->fd, &b->digest, &b->bytes, msg));
-    if (b->bytes > IMAGE_BYTES_MAX) {
+    if (b->bytes > IMAGE_FIXED_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "the image has %llu bytes, at most %llu are allowed",
-                           (unsigned long long)b->bytes, (unsigned long long)IMAGE_BYTES_MAX);
+                           (unsigned long long)b->bytes, (unsigned long long)IMAGE_FIXED_BYTES_MAX);
     }
     return chunks_digest(b, msg);
 }

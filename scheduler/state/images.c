@@ -60,9 +60,9 @@ struct status image_spec_check(const struct image_spec *s, struct errmsg *msg)
     if (ref.pinned) {
         return status_fail(msg, STATUS_INVALID, "name: holds a digest");
     }
-    if (s->bytes == 0 || s->bytes > IMAGE_BYTES_MAX) {
+    if (s->bytes == 0 || s->bytes > IMAGE_FIXED_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "bytes: %" PRIu64 " is not between 1 and %" PRIu64,
-                           s->bytes, IMAGE_BYTES_MAX);
+                           s->bytes, IMAGE_FIXED_BYTES_MAX);
     }
     if (s->lists.size != (size_t)image_lists_count(s->bytes) * DIGEST_BYTES) {
         return status_fail(msg, STATUS_INVALID, "lists: %zu bytes do not fit %" PRIu64 " bytes",

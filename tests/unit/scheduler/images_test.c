@@ -114,9 +114,9 @@ static void what_is_no_image_is_refused(void **state)
     s = image(f, "a", 1);
     s.bytes = 0;
     assert_int_equal(image_spec_check(&s, &f->msg).code, STATUS_LIMIT);
-    s.bytes = IMAGE_BYTES_MAX + 1;
+    s.bytes = IMAGE_FIXED_BYTES_MAX + 1;
     assert_int_equal(image_spec_check(&s, &f->msg).code, STATUS_LIMIT);
-    s.bytes = IMAGE_BYTES_MAX;
+    s.bytes = IMAGE_FIXED_BYTES_MAX;
     assert_int_equal(image_spec_check(&s, &f->msg).code, STATUS_INVALID);
     s.lists.size = IMAGE_LISTS_MAX * DIGEST_BYTES;
     assert_int_equal(image_spec_check(&s, &f->msg).code, STATUS_OK);

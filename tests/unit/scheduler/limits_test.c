@@ -33,7 +33,7 @@ static void limits_of_version_1_stay(void **state)
     assert_int_equal(CATALOG_SCHEDULERS_MAX, 16);
     assert_int_equal(CATALOG_TEXT_BYTES_MAX, 256);
     assert_int_equal(CATALOG_IMAGES_MAX, 1000);
-    assert_int_equal(IMAGE_BYTES_MAX, UINT64_C(4) << 30);
+    assert_int_equal(IMAGE_FIXED_BYTES_MAX, UINT64_C(4) << 30);
     assert_int_equal(IMAGE_TEXT_BYTES_MAX, 4096);
     assert_int_equal(IMAGE_ENV_MAX, 64);
     assert_int_equal(IMAGE_WORDS_MAX, 64);
