@@ -123,6 +123,8 @@ static struct status key_check(const struct manifest_checker *c, const struct ma
     switch (k->kind) {
     case MANIFEST_NUMBER:
         return amount_check(c, k, manifest_number_get(k, record));
+    case MANIFEST_SWITCH:
+        return status_ok();
     case MANIFEST_TEXT: {
         struct bytes text = manifest_text_get(k, record);
         if (text.size > 0) {

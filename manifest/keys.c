@@ -89,6 +89,17 @@ static struct status ascii_check(const char *text, struct errmsg *msg)
     return status_ok();
 }
 
+static struct status interpreter_check(const char *text, struct errmsg *msg)
+{
+    TRY(ascii_check(text, msg));
+    const bool is_name = strpbrk(text, "/ ") == NULL;
+    return is_name || (text[0] == '/' && text[strlen(text) - 1] != '/')
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID,
+                             "is neither an absolute path, such as /opt/venv/bin/python, nor a "
+                             "name, such as python3.12");
+}
+
 static struct status isolation_offered(const char *text, struct errmsg *msg)
 {
     return strcmp(text, "trusted") != 0
@@ -172,6 +183,11 @@ static uint64_t burst_default(const struct function_spec *spec)
 {
     const uint64_t one = 1000 * MANIFEST_RATE_MILLI;
     return (spec_rate_nano(spec) + one - 1) / one;
+}
+
+static uint64_t concurrency_default(const struct function_spec *spec)
+{
+    return spec->batch_max > 0 ? spec->batch_max : 1;
 }
 
 static uint64_t cap_default(const struct function_spec *spec)
@@ -267,6 +283,9 @@ static struct status schedules_show(const struct function_spec *spec, struct buf
                                           .unit = UNIT_##unit_, .range = {min_, max_},             \
                                           .number_field = #field
 #define TEXT(path_, field) FIELD(path_, MANIFEST_TEXT, field), .text_field = #field
+#define SWITCH(path_, field)                                                                       \
+    FIELD(path_, MANIFEST_SWITCH, field), .text_field = #field, .default_text = "no",              \
+                                          .flags = KEY_FIELD_OPTIONAL, WORDS("yes", "no")
 #define LIST(path_, kind_, field, min_, max_)                                                      \
     FIELD(path_, MANIFEST_##kind_, field), .size = sizeof *((RECORD *)NULL)->field,                \
                                            .count_offset = offsetof(RECORD, field##_count),        \
@@ -330,7 +349,19 @@ const struct manifest_key manifest_keys[] = {
     {FIELD("runtime", MANIFEST_TEXT, runtime), .check = manifest_runtime_check,
      .help = "`python` or `c`. Set either `runtime` and `handler`, or `command`."},
     {TEXT("handler", handler), .bytes_max = 511, .flags = KEY_STORED_LOOSE,
-     .help = "`FILE.py:FUNCTION` for Python, `./PROGRAM` for C."},
+     .help = "`FILE.py:FUNCTION` or `FILE.py:CLASS.METHOD` for Python, `./PROGRAM` for C."},
+    {TEXT("python", python), .bytes_max = 255, .check = interpreter_check,
+     .flags = KEY_FIELD_OPTIONAL, .default_help = "`python3` on the image's `PATH`",
+     .help = "Interpreter: an absolute path, or a name on `PATH`."},
+    {TEXT("arguments", arguments), WORDS("payload", "named"), .default_text = "payload",
+     .flags = KEY_ZERO_IS_DEFAULT | KEY_FIELD_OPTIONAL,
+     .help = "`named` passes the keys of a JSON object as keyword arguments. Python only."},
+    {NUMBER("batch.max", batch_max, COUNT, 1, 1000), .default_help = "no batching",
+     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .help = "Maximum number of inputs that the handler gets as one list. Python only."},
+    {NUMBER("batch.wait", batch_wait_ms, DURATION, 0, 60 * SECOND), .default_number = 10,
+     .flags = KEY_WITH_SECTION | KEY_FIELD_OPTIONAL,
+     .help = "How long the first input of a batch waits for others."},
     {LIST("command", TEXTS, command, 1, MANIFEST_COMMAND_ARGS_MAX), .bytes_max = 4095,
      .flags = KEY_ZERO_IS_UNSET | KEY_STORED_LOOSE, .expected = "a list, such as [./program, arg]",
      .text_field = "command", .show_text = command_show,
@@ -356,7 +387,9 @@ const struct manifest_key manifest_keys[] = {
      .help = "Memory limit of the whole cell."},
     {NUMBER("resources.tmp", tmp_bytes, BYTES, 64 * KIB, TIB), .stored = {0, 16 * TIB},
      .default_number = MANIFEST_TMP_BYTES_DEFAULT, .flags = KEY_ZERO_IS_UNSET,
-     .help = "Size of `/tmp`, the only writable directory."},
+     .help = "Size of `/tmp`. Its files count against `resources.memory`."},
+    {SWITCH("resources.tmp_exec", tmp_exec),
+     .help = "Lets the function run programs and load libraries from `/tmp`."},
     {NUMBER("resources.processes", processes_max, COUNT, 1, 4096), .stored = {1, 32768},
      .default_number = MANIFEST_PROCESSES_DEFAULT,
      .help = "Maximum number of processes and threads. A `scaling.concurrency` above 1 is added "
@@ -384,7 +417,7 @@ const struct manifest_key manifest_keys[] = {
     {NUMBER("scaling.max", scale_max, COUNT, 1, MANIFEST_SCALE_MAX_MAX), .default_number = 100,
      .help = "Maximum number of instances."},
     {NUMBER("scaling.concurrency", concurrency, COUNT, 1, 1000), .stored = {1, 1024},
-     .default_number = 1,
+     .default_of = concurrency_default, .default_help = "1, or `batch.max`",
      .help = "Invocations that an instance serves concurrently."},
     {NUMBER("scaling.idle", idle_ms, DURATION, 100, DAY), .stored = {100, 30 * DAY},
      .default_number = 60 * SECOND, .default_text = "auto", .flags = KEY_TEXT_OPTIONAL,
@@ -475,6 +508,9 @@ const struct manifest_key manifest_keys[] = {
      .rewrite = egress_rewrite, .check = egress_check, .text_field = "egress",
      .help = "[Destinations](../guides/egress.md) that the function may reach, each as "
              "`RANGE:PORT[-PORT][/tcp\\|/udp]`."},
+    {SWITCH("network.interfaces", interfaces),
+     .help = "Lets the function list its network interfaces, as `torch.distributed` does. "
+             "Functions with GPUs always can."},
 
     {LIST("placement.require", PAIRS, require, 0, MANIFEST_REQUIRE_MAX), .check_pair = label_check,
      .flags = KEY_STORED_LOOSE, .text_field = "require",

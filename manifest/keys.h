@@ -12,6 +12,7 @@
 
 enum manifest_kind {
     MANIFEST_NUMBER,  /* U32 or U64, written in a unit */
+    MANIFEST_SWITCH,  /* BOOL, written as yes or no; the default is no */
     MANIFEST_TEXT,    /* STR */
     MANIFEST_BYTES,   /* BYTES, written as text */
     MANIFEST_TEXTS,   /* L(text), written as a list */

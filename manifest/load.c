@@ -217,6 +217,10 @@ static struct status key_load(const struct loader *l, const struct manifest_key 
     switch (k->kind) {
     case MANIFEST_NUMBER:
         return number_load(l, k, n, record);
+    case MANIFEST_SWITCH:
+        return n == NULL || (n->kind == YAMLNODE_SCALAR && yamldoc_bool(n->text, field))
+                   ? status_ok()
+                   : REFUSE(l, n, "must be yes or no");
     case MANIFEST_TEXT:
     case MANIFEST_BYTES:
         if (n != NULL) {

@@ -254,6 +254,31 @@ static struct status command_rules(const struct manifest_checker *c, const struc
     return status_ok();
 }
 
+static struct status python_rules(const struct manifest_checker *c, const struct function_spec *s)
+{
+    const bool batches = s->batch_max > 0 || s->batch_wait_ms > 0;
+    const char *key = !is(s->python, "")      ? "python"
+                      : !is(s->arguments, "") ? "arguments"
+                      : batches               ? "batch"
+                                              : NULL;
+    if (key != NULL && !is(s->runtime, "python")) {
+        return REFUSE(c, key, "requires runtime: python");
+    }
+    if (batches && s->batch_max == 0) {
+        return REFUSE(c, "batch.max", "is missing");
+    }
+    if (s->concurrency < s->batch_max) {
+        return REFUSE(c, "scaling.concurrency",
+                      "%" PRIu32 " is less than batch.max, which is %" PRIu32
+                      ", so no batch could fill up; remove the key or raise it",
+                      s->concurrency, s->batch_max);
+    }
+    if (batches && s->batch_wait_ms >= s->timeout_ms) {
+        return REFUSE(c, "batch.wait", "must be shorter than timeout, which includes the wait");
+    }
+    return status_ok();
+}
+
 static struct status egress_rules(const struct manifest_checker *c, const struct function_spec *s)
 {
     for (size_t i = 0; i < s->egress_count; i++) {
@@ -274,6 +299,7 @@ static struct status egress_rules(const struct manifest_checker *c, const struct
 
 static struct status new_rules(const struct manifest_checker *c, const struct function_spec *s)
 {
+    TRY(python_rules(c, s));
     TRY(is(s->runtime, "command") ? command_rules(c, s) : handler_rules(c, s));
     if (s->retry_cap_ms < s->retry_backoff_ms) {
         return REFUSE(c, "retries.cap", "is less than retries.backoff");

@@ -38,6 +38,10 @@ static struct status value_append(const struct manifest_key *k, const void *reco
         }
         return buffer_printf(out, "%s", text);
     }
+    if (k->kind == MANIFEST_SWITCH) {
+        const void *field = (const char *)record + k->offset;
+        return buffer_printf(out, "%s", *(const bool *)field ? "yes" : "no");
+    }
     if (k->kind == MANIFEST_TEXT || k->kind == MANIFEST_BYTES) {
         struct bytes text = manifest_text_get(k, record);
         return buffer_append(out, text.data, text.size);

@@ -80,6 +80,8 @@
     L(text, packages_npm) L(pair, layers)                                                          \
     F(STR, warm)                                                                                   \
     F(U32, scale_buffer)                                                                           \
+    F(BOOL, tmp_exec) F(BOOL, interfaces) F(STR, python)                                           \
+    F(STR, arguments) F(U32, batch_max) F(U64, batch_wait_ms)                                      \
     L(text, calls)
 #define FIELDS_text(F, L, M) F(STR, text)
 /* A root file system for cells: an erofs image, its SHA-256 and size. lists: SHA-256 digests of

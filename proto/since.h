@@ -217,6 +217,12 @@
     F(BOOL, function_spec, idle_auto, 7, "scaling.idle: auto")                                     \
     F(STR, function_spec, warm, 7, "scaling.warm")                                                 \
     F(U32, function_spec, scale_buffer, 7, "scaling.buffer")                                       \
+    F(BOOL, function_spec, tmp_exec, 9, "resources.tmp_exec")                                      \
+    F(BOOL, function_spec, interfaces, 9, "network.interfaces")                                    \
+    F(STR, function_spec, python, 9, "python")                                                     \
+    F(STR, function_spec, arguments, 9, "arguments")                                               \
+    F(U32, function_spec, batch_max, 9, "batch")                                                   \
+    F(U64, function_spec, batch_wait_ms, 9, "batch")                                               \
     L(function_spec, calls, 8, "calls")                                                            \
     L(command_spawn, lineage, 8, "a spawn from a function")                                        \
     L(state_job, lineage, 8, "a spawn from a function")                                            \
