@@ -33,6 +33,7 @@
     F(STR, runtime)                                                                                \
     F(STR, handler)                                                                                \
     L(text, command)                                                                               \
+    L(text, server)                                                                                \
     F(U32, cpu_millis)                                                                             \
     F(U64, memory_bytes)                                                                           \
     F(U64, tmp_bytes)                                                                              \
@@ -86,7 +87,7 @@
 #define FIELDS_text(F, L, M) F(STR, text)
 /* A root file system for cells: an erofs image, its SHA-256 and size. lists: SHA-256 digests of
  * chunks that hold, one behind the other, the digests of the image's chunks. env (KEY=VALUE),
- * workdir and entrypoint: what its makers meant to run, for people. space: the namespace that owns
+ * workdir and entrypoint: what its makers meant to run, as a server. space: the namespace that owns
  * the image; empty: all namespaces share it. content_lists: the same as lists for an image that is
  * stored in content_chunks content-defined chunks (common/store/image_map.h). */
 #define FIELDS_image_spec(F, L, M)                                                                 \
@@ -380,7 +381,7 @@
     F(U64, image_bytes)                                                                            \
     F(BYTES, image_content_lists) F(U32, image_content_chunks)                                     \
     L(image_spec, layers) L(pair, layer_sources)                                                   \
-    L(text, gpus)                                                                                  \
+    L(text, gpus) F(STR, image_workdir) L(text, image_entrypoint)                                  \
     L(pair, sources) L(pair, image_sources) L(text, image_env) L(secret_value, secrets)
 #define FIELDS_stop(F, L, M) F(ID, instance) F(BOOL, kill) F(STR, reason)
 #define FIELDS_invoke(F, L, M)                                                                     \

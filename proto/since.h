@@ -211,6 +211,7 @@
     F(U32, function_spec, gpu_share_millis, 4, "resources.gpu.share")                              \
     L(function_spec, prefer, 4, "placement.prefer")                                                \
     F(STR, function_spec, spread, 4, "placement.spread")                                           \
+    L(function_spec, server, 9, "server")                                                          \
     L(function_spec, anti_affinity, 4, "placement.anti_affinity")                                  \
     F(U32, function_spec, priority, 4, "placement.priority")                                       \
     L(function_spec, secrets, 5, "secrets")                                                        \
