@@ -72,7 +72,8 @@
     F(STR, schedule)                                                                               \
     F(U64, schedule_at_ms)                                                                         \
     F(BYTES, input_secret)                                                                         \
-    L(lineage, lineage)
+    L(lineage, lineage)                                                                            \
+    F(STR, upload)
 
 /* The end of an attempt; the state machine decides whether it is the end of the invocation. */
 #define FIELDS_command_finish(F, L, M)                                                             \
@@ -87,7 +88,12 @@
     F(U64, run_us)                                                                                 \
     F(STR, node)                                                                                   \
     F(BOOL, crashed)                                                                               \
-    F(BOOL, final)
+    F(BOOL, final)                                                                                 \
+    F(U64, upload_bytes)
+
+/* Adds a stored payload to an upload as its part `number`, from 1. drop: deletes the upload. */
+#define FIELDS_command_part(F, L, M)                                                               \
+    M(upload_key, key) F(U32, number) F(DIGEST, ref) F(U32, bytes) F(BOOL, drop)
 
 #define FIELDS_command_invocation_cancel(F, L, M) F(ID, invocation) F(STR, reason)
 

@@ -1,5 +1,5 @@
-/* Requests that agents send on behalf of running invocations: call, spawn, outcome_query and
- * child_change, each with a caller. The answers are those that users get.
+/* Requests that agents send on behalf of running invocations: call, spawn, outcome_query,
+ * part_put and child_change, each with a caller. The answers are those that users get.
  *
  * Thread: any; no state. */
 #ifndef PROTO_NESTED_H
@@ -40,6 +40,8 @@ static inline const struct caller *message_caller(const struct message *m)
         return m->spawn.caller_count == 1 ? m->spawn.caller : NULL;
     case MESSAGE_OUTCOME_QUERY:
         return m->outcome_query.caller_count == 1 ? m->outcome_query.caller : NULL;
+    case MESSAGE_PART_PUT:
+        return m->part_put.caller_count == 1 ? m->part_put.caller : NULL;
     case MESSAGE_CHILD_CHANGE:
         return m->child_change.caller_count == 1 ? m->child_change.caller : NULL;
     default:

@@ -365,7 +365,8 @@
  * empty: the cluster has no function. nested: the leader takes requests that have a caller. */
 #define FIELDS_lead(F, L, M)                                                                       \
     F(STR, leader) F(U32, lease_ms) L(pair, schedulers) L(text, revoked) F(U64, retention_ms)      \
-    L(cluster_id, cluster) F(BOOL, empty) F(BOOL, nested)
+    L(cluster_id, cluster) F(BOOL, empty) F(BOOL, nested)                                          \
+    F(BOOL, takes_parts)
 /* One more entry for lead.revoked, in place of any earlier entry of that name. Since version 7. */
 #define FIELDS_revocation(F, L, M) F(STR, text)
 /* image_lists, image_bytes: of the image that spec names; empty without. gpus: the uuids of the
@@ -485,7 +486,8 @@
     F(BOOL, durable)                                                                               \
     F(DIGEST, output_ref)                                                                          \
     F(U64, output_bytes)                                                                           \
-    F(BOOL, final)
+    F(BOOL, final)                                                                                 \
+    F(U64, upload_bytes)
 
 /* What a running invocation does to a child. change: enum child_change_kind (proto/nested.h).
  * Since version 8. */
@@ -568,7 +570,8 @@
     F(U64, deadline_ms)                                                                            \
     F(U64, ttl_ms)                                                                                 \
     F(U32, timeout_ms)                                                                             \
-    L(caller, caller)
+    L(caller, caller)                                                                              \
+    F(STR, upload) F(U64, upload_bytes)
 
 #define FIELDS_spawn_reply(F, L, M)                                                                \
     F(U32, code)                                                                                   \
@@ -578,9 +581,20 @@
     F(BOOL, existing)                                                                              \
     F(U32, retry_after_ms)
 
-/* output_max: of a larger output, the outcome has only output_bytes; 0: no limit. */
+/* One part of a large payload (proto/part_list.h), answered by a reply. With a function: of the
+ * input of a spawn that will name `upload`. Without: of the output of the caller's attempt, whose
+ * result will have upload_bytes. ref and bytes: as a spawn's payload_ref. drop: deletes the upload.
+ * Since version 9. */
+#define FIELDS_part_put(F, L, M)                                                                   \
+    F(STR, function) F(STR, upload) F(U32, number) F(BYTES, data) F(DIGEST, ref) F(U32, bytes)     \
+    F(BOOL, drop) F(U32, attempt) F(U64, attempt_term) L(caller, caller)
+
+/* output_max: of a larger output, the outcome has only output_bytes; 0: no limit. takes_parts: the
+ * same for an output in parts, which is refused otherwise. part: asks only for that part, from 1,
+ * of the output, or with `input` of the caller's own input. */
 #define FIELDS_outcome_query(F, L, M) F(ID, invocation) F(U32, wait_ms) F(U32, output_max)         \
-    L(caller, caller)
+    L(caller, caller)                                                                              \
+    F(BOOL, takes_parts) F(U32, part) F(BOOL, input)
 
 /* What is known of a durable invocation; code is of the question, result_code of the work. held:
  * why it does not begin, and what ends that; empty: nothing holds it. */
@@ -723,6 +737,8 @@
     P(state_finding, StateFinding)                                                                 \
     P(state_vulns, StateVulns)                                                                     \
     P(state_revision, StateRevision)                                                               \
+    P(upload_key, UploadKey)                                                                       \
+    P(state_upload, StateUpload)                                                                   \
     P(state_job, StateJob)                                                                         \
     P(state_schedule, StateSchedule)                                                               \
     P(state_key, StateKey)                                                                         \
@@ -810,6 +826,7 @@
     X(vuln_report, VulnReport, VULN_REPORT)                                                        \
     X(snapshot_keep, SnapshotKeep, SNAPSHOT_KEEP)                                                  \
     X(revocation, Revocation, REVOCATION)                                                          \
+    X(part_put, PartPut, PART_PUT)                                                                 \
     X(child_change, ChildChange, CHILD_CHANGE)                                                     \
     X(drill, Drill, DRILL)                                                                         \
     X(drill_state, DrillState, DRILL_STATE)
@@ -873,6 +890,7 @@
     X(command_pool_learn, CommandPoolLearn, COMMAND_POOL_LEARN)                                    \
     X(command_machine_move, CommandMachineMove, COMMAND_MACHINE_MOVE)                              \
     X(command_exercise, CommandExercise, COMMAND_EXERCISE)                                         \
+    X(command_part, CommandPart, COMMAND_PART)                                                     \
     X(command_sso_set, CommandSsoSet, COMMAND_SSO_SET)                                             \
     X(command_sso_user, CommandSsoUser, COMMAND_SSO_USER)                                          \
     X(command_sso_login, CommandSsoLogin, COMMAND_SSO_LOGIN)

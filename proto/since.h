@@ -46,6 +46,8 @@
     N(state_finding, 24, 8, "vulnerability tracking")                                              \
     N(state_vulns, 7, 8, "vulnerability tracking")                                                 \
     A(state_revision, 4)                                                                           \
+    N(upload_key, 6, 9, "a payload over 4 MiB")                                                    \
+    N(state_upload, 3, 9, "a payload over 4 MiB")                                                  \
     A(state_job, 29)                                                                               \
     A(state_schedule, 3)                                                                           \
     A(state_key, 5)                                                                                \
@@ -94,6 +96,7 @@
     A(command_spawn, 14)                                                                           \
     A(command_finish, 11)                                                                          \
     A(command_invocation_cancel, 2)                                                                \
+    N(command_part, 5, 9, "a payload over 4 MiB")                                                  \
     A(command_redrive, 1)                                                                          \
     A(command_purge, 1)                                                                            \
     N(command_release, 2, 6, "releasing an output")                                                \
@@ -226,6 +229,11 @@
     F(U64, function_spec, batch_wait_ms, 9, "batch")                                               \
     L(function_spec, calls, 8, "calls")                                                            \
     L(command_spawn, lineage, 8, "a spawn from a function")                                        \
+    F(STR, command_spawn, upload, 9, "a payload over 4 MiB")                                       \
+    F(U64, command_finish, upload_bytes, 9, "a payload over 4 MiB")                                \
+    F(BYTES, state_job, payload_parts, 9, "a payload over 4 MiB")                                  \
+    F(BYTES, state_job, output_parts, 9, "a payload over 4 MiB")                                   \
+    L(state, uploads, 9, "a payload over 4 MiB")                                                   \
     L(state_job, lineage, 8, "a spawn from a function")                                            \
     L(function_spec, packages_python, 8, "packages")                                               \
     L(function_spec, packages_conda, 8, "packages")                                                \

@@ -114,7 +114,13 @@
     F(BYTES, input_tag)                                                                            \
     F(U64, gone_ms)                                                                                \
     F(U32, release)                                                                                \
-    L(lineage, lineage)
+    L(lineage, lineage)                                                                            \
+    F(BYTES, payload_parts) F(BYTES, output_parts)
+/* scheduler/state/jobs_uploads.h explains these. */
+#define FIELDS_upload_key(F, L, M)                                                                 \
+    F(STR, function) F(STR, tenant) F(STR, name) F(ID, invocation) F(U32, attempt)                 \
+    F(U64, attempt_term)
+#define FIELDS_state_upload(F, L, M) M(upload_key, key) F(U64, touched_ms) F(BYTES, parts)
 #define FIELDS_state_secret_version(F, L, M)                                                       \
     F(U32, version) F(BYTES, value) F(U64, index) F(U64, time_ms) F(STR, by)
 /* versions: the oldest first. */
@@ -137,6 +143,7 @@
     L(state_image, images) F(U64, collect_index) F(U64, collect_before_ms) F(U32, cluster_version) \
     F(BYTES, input_secret) L(pair, given) F(U32, access_mode) F(BOOL, access_inherit)              \
     L(state_pool_certificate, pool_certificates) F(U64, pool_family_first)                         \
+    L(state_upload, uploads)                                                                       \
     L(state_sso, sso)                                                                              \
     L(state_vulns, vulns)                                                                          \
     F(U64, pool_family_next)                                                                       \

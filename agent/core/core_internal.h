@@ -138,6 +138,7 @@ struct agent_core {
     uint64_t gpu_changes;
     struct core_request *requests;
     uint64_t request_last;
+    bool leader_takes_parts;
     bool leader_takes_nested;
     struct agent_core_stats stats;
 };

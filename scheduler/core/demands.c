@@ -68,6 +68,8 @@ static const char *name_in(const struct message *m)
         return m->call.function;
     case MESSAGE_SPAWN:
         return m->spawn.function;
+    case MESSAGE_PART_PUT:
+        return m->part_put.function;
     case MESSAGE_QUERY:
         return m->query.name;
     case MESSAGE_ADMIN:

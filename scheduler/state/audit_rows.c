@@ -366,6 +366,7 @@ ROW(command_scheduler_put, tell(t, "scheduler.put", m->name), with(t, "address",
 ROW(command_scheduler_remove, tell(t, "scheduler.remove", m->name))
 ROW(command_spawn, NO_RECORD) /* counted by the leader */
 ROW(command_finish, NO_RECORD)
+ROW(command_part, NO_RECORD)
 ROW(command_expire, NO_RECORD)
 ROW(command_invocation_cancel, /* A schedule may cancel each time that it fires. */
     tell(t, by_user(t) ? "invocation.cancel" : NULL, id(t, m->invocation)),

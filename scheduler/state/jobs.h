@@ -81,6 +81,7 @@ struct job_namespace {
     struct job_file_use *files;
     struct job_tenant_use *tenants;
     uint32_t tenants_count;
+    uint32_t uploads; /* jobs_uploads.h */
     /* Of the leader. */
     uint32_t running, running_max, waiters;
     uint64_t queued_max;
@@ -119,6 +120,7 @@ enum job_list {
 struct job_function {
     char name[NAME_BYTES_MAX + 1];
     uint64_t jobs, queued, waiting, dead; /* all; QUEUED; in lanes; DEAD */
+    uint32_t uploads;
     struct job_namespace *space;
     struct job_lane *lanes[SPAWN_PRIORITY_MAX + 1];
     struct job *lists[JOB_LISTS];
@@ -147,6 +149,7 @@ struct job_key {
 struct job_payload {
     struct digest digest;
     uint64_t refs;
+    uint32_t upload_refs; /* of those */
     bool marker; /* a marker's */
     UT_hash_handle hh;
 };
@@ -166,6 +169,8 @@ struct job {
     bool delayed; /* in the tree of those that wait for their time */
     bool busy;    /* an attempt runs, or its end is being committed */
     bool marker;
+    bool large;   /* its input has come in parts */
+    bool uploads; /* an attempt may have an upload */
     struct job_function *function;
     struct job_tenant *tenant;
     struct job_key *key;
@@ -208,6 +213,7 @@ struct job_table {
     struct job_payload *payloads;
     struct job_schedule *schedules;
     struct job_families *families; /* jobs_family.h; NULL while no job has a parent */
+    struct job_uploads *uploads;   /* jobs_uploads.h; NULL while there is none */
     struct job_page **pages;
     uint32_t pages_count, slots_count;
     uint32_t *slots_free;

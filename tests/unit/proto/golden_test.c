@@ -63,6 +63,9 @@ static void message_is(enum message_type type, const char *hex)
         m.hello.chunks_plain = 0;
         m.hello.chunks_old_key = 0;
     }
+    if (type == MESSAGE_RESULT) {
+        m.result.upload_bytes = 0;
+    }
     if (type == MESSAGE_CALL) {
         m.call.caller_count = 0;
     }
