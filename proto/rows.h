@@ -232,8 +232,9 @@
 #define FIELDS_cluster_id(F, L, M) F(ID, id) F(U32, kind) F(U64, recovered_ms)
 
 /* The running invocation on whose behalf an agent sends a call, spawn, outcome_query or
- * child_change; at most one. detach: of a spawn, which then outlives a cancel of its parent. */
-#define FIELDS_caller(F, L, M) F(ID, invocation) F(ID, instance) F(BOOL, detach)
+ * child_change; at most one. detach: of a spawn, which then outlives a cancel of its parent.
+ * depth: of the calling invocation, as its invoke said. */
+#define FIELDS_caller(F, L, M) F(ID, invocation) F(ID, instance) F(BOOL, detach) F(U32, depth)
 /* The invocation that has spawned another, and its function; at most one. depth: of the child,
  * from 1. */
 #define FIELDS_lineage(F, L, M) F(ID, parent) F(STR, function) F(U32, depth) F(BOOL, detached)
@@ -385,8 +386,9 @@
     L(text, gpus) F(STR, image_workdir) L(text, image_entrypoint)                                  \
     L(pair, sources) L(pair, image_sources) L(text, image_env) L(secret_value, secrets)
 #define FIELDS_stop(F, L, M) F(ID, instance) F(BOOL, kill) F(STR, reason)
+/* depth: how many ancestors a call has that a function made. */
 #define FIELDS_invoke(F, L, M)                                                                     \
-    F(ID, invocation)                                                                              \
+    F(ID, invocation) F(U32, depth)                                                                \
     F(U32, attempt)                                                                                \
     F(ID, instance)                                                                                \
     F(U32, timeout_ms)                                                                             \
@@ -441,6 +443,7 @@
  * in both: what is left unencrypted from before the node had encryption. */
 #define FIELDS_node_register(F, L, M)                                                              \
     F(U64, boot) F(U32, cpu_millis) F(U64, memory_bytes) L(pair, labels)                           \
+    L(attempt_report, stopped_calls) /* agent/core/stopped_calls.h */                              \
     L(instance_report, instances) L(attempt_report, attempts) L(gpu_inventory, gpu)                \
     F(BOOL, walls_said) L(text, walls_not_needed) F(BOOL, egress) F(STR, gvisor)                   \
     F(STR, gvisor_why) F(BOOL, probe) L(snapshot_inventory, snapshots) F(STR, no_images)           \

@@ -9,6 +9,7 @@ skep_library(agent_core
     keep_plan.c
     snapshot_cache.c
     start_line.c
+    stopped_calls.c
     core_exit.c
     core_requests.c
     core_results.c

@@ -135,6 +135,8 @@ static struct status node_register(struct agent_core *c, const struct core_peer 
                           .instances_count = instances_count,
                           .attempts = attempts,
                           .attempts_count = register_attempts(c, attempts),
+                          .stopped_calls = c->stopped.calls,
+                          .stopped_calls_count = c->stopped.count,
                           .finished = finished,
                           .finished_count = core_kept_unsent(c, finished),
                           .gpu = c->gpu,

@@ -235,6 +235,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i)
         return;
     }
     c->stats.invokes++;
+    a->depth = i->depth;
     a->origin = i->durable ? 0 : c->leader;
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, filled.timeout_ms);
@@ -270,6 +271,9 @@ static void attempt_give_up(struct agent_core *c, struct core_attempt *a, enum s
     core_due(c, due_us);
     c->env.cancel(c->env.data, a->instance->id, a->key.invocation, (uint32_t)a->key.attempt);
     core_requests_end(c, a);
+    if (a->spawned && !a->durable) {
+        stopped_calls_add(&c->stopped, a->key.invocation, a->instance->function.text);
+    }
 }
 
 bool core_call_is_from(const struct agent_core *c, uint64_t peer, const struct cancel *x)

@@ -7,6 +7,7 @@
 
 #include "agent/core/agent_core.h"
 #include "agent/core/allegiance.h"
+#include "agent/core/stopped_calls.h"
 #include "common/mem.h"
 
 /* uthash iterates in the order of insertion, which keeps the core deterministic. An element that
@@ -88,6 +89,8 @@ struct core_attempt {
     char verdict_text[VERDICT_BYTES];
     struct core_request *requests; /* open ones, oldest first */
     uint32_t requests_count, waits;
+    uint32_t depth;                   /* as in its invoke */
+    bool spawned;                     /* it has asked to spawn a child that is not detached */
     struct core_attempt *prev, *next; /* of its instance */
     UT_hash_handle hh;
     UT_hash_handle hh_durable; /* durable ones, by their invocation alone */
@@ -140,6 +143,7 @@ struct agent_core {
     uint64_t request_last;
     bool leader_takes_parts;
     bool leader_takes_nested;
+    struct stopped_calls stopped;
     struct agent_core_stats stats;
 };
 

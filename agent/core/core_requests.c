@@ -163,7 +163,9 @@ static struct status request_send(struct agent_core *c, uint64_t now_us, struct 
     }
     struct caller caller = {.invocation = a->key.invocation,
                             .instance = a->instance->id,
+                            .depth = a->depth,
                             .detach = (ask->flags & RUNNER_ASK_DETACH) != 0};
+    a->spawned |= ask->kind == RUNNER_ASK_SPAWN && !caller.detach;
     struct message m = message_of(ask, callee.text, &caller);
     m.request = r->number;
     if (!c->env.send(c->env.data, r->peer, &m)) {
@@ -264,7 +266,8 @@ void core_requests_answer(struct agent_core *c, uint64_t peer, const struct mess
 static void wait_tell(struct agent_core *c, struct core_request *r)
 {
     struct caller caller = {.invocation = r->attempt->key.invocation,
-                            .instance = r->attempt->instance->id};
+                            .instance = r->attempt->instance->id,
+                            .depth = r->attempt->depth};
     const struct message m = {
         .type = MESSAGE_CHILD_CHANGE,
         .request = r->number,

@@ -19,6 +19,7 @@ struct attempt {
     uint64_t peer, request;    /* 0 for an attempt of a durable invocation */
     struct job *job;           /* whose attempt this is; NULL for a call */
     struct nested_wait *wait;  /* of the parent that has made this call; NULL: a user has */
+    uint32_t depth;            /* of a call: its number of ancestors */
     uint64_t attempt_term;
     uint64_t attempt_ms; /* of one attempt */
     uint8_t *payload;

@@ -187,6 +187,7 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     a->function = f;
     a->peer = peer;
     a->request = m->request;
+    a->depth = m->call.caller_count == 1 ? m->call.caller->depth + 1 : 0;
     a->payload = payload;
     a->payload_size = m->call.payload.size;
     a->arrived_us = now.mono_us;

@@ -88,6 +88,17 @@ void nested_cancels_call(struct core *c, struct core_time now, uint64_t peer,
     }
 }
 
+void nested_cancels_register(struct core *c, struct core_time now, const struct node_register *r)
+{
+    for (size_t i = 0; i < r->stopped_calls_count; i++) {
+        const struct id128 call = r->stopped_calls[i].invocation;
+        if (jobs_find(&c->catalog.jobs, call) == NULL &&
+            job_family_find(&c->catalog.jobs, call) != NULL) {
+            cancel_add(c, call, now.mono_us + CALL_KEPT_US);
+        }
+    }
+}
+
 void nested_cancels_begin(struct core *c)
 {
     const struct job_families *all = c->catalog.jobs.families;

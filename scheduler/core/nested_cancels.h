@@ -2,7 +2,8 @@
  * ones. A parent that will be retried keeps its children. The agent cancels a parent's calls.
  *
  * The leader proposes these cancels in batches, since one parent may have many descendants. A new
- * leader finds what is left to do by the states of the parents. */
+ * leader finds what is left to do by the states of the parents, and for calls by the agents'
+ * registrations. */
 #ifndef SCHEDULER_CORE_NESTED_CANCELS_H
 #define SCHEDULER_CORE_NESTED_CANCELS_H
 
@@ -13,6 +14,8 @@ void nested_cancels_job(struct core *c, const struct job *j);
 /* An agent has reported that a call timed out or was canceled. */
 void nested_cancels_call(struct core *c, struct core_time now, uint64_t peer,
                          const struct result *r);
+/* A registration lists such calls again, since a former leader may have got the report. */
+void nested_cancels_register(struct core *c, struct core_time now, const struct node_register *r);
 /* For a new leader. */
 void nested_cancels_begin(struct core *c);
 void nested_cancels_tick(struct core *c, struct core_time now);

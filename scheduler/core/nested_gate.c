@@ -43,14 +43,15 @@ static bool runs_on(const struct core *c, struct id128 invocation, const struct 
     return (a != NULL && a->instance == i) || n != NULL;
 }
 
-/* A call that a former leader has started counts as having no ancestors. */
-static uint32_t depth_of(const struct core *c, struct id128 invocation)
+/* Of a call that a former leader has started, only its agent knows the depth. */
+static uint32_t depth_of(const struct core *c, const struct caller *caller)
 {
-    const struct job *j = jobs_find(&c->catalog.jobs, invocation);
-    const struct attempt *a = attempt_find(c, invocation);
-    return j != NULL && j->child != NULL  ? j->child->depth
-           : a != NULL && a->wait != NULL ? a->wait->parent->depth + 1
-                                          : 0;
+    const struct job *j = jobs_find(&c->catalog.jobs, caller->invocation);
+    const struct attempt *a = attempt_find(c, caller->invocation);
+    if (j != NULL) {
+        return j->child != NULL ? j->child->depth : 0;
+    }
+    return a != NULL ? a->depth : caller->depth;
 }
 
 static struct status asker_find(const struct core *c, uint64_t peer, const struct caller *caller,
@@ -79,7 +80,7 @@ static struct status asker_find(const struct core *c, uint64_t peer, const struc
                           .instance = i,
                           .function = i->function->name,
                           .revision = r,
-                          .depth = depth_of(c, caller->invocation)};
+                          .depth = depth_of(c, caller)};
     return status_ok();
 }
 
@@ -325,7 +326,11 @@ static void call_take(struct core *c, struct core_time now, uint64_t peer, const
     const uint32_t before = p->calls;
     struct nested_wait *w = nested_wait_begin(c, now, k->instance, k->invocation, k->depth);
     nested_lend_for(c, k->instance, function_state_find(c, m->call.function));
-    calls_receive(c, now, peer, m);
+    struct caller caller = *m->call.caller;
+    struct message call = *m;
+    caller.depth = k->depth;
+    call.call.caller = &caller;
+    calls_receive(c, now, peer, &call);
     struct attempt *a = p->calls > before ? p->called->peer_prev : NULL;
     if (a != NULL && a->request == m->request && a->wait == NULL) {
         w->call = a;

@@ -14,6 +14,7 @@
 #include "scheduler/core/isolation.h"
 #include "scheduler/core/label_updates.h"
 #include "scheduler/core/namespace_deletions.h"
+#include "scheduler/core/nested_cancels.h"
 #include "scheduler/core/node_gpus.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/node_snapshots.h"
@@ -470,6 +471,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
         node_images_forget(c, n);
     }
     reports_take(c, now, n, &m->node_register);
+    nested_cancels_register(c, now, &m->node_register);
     if (m->node_register.gpu_count > 0) {
         node_gpus_keep(c, now, n, &m->node_register.gpu[0]);
     } else {

@@ -50,6 +50,9 @@ static bool on_send(void *data, uint64_t peer, const struct message *m)
         assert_int_equal(m->node_register.unix_ms, CLOCK_MS);
         note(r, "node_register instances=%zu attempts=%zu", m->node_register.instances_count,
              m->node_register.attempts_count);
+        if (m->node_register.stopped_calls_count > 0) {
+            note(r, " stopped=%zu", m->node_register.stopped_calls_count);
+        }
         if (m->node_register.gpu_count > 0) {
             note(r, " gpus=%zu", m->node_register.gpu[0].gpus_count);
         }

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "agent/core/stopped_calls.h"
 #include "proto/nested.h"
 #include "tests/unit/agent/recording.h"
 
@@ -99,13 +100,41 @@ static void an_older_leader_gets_no_request(void **state)
     recording_expect(r, "answer 7 UNSUPPORTED\n");
 }
 
+static void a_new_leader_hears_of_a_canceled_call_that_had_spawned(void **state)
+{
+    struct recording *r = *state;
+    ask(r, 7, RUNNER_ASK_SPAWN);
+    receive_cancel(r, 1, 5, 1);
+    result_of(r, 1, STATUS_CANCELED, "");
+    recording_clear(r);
+    lead(r, 1, 6);
+    assert_non_null(strstr(r->text, "node_register instances=1 attempts=0 stopped=1\n"));
+}
+
+static void one_namespace_cannot_displace_the_stopped_calls_of_another(void **state)
+{
+    (void)state;
+    static struct stopped_calls s;
+    stopped_calls_add(&s, invocation_n(0), "shop/f");
+    for (unsigned n = 1; n <= STOPPED_CALLS_MAX; n++) {
+        stopped_calls_add(&s, invocation_n(n), "f");
+    }
+    assert_int_equal(s.count, STOPPED_CALLS_MAX);
+    assert_int_equal(id_compare(s.calls[0].invocation, invocation_n(0)), 0);
+    assert_int_equal(id_compare(s.calls[1].invocation, invocation_n(2)), 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, recording_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(a_waiting_attempt_reserves_no_cpu),   TEST(a_cancel_ends_open_and_later_requests),
-        TEST(a_call_stays_with_the_former_leader), TEST(open_requests_are_bounded),
+        TEST(a_waiting_attempt_reserves_no_cpu),
+        TEST(a_cancel_ends_open_and_later_requests),
+        TEST(a_call_stays_with_the_former_leader),
+        TEST(open_requests_are_bounded),
         TEST(an_older_leader_gets_no_request),
+        TEST(a_new_leader_hears_of_a_canceled_call_that_had_spawned),
+        TEST(one_namespace_cannot_displace_the_stopped_calls_of_another),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

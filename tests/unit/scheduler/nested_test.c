@@ -48,7 +48,7 @@ static void ask(struct world *w, uint64_t peer, struct message m)
 
 /* Invocation n runs on instance n. */
 #define FROM(n)                                                                                    \
-    .caller = &(struct caller){invocation_n(w, n), instance_n(w, n), false}, .caller_count = 1
+    .caller = &(struct caller){invocation_n(w, n), instance_n(w, n), false, 0}, .caller_count = 1
 #define CALL(n, name)                                                                              \
     ask(w, AGENT, (struct message){.type = MESSAGE_CALL, .call = {.function = name, FROM(n)}})
 #define SPAWN(n, name, text)                                                                       \
@@ -245,6 +245,54 @@ static void a_call_that_times_out_cancels_its_spawns(void **state)
     assert_int_equal(state_of(w, 2), INVOCATION_CANCELED);
 }
 
+/* The call v1 runs on i1, and has spawned v2. A new leader takes over, and hears of it. */
+static void call_outlives_its_leader(struct world *w, bool stopped)
+{
+    world_deploy(w, "parent", 4);
+    world_run(w, 1100);
+    user_call(w, 1, 1, "parent", "", 0);
+    agent_ready(w, 1, 1);
+    SPAWN(1, "child", "k");
+    struct instance_report instance = report_n(w, 1, INSTANCE_READY);
+    instance.function = "parent";
+    instance.revision = catalog_current(catalog_function_find(core_catalog(w->core), "parent"))->id;
+    struct attempt_report call = {
+        .invocation = invocation_n(w, 1), .attempt = 1, .instance = instance.instance};
+    world_follow(w, "");
+    world_lead(w, WORLD_TERM + 1);
+    const struct message m = {.type = MESSAGE_NODE_REGISTER,
+                              .term = WORLD_TERM + 1,
+                              .node_register = {.boot = 1,
+                                                .cpu_millis = WORLD_CPU,
+                                                .memory_bytes = WORLD_MEMORY,
+                                                .instances = &instance,
+                                                .instances_count = 1,
+                                                .attempts = &call,
+                                                .attempts_count = stopped ? 0 : 1,
+                                                .stopped_calls = &call,
+                                                .stopped_calls_count = stopped ? 1 : 0}};
+    core_receive(w->core, w->now, AGENT, &m);
+    world_run(w, 100);
+}
+
+static void a_new_leader_cancels_the_spawns_of_a_stopped_call(void **state)
+{
+    call_outlives_its_leader(*state, true);
+    assert_int_equal(state_of(*state, 2), INVOCATION_CANCELED);
+}
+
+static void a_new_leader_takes_the_depth_of_a_call_from_its_agent(void **state)
+{
+    struct world *w = *state;
+    call_outlives_its_leader(w, false);
+    assert_int_equal(state_of(w, 2), INVOCATION_QUEUED);
+    struct caller deepest = {invocation_n(w, 1), instance_n(w, 1), false, NESTED_DEPTH_MAX};
+    ask(w, AGENT,
+        (struct message){.type = MESSAGE_CALL,
+                         .call = {.function = "child", .caller = &deepest, .caller_count = 1}});
+    said(w, "nest at most 8 deep");
+}
+
 static void the_children_of_a_parent_are_bounded(void **state)
 {
     struct world *w = *state;
@@ -320,6 +368,8 @@ int main(void)
         TEST(a_new_leader_cancels_the_children_of_a_canceled_parent),
         TEST(a_parent_that_timed_out_spawns_anew_after_a_redrive),
         TEST(a_call_that_times_out_cancels_its_spawns),
+        TEST(a_new_leader_cancels_the_spawns_of_a_stopped_call),
+        TEST(a_new_leader_takes_the_depth_of_a_call_from_its_agent),
         TEST(the_children_of_a_parent_are_bounded),
         cmocka_unit_test_setup_teardown(a_deploy_and_a_rollback_need_the_right_to_call,
                                         setup_enforced, world_teardown),
