@@ -8,6 +8,7 @@
 #include "common/function/zone.h"
 #include "manifest/packages.h"
 #include "manifest/rules.h"
+#include "manifest/web.h"
 
 #include <string.h>
 #include <strings.h>
@@ -200,6 +201,11 @@ static uint64_t cap_default(const struct function_spec *spec)
 static bool has_gpus(const struct function_spec *spec)
 {
     return spec->gpu_count > 0;
+}
+
+static bool is_web(const struct function_spec *spec)
+{
+    return spec->web;
 }
 
 static uint64_t rate_milli_show(const struct function_spec *spec)
@@ -511,6 +517,25 @@ const struct manifest_key manifest_keys[] = {
     {SWITCH("network.interfaces", interfaces),
      .help = "Lets the function list its network interfaces, as `torch.distributed` does. "
              "Functions with GPUs always can."},
+
+    {TEXT("web.as", web_as), WORDS("request", "wsgi", "asgi"), .default_text = "request",
+     .flags = KEY_ZERO_IS_DEFAULT, .shown_if = is_web,
+     .help = "How a Python handler takes HTTP requests. Any `web` section, even `web: {}`, gives "
+             "the function a URL."},
+    {TEXT("web.login", web_login), WORDS("token", "none"), .default_text = "token",
+     .flags = KEY_ZERO_IS_DEFAULT, .shown_if = is_web,
+     .help = "`none` lets anybody send requests, and requires the `function.publish` permission."},
+    {LIST("web.hosts", TEXTS, web_hosts, 0, WEB_HOSTS_MAX), .check = web_host_check,
+     .expected = "a list of host names, such as [shop.example.org]", .shown_if = is_web,
+     .text_field = "web_hosts",
+     .help = "Host names besides the default host, from the domains of the namespace."},
+    {LIST("web.paths", TEXTS, web_paths, 0, WEB_PATHS_MAX), .check = web_path_check,
+     .bytes_max = WEB_PATH_BYTES_MAX, .expected = "a list of paths, such as [/api]",
+     .shown_if = is_web, .text_field = "web_paths", .default_help = "`[/]`",
+     .help = "Path prefixes that the function serves. The longest match on a host wins."},
+    {NUMBER("web.idle", web_idle_ms, DURATION, SECOND, DAY), .default_number = WEB_IDLE_MS_DEFAULT,
+     .flags = KEY_ZERO_IS_DEFAULT, .shown_if = is_web,
+     .help = "A response or WebSocket ends after this time without a byte in either direction."},
 
     {LIST("placement.require", PAIRS, require, 0, MANIFEST_REQUIRE_MAX), .check_pair = label_check,
      .flags = KEY_STORED_LOOSE, .text_field = "require",

@@ -282,6 +282,15 @@ static struct status idle_resolve(const struct loader *l, struct function_spec *
                               "has no effect with a fixed scaling.idle; remove one of the keys");
 }
 
+/* The section counts even without keys. */
+static void web_resolve(const struct loader *l, struct function_spec *spec)
+{
+    spec->web = spec->server_count > 0;
+    for (const struct yamlnode *n = l->doc->root->first; n != NULL; n = n->next) {
+        spec->web = spec->web || strcmp(n->key, "web") == 0;
+    }
+}
+
 /* Schedulers have no time zone database, so the spec carries each zone's rule and exceptions. */
 static struct status zones_resolve(const struct loader *l, struct function_spec *spec)
 {
@@ -365,6 +374,7 @@ static struct status spec_load(const struct loader *l, struct function_spec *spe
     TRY(record_load(l, manifest_keys, l->doc->root, spec));
     TRY(runtime_resolve(l, spec));
     TRY(idle_resolve(l, spec));
+    web_resolve(l, spec);
     TRY(zones_resolve(l, spec));
     TRY(names_resolve(l, spec));
     return yamldoc_blame(l->doc, key, manifest_check(spec, MANIFEST_NEW, key, l->msg), l->msg);

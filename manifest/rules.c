@@ -2,6 +2,7 @@
 
 #include "common/function/egress_rule.h"
 #include "common/function/layer_kind.h"
+#include "common/function/web_address.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -185,6 +186,33 @@ static struct status anti_affinity_rules(const struct manifest_checker *c,
     return status_ok();
 }
 
+static struct status web_rules(const struct manifest_checker *c, const struct function_spec *s)
+{
+    if (!s->web && (!is(s->web_as, "") || !is(s->web_login, "") || s->web_hosts_count > 0 ||
+                    s->web_paths_count > 0 || s->web_idle_ms != 0)) {
+        return REFUSE(c, "web", "has keys although the function is no web function");
+    }
+    if (s->web && (is(s->runtime, "c") || is(s->runtime, "command"))) {
+        return REFUSE(c, "web", "needs runtime: python, or server: [...] for another program");
+    }
+    if (!is(s->web_as, "") && !is(s->runtime, "python")) {
+        return REFUSE(c, "web.as", "applies only to runtime: python");
+    }
+    for (size_t i = 0; i < s->web_hosts_count; i++) {
+        if (repeats(s->web_hosts, i)) {
+            return REFUSE(c, "web.hosts", "%s is listed twice", s->web_hosts[i].text);
+        }
+    }
+    for (size_t i = 0; i < s->web_paths_count; i++) {
+        for (size_t earlier = 0; earlier < i; earlier++) {
+            if (web_paths_equal(s->web_paths[earlier].text, s->web_paths[i].text)) {
+                return REFUSE(c, "web.paths", "%s is listed twice", s->web_paths[i].text);
+            }
+        }
+    }
+    return status_ok();
+}
+
 /* ---- Rules for new revisions only ---- */
 
 /* A path inside the function's directory: relative, no empty, "." (but at the start) or ".."
@@ -331,6 +359,7 @@ struct status manifest_rules_check(const struct manifest_checker *c, const struc
     }
     TRY(gpu_rules(c, s));
     TRY(schedule_rules(c, s));
+    TRY(web_rules(c, s));
     for (size_t i = 0; i < s->secrets_count; i++) {
         blame(c, "secrets[%zu]", i);
         TRY(secret_rules(s, i, c->msg));

@@ -132,6 +132,9 @@ static struct status record_list(struct lister *l, const struct manifest_key *ke
     for (const struct manifest_key *k = keys; k->path != NULL; k++) {
         char path[MANIFEST_KEY_BYTES];
         (void)snprintf(path, sizeof path, "%s%s", prefix, k->path);
+        if (strncmp(path, "web.", strlen("web.")) == 0 && !l->spec->web) {
+            continue;
+        }
         if (k->kind == MANIFEST_PAIRS || k->kind == MANIFEST_RECORDS) {
             TRY(entries_list(l, k, record, path));
         } else {

@@ -123,6 +123,11 @@
 #define FIELDS_command_secret_put(F, L, M) F(STR, name) F(BYTES, value)
 #define FIELDS_command_secret_delete(F, L, M) F(STR, name)
 
+/* Adds a domain, or replaces its certificate. certificate and key: PEM, or both empty. */
+#define FIELDS_command_domain_put(F, L, M)                                                         \
+    F(STR, host) F(STR, space) F(STR, certificate) F(STR, key) F(U64, expires_ms)
+#define FIELDS_command_domain_delete(F, L, M) F(STR, host)
+
 /* entries become records. cut: the open segment is closed. stored: a majority has the segments up
  * to that record in files. first: older records are given up. 0: no change. */
 #define FIELDS_command_audit(F, L, M)                                                              \

@@ -76,6 +76,8 @@
     L(text, anti_affinity)                                                                         \
     F(U32, priority)                                                                               \
     L(secret_use, secrets)                                                                         \
+    F(BOOL, web) F(STR, web_as) F(STR, web_login) L(text, web_hosts) L(text, web_paths)            \
+    F(U64, web_idle_ms)                                                                            \
     F(BOOL, idle_auto)                                                                             \
     L(text, packages_python) L(text, packages_conda) L(text, packages_debian)                      \
     L(text, packages_npm) L(pair, layers)                                                          \
@@ -344,6 +346,28 @@
 #define FIELDS_call_cancel(F, L, M) F(U64, call)
 /* To a user, beside the answers: what mode enforce would refuse. */
 #define FIELDS_notice(F, L, M) F(STR, text)
+
+/* ---- Web endpoints: skep-web and the leader (scheduler/core/gateways.h). Since version 9. ---- */
+/* How a skep-web serves functions. domain: its functions.domain; may be empty. port: in HTTPS URLs.
+ * local_port: of plain HTTP on loopback; 0: none. hosts: the names of the API. certificate: the
+ * path of the certificate file that expires first, at expires_ms; empty: it has no such file. */
+#define FIELDS_web_gateway(F, L, M)                                                                \
+    F(STR, domain) F(U32, port) F(U32, local_port) L(text, hosts) F(STR, certificate)              \
+    F(U64, expires_ms)
+/* A web function. label: of its default host. hosts: only those of its namespace's domains. */
+#define FIELDS_web_route(F, L, M)                                                                  \
+    F(STR, function) F(STR, label) L(text, hosts) L(text, paths) F(BOOL, is_public) F(U64, idle_ms)
+/* Asks for a page of the routes, or of the domains, in the order of their names. The first page
+ * (`after` is empty) waits for a change while the list is still that of `index`. */
+#define FIELDS_web_list_get(F, L, M)                                                               \
+    F(BOOL, domains) F(U64, index) F(STR, after) M(web_gateway, gateway)
+/* unchanged: the wait has ended without a change. more: another page follows. */
+#define FIELDS_web_list(F, L, M)                                                                   \
+    F(U64, index) F(BOOL, unchanged) F(BOOL, more) L(web_route, routes) L(state_domain, domains)
+/* Requests that ended with one status after about the same time. us: the sum of their times. */
+#define FIELDS_web_count(F, L, M) F(STR, function) F(U32, status) F(U32, count) F(U64, us)
+/* The requests since the last report. */
+#define FIELDS_web_report(F, L, M) L(web_count, counts)
 
 /* ---- Joining and renewal ---- */
 #define FIELDS_join(F, L, M) F(STR, role) F(STR, name) F(STR, csr) F(STR, address)
@@ -747,6 +771,10 @@
     P(state_key, StateKey)                                                                         \
     P(state_secret_version, StateSecretVersion)                                                    \
     P(state_secret, StateSecret)                                                                   \
+    P(state_domain, StateDomain)                                                                   \
+    P(web_gateway, WebGateway)                                                                     \
+    P(web_route, WebRoute)                                                                         \
+    P(web_count, WebCount)                                                                         \
     P(state_pool, StatePool)                                                                       \
     P(state_machine, StateMachine)                                                                 \
     P(state_exercise, StateExercise)                                                               \
@@ -814,6 +842,9 @@
     X(forward, Forward, FORWARD)                                                                   \
     X(call_cancel, CallCancel, CALL_CANCEL)                                                        \
     X(notice, Notice, NOTICE)                                                                      \
+    X(web_list_get, WebListGet, WEB_LIST_GET)                                                      \
+    X(web_list, WebList, WEB_LIST)                                                                 \
+    X(web_report, WebReport, WEB_REPORT)                                                           \
     X(secret_put, SecretPut, SECRET_PUT)                                                           \
     X(secrets_update, SecretsUpdate, SECRETS_UPDATE)                                               \
     X(secrets_held, SecretsHeld, SECRETS_HELD)                                                     \
@@ -875,6 +906,8 @@
     X(command_access_used, CommandAccessUsed, COMMAND_ACCESS_USED)                                 \
     X(command_secret_put, CommandSecretPut, COMMAND_SECRET_PUT)                                    \
     X(command_secret_delete, CommandSecretDelete, COMMAND_SECRET_DELETE)                           \
+    X(command_domain_put, CommandDomainPut, COMMAND_DOMAIN_PUT)                                    \
+    X(command_domain_delete, CommandDomainDelete, COMMAND_DOMAIN_DELETE)                           \
     X(command_audit, CommandAudit, COMMAND_AUDIT)                                                  \
     X(command_release, CommandRelease, COMMAND_RELEASE)                                            \
     X(command_backup_schedule, CommandBackupSchedule, COMMAND_BACKUP_SCHEDULE)                     \

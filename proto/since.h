@@ -53,6 +53,7 @@
     A(state_key, 5)                                                                                \
     N(state_secret_version, 5, 5, "secrets")                                                       \
     N(state_secret, 2, 5, "secrets")                                                               \
+    N(state_domain, 6, 9, "a domain")                                                              \
     A(state_function, 4)                                                                           \
     A(state_node, 4)                                                                               \
     A(state_token, 5)                                                                              \
@@ -106,6 +107,8 @@
     N(command_backup_schedule, 1, 6, "a backup schedule")                                          \
     N(command_secret_put, 2, 5, "a secret")                                                        \
     N(command_secret_delete, 1, 5, "a secret")                                                     \
+    N(command_domain_put, 5, 9, "a domain")                                                        \
+    N(command_domain_delete, 1, 9, "a domain")                                                     \
     A(command_image_put, 1)                                                                        \
     A(command_image_delete, 1)                                                                     \
     A(command_image_gc, 1)                                                                         \
@@ -218,6 +221,13 @@
     L(function_spec, anti_affinity, 4, "placement.anti_affinity")                                  \
     F(U32, function_spec, priority, 4, "placement.priority")                                       \
     L(function_spec, secrets, 5, "secrets")                                                        \
+    F(BOOL, function_spec, web, 9, "web")                                                          \
+    F(STR, function_spec, web_as, 9, "web")                                                        \
+    F(STR, function_spec, web_login, 9, "web")                                                     \
+    L(function_spec, web_hosts, 9, "web")                                                          \
+    L(function_spec, web_paths, 9, "web")                                                          \
+    F(U64, function_spec, web_idle_ms, 9, "web")                                                   \
+    L(state, domains, 9, "a domain")                                                               \
     F(BOOL, function_spec, idle_auto, 7, "scaling.idle: auto")                                     \
     F(STR, function_spec, warm, 7, "scaling.warm")                                                 \
     F(U32, function_spec, scale_buffer, 7, "scaling.buffer")                                       \

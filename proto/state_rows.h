@@ -125,6 +125,9 @@
     F(U32, version) F(BYTES, value) F(U64, index) F(U64, time_ms) F(STR, by)
 /* versions: the oldest first. */
 #define FIELDS_state_secret(F, L, M) F(STR, name) L(state_secret_version, versions)
+/* scheduler/state/domains.h explains these. */
+#define FIELDS_state_domain(F, L, M)                                                               \
+    F(STR, host) F(STR, space) F(STR, certificate) F(STR, key) F(U64, expires_ms) F(U64, time_ms)
 /* Records of the audit log that are not in the files of a majority yet. */
 #define FIELDS_state_audit_segment(F, L, M) F(BYTES, lines) F(BOOL, closed)
 /* number and head: of the newest record. first: the oldest that is kept. */
@@ -144,6 +147,7 @@
     F(BYTES, input_secret) L(pair, given) F(U32, access_mode) F(BOOL, access_inherit)              \
     L(state_pool_certificate, pool_certificates) F(U64, pool_family_first)                         \
     L(state_upload, uploads)                                                                       \
+    L(state_domain, domains)                                                                       \
     L(state_sso, sso)                                                                              \
     L(state_vulns, vulns)                                                                          \
     F(U64, pool_family_next)                                                                       \

@@ -45,6 +45,7 @@ static const struct {
     [ALERT_BACKUP_OVERDUE] = {"backup_overdue", 0},
     [ALERT_BACKUP_FAILS] = {"backup_fails", 0},
     [ALERT_NO_REDUNDANCY] = {"no_redundancy", 10},
+    [ALERT_CERTIFICATE_EXPIRES] = {"certificate_expires", 0},
     [ALERT_CLOCK_APART] = {"clock_apart", 0},
     [ALERT_NODE_LOST] = {"node_lost", 0},
     [ALERT_POOL_NO_RUNNER] = {"pool_no_runner", 60},

@@ -119,6 +119,9 @@ static void demand_revision(const struct asker *k, struct request *r,
     if ((rights & MAY(SECRET_WRITE)) != 0) {
         demand(r, MAY(SECRET_WRITE), &space);
     }
+    if ((rights & MAY(FUNCTION_PUBLISH)) != 0) {
+        demand(r, MAY(FUNCTION_PUBLISH), &r->demands[0].scope);
+    }
     demand_callees(k, to, r);
 }
 

@@ -1,5 +1,6 @@
 #include "scheduler/core/revision_rights.h"
 
+#include "manifest/web.h"
 #include "proto/nested.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/state/function_spec.h"
@@ -12,7 +13,9 @@ uint32_t revision_rights(const struct function_spec *to, const struct function_s
 {
     bool raises = spec_priority(to) > MANIFEST_PRIORITY_DEFAULT &&
                   (current == NULL || spec_priority(to) > spec_priority(current));
-    return (raises ? MAY(PLACEMENT_PRIORITY) : 0) | (to->secrets_count > 0 ? MAY(SECRET_WRITE) : 0);
+    return (raises ? MAY(PLACEMENT_PRIORITY) : 0) |
+           (to->secrets_count > 0 ? MAY(SECRET_WRITE) : 0) |
+           (spec_is_public(to) ? MAY(FUNCTION_PUBLISH) : 0);
 }
 
 static bool uses_secret(const struct function_spec *spec, const char *name)
@@ -41,6 +44,9 @@ const char *revision_gain(const struct function_spec *to, const struct function_
     }
     if ((revision_rights(to, current) & MAY(PLACEMENT_PRIORITY)) != 0) {
         return "a higher priority";
+    }
+    if (spec_is_public(to) && !spec_is_public(current)) {
+        return "public access";
     }
     return isolation_is_gvisor(current) && !isolation_is_gvisor(to) ? "weaker isolation" : NULL;
 }

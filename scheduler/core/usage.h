@@ -52,6 +52,7 @@ struct usage {
     struct usage_steps *steps; /* NULL: quiet */
     struct usage_share *named; /* its namespace; NULL: it is counted with the others */
     struct usage_totals totals;
+    struct web_usage *web;     /* web_usage.h; NULL until its first HTTP request */
     struct usage *prev, *next; /* of usages.active or usages.quiet */
 };
 
@@ -61,6 +62,7 @@ struct usages {
     uint32_t named;
     struct usage_share *shares;
     struct usage_totals others;
+    struct web_totals others_web;
     bool others_used;
 };
 
@@ -73,6 +75,9 @@ struct usage_end {
 void usage_ended(struct core *c, struct core_time now, struct function_state *f,
                  const struct usage_end *end);
 void usage_started(struct core *c, struct core_time now, struct function_state *f);
+/* Counts HTTP requests that a skep-web has reported. */
+void usage_requests(struct core *c, struct core_time now, struct function_state *f,
+                    const struct web_count *count);
 /* A round looks at the function's queue and instances. They change only while it is awake. */
 void usage_look(struct core *c, struct core_time now, struct function_state *f);
 /* Frees the steps of a few functions that have become quiet. */

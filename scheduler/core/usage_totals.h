@@ -23,6 +23,7 @@ enum {
     USAGE_NAMED_MAX = 500, /* functions with totals of their own, divided as state/share.h says */
     USAGE_ROWS_MAX = 2 * USAGE_NAMED_MAX,
     USAGE_BOUNDS = 16,
+    USAGE_STATUSES_MAX = 16, /* HTTP statuses of a function that are counted apart */
 };
 
 /* Stands for all functions without totals of their own. No function can have this name. */
@@ -39,9 +40,21 @@ struct usage_totals {
     uint64_t duration_us;
 };
 
+/* HTTP requests, as skep-web saw them. */
+struct web_totals {
+    struct {
+        uint32_t status; /* 0: the entry is free */
+        uint64_t count;
+    } statuses[USAGE_STATUSES_MAX];
+    uint64_t other_statuses;
+    uint64_t durations[USAGE_BOUNDS + 1];
+    uint64_t duration_us;
+};
+
 struct usage_row {
     const char *function;
     struct usage_totals totals;
+    const struct web_totals *web; /* NULL: it has had no HTTP request */
     uint64_t calls_queued, durable_queued, instances;
 };
 

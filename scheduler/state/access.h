@@ -17,7 +17,7 @@
 
 struct catalog;
 
-/* The state stores the names. Those before CLUSTER_READ can be had in a namespace or a function. */
+/* The state stores the names. RIGHTS_OF_NAMESPACES can be had in a namespace or a function. */
 #define PERMISSIONS(P)                                                                             \
     P(FUNCTION_READ, "function.read")                                                              \
     P(FUNCTION_CALL, "function.call")                                                              \
@@ -42,7 +42,8 @@ struct catalog;
     P(KEY_CHANGE, "key.change")                                                                    \
     P(BACKUP_READ, "backup.read")                                                                  \
     P(BACKUP_RESTORE, "backup.restore")                                                            \
-    P(EXERCISE_RUN, "exercise.run")
+    P(EXERCISE_RUN, "exercise.run")                                                                \
+    P(FUNCTION_PUBLISH, "function.publish")
 
 enum permission {
 #define PERMISSION_ENUM(upper, name) PERMISSION_##upper,
@@ -54,7 +55,7 @@ enum permission {
 /* Rights are a set of permissions, a bit each. */
 #define MAY(upper) (UINT32_C(1) << PERMISSION_##upper)
 #define RIGHTS_ALL (MAY(COUNT_) - 1)
-#define RIGHTS_OF_NAMESPACES (MAY(CLUSTER_READ) - 1)
+#define RIGHTS_OF_NAMESPACES ((MAY(CLUSTER_READ) - 1) | MAY(FUNCTION_PUBLISH))
 /* A token that leaks must leave nothing behind once it is ended. */
 #define RIGHTS_OF_TOKENS                                                                           \
     (RIGHTS_ALL & ~(MAY(ACCESS_GRANT) | MAY(ACCESS_CHANGE) | MAY(MEMBER_JOIN) | MAY(KEY_CHANGE) |  \
@@ -84,7 +85,7 @@ enum {
     ACCESS_REASON_BYTES = 128,
     ACCESS_OPENED_BYTES = 256,
     ACCESS_SCOPE_BYTES = NAME_BYTES_MAX + sizeof "default/",
-    ACCESS_RIGHTS_TEXT_BYTES = 400,
+    ACCESS_RIGHTS_TEXT_BYTES = 448,
     ACCESS_KEEPERS_MIN = 2,
     ACCESS_EMERGENCY_MS = 3600 * 1000,
     ACCESS_QUIET_MS = 7 * 24 * 3600 * 1000, /* without a use that enforce would refuse */

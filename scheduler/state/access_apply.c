@@ -1,5 +1,6 @@
 /* The commands of access. Each is judged here, by what its actor may do at its place in the log: a
  * right that ended while the command was on its way gives nothing. */
+#include "manifest/web.h"
 #include "proto/drill.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
@@ -260,6 +261,10 @@ static struct status apply_role_put(struct catalog *c, const struct command *cmd
     if ((rights & MAY(EXERCISE_RUN)) != 0 && catalog_cluster_version(c) < EXERCISE_VERSION) {
         return status_fail(msg, STATUS_INVALID,
                            "exercise.run needs cluster version 7; see skep cluster finalize");
+    }
+    if ((rights & MAY(FUNCTION_PUBLISH)) != 0 && catalog_cluster_version(c) < WEB_VERSION) {
+        return status_fail(msg, STATUS_INVALID,
+                           "function.publish needs cluster version 9; see skep cluster finalize");
     }
     if (rights == 0) {
         return status_fail(msg, STATUS_INVALID, "a role needs a permission: --may function.read");
@@ -549,6 +554,8 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
         if (!status_is_ok(access_use_parse(use, &key, NULL)) ||
             (key.permission == PERMISSION_EXERCISE_RUN &&
              catalog_cluster_version(c) < EXERCISE_VERSION) ||
+            (key.permission == PERMISSION_FUNCTION_PUBLISH &&
+             catalog_cluster_version(c) < WEB_VERSION) ||
             use_is_stale(c, &key, use->time_ms)) {
             continue;
         }

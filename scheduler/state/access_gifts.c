@@ -42,7 +42,8 @@ struct status access_may_give(const struct catalog *c, const char *actor, uint32
                       "you can grant only permissions that you hold"));
     const struct access_user *u = access_user_find(&c->access, actor);
     if (c->access.mode != ACCESS_ENFORCE ||
-        (u->emergency && (access_rights(u, scope, c->time_ms) | MAY(EXERCISE_RUN)) == RIGHTS_ALL)) {
+        (u->emergency && (access_rights(u, scope, c->time_ms) | MAY(EXERCISE_RUN) |
+                          MAY(FUNCTION_PUBLISH)) == RIGHTS_ALL)) {
         return status_ok();
     }
     uint32_t ending = (access_rights_to_give(rights) | MAY(ACCESS_GRANT)) &

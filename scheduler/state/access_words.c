@@ -66,6 +66,7 @@ const char *access_mode_name(uint32_t mode)
     (INVOKER | MAY(INVOCATION_CHANGE) | MAY(FUNCTION_DEPLOY) | MAY(LOG_READ) | MAY(SECRET_WRITE))
 #define OPERATOR                                                                                   \
     (VIEWER | MAY(NODE_CHANGE) | MAY(MEMBER_CHANGE) | MAY(IMAGE_CHANGE) | MAY(SETTING_CHANGE))
+#define OWNER (DEVELOPER | MAY(PAYLOAD_READ) | MAY(ACCESS_READ) | MAY(ACCESS_GRANT))
 #define AUDITOR (VIEWER | MAY(ACCESS_READ) | MAY(AUDIT_READ))
 
 static const struct access_role built_in[] = {
@@ -76,8 +77,7 @@ static const struct access_role built_in[] = {
     {.name = "developer", .rights = DEVELOPER},
     {.name = "auditor", .rights = AUDITOR},
     {.name = "operator", .rights = OPERATOR | MAY(EXERCISE_RUN)},
-    {.name = "owner",
-     .rights = DEVELOPER | MAY(PAYLOAD_READ) | MAY(ACCESS_READ) | MAY(ACCESS_GRANT)},
+    {.name = "owner", .rights = OWNER | MAY(FUNCTION_PUBLISH)},
     {.name = "security", .rights = AUDITOR | MAY(ACCESS_GRANT) | MAY(ACCESS_CHANGE)},
     {.name = "root", .rights = RIGHTS_ALL},
 };
@@ -94,6 +94,7 @@ bool access_role_is_reader(const struct access_role *r)
 
 uint32_t access_rights_to_give(uint32_t rights)
 {
+    rights &= (rights & OWNER) == OWNER ? ~MAY(FUNCTION_PUBLISH) : RIGHTS_ALL;
     return (rights & OPERATOR) == OPERATOR ? rights & ~MAY(EXERCISE_RUN) : rights;
 }
 

@@ -428,6 +428,9 @@ ROW(command_api_token_rotate, tell(t, "api_token.rotate", m->name),
     with_api_token(t, c, m->name, m->scope),
     with_number(t, "for_ms", m->for_ms), with_number(t, "overlap_ms", m->overlap_ms))
 ROW(command_access_used, NO_RECORD) /* The uses have records or counts of their own. */
+ROW(command_domain_put, tell(t, "domain.add", m->host), with(t, "namespace", m->space),
+    with_number(t, "expires_ms", m->expires_ms))
+ROW(command_domain_delete, tell(t, "domain.remove", m->host))
 ROW(command_secret_put, tell(t, "secret.set", m->name))
 ROW(command_secret_delete, tell(t, "secret.delete", m->name))
 /* clang-format on */

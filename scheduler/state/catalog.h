@@ -132,6 +132,9 @@ struct catalog {
     struct catalog_machine *machines;
     struct catalog_exercise *exercises; /* exercises.h */
     struct vulns *vulns;                /* vulns.h; NULL until the first inventory or scan */
+    struct domain *domains;             /* domains.h */
+    /* As chunks_index, for changes of the web routes and of the domains. */
+    uint64_t routes_index, domains_index;
     struct catalog_token *tokens;
     struct catalog_revoked *revoked;
     /* The entry that the command at revoked_index added or replaced, as a text of

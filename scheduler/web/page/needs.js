@@ -30,6 +30,7 @@ const KINDS = new Map(Object.entries({
   backup_fails: ["bad", "cluster", "Scheduled backups fail"],
   no_redundancy: ["bad", "cluster", "The schedulers have no redundancy"],
   audit_fills_disk: ["bad", "cluster", "The audit log is filling the disk"],
+  certificate_expires: ["warn", "cluster", "A certificate expires"],
   clock_apart: ["bad", "cluster", "The clocks disagree"],
   node_lost: ["bad", "node", "is lost"],
   pool_no_runner: ["bad", "pool", "has no runner"],
