@@ -17,6 +17,10 @@ else()
   target_link_libraries(llhttp PRIVATE project_options)
 endif()
 
+skep_library(skep_http_response
+  SOURCES header.c response.c
+  LINK skep_common llhttp)
+
 skep_library(skep_http
   SOURCES
     conn.c
@@ -28,4 +32,4 @@ skep_library(skep_http
     session.c
     target.c
     words.c
-  LINK skep_common skep_net PkgConfig::libuv PkgConfig::openssl PkgConfig::libnghttp2 llhttp)
+  LINK skep_http_response skep_common skep_net PkgConfig::libuv PkgConfig::openssl PkgConfig::libnghttp2 llhttp)

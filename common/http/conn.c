@@ -284,12 +284,25 @@ static size_t undelivered(const struct http_conn *c)
     return ioctl(fd_of(c), SIOCOUTQ, &bytes) == 0 && bytes > 0 ? (size_t)bytes : 0;
 }
 
+/* An HTTP/1.0 client takes an orderly close for the end of the answer. */
+static void resets_set(struct http_conn *c, bool resets)
+{
+    const struct linger linger = {.l_onoff = resets};
+    if (c->resets != resets) {
+        c->resets = resets;
+        (void)setsockopt(fd_of(c), SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
+    }
+}
+
 static bool session_flush(struct http_conn *c)
 {
     struct http_session *s = &c->session;
     bool full;
     if (s->exchanges != NULL) {
         c->active_ms = c->server->shared.now_ms;
+    }
+    if (s->unframed) {
+        resets_set(c, true);
     }
     do {
         if (!wire_send(c)) {
@@ -306,7 +319,12 @@ static bool session_flush(struct http_conn *c)
     if (s->served) {
         http_queue_drop(c, HTTP_QUEUE_HALF_OPEN);
     }
-    if (s->over || c->client_done) {
+    if (!s->over && !c->client_done) {
+        http_session_sent(s);
+    } else if (s->unframed) {
+        resets_set(c, true);
+        return false;
+    } else {
         move(c, HTTP_CONN_DRAINING);
         http_session_close(s);
         if (c->secure) {
@@ -341,6 +359,7 @@ void http_conn_flush(struct http_conn *c)
     reading_update(c);
     if (c->state == HTTP_CONN_DRAINING && c->held == 0) {
         move(c, HTTP_CONN_LINGERING);
+        resets_set(c, false);
         (void)shutdown(fd_of(c), SHUT_WR);
         linger_judge(c);
     }
@@ -353,10 +372,12 @@ static void rate_judge(struct http_conn *c)
     const struct http_shared *shared = &c->server->shared;
     const struct http_limits *limits = &shared->config.limits;
     uint64_t delivered = c->handed - uv_stream_get_write_queue_size(stream_of(c)) - undelivered(c);
-    if (c->rate_ms < 0 || delivered >= c->rate_delivered + limits->rate_bytes) {
+    unsigned rate_ms = c->session.patient ? limits->idle_ms : limits->rate_ms;
+    if (c->rate_ms < 0 || c->session.paced > 0 ||
+        delivered >= c->rate_delivered + limits->rate_bytes) {
         c->rate_ms = shared->now_ms;
         c->rate_delivered = delivered;
-    } else if (shared->now_ms - c->rate_ms > limits->rate_ms) {
+    } else if (shared->now_ms - c->rate_ms > rate_ms) {
         http_conn_refuse(c, HTTP_CAUSE_NOT_READING, "it does not read its answers");
     }
 }

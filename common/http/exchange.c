@@ -84,6 +84,11 @@ static void upload_end(struct http_exchange *x)
     }
 }
 
+bool http_body_is_whole(const struct http_request *r)
+{
+    return ((const struct http_exchange *)r)->whole;
+}
+
 void http_body_drop(struct http_request *r)
 {
     struct http_exchange *x = exchange_of(r);
@@ -101,6 +106,7 @@ static void release(struct http_exchange *x)
     x->owned = false;
     stats->requests--;
     stats->streams -= x->streamed;
+    x->session->paced -= x->paced;
 }
 
 void http_exchange_gone(struct http_exchange *x)
@@ -109,7 +115,9 @@ void http_exchange_gone(struct http_exchange *x)
     if (x->owned) {
         release(x);
         shared->stats.gone_total++;
-        if (shared->config.on_gone != NULL) {
+        if (x->request.handler != NULL) {
+            x->request.handler->on_gone(&x->request);
+        } else if (shared->config.on_gone != NULL) {
             shared->config.on_gone(shared->config.data, &x->request);
         }
     }
@@ -129,7 +137,7 @@ static const char *date_now(struct http_shared *shared)
 }
 
 /* Writes from the end of the room. */
-static const char *decimal(size_t number, char *room_end)
+static const char *decimal(uint64_t number, char *room_end)
 {
     char *at = room_end;
     *--at = '\0';
@@ -165,23 +173,30 @@ static bool status_has_body(unsigned status)
     return status != 204 && status != 304;
 }
 
+static bool is_head(const struct http_exchange *x)
+{
+    return strcmp(x->request.method, "HEAD") == 0;
+}
+
 static void head_fill(struct http_head *head, const struct http_exchange *x,
                       const struct http_answer *answer)
 {
     struct http_shared *shared = x->session->shared;
     const struct http_config *config = &shared->config;
-    CHECK(answer->status >= 200 && answer->status <= 599);
+    CHECK((answer->status >= 200 && answer->status <= 599) || x->tunnel);
     CHECK(answer->headers_count + config->headers_count <= HTTP_ANSWER_HEADERS_MAX);
     struct http_header *field = head->fields;
     *field++ = (struct http_header){"date", date_now(shared)};
     if (answer->type != NULL && !has_control(answer->type)) {
         *field++ = (struct http_header){"content-type", answer->type};
     }
-    if (!x->streamed && status_has_body(answer->status)) {
-        *field++ = (struct http_header){
-            "content-length", decimal(answer->body.size, head->length + sizeof head->length)};
+    bool announced = x->streamed || (answer->relayed && is_head(x));
+    if (status_has_body(answer->status) && !x->tunnel && (answer->sized || !announced)) {
+        uint64_t length = announced ? answer->length : answer->body.size;
+        *field++ = (struct http_header){"content-length",
+                                        decimal(length, head->length + sizeof head->length)};
     }
-    for (size_t i = 0; i < config->headers_count; i++) {
+    for (size_t i = 0; i < config->headers_count && !answer->relayed; i++) {
         if (!answer_has(answer, config->headers[i].name)) {
             *field++ = config->headers[i];
         }
@@ -202,13 +217,13 @@ static void answer_write(struct http_exchange *x, const struct http_answer *answ
     const struct http_request *r = &x->request;
     struct http_head head;
     head_fill(&head, x, answer);
-    bool bodyless = !status_has_body(answer->status) || strcmp(r->method, "HEAD") == 0;
+    bool bodyless = !status_has_body(answer->status) || is_head(x);
     CHECK(!x->answered);
     x->answered = true;
     x->ended = bodyless || !x->streamed;
     x->discard = !x->whole && !refusal && !x->expects && r->length >= 0 &&
                  (uint64_t)r->length - x->received <= HTTP_DISCARD_BYTES_MAX;
-    s->shared->stats.answers_total[answer->status / 100 - 2]++;
+    s->shared->stats.answers_total[x->tunnel ? 0 : answer->status / 100 - 2]++;
     s->protocol->answer(x, &head, bodyless || x->streamed ? bytes_of(NULL, 0) : answer->body);
     s->shared->wake(s);
 }
@@ -233,6 +248,7 @@ void http_exchange_end(struct http_exchange *x)
 {
     if (!x->ended) {
         x->ended = true;
+        x->cut |= x->sized && x->left > 0;
         x->session->protocol->end(x);
     }
     ended_note(x);
@@ -256,7 +272,10 @@ void http_stream_begin(struct http_request *r, const struct http_answer *answer,
     struct http_session *s = x->session;
     CHECK(x->owned && !x->streamed);
     x->streamed = true;
-    x->events = answer->type != NULL && strncmp(answer->type, events, sizeof events - 1) == 0;
+    x->events = !answer->relayed && !answer->sized && answer->type != NULL &&
+                strncmp(answer->type, events, sizeof events - 1) == 0;
+    x->sized = answer->sized && !x->tunnel;
+    x->left = answer->length;
     x->queue_bytes_max = queue_bytes_max != 0 ? queue_bytes_max : HTTP_STREAM_QUEUE_BYTES;
     x->turn = s->turn;
     x->written_ms = s->shared->now_ms;
@@ -266,8 +285,28 @@ void http_stream_begin(struct http_request *r, const struct http_answer *answer,
     }
     http_stream_write(r, answer->body);
     http_body_drop(r);
-    if (x->ended || s->stopping) {
+    if (x->ended || (s->stopping && !x->paced)) {
         http_exchange_end(x);
+    }
+}
+
+void http_stream_begin_paced(struct http_request *r, const struct http_answer *answer)
+{
+    struct http_exchange *x = exchange_of(r);
+    x->tunnel = answer->status == 101;
+    CHECK(r->handler != NULL && (!x->tunnel || (x->whole && r->version == 1 && !r->old)));
+    x->paced = x->session->patient = true;
+    x->session->paced++;
+    http_stream_begin(r, answer, SIZE_MAX);
+}
+
+void http_tunnel_pause(struct http_request *r, bool paused)
+{
+    struct http_exchange *x = exchange_of(r);
+    CHECK(x->owned && x->tunnel);
+    if (x->paused != paused) {
+        x->paused = paused;
+        x->session->shared->wake(x->session);
     }
 }
 
@@ -285,7 +324,10 @@ void http_stream_write(struct http_request *r, struct bytes piece)
         return;
     }
     x->turn = s->turn;
+    CHECK(!x->sized || piece.size <= x->left);
+    x->left -= x->sized ? piece.size : 0;
     x->written_ms = s->shared->now_ms;
+    x->undrained = x->paced;
     s->protocol->write(x, piece);
     s->shared->wake(s);
 }
@@ -302,6 +344,13 @@ void http_stream_end(struct http_request *r)
     CHECK(x->streamed);
     release(x);
     http_exchange_end(x);
+}
+
+void http_stream_abort(struct http_request *r)
+{
+    struct http_exchange *x = exchange_of(r);
+    x->cut = !x->ended;
+    http_stream_end(r);
 }
 
 static void refusal_answer(struct http_exchange *x, const struct http_refusal *refusal)
@@ -447,6 +496,10 @@ void http_exchange_finish(struct http_exchange *x)
     upload_end(x);
     if (!x->answered) {
         x->request.body = bytes_of(x->body.data, x->body.size);
-        config->on_request(config->data, &x->request);
+        if (x->request.handler != NULL) {
+            x->request.handler->on_request(&x->request);
+        } else {
+            config->on_request(config->data, &x->request);
+        }
     }
 }

@@ -203,19 +203,6 @@ static void head_cut(struct h1 *h, struct http_exchange *x)
     }
 }
 
-static bool list_has(const char *list, const char *word)
-{
-    size_t size = strlen(word);
-    for (; *list != '\0'; list += strspn(list, ", \t")) {
-        size_t item = strcspn(list, ", \t");
-        if (item == size && strncasecmp(list, word, size) == 0) {
-            return true;
-        }
-        list += item;
-    }
-    return false;
-}
-
 /* Takes the length and the connection's future from the headers. False: the request is refused. */
 static bool framing_read(struct h1 *h, struct http_exchange *x)
 {
@@ -228,7 +215,7 @@ static bool framing_read(struct h1 *h, struct http_exchange *x)
             codings++;
             chunked = strcasecmp(header->value, "chunked") == 0;
         } else if (header->name[0] == 'c' && strcmp(header->name, "connection") == 0) {
-            h->last |= list_has(header->value, "close");
+            h->last |= http_list_has(header->value, "close");
         } else if (header->name[0] == 'c') {
             has_length |= strcmp(header->name, "content-length") == 0;
         }
@@ -274,7 +261,7 @@ static void head_take(struct h1 *h, struct bytes head)
     memcpy(x->text, head.data, head.size);
     x->text[head.size] = '\0';
     h->old = !line_ends_with(x->text, " HTTP/1.1");
-    h->last = h->old;
+    h->last = x->request.old = h->old;
     if (h->old && !line_ends_with(x->text, " HTTP/1.0")) {
         http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400,
                              "the request line does not end with HTTP/1.1 or HTTP/1.0");
@@ -364,6 +351,9 @@ static size_t run(struct h1 *h, struct bytes in)
         } else if (x != NULL && x->ended && !x->owned && !body_due) {
             http_exchange_free(x);
             s->over = h->last || s->stopping;
+        } else if (x != NULL && x->tunnel && x->owned && !x->ended && rest.size > 0) {
+            x->request.handler->on_input(&x->request, rest);
+            used = in.size;
         } else if (x != NULL) {
             return h->last ? in.size : used;
         } else if (rest.size == 0 || s->out.size + s->unsent >= HTTP_UNSENT_BYTES_MAX) {
@@ -404,7 +394,8 @@ static void h1_feed(struct http_session *s, struct bytes plain)
 static bool h1_wants_input(const struct http_session *s)
 {
     const struct h1 *h = s->state;
-    return h->in.size < AHEAD_BYTES_MAX;
+    const struct http_exchange *x = current(h);
+    return h->in.size < AHEAD_BYTES_MAX && (x == NULL || !x->paused || x->ended);
 }
 
 static void h1_head_late(struct http_session *s)
@@ -464,11 +455,17 @@ static void field_put(struct http_session *s, const struct http_header *field)
     s->out.size += name + value + 4;
 }
 
+static bool is_chunked(const struct http_exchange *x)
+{
+    return !x->request.old && !x->sized && !x->tunnel;
+}
+
 static void h1_answer(struct http_exchange *x, const struct http_head *head, struct bytes body)
 {
     struct http_session *s = x->session;
     struct h1 *h = s->state;
-    h->last |= s->stopping || s->shared->stopping || (!x->whole && !x->discard);
+    h->last |= s->stopping || s->shared->stopping || (!x->whole && !x->discard) || x->tunnel;
+    s->unframed = !x->ended && h->old && !x->sized;
     char line[] = "HTTP/1.1 000 ";
     line[9] = (char)('0' + head->status / 100);
     line[10] = (char)('0' + head->status / 10 % 10);
@@ -480,10 +477,12 @@ static void h1_answer(struct http_exchange *x, const struct http_head *head, str
     for (size_t i = 0; i < head->count; i++) {
         field_put(s, &head->fields[i]);
     }
-    if (!x->ended && !h->old) {
+    if (!x->ended && is_chunked(x)) {
         PUT(s, "transfer-encoding: chunked\r\n");
     }
-    if (h->last) {
+    if (x->tunnel) {
+        PUT(s, "connection: upgrade\r\n");
+    } else if (h->last) {
         PUT(s, "connection: close\r\n");
     }
     PUT(s, "\r\n");
@@ -493,22 +492,28 @@ static void h1_answer(struct http_exchange *x, const struct http_head *head, str
 static void h1_write(struct http_exchange *x, struct bytes piece)
 {
     struct http_session *s = x->session;
-    const struct h1 *h = s->state;
     char line[24];
-    if (!h->old) {
+    if (is_chunked(x)) {
         http_session_put(s, line, (size_t)snprintf(line, sizeof line, "%zx\r\n", piece.size));
     }
     http_session_put(s, piece.data, piece.size);
-    if (!h->old) {
+    if (is_chunked(x)) {
         PUT(s, "\r\n");
     }
 }
 
 static void h1_end(struct http_exchange *x)
 {
-    const struct h1 *h = x->session->state;
-    if (!h->old) {
-        PUT(x->session, "0\r\n\r\n");
+    struct http_session *s = x->session;
+    struct h1 *h = s->state;
+    if (x->cut) {
+        h->last = true;
+        x->discard = false;
+        return;
+    }
+    s->unframed = false;
+    if (is_chunked(x)) {
+        PUT(s, "0\r\n\r\n");
     }
 }
 
@@ -520,6 +525,11 @@ static void h1_abort(struct http_exchange *x)
 static size_t h1_queued(const struct http_exchange *x)
 {
     return x->session->unsent + x->session->out.size;
+}
+
+static bool h1_drained(const struct http_exchange *x)
+{
+    return h1_queued(x) == 0;
 }
 
 const struct http_protocol http_h1 = {
@@ -537,4 +547,5 @@ const struct http_protocol http_h1 = {
     .end = h1_end,
     .abort = h1_abort,
     .queued = h1_queued,
+    .drained = h1_drained,
 };

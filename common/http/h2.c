@@ -16,6 +16,7 @@
 enum {
     STREAM_WINDOW_BYTES = 256 << 10,
     CONNECTION_WINDOW_BYTES = 1 << 20,
+    FRAME_HEADER_BYTES = 9,
     ACKS_QUEUED_MAX = 100,    /* for PING and SETTINGS; one more ends the connection */
     FRAMES_QUEUED_MAX = 1024, /* no more is read then */
 };
@@ -78,7 +79,7 @@ static void goaway_put(struct http_session *s, enum http_cause cause, uint32_t c
 {
     const struct h2 *h = s->state;
     size_t size = strlen(text);
-    uint8_t header[9] = {0, 0, (uint8_t)(8 + size), NGHTTP2_GOAWAY};
+    uint8_t header[FRAME_HEADER_BYTES] = {0, 0, (uint8_t)(8 + size), NGHTTP2_GOAWAY};
     uint32_t words[] = {htobe32((uint32_t)last_id_of(h)), htobe32(code)};
     http_session_put(s, header, sizeof header);
     http_session_put(s, words, sizeof words);
@@ -495,6 +496,13 @@ static size_t h2_queued(const struct http_exchange *x)
     return x->pending.size - x->pending_at;
 }
 
+static bool h2_drained(const struct http_exchange *x)
+{
+    const struct http_session *s = x->session;
+    size_t waiting = s->out.size + s->unsent;
+    return h2_queued(x) == 0 && (waiting == 0 || s->put_bytes >= x->framed_to + waiting);
+}
+
 /* Gives up what is framed, once that costs less than framing it did. */
 static void pending_trim(struct http_exchange *x)
 {
@@ -517,7 +525,11 @@ static ssize_t on_data_wanted(nghttp2_session *nghttp2, int32_t id, uint8_t *out
     if (x == NULL || x->aborted || (h2_queued(x) == 0 && !x->ended)) {
         return NGHTTP2_ERR_DEFERRED;
     }
+    if (h2_queued(x) == 0 && x->cut) {
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* RST_STREAM with INTERNAL_ERROR */
+    }
     size_t size = h2_queued(x) < room ? h2_queued(x) : room;
+    x->framed_to = x->session->put_bytes + FRAME_HEADER_BYTES + size;
     if (size > 0) {
         memcpy(out, x->pending.data + x->pending_at, size);
         x->pending_at += size;
@@ -525,7 +537,7 @@ static ssize_t on_data_wanted(nghttp2_session *nghttp2, int32_t id, uint8_t *out
     if (h2_queued(x) == 0 || !x->ended) {
         pending_trim(x);
     }
-    if (h2_queued(x) == 0 && x->ended) {
+    if (h2_queued(x) == 0 && x->ended && !x->cut) {
         *flags |= NGHTTP2_DATA_FLAG_EOF;
     }
     return (ssize_t)size;
@@ -606,4 +618,5 @@ const struct http_protocol http_h2 = {
     .end = h2_resume,
     .abort = h2_abort,
     .queued = h2_queued,
+    .drained = h2_drained,
 };

@@ -7,11 +7,12 @@
  *
  *     on_head -> on_request -> http_respond
  *                           -> http_stream_begin -> http_stream_write* -> http_stream_end
+ *                                                                      -> http_stream_abort
  *
  * The owner has a request from on_head on, and may answer from then on: inside a callback, or in a
  * later turn of the loop. An answer before on_request refuses the body, and on_request does not
- * come. Exactly one of three things ends the owner's use: http_respond, http_stream_end, or
- * on_gone.
+ * come. Exactly one of four things ends the owner's use: http_respond, http_stream_end,
+ * http_stream_abort, or on_gone.
  *
  * No callback comes from inside a function of this header, and none of the answering functions
  * fails: what goes wrong costs the client its request. What a turn of the loop writes to one
@@ -22,13 +23,14 @@
 #define COMMON_HTTP_HTTP_H
 
 #include "common/buffer.h"
+#include "common/http/header.h"
 
 #include <uv.h>
 
 enum {
     HTTP_HEAD_BYTES_MAX = 16 << 10, /* a request's line and headers; more: 431, or 414 */
     HTTP_HEADERS_MAX = 100,         /* of a request; more: 431 */
-    HTTP_ANSWER_HEADERS_MAX = 24,   /* of an answer, with those of http_config */
+    HTTP_ANSWER_HEADERS_MAX = 136,  /* of an answer, with those of http_config */
     HTTP_STREAMS_MAX = 128,         /* requests at once on a connection of HTTP/2 */
     HTTP_LISTENERS_MAX = 8,
     HTTP_STREAM_QUEUE_BYTES = 64 << 10, /* the usual cap of a streamed answer */
@@ -52,10 +54,16 @@ struct http_limits {
     unsigned stop_ms;         /* 20 s that http_server_stop waits for requests */
 };
 
-/* Names are in lower case, in both directions. Values have no control characters but tabs. */
-struct http_header {
-    const char *name;
-    const char *value;
+struct http_request;
+
+/* The callbacks of one request. With a handler, those of http_config do not come for it. */
+struct http_handler {
+    void (*on_request)(struct http_request *r); /* as in http_config */
+    void (*on_gone)(struct http_request *r);    /* as in http_config */
+    /* Of a paced stream: the kernel has all that was written. */
+    void (*on_drained)(struct http_request *r);
+    /* Of a tunnel: bytes from the client. */
+    void (*on_input)(struct http_request *r, struct bytes piece);
 };
 
 /* The texts live as long as the request. */
@@ -69,15 +77,20 @@ struct http_request {
     const struct http_header *headers;
     size_t headers_count;
     unsigned version;      /* 1 or 2 */
+    bool old;              /* HTTP/1.0 */
     bool secure;           /* it came over TLS */
     int64_t length;        /* of the body, as announced; -1: not known before its end */
     struct bytes body;     /* whole, from on_request until the answer or http_body_drop */
     size_t body_bytes_max; /* on_head may lower it for this request */
     void *data;            /* the owner's; NULL at first */
+    const struct http_handler *handler; /* the owner's; NULL at first */
 };
 
 /* The value of the first header of that name (in lower case), or NULL. */
 const char *http_header_find(const struct http_request *r, const char *name);
+
+/* Has the whole body arrived? If not, on_request is still to come. */
+bool http_body_is_whole(const struct http_request *r);
 
 /* Frees the body before the answer, which leaves room for other requests' bodies. */
 void http_body_drop(struct http_request *r);
@@ -86,11 +99,16 @@ void http_body_drop(struct http_request *r);
  * and what frames the answer. A header replaces that of http_config with its name; one whose value
  * has a control character is left out. */
 struct http_answer {
-    unsigned status;  /* 200 to 599 */
+    unsigned status;  /* 200 to 599; 101 begins a tunnel */
     const char *type; /* content-type; may be NULL */
     const struct http_header *headers;
     size_t headers_count;
     struct bytes body;
+    /* It is another server's: it gets no header of http_config, and no comments in a silence. */
+    bool relayed;
+    /* Of a stream, and of a relayed answer to "HEAD": content-length is `length`. */
+    bool sized;
+    uint64_t length;
 };
 
 /* The whole answer. The request is not the owner's any more. */
@@ -104,10 +122,22 @@ void http_respond(struct http_request *r, const struct http_answer *answer);
 void http_stream_begin(struct http_request *r, const struct http_answer *answer,
                        size_t queue_bytes_max);
 void http_stream_write(struct http_request *r, struct bytes piece);
+/* The same for a request with a handler, whose owner bounds what waits by on_drained. The library
+ * neither lets a slow client go nor ends the stream at a stop before stop_ms: the owner needs a
+ * time limit of its own.
+ *
+ * With status 101, for a whole HTTP/1.1 request, the connection becomes a tunnel: writes go out
+ * unframed, on_input gets what the client sends, and the end closes the connection. */
+void http_stream_begin_paced(struct http_request *r, const struct http_answer *answer);
+/* Stops or resumes reading from a tunnel's client. What is read already still reaches on_input. */
+void http_tunnel_pause(struct http_request *r, bool paused);
 /* How many bytes of the stream the client has not taken yet. */
 size_t http_stream_queued(struct http_request *r);
 /* What is queued is still sent. The request is not the owner's any more. */
 void http_stream_end(struct http_request *r);
+/* The same, but the client sees that the answer is incomplete: the last chunk or the rest of the
+ * length is missing, HTTP/2 resets the stream, and HTTP/1.0 resets the connection. */
+void http_stream_abort(struct http_request *r);
 
 /* Appends one server-sent event, to be written to any number of streams. id and name are one line
  * each, or NULL; data may have many lines. NOMEM; unchanged then. */
@@ -204,10 +234,13 @@ NODISCARD struct status http_server_listen(struct http_server *s, const char *ad
                                            enum http_transport transport, uint16_t *port,
                                            struct errmsg *msg);
 
+/* The limits in force, with the defaults filled in. Borrowed for the server's life. */
+const struct http_limits *http_server_limits(const struct http_server *s);
+
 /* Borrowed for the server's life, and always up to date. */
 const struct http_stats *http_server_stats(const struct http_server *s);
 
-/* Closes the listeners and idle connections, says GOAWAY, and ends streamed answers (on_gone).
+/* Closes the listeners and idle connections, says GOAWAY, and ends unpaced streams (on_gone).
  * Requests that have begun are read and answered as ever, for at most stop_ms; then they are gone.
  * done, which may be NULL, comes from the loop with config.data, and the server is freed behind it.
  * It is the only way to free a server. A second call ends the wait. */

@@ -303,6 +303,11 @@ struct status http_server_certificate_put(struct http_server *s, const char *cha
     return status_ok();
 }
 
+const struct http_limits *http_server_limits(const struct http_server *s)
+{
+    return &s->shared.config.limits;
+}
+
 const struct http_stats *http_server_stats(const struct http_server *s)
 {
     return &s->shared.stats;

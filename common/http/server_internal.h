@@ -39,6 +39,7 @@ struct http_conn {
         struct http_conn *prev, *next; /* prev is NULL outside the queue */
     } queues[HTTP_QUEUE_MAX_];
     bool secure, reading, client_done;
+    bool resets;                 /* closing the socket sends RST, also when the process is killed */
     int64_t state_ms, active_ms; /* since when it is in its state; its last read or write */
     int64_t rate_ms;             /* since when the rate of answers counts; -1: none waits */
     uint64_t rate_delivered;     /* what the client had got by then */

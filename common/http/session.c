@@ -35,6 +35,7 @@ void http_session_put(struct http_session *s, const void *data, size_t size)
     if (!s->broken && !status_is_ok(buffer_append(&s->out, data, size))) {
         s->broken = true;
     }
+    s->put_bytes += size;
 }
 
 struct status http_session_open(struct http_session *s, struct http_shared *shared,
@@ -100,6 +101,16 @@ void http_session_pump(struct http_session *s)
         s->protocol->pump(s);
     }
     s->turn++;
+}
+
+void http_session_sent(struct http_session *s)
+{
+    for (struct http_exchange *x = s->exchanges; x != NULL && s->paced > 0; x = x->next) {
+        if (x->undrained && x->owned && !x->ended && s->protocol->drained(x)) {
+            x->undrained = false;
+            x->request.handler->on_drained(&x->request);
+        }
+    }
 }
 
 bool http_session_wants_input(const struct http_session *s)
@@ -171,7 +182,8 @@ void http_session_tick(struct http_session *s)
             /* Not within a head: its end would go unseen. */
             http_exchange_abort(x);
         }
-        if (x->events && !x->ended && s->shared->now_ms - x->written_ms >= HTTP_SILENCE_MS) {
+        if (x->events && !x->ended && !x->undrained &&
+            s->shared->now_ms - x->written_ms >= HTTP_SILENCE_MS) {
             http_stream_write(&x->request, bytes_of(":\n\n", 3));
         }
     }
@@ -186,7 +198,7 @@ void http_session_stop(struct http_session *s)
     s->stopping = true;
     struct http_exchange *x;
     DL_FOREACH(s->exchanges, x) {
-        if (x->streamed) {
+        if (x->streamed && !x->paced) {
             http_exchange_end(x);
         }
     }

@@ -1,10 +1,11 @@
 /* HTTP on one connection, between plain bytes and the owner's callbacks: no socket, no TLS, and no
  * clock but shared->now_ms. For this folder and its tests.
  *
- *     http_session_open -> (feed | tick | stop -> pump -> send `out`)* -> http_session_close
+ *     http_session_open -> (feed | tick | stop -> pump -> send `out` -> sent)* ->
+ *     http_session_close
  *
- * The owner's callbacks come from feed, pump, tick and close. What the owner answers calls
- * shared->wake, which asks for a pump. Only those four functions free an exchange, and never while
+ * The owner's callbacks come from feed, pump, sent, tick and close. What the owner answers calls
+ * shared->wake, which asks for a pump. Only those five functions free an exchange, and never while
  * a callback runs.
  *
  * Thread: the loop's. */
@@ -59,9 +60,13 @@ struct http_exchange {
     bool answered;                         /* the answer's head is written */
     bool ended;                            /* nothing more is written */
     bool aborted; /* ended, and the client is told that the answer is not whole */
-    bool streamed, events;
-    bool expects; /* the client waits for "100 Continue" */
-    bool discard; /* answered, and the rest of the body is read all the same */
+    bool cut;     /* ended, and the client is told so once it has what is queued */
+    bool streamed, events, paced, sized;
+    bool tunnel, paused;
+    bool undrained; /* on_drained is due when the queue is empty */
+    uint64_t left;  /* of a sized stream's length */
+    bool expects;   /* the client waits for "100 Continue" */
+    bool discard;   /* answered, and the rest of the body is read all the same */
     struct buffer body;
     uint64_t received;           /* of the body, kept or not */
     uint64_t rate_received;      /* what the session had received at rate_ms */
@@ -72,6 +77,7 @@ struct http_exchange {
     bool sent;                   /* HTTP/2: the answer's end is framed, at written_ms */
     struct buffer pending;       /* HTTP/2: the answer's body, until it is framed ... */
     size_t pending_at;           /* ... as it is up to here */
+    uint64_t framed_to;          /* HTTP/2: the session's put_bytes behind its last DATA frame */
     size_t bytes;                /* of this allocation */
     char *text;                  /* behind the headers, for all texts of the request */
     struct http_header headers[];
@@ -100,9 +106,10 @@ struct http_protocol {
     /* With x->streamed the body is empty, and write and end follow. */
     void (*answer)(struct http_exchange *x, const struct http_head *head, struct bytes body);
     void (*write)(struct http_exchange *x, struct bytes piece);
-    void (*end)(struct http_exchange *x);
+    void (*end)(struct http_exchange *x); /* well, or as x->cut says */
     void (*abort)(struct http_exchange *x);
     size_t (*queued)(const struct http_exchange *x);
+    bool (*drained)(const struct http_exchange *x); /* The kernel has all that was written. */
 };
 
 extern const struct http_protocol http_h1, http_h2;
@@ -120,7 +127,11 @@ struct http_session {
     size_t heads_bytes;   /* their own memory */
     uint64_t received;    /* of all bodies, kept or not */
     int64_t received_ms;  /* when that last grew */
+    uint64_t put_bytes;   /* by http_session_put, in all */
     uint64_t turn;        /* counts pumps */
+    unsigned paced;       /* streams that the owner has */
+    bool patient;         /* it has had a paced stream, whose client may read slowly */
+    bool unframed;        /* an answer is incomplete that only the connection's end delimits */
     int64_t quiet_ms;     /* since when there is no exchange */
     int64_t head_ms;      /* since when a head is incomplete; -1: none is */
     bool served;          /* a whole head has come */
@@ -142,11 +153,13 @@ void http_session_close(struct http_session *s);
 void http_session_feed(struct http_session *s, struct bytes plain);
 /* Does what is due and fills `out`, until that and `unsent` reach HTTP_UNSENT_BYTES_MAX. */
 void http_session_pump(struct http_session *s);
+/* The connection has sent what it could, and has set `unsent`. */
+void http_session_sent(struct http_session *s);
 /* False while the client has sent more than can be worked on. */
 bool http_session_wants_input(const struct http_session *s);
 /* Judges heads, bodies and silences by shared->now_ms. */
 void http_session_tick(struct http_session *s);
-/* Ends the streamed answers and takes no further request; `over` follows the last answer. */
+/* Ends the unpaced streams and takes no further request; `over` follows the last answer. */
 void http_session_stop(struct http_session *s);
 
 /* --- for the protocols --- */

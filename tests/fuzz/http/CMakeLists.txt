@@ -5,3 +5,8 @@ foreach(version h1 h2)
     CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/http_${version}_fuzz)
   target_compile_definitions(http_${version}_fuzz PRIVATE PROTOCOL=http_${version})
 endforeach()
+
+skep_fuzz(http_response_fuzz
+  SOURCES response_fuzz.c
+  LINK skep_http_response
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/http_response_fuzz)
