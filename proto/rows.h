@@ -260,11 +260,13 @@
     F(STR, message) F(STR, leader) F(U64, index) F(BYTES, detail) F(U32, retry_after_ms)
 
 /* ---- Users ---- */
+/* kind: of the payload, here and of outputs, is an enum item_kind (common/runner/item_kind.h).
+ * stream: enum stream_mode. */
 #define FIELDS_call(F, L, M) F(STR, function) F(BYTES, payload) F(U32, timeout_ms)                 \
-    L(caller, caller)
+    L(caller, caller) F(U32, kind) F(U32, stream)
 /* origin and phases: of the start that the call waited for, as in instance_report, with the phases
  * that only the leader sees around the agent's: queue, place, first_result. Empty: it waited for
- * none. */
+ * none. offset: where the items before this reply have ended. */
 #define FIELDS_call_reply(F, L, M)                                                                 \
     F(U32, code)                                                                                   \
     F(STR, message)                                                                                \
@@ -279,7 +281,19 @@
     F(U32, retry_after_ms)                                                                         \
     F(STR, origin)                                                                                 \
     L(start_phase, phases)                                                                         \
-    F(STR, function)
+    F(STR, function)                                                                               \
+    F(U32, kind)                                                                                   \
+    F(U64, offset)
+/* more: the next item continues this one. */
+#define FIELDS_stream_item(F, L, M) F(U32, kind) F(BYTES, data) F(BOOL, more)
+/* A part of a call's output, from the agent through the scheduler to the caller, who gets it under
+ * the call's request number. After an HTTP upgrade, also input, the other way. offset: the cost of
+ * all earlier items in that direction. Callers set neither attempt nor function. Since version 9,
+ * like the next. */
+#define FIELDS_items(F, L, M)                                                                      \
+    F(ID, invocation) F(U32, attempt) F(U64, offset) L(stream_item, items) F(STR, function)
+/* From the receiver of items: their sender may go on while its offset is below until. */
+#define FIELDS_credit(F, L, M) F(ID, invocation) F(U32, attempt) F(U64, until)
 /* sensitive: the chunks are code of a function with data_class phi. */
 #define FIELDS_chunk_query(F, L, M) F(BYTES, digests) F(BOOL, sensitive)
 #define FIELDS_chunk_missing(F, L, M) F(BYTES, digests)
@@ -419,7 +433,9 @@
     F(BYTES, payload)                                                                              \
     F(BOOL, durable)                                                                               \
     F(DIGEST, payload_ref)                                                                         \
-    F(U64, payload_bytes)
+    F(U64, payload_bytes)                                                                          \
+    F(U32, kind)                                                                                   \
+    F(U32, stream)
 #define FIELDS_cancel(F, L, M) F(ID, invocation) F(U32, attempt) F(ID, instance) F(STR, reason)
 
 /* A round of isolation checks. isolation: what kind of sandbox is to be tested, cell (or empty).
@@ -514,7 +530,9 @@
     F(DIGEST, output_ref)                                                                          \
     F(U64, output_bytes)                                                                           \
     F(BOOL, final)                                                                                 \
-    F(U64, upload_bytes)
+    F(U64, upload_bytes)                                                                           \
+    F(U32, kind)                                                                                   \
+    F(U64, offset)
 
 /* What a running invocation does to a child. change: enum child_change_kind (proto/nested.h).
  * Since version 8. */
@@ -720,6 +738,7 @@
     P(text, Text)                                                                                  \
     P(cluster_id, ClusterId)                                                                       \
     P(caller, Caller)                                                                              \
+    P(stream_item, StreamItem)                                                                     \
     P(lineage, Lineage)                                                                            \
     P(schedule_spec, ScheduleSpec)                                                                 \
     P(secret_use, SecretUse)                                                                       \
@@ -862,6 +881,8 @@
     X(revocation, Revocation, REVOCATION)                                                          \
     X(part_put, PartPut, PART_PUT)                                                                 \
     X(child_change, ChildChange, CHILD_CHANGE)                                                     \
+    X(items, Items, ITEMS)                                                                         \
+    X(credit, Credit, CREDIT)                                                                      \
     X(drill, Drill, DRILL)                                                                         \
     X(drill_state, DrillState, DRILL_STATE)
 

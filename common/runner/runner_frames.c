@@ -56,7 +56,13 @@ bool runner_frames_drop(struct runner_frames *f, uint8_t type, uint64_t id)
 
 static struct runner_frame frame_of(const struct runner_header *h, struct bytes data)
 {
-    return (struct runner_frame){h->type, h->status, h->id, h->arg, data, h->invocation};
+    return (struct runner_frame){.type = h->type,
+                                 .flags = h->flags & RUNNER_INVOKE_FLAGS,
+                                 .status = h->status,
+                                 .id = h->id,
+                                 .arg = h->arg,
+                                 .data = data,
+                                 .invocation = h->invocation};
 }
 
 static size_t frame_bytes_max(uint8_t type)
@@ -177,7 +183,8 @@ size_t runner_split_packet(const struct runner_split *s, uint8_t header[RUNNER_H
     bool more = size < s->frame.data.size - s->sent;
     struct runner_header h = {
         .type = s->frame.type,
-        .flags = (uint8_t)((s->begun ? 0 : RUNNER_FLAG_FIRST) | (more ? RUNNER_FLAG_MORE : 0)),
+        .flags = (uint8_t)((s->begun ? 0 : RUNNER_FLAG_FIRST | s->frame.flags) |
+                           (more ? RUNNER_FLAG_MORE : 0)),
         .status = s->frame.status,
         .size = (uint32_t)size,
         .id = s->frame.id,

@@ -21,7 +21,8 @@ enum { RUNNER_FRAMES_OPEN_MAX = 8 };
 
 /* One whole frame. data is borrowed: see where the frame comes from. */
 struct runner_frame {
-    uint8_t type; /* enum runner_frame_type */
+    uint8_t type;  /* enum runner_frame_type */
+    uint8_t flags; /* of RUNNER_INVOKE_FLAGS */
     uint16_t status;
     uint64_t id;
     uint64_t arg;

@@ -5,7 +5,12 @@
 #include <endian.h>
 #include <string.h>
 
-enum { RUNNER_FLAGS_ALL = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE | RUNNER_FLAG_NAMED };
+enum {
+    RUNNER_FLAGS_ALL =
+        RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE | RUNNER_FLAG_NAMED | RUNNER_INVOKE_FLAGS
+};
+
+_Static_assert((int)ITEM_DATA_MAX <= (int)RUNNER_PACKET_DATA_MAX, "an item is one packet");
 
 /* The name in front of the data, if there is one. */
 static size_t name_bytes(const struct runner_header *h)
@@ -64,7 +69,7 @@ struct status runner_header_read(struct reader *r, struct runner_header *h, stru
         return status_fail(msg, STATUS_INVALID, "packet of %zu bytes is shorter than its header",
                            size);
     }
-    if (read.type < RUNNER_READY || read.type > RUNNER_ANSWER) {
+    if (read.type < RUNNER_READY || read.type > RUNNER_CREDIT) {
         return status_fail(msg, STATUS_INVALID, "packet has unknown type %u", read.type);
     }
     if ((read.flags & ~RUNNER_FLAGS_ALL) != 0) {

@@ -19,25 +19,34 @@
  * INVOKE packets behind it, at most RUNNER_PACKET_BYTES_MAX bytes in all. It means the same as
  * those packets one by one. Runners send none: a result never waits for another handler.
  *
- *     READY     runner -> agent   id: RUNNER_VERSION, arg: invocations it can run at once
+ * An INVOKE may also carry RUNNER_INVOKE_FLAGS, if the runner has the feature RUNNER_HAS_ITEMS.
+ * Without RUNNER_FLAG_ITEMS, the runner joins all items into the RESULT.
+ *
+ *     READY     runner -> agent   id: RUNNER_VERSION, arg: invocations it can run at once, status:
+ *     its features
  *     INVOKE    agent -> runner   id: of the attempt, in this channel; status: its number, from 1,
  *     0: not told; arg: time left in ms; data: input. With the invocation's id where the runner's
  *     version is 1 or more
  *     RESULT    runner -> agent   id as in INVOKE, status: wire number of enum status_code (0 ok,
  *     FAILED for an error of the function), arg: RUNNER_ARG_FINAL when another attempt would fail
- *     as well, else 0; data: output or error text
+ *     as well, of a success runner_result_arg, else 0; data: output or error text
  *     CANCEL    agent -> runner   id: best effort
  *     PARK      runner -> agent   ready for a snapshot; with another status than 0: none should be
  *     made, data says why
  *     RESTORED  agent -> runner   data: 48 bytes of entropy, the id of the instance that the
  *     process is now, with GPUs a space and their names as in SKEP_GPUS, a zero, and the node's
  *     name; arg: Unix time in us. Answered by RESTORED with the same id, arg as in READY, and, from
- *     version 1 on, as data how long that took: 8 bytes, us, little-endian
+ *     version 1 on, as data how long that took: 8 bytes, us, little-endian. If the agent's status
+ *     is not 0, 2 bytes with the runner's features follow
  *     WARM      agent -> runner   to a restored one that waits to be used: touch the memory that
  *     the next frames will need. Answered by WARM with the same id
  *     STOP      agent -> runner   finish what runs, then exit 0
  *     ASK       runner -> agent   a request to another function: runner_ask.h
  *     ANSWER    agent -> runner   only to an ASK
+ *     ITEM      either way        id as in INVOKE, status: enum item_kind, with RUNNER_ITEM_MORE
+ *     if the next ITEM continues this one; arg: its offset; data: at most ITEM_DATA_MAX bytes. To
+ *     the runner only after an HTTP upgrade. item_kind.h has the flow control
+ *     CREDIT    either way        id as in INVOKE, arg: the offset below which items may begin
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_RUNNER_RUNNER_PROTOCOL_H
@@ -45,6 +54,7 @@
 
 #include "common/buffer.h"
 #include "common/ids.h"
+#include "common/runner/item_kind.h"
 #include "common/status.h"
 
 #include <stdint.h>
@@ -74,9 +84,25 @@ enum runner_frame_type {
     RUNNER_WARM = 8,
     RUNNER_ASK = 9,
     RUNNER_ANSWER = 10,
+    RUNNER_ITEM = 11,
+    RUNNER_CREDIT = 12,
 };
 enum { RUNNER_ARG_FINAL = 1 }; /* of a RESULT */
 enum { RUNNER_FLAG_FIRST = 1, RUNNER_FLAG_MORE = 2, RUNNER_FLAG_NAMED = 4 };
+enum {
+    RUNNER_FLAG_ITEMS = 8,     /* the caller takes items */
+    RUNNER_FLAG_HTTP = 16,     /* the input is an HTTP request */
+    RUNNER_FLAG_EXPLICIT = 32, /* with RUNNER_FLAG_ITEMS: STREAM_EXPLICIT */
+    RUNNER_INVOKE_FLAGS = RUNNER_FLAG_ITEMS | RUNNER_FLAG_HTTP | RUNNER_FLAG_EXPLICIT,
+};
+enum { RUNNER_HAS_ITEMS = 1, RUNNER_FEATURES = RUNNER_HAS_ITEMS };
+enum { RUNNER_ITEM_MORE = 0x100, RUNNER_KIND_BITS = 8, RUNNER_KIND_MASK = 0xff };
+
+/* The arg of a successful RESULT. kind: of its data; offset: where the items before it ended. */
+static inline uint64_t runner_result_arg(enum item_kind kind, uint64_t offset)
+{
+    return offset << RUNNER_KIND_BITS | kind;
+}
 
 struct runner_header {
     uint8_t type;

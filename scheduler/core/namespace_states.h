@@ -10,6 +10,7 @@
 /* Open calls, and the bytes of their inputs. */
 struct call_load {
     uint64_t count, bytes;
+    uint64_t streams; /* calls whose callers take items */
 };
 
 /* Proposals about durable invocations that are not applied yet. */

@@ -20,6 +20,8 @@ a skep.Final no further attempt is made:
     def resize(payload):
         raise skep.Final("there is no such picture")
 
+A handler that yields, plain or async, streams its output: skep_runner_streams.py.
+
 The same module calls other functions: skep_runner_calls.py.
 
 The handler's module may define hooks around a memory snapshot, plain functions without parameters:
@@ -50,9 +52,13 @@ import struct
 import sys
 import threading
 import time
+import types
 
-READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, ASK, ANSWER = range(1, 11)
-FLAG_FIRST, FLAG_MORE, FLAG_NAMED = 1, 2, 4
+READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, ASK, ANSWER, ITEM, CREDIT = range(1, 13)
+FLAG_FIRST, FLAG_MORE, FLAG_NAMED, FLAG_ITEMS, FLAG_HTTP, FLAG_EXPLICIT = 1, 2, 4, 8, 16, 32
+INVOKE_FLAGS = FLAG_ITEMS | FLAG_HTTP | FLAG_EXPLICIT
+FLAGS_UNKNOWN = ~(FLAG_FIRST | FLAG_MORE | FLAG_NAMED | INVOKE_FLAGS)
+KIND_NONE, KIND_JSON, KIND_BYTES, KIND_HTTP, KIND_TEXT, KIND_END = range(6)  # common/runner/item_kind.h
 # Wire numbers of enum status_code (common/status.h).
 OK, INVALID, LIMIT, TIMEOUT, CANCELED, FAILED = 0, 1, 4, 7, 8, 14
 
@@ -62,6 +68,7 @@ ARG_FINAL = 1  # of a RESULT that is an error: another attempt would fail as wel
 HEADER = struct.Struct("<BBHIQQ")
 NAME = struct.Struct("<QQ")
 VERSION = 1
+FEATURES = 1  # items
 PACKET_DATA_MAX = 32 << 10
 FRAME_BYTES_MAX = 4 << 20
 ASK_EXTRA_BYTES = 1024
@@ -75,7 +82,9 @@ EXIT_STOPPED, EXIT_CHANNEL, EXIT_USAGE, EXIT_LOAD = 0, 1, 2, 3
 RUNNER_FILES = __file__.removesuffix(".py")  # This one and its parts.
 BASE32 = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford's, as common/ids.c has it
 
-CO_VARARGS, CO_VARKEYWORDS, CO_COROUTINE = 0x04, 0x08, 0x80
+CO_VARARGS, CO_VARKEYWORDS, CO_ASYNC = 0x04, 0x08, 0x80 | 0x200  # a coroutine, or an async generator
+GENERATORS = GENERATOR, ASYNC_GENERATOR = types.GeneratorType, types.AsyncGeneratorType
+BINARY = (bytes, bytearray, memoryview)
 BY_POSITION = ""  # in place of a parameter's name
 
 
@@ -94,6 +103,15 @@ class Final(Exception):
     __module__ = "skep"
 
 
+class Output:
+    """A result that is sent as it is, with its kind."""
+
+    __slots__ = ("data", "kind")
+
+    def __init__(self, data: bytes, kind: int) -> None:
+        self.data, self.kind = data, kind
+
+
 class ProtocolError(Exception):
     """A packet that cannot be used; the text says why."""
 
@@ -105,14 +123,17 @@ class Frames:
         self.open = {}  # (type, id) -> [status, arg, bytearray, name]; oldest first
 
     def take(self, packet):
-        """Takes one packet; (type, status, id, arg, data, name) when it ends a frame, else None."""
+        """Takes one packet; (type, status, id, arg, data, name) when it ends a frame, else None.
+
+        The status of an INVOKE has its INVOKE_FLAGS above its own 16 bits.
+        """
         if len(packet) < HEADER.size:
             raise ProtocolError(f"{len(packet)} bytes are shorter than the header")
         kind, flags, status, size, ident, arg = HEADER.unpack_from(packet)
         data = packet[HEADER.size:]
-        if not READY <= kind <= ANSWER:
+        if not READY <= kind <= CREDIT:
             raise ProtocolError(f"packet has unknown type {kind}")
-        if flags & ~(FLAG_FIRST | FLAG_MORE | FLAG_NAMED):
+        if flags & FLAGS_UNKNOWN:
             raise ProtocolError(f"packet has unknown flags {flags:#x}")
         if size > PACKET_DATA_MAX or size != len(data):
             raise ProtocolError(f"packet says {size} data bytes and has {len(data)}")
@@ -121,6 +142,8 @@ class Frames:
             if kind != INVOKE or not flags & FLAG_FIRST or size < NAME.size:
                 raise ProtocolError(f"packet of type {kind} has no name")
             name, data = NAME.unpack_from(data), data[NAME.size:]
+        if flags & INVOKE_FLAGS and kind == INVOKE:
+            status |= (flags & INVOKE_FLAGS) << 16
         key = (kind, ident)
         if flags & FLAG_FIRST:
             self.open.pop(key, None)
@@ -185,9 +208,12 @@ class Channel:
                 log(f"packet ignored: {error}")
                 continue
             if frame is not None:
-                if frame[0] != ANSWER:
+                if frame[0] < ANSWER:
                     return frame
-                part("asks").on_answer(frame)
+                if frame[0] == ANSWER:
+                    part("asks").on_answer(frame)
+                else:
+                    part("stream").on_frame(frame)
 
     def send(self, kind, ident=0, arg=0, status=OK, data=b""):
         with self.lock:
@@ -220,12 +246,13 @@ class Channel:
 class Context:
     """What a handler may know about its invocation."""
 
-    __slots__ = ("_name", "attempt", "deadline", "_canceled", "_look", "_parent")
+    __slots__ = ("_name", "attempt", "deadline", "_canceled", "_look", "_parent", "_ident", "_flags", "_stream")
 
-    def __init__(self, name, left_ms, attempt=0, look=None):
+    def __init__(self, name, left_ms, attempt=0, look=None, ident=0):
         self._name = name
+        self._ident, self._flags, self._stream = ident, attempt >> 16, None
         # 1 for the first try, 2 for the one after that; None when the agent is of a version that does not tell.
-        self.attempt = attempt or None
+        self.attempt = attempt & 0xFFFF or None
         self._look = look
         # On time.monotonic()'s clock; None without a timeout.
         self.deadline = time.monotonic() + left_ms / 1000 if 0 < left_ms < 1 << 62 else None
@@ -282,7 +309,7 @@ class Handler:
         self.payload_as, self.context_as = BY_POSITION if names else None, None
         if names[1:] == ("context",) or (names[1:] and not function.__defaults__):
             self.context_as = BY_POSITION
-        self.is_async = bool(code.co_flags & CO_COROUTINE)
+        self.is_async = bool(code.co_flags & CO_ASYNC)
         self.wants_bytes = bool(names) and is_bytes(function.__annotations__.get(names[0]))
 
     def hook(self, name):
@@ -411,9 +438,13 @@ class Runner:
         """Answers: a result on success, the error's text otherwise. data: the input."""
         if os.getpid() != self.pid:
             part("children").leave_child(error)
-        arg = 0
         if error is None:
+            if type(value) is Output:
+                arg, value = value.kind, value.data
+            else:
+                arg = KIND_BYTES if isinstance(value, BINARY) else KIND_JSON
             status, text = encode(value)
+            arg = arg if status == OK else 0
         else:
             print_error(error)
             try:
@@ -421,6 +452,8 @@ class Runner:
             except Exception as second:
                 status, text = FAILED, cut(f"{type(error).__name__} (no text: {second!r})")
             arg = ARG_FINAL if isinstance(error, Final) else 0
+        if context._stream is not None:
+            status, text, arg = context._stream.end(status, text, arg)
         with self.lock:
             if self.running.get(ident) is context:
                 del self.running[ident]
@@ -457,7 +490,7 @@ class Runner:
 
     def begin(self, ident, name, left_ms, attempt=0):
         """The invocation's Context, or None when it is running already."""
-        context = Context(name, left_ms, attempt, self.look if self.concurrency == 1 else None)
+        context = Context(name, left_ms, attempt, self.look if self.concurrency == 1 else None, ident)
         with self.lock:
             if ident in self.running:
                 log(f"invocation {ident} is already running")
@@ -484,20 +517,22 @@ class Runner:
             return
         try:
             value = self.handler.call(data, context)
-            if is_awaitable(value):
+            if is_awaitable(value) or type(value) is ASYNC_GENERATOR:
                 import asyncio
 
-                value = asyncio.run(self._await(value))
+                value = asyncio.run(self._await(value, context))
+            elif type(value) is GENERATOR:
+                value = part("stream").drain(context, value)
         except BaseException as error:  # SystemExit ends an invocation, not the runner
             self.finish(ident, context, error=error, data=data)
         else:
             self.finish(ident, context, value)
 
     @staticmethod
-    async def _await(value):
+    async def _await(value, context=None):
         while is_awaitable(value):
             value = await value
-        return value
+        return await part("stream").adrain(context, value) if type(value) in GENERATORS else value
 
     def on_invoke(self, ident, name, left_ms, data, attempt):
         context = self.begin(ident, name, left_ms, attempt)
@@ -526,6 +561,15 @@ class Runner:
             context = self.running.get(ident)
         if context is not None:
             context._canceled = True
+            if context._stream is not None:
+                context._stream.wake()
+
+    def stop_reading(self) -> None:
+        """Ends the waits of streams, since no credit and no input can arrive any more."""
+        self.ahead.append(None)
+        for context in list(self.running.values()):
+            if context._stream is not None:
+                context._stream.wake()
 
     def dispatch(self, frame):
         """Handles one frame; False when it says stop."""
@@ -535,7 +579,7 @@ class Runner:
         elif kind == CANCEL:
             self.on_cancel(ident)
         elif kind == RESTORED:
-            part("snapshot").on_restored(self, ident, arg, data)
+            part("snapshot").on_restored(self, ident, arg, data, status)
         elif kind == WARM:
             part("snapshot").on_warm(self, ident)
         elif kind == STOP:
@@ -550,6 +594,7 @@ class Runner:
             frame = self.ahead.pop(0) if self.ahead else self.channel.receive()
             if frame is None or not self.dispatch(frame):
                 break
+        self.stop_reading()
         if self.pool is not None:
             self.pool.executor.shutdown(wait=True)
 
@@ -562,7 +607,7 @@ def read_parts() -> dict:
     """What most functions do without is compiled when it is needed: each start would pay for it. It is read at once,
     so that a runner never meets a part of another version. Parts share nothing but `base`."""
     parts = {}
-    for name in ("parts", "values", "snapshot", "calls"):
+    for name in ("parts", "values", "snapshot", "calls", "streams"):
         path = f"{os.path.abspath(RUNNER_FILES)}_{name}.py"
         with open(path, "rb", buffering=0) as file:
             text = file.read()
@@ -770,7 +815,7 @@ def main(argv):
     if signal.getsignal(signal.SIGTERM) is interrupt:
         signal.signal(signal.SIGTERM, runner.on_sigterm)
     flush()
-    channel.send(READY, VERSION, concurrency)
+    channel.send(READY, VERSION, concurrency, FEATURES)
     if os.environ.get("SKEP_SNAPSHOT") == "memory":
         part("snapshot").park(runner)  # Nothing has run and no thread was made: the moment for it.
     try:

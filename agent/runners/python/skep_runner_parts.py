@@ -239,6 +239,8 @@ class AsyncRunner(base.Runner):
                 value = self.handler.call(data, context)
                 while base.is_awaitable(value):  # A decorator may answer without the coroutine, or return it.
                     value = await value
+                if type(value) in base.GENERATORS:
+                    value = await base.part("stream").adrain(context, value)
         except BaseException as error:
             if os.getpid() != self.pid:
                 base.part("children").leave_child(error)
@@ -252,7 +254,9 @@ class AsyncRunner(base.Runner):
             self.finish(ident, context, value)
 
     def end(self, ident, status, text):
-        self.running.pop(ident, None)
+        context = self.running.pop(ident, None)
+        if context is not None and context._stream is not None:
+            context._stream.end(status, text, 0)
         self.result(ident, status, text)
 
     def on_cancel(self, ident):
@@ -271,6 +275,7 @@ class AsyncRunner(base.Runner):
             return
         if frame is None or not self.dispatch(frame):
             asyncio.get_running_loop().remove_reader(self.channel.sock)
+            self.stop_reading()
             self.stopped.set()
 
     def read_ahead(self) -> None:

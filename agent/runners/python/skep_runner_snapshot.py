@@ -20,7 +20,7 @@ def expect() -> None:
     generators.watch()
 
 
-def on_restored(runner, ident, unix_us, data):
+def on_restored(runner, ident, unix_us, data, asks_features):
     """data: entropy, and behind it the id of the instance that this process is now, its GPUs, and its node."""
     begun = time.perf_counter_ns()
     status, text = base.OK, b""
@@ -44,6 +44,7 @@ def on_restored(runner, ident, unix_us, data):
             status, text = base.FAILED, base.cut(f"{type(error).__name__}: {error}")
     base.flush()
     took = struct.pack("<Q", (time.perf_counter_ns() - begun) // 1000)
+    took += struct.pack("<H", base.FEATURES) if asks_features else b""
     runner.channel.send(base.RESTORED, ident, runner.concurrency, status, text if status != base.OK else took)
 
 

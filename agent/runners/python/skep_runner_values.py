@@ -79,7 +79,7 @@ class Layer:
         keywords = code.co_varnames[code.co_argcount : code.co_argcount + code.co_kwonlyargcount]
         optional = {*names[len(names) - len(function.__defaults__ or ()) :], *(function.__kwdefaults__ or ())}
         self.function = function
-        self.is_async = bool(code.co_flags & base.CO_COROUTINE)
+        self.is_async = bool(code.co_flags & base.CO_ASYNC)
         self.open = [name for name in names[bound:] if name not in given]
         end = next((at for at, name in enumerate(names[bound:]) if name in given), None)
         self.positional = self.open[:end]  # Those behind a given keyword can only be passed by name.

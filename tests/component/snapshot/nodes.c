@@ -31,6 +31,7 @@ void nodes_open(struct nodes *n)
     text_put(&n->folder, "runners/skep_runner_snapshot.py", "more parts");
     text_put(&n->folder, "runners/skep_runner_values.py", "more parts");
     text_put(&n->folder, "runners/skep_runner_calls.py", "more parts");
+    text_put(&n->folder, "runners/skep_runner_streams.py", "more parts");
     text_put(&n->folder, "runners/skep-restore", "a restorer");
     (void)folder_path(&n->folder, "runners", n->runners);
     folder_put(&n->folder, "root");

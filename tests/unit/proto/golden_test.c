@@ -68,9 +68,19 @@ static void message_is(enum message_type type, const char *hex)
     }
     if (type == MESSAGE_CALL) {
         m.call.caller_count = 0;
+        m.call.kind = m.call.stream = 0;
     }
     if (type == MESSAGE_CALL_REPLY) {
         m.call_reply.function = "";
+        m.call_reply.kind = 0;
+        m.call_reply.offset = 0;
+    }
+    if (type == MESSAGE_INVOKE) {
+        m.invoke.kind = m.invoke.stream = 0;
+    }
+    if (type == MESSAGE_RESULT) {
+        m.result.kind = 0;
+        m.result.offset = 0;
     }
     assert_int_equal(message_encode(&m, &made).code, STATUS_OK);
     expect_bytes(&made, hex);

@@ -95,8 +95,8 @@ static void refuses_malformed_packets(void **state)
     expect_refused(bytes_of(p.data, p.size - 1), "packet says 3 data bytes and has 2");
     expect_refused(bytes_of(p.data, p.size + 1), "packet says 3 data bytes and has 4");
     expect_refused(make(0, RUNNER_FLAG_FIRST, 1, NULL, 0), "packet has unknown type 0");
-    expect_refused(make(11, RUNNER_FLAG_FIRST, 1, NULL, 0), "packet has unknown type 11");
-    expect_refused(make(RUNNER_STOP, 8, 1, NULL, 0), "packet has unknown flags 0x8");
+    expect_refused(make(13, RUNNER_FLAG_FIRST, 1, NULL, 0), "packet has unknown type 13");
+    expect_refused(make(RUNNER_STOP, 64, 1, NULL, 0), "packet has unknown flags 0x40");
     expect_refused(make(RUNNER_INVOKE, RUNNER_FLAG_NAMED, 1, packet, 16),
                    "packet of type 2 has no name");
     expect_refused(make(RUNNER_INVOKE, RUNNER_FLAG_NAMED | RUNNER_FLAG_FIRST, 1, packet, 15),
@@ -124,7 +124,7 @@ static void round_trip(size_t size, struct id128 invocation)
     for (size_t i = 0; i < size; i++) {
         data[i] = (uint8_t)(i * 31 >> 3);
     }
-    struct runner_frame sent = {RUNNER_INVOKE,        STATUS_FAILED, 5, 6,
+    struct runner_frame sent = {RUNNER_INVOKE,        RUNNER_FLAG_ITEMS, STATUS_FAILED, 5, 6,
                                 bytes_of(data, size), invocation};
     struct runner_split split;
     assert_true(status_is_ok(runner_split_init(&split, &sent, NULL)));

@@ -1,0 +1,244 @@
+"""Parts of skep_runner.py (see read_parts there) by which a handler's output leaves while the handler runs."""
+
+# ==== stream
+"""The items of one invocation, in both directions. common/runner/item_kind.h has the flow control."""
+
+import collections
+import threading
+import time
+from collections.abc import AsyncGenerator, Callable, Generator
+
+DATA_MAX = 32 << 10
+OVERHEAD_BYTES = 128
+WINDOW_BYTES = 64 << 10
+MORE = 0x100
+KIND_BITS = 8
+PAUSE_S = 60.0
+
+creating = threading.Lock()
+
+
+class Closed(BrokenPipeError):
+    """The invocation takes no more output. It fails, even if the handler catches this error."""
+
+
+def of(context: object) -> "Stream":
+    with creating:
+        if context._stream is None:
+            context._stream = Stream(context)
+    return context._stream
+
+
+def on_frame(frame: tuple) -> None:
+    """Takes an ITEM or a CREDIT, on the thread that reads the channel."""
+    kind, status, ident, arg, data, _ = frame
+    stream = getattr(base.PARTS["runner"].running.get(ident), "_stream", None)
+    if stream is None:
+        return
+    if kind == base.CREDIT:
+        stream.until = max(stream.until, arg)
+    elif status == base.KIND_END:
+        stream.input_ended = True
+    else:
+        stream.input.append((data, arg + len(data) + OVERHEAD_BYTES))
+    stream.wake()
+
+
+def complete(coroutine: object) -> object:
+    """Runs a coroutine whose waits all block."""
+    try:
+        coroutine.send(None)
+    except StopIteration as stop:
+        return stop.value
+    raise RuntimeError("a blocking wait was suspended")
+
+
+class Stream:
+    """Any thread or task may use it. Each send is whole: the items of two sends do not interleave."""
+
+    def __init__(self, context: object) -> None:
+        self.context = context
+        self.runner = base.PARTS["runner"]
+        self.joined = None if context._flags & base.FLAG_ITEMS else bytearray()
+        self.kinds = set()  # of the joined items
+        self.offset, self.until = 0, WINDOW_BYTES
+        self.senders = collections.deque()  # the first has its turn
+        self.input = collections.deque()  # (data, the offset behind it)
+        self.input_ended = False
+        self.credited = 0  # the offset of the input for which credit was last given
+        self.failure = None  # (status, text) once output was lost
+        self.ended = False  # the RESULT is made
+        self.waiters = set()
+
+    def send(self, data: bytes, kind: int) -> None:
+        """Sends one item of any size, and blocks while the caller is behind. Raises Closed."""
+        complete(self._send("Blocking", data, kind))
+
+    async def asend(self, data: bytes, kind: int) -> None:
+        await self._send("Looping", data, kind)
+
+    def receive(self) -> bytes:
+        """The next input of an upgraded HTTP request; b"" at its end, and once the stream is closed."""
+        return complete(self._receive("Blocking"))
+
+    async def areceive(self) -> bytes:
+        return await self._receive("Looping")
+
+    def is_closed(self) -> bool:
+        return self.ended or self.failure is not None or self._is_canceled() or self.context.remaining_ms == 0
+
+    async def closed(self) -> None:
+        await self._wait("Looping", lambda: False)
+
+    def wake(self) -> None:
+        for waiter in list(self.waiters):
+            waiter.wake()
+
+    def fail(self, status: int, text: bytes) -> Closed:
+        self.failure = self.failure or (status, text)
+        self.wake()
+        return Closed(self.failure[1].decode(errors="replace"))
+
+    def end(self, status: int, data: bytes, arg: int) -> tuple[int, bytes, int]:
+        """Completes the status, data and arg of the RESULT."""
+        if self.senders:
+            self.fail(base.FAILED, b"the handler returned while it was still sending output")
+        self.ended = True
+        self.wake()
+        if status == base.OK and self.joined is not None and self.failure is None:
+            self._join(data, arg)
+            kinds = self.kinds
+            arg = base.KIND_HTTP if base.KIND_HTTP in kinds else base.KIND_BYTES if base.KIND_BYTES in kinds else base.KIND_TEXT
+            data = self.joined
+        if status != base.OK:
+            return status, data, arg
+        return (*self.failure, 0) if self.failure else (status, data, self.offset << KIND_BITS | arg)
+
+    def _is_canceled(self) -> bool:
+        """The frames that were read ahead count too: their thread may be the one that waits here."""
+        ident, ahead = self.context._ident, self.runner.ahead
+        return self.context.canceled or bool(ahead) and any(f and f[0] == base.CANCEL and f[2] == ident for f in list(ahead))
+
+    def _refusal(self) -> Closed:
+        if self.context.remaining_ms == 0:
+            return self.fail(base.TIMEOUT, b"deadline exceeded")
+        return self.fail(base.CANCELED, b"the invocation was canceled or has finished")
+
+    def _join(self, data: bytes, kind: int) -> None:
+        if len(self.joined) + len(data) > base.FRAME_BYTES_MAX:
+            text = f"the joined items are over the limit of {base.FRAME_BYTES_MAX} bytes; only a call that streams can take more"
+            self.fail(base.LIMIT, text.encode())
+        else:
+            self.joined += data
+            self.kinds.add(kind)
+
+    async def _wait(self, how: str, is_ready: Callable[[], object]) -> bool:
+        """False: the stream has closed, or what it waits for cannot arrive."""
+        waiter = getattr(base.part("asks"), how)()
+        self.waiters.add(waiter)
+        try:
+            while not self.is_closed():
+                if is_ready():
+                    return True
+                if None in self.runner.ahead:
+                    break
+                deadline = self.context.deadline
+                await waiter.pause(PAUSE_S if deadline is None else max(0.0, min(PAUSE_S, deadline - time.monotonic())))
+            return False
+        finally:
+            self.waiters.discard(waiter)
+            waiter.close()
+
+    async def _send(self, how: str, data: bytes, kind: int) -> None:
+        if self.is_closed():
+            raise self._refusal()
+        if self.joined is not None:
+            self._join(data, kind)
+            if self.failure is not None:
+                raise self._refusal()
+            return
+        turn, view, at = object(), memoryview(data), 0
+
+        def may_send() -> bool:
+            return self.senders[0] is turn and self.offset < self.until
+
+        self.senders.append(turn)
+        try:
+            while True:
+                if not may_send() and not await self._wait(how, may_send):
+                    raise self._refusal()
+                piece = view[at : at + DATA_MAX]
+                at += len(piece)
+                self.runner.channel.send(base.ITEM, self.context._ident, self.offset, kind | (MORE if at < len(view) else 0), piece)
+                self.offset += len(piece) + OVERHEAD_BYTES
+                if at == len(view):
+                    return
+        except BaseException:
+            if at > 0:
+                self.fail(base.FAILED, b"the handler was interrupted in the middle of an item")
+            raise
+        finally:
+            self.senders.remove(turn)
+            if self.senders:
+                self.wake()
+
+    async def _receive(self, how: str) -> bytes:
+        while True:
+            try:
+                data, offset = self.input.popleft()
+            except IndexError:
+                if not await self._wait(how, lambda: self.input or self.input_ended) or (self.input_ended and not self.input):
+                    return b""
+                continue
+            if offset >= self.credited + WINDOW_BYTES // 4:
+                self.credited = offset
+                self.runner.channel.send(base.CREDIT, self.context._ident, offset + WINDOW_BYTES)
+            if data:
+                return data
+
+
+def item_of(stream: Stream, value: object) -> tuple[bytes, int]:
+    """The data and kind of what a handler has yielded."""
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value), base.KIND_BYTES
+    if isinstance(value, str):
+        return value.encode("utf-8"), base.KIND_TEXT
+    status, data = base.encode(value)
+    if status != base.OK:
+        raise stream.fail(status, data.replace(b"the result", b"a yielded value", 1))
+    return data + b"\n", base.KIND_JSON
+
+
+def drain(context: object, generator: Generator) -> object:
+    """Sends what the generator yields, and closes it however that ends, so that its `finally` runs."""
+    stream = of(context)
+    try:
+        for value in generator:
+            stream.send(*item_of(stream, value))
+    except Closed:
+        if stream.failure is None:
+            raise
+    finally:
+        generator.close()
+    return base.Output(b"", base.KIND_NONE)
+
+
+async def adrain(context: object, generator: Generator | AsyncGenerator) -> object:
+    """The same on an event loop."""
+    stream = of(context)
+    try:
+        if isinstance(generator, Generator):
+            for value in generator:
+                await stream.asend(*item_of(stream, value))
+        else:
+            async for value in generator:
+                await stream.asend(*item_of(stream, value))
+    except Closed:
+        if stream.failure is None:
+            raise
+    finally:
+        if isinstance(generator, Generator):
+            generator.close()
+        else:
+            await generator.aclose()
+    return base.Output(b"", base.KIND_NONE)
