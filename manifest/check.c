@@ -110,6 +110,14 @@ static struct status list_check(const struct manifest_checker *c, const struct m
             continue;
         }
         (void)snprintf(c->key + used, MANIFEST_KEY_BYTES - used, "[%zu]", i);
+        if ((k->flags & KEY_KEYED) != 0) {
+            char quoted[QUOTE_STRING_BYTES];
+            const struct bytes key =
+                manifest_text_get(k->entry, (const char *)entries + i * k->size);
+            text_quote((const char *)key.data, key.size, quoted);
+            (void)snprintf(c->key + used, MANIFEST_KEY_BYTES - used, ".%s", quoted);
+            TRY(text_check(c, k->entry, (const char *)key.data));
+        }
         TRY(k->kind == MANIFEST_TEXTS
                 ? text_check(c, k, ((const struct text *)entries)[i].text)
                 : record_check(c, k->entry, (const char *)entries + i * k->size));

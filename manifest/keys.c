@@ -8,6 +8,7 @@
 #include "common/function/zone.h"
 #include "manifest/packages.h"
 #include "manifest/rules.h"
+#include "manifest/volumes.h"
 #include "manifest/web.h"
 
 #include <string.h>
@@ -346,6 +347,22 @@ static const struct manifest_key secret_keys[] = {
 };
 #undef RECORD
 
+#define RECORD struct volume_use
+static const struct manifest_key volume_keys[] = {
+    {TEXT("path", path), .flags = KEY_REQUIRED | KEY_DERIVED, .bytes_max = VOLUME_PATH_BYTES_MAX,
+     .check = volumes_path_check},
+    {TEXT("cache", cache), .check = volumes_name_check,
+     .help = "Name of a cache that the namespace's functions share on a node."},
+    {NUMBER("size", bytes, BYTES, VOLUME_BYTES_MIN, VOLUME_BYTES_MAX), .flags = KEY_ZERO_IS_UNSET,
+     .help = "Size of the cache; required with `cache`."},
+    {TEXT("directory", directory), .check = volumes_name_check,
+     .help = "Name of a directory that `agent.yaml` offers to the namespace."},
+    {SWITCH("write", write), .help = "Mounts the directory writable."},
+    {SWITCH("exec", exec), .help = "Lets the function run programs and load libraries from it."},
+    {0},
+};
+#undef RECORD
+
 #define RECORD struct function_spec
 const struct manifest_key manifest_keys[] = {
     {FIELD("name", MANIFEST_TEXT, name), .flags = KEY_REQUIRED, .check = function_name_check,
@@ -396,6 +413,9 @@ const struct manifest_key manifest_keys[] = {
      .help = "Size of `/tmp`. Its files count against `resources.memory`."},
     {SWITCH("resources.tmp_exec", tmp_exec),
      .help = "Lets the function run programs and load libraries from `/tmp`."},
+    {NUMBER("resources.disk", disk_bytes, BYTES, VOLUME_BYTES_MIN, VOLUME_BYTES_MAX),
+     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL,
+     .help = "Size of the instance's scratch disk at `/scratch`."},
     {NUMBER("resources.processes", processes_max, COUNT, 1, 4096), .stored = {1, 32768},
      .default_number = MANIFEST_PROCESSES_DEFAULT,
      .help = "Maximum number of processes and threads. A `scaling.concurrency` above 1 is added "
@@ -504,15 +524,21 @@ const struct manifest_key manifest_keys[] = {
      .text_field = "secrets", .show_text = secrets_show,
      .help = "[Secrets](../guides/secrets.md) of the function's namespace. The entry `db` is short "
              "for `{name: db}` and becomes the file `/run/secrets/db`."},
+    {LIST("volumes", RECORDS, volumes, 0, VOLUMES_MAX), .entry = volume_keys,
+     .flags = KEY_KEYED | KEY_FIELD_OPTIONAL,
+     .expected = "a mapping of paths to volumes, such as {/models: {cache: weights, size: 10Gi}}",
+     .text_field = "volumes", .show_text = volumes_show,
+     .help = "Volumes by their paths in the cell."},
     {LIST("calls", TEXTS, calls, 0, MANIFEST_CALLS_MAX), .flags = KEY_FIELD_OPTIONAL,
      .expected = "a list of function names, such as [square, shop/resize]", .check = callee_check,
      .text_field = "calls",
      .help = "[Functions that the handler may call](../guides/calling-functions.md). A name "
              "without a namespace is in the function's own."},
     {LIST("network.egress", TEXTS, egress, 0, MANIFEST_EGRESS_MAX), .default_text = "none",
-     .flags = KEY_MAY_BE_OFF, .expected = "none or a list of rules, such as [\"10.0.0.0/8:443\"]",
+     .flags = KEY_MAY_BE_OFF, .single = EGRESS_INTERNET,
+     .expected = "none or a list of rules, such as [\"10.0.0.0/8:443\"], or internet",
      .rewrite = egress_rewrite, .check = egress_check, .text_field = "egress",
-     .help = "[Destinations](../guides/egress.md) that the function may reach, each as "
+     .help = "[Destinations](../guides/egress.md) that the function may reach: `internet`, or "
              "`RANGE:PORT[-PORT][/tcp\\|/udp]`."},
     {SWITCH("network.interfaces", interfaces),
      .help = "Lets the function list its network interfaces, as `torch.distributed` does. "

@@ -35,6 +35,9 @@ enum manifest_flag {
     KEY_FIELD_OPTIONAL = 1 << 9, /* older schedulers leave it out of `function show` */
     KEY_TEXT_OPTIONAL = 1 << 10, /* the same, of its text_field alone */
     KEY_MAY_BE_FILE = 1 << 11,   /* a single value names a file with the list: see packages.h */
+    /* Records are written as a mapping from the value of their first key, a text, to their other
+     * keys, and are stored sorted by it. */
+    KEY_KEYED = 1 << 20,
 };
 
 enum { MANIFEST_REWRITE_BYTES = 512 };
@@ -62,6 +65,7 @@ struct manifest_key {
     size_t bytes_max;             /* of each text; 0: `check` or `words` bounds it */
     const char *const *words;     /* the only texts allowed, NULL-terminated */
     const char *expected;         /* for errors: what a number or list looks like */
+    const char *single;           /* an entry that may be written in place of its list */
     struct status (*check)(const char *text, struct errmsg *msg);
     struct status (*check_pair)(const char *key, const char *value, struct errmsg *msg);
     /* Turns a text of the file into the form that is stored. */

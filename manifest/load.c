@@ -155,12 +155,14 @@ static struct status entry_load(const struct loader *l, const struct manifest_ke
     if (n->kind != YAMLNODE_SCALAR || (k->flags & KEY_SHORTHAND) == 0) {
         TRY(section_check(l, k->entry, n, "", 0));
     }
-    return record_load(l, k->entry, n, entry);
+    TRY(record_load(l, k->entry, n, entry));
+    return (k->flags & KEY_KEYED) != 0 ? text_copy(l->arena, n->key, entry) : status_ok();
 }
 
-static int by_key(const void *a, const void *b)
+/* Pairs, and the entries of a KEY_KEYED list, begin with their key. */
+static int by_first_text(const void *a, const void *b)
 {
-    return strcmp(((const struct pair *)a)->key, ((const struct pair *)b)->key);
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
 static struct status file_load(const struct loader *l, const struct manifest_key *k,
@@ -183,25 +185,27 @@ static struct status file_load(const struct loader *l, const struct manifest_key
 static struct status list_load(const struct loader *l, const struct manifest_key *k,
                                const struct yamlnode *n, void *record)
 {
-    bool pairs = k->kind == MANIFEST_PAIRS;
+    bool pairs = k->kind == MANIFEST_PAIRS, keyed = (k->flags & KEY_KEYED) != 0;
+    bool one = n->kind == YAMLNODE_SCALAR && k->single != NULL && strcmp(n->text, k->single) == 0;
     if (n->kind == YAMLNODE_SCALAR && (k->flags & KEY_MAY_BE_FILE) != 0) {
         return file_load(l, k, n, record);
     }
-    if (n->kind != (pairs ? YAMLNODE_MAP : YAMLNODE_LIST)) {
+    if (!one && n->kind != (pairs || keyed ? YAMLNODE_MAP : YAMLNODE_LIST)) {
         const char *plain = pairs ? "a mapping of keys to values" : "a list";
         return REFUSE(l, n, "must be %s", k->expected != NULL ? k->expected : plain);
     }
-    size_t count = n->count;
+    size_t count = one ? 1 : n->count;
     TRY(blame(l, n, manifest_range_check(k, k->range, count, NULL, l->msg)));
     char *entries = arena_zalloc(l->arena, count + 1, k->size);
     if (entries == NULL) {
         return status_of(STATUS_NOMEM);
     }
+    TRY(one ? entry_load(l, k, n, entries) : status_ok());
     for (const struct yamlnode *c = n->first; c != NULL; c = c->next) {
         TRY(entry_load(l, k, c, entries + c->index * k->size));
     }
-    if (pairs) {
-        qsort(entries, count, k->size, by_key);
+    if (pairs || keyed) {
+        qsort(entries, count, k->size, by_first_text);
     }
     memcpy((char *)record + k->offset, &entries, sizeof entries);
     memcpy((char *)record + k->count_offset, &count, sizeof count);

@@ -3,6 +3,7 @@
 #include "common/function/egress_rule.h"
 #include "common/function/layer_kind.h"
 #include "common/function/web_address.h"
+#include "manifest/volumes.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -364,6 +365,7 @@ struct status manifest_rules_check(const struct manifest_checker *c, const struc
         blame(c, "secrets[%zu]", i);
         TRY(secret_rules(s, i, c->msg));
     }
+    TRY(volumes_rules(c, s));
     TRY(anti_affinity_rules(c, s));
     return c->age == MANIFEST_STORED ? status_ok() : new_rules(c, s);
 }

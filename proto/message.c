@@ -1,6 +1,7 @@
 #include "proto/message.h"
 
 #include "common/arena.h"
+#include "proto/volumes.h"
 
 #include <string.h>
 
@@ -64,6 +65,7 @@ ROW_COPIER(pair)
 ROW_COPIER(schedule_spec)
 ROW_COPIER(secret_use)
 ROW_COPIER(secret_value)
+ROW_COPIER(volume_use)
 #define ROW_COPY_DIGEST(name) to->name = from->name;
 #define ROW_COPY_ID(name) to->name = from->name;
 ROW_COPIER(function_spec)
@@ -114,7 +116,7 @@ static void clean_text(char *out, const char *text, size_t size)
 }
 
 /* bytes: with the NUL. */
-static const char *short_text(struct arena *a, const char *text, size_t bytes)
+static const char *text_cut(struct arena *a, const char *text, size_t bytes)
 {
     size_t size = text == NULL ? 0 : strnlen(text, bytes - 1);
     char *copy = arena_alloc(a, size + 1);
@@ -147,7 +149,7 @@ void instance_start_keep(struct instance_start *out, const struct instance_repor
 #define ROW_SHORT_U64(name) to->name = from->name;
 #define ROW_SHORT_BOOL(name) to->name = from->name;
 #define ROW_SHORT_STR(name)                                                                        \
-    to->name = short_text(a, from->name, SHORT_TEXT_BYTES);                                        \
+    to->name = text_cut(a, from->name, SHORT_TEXT_BYTES);                                          \
     if (to->name == NULL) {                                                                        \
         return false;                                                                              \
     }
@@ -183,6 +185,14 @@ ROW_SHORTENER(snapshot_report)
 #undef SHORT_LIST_MAX
 #define SHORT_LIST_MAX SNAPSHOTS_MAX
 ROW_SHORTENER(snapshot_inventory)
+#undef SHORT_LIST_MAX
+#define SHORT_LIST_MAX DIRECTORY_NAMESPACES_MAX
+ROW_SHORTENER(text)
+ROW_SHORTENER(cache_report)
+ROW_SHORTENER(directory_report)
+#undef SHORT_LIST_MAX
+#define SHORT_LIST_MAX CACHES_REPORTED_MAX
+ROW_SHORTENER(volume_inventory)
 #undef SHORT_TEXT_BYTES
 #undef SHORT_LIST_MAX
 
@@ -208,6 +218,20 @@ struct status snapshot_inventory_copy(struct arena *a, const struct snapshot_inv
     return status_ok();
 }
 
+struct status volume_inventory_copy(struct arena *a, const struct volume_inventory *from,
+                                    struct volume_inventory *out)
+{
+    struct volume_inventory copy = {0}, cut = *from;
+    if (cut.directories_count > DIRECTORIES_MAX) {
+        cut.directories_count = DIRECTORIES_MAX;
+    }
+    if (!short_volume_inventory(a, &cut, &copy)) {
+        return status_of(STATUS_NOMEM);
+    }
+    *out = copy;
+    return status_ok();
+}
+
 struct status isolation_results_copy(struct arena *a, const struct isolation_report *from,
                                      struct isolation_result **out, size_t *count)
 {
@@ -217,9 +241,9 @@ struct status isolation_results_copy(struct arena *a, const struct isolation_rep
     for (size_t i = 0; copies != NULL && i < kept; i++) {
         const struct isolation_result *r = &from->results[i];
         copies[i] =
-            (struct isolation_result){.check = short_text(a, r->check, ISOLATION_CHECK_BYTES),
+            (struct isolation_result){.check = text_cut(a, r->check, ISOLATION_CHECK_BYTES),
                                       .verdict = r->verdict,
-                                      .detail = short_text(a, r->detail, ISOLATION_DETAIL_BYTES)};
+                                      .detail = text_cut(a, r->detail, ISOLATION_DETAIL_BYTES)};
         if (copies[i].check == NULL || copies[i].detail == NULL) {
             return status_of(STATUS_NOMEM);
         }

@@ -9,7 +9,7 @@
 #include <assert.h>
 #include <string.h>
 
-enum { NAMESPACES_SINCE = 5 };
+enum { NAMESPACES_SINCE = 5, INTERNET_SINCE = 9 };
 
 static void note(struct need *n, uint32_t version, const char *what)
 {
@@ -60,6 +60,17 @@ static inline void need_name(enum part part, const void *m, struct need *n)
     }
 }
 
+/* An earlier build refuses this word among the egress rules. */
+static inline void need_egress(enum part part, const void *m, struct need *n)
+{
+    const struct function_spec *spec = part == PART_function_spec ? m : NULL;
+    for (size_t i = 0; spec != NULL && i < spec->egress_count; i++) {
+        if (IS_SET_STR(spec->egress[i].text) && strcmp(spec->egress[i].text, "internet") == 0) {
+            note(n, INTERNET_SINCE, "egress: internet");
+        }
+    }
+}
+
 /* THIS is the walker's own type. */
 #define SINCE_COUNT_F(kind, type, field, since, name) +((int)PART_##type == (int)THIS)
 #define SINCE_COUNT_L(type, field, since, name) +((int)PART_##type == (int)THIS)
@@ -92,6 +103,7 @@ static inline void need_name(enum part part, const void *m, struct need *n)
         static_assert((since) <= VERSION_LATEST, "raise VERSION_LATEST");                          \
         note(n, since, name);                                                                      \
         need_name(PART_##type, m, n);                                                              \
+        need_egress(PART_##type, m, n);                                                            \
         SINCE_FIELDS(SINCE_NOTE_F, SINCE_NOTE_L)                                                   \
         FIELDS_##type(ROW_WALK_F, ROW_WALK_L, ROW_WALK_M)                                          \
     }

@@ -78,6 +78,7 @@
     L(secret_use, secrets)                                                                         \
     F(BOOL, web) F(STR, web_as) F(STR, web_login) L(text, web_hosts) L(text, web_paths)            \
     F(U64, web_idle_ms)                                                                            \
+    L(volume_use, volumes) F(U64, disk_bytes)                                                      \
     F(BOOL, idle_auto)                                                                             \
     L(text, packages_python) L(text, packages_conda) L(text, packages_debian)                      \
     L(text, packages_npm) L(pair, layers)                                                          \
@@ -210,6 +211,23 @@
 #define FIELDS_secret_use(F, L, M) F(STR, name) F(U32, version) F(STR, env)
 /* What an instance gets for a secret_use. */
 #define FIELDS_secret_value(F, L, M) F(STR, name) F(STR, env) F(BYTES, value)
+
+/* A volume that a function mounts at path: a cache of its namespace, of `bytes`, or a directory of
+ * the node. write: of a directory; a cache is always writable. */
+#define FIELDS_volume_use(F, L, M)                                                                 \
+    F(STR, path) F(STR, cache) F(STR, directory) F(U64, bytes) F(BOOL, write) F(BOOL, exec)
+/* A cache on a node. name: qualified. namespace_ms: as in start. */
+#define FIELDS_cache_report(F, L, M)                                                               \
+    F(STR, name) F(U64, namespace_ms) F(U64, bytes) F(U64, used_bytes) F(U64, used_ms)             \
+    F(U32, instances)
+/* A directory that a node offers. namespaces: "*" stands for all. problem: why it cannot be used
+ * now; empty: it can. */
+#define FIELDS_directory_report(F, L, M)                                                           \
+    F(STR, name) L(text, namespaces) F(BOOL, write) F(STR, problem)
+/* disk_bytes: the capacity for caches and scratch disks. why: the reason that it is 0, or that
+ * their sizes are not enforced. */
+#define FIELDS_volume_inventory(F, L, M)                                                           \
+    F(U64, disk_bytes) F(STR, why) L(cache_report, caches) L(directory_report, directories)
 
 /* A value of `skep function scale`. bound: enum scale_bound (scheduler/state/scale_overrides.h).
  * until_ms: by the cluster's time; 0: no end. */
@@ -412,7 +430,8 @@
  * devices that the instance gets, spec's gpu_count of them. sources: other nodes that have a memory
  * snapshot of the revision, and their addresses; none when the node has one itself. image_sources:
  * the same of the image, at most one. image_env: the variables of its configuration. layers,
- * layer_sources: an entry for each of spec's layers; a source may be empty. */
+ * layer_sources: an entry for each of spec's layers; a source may be empty. namespace_ms: when the
+ * function's namespace was created, which tells it from a deleted namespace of that name. */
 #define FIELDS_start(F, L, M)                                                                      \
     F(ID, instance)                                                                                \
     F(DIGEST, revision)                                                                            \
@@ -421,6 +440,7 @@
     F(U64, image_bytes)                                                                            \
     F(BYTES, image_content_lists) F(U32, image_content_chunks)                                     \
     L(image_spec, layers) L(pair, layer_sources)                                                   \
+    F(U64, namespace_ms)                                                                           \
     L(text, gpus) F(STR, image_workdir) L(text, image_entrypoint)                                  \
     L(pair, sources) L(pair, image_sources) L(text, image_env) L(secret_value, secrets)
 #define FIELDS_stop(F, L, M) F(ID, instance) F(BOOL, kill) F(STR, reason)
@@ -450,6 +470,9 @@
 #define FIELDS_snapshot_keep(F, L, M)                                                              \
     F(DIGEST, revision) L(keep_window, open) L(keep_window, standby)
 
+/* To a node that has reported the cache; answered by a reply. Since version 9. */
+#define FIELDS_cache_delete(F, L, M) F(STR, name) F(U64, namespace_ms)
+
 /* What agents seal memory snapshots and logs under, a secret of each data key, the newest first.
  * None: the cluster has no cluster key, and every node has a secret of its own. */
 #define FIELDS_agent_secret(F, L, M) F(STR, id) F(BYTES, key)
@@ -469,8 +492,8 @@
     F(U64, round)                                                                                  \
     F(STR, isolation) F(U32, code) F(STR, message) L(isolation_result, results) F(U64, time_ms)
 
-/* gpu and snapshots, in both: none when nothing is new, else one. walls_not_needed: names of
- * common/wall.h, all others stand; walls_said: false of agents of before, who do not say.
+/* gpu, snapshots and volumes, in both: none when nothing is new, else one. walls_not_needed: names
+ * of common/wall.h, all others stand; walls_said: false of agents of before, who do not say.
  * egress: can give instances a network. gvisor, in both: the platform that runsc works on, or
  * empty, and then gvisor_why; both empty: an agent of before gVisor. probe: the agent takes
  * isolation_check. no_images: why the node cannot mount images; empty when it can, and of agents of
@@ -489,7 +512,7 @@
     F(STR, gvisor_why) F(BOOL, probe) L(snapshot_inventory, snapshots) F(STR, no_images)           \
     F(STR, address) F(U64, unix_ms) L(attempt_report, finished) F(U32, processors)                 \
     F(BOOL, idle_frees_cpu) F(BOOL, answers_former) F(STR, encryption) F(STR, encryption_why)      \
-    F(STR, plaintext)
+    F(STR, plaintext) L(volume_inventory, volumes)
 /* leased: a leader has answered the agent within the lease. refusal: why the agent does not obey
  * the receiver, which leads another cluster; else empty. stopping: the agent is about to exit, and
  * asks for no more work. */
@@ -509,6 +532,7 @@
     F(STR, gvisor_why)                                                                             \
     L(snapshot_inventory, snapshots)                                                               \
     F(U32, results_kept)                                                                           \
+    L(volume_inventory, volumes)                                                                   \
     F(U64, unix_ms)                                                                                \
     F(BOOL, leased)                                                                                \
     F(STR, refusal)                                                                                \
@@ -743,6 +767,10 @@
     P(schedule_spec, ScheduleSpec)                                                                 \
     P(secret_use, SecretUse)                                                                       \
     P(secret_value, SecretValue)                                                                   \
+    P(volume_use, VolumeUse)                                                                       \
+    P(cache_report, CacheReport)                                                                   \
+    P(directory_report, DirectoryReport)                                                           \
+    P(volume_inventory, VolumeInventory)                                                           \
     P(scale_override, ScaleOverride)                                                               \
     P(keep_window, KeepWindow)                                                                     \
     P(function_spec, FunctionSpec)                                                                 \
@@ -878,6 +906,7 @@
     X(inventory_held, InventoryHeld, INVENTORY_HELD)                                               \
     X(vuln_report, VulnReport, VULN_REPORT)                                                        \
     X(snapshot_keep, SnapshotKeep, SNAPSHOT_KEEP)                                                  \
+    X(cache_delete, CacheDelete, CACHE_DELETE)                                                     \
     X(revocation, Revocation, REVOCATION)                                                          \
     X(part_put, PartPut, PART_PUT)                                                                 \
     X(child_change, ChildChange, CHILD_CHANGE)                                                     \

@@ -27,6 +27,7 @@
     N(lineage, 4, 8, "a spawn from a function")                                                    \
     A(schedule_spec, 4)                                                                            \
     N(secret_use, 3, 5, "secrets")                                                                 \
+    N(volume_use, 6, 9, "volumes")                                                                 \
     N(scale_override, 3, 7, "skep function scale")                                                 \
     A(function_spec, 38)                                                                           \
     A(image_spec, 7)                                                                               \
@@ -228,6 +229,8 @@
     L(function_spec, web_paths, 9, "web")                                                          \
     F(U64, function_spec, web_idle_ms, 9, "web")                                                   \
     L(state, domains, 9, "a domain")                                                               \
+    L(function_spec, volumes, 9, "volumes")                                                        \
+    F(U64, function_spec, disk_bytes, 9, "resources.disk")                                         \
     F(BOOL, function_spec, idle_auto, 7, "scaling.idle: auto")                                     \
     F(STR, function_spec, warm, 7, "scaling.warm")                                                 \
     F(U32, function_spec, scale_buffer, 7, "scaling.buffer")                                       \

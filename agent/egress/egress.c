@@ -1,5 +1,7 @@
 #include "agent/egress/egress.h"
 
+#include "agent/egress/egress_rules.h"
+#include "agent/egress/nameserver.h"
 #include "common/check.h"
 #include "common/cleanup.h"
 #include "common/log.h"
@@ -45,7 +47,7 @@ struct work {
 struct egress {
     uv_loop_t *loop;
     char data[EGRESS_PATH_BYTES_MAX - ID_STRING_BYTES - 32];
-    bool has_resolver;
+    struct config_network network; /* with the machine's resolver, where that is asked for */
     struct egress_host *host;
     struct errmsg why_not;
     bool able;
@@ -346,9 +348,14 @@ struct status egress_open(struct egress **out, uv_loop_t *loop, const char *data
     }
     e->loop = loop;
     e->again_at_ms = UINT64_MAX;
-    e->has_resolver = network->has_resolver;
+    e->network = *network;
+    /* With systemd-resolved, the first file names only its stub on the loopback. */
+    if (network->host_resolver != HOST_RESOLVER_NO &&
+        !nameserver_adopt(&e->network, "/etc/resolv.conf")) {
+        (void)nameserver_adopt(&e->network, "/run/systemd/resolve/resolv.conf");
+    }
     (void)snprintf(e->data, sizeof e->data, "%s", data);
-    struct status s = egress_host_open(&e->host, data, node, network, msg);
+    struct status s = egress_host_open(&e->host, data, node, &e->network, msg);
     if (!status_is_ok(s)) {
         mem_free(e);
         return s;
@@ -401,12 +408,33 @@ static struct status wish_copy(struct work *w, const struct egress_wish *wish, s
     return status_ok();
 }
 
+static bool has_internet(const struct text *rules, size_t count)
+{
+    size_t i = 0;
+    while (i < count && strcmp(rules[i].text, EGRESS_INTERNET) != 0) {
+        i++;
+    }
+    return i < count;
+}
+
+bool egress_has_names(const struct egress *e, const struct text *rules, size_t count)
+{
+    return egress_resolves(&e->network, has_internet(rules, count));
+}
+
 struct status egress_add(struct egress *e, struct id128 instance, const struct egress_wish *wish,
                          struct egress_wait *wait, struct errmsg *msg)
 {
     if (!e->able) {
         return status_fail(msg, STATUS_UNSUPPORTED, "no network egress on this node: %s",
                            e->why_not.text);
+    }
+    if (e->network.host_resolver != HOST_RESOLVER_NO && !e->network.has_resolver &&
+        has_internet(wish->rules, wish->count)) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "egress: internet needs a resolver, and this node's /etc/resolv.conf "
+                           "names no IPv4 server outside the loopback; set network.resolver in "
+                           "agent.yaml");
     }
     if (wish->count > MANIFEST_EGRESS_MAX) {
         return status_fail(msg, STATUS_LIMIT, "network.egress: more than %d rules",
@@ -574,7 +602,7 @@ void egress_paths(const struct egress *e, struct id128 instance, char netns[EGRE
     id_format(instance, INSTANCE_PREFIX, id);
     (void)snprintf(netns, EGRESS_PATH_BYTES_MAX, "%s/netns/%s", e->data, id);
     (void)snprintf(resolv, EGRESS_PATH_BYTES_MAX, "%s", "");
-    if (e->has_resolver) {
+    if (e->network.has_resolver) {
         (void)snprintf(resolv, EGRESS_PATH_BYTES_MAX, "%s/netns/resolv.conf", e->data);
     }
 }

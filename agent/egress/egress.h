@@ -82,4 +82,7 @@ struct egress_stats egress_stats(const struct egress *e);
 void egress_paths(const struct egress *e, struct id128 instance, char netns[EGRESS_PATH_BYTES_MAX],
                   char resolv[EGRESS_PATH_BYTES_MAX]);
 
+/* Whether an instance with these rules gets the resolver's file. */
+bool egress_has_names(const struct egress *e, const struct text *rules, size_t count);
+
 #endif

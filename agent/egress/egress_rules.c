@@ -71,6 +71,20 @@ void egress_nameserver(const struct config_network *n, struct ip_range *out)
     }
 }
 
+bool egress_resolves(const struct config_network *n, bool internet)
+{
+    return n->has_resolver && (internet || n->host_resolver != HOST_RESOLVER_INTERNET);
+}
+
+static bool has_internet(const struct egress_rule *rules, size_t count)
+{
+    size_t i = 0;
+    while (i < count && !rules[i].internet) {
+        i++;
+    }
+    return i < count;
+}
+
 void egress_table_name(const char *node, const char *data, char out[EGRESS_TABLE_BYTES])
 {
     (void)snprintf(out, EGRESS_TABLE_BYTES, "skep_%s_%08x", node,
@@ -209,10 +223,12 @@ static void put_chains(struct writer *w, const struct egress_table *t)
     if (t->network->has_resolver) {
         char resolver[IP_RANGE_BYTES];
         put_address(resolver, &t->network->resolver);
+        /* Where not all cells may ask, the cell's own chain decides. */
         PUT(w,
             "add rule inet %s input iifname @links %s daddr %s meta l4proto { tcp, udp } th dport "
-            "53 accept",
-            w->table, family_of(&t->network->resolver), resolver);
+            "53 %s",
+            w->table, family_of(&t->network->resolver), resolver,
+            egress_resolves(t->network, false) ? "accept" : "iifname vmap @from_cells");
     }
     PUT(w, "add rule inet %s input iifname @links goto refuse", w->table);
     put_chain(w, "output", " { type filter hook output priority 0; policy accept; }");
@@ -271,10 +287,28 @@ static void put_limit(struct writer *w, const struct config_network *n, char cha
         w->table, chain, link, n->bandwidth, burst_of(n->bandwidth));
 }
 
+#define INTERNET_START "ip daddr != {"
+
+static void put_internet(struct writer *w, const char *link)
+{
+    char ranges[160] = "";
+    for (size_t i = 0, used = 0; egress_private_range_at(i) != NULL; i++) {
+        used += (size_t)snprintf(ranges + used, sizeof ranges - used, "%s %s", i == 0 ? "" : ",",
+                                 egress_private_range_at(i));
+        CHECK(used < sizeof ranges);
+    }
+    PUT(w, "add rule inet %s c_%s " INTERNET_START "%s } tcp dport { 80, 443 } goto n_%s", w->table,
+        link, ranges, link);
+}
+
 static void put_rule(struct writer *w, const char *link, const struct egress_rule *r)
 {
     char range[IP_RANGE_BYTES];
     char ports[16];
+    if (r->internet) {
+        put_internet(w, link);
+        return;
+    }
     ip_range_format(&r->to, range);
     (void)snprintf(ports, sizeof ports, "%u", r->port_first);
     if (r->port_last != r->port_first) {
@@ -295,9 +329,10 @@ static void put_rule(struct writer *w, const char *link, const struct egress_rul
 /* Wherever it wanted to go: it gets to the resolver's port for names. A question is none of the
  * cell's connections: the kernel remembers it long after its answer, and takes the longer to count
  * the more there are. */
-static void put_names(struct writer *w, const struct config_network *n, const char *link)
+static void put_names(struct writer *w, const struct config_network *n, const char *link,
+                      bool internet)
 {
-    if (n->has_resolver) {
+    if (egress_resolves(n, internet)) {
         char resolver[IP_RANGE_BYTES];
         const char *family = family_of(&n->resolver);
         put_address(resolver, &n->resolver);
@@ -365,7 +400,7 @@ struct status egress_cell_text(const char *table, const struct config_network *n
     put_limit(&w, network, 'c', link);
     PUT(&w, "add rule inet %s c_%s ct state established,related accept", table, link);
     PUT(&w, "add rule inet %s c_%s ct state != new drop", table, link);
-    put_names(&w, network, link);
+    put_names(&w, network, link, has_internet(rules, count));
     /* Somebody else's rule has sent it elsewhere than where the cell wanted. */
     PUT(&w, "add rule inet %s c_%s ct status dnat goto refuse", table, link);
     put_new(&w, link, rules, count);
@@ -393,7 +428,7 @@ struct status egress_cell_remove_text(const char *table, const struct egress_pla
 
 /* ---- Reading ---- */
 
-enum { LINE_BYTES = 256, WORD_BYTES = 64 };
+enum { LINE_BYTES = 384, WORD_BYTES = 64 };
 
 /* "ip saddr != 100.64.128.1 drop": the cell's own address. */
 static bool read_own(const char *text, struct egress_place *out)
@@ -418,6 +453,9 @@ static bool read_rule(const char *text, struct egress_rule *out)
     char ports[16];
     char rule[2 * WORD_BYTES + 32];
     int end = 0;
+    if (strncmp(text, INTERNET_START, strlen(INTERNET_START)) == 0) {
+        return status_is_ok(egress_rule_parse(EGRESS_INTERNET, out, NULL));
+    }
     if (sscanf(text, "meta nfproto %4s %3s dport %15s goto n_%n", family, protocol, ports, &end) ==
         3) {
         (void)snprintf(range, sizeof range, "%s",
@@ -514,15 +552,14 @@ bool egress_allows(const struct egress_table *t, const struct egress_cell *cell,
                    const struct egress_target *target)
 {
     if (target->port == 53) {
-        return is_asked(t, &target->to);
+        return egress_resolves(t->network, has_internet(cell->rules, cell->count)) &&
+               is_asked(t, &target->to);
     }
     if (target->redirected || is_refused(t, &target->to)) {
         return false;
     }
     for (size_t i = 0; i < cell->count; i++) {
-        const struct egress_rule *r = &cell->rules[i];
-        if (r->udp == target->udp && r->port_first <= target->port &&
-            target->port <= r->port_last && ip_range_holds(&r->to, &target->to)) {
+        if (egress_rule_opens(&cell->rules[i], &target->to, target->port, target->udp)) {
             return true;
         }
     }

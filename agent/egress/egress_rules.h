@@ -51,6 +51,9 @@ void egress_link_of(const struct ip_range *cell4, char out[EGRESS_LINK_BYTES]);
  * resolver is asked through the first address of the address range. */
 void egress_nameserver(const struct config_network *n, struct ip_range *out);
 
+/* Whether a cell may ask the resolver. internet: the cell has that rule. */
+bool egress_resolves(const struct config_network *n, bool internet);
+
 /* "skep_NODE_HASH": agents of one name on one machine have different data folders. */
 void egress_table_name(const char *node, const char *data, char out[EGRESS_TABLE_BYTES]);
 

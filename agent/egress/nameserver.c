@@ -127,3 +127,20 @@ struct status nameserver_write(struct nameservers *out, const char *folder,
     *out = all;
     return status_ok();
 }
+
+bool nameserver_adopt(struct config_network *network, const char *path)
+{
+    AUTO_FILE FILE *f = fopen(path, "re");
+    char line[PATH_BYTES], address[IP_RANGE_BYTES];
+    _Static_assert(IP_RANGE_BYTES > 16, "the format's width fits");
+    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+        struct ip_range r;
+        if (sscanf(line, "nameserver%*[ \t]%16s", address) == 1 &&
+            status_is_ok(network_resolver_parse(address, &r, NULL)) && !r.v6 && r.address[0] != 0) {
+            network->resolver = r;
+            network->has_resolver = true;
+            return true;
+        }
+    }
+    return false;
+}

@@ -21,6 +21,9 @@ struct nameservers {
 NODISCARD struct status nameserver_write(struct nameservers *out, const char *folder,
                                          const struct config_network *network, bool cells_run,
                                          struct errmsg *msg);
+/* Makes the first IPv4 nameserver of that resolv.conf which cells can reach the network's resolver.
+ * False: the file names none. */
+bool nameserver_adopt(struct config_network *network, const char *path);
 /* Forgets the former addresses, once no cell runs. */
 void nameserver_forget(struct nameservers *n, const char *folder);
 

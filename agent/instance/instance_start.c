@@ -156,6 +156,16 @@ static void net_paths(const struct instance_table *t, struct id128 instance, boo
     }
 }
 
+static void net_paths_of(const struct instance *i, const struct function_spec *spec,
+                         char netns[EGRESS_PATH_BYTES_MAX], char resolv[EGRESS_PATH_BYTES_MAX])
+{
+    net_paths(i->table, i->id, spec->egress_count > 0, netns, resolv);
+    if (resolv[0] != '\0' &&
+        !egress_has_names(i->table->config.egress, spec->egress, spec->egress_count)) {
+        resolv[0] = '\0';
+    }
+}
+
 /* What instance_files.c writes for a native cell without devices; the code's place holds the
  * runners until there is code. */
 struct status instance_blank_describe(void *data, const struct prewarm_kind *kind,
@@ -193,7 +203,7 @@ static struct status place_choose(struct instance *i, const struct start *s, con
     bool has_net = s->spec->egress_count > 0;
     char netns[EGRESS_PATH_BYTES_MAX];
     char resolv[EGRESS_PATH_BYTES_MAX];
-    net_paths(t, i->id, has_net, netns, resolv);
+    net_paths_of(i, s->spec, netns, resolv);
     const struct prewarm_kind kind = {
         .root = root, .resolves = resolv[0] != '\0', .has_net = has_net};
     if (!i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
@@ -238,7 +248,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     char netns[EGRESS_PATH_BYTES_MAX];
     char resolv[EGRESS_PATH_BYTES_MAX];
     char root[CELL_STRING_BYTES_MAX];
-    net_paths(t, i->id, s->spec->egress_count > 0, netns, resolv);
+    net_paths_of(i, s->spec, netns, resolv);
     root_of(i, root);
     _Static_assert(LAYER_KINDS == 3, "the place below lists each layer");
     char layers[LAYER_KINDS][IMAGE_STORE_PATH_BYTES];

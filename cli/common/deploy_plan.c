@@ -164,6 +164,9 @@ static void fit_find(struct plan *p)
     const struct function_spec *s = &p->spec;
     struct function_spec needs = {.cpu_millis = s->cpu_millis,
                                   .memory_bytes = s->memory_bytes,
+                                  .disk_bytes = s->disk_bytes,
+                                  .volumes = s->volumes,
+                                  .volumes_count = s->volumes_count,
                                   .gpu_count = s->gpu_count,
                                   .gpu_model = s->gpu_model,
                                   .gpu_memory_bytes = s->gpu_memory_bytes,

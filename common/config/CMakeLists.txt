@@ -5,6 +5,7 @@ skep_library(skep_config
     config_backup.c
     config_close.c
     config_context.c
+    config_directories.c
     config_edit.c
     config_network.c
     config_scheduler.c

@@ -203,14 +203,18 @@ const char *gvisor_choice_name(enum gvisor_choice choice);
 enum gpu_discovery { GPU_DISCOVERY_AUTO, GPU_DISCOVERY_OFF };
 
 /* What instances with egress rules get. */
+/* Whether the agent uses the machine's own resolver, and for which functions. */
+enum host_resolver { HOST_RESOLVER_NO, HOST_RESOLVER_INTERNET, HOST_RESOLVER_ALL };
+
 struct config_network {
     bool off;              /* none runs on this node */
     struct ip_range range; /* of the cells' addresses; two each */
     struct ip_range range6;
     bool has_resolver;
-    struct ip_range resolver; /* one address */
-    uint64_t bandwidth;       /* bytes a second of a cell, in each direction */
-    uint32_t connections;     /* of a cell at once */
+    struct ip_range resolver;         /* one address */
+    enum host_resolver host_resolver; /* the agent then fills in the two fields above */
+    uint64_t bandwidth;               /* bytes a second of a cell, in each direction */
+    uint32_t connections;             /* of a cell at once */
 };
 
 /* So many GPUs that are not there. */
@@ -218,6 +222,18 @@ struct config_gpu {
     char *model;
     uint64_t memory_bytes;
     uint32_t count;
+};
+
+enum { CONFIG_DIRECTORIES_MAX = 32, CONFIG_DIRECTORY_NAMESPACES_MAX = 64 };
+#define CONFIG_DISK_BYTES_AUTO UINT64_MAX
+
+/* A directory of the machine that functions may mount. */
+struct config_directory {
+    struct name name;
+    char *path;
+    struct name namespaces[CONFIG_DIRECTORY_NAMESPACES_MAX]; /* "*": all */
+    size_t namespaces_count;
+    bool write;
 };
 
 struct agent_config {
@@ -232,6 +248,9 @@ struct agent_config {
     struct config_identity identity;
     uint32_t cpu_millis; /* what the agent may hand out */
     uint64_t memory_bytes;
+    uint64_t disk_bytes; /* for caches and scratch disks, or CONFIG_DISK_BYTES_AUTO */
+    struct config_directory *directories;
+    size_t directories_count;
     struct text_pair *labels; /* sorted by key */
     size_t labels_count;
     wall_set walls_not_needed;

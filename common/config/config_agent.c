@@ -11,6 +11,7 @@
 struct raw_capacity {
     char *cpu;
     char *memory;
+    char *disk;
 };
 
 struct raw_uids {
@@ -78,6 +79,7 @@ struct raw_agent {
 static const cyaml_schema_field_t capacity_fields[] = {
     YAMLDOC_TEXT("cpu", struct raw_capacity, cpu),
     YAMLDOC_TEXT("memory", struct raw_capacity, memory),
+    YAMLDOC_TEXT("disk", struct raw_capacity, disk),
     CYAML_FIELD_END,
 };
 
@@ -173,6 +175,7 @@ static const cyaml_schema_field_t agent_fields[] = {
     YAMLDOC_REQUIRED_TEXT("key", struct raw_agent, key),
     YAMLDOC_PART("capacity", struct raw_agent, capacity, capacity_fields),
     CYAML_FIELD_IGNORE("labels", CYAML_FLAG_OPTIONAL),
+    CYAML_FIELD_IGNORE("directories", CYAML_FLAG_OPTIONAL),
     YAMLDOC_PART("cells", struct raw_agent, cells, cells_fields),
     YAMLDOC_PART("gvisor", struct raw_agent, gvisor, gvisor_fields),
     YAMLDOC_PART("gpu", struct raw_agent, gpu, gpu_fields),
@@ -214,6 +217,8 @@ static const struct yamldoc_number agent_numbers[] = {
     YAMLDOC_NUMBER("capacity.memory", struct raw_agent, capacity.memory, UNIT_BYTES,
                    CONFIG_MEMORY_BYTES_MIN, CONFIG_MEMORY_BYTES_MAX, struct agent_config,
                    memory_bytes),
+    YAMLDOC_NUMBER("capacity.disk", struct raw_agent, capacity.disk, UNIT_BYTES, 0,
+                   CONFIG_CHUNK_BYTES_MAX, struct agent_config, disk_bytes),
     YAMLDOC_NUMBER("cells.uids.first", struct raw_agent, cells.uids.first, UNIT_COUNT,
                    CONFIG_UID_MIN, CONFIG_UID_MAX, struct agent_config, cells_uid_first),
     YAMLDOC_NUMBER("cells.uids.count", struct raw_agent, cells.uids.count, UNIT_COUNT, 1,
@@ -491,7 +496,11 @@ static struct status network_take(const struct yamldoc *d, const struct raw_netw
     TRY(range_take(d, "network.pool", raw->range_alias, false, &n->range, msg));
     TRY(range_take(d, "network.range6", raw->range6, true, &n->range6, msg));
     TRY(range_take(d, "network.pool6", raw->range6_alias, true, &n->range6, msg));
-    if (raw->resolver != NULL) {
+    if (raw->resolver == NULL) {
+        n->host_resolver = HOST_RESOLVER_INTERNET;
+    } else if (strcmp(raw->resolver, "auto") == 0) {
+        n->host_resolver = HOST_RESOLVER_ALL;
+    } else if (strcmp(raw->resolver, "none") != 0) {
         TRY(yamldoc_blame(d, "network.resolver",
                           network_resolver_parse(raw->resolver, &n->resolver, msg), msg));
         n->has_resolver = true;
@@ -538,6 +547,7 @@ static struct status agent_fill(const struct yamldoc *d, struct raw_agent *raw,
                                 struct agent_config *c, struct errmsg *msg)
 {
     *c = (struct agent_config){
+        .disk_bytes = CONFIG_DISK_BYTES_AUTO,
         .chunk_bytes_max = CONFIG_AGENT_CHUNK_BYTES_DEFAULT,
         .cells_uid_first = CONFIG_UID_FIRST_DEFAULT,
         .cells_uid_count = CONFIG_UID_COUNT_DEFAULT,
@@ -561,6 +571,7 @@ static struct status agent_fill(const struct yamldoc *d, struct raw_agent *raw,
                         msg));
     TRY(config_bool_take(d, "data_encrypted", raw->data_encrypted, &c->data_encrypted, msg));
     TRY(labels_take(d, c, msg));
+    TRY(config_directories_take(d, c, msg));
     TRY(cells_take(d, &raw->cells, c, msg));
     TRY(gvisor_take(d, &raw->gvisor, c, msg));
     TRY(gpu_take(d, &raw->gpu, c, msg));

@@ -45,6 +45,10 @@ void agent_config_close(struct agent_config *c)
     mem_free(c->data);
     identity_close(&c->identity);
     text_pairs_close(c->labels, c->labels_count);
+    for (size_t i = 0; i < c->directories_count; i++) {
+        mem_free(c->directories[i].path);
+    }
+    mem_free(c->directories);
     mem_free(c->cells_root);
     mem_free(c->cells_etc);
     mem_free(c->gvisor_program);

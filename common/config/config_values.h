@@ -69,4 +69,8 @@ void config_warn_without_value(const struct yamldoc *d, const char *const *paths
 NODISCARD struct status config_nomem_named(const struct yamldoc *d, struct status s,
                                            struct errmsg *msg);
 
+/* config_directories.c: the section `directories` of agent.yaml. */
+NODISCARD struct status config_directories_take(const struct yamldoc *d, struct agent_config *c,
+                                                struct errmsg *msg);
+
 #endif

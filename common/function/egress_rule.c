@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { DNS_PORT = 53 };
+enum { DNS_PORT = 53, HTTP_PORT = 80, HTTPS_PORT = 443 };
 
 /* Metadata services lie in the link-local ranges, and where a row says so. */
 static const struct egress_refusal refusals[] = {
@@ -31,6 +31,13 @@ static const struct egress_refusal refusals[] = {
 const struct egress_refusal *egress_refusal_at(size_t i)
 {
     return i < sizeof refusals / sizeof refusals[0] ? &refusals[i] : NULL;
+}
+
+const char *egress_private_range_at(size_t i)
+{
+    static const char *const ranges[] = {"10.0.0.0/8",   "100.64.0.0/10",  "172.16.0.0/12",
+                                         "192.0.0.0/24", "192.168.0.0/16", "198.18.0.0/15"};
+    return i < sizeof ranges / sizeof ranges[0] ? ranges[i] : NULL;
 }
 
 /* ---- Numbers ---- */
@@ -202,6 +209,10 @@ static struct status refusal_check(const struct egress_rule *r, struct errmsg *m
 static struct status rule_read(const char *text, struct egress_rule *r, struct errmsg *msg)
 {
     const char *at = text;
+    if (strcmp(text, EGRESS_INTERNET) == 0) {
+        r->internet = true;
+        return status_ok();
+    }
     if (strlen(text) >= EGRESS_RULE_BYTES) {
         return status_fail(msg, STATUS_INVALID, "has %zu bytes, at most %d are allowed",
                            strlen(text), EGRESS_RULE_BYTES - 1);
@@ -246,6 +257,10 @@ void egress_rule_format(const struct egress_rule *r, char out[EGRESS_RULE_BYTES]
     char range[IP_RANGE_BYTES];
     char address[IP_RANGE_BYTES];
     char ports[16];
+    if (r->internet) {
+        (void)snprintf(out, EGRESS_RULE_BYTES, EGRESS_INTERNET);
+        return;
+    }
     ip_range_format(&r->to, range);
     size_t size = strcspn(range, "/");
     (void)snprintf(address, sizeof address, "%.*s", (int)size, range);
@@ -255,4 +270,24 @@ void egress_rule_format(const struct egress_rule *r, char out[EGRESS_RULE_BYTES]
     }
     (void)snprintf(out, EGRESS_RULE_BYTES, "%s%s%s/%u:%s/%s", r->to.v6 ? "[" : "", address,
                    r->to.v6 ? "]" : "", r->to.bits, ports, r->udp ? "udp" : "tcp");
+}
+
+bool egress_rule_opens(const struct egress_rule *r, const struct ip_range *address, uint16_t port,
+                       bool udp)
+{
+    if (r->udp != udp || !ip_range_holds(&r->to, address)) {
+        return false;
+    }
+    if (!r->internet) {
+        return r->port_first <= port && port <= r->port_last;
+    }
+    for (size_t i = 0; egress_private_range_at(i) != NULL; i++) {
+        struct ip_range range;
+        struct status s = ip_range_parse(egress_private_range_at(i), &range, NULL);
+        CHECK(status_is_ok(s));
+        if (ip_range_holds(&range, address)) {
+            return false;
+        }
+    }
+    return port == HTTP_PORT || port == HTTPS_PORT;
 }

@@ -5,7 +5,8 @@
  *
  *     10.0.0.0/8:443    192.0.2.7:5432-5433/tcp    [2001:db8::]/32:443/udp
  *
- * The canonical text has everything: 10.0.0.0/8:443/tcp.
+ * The canonical text has everything: 10.0.0.0/8:443/tcp. The rule "internet" stands for the TCP
+ * ports 80 and 443 of all IPv4 addresses outside the private ranges.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_FUNCTION_EGRESS_RULE_H
@@ -22,6 +23,8 @@ enum {
     IP_V6_BITS = 128,
 };
 
+#define EGRESS_INTERNET "internet"
+
 /* Addresses that share their first bits; an IPv4 address has the first four bytes. */
 struct ip_range {
     bool v6;
@@ -33,6 +36,7 @@ struct egress_rule {
     struct ip_range to;
     uint16_t port_first, port_last;
     bool udp;
+    bool internet; /* then `to` is 0.0.0.0/0, and there are no ports */
 };
 
 /* Reads the whole of text, RANGE as above. INVALID, with what is wrong; bits of the address beyond
@@ -51,6 +55,13 @@ NODISCARD struct status egress_rule_parse(const char *text, struct egress_rule *
 NODISCARD struct status egress_rule_check_use(const struct egress_rule *r, struct errmsg *msg);
 /* The canonical text, which egress_rule_parse reads back as the same rule. */
 void egress_rule_format(const struct egress_rule *r, char out[EGRESS_RULE_BYTES]);
+
+/* Whether the rule lets a connection begin; what is always refused apart. */
+bool egress_rule_opens(const struct egress_rule *r, const struct ip_range *address, uint16_t port,
+                       bool udp);
+
+/* What the rule "internet" leaves closed: range i, or NULL behind the last. */
+const char *egress_private_range_at(size_t i);
 
 /* What no rule opens, on any node: row i, or NULL behind the last. */
 struct egress_refusal {

@@ -65,6 +65,7 @@ skep_library(scheduler_core
     node_gpus.c
     node_images.c
     node_snapshots.c
+    node_volumes.c
     nodes.c
     obstacles.c
     outcomes.c
@@ -87,6 +88,7 @@ skep_library(scheduler_core
     query/query.c
     query/query_access.c
     query/query_sso.c
+    query/query_volumes.c
     query/query_allocation.c
     query/query_exercises.c
     query/query_family.c

@@ -18,6 +18,7 @@
  *     SPEC         at the function of a deploy
  *     IMAGE        in the cluster; for an image of a namespace, function.deploy there is enough
  *     ROLLBACK     at the function, with what a deploy of the chosen revision needs
+ *     CACHE        in the namespace of the cache that the request names
  *     SCALE        at the function; a raised priority takes placement.priority, too
  *     INVOCATION   at the function of the stored invocation
  *     OWN          the same; for who spawned it, invocation.spawn is enough
@@ -84,6 +85,7 @@
     A("snapshots", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshots))                               \
     A("snapshot", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshot))                                 \
     A("snapshot_why", FUNCTION_READ, NAMED, NONE, QUERY(ask_snapshot_why))                         \
+    A("caches", FUNCTION_READ, NAMED, NONE, QUERY(ask_caches))                                     \
     A("why", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_why))                                       \
     A("invocations", FUNCTION_READ, NAMED, NONE, QUERY(ask_invocations))                           \
     A("invocation", FUNCTION_READ, SOMEWHERE, NONE, QUERY(ask_invocation))                         \
@@ -145,6 +147,7 @@
     A("snapshot.delete", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_delete))              \
     A("snapshot.verify", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_verify))              \
     A("snapshot.renew", FUNCTION_DEPLOY, NAMED, NOTED, CORE(snapshot_orders_renew))                \
+    A("cache.delete", FUNCTION_DEPLOY, CACHE, NOTED, CORE(node_volumes_delete))                    \
     A("invocation.cancel", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_cancel))                    \
     A("dead.redrive", INVOCATION_CHANGE, REDRIVE, APPLIED, CORE(admin_redrive))                    \
     A("invocation.release", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_release))                  \
@@ -254,6 +257,7 @@ enum access_object {
     OBJECT_SCOPE,
     OBJECT_SPEC,
     OBJECT_IMAGE,
+    OBJECT_CACHE,
     OBJECT_ROLLBACK,
     OBJECT_SCALE,
     OBJECT_INVOCATION,

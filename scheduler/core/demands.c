@@ -51,6 +51,14 @@ static void demand_named(struct request *r, uint32_t rights, const char *name)
     r->object = name;
 }
 
+static void demand_cache(struct request *r, const char *name)
+{
+    const struct access_scope named = access_scope_of(name);
+    const struct access_scope space = access_scope_namespace(&named);
+    demand(r, r->row->rights, &space);
+    r->object = name;
+}
+
 /* The handler refuses a text that is no scope. */
 static void demand_scope(struct request *r, const char *text)
 {
@@ -121,6 +129,9 @@ static void demand_revision(const struct asker *k, struct request *r,
     }
     if ((rights & MAY(FUNCTION_PUBLISH)) != 0) {
         demand(r, MAY(FUNCTION_PUBLISH), &r->demands[0].scope);
+    }
+    if (to->volumes_count > 0) { /* Caches and directories are shared by the whole namespace. */
+        demand(r, MAY(FUNCTION_DEPLOY), &space);
     }
     demand_callees(k, to, r);
 }
@@ -300,6 +311,9 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
         break;
     case OBJECT_IMAGE:
         demand_image(k, m, r);
+        break;
+    case OBJECT_CACHE:
+        demand_cache(r, m->admin.name);
         break;
     case OBJECT_ROLLBACK:
         demand_rollback(c, k, &m->admin, r);

@@ -223,6 +223,12 @@ struct instance *instance_new(struct core *c, struct core_time now, struct funct
     i->gpu_millis = gpu_millis_of(i->gpus, claim->gpu_share_millis);
     struct fleet_claim own = *claim;
     own.owner = i;
+    if (own.spec == NULL) { /* It is adopted. */
+        const struct catalog_function *known = catalog_function_find(&c->catalog, f->name);
+        const struct catalog_revision *r =
+            known == NULL ? NULL : catalog_revision_find(known, claim->revision);
+        own.spec = r == NULL ? NULL : &r->spec;
+    }
     i->hold = fleet_take(c->fleet, f->group, n->placed, &own);
     i->sequence = ++c->fleet_changes;
     HASH_ADD(hh, c->instances, id, sizeof i->id, i);

@@ -5,6 +5,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/node_snapshots.h"
+#include "scheduler/core/node_volumes.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/uploads.h"
 
@@ -67,8 +68,7 @@ void strays_clear(struct node *n)
     }
 }
 
-/* When the function's namespace was created: 0 for default, UINT64_MAX if it does not exist. */
-static uint64_t created_ms(const struct core *c, const char *function)
+uint64_t namespace_created_ms(const struct core *c, const char *function)
 {
     struct name space;
     qname_namespace(function, &space);
@@ -85,7 +85,7 @@ static bool is_deleted(const struct snapshot_report *s)
 /* A snapshot that was never completed has no time. It is its namespace's if the revision is. */
 bool snapshot_is_orphan(const struct core *c, const struct snapshot_report *s)
 {
-    const uint64_t since_ms = created_ms(c, s->function);
+    const uint64_t since_ms = namespace_created_ms(c, s->function);
     if (s->made_ms != 0 && s->made_ms < since_ms) {
         return true;
     }
@@ -274,6 +274,7 @@ void namespace_deleted(struct core *c, const char *space)
 {
     for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         node_snapshots_sweep(c, n);
+        node_volumes_sweep(c, n);
     }
     uploads_forget(c, space);
 }

@@ -1,6 +1,7 @@
 /* Which memory snapshots nodes have: soft state, from what agents report. */
 #include "scheduler/core/node_snapshots.h"
 
+#include "proto/volumes.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/functions.h"
 #include "scheduler/core/namespace_deletions.h"
@@ -105,7 +106,8 @@ size_t node_snapshot_sources(const struct core *c, const struct node *n,
                              const struct catalog_revision *r, uint64_t turn,
                              struct pair out[SNAPSHOT_SOURCES_MAX])
 {
-    if (!snapshot_is_wanted(&r->spec) || node_offers_snapshot(n, r)) {
+    /* A snapshot refers to the files in its own node's caches. */
+    if (!snapshot_is_wanted(&r->spec) || node_offers_snapshot(n, r) || spec_has_caches(&r->spec)) {
         return 0;
     }
     return nodes_with(c, FLEET_STOCK_SNAPSHOT, &r->id, turn, out, SNAPSHOT_SOURCES_MAX);

@@ -18,6 +18,7 @@
 #include "scheduler/core/node_gpus.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/node_snapshots.h"
+#include "scheduler/core/node_volumes.h"
 #include "scheduler/core/reports.h"
 #include "scheduler/core/rounds.h"
 #include "scheduler/state/pools.h"
@@ -482,6 +483,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     } else if (restarted) {
         node_snapshots_forget(c, n);
     }
+    node_volumes_keep(c, n, m->node_register.volumes_count > 0 ? m->node_register.volumes : NULL);
     /* Not before: what the report lacks would be replaced here and then taken for lacking too. */
     n->registered = true;
     n->lost = false;
@@ -534,6 +536,8 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     n->beat.gpu_count = 0;
     n->beat.snapshots = NULL;
     n->beat.snapshots_count = 0;
+    n->beat.volumes = NULL;
+    n->beat.volumes_count = 0;
     n->beat.gvisor = "";
     n->beat.refusal = "";
     n->beat.gvisor_why = "";
@@ -553,6 +557,9 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     }
     if (m->heartbeat.snapshots_count > 0) {
         node_snapshots_keep(c, n, &m->heartbeat.snapshots[0]);
+    }
+    if (m->heartbeat.volumes_count > 0) {
+        node_volumes_keep(c, n, &m->heartbeat.volumes[0]);
     }
     for (size_t k = 0; k < m->heartbeat.instances_count; k++) {
         struct instance *i = instance_find(c, m->heartbeat.instances[k].instance);
@@ -610,6 +617,7 @@ static void node_free(struct core *c, struct node *n)
     arena_close(&n->labels_arena);
     arena_close(&n->gpu_arena);
     arena_close(&n->snapshots_arena);
+    arena_close(&n->volumes_arena);
     arena_close(&n->isolation.arena);
     mem_free(n);
 }

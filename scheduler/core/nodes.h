@@ -85,6 +85,8 @@ struct node {
      * They are expected to be in a moment. */
     bool gpu_unchecked;
     uint64_t gpu_doubt_us;
+    struct arena volumes_arena;
+    struct volume_inventory volumes; /* the last one; what it points to is in the arena */
     struct node_isolation isolation;
     struct node_encryption encryption;
     struct drain drain;

@@ -16,6 +16,7 @@
 enum {
     AGAIN_US_A_NODE = 1000,
     CHECKS_SIZE = 1u << FLEET_CHECK_CPU | 1u << FLEET_CHECK_MEMORY | 1u << FLEET_CHECK_GPU,
+    CHECKS_DISK = 1u << FLEET_CHECK_DISK | 1u << FLEET_CHECK_DISK_SHARE,
 };
 
 static const char *const texts[FLEET_CHECKS] = {
@@ -27,8 +28,12 @@ static const char *const texts[FLEET_CHECKS] = {
     [FLEET_CHECK_GVISOR] = "without gVisor",
     [FLEET_CHECK_IMAGES] = "that cannot mount images",
     [FLEET_CHECK_ENCRYPTION] = "without the encryption that data_class phi needs",
+    [FLEET_CHECK_DIRECTORY] = "without a directory that volumes names",
+    [FLEET_CHECK_DIRECTORY_DOWN] = "where a directory is unavailable",
     [FLEET_CHECK_CPU] = "with too little CPU left",
     [FLEET_CHECK_MEMORY] = "with too little memory left",
+    [FLEET_CHECK_DISK] = "with too little disk left",
+    [FLEET_CHECK_DISK_SHARE] = "where the namespace would exceed its share of the disk",
     [FLEET_CHECK_GPU] = "without a free GPU that fits",
     [FLEET_CHECK_GPU_DIRTY] = "with GPUs that are dirty",
     [FLEET_CHECK_GPU_SHARED] = "without gpu.shared",
@@ -69,8 +74,9 @@ uint32_t obstacles_lasting(const struct node *n, const struct function_state *f)
 
 struct census {
     uint32_t first[FLEET_CHECKS];
-    uint32_t reserved; /* pass all checks, while room is made there for another function */
-    bool possible;     /* on some node, some time */
+    uint32_t reserved;    /* pass all checks, while room is made there for another function */
+    uint32_t disk_passes; /* lack disk space only until instances end */
+    bool possible;        /* on some node, some time */
     /* the largest of the nodes that have nothing against them but their size */
     bool small;
     uint32_t cpu_millis;
@@ -84,6 +90,9 @@ static void count(struct census *s, const struct node *n, const struct function_
         s->first[__builtin_ctz(failing)]++;
     } else {
         s->reserved++;
+    }
+    if (failing != 0 && (failing & -failing & CHECKS_DISK) != 0 && obstacles_lasting(n, f) == 0) {
+        s->disk_passes++;
     }
     if (s->possible) {
         return;
@@ -163,6 +172,7 @@ static bool explain(struct core *c, struct core_time now, struct function_state 
     f->pending_for_good = s.reserved + s.first[FLEET_CHECK_READY] + s.first[FLEET_CHECK_CPU] +
                                   s.first[FLEET_CHECK_MEMORY] + s.first[FLEET_CHECK_GPU] +
                                   s.first[FLEET_CHECK_GPU_DIRTY] +
+                                  s.first[FLEET_CHECK_DIRECTORY_DOWN] + s.disk_passes +
                                   s.first[FLEET_CHECK_ANTI_AFFINITY] ==
                               0 &&
                           pools.wait_ms == 0;

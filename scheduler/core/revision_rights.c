@@ -28,11 +28,28 @@ static bool uses_secret(const struct function_spec *spec, const char *name)
     return false;
 }
 
+static bool uses_volume(const struct function_spec *spec, const struct volume_use *wanted)
+{
+    for (size_t i = 0; i < spec->volumes_count; i++) {
+        const struct volume_use *v = &spec->volumes[i];
+        if (strcmp(v->cache, wanted->cache) == 0 && strcmp(v->directory, wanted->directory) == 0 &&
+            (v->write || !wanted->write)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const char *revision_gain(const struct function_spec *to, const struct function_spec *current)
 {
     for (size_t i = 0; i < to->secrets_count; i++) {
         if (!uses_secret(current, to->secrets[i].name)) {
             return "another secret";
+        }
+    }
+    for (size_t i = 0; i < to->volumes_count; i++) {
+        if (!uses_volume(current, &to->volumes[i])) {
+            return "another volume";
         }
     }
     for (size_t i = 0; i < to->calls_count; i++) {

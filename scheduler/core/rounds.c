@@ -123,6 +123,7 @@ static uint64_t period_us(const struct core *c)
 void rounds_tick(struct core *c, struct core_time now)
 {
     fleet_tick(c->fleet);
+    fleet_disks_share(c->fleet, c->catalog.access.namespaces != NULL);
     if (!c->round_soon && now.mono_us - c->round_us < period_us(c)) {
         return;
     }

@@ -9,6 +9,7 @@
 #include "scheduler/core/functions.h"
 #include "scheduler/core/instances.h"
 #include "scheduler/core/log_owners.h"
+#include "scheduler/core/namespace_deletions.h"
 #include "scheduler/core/node_images.h"
 #include "scheduler/core/node_snapshots.h"
 #include "scheduler/core/nodes.h"
@@ -45,6 +46,7 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
         .start = {.instance = i->id,
                   .revision = r->id,
                   .spec = &spec,
+                  .namespace_ms = namespace_created_ms(c, spec.name),
                   .image_lists = image == NULL ? (struct bytes){0} : image->spec.lists,
                   .image_bytes = image == NULL ? 0 : image->spec.bytes,
                   .image_env = image == NULL ? NULL : image->spec.env,
@@ -75,6 +77,7 @@ static struct instance *start(struct core *c, struct core_time now, struct funct
         gpus[k].text = n->gpu.gpus[choice->gpus[k]].uuid;
     }
     const struct fleet_claim claim = {.revision = &f->current->id,
+                                      .spec = spec,
                                       .cpu_millis = spec->cpu_millis,
                                       .memory_bytes = spec->memory_bytes,
                                       .gpus = gpus,

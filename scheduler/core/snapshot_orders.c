@@ -5,6 +5,8 @@
  *     a node's connection ends, or leadership -> its answer is UNKNOWN: it may have been done
  *     no answer within CORE_SNAPSHOT_ORDER_MS -> the same
  *
+ * The deletion of a cache (node_volumes.c) takes the same course.
+ *
  * All of it is soft, and nothing is sent again: an operator can. */
 #include "scheduler/core/snapshot_orders.h"
 
@@ -22,6 +24,7 @@ enum { ORDERS_MAX = 4096 };
 /* What one operator asked. */
 struct snapshot_round {
     uint64_t peer, request;
+    const char *noun; /* what an order is about */
     uint32_t open, done, failed;
     enum status_code code; /* of the first failure, with its text */
     char message[REASON_BYTES_MAX];
@@ -41,7 +44,7 @@ static void round_answer(struct core *c, struct snapshot_round *r)
 {
     char text[2 * REASON_BYTES_MAX];
     if (r->failed == 0) {
-        (void)snprintf(text, sizeof text, "%u snapshot%s", r->done, r->done == 1 ? "" : "s");
+        (void)snprintf(text, sizeof text, "%u %s%s", r->done, r->noun, r->done == 1 ? "" : "s");
     } else {
         (void)snprintf(text, sizeof text, "%s (%u of %u failed)", r->message, r->failed,
                        r->done + r->failed);
@@ -75,10 +78,35 @@ static void order_end(struct core *c, struct snapshot_order_sent *o, enum status
     mem_free(o);
 }
 
-static void order_send(struct core *c, struct core_time now, const struct node *n,
-                       const struct digest *revision, const char *action,
-                       struct snapshot_round *round)
+struct snapshot_round *order_round_open(struct core *c, uint64_t peer, const struct message *m,
+                                        const char *noun)
 {
+    const char *node = arg_find(&m->admin, "node");
+    if (node[0] != '\0' && node_find(c, node) == NULL) {
+        char text[REASON_BYTES_MAX];
+        (void)snprintf(text, sizeof text, "no node is named %.80s; see skep node list", node);
+        send_reply(c, peer, m->request, STATUS_NOT_FOUND, text);
+        return NULL;
+    }
+    struct snapshot_round *round = mem_must(mem_zalloc(1, sizeof *round));
+    /* Open until all are sent, so that it is not answered before. */
+    *round = (struct snapshot_round){.peer = peer, .request = m->request, .noun = noun, .open = 1};
+    return round;
+}
+
+bool order_round_send(struct core *c, struct core_time now, struct snapshot_round *round,
+                      const struct node *n, struct message m)
+{
+    round->open++;
+    if (!node_ready(n)) {
+        round_count(c, round, n->name, STATUS_UNAVAILABLE, "it is not connected");
+        return false;
+    }
+    if (c->snapshot_orders_open >= ORDERS_MAX) {
+        round_count(c, round, n->name, STATUS_LIMIT,
+                    "too many snapshot operations are in progress");
+        return false;
+    }
     struct snapshot_order_sent *o = mem_must(mem_zalloc(1, sizeof *o));
     *o = (struct snapshot_order_sent){.number = CORE_SNAPSHOT_REQUEST | ++c->snapshot_orders_last,
                                       .peer = n->peer,
@@ -88,11 +116,23 @@ static void order_send(struct core *c, struct core_time now, const struct node *
     (void)snprintf(o->node, sizeof o->node, "%s", n->name);
     DL_APPEND(c->snapshot_orders, o);
     c->snapshot_orders_open++;
-    const struct message m = {.type = MESSAGE_SNAPSHOT_ORDER,
-                              .request = o->number,
-                              .term = c->term,
-                              .snapshot_order = {.revision = *revision, .action = action}};
+    m.request = o->number;
+    m.term = c->term;
     c->env.send(c->env.data, n->peer, &m);
+    return true;
+}
+
+void order_round_close(struct core *c, struct snapshot_round *round, const char *none)
+{
+    if (--round->open > 0) {
+        return;
+    }
+    if (round->failed > 0) {
+        round_answer(c, round);
+        return;
+    }
+    send_reply(c, round->peer, round->request, STATUS_NOT_FOUND, none);
+    mem_free(round);
 }
 
 /* What was asked; node "": on all that have one. */
@@ -122,20 +162,13 @@ static void order_all(struct core *c, struct core_time now, const struct asked *
     for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
         for (size_t k = 0; k < n->snapshots.snapshots_count; k++) {
             const struct snapshot_report *s = &n->snapshots.snapshots[k];
-            if (!concerns(c, a, n, s)) {
-                continue;
-            }
-            round->open++;
-            if (!node_ready(n)) {
-                round_count(c, round, n->name, STATUS_UNAVAILABLE, "it is not connected");
-            } else if (c->snapshot_orders_open >= ORDERS_MAX) {
-                round_count(c, round, n->name, STATUS_LIMIT,
-                            "too many snapshot operations are in progress");
-            } else {
+            const struct message m = {
+                .type = MESSAGE_SNAPSHOT_ORDER,
+                .snapshot_order = {.revision = s->revision, .action = a->action}};
+            if (concerns(c, a, n, s) && order_round_send(c, now, round, n, m)) {
                 decisions_of(c, now, ABOUT(.function = a->function),
                              "%s its memory snapshot on %s: requested by an operator", a->action,
                              n->name);
-                order_send(c, now, n, &s->revision, a->action, round);
             }
         }
     }
@@ -149,27 +182,15 @@ static void round_begin(struct core *c, struct core_time now, uint64_t peer,
     const char *node = arg_find(&m->admin, "node");
     const struct asked a = {order, m->admin.name, node};
     char text[REASON_BYTES_MAX];
-    if (node[0] != '\0' && node_find(c, node) == NULL) {
-        (void)snprintf(text, sizeof text, "no node is named %.80s; see skep node list", node);
-        send_reply(c, peer, m->request, STATUS_NOT_FOUND, text);
+    struct snapshot_round *round = order_round_open(c, peer, m, "snapshot");
+    if (round == NULL) {
         return;
     }
-    struct snapshot_round *round = mem_must(mem_zalloc(1, sizeof *round));
-    /* Open until all are sent, so that it is not answered before. */
-    *round = (struct snapshot_round){.peer = peer, .request = m->request, .open = 1};
     order_all(c, now, &a, round);
-    if (--round->open > 0) {
-        return;
-    }
-    if (round->failed > 0) {
-        round_answer(c, round);
-        return;
-    }
-    mem_free(round);
     (void)snprintf(text, sizeof text,
                    "no node%s%.80s has such a memory snapshot of %.80s; see skep snapshot list",
                    node[0] == '\0' ? "" : " ", node, a.function);
-    send_reply(c, peer, m->request, STATUS_NOT_FOUND, text);
+    order_round_close(c, round, text);
 }
 
 void snapshot_orders_delete(struct core *c, struct core_time now, uint64_t peer,

@@ -13,6 +13,7 @@ skep_library(scheduler_placement
     fleet_nodes.c
     fleet_rank.c
     fleet_search.c
+    fleet_volumes.c
     gpu_fgd.c
     gpu_fit.c
     gpu_lists.c

@@ -64,6 +64,14 @@ void fleet_node_stock(struct fleet *f, struct fleet_node *n, enum fleet_stock ki
 size_t fleet_stock_nodes(const struct fleet *f, enum fleet_stock kind, const struct digest *id,
                          uint64_t turn, struct fleet_node **out, size_t max);
 
+/* Sets the node's disk capacity, caches and directories. The inventory is borrowed until the next
+ * call, and must stay as it is; NULL: the node has none. */
+void fleet_node_volumes(struct fleet *f, struct fleet_node *n, const struct volume_inventory *v);
+/* The bytes of the scratch disks and caches that instances hold on the node. */
+uint64_t fleet_node_disk(const struct fleet_node *n);
+/* Whether a namespace may hold only its share of a node's disk (scheduler/state/share.h). */
+void fleet_disks_share(struct fleet *f, bool shared);
+
 /* What the ready nodes have together. */
 struct fleet_totals {
     uint64_t nodes, cpu_millis, memory_bytes, gpus;
@@ -111,7 +119,8 @@ struct fleet_claim {
     uint64_t memory_bytes;
     const struct text *gpus; /* uuids, copied; the node's inventory may lack them */
     size_t gpus_count;
-    uint32_t gpu_share_millis; /* of the device; 0: each is held whole */
+    uint32_t gpu_share_millis;        /* of the device; 0: each is held whole */
+    const struct function_spec *spec; /* for its scratch disk and caches; NULL: not known */
     void *owner;
 };
 /* Notes what an instance holds: after a choice, or since an agent reports it. What an agent reports
@@ -144,8 +153,12 @@ enum fleet_check {
     FLEET_CHECK_GVISOR,
     FLEET_CHECK_IMAGES,
     FLEET_CHECK_ENCRYPTION,
+    FLEET_CHECK_DIRECTORY,      /* not offered, or not to the namespace, or not writable */
+    FLEET_CHECK_DIRECTORY_DOWN, /* offered, but it does not answer */
     FLEET_CHECK_CPU,
     FLEET_CHECK_MEMORY,
+    FLEET_CHECK_DISK,
+    FLEET_CHECK_DISK_SHARE, /* the disk has the room, but not for this namespace */
     FLEET_CHECK_GPU,        /* too few free ones of the kind, dirty ones counted as free */
     FLEET_CHECK_GPU_DIRTY,  /* enough only if the dirty ones were clean */
     FLEET_CHECK_GPU_SHARED, /* a share is asked for, and the node gives whole devices only */

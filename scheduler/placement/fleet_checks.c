@@ -108,7 +108,8 @@ static uint32_t failing(const struct fleet_group *g, const struct fleet_node *n,
                         struct fleet_use use, const struct gone *gone)
 {
     return failing_size(&g->ask.shape, n, use) | failing_facts(&g->ask, n) |
-           failing_gpus(g, n, gone) | failing_company(g, n, gone);
+           failing_gpus(g, n, gone) | failing_company(g, n, gone) |
+           fleet_volumes_failing(g->ask.volumes, n, gone);
 }
 
 uint32_t fleet_failing(const struct fleet_group *g, const struct fleet_node *n,
@@ -132,5 +133,6 @@ uint32_t fleet_failing_empty(const struct fleet_group *g, const struct fleet_nod
 bool fleet_fits(const struct fleet_group *g, const struct fleet_node *n)
 {
     return failing_size(&g->ask.shape, n, n->use) == 0 && failing_facts(&g->ask, n) == 0 &&
-           failing_gpus(g, n, NULL) == 0 && failing_company(g, n, NULL) == 0;
+           failing_gpus(g, n, NULL) == 0 && failing_company(g, n, NULL) == 0 &&
+           fleet_volumes_failing(g->ask.volumes, n, NULL) == 0;
 }

@@ -136,6 +136,7 @@ static void ask_close(struct tags *t, struct ask *a)
     tags_release(t, a->image);
     list_close(t, &a->require);
     list_close(t, &a->prefer);
+    volume_needs_free(t, a->volumes);
     *a = (struct ask){0};
 }
 
@@ -217,7 +218,8 @@ void fleet_group_ask(struct fleet *f, struct fleet_group *g, const struct functi
     if (spec == NULL) {
         return;
     }
-    const struct ask ask = ask_of(&f->tags, spec, revision, image);
+    struct ask ask = ask_of(&f->tags, spec, revision, image);
+    ask.volumes = volume_needs_new(&f->tags, tag_text(g->name), spec);
     struct ask old = g->ask;
     const bool other_shuns = shuns_put(f, g, spec->anti_affinity, spec->anti_affinity_count);
     if (old.snapshot != ask.snapshot) {
@@ -305,8 +307,8 @@ void fleet_group_count(struct fleet *f, const struct fleet_hold *h, bool comes)
     }
     /* The other nodes with that label rise to a better tier without a gain. */
     if (!comes && g->ask.spread_key != NULL && g->floor != FLEET_FLOOR_FULL &&
-        before - 1 < (uint32_t)g->floor) {
-        g->floor = tier_of(g->floor >> 32, before - 1);
+        tier_of(tier_missed(g->floor), before - 1, 0) < g->floor) {
+        g->floor = tier_of(tier_missed(g->floor), before - 1, 0);
     }
 }
 

@@ -158,6 +158,7 @@ struct fleet_hold *fleet_take(struct fleet *f, struct fleet_group *g, struct fle
     struct fleet_hold *h = hold_new(claim);
     h->group = g;
     h->node = n;
+    h->volumes = volume_needs_new(&f->tags, tag_text(g->name), claim->spec);
     DL_APPEND(n->holds, h);
     DL_APPEND2(g->holds, h, group_prev, group_next);
     n->use.cpu_millis += h->cpu_millis;
@@ -201,6 +202,7 @@ void fleet_give(struct fleet *f, struct fleet_hold *h)
     }
     fleet_index_put(f, n);
     fleet_gain(f, n);
+    volume_needs_free(&f->tags, h->volumes);
     mem_free(h);
 }
 

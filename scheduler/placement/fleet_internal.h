@@ -4,6 +4,7 @@
  *     fleet_nodes.c    nodes: their facts, labels and stock
  *     fleet_groups.c   what functions ask for, whom they avoid, where their instances are
  *     fleet_holds.c    what instances hold
+ *     fleet_volumes.c  disks, caches and directories
  *     fleet_checks.c   whether an instance fits a node
  *     fleet_index.c    keeps the nodes in their trees (node_tree.h) and in the packer (packer.h)
  *     fleet_rank.c     which of two nodes that fit is the better
@@ -14,6 +15,7 @@
 #ifndef SCHEDULER_PLACEMENT_FLEET_INTERNAL_H
 #define SCHEDULER_PLACEMENT_FLEET_INTERNAL_H
 
+#include "proto/volumes.h"
 #include "scheduler/placement/devices.h"
 #include "scheduler/placement/fleet.h"
 #include "scheduler/placement/node_tree.h"
@@ -35,6 +37,32 @@ enum {
 #define ABLE_SHARES (ABLE_EGRESS << 3)
 #define ABLE_PHI (ABLE_EGRESS << 4)
 
+/* A cache or a directory of a node. The node's set of tags holds the reference. */
+struct node_volume {
+    struct tag *tag;
+    uint64_t bytes;                           /* of a cache */
+    const struct directory_report *directory; /* NULL: it is a cache */
+};
+
+struct node_volumes {
+    uint64_t disk_bytes;
+    bool shared; /* see fleet_disks_share */
+    struct node_volume *all;
+    size_t count;
+};
+
+/* The volumes of one instance. It holds a reference of each tag. */
+struct volume_needs {
+    struct tag *space;
+    uint64_t scratch_bytes;
+    size_t count;
+    struct volume_need {
+        struct tag *tag;
+        uint64_t bytes; /* of a cache; 0: it is a directory */
+        bool write;
+    } all[VOLUMES_MAX];
+};
+
 struct fleet_node {
     struct tag_set tags; /* labels and stock; first, so that a carrier of a tag is its node */
     uint64_t cpu_millis, memory_bytes;
@@ -43,6 +71,7 @@ struct fleet_node {
     uint32_t reads; /* UINT32_MAX: not known */
     bool ready, normal;
     struct devices devices;
+    struct node_volumes volumes;
     uint64_t id;                /* never given twice */
     struct packer_node *packed; /* NULL unless it has GPUs and takes instances */
     struct node_name name;
@@ -63,9 +92,10 @@ struct fleet_hold {
     struct digest revision;
     uint64_t memory_bytes;
     uint32_t cpu_millis;
-    uint32_t gpu_millis; /* of each device */
-    uint64_t devices;    /* bits by the node's devices */
-    uint64_t run;        /* of its group, when it has a share */
+    uint32_t gpu_millis;          /* of each device */
+    uint64_t devices;             /* bits by the node's devices */
+    uint64_t run;                 /* of its group, when it has a share */
+    struct volume_needs *volumes; /* NULL: none */
     void *owner;
     size_t uuids_count;
     char uuids[]; /* each with its NUL */
@@ -91,6 +121,7 @@ struct ask {
     struct tag *spread_key;
     struct tag *snapshot, *image;
     struct tag_list require, prefer;
+    struct volume_needs *volumes; /* NULL: none */
     struct digest revision;
 };
 
@@ -115,6 +146,7 @@ struct fleet_group {
 
 struct fleet {
     enum fleet_policy policy;
+    bool disks_shared;
     struct fleet_node *nodes; /* the latest gain first */
     uint64_t ids, gains, decisions, looks;
     size_t groups_count;
@@ -186,6 +218,19 @@ struct device_use fleet_holds_on(const struct fleet_node *n, uint32_t device,
                                  const struct gone *gone);
 /* Finds the devices of the node's holds again, after the devices have changed. */
 void fleet_holds_attach(struct fleet *f, struct fleet_node *n);
+
+/* ---- fleet_volumes.c ---- */
+
+/* Returns NULL for a function without volumes. */
+struct volume_needs *volume_needs_new(struct tags *t, const char *function,
+                                      const struct function_spec *spec);
+/* needs may be NULL. */
+void volume_needs_free(struct tags *t, struct volume_needs *needs);
+/* The failing checks of disks and directories. gone may be NULL. */
+uint32_t fleet_volumes_failing(const struct volume_needs *needs, const struct fleet_node *n,
+                               const struct gone *gone);
+/* How many of the caches the node does not have. needs may be NULL. */
+uint32_t fleet_volumes_missed(const struct volume_needs *needs, const struct fleet_node *n);
 
 /* ---- fleet_checks.c ---- */
 

@@ -13,6 +13,7 @@ struct fleet_node *fleet_node_add(struct fleet *f, const char *name, void *owner
     n->normal = true;
     n->reads = UINT32_MAX;
     n->able = ABLE_IMAGES;
+    n->volumes.shared = f->disks_shared;
     DL_APPEND(f->nodes, n);
     return n;
 }
@@ -138,6 +139,7 @@ void fleet_node_remove(struct fleet *f, struct fleet_node *n)
 {
     CHECK(n->holds == NULL);
     fleet_node_describe(f, n, &(struct fleet_facts){0});
+    mem_free(n->volumes.all);
     tag_set_close(&n->tags, &f->tags);
     DL_DELETE(f->nodes, n);
     mem_free(n);

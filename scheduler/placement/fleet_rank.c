@@ -10,7 +10,7 @@ uint64_t fleet_rank_tier(const struct fleet_group *g, const struct fleet_node *n
     for (size_t i = 0; i < g->ask.prefer.count; i++) {
         missed += !tag_set_has(&n->tags, g->ask.prefer.all[i]);
     }
-    return tier_of(missed, fleet_group_crowd(g, n));
+    return tier_of(missed, fleet_group_crowd(g, n), fleet_volumes_missed(g->ask.volumes, n));
 }
 
 static uint64_t free_share(uint64_t total, uint64_t used)

@@ -15,10 +15,16 @@ struct rank {
     const struct node_name *name;
 };
 
-/* What the manifest wishes for: the preferred labels that a node misses, then fleet_group_crowd. */
-static inline uint64_t tier_of(size_t missed, uint32_t crowd)
+/* What the manifest wishes for: the preferred labels that a node misses, then fleet_group_crowd,
+ * then the caches that it misses. Filling a cache costs more than any packing saves. */
+static inline uint64_t tier_of(size_t missed, uint32_t crowd, uint32_t caches_missed)
 {
-    return (uint64_t)missed << 32 | crowd;
+    return (uint64_t)missed << 40 | (uint64_t)crowd << 8 | caches_missed;
+}
+
+static inline size_t tier_missed(uint64_t tier)
+{
+    return tier >> 40;
 }
 
 /* A node without GPUs has a cost of 0 and none left. */

@@ -24,6 +24,8 @@ struct search {
     uint64_t needed; /* marks */
     uint64_t kinds;  /* of devices that suit; 0 without GPUs */
     uint64_t snapshot, image;
+    uint64_t caches[VOLUMES_MAX]; /* their marks, or 0 */
+    size_t caches_count;
     uint64_t untaken; /* the mark of the nodes without an instance, where it spreads over them */
     double cpu_millis, memory_bytes;
     bool by_values; /* the crowds are known by these marks: */
@@ -54,16 +56,25 @@ static uint64_t mark_or_enter(struct search *s, struct tag *tag)
     return 0;
 }
 
-/* Returns the rarest required label that has no mark; NULL when all have one. */
+static void require_tag(struct search *s, struct tag *tag, const struct tag **rarest)
+{
+    if (fleet_index_mark(s->fleet, tag)) {
+        s->needed |= tag->mark;
+    } else if (*rarest == NULL || tag->carriers_count < (*rarest)->carriers_count) {
+        *rarest = tag;
+    }
+}
+
+/* Returns the rarest required label or directory that has no mark; NULL when all have one. */
 static const struct tag *require(struct search *s)
 {
     const struct tag *rarest = NULL;
     for (size_t i = 0; i < s->ask->require.count; i++) {
-        struct tag *label = s->ask->require.all[i];
-        if (fleet_index_mark(s->fleet, label)) {
-            s->needed |= label->mark;
-        } else if (rarest == NULL || label->carriers_count < rarest->carriers_count) {
-            rarest = label;
+        require_tag(s, s->ask->require.all[i], &rarest);
+    }
+    for (size_t i = 0; s->ask->volumes != NULL && i < s->ask->volumes->count; i++) {
+        if (s->ask->volumes->all[i].bytes == 0) {
+            require_tag(s, s->ask->volumes->all[i].tag, &rarest);
         }
     }
     return rarest;
@@ -82,6 +93,11 @@ static void wishes_prepare(struct search *s)
     }
     if (a->spread_nodes && fleet_index_mark(s->fleet, s->contest->group->taken)) {
         s->untaken = s->contest->group->taken->mark;
+    }
+    for (size_t i = 0; a->volumes != NULL && i < a->volumes->count; i++) {
+        if (a->volumes->all[i].bytes > 0) {
+            s->caches[s->caches_count++] = mark_or_enter(s, a->volumes->all[i].tag);
+        }
     }
     s->snapshot = mark_or_enter(s, a->snapshot);
     s->image = mark_or_enter(s, a->image);
@@ -110,7 +126,11 @@ static uint64_t tier_bound(const struct search *s, uint64_t marks)
             crowd = s->values[i].crowd;
         }
     }
-    const uint64_t tier = tier_of(missed, crowd);
+    uint32_t caches_missed = 0;
+    for (size_t i = 0; i < s->caches_count; i++) {
+        caches_missed += (marks & s->caches[i]) == 0;
+    }
+    const uint64_t tier = tier_of(missed, crowd, caches_missed);
     return tier > s->floor ? tier : s->floor;
 }
 

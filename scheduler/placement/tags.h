@@ -16,6 +16,9 @@ enum tag_sort {
     TAG_MODEL, /* the words by which a function asks for a GPU */
     TAG_SNAPSHOT,
     TAG_IMAGE,
+    TAG_CACHE, /* by its qualified name */
+    TAG_DIRECTORY,
+    TAG_NAMESPACE,
     TAG_TAKEN,  /* by a group that spreads over nodes: it has an instance there */
     TAG_OPENED, /* by a group: a device there has room for another of its shares */
 };

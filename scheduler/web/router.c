@@ -74,15 +74,16 @@ static void place_find(const struct http_request *r, struct place *p)
     }
 }
 
-static struct status function_take(struct exchange *x, struct bytes value, struct errmsg *msg)
+static struct status qualified_take(struct exchange *x, const char *what, struct bytes value,
+                                    struct errmsg *msg)
 {
     char text[2 * sizeof x->name.text];
-    TRY(name_parse("function", (const char *)value.data, value.size, &x->name, msg));
+    TRY(name_parse(what, (const char *)value.data, value.size, &x->name, msg));
     if (x->space.text[0] == '\0' || strcmp(x->space.text, NAMESPACE_DEFAULT) == 0) {
         return status_ok();
     }
     (void)snprintf(text, sizeof text, "%s/%s", x->space.text, x->name.text);
-    return qname_parse("function", text, strlen(text), &x->name, msg);
+    return qname_parse(what, text, strlen(text), &x->name, msg);
 }
 
 static struct status names_take(struct exchange *x, const struct place *p, struct errmsg *msg)
@@ -97,7 +98,10 @@ static struct status names_take(struct exchange *x, const struct place *p, struc
         return status_ok();
     }
     if (begins(p->variable, "{function}")) {
-        return function_take(x, p->value, msg);
+        return qualified_take(x, "function", p->value, msg);
+    }
+    if (begins(p->variable, "{cache}")) {
+        return qualified_take(x, "cache", p->value, msg);
     }
     if (begins(p->variable, "{node}")) {
         return name_parse("node", (const char *)p->value.data, p->value.size, &x->name, msg);

@@ -71,9 +71,13 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         BOOLS = "drained"},
     [SHAPE_NODE_WHOLE] = {.name = "NodeWhole", .base = SHAPE_NODE,
         TEXTS = "labels? walls? gvisor? gvisor_why? images_why? gpu_state? gpu_why? gpu_driver? "
-                "label_sources? boot? gpu_cuda? encryption_why? plaintext?",
-        NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes?",
+                "label_sources? boot? gpu_cuda? encryption_why? plaintext? disk_why? "
+                "directories?",
+        NUMBERS = "load1_milli? psi_cpu_milli? psi_memory_milli? psi_io_milli? disk_free_bytes? "
+                  "disk_bytes? disk_reserved_bytes?",
         BOOLS = "egress? images? gpu_shared?"},
+    [SHAPE_CACHE] = {.name = "Cache",
+        TEXTS = "name node", NUMBERS = "bytes used_bytes instances used_ms"},
     [SHAPE_LABELS] = {.name = "Labels", .fields[SHAPE_IS_TEXTS] = "labels"},
     [SHAPE_GPU] = {.name = "Gpu",
         TEXTS = "node gpu uuid parent model mig_profile pci health why used_by dirty",

@@ -46,6 +46,13 @@ void why_limits(const struct core *c, const struct function_state *f, const char
 /* Adds a row if nodes have refused or quarantined the snapshot of that function. */
 void why_no_snapshot(const struct core *c, const char *function, struct table *t);
 
+/* query_volumes.c: the fields of `skep node show`, and the change that would let a node pass the
+ * check of directories or of its disk. */
+void put_node_volumes(struct table *t, const struct node *n);
+void why_directories(struct line *l, const struct node *n, const struct function_spec *spec,
+                     bool down);
+void why_disk(struct line *l, const struct node *n, bool share);
+
 /* query_scale.c */
 void put_scale_bounds(const struct core *c, struct table *t, const struct catalog_function *f);
 void why_scale_overrides(const struct core *c, const char *function, const char *subject,

@@ -165,6 +165,7 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
     put_number(t, "psi_memory_milli", n->beat.psi_memory_milli);
     put_number(t, "psi_io_milli", n->beat.psi_io_milli);
     put_number(t, "disk_free_bytes", n->beat.disk_free_bytes);
+    put_node_volumes(t, n);
     put_labels(c, t, k->name, n);
     put_walls(t, n);
     put_bool(t, "egress", n->egress);

@@ -34,8 +34,12 @@ static const struct {
     [FLEET_CHECK_GVISOR] = {"gvisor", 800},
     [FLEET_CHECK_IMAGES] = {"images", 800},
     [FLEET_CHECK_ENCRYPTION] = {"encryption", 800},
+    [FLEET_CHECK_DIRECTORY] = {"directory", 500},
+    [FLEET_CHECK_DIRECTORY_DOWN] = {"directory_down", 250},
     [FLEET_CHECK_CPU] = {"cpu", 300},
     [FLEET_CHECK_MEMORY] = {"memory", 300},
+    [FLEET_CHECK_DISK] = {"disk", 400},
+    [FLEET_CHECK_DISK_SHARE] = {"disk_share", 400},
     [FLEET_CHECK_GPU] = {"gpu", 700},
     [FLEET_CHECK_GPU_DIRTY] = {"gpu_dirty", 200},
     [FLEET_CHECK_GPU_SHARED] = {"gpu_shared", 400},
@@ -168,6 +172,7 @@ static const char *check_text(enum fleet_check k, bool lasting)
 {
     return lasting && k == FLEET_CHECK_CPU      ? "with less CPU than requested"
            : lasting && k == FLEET_CHECK_MEMORY ? "with less memory than requested"
+           : lasting && k == FLEET_CHECK_DISK   ? "with less disk than requested"
            : lasting && k == FLEET_CHECK_GPU    ? "without such GPUs"
                                                 : obstacle_text(k);
 }
@@ -277,6 +282,10 @@ static void say_cure(struct line *l, enum fleet_check k, const struct node *n,
         say_size(l, k, spec->cpu_millis, n->cpu_millis, use.cpu_millis);
     } else if (k == FLEET_CHECK_MEMORY) {
         say_size(l, k, spec->memory_bytes, n->memory_bytes, use.memory_bytes);
+    } else if (k == FLEET_CHECK_DIRECTORY || k == FLEET_CHECK_DIRECTORY_DOWN) {
+        why_directories(l, n, spec, k == FLEET_CHECK_DIRECTORY_DOWN);
+    } else if (k == FLEET_CHECK_DISK || k == FLEET_CHECK_DISK_SHARE) {
+        why_disk(l, n, k == FLEET_CHECK_DISK_SHARE);
     } else if (k == FLEET_CHECK_GPU && has(obstacles_lasting(n, f), k)) {
         line_say(l, "give it the GPUs that resources.gpu requests, or request other GPUs");
     } else {

@@ -109,13 +109,16 @@ static void rows_print(const struct manifest_key *keys, const char *list)
         if ((k->flags & KEY_DERIVED) != 0) {
             continue;
         }
-        printf("| `%s%s%s` | %s | ", list, list[0] != '\0' ? "[]." : "", k->path, k->help);
+        printf("| `%s%s` | %s | ", list, k->path, k->help);
         default_print(k);
         printf(" | ");
         limits_print(k);
         printf(" |\n");
         if (k->kind == MANIFEST_RECORDS) {
-            rows_print(k->entry, k->path);
+            char prefix[MANIFEST_KEY_BYTES];
+            (void)snprintf(prefix, sizeof prefix, "%s%s.", k->path,
+                           (k->flags & KEY_KEYED) != 0 ? ".PATH" : "[]");
+            rows_print(k->entry, prefix);
         }
     }
 }

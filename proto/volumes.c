@@ -1,0 +1,37 @@
+#include "proto/volumes.h"
+
+#include <stdio.h>
+#include <string.h>
+
+bool spec_has_caches(const struct function_spec *spec)
+{
+    for (size_t i = 0; i < spec->volumes_count; i++) {
+        if (volume_is_cache(&spec->volumes[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct status cache_qualify(const char *function, const char *cache, struct name *out,
+                            struct errmsg *msg)
+{
+    struct name space, plain;
+    char joined[2 * sizeof space];
+    TRY(name_parse("the cache's name", cache, strlen(cache), &plain, msg));
+    qname_namespace(function, &space);
+    (void)snprintf(joined, sizeof joined, "%s/%s", space.text, plain.text);
+    const char *text = qname_strip_default(joined);
+    return qname_parse("the cache's name with its namespace", text, strlen(text), out, msg);
+}
+
+bool directory_admits(const struct directory_report *d, const char *space, bool write)
+{
+    for (size_t i = 0; i < d->namespaces_count && (d->write || !write); i++) {
+        const char *listed = d->namespaces[i].text;
+        if (strcmp(listed, DIRECTORY_ANY_NAMESPACE) == 0 || strcmp(listed, space) == 0) {
+            return true;
+        }
+    }
+    return false;
+}

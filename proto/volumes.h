@@ -1,0 +1,47 @@
+/* Volumes as schedulers and agents both see them: their limits, and the names of caches.
+ *
+ * Thread: any; no shared state. */
+#ifndef PROTO_VOLUMES_H
+#define PROTO_VOLUMES_H
+
+#include "proto/message.h"
+
+enum {
+    VOLUMES_MAX = 8, /* of a function, beside its scratch disk */
+    VOLUME_PATH_BYTES_MAX = 200,
+    DIRECTORIES_MAX = 32, /* of a node */
+    DIRECTORY_NAMESPACES_MAX = 64,
+    CACHES_REPORTED_MAX = 1024,
+};
+
+#define VOLUME_BYTES_MIN (UINT64_C(16) << 20)
+#define VOLUME_BYTES_MAX (UINT64_C(8) << 40)
+#define SCRATCH_PATH "/scratch"
+#define DIRECTORY_ANY_NAMESPACE "*"
+
+static inline bool volume_is_cache(const struct volume_use *v)
+{
+    return v->cache != NULL && v->cache[0] != '\0';
+}
+
+/* Whether its instances have a cache, a directory or a scratch disk. */
+static inline bool spec_has_volumes(const struct function_spec *spec)
+{
+    return spec->volumes_count > 0 || spec->disk_bytes > 0;
+}
+
+bool spec_has_caches(const struct function_spec *spec);
+
+/* Writes the qualified name of a cache that the function names. INVALID, LIMIT. */
+NODISCARD struct status cache_qualify(const char *function, const char *cache, struct name *out,
+                                      struct errmsg *msg);
+
+/* Whether a function of that namespace may mount the directory. */
+bool directory_admits(const struct directory_report *d, const char *space, bool write);
+
+/* A deep copy in the arena for keeping what an agent said, cut to the limits above. NOMEM; *out is
+ * unchanged then. */
+NODISCARD struct status volume_inventory_copy(struct arena *a, const struct volume_inventory *from,
+                                              struct volume_inventory *out);
+
+#endif

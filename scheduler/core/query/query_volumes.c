@@ -1,0 +1,109 @@
+/* skep cache list, and what `skep node show` and `skep why` say about volumes. */
+#include "common/units.h"
+#include "proto/volumes.h"
+#include "scheduler/core/gate.h"
+#include "scheduler/core/nodes.h"
+#include "scheduler/core/query/query_internal.h"
+
+#include <string.h>
+
+/* A cache is its namespace's: a right at a function of the same name shows none. */
+static bool is_seen(const struct core *c, const struct cache_report *cache)
+{
+    const struct access_scope named = access_scope_of(cache->name);
+    const struct access_scope space = access_scope_namespace(&named);
+    return gate_may(c, MAY(FUNCTION_READ), &space);
+}
+
+struct status ask_caches(const struct core *c, const struct query *q, struct table *t,
+                         struct errmsg *msg)
+{
+    (void)msg;
+    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        for (size_t k = 0; k < n->volumes.caches_count; k++) {
+            const struct cache_report *cache = &n->volumes.caches[k];
+            if ((q->name[0] != '\0' && strcmp(q->name, cache->name) != 0) || !is_seen(c, cache)) {
+                continue;
+            }
+            row_begin(t);
+            put(t, "name", VALUE_TEXT, cache->name);
+            put(t, "node", VALUE_TEXT, n->name);
+            put_number(t, "bytes", cache->bytes);
+            put_number(t, "used_bytes", cache->used_bytes);
+            put_number(t, "instances", cache->instances);
+            put_number(t, "used_ms", cache->used_ms);
+        }
+    }
+    return status_ok();
+}
+
+void put_node_volumes(struct table *t, const struct node *n)
+{
+    const struct volume_inventory *v = &n->volumes;
+    struct line l = {.text = ""};
+    if (v->why == NULL) {
+        return; /* Its agent has no volumes. */
+    }
+    for (size_t k = 0; k < v->directories_count; k++) {
+        const struct directory_report *d = &v->directories[k];
+        line_say(&l, "%s%s (%s%s%s)", k == 0 ? "" : ", ", d->name,
+                 d->write ? "writable" : "read-only", d->problem[0] == '\0' ? "" : "; ",
+                 d->problem);
+    }
+    put_number(t, "disk_bytes", v->disk_bytes);
+    put_number(t, "disk_reserved_bytes", fleet_node_disk(n->placed));
+    put(t, "disk_why", VALUE_TEXT, v->why);
+    put(t, "directories", VALUE_TEXT, l.text);
+}
+
+static const struct directory_report *directory_find(const struct node *n, const char *name)
+{
+    for (size_t k = 0; k < n->volumes.directories_count; k++) {
+        if (strcmp(n->volumes.directories[k].name, name) == 0) {
+            return &n->volumes.directories[k];
+        }
+    }
+    return NULL;
+}
+
+/* A directory of other namespaces reads the same as one that does not exist. */
+void why_directories(struct line *l, const struct node *n, const struct function_spec *spec,
+                     bool down)
+{
+    struct name space;
+    const char *separator = "";
+    qname_namespace(spec->name, &space);
+    for (size_t k = 0; k < spec->volumes_count; k++) {
+        const struct volume_use *v = &spec->volumes[k];
+        const struct directory_report *d = directory_find(n, v->directory);
+        const bool offered = d != NULL && directory_admits(d, space.text, v->write);
+        if (volume_is_cache(v) || offered != down || (down && d->problem[0] == '\0')) {
+            continue;
+        }
+        if (down) {
+            line_say(l, "%srepair its directory %s (%s)", separator, d->name, d->problem);
+        } else {
+            line_say(l, "%soffer the directory %s%s to the namespace %s in its agent.yaml",
+                     separator, v->directory, v->write ? " with write: yes" : "", space.text);
+        }
+        separator = ", ";
+    }
+}
+
+void why_disk(struct line *l, const struct node *n, bool share)
+{
+    const struct volume_inventory *v = &n->volumes;
+    char all[UNIT_STRING_BYTES], held[UNIT_STRING_BYTES];
+    if (v->disk_bytes == 0) {
+        line_say(l, "enable caches and scratch disks there (%s)",
+                 v->why == NULL ? "its agent is too old" : v->why);
+        return;
+    }
+    unit_format(UNIT_BYTES, v->disk_bytes, all);
+    unit_format(UNIT_BYTES, fleet_node_disk(n->placed), held);
+    line_say(l,
+             "lower resources.disk or the sizes of caches, or raise its capacity.disk of %s, of "
+             "which instances hold %s%s",
+             all, held,
+             share ? " (a namespace gets three quarters of what other namespaces leave)" : "");
+}
