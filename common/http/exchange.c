@@ -86,7 +86,7 @@ static void upload_end(struct http_exchange *x)
 
 bool http_body_is_whole(const struct http_request *r)
 {
-    return ((const struct http_exchange *)r)->whole;
+    return ((const struct http_exchange *)r)->delivered;
 }
 
 void http_body_drop(struct http_request *r)
@@ -328,6 +328,7 @@ void http_stream_write(struct http_request *r, struct bytes piece)
     x->left -= x->sized ? piece.size : 0;
     x->written_ms = s->shared->now_ms;
     x->undrained = x->paced;
+    x->mid_event = piece.size < 2 || memcmp(piece.data + piece.size - 2, "\n\n", 2) != 0;
     s->protocol->write(x, piece);
     s->shared->wake(s);
 }
@@ -496,6 +497,7 @@ void http_exchange_finish(struct http_exchange *x)
     upload_end(x);
     if (!x->answered) {
         x->request.body = bytes_of(x->body.data, x->body.size);
+        x->delivered = true;
         if (x->request.handler != NULL) {
             x->request.handler->on_request(&x->request);
         } else {

@@ -89,7 +89,7 @@ struct http_request {
 /* The value of the first header of that name (in lower case), or NULL. */
 const char *http_header_find(const struct http_request *r, const char *name);
 
-/* Has the whole body arrived? If not, on_request is still to come. */
+/* Has on_request come, with the whole body? */
 bool http_body_is_whole(const struct http_request *r);
 
 /* Frees the body before the answer, which leaves room for other requests' bodies. */
@@ -117,8 +117,8 @@ void http_respond(struct http_request *r, const struct http_answer *answer);
 /* An answer whose end is not known: the head, and answer->body as its first piece. A client for
  * which more than queue_bytes_max (0: the usual cap) of earlier turns still wait when more is
  * written is let go: writes are dropped, and on_gone follows. With the type "text/event-stream" the
- * library writes a comment into a silence of 15 s, so each write must be whole events. For "HEAD",
- * on_gone follows at once. */
+ * library writes a comment into a silence of 15 s after a write that has ended an event. For
+ * "HEAD", on_gone follows at once. */
 void http_stream_begin(struct http_request *r, const struct http_answer *answer,
                        size_t queue_bytes_max);
 void http_stream_write(struct http_request *r, struct bytes piece);

@@ -57,12 +57,14 @@ struct http_exchange {
     int64_t upload_ms;                     /* since when */
     bool owned;                            /* the owner has it */
     bool whole;                            /* the request has ended */
+    bool delivered;                        /* on_request has come */
     bool answered;                         /* the answer's head is written */
     bool ended;                            /* nothing more is written */
     bool aborted; /* ended, and the client is told that the answer is not whole */
     bool cut;     /* ended, and the client is told so once it has what is queued */
     bool streamed, events, paced, sized;
     bool tunnel, paused;
+    bool mid_event; /* the last write has not ended its event */
     bool undrained; /* on_drained is due when the queue is empty */
     uint64_t left;  /* of a sized stream's length */
     bool expects;   /* the client waits for "100 Continue" */

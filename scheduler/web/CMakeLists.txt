@@ -3,8 +3,12 @@ skep_library(scheduler_web_json
   SOURCES etags.c json_in.c json_out.c log_event_id.c params.c
   LINK skep_message skep_common)
 
+skep_library(scheduler_web_formats
+  SOURCES function_headers.c item_format.c
+  LINK skep_http skep_common PkgConfig::openssl)
+
 skep_library(scheduler_web_upstream
-  SOURCES open_requests.c upstream.c
+  SOURCES call_stream.c open_requests.c upstream.c
   LINK skep_net skep_proto skep_config skep_common PkgConfig::libuv)
 
 file(GLOB_RECURSE page CONFIGURE_DEPENDS page/*)
@@ -16,6 +20,7 @@ skep_program(skep-web
   SOURCES
     dashboard.c
     exchange.c
+    function_proxy.c
     main.c
     openapi.c
     router.c
@@ -26,9 +31,10 @@ skep_program(skep-web
     serve_own.c
     serve_pools.c
     serve_questions.c
+    serve_stream.c
     serve_work.c
     shapes.c
     web.c
     ${CMAKE_CURRENT_BINARY_DIR}/page_files.c
-  LINK skep_build_stamp scheduler_web_upstream scheduler_web_json skep_http skep_join skep_manifest skep_net skep_pki skep_proto skep_config skep_common
+  LINK skep_build_stamp scheduler_web_upstream scheduler_web_formats scheduler_web_json skep_http skep_join skep_manifest skep_net skep_pki skep_proto skep_config skep_common
     PkgConfig::popt PkgConfig::libuv PkgConfig::openssl)

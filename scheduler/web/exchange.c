@@ -168,7 +168,7 @@ void exchange_json(struct exchange *x, const struct http_header *headers, size_t
                                            .body = json_out_bytes(&x->json)});
 }
 
-static unsigned problem_status(const struct problem *p)
+unsigned problem_status(const struct problem *p)
 {
     static const unsigned statuses[STATUS_CODE_MAX_] = {
         [STATUS_INVALID] = 400, [STATUS_DENIED] = 403,      [STATUS_NOT_FOUND] = 404,

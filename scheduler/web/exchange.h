@@ -7,6 +7,7 @@
 
 #include "common/http/http.h"
 #include "common/pki/identity.h"
+#include "scheduler/web/function_proxy.h"
 #include "scheduler/web/json_in.h"
 #include "scheduler/web/json_out.h"
 #include "scheduler/web/params.h"
@@ -18,7 +19,8 @@ enum {
     TOKEN_DIGITS = 64,
     TOKEN_STRING_BYTES = sizeof TOKEN_PREFIX + TOKEN_DIGITS,
     EXCHANGE_JSON_BYTES_MAX = 8 << 20,
-    EXCHANGE_ITEMS_MAX = 256, /* of a request for many */
+    EXCHANGE_ITEMS_MAX = 256,           /* of a request for many */
+    UNJUDGED_BODY_BYTES_MAX = 16 << 10, /* go to the leader with a token that may be false */
 };
 
 /* What all exchanges share. */
@@ -35,6 +37,7 @@ struct front {
     struct json_out openapi;
     struct feed *feeds;       /* serve_events.c */
     struct exchange *waiting; /* for the ends of invocations */
+    struct function_proxy proxy;
     bool stopping;
 };
 
@@ -104,6 +107,7 @@ struct problem {
     const char *allow;       /* the methods of the path, with 405 */
 };
 #define PROBLEM_TYPE "application/problem+json"
+unsigned problem_status(const struct problem *p);
 void problem_write(struct json_out *o, const struct problem *p);
 void problem_respond(struct http_request *r, const struct problem *p);
 void exchange_problem(struct exchange *x, const struct problem *p);

@@ -10,10 +10,20 @@
 #ifndef SCHEDULER_WEB_FUNCTION_PROXY_H
 #define SCHEDULER_WEB_FUNCTION_PROXY_H
 
-#include "common/http/http.h"
 #include "common/ids.h"
+#include "scheduler/web/function_headers.h"
 
 struct front;
+
+enum { FUNCTION_PROXY_BUCKETS = 1024 };
+
+/* What all proxied requests share. All zeros: there is none. */
+struct function_proxy {
+    struct proxied *all;
+    /* Requests whose client is connected, by the hashes of their function and its namespace. */
+    uint32_t open, by_function[FUNCTION_PROXY_BUCKETS], by_namespace[FUNCTION_PROXY_BUCKETS];
+    struct buffer bytes, text; /* scratch, within one callback */
+};
 
 /* The status in a report when the client left, or its body was refused, before any response. */
 enum { FUNCTION_STATUS_GONE = 499 };
@@ -25,6 +35,7 @@ struct function_report {
     unsigned status;                 /* as sent to the client; 101 for a WebSocket */
     /* OK: the function's whole response; CANCELED: the client left */
     enum status_code code;
+    const char *error;                   /* why the code is not OK; it may quote the function */
     struct id128 invocation;             /* zero: not known */
     uint64_t received_bytes, sent_bytes; /* of the bodies, or through the tunnel */
     /* from the request's head to the response's, and its end */
@@ -38,10 +49,7 @@ struct function_target {
     /* Anybody may send the request. The credential is then not checked ahead of a large body, and
      * errors do not quote the function's own texts. */
     bool anonymous;
-    bool behind_proxy; /* the client is a configured proxy: its forwarded headers are kept */
-    /* The widest Domain that the function's cookies may have. It must cover neither the API's host
-     * nor another namespace's. NULL: every cookie is for the request's host alone. */
-    const char *cookie_domain;
+    struct function_header_rules headers;
     uint64_t idle_ms; /* without a byte in either direction, once the response has begun; 0: 60 s */
     /* Comes exactly once, possibly from inside function_proxy_serve. May be NULL. */
     void (*done)(void *data, const struct function_report *report);

@@ -88,6 +88,16 @@ struct status open_requests_add(struct open_requests *o, const char *credential,
     return status_ok();
 }
 
+void open_requests_shrink(struct open_request *r)
+{
+    for (enum open_holder k = 0; k < OPEN_HOLDERS; k++) {
+        if (r->loads[k] != NULL) {
+            r->loads[k]->bytes -= r->bytes;
+        }
+    }
+    r->bytes = 0;
+}
+
 void open_requests_remove(const struct open_request *r)
 {
     for (enum open_holder k = 0; k < OPEN_HOLDERS; k++) {

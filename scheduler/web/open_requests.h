@@ -50,6 +50,8 @@ struct open_request {
 NODISCARD struct status open_requests_add(struct open_requests *o, const char *credential,
                                           const struct message *m, size_t bytes,
                                           struct open_request *out, struct errmsg *msg);
+/* The message is not kept any more, but the request stays open. */
+void open_requests_shrink(struct open_request *r);
 void open_requests_remove(const struct open_request *r);
 
 #endif

@@ -2,9 +2,12 @@
 
 #include "manifest/keys.h"
 #include "scheduler/web/exchange.h"
+#include "scheduler/web/item_format.h"
 
 #include <stdio.h>
 #include <string.h>
+
+#define BINARY_SCHEMA "{\"type\":\"string\",\"format\":\"binary\"}"
 
 enum { WORD_BYTES = 128 };
 
@@ -163,6 +166,7 @@ static void content_write(struct json_out *o, const char *type, enum route_form 
     static const char *const types[] = {[ROUTE_OBJECT] = "application/json",
                                         [ROUTE_LIST] = "application/json",
                                         [ROUTE_BYTES] = "application/octet-stream",
+                                        [ROUTE_OUTPUT] = "application/octet-stream",
                                         [ROUTE_TEXT] = "text/plain",
                                         [ROUTE_EVENTS] = "text/event-stream"};
     json_out_begin(o, "content", '{');
@@ -178,8 +182,8 @@ static void content_write(struct json_out *o, const char *type, enum route_form 
         json_out_end(o, '}');
         constant_write(o, "required", "[\"items\",\"next\"]");
         json_out_end(o, '}');
-    } else if (form == ROUTE_BYTES) {
-        constant_write(o, "schema", "{\"type\":\"string\",\"format\":\"binary\"}");
+    } else if (form == ROUTE_BYTES || form == ROUTE_OUTPUT) {
+        constant_write(o, "schema", BINARY_SCHEMA);
     } else {
         constant_write(o, "schema", "{\"type\":\"string\"}");
     }
@@ -187,6 +191,12 @@ static void content_write(struct json_out *o, const char *type, enum route_form 
         reference_write(o, "x-event-data", shape);
     }
     json_out_end(o, '}');
+    for (enum item_format f = ITEM_FORMAT_NONE + 1; f < ITEM_FORMATS && form == ROUTE_OUTPUT; f++) {
+        json_out_begin(o, item_format_type(f), '{');
+        constant_write(o, "schema",
+                       f == ITEM_FORMAT_EVENTS ? "{\"type\":\"string\"}" : BINARY_SCHEMA);
+        json_out_end(o, '}');
+    }
     json_out_end(o, '}');
 }
 

@@ -8,10 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    STRAY_BODY_BYTES_MAX = 4096,        /* are read, to tell their sender what is wrong */
-    UNJUDGED_BODY_BYTES_MAX = 16 << 10, /* go to the leader with a token that may be false */
-};
+enum { STRAY_BODY_BYTES_MAX = 4096 }; /* are read, to tell their sender what is wrong */
 
 /* A path, as the table has it, and the parts that vary. */
 struct place {

@@ -22,7 +22,7 @@
 
 const struct route routes[] = {
     ROUTE("POST", FUNCTION "/call", "call", "Call a function and wait for its output",
-          serve_call, .params = PARAM_BIT(TIMEOUT_MS), .body = ROUTE_BYTES, .answer = ROUTE_BYTES,
+          serve_call, .params = PARAM_BIT(TIMEOUT_MS), .body = ROUTE_BYTES, .answer = ROUTE_OUTPUT,
           .headers = "Skep-Invocation Skep-Instance Skep-Node Skep-Cold Skep-Queue-Us Skep-Run-Us"),
     ROUTE("POST", FUNCTION "/spawn", "spawn", "Spawn a durable invocation",
           serve_spawn, .params = PARAMS_OF_SPAWN, .body = ROUTE_BYTES, ONE(SPAWNED), .status = 202,

@@ -23,6 +23,7 @@ enum route_form {
     ROUTE_OBJECT, /* of the shape */
     ROUTE_LIST,   /* of objects of the shape */
     ROUTE_BYTES,
+    ROUTE_OUTPUT, /* bytes, or a stream of the type that Accept asks for */
     ROUTE_TEXT,
     ROUTE_EVENTS, /* server-sent; the data of most has the shape */
 };

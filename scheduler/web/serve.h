@@ -30,6 +30,9 @@ void serve_call(struct exchange *x);
 void serve_spawn(struct exchange *x);
 void serve_spawns(struct exchange *x);
 
+/* serve_stream.c: a call whose output is sent as it comes. False: Accept does not ask for that. */
+bool serve_stream(struct exchange *x, struct message *call);
+
 /* serve_outcomes.c */
 void serve_result(struct exchange *x);
 void serve_outcomes(struct exchange *x);

@@ -43,12 +43,14 @@ static void on_call(struct upstream_request *e, const struct message *m)
 
 void serve_call(struct exchange *x)
 {
-    const struct message m = {
+    struct message m = {
         .type = MESSAGE_CALL,
         .call = {.function = x->name.text,
                  .payload = x->http->body,
                  .timeout_ms = (uint32_t)params_number(&x->params, PARAM_TIMEOUT_MS, 0)}};
-    exchange_ask(x, &m, on_call);
+    if (!serve_stream(x, &m)) {
+        exchange_ask(x, &m, on_call);
+    }
 }
 
 /* ---- One spawn ---- */

@@ -286,7 +286,7 @@ struct status upstream_request_start(struct upstream *u, struct upstream_request
     r->request = numbered.request;
     r->type = m->type;
     r->repeatable = only_reads(m->type) || (m->type == MESSAGE_SPAWN && m->spawn.key[0] != '\0');
-    r->maybe = false;
+    r->maybe = r->streams = false;
     r->hops = 0;
     r->answer_ms = endless ? 0 : UPSTREAM_ANSWER_MS + r->question.wait_ms;
     r->patience_end_ms = uv_now(u->loop) + (hurried ? r->hurry_ms : UPSTREAM_PATIENCE_MS);
@@ -328,13 +328,21 @@ static void request_lose(struct upstream_request *r, const char *why)
     request_move(r, &r->upstream->lost);
 }
 
+void upstream_request_tell(struct upstream_request *r, const struct message *m)
+{
+    if (r->to != NULL && !send_now(r->upstream, r->to->link, NULL, m)) {
+        leader_tell(r);
+        request_lose(r, "the connection to the leader is congested");
+    }
+}
+
 static void lost_answer(struct upstream *u)
 {
     while (u->lost != NULL) {
         struct upstream_request *r = u->lost;
         char text[2 * ERRMSG_BYTES_MAX];
         (void)snprintf(text, sizeof text, "%s%s", r->why,
-                       r->maybe ? "; it may have been done" : "");
+                       r->maybe && !r->streams ? "; it may have been done" : "");
         struct message m = {.type = MESSAGE_REPLY,
                             .reply = {.code = r->maybe ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
                                       .message = text,
@@ -460,6 +468,28 @@ static void leader_follow(struct upstream_request *r, const char *leader)
     }
 }
 
+/* Sends a call again that its owner allows to run twice. */
+static bool call_retry(struct upstream_request *r)
+{
+    if (r->retries == 0 || r->streams) {
+        return false;
+    }
+    r->retries--;
+    request_wait(r);
+    return true;
+}
+
+/* A call that streams is never sent again, so its message can go. */
+static void stream_take(struct upstream_request *r, const struct message *m)
+{
+    if (!r->streams) {
+        r->streams = true;
+        open_requests_shrink(&r->counted);
+        buffer_close(&r->encoded);
+    }
+    r->answered(r, m);
+}
+
 static void answer_take(struct upstream *u, struct upstream_scheduler *from,
                         const struct message *m)
 {
@@ -468,7 +498,19 @@ static void answer_take(struct upstream *u, struct upstream_scheduler *from,
     if (r == NULL || r->to != from) {
         return;
     }
+    if (r->type == MESSAGE_CALL && (m->type == MESSAGE_ITEMS || m->type == MESSAGE_CREDIT)) {
+        stream_take(r, m);
+        return;
+    }
     struct verdict v = verdict_of(m, m->type);
+    if ((v.code == STATUS_UNKNOWN || v.code == STATUS_CRASHED) && call_retry(r)) {
+        return;
+    }
+    if (v.code == STATUS_NOT_LEADER && r->streams) {
+        request_lose(r, "the leader has changed");
+        lost_answer(u);
+        return;
+    }
     if (v.code == STATUS_NOT_LEADER && (r->repeatable || r->type != MESSAGE_LOGS)) {
         leader_follow(r, v.leader);
         return;
@@ -508,7 +550,7 @@ static void farewell_take(struct upstream *u, struct upstream_scheduler *from,
     LOG_INFO("scheduler stops", LOG_STR("address", from->address));
     from->ready = false;
     for (struct upstream_request *r = u->by_request; r != NULL; r = r->hh.next) {
-        if (r->to == from && farewell_covers(r->type)) {
+        if (r->to == from && farewell_covers(r->type) && !r->streams) {
             leader_follow(r, m->reply.leader);
         }
     }
@@ -585,7 +627,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
         if (r->to == from && r->repeatable) {
             r->maybe = !only_reads(r->type);
             request_wait(r);
-        } else if (r->to == from) {
+        } else if (r->to == from && !call_retry(r)) {
             request_lose(r, "the connection to the leader was lost");
         }
     }

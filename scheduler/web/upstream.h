@@ -35,7 +35,9 @@ struct upstream_request {
     const char *credential; /* borrowed; NULL: the message is our own */
     unsigned turn;          /* 0: to the leader; else to each scheduler in turn */
     uint32_t hurry_ms;      /* not 0: it waits for a leader no longer than this */
-    /* Once, but for logs: until log_data has `end`, or a message of another type comes. */
+    unsigned retries;       /* of a call without an item so far, after UNKNOWN or CRASHED */
+    /* Once, but for logs: until log_data has `end`, or a message of another type comes. The items
+     * and credits of a call come before its reply. */
     void (*answered)(struct upstream_request *r, const struct message *answer);
     void *data;
 
@@ -46,7 +48,8 @@ struct upstream_request {
     struct open_request counted;
     struct upstream_scheduler *to; /* NULL: it waits */
     bool repeatable;
-    bool maybe; /* it may have been done */
+    bool maybe;   /* it may have been done */
+    bool streams; /* an item of the call has come */
     unsigned hops;
     uint32_t answer_ms;            /* 0: the leader ends it */
     struct outcome_query question; /* where it is one; sent again, it waits what is left */
@@ -86,6 +89,10 @@ NODISCARD struct status upstream_request_start(struct upstream *u, struct upstre
 /* No answer comes any more, and the leader ends a call, a wait or a log. Safe on one that is not
  * under way. */
 void upstream_request_cancel(struct upstream_request *r);
+
+/* Sends credit or items of a call that streams, to the scheduler that has it. If that fails, the
+ * call ends with UNKNOWN. Does nothing for a request that is not under way. */
+void upstream_request_tell(struct upstream_request *r, const struct message *m);
 
 /* What an answer of any type says of itself. The texts are the answer's. */
 struct verdict {

@@ -155,6 +155,7 @@ static void on_stopped(void *data)
     struct web *w = data;
     w->front.http = NULL;
     upstream_request_cancel(&w->renewal);
+    function_proxy_close(&w->front);
     if (w->front.upstream != NULL) {
         upstream_close(w->front.upstream);
     }

@@ -1,0 +1,283 @@
+#include "scheduler/web/function_headers.h"
+
+#include <string.h>
+#include <strings.h>
+
+#define BLANKS " \t"
+
+enum {
+    TOKEN_DIGITS = 64,
+    ADDED_BYTES_MAX = 320, /* the fixed texts of a head, and its content-length */
+};
+
+/* CGI and WSGI turn '-' into '_', so a client could forge x-forwarded-for as x_forwarded_for. A
+ * pattern that ends with '-' is a prefix. */
+static bool name_is(const char *name, const char *pattern)
+{
+    for (; *pattern != '\0'; pattern++, name++) {
+        if (*name != *pattern && (*name != '_' || *pattern != '-')) {
+            return false;
+        }
+    }
+    return *name == '\0' || pattern[-1] == '-';
+}
+
+static bool name_is_among(const char *name, const char *const *patterns)
+{
+    for (; *patterns != NULL; patterns++) {
+        if (name[0] == (*patterns)[0] && name_is(name, *patterns)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* These describe one connection or its framing, or are Skep's own. */
+static bool is_local(const char *name)
+{
+    static const char *const names[] = {
+        "connection", "content-length", "keep-alive",        "proxy-connection", "skep-",
+        "te",         "trailer",        "transfer-encoding", "upgrade",          NULL};
+    return name_is_among(name, names);
+}
+
+static bool is_connection(const struct http_header *h)
+{
+    return h->name[0] == 'c' && strcmp(h->name, "connection") == 0;
+}
+
+/* Does a Connection header, from `first` on, list the word? */
+static bool connection_lists(const struct http_header *first, const struct http_header *end,
+                             const char *word)
+{
+    for (; first < end; first++) {
+        if (is_connection(first) && http_list_has(first->value, word)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static const struct http_header *connection_find(const struct http_header *h,
+                                                 const struct http_header *end)
+{
+    while (h < end && !is_connection(h)) {
+        h++;
+    }
+    return h;
+}
+
+/* Is this "NAME=VALUE", perhaps with blanks, of that name? */
+static bool pair_is_named(const char *pair, const char *name)
+{
+    pair += strspn(pair, BLANKS);
+    size_t size = strlen(name);
+    return strncasecmp(pair, name, size) == 0 && pair[size + strspn(pair + size, BLANKS)] == '=';
+}
+
+/* ---- The request ---- */
+
+/* The caller has reserved the room. */
+static void put(struct buffer *out, const void *data, size_t size)
+{
+    if (size > 0) {
+        memcpy(out->data + out->size, data, size);
+        out->size += size;
+    }
+}
+
+static void text_put(struct buffer *out, const char *text)
+{
+    put(out, text, strlen(text));
+}
+
+static void header_put(struct buffer *out, const char *name, const char *value)
+{
+    text_put(out, name);
+    text_put(out, ": ");
+    text_put(out, value);
+    text_put(out, "\r\n");
+}
+
+static void cookies_put(struct buffer *out, const char *list, const char *except)
+{
+    bool any = false;
+    while (*list != '\0') {
+        size_t size = strcspn(list, ";");
+        if (!pair_is_named(list, except)) {
+            size_t blanks = any ? 0 : strspn(list, BLANKS);
+            text_put(out, any ? ";" : "cookie: ");
+            put(out, list + blanks, size - blanks);
+            any = true;
+        }
+        list += size + (list[size] == ';');
+    }
+    text_put(out, any ? "\r\n" : "");
+}
+
+static bool has_token(const char *value)
+{
+    const char *at = strstr(value, "skep_");
+    return at != NULL && strspn(at + strlen("skep_"), "0123456789abcdef") == TOKEN_DIGITS;
+}
+
+static bool request_header_passes(const struct http_header *h,
+                                  const struct function_header_rules *rules)
+{
+    /* CGI turns `proxy` into HTTP_PROXY, which programs obey. */
+    static const char *const never[] = {
+        "expect", "host", "http2-settings", "proxy", "proxy-authorization", NULL};
+    static const char *const forwarded[] = {"forwarded", "x-forwarded-", "x-real-ip", NULL};
+    if (name_is_among(h->name, forwarded)) {
+        return rules->behind_proxy && strchr(h->name, '_') == NULL &&
+               strcmp(h->name, "x-forwarded-for") != 0;
+    }
+    if (h->name[0] == 'a' && strcmp(h->name, "authorization") == 0) {
+        return !rules->drop_authorization && !has_token(h->value);
+    }
+    return !is_local(h->name) && !name_is_among(h->name, never);
+}
+
+static void forwarded_put(struct buffer *out, const struct http_request *r, bool behind_proxy)
+{
+    text_put(out, "x-forwarded-for: ");
+    for (size_t i = 0; i < r->headers_count && behind_proxy; i++) {
+        if (strcmp(r->headers[i].name, "x-forwarded-for") == 0) {
+            text_put(out, r->headers[i].value);
+            text_put(out, ", ");
+        }
+    }
+    const char *address = r->address + (r->address[0] == '[');
+    put(out, address, strcspn(address, address == r->address ? ":" : "]"));
+    text_put(out, "\r\n");
+    if (!behind_proxy || http_header_find(r, "x-forwarded-proto") == NULL) {
+        header_put(out, "x-forwarded-proto", r->secure ? "https" : "http");
+    }
+    if (!behind_proxy || http_header_find(r, "x-forwarded-host") == NULL) {
+        header_put(out, "x-forwarded-host", r->host);
+    }
+}
+
+bool function_request_upgrades(const struct http_request *r)
+{
+    const char *upgrade = http_header_find(r, "upgrade");
+    return upgrade != NULL && r->version == 1 && !r->old && strcmp(r->method, "GET") == 0 &&
+           http_list_has(upgrade, "websocket") &&
+           connection_lists(r->headers, r->headers + r->headers_count, "upgrade");
+}
+
+/* Some servers answer 411 to a POST without a length, and others refuse a GET with one. */
+static bool needs_length(const struct http_request *r)
+{
+    return r->body.size > 0 || r->method[0] == 'P' || http_header_find(r, "content-length") != NULL;
+}
+
+static size_t request_bytes_max(const struct http_request *r)
+{
+    size_t bytes = ADDED_BYTES_MAX + strlen(r->method) + strlen(r->path) + strlen(r->query) +
+                   2 * strlen(r->host) + strlen(r->address) + r->body.size;
+    for (size_t i = 0; i < r->headers_count; i++) {
+        bytes += strlen(r->headers[i].name) + strlen(r->headers[i].value) + strlen(": \r\n");
+    }
+    return bytes;
+}
+
+struct status function_request_write(const struct http_request *r,
+                                     const struct function_header_rules *rules, struct buffer *out)
+{
+    TRY(buffer_reserve(out, request_bytes_max(r)));
+    text_put(out, r->method);
+    text_put(out, " ");
+    text_put(out, r->path);
+    text_put(out, r->query[0] != '\0' ? "?" : "");
+    text_put(out, r->query);
+    text_put(out, " HTTP/1.1\r\n");
+    header_put(out, "host", r->host);
+    const struct http_header *end = r->headers + r->headers_count;
+    const struct http_header *connection = connection_find(r->headers, end);
+    for (const struct http_header *h = r->headers; h < end; h++) {
+        if (!request_header_passes(h, rules) || connection_lists(connection, end, h->name)) {
+            continue;
+        }
+        if (rules->own_cookie != NULL && strcmp(h->name, "cookie") == 0) {
+            cookies_put(out, h->value, rules->own_cookie);
+        } else {
+            header_put(out, h->name, h->value);
+        }
+    }
+    forwarded_put(out, r, rules->behind_proxy);
+    if (function_request_upgrades(r)) {
+        text_put(out, "connection: upgrade\r\nupgrade: websocket\r\n");
+    }
+    if (needs_length(r)) {
+        TRY(buffer_printf(out, "content-length: %zu\r\n", r->body.size));
+    }
+    TRY(buffer_append(out, "\r\n", 2));
+    return buffer_append(out, r->body.data, r->body.size);
+}
+
+/* ---- The response ---- */
+
+/* attribute: "Domain=VALUE", of so many bytes. */
+static bool domain_is_within(const char *attribute, size_t size, const char *widest)
+{
+    const char *value = strchr(attribute, '=') + 1, *end = attribute + size;
+    value += strspn(value, BLANKS);
+    while (end > value && (end[-1] == ' ' || end[-1] == '\t')) {
+        end--;
+    }
+    if (widest == NULL || (size_t)(end - value) < strlen(widest)) {
+        return false;
+    }
+    const char *suffix = end - strlen(widest);
+    return strncasecmp(suffix, widest, strlen(widest)) == 0 &&
+           (suffix == value || suffix[-1] == '.');
+}
+
+/* Copies the value of Set-Cookie without a Domain that is too wide. The cookie then still works on
+ * the function's own host. */
+static const char *cookie_confine(struct buffer *text, const char *value, const char *widest)
+{
+    const char *copy = (const char *)text->data + text->size;
+    size_t size = strcspn(value, ";");
+    put(text, value, size);
+    for (value += size; *value == ';'; value += 1 + size) {
+        size = strcspn(value + 1, ";");
+        if (!pair_is_named(value + 1, "domain") || domain_is_within(value + 1, size, widest)) {
+            put(text, value, 1 + size);
+        }
+    }
+    put(text, "", 1);
+    return copy;
+}
+
+/* Browsers store "=NAME=VALUE" as a cookie without a name, and send it back as "NAME=VALUE". */
+static bool sets_cookie(const char *value, const char *name)
+{
+    return name != NULL && pair_is_named(value + strspn(value, "=" BLANKS), name);
+}
+
+struct status function_response_headers(const struct http_response *response,
+                                        const struct function_header_rules *rules,
+                                        struct buffer *text, struct http_header *out, size_t *count)
+{
+    const struct http_header *end = response->headers + response->headers_count;
+    const struct http_header *connection = connection_find(response->headers, end);
+    text->size = 0;
+    TRY(buffer_reserve(text, response->text.size));
+    size_t kept = 0;
+    for (const struct http_header *h = response->headers; h < end; h++) {
+        if (strcmp(h->name, "set-cookie") == 0) {
+            if (!sets_cookie(h->value, rules->own_cookie)) {
+                out[kept++] = (struct http_header){
+                    h->name, cookie_confine(text, h->value, rules->cookie_domain)};
+            }
+        } else if ((response->status == 101 && strcmp(h->name, "upgrade") == 0) ||
+                   !(is_local(h->name) || strcmp(h->name, "date") == 0 ||
+                     connection_lists(connection, end, h->name))) {
+            out[kept++] = *h;
+        }
+    }
+    *count = kept;
+    return status_ok();
+}

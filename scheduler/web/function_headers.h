@@ -1,0 +1,35 @@
+/* Which headers pass between a client and a web function. Both heads are written anew from parsed
+ * parts, so neither side's framing reaches the other.
+ *
+ * Thread: any; no shared state. */
+#ifndef SCHEDULER_WEB_FUNCTION_HEADERS_H
+#define SCHEDULER_WEB_FUNCTION_HEADERS_H
+
+#include "common/http/http.h"
+#include "common/http/response.h"
+
+struct function_header_rules {
+    bool behind_proxy;       /* the client is a configured proxy: its forwarded headers are kept */
+    bool drop_authorization; /* the header is meant for Skep; one with a Skep token never passes */
+    const char *own_cookie;  /* a cookie of Skep that the function neither gets nor sets, or NULL */
+    /* The widest Domain that the function's cookies may have. It must cover neither the API's host
+     * nor another namespace's. NULL: every cookie is for the request's host alone. */
+    const char *cookie_domain;
+};
+
+/* Is it the handshake of a WebSocket? */
+bool function_request_upgrades(const struct http_request *r);
+
+/* Appends the request with its body as HTTP/1.1. NOMEM. */
+NODISCARD struct status function_request_write(const struct http_request *r,
+                                               const struct function_header_rules *rules,
+                                               struct buffer *out);
+
+/* Fills `out`, which has room for all of the response's headers, with those that the client gets.
+ * They borrow from the response and from `text`, which is overwritten. NOMEM. */
+NODISCARD struct status function_response_headers(const struct http_response *response,
+                                                  const struct function_header_rules *rules,
+                                                  struct buffer *text, struct http_header *out,
+                                                  size_t *count);
+
+#endif

@@ -1,0 +1,513 @@
+#include "scheduler/web/function_proxy.h"
+
+#include "common/check.h"
+#include "common/mem.h"
+#include "scheduler/state/share.h"
+#include "scheduler/web/call_stream.h"
+#include "scheduler/web/exchange.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum {
+    IDLE_MS_DEFAULT = 60 * 1000,
+    CLOSING_MS = 5 * 1000, /* for a function to read the last input of a WebSocket, and return */
+    SCRATCH_BYTES_KEPT = 256 << 10,
+};
+
+/* One request and its call. The call may outlive the request. */
+struct proxied {
+    struct front *front;
+    struct proxied *prev, *next;
+    struct http_request *http; /* NULL: the response has ended, or the client has left */
+    struct function_target target;
+    uint32_t *loads[2];
+    struct function_report report; /* status is 0 until the response begins */
+    uint64_t begun_ns;
+    struct upstream_request upstream_request;
+    struct call_stream stream;
+    struct http_response response;
+    struct buffer input; /* of a tunnel: it waits for credit */
+    uv_timer_t *timer;
+    uint64_t active_ms;
+    bool doubted;   /* the leader is being asked about the token */
+    bool undrained; /* the client has not taken all that was written */
+    bool input_ended;
+    char texts[]; /* of the target */
+};
+
+/* ---- Ends ---- */
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+    mem_free(handle);
+}
+
+static void proxied_free(struct proxied *p)
+{
+    CHECK(p->http == NULL);
+    upstream_request_cancel(&p->upstream_request);
+    DL_DELETE(p->front->proxy.all, p);
+    if (p->timer != NULL) {
+        uv_close((uv_handle_t *)p->timer, on_timer_closed);
+    }
+    http_response_close(&p->response);
+    buffer_close(&p->input);
+    if (p->target.credential != NULL) {
+        mem_wipe(p->texts, strlen(p->texts));
+    }
+    mem_free(p);
+}
+
+static uint64_t elapsed_us(const struct proxied *p)
+{
+    return (uv_hrtime() - p->begun_ns) / 1000;
+}
+
+/* Reports the request, and returns it for the caller to end. */
+static struct http_request *request_take(struct proxied *p, enum status_code code,
+                                         const char *error)
+{
+    struct http_request *r = p->http;
+    struct function_report *report = &p->report;
+    p->http = NULL;
+    p->front->proxy.open--;
+    (*p->loads[0])--;
+    (*p->loads[1])--;
+    if (p->target.done != NULL) {
+        report->code = code;
+        report->error = error;
+        report->invocation = p->stream.invocation;
+        report->total_us = elapsed_us(p);
+        report->head_us = report->head_us != 0 ? report->head_us : report->total_us;
+        p->target.done(p->target.data, report);
+    }
+    return r;
+}
+
+/* Answers with the problem, or breaks off the response that has begun. Cancels the call. */
+static void fail(struct proxied *p, struct problem problem, const char *error)
+{
+    problem.invocation = p->stream.invocation;
+    if (p->http != NULL && p->report.status == 0) {
+        p->report.status = problem_status(&problem);
+        problem_respond(request_take(p, problem.verdict.code, error), &problem);
+    } else if (p->http != NULL) {
+        http_stream_abort(request_take(p, problem.verdict.code, error));
+    }
+    proxied_free(p);
+}
+
+/* status: 0 for that of the code. */
+static void refuse(struct proxied *p, enum status_code code, unsigned status, const char *text)
+{
+    fail(p, (struct problem){.verdict = {.code = code, .text = text}, .status = status}, text);
+}
+
+/* The leader's text may quote the function, or name machines. NULL: it does neither. */
+static const char *public_text(enum status_code code)
+{
+    switch (code) {
+    case STATUS_FAILED:
+        return "the function failed; its owner finds the cause in skep logs";
+    case STATUS_CRASHED:
+        return "the function's instance exited; its owner finds the cause in skep logs";
+    case STATUS_UNAVAILABLE:
+        return "no instance is available; the function's owner finds the cause with skep why";
+    case STATUS_UNKNOWN:
+        return "the connection to the function was lost; the request may have been handled";
+    default:
+        return NULL;
+    }
+}
+
+static void call_fail(struct proxied *p, struct verdict v)
+{
+    char text[2 * ERRMSG_BYTES_MAX];
+    const char *error = v.text, *plain = p->target.anonymous ? public_text(v.code) : NULL;
+    if (v.code == STATUS_TIMEOUT) {
+        size_t size = p->target.anonymous ? strcspn(error, ":;") : strlen(error);
+        (void)snprintf(text, sizeof text, "the function's timeout has passed: %.*s", (int)size,
+                       error);
+        v.text = text;
+    }
+    v.text = plain != NULL ? plain : v.text;
+    /* A call that has run, and whose output is too large, is not worth another try. */
+    bool ran = v.code == STATUS_LIMIT && !id_is_zero(p->stream.invocation);
+    fail(p, (struct problem){.verdict = v, .status = ran ? 502 : 0}, error);
+}
+
+/* ---- Time ---- */
+
+static void timer_start(struct proxied *p, uv_timer_cb due, uint64_t ms)
+{
+    if (p->timer == NULL) {
+        p->timer = mem_must(mem_alloc(sizeof *p->timer));
+        CHECK(uv_timer_init(p->front->loop, p->timer) == 0);
+        p->timer->data = p;
+    }
+    CHECK(uv_timer_start(p->timer, due, ms, 0) == 0);
+}
+
+static void on_idle_due(uv_timer_t *timer)
+{
+    struct proxied *p = timer->data;
+    uint64_t silent_ms = uv_now(p->front->loop) - p->active_ms;
+    char text[ERRMSG_BYTES_MAX];
+    if (p->http == NULL) {
+        return;
+    }
+    if (silent_ms < p->target.idle_ms) {
+        timer_start(p, on_idle_due, p->target.idle_ms - silent_ms);
+        return;
+    }
+    (void)snprintf(text, sizeof text, "web.idle has passed: %s nothing for %" PRIu64 " ms",
+                   p->undrained ? "the client has read" : "the function has sent",
+                   p->target.idle_ms);
+    refuse(p, STATUS_TIMEOUT, 0, text);
+}
+
+static void on_closing_due(uv_timer_t *timer)
+{
+    proxied_free(timer->data);
+}
+
+/* ---- From the client of a tunnel ---- */
+
+static void input_send(struct proxied *p)
+{
+    const struct bytes waiting = bytes_of(p->input.data, p->input.size);
+    size_t sent = call_stream_send(&p->stream, &p->upstream_request, waiting);
+    if (sent < waiting.size) {
+        buffer_consume(&p->input, sent);
+    } else {
+        buffer_close(&p->input);
+    }
+    if (p->http != NULL) {
+        http_tunnel_pause(p->http, p->input.size > 0);
+    } else if (p->input.size == 0 && !p->input_ended) {
+        p->input_ended = call_stream_send_end(&p->stream, &p->upstream_request);
+    }
+}
+
+static void on_input(struct http_request *r, struct bytes piece)
+{
+    struct proxied *p = r->data;
+    p->active_ms = uv_now(p->front->loop);
+    p->report.received_bytes += piece.size;
+    if (status_is_ok(buffer_append(&p->input, piece.data, piece.size))) {
+        input_send(p);
+    } else {
+        refuse(p, STATUS_NOMEM, 0, "");
+    }
+}
+
+/* The last messages of a WebSocket's client, and its close frame, still reach the function. */
+static void on_gone(struct http_request *r)
+{
+    struct proxied *p = r->data;
+    p->report.status = p->report.status != 0 ? p->report.status : FUNCTION_STATUS_GONE;
+    (void)request_take(p, STATUS_CANCELED, "the client has left");
+    if (p->report.status == 101) {
+        timer_start(p, on_closing_due, CLOSING_MS);
+        input_send(p);
+        call_stream_consumed(&p->stream, &p->upstream_request);
+    } else {
+        proxied_free(p);
+    }
+}
+
+/* ---- The response ---- */
+
+static void on_drained(struct http_request *r)
+{
+    struct proxied *p = r->data;
+    p->undrained = false;
+    p->active_ms = uv_now(p->front->loop);
+    call_stream_consumed(&p->stream, &p->upstream_request);
+}
+
+static struct status response_begin(struct proxied *p, struct bytes body, struct errmsg *msg)
+{
+    const struct http_response *response = &p->response;
+    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX + 1];
+    char invocation[ID_STRING_BYTES];
+    struct http_answer answer = {.status = response->status,
+                                 .headers = headers,
+                                 .body = body,
+                                 .relayed = true,
+                                 .sized = response->length >= 0,
+                                 .length = (uint64_t)response->length};
+    if (answer.status == 101 && !function_request_upgrades(p->http)) {
+        return status_fail(msg, STATUS_INVALID, "status 101 answers only a WebSocket handshake");
+    }
+    TRY(function_response_headers(response, &p->target.headers, &p->front->proxy.text, headers,
+                                  &answer.headers_count));
+    id_format(p->stream.invocation, INVOCATION_PREFIX, invocation);
+    headers[answer.headers_count++] = (struct http_header){"skep-invocation", invocation};
+    p->report.status = answer.status;
+    if (response->state == HTTP_RESPONSE_DONE && answer.status != 101) {
+        http_respond(request_take(p, STATUS_OK, ""), &answer);
+    } else {
+        p->report.head_us = elapsed_us(p);
+        http_stream_begin_paced(p->http, &answer);
+    }
+    http_response_head_drop(&p->response);
+    return status_ok();
+}
+
+static struct status response_parse(struct proxied *p, const struct message *m, struct buffer *body,
+                                    struct errmsg *msg)
+{
+    if (m->type == MESSAGE_CALL_REPLY) {
+        TRY(http_response_feed(&p->response, m->call_reply.output, body, msg));
+        return http_response_finish(&p->response, msg);
+    }
+    for (size_t i = 0; i < m->items.items_count; i++) {
+        TRY(http_response_feed(&p->response, m->items.items[i].data, body, msg));
+    }
+    return status_ok();
+}
+
+/* For items, and for the reply of a call that has succeeded. */
+static struct status response_relay(struct proxied *p, const struct message *m, struct errmsg *msg)
+{
+    struct buffer *body = &p->front->proxy.bytes;
+    body->size = 0;
+    TRY(response_parse(p, m, body, msg));
+    p->report.sent_bytes += body->size;
+    p->undrained |= body->size > 0;
+    if (p->report.status != 0) {
+        http_stream_write(p->http, bytes_of(body->data, body->size));
+    } else if (p->response.state != HTTP_RESPONSE_HEAD) {
+        TRY(response_begin(p, bytes_of(body->data, body->size), msg));
+    }
+    if (p->http != NULL && p->response.state == HTTP_RESPONSE_DONE) {
+        http_stream_end(request_take(p, STATUS_OK, ""));
+    }
+    return status_ok();
+}
+
+static void scratch_trim(struct buffer *b)
+{
+    if (b->capacity > SCRATCH_BYTES_KEPT) {
+        buffer_close(b);
+    }
+}
+
+static void items_note(struct proxied *p)
+{
+    bool tunnel = p->report.status == 101;
+    p->active_ms = uv_now(p->front->loop);
+    if (p->http != NULL && p->timer == NULL) {
+        timer_start(p, on_idle_due, p->target.idle_ms);
+    }
+    if (p->http != NULL ? !p->undrained : tunnel) {
+        call_stream_consumed(&p->stream, &p->upstream_request);
+    } else if (p->http == NULL && !item_flow_is_open(&p->stream.output)) {
+        proxied_free(p); /* It may be sending a body for HEAD, which nobody reads. */
+    }
+}
+
+static void on_answer(struct upstream_request *e, const struct message *m)
+{
+    struct proxied *p = e->data;
+    struct errmsg msg = {.text = ""};
+    const struct verdict v = call_stream_take(&p->stream, m);
+    if (v.code != STATUS_OK) {
+        call_fail(p, v);
+        return;
+    }
+    if (m->type == MESSAGE_CREDIT) {
+        if (p->report.status == 101) {
+            input_send(p);
+        }
+        return;
+    }
+    struct status s = p->http != NULL ? response_relay(p, m, &msg) : status_ok();
+    scratch_trim(&p->front->proxy.bytes);
+    if (!status_is_ok(s)) {
+        (void)status_prefix(&msg, s, "function %s", p->target.function);
+        refuse(p, s.code == STATUS_INVALID ? STATUS_FAILED : s.code, 0, msg.text);
+    } else if (m->type == MESSAGE_CALL_REPLY) {
+        proxied_free(p);
+    } else {
+        items_note(p);
+    }
+}
+
+/* ---- The request ---- */
+
+static bool is_idempotent(const char *method)
+{
+    return http_list_has("GET,HEAD,PUT,DELETE,OPTIONS", method);
+}
+
+static void call_start(struct proxied *p)
+{
+    struct http_request *r = p->http;
+    struct buffer *payload = &p->front->proxy.bytes;
+    struct errmsg msg = {.text = ""};
+    unsigned status = 0;
+    payload->size = 0;
+    p->report.received_bytes = r->body.size;
+    struct status s = function_request_write(r, &p->target.headers, payload);
+    http_body_drop(r);
+    if (status_is_ok(s) && payload->size > PAYLOAD_BYTES_MAX) {
+        status = 413;
+        s = status_fail(&msg, STATUS_INVALID,
+                        "the request has more than %d bytes, its headers included",
+                        PAYLOAD_BYTES_MAX);
+    }
+    if (status_is_ok(s)) {
+        const struct message m = {.type = MESSAGE_CALL,
+                                  .call = {.function = p->target.function,
+                                           .payload = bytes_of(payload->data, payload->size),
+                                           .kind = ITEM_KIND_HTTP,
+                                           .stream = STREAM_ALL}};
+        p->upstream_request.answered = on_answer;
+        p->upstream_request.retries = is_idempotent(r->method);
+        s = upstream_request_start(p->front->upstream, &p->upstream_request, &m, &msg);
+    }
+    scratch_trim(payload);
+    if (!status_is_ok(s)) {
+        refuse(p, s.code, status, msg.text);
+    }
+}
+
+static void on_request(struct http_request *r)
+{
+    struct proxied *p = r->data;
+    if (!p->doubted) {
+        call_start(p);
+    }
+}
+
+static void on_token_judged(struct upstream_request *e, const struct message *m)
+{
+    struct proxied *p = e->data;
+    const struct verdict v = verdict_of(m, MESSAGE_RECORDS);
+    p->doubted = false;
+    if (v.code != STATUS_OK) {
+        call_fail(p, v);
+    } else if (http_body_is_whole(p->http)) {
+        call_start(p);
+    }
+}
+
+/* The leader is asked about the token while a large body comes. A false token ends the upload. */
+static void token_doubt(struct proxied *p)
+{
+    struct errmsg msg;
+    const struct message m = {.type = MESSAGE_QUERY, .query = {.what = "whoami"}};
+    p->doubted = true;
+    p->upstream_request.answered = on_token_judged;
+    struct status s = upstream_request_start(p->front->upstream, &p->upstream_request, &m, &msg);
+    if (!status_is_ok(s)) {
+        refuse(p, s.code, 0, msg.text);
+    }
+}
+
+/* A request holds a connection for as long as its function likes, so functions share only a part of
+ * the connections, and the API keeps the rest. A function and its namespace count as one holder, by
+ * their mean. */
+static bool load_add(struct proxied *p)
+{
+    struct function_proxy *proxy = &p->front->proxy;
+    const char *function = p->target.function, *slash = strchr(function, '/');
+    uint64_t space =
+        hash_fnv1a(HASH_FNV1A, function, slash != NULL ? (size_t)(slash - function) : 0);
+    uint64_t own = hash_fnv1a(HASH_FNV1A, function, strlen(function));
+    p->loads[0] = &proxy->by_namespace[space % FUNCTION_PROXY_BUCKETS];
+    p->loads[1] = &proxy->by_function[own % FUNCTION_PROXY_BUCKETS];
+    const struct share_use use = {(++*p->loads[0] + ++*p->loads[1]) / 2, ++proxy->open};
+    unsigned connections = http_server_limits(p->front->http)->connections_max;
+    return share_fits_within(use, connections - connections / 10);
+}
+
+static size_t text_bytes(const char *text)
+{
+    return text != NULL ? strlen(text) + 1 : 0;
+}
+
+static struct proxied *proxied_new(const struct function_target *t)
+{
+    struct proxied *p =
+        mem_zalloc(1, sizeof *p + text_bytes(t->credential) + text_bytes(t->function) +
+                          text_bytes(t->headers.own_cookie) + text_bytes(t->headers.cookie_domain));
+    if (p == NULL) {
+        return NULL;
+    }
+    p->target = *t;
+    const char **texts[] = {&p->target.credential, &p->target.function,
+                            &p->target.headers.own_cookie, &p->target.headers.cookie_domain};
+    char *at = p->texts; /* The credential comes first, where proxied_free wipes it. */
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        size_t bytes = text_bytes(*texts[i]);
+        if (bytes > 0) {
+            *texts[i] = memcpy(at, *texts[i], bytes);
+            at += bytes;
+        }
+    }
+    p->target.idle_ms = t->idle_ms != 0 ? t->idle_ms : IDLE_MS_DEFAULT;
+    p->upstream_request.credential = p->target.credential;
+    p->upstream_request.data = p;
+    p->begun_ns = uv_hrtime();
+    return p;
+}
+
+static void memory_refuse(struct http_request *r, const struct function_target *target)
+{
+    const struct problem problem = {.verdict = {.code = STATUS_NOMEM, .text = "out of memory"}};
+    if (target->done != NULL) {
+        target->done(target->data, &(struct function_report){.function = target->function,
+                                                             .http = r,
+                                                             .status = problem_status(&problem),
+                                                             .code = STATUS_NOMEM,
+                                                             .error = problem.verdict.text});
+    }
+    problem_respond(r, &problem);
+}
+
+void function_proxy_serve(struct front *f, struct http_request *r,
+                          const struct function_target *target)
+{
+    static const struct http_handler handler = {on_request, on_gone, on_drained, on_input};
+    char text[ERRMSG_BYTES_MAX];
+    struct proxied *p = proxied_new(target);
+    if (p == NULL) {
+        memory_refuse(r, target);
+        return;
+    }
+    p->front = f;
+    p->http = r;
+    p->report = (struct function_report){.function = p->target.function, .http = r};
+    http_response_init(&p->response, strcmp(r->method, "HEAD") == 0);
+    DL_APPEND(f->proxy.all, p);
+    r->data = p;
+    r->handler = &handler;
+    r->body_bytes_max = PAYLOAD_BYTES_MAX;
+    if (!load_add(p)) {
+        (void)snprintf(text, sizeof text,
+                       "function %s has reached its limit of open HTTP requests in skep-web",
+                       target->function);
+        refuse(p, STATUS_LIMIT, 0, text);
+    } else if (strcmp(r->method, "CONNECT") == 0) {
+        refuse(p, STATUS_UNSUPPORTED, 0, "a function cannot be reached by CONNECT");
+    } else if (!target->anonymous && target->credential != NULL &&
+               (r->length < 0 || r->length > UNJUDGED_BODY_BYTES_MAX)) {
+        token_doubt(p);
+    } else if (http_body_is_whole(r)) {
+        call_start(p);
+    }
+}
+
+void function_proxy_close(struct front *f)
+{
+    while (f->proxy.all != NULL) {
+        proxied_free(f->proxy.all);
+    }
+    buffer_close(&f->proxy.bytes);
+    buffer_close(&f->proxy.text);
+}

@@ -1,0 +1,163 @@
+/* Which headers pass between a client and a web function. */
+#include "scheduler/web/function_headers.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+#define OURS                                                                                       \
+    "x-forwarded-for: 192.0.2.1\r\nx-forwarded-proto: https\r\nx-forwarded-host: f.test\r\n"
+#define GET "GET /a?b=c HTTP/1.1\r\nhost: f.test\r\n"
+
+static struct http_request request_of(const struct http_header *headers, size_t count)
+{
+    return (struct http_request){.method = "GET",
+                                 .path = "/a",
+                                 .query = "b=c",
+                                 .host = "f.test",
+                                 .address = "192.0.2.1:5000",
+                                 .headers = headers,
+                                 .headers_count = count,
+                                 .version = 1,
+                                 .secure = true};
+}
+
+static void text_expect(struct buffer *b, const char *wanted)
+{
+    assert_true(status_is_ok(buffer_put_u8(b, 0)));
+    assert_string_equal((const char *)b->data, wanted);
+    buffer_close(b);
+}
+
+static void request_expect(struct http_request r, struct function_header_rules rules,
+                           const char *wanted)
+{
+    struct buffer out = {0};
+    assert_true(status_is_ok(function_request_write(&r, &rules, &out)));
+    text_expect(&out, wanted);
+}
+
+static void the_clients_framing_is_replaced(void **state)
+{
+    const struct http_header headers[] = {{"host", "other"},
+                                          {"transfer-encoding", "chunked"},
+                                          {"content_length", "99"},
+                                          {"x-hop", "1"},
+                                          {"connection", "X-Hop, Upgrade"},
+                                          {"upgrade", "h2c"},
+                                          {"expect", "100-continue"},
+                                          {"te", "trailers"},
+                                          {"text", "kept"},
+                                          {"proxy", "evil"},
+                                          {"skep-invocation", "forged"},
+                                          {"skep_user", "forged"}};
+    struct http_request r = request_of(headers, COUNT(headers));
+    (void)state;
+    r.body = bytes_of("abc", 3);
+    request_expect(r, (struct function_header_rules){0},
+                   GET "text: kept\r\n" OURS "content-length: 3\r\n\r\nabc");
+}
+
+static void forwarded_headers_are_kept_only_from_a_proxy(void **state)
+{
+    const struct http_header headers[] = {{"x-forwarded-for", "a"}, {"x-forwarded-for", "b"},
+                                          {"x_forwarded_for", "c"}, {"x-forwarded-proto", "http"},
+                                          {"forwarded", "for=a"},   {"x-real-ip", "a"}};
+    struct http_request r = request_of(headers, COUNT(headers));
+    (void)state;
+    request_expect(r, (struct function_header_rules){0}, GET OURS "\r\n");
+    r.address = "[2001:db8::1]:5000";
+    request_expect(r, (struct function_header_rules){.behind_proxy = true},
+                   GET "x-forwarded-proto: http\r\nforwarded: for=a\r\nx-real-ip: a\r\n"
+                       "x-forwarded-for: a, b, 2001:db8::1\r\nx-forwarded-host: f.test\r\n\r\n");
+}
+
+static void skeps_credentials_never_reach_the_function(void **state)
+{
+    const struct http_header headers[] = {{"authorization",
+                                           "Bearer skep_0123456789abcdef0123456789abcdef"
+                                           "0123456789abcdef0123456789abcdef"},
+                                          {"authorization", "Basic YTpi"},
+                                          {"cookie", "login=1; a=2; login2=3;login =4"},
+                                          {"cookie", "login=5"}};
+    const struct http_request r = request_of(headers, COUNT(headers));
+    (void)state;
+    request_expect(r, (struct function_header_rules){.own_cookie = "login"},
+                   GET "authorization: Basic YTpi\r\ncookie: a=2; login2=3\r\n" OURS "\r\n");
+    request_expect(
+        r, (struct function_header_rules){.own_cookie = "login", .drop_authorization = true},
+        GET "cookie: a=2; login2=3\r\n" OURS "\r\n");
+}
+
+static void only_a_websocket_handshake_upgrades(void **state)
+{
+    const struct http_header headers[] = {{"connection", "keep-alive, Upgrade"},
+                                          {"upgrade", "WebSocket"}};
+    struct http_request r = request_of(headers, COUNT(headers));
+    (void)state;
+    request_expect(r, (struct function_header_rules){0},
+                   GET OURS "connection: upgrade\r\nupgrade: websocket\r\n\r\n");
+    r.old = true;
+    request_expect(r, (struct function_header_rules){0}, GET OURS "\r\n");
+}
+
+static void response_expect(const char *text, struct function_header_rules rules,
+                            const char *wanted)
+{
+    struct http_response p;
+    struct http_header headers[HTTP_RESPONSE_HEADERS_MAX];
+    struct buffer scratch = {0}, out = {0};
+    struct errmsg msg;
+    size_t count = 0;
+    http_response_init(&p, false);
+    assert_true(status_is_ok(http_response_feed(&p, bytes_of(text, strlen(text)), NULL, &msg)));
+    assert_true(status_is_ok(function_response_headers(&p, &rules, &scratch, headers, &count)));
+    for (size_t i = 0; i < count; i++) {
+        assert_true(
+            status_is_ok(buffer_printf(&out, "%s: %s|", headers[i].name, headers[i].value)));
+    }
+    text_expect(&out, wanted);
+    buffer_close(&scratch);
+    http_response_close(&p);
+}
+
+static void the_functions_framing_is_dropped(void **state)
+{
+    (void)state;
+    response_expect("HTTP/1.1 200 OK\r\nConnection: close, X-Hop\r\nX-Hop: 1\r\nDate: x\r\n"
+                    "Keep-Alive: 5\r\nUpgrade: h2\r\nSkep-Node: n\r\nContent-Length: 0\r\n"
+                    "ETag: e\r\n\r\n",
+                    (struct function_header_rules){0}, "etag: e|");
+    response_expect("HTTP/1.1 101 X\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n",
+                    (struct function_header_rules){0}, "upgrade: websocket|");
+}
+
+static void a_cookie_stays_within_the_functions_domain(void **state)
+{
+    static const char text[] = "HTTP/1.1 200 OK\r\n"
+                               "Set-Cookie: domain=1; Path=/; DOMAIN = .test ;Secure\r\n"
+                               "Set-Cookie: b=2; Domain=.Shop.test; Domain=myshop.test\r\n"
+                               "Set-Cookie: login=3\r\nSet-Cookie: =login=4\r\n\r\n";
+    (void)state;
+    response_expect(text, (struct function_header_rules){.own_cookie = "login"},
+                    "set-cookie: domain=1; Path=/;Secure|set-cookie: b=2|");
+    response_expect(
+        text, (struct function_header_rules){.own_cookie = "login", .cookie_domain = "shop.test"},
+        "set-cookie: domain=1; Path=/;Secure|set-cookie: b=2; Domain=.Shop.test|");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_clients_framing_is_replaced),
+        cmocka_unit_test(forwarded_headers_are_kept_only_from_a_proxy),
+        cmocka_unit_test(skeps_credentials_never_reach_the_function),
+        cmocka_unit_test(only_a_websocket_handshake_upgrades),
+        cmocka_unit_test(the_functions_framing_is_dropped),
+        cmocka_unit_test(a_cookie_stays_within_the_functions_domain),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
