@@ -321,8 +321,10 @@
 #define FIELDS_chunk_data(F, L, M) F(U32, code) F(DIGEST, digest) F(BYTES, data)
 /* check_index 0: deploy whatever is there; CHECK_INDEX_NEW (message.h): only where there is no such
  * function; else only when the function was last changed by that index. inventory, here and in
- * image_put: the packages in the files (common/vuln/package_inventory.h); empty: not known. */
-#define FIELDS_deploy(F, L, M) M(function_spec, spec) F(U64, check_index) F(BYTES, inventory)
+ * image_put: the packages in the files (common/vuln/package_inventory.h); empty: not known.
+ * dry_run, for a leader that reads version 9: answers as the deploy would, and commits nothing. */
+#define FIELDS_deploy(F, L, M)                                                                     \
+    M(function_spec, spec) F(U64, check_index) F(BYTES, inventory) F(BOOL, dry_run)
 /* All its chunks have been uploaded. function: the function that a layer was built for. */
 #define FIELDS_image_put(F, L, M) M(image_spec, spec) F(STR, function) F(BYTES, inventory)
 /* The next version of a secret. The reply's message is its number. */

@@ -10,6 +10,7 @@
 #include "manifest/revision.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/encryption.h"
+#include "scheduler/core/upgrade.h"
 #include "scheduler/core/uploads.h"
 #include "scheduler/server/chunk_service.h"
 #include "scheduler/server/egress_notices.h"
@@ -356,6 +357,17 @@ static struct status job_admit(const struct server *s, const struct message *m,
                              job->space.text[0] == '\0' ? "" : " in namespace ", job->space.text);
 }
 
+/* The checks that the command would meet between its proposal and its commit. */
+static struct status job_try(const struct server *s, struct deploy_job *job, struct errmsg *msg)
+{
+    const struct command cmd = {.type = COMMAND_DEPLOY,
+                                .command_deploy = {.spec = &job->spec,
+                                                   .revision = job->revision,
+                                                   .check_index = job->check_index}};
+    TRY(upgrade_allows(s->core, &cmd, msg));
+    return catalog_deploy_check(core_catalog(s->core), &cmd.command_deploy, msg);
+}
+
 static void job_receive(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
@@ -373,7 +385,9 @@ static void job_receive(struct server *s, struct session *from, const struct mes
         status = inventory_fill(s, job,
                                 job->is_image ? m->image_put.inventory : m->deploy.inventory, &msg);
     }
-    if (status_is_ok(status)) {
+    if (status_is_ok(status) && m->type == MESSAGE_DEPLOY && m->deploy.dry_run) {
+        status = job_try(s, job, &msg);
+    } else if (status_is_ok(status)) {
         job_start(s, from, m->request, job);
         return;
     }
@@ -392,7 +406,9 @@ static void job_receive(struct server *s, struct session *from, const struct mes
 
 void deploys_receive(struct server *s, struct session *from, const struct message *m)
 {
-    egress_notices_send(s, from, m->deploy.spec);
+    if (!m->deploy.dry_run) {
+        egress_notices_send(s, from, m->deploy.spec);
+    }
     job_receive(s, from, m);
 }
 

@@ -222,10 +222,10 @@ static struct status revision_fits(const struct catalog *c, const struct catalog
     return namespace_fits(c, STORED_SPEC_BYTES, space, bytes > freed ? bytes - freed : 0, msg);
 }
 
-static struct status apply_deploy(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+struct status catalog_deploy_check(const struct catalog *c, const struct command_deploy *d,
+                                   struct errmsg *msg)
 {
-    const struct command_deploy *d = &cmd->command_deploy;
-    struct catalog_function *f = catalog_function_find(c, d->spec->name);
+    const struct catalog_function *f = catalog_function_find(c, d->spec->name);
     uint64_t index_now = f == NULL ? 0 : f->index;
     bool new_only = d->check_index == CHECK_INDEX_NEW &&
                     catalog_cluster_version(c) >= CATALOG_VERSION_CHECK_NEW;
@@ -252,6 +252,14 @@ static struct status apply_deploy(struct catalog *c, const struct command *cmd, 
     if (f == NULL || catalog_revision_find(f, &d->revision) == NULL) {
         TRY(revision_fits(c, f, d->spec, space.text, msg));
     }
+    return status_ok();
+}
+
+static struct status apply_deploy(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    const struct command_deploy *d = &cmd->command_deploy;
+    struct catalog_function *f = catalog_function_find(c, d->spec->name);
+    TRY(catalog_deploy_check(c, d, msg));
     if (f == NULL) {
         struct name name;
         TRY(qname_parse("function name", d->spec->name, strlen(d->spec->name), &name, msg));

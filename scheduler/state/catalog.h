@@ -164,6 +164,10 @@ void catalog_close(struct catalog *c);
 struct status catalog_apply(struct catalog *c, uint64_t index, const struct command *cmd,
                             struct errmsg *msg);
 
+/* Fails as applying that deploy would now. */
+NODISCARD struct status catalog_deploy_check(const struct catalog *c,
+                                             const struct command_deploy *d, struct errmsg *msg);
+
 /* No functions, secrets or durable invocations: nothing to back up, and a backup can be
  * restored. */
 bool catalog_is_empty(const struct catalog *c);
