@@ -126,6 +126,8 @@ export interface Outputs<Out> extends AsyncIterable<Out> {
 export interface SkepFunction<In = unknown, Out = unknown> {
   readonly name: string;
   call(payload?: In | PromiseLike<In>, options?: CallOptions): Promise<Out>;
+  /** The output as the function sends it. The call begins with the first read; leaving the loop cancels it. A stream that breaks off throws. */
+  stream(payload?: In | PromiseLike<In>, options?: CallOptions): AsyncGenerator<Out, void, undefined>;
   /** Resolves once the cluster has promised to run it. */
   spawn(payload?: In | PromiseLike<In>, options?: SpawnOptions): Promise<Invocation<Out>>;
   /** One durable invocation an input. */

@@ -5,6 +5,7 @@
 //     const small = await f.call(picture, { timeout: 30_000, signal });
 //     const later = await f.spawn(picture, { key: "order-7" });
 //     for await (const small of f.map(pictures, { progress: true })) ...
+//     for await (const word of fn("chat").stream(prompt)) ...
 
 import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
@@ -25,6 +26,11 @@ const BATCH_BYTES_MAX = 2 << 20; // of a batch before its last item: with that o
 const BATCH_ITEMS_MAX = 256;
 const KEY_BYTES_MAX = 128;
 const INLINE_BYTES_MAX = 16 << 10; // a larger output takes space in the payload stores
+// The frames of a stream.
+const ITEMS_TYPE = "application/skep-items";
+const KIND_OUTPUTS = { 0: "auto", 1: "json", 4: "text" }; // other kinds are bytes
+const KIND_END = 5;
+const KIND_MORE = 0x80; // the next frame continues the value
 // What an answer may have.
 const BODY_BYTES_MAX = 256 << 20;
 // Connections of the whole process.
@@ -620,6 +626,12 @@ class Connection {
         let size = 0;
         answered = true;
         watchdog.restart();
+        if (request.stream && response.statusCode === 200 && response.headers["content-type"]?.startsWith(ITEMS_TYPE)) {
+          // Its reader gets the errors.
+          response.on("error", () => {}).on("end", () => asked.writableEnded && (this.idleSince = now()));
+          resolve({ status: 200, headers: response.headers, response });
+          return;
+        }
         if (response.headers["content-length"] === undefined && response.headers["transfer-encoding"] === undefined) {
           reject(new Error("the answer has no length, so it may be incomplete"));
         }
@@ -817,6 +829,7 @@ function fitted(request, ticket) {
 //     needs       the keys of its answer, where that is JSON
 //     ids         the invocations whose outcomes it reads; such a request changes nothing
 //     repeatable  false unless twice is harmless
+//     stream      it asks for the output item by item: the answer then has `response`, and `leave` gives the connection back
 //     delayed     it has spent some of its timeout in the queue or on earlier tries
 class Link {
   #given;
@@ -880,6 +893,7 @@ class Link {
     const query = String(new URLSearchParams(request.parameters));
     const headers = { host: this.address.parts.host, authorization: `Bearer ${token}`, "user-agent": `skep.mjs/${version}` };
     if (request.key) headers["idempotency-key"] = Buffer.from(request.key).toString("latin1");
+    if (request.stream) headers.accept = ITEMS_TYPE;
     let answer;
     try {
       answer = await connection.exchange(request, `${bare(this.address.parts.pathname)}/api/v1${request.path}${query && "?"}${query}`, headers);
@@ -900,7 +914,7 @@ class Link {
   async #once(request, token) {
     const awaited = request.lane === "wait" && request.method === "GET" && INVOCATION_ID.test(request.ids[0]) ? request.ids[0] : undefined;
     const ticket = { link: this, lane: request.lane, awaited, queuedAt: now(), riders: [] };
-    let outcomes;
+    let outcomes, streams;
     try {
       // A poll has no time of its own, but is still worth its turn.
       await within(request.until - now() + (request.lane === "poll" ? ANSWER_MS : 0), request.signal, (wake) => {
@@ -910,12 +924,14 @@ class Link {
       if (ticket.state === "admitted") {
         if (!(await this.#connect(ticket, request))) return undefined;
         const answer = await this.#exchange(ticket.connection, fitted(request, ticket), token);
+        streams = answer.response !== undefined;
+        if (streams) return { ...answer, leave: () => ticket.state === "left" || pool.leave(ticket) };
         if (ticket.riders.length === 0) return answer;
         outcomes = new Map([...answer.fields.items, ...answer.fields.errors].map((each) => [each.invocation, each]));
         ticket.outcome = outcomes.get(awaited) ?? { state: "queued" };
       }
     } finally {
-      pool.leave(ticket, outcomes);
+      if (!streams) pool.leave(ticket, outcomes);
     }
     if (!ticket.outcome) throw marked(marked(new Timeout("the timeout passed while the request waited for a connection; it was not sent"), UNSENT), EXPIRED);
     if (ticket.outcome.state === undefined) throw refusal(ticket.outcome, Gone);
@@ -1082,14 +1098,25 @@ class SkepFunction {
     this.name = name;
   }
 
-  async call(payload, { timeout, again = false, signal, ...others } = {}) {
+  async #call(payload, { timeout, again = false, signal, ...others }, stream) {
     noOthers(others);
     const waits = timeout === undefined ? Infinity : wholeMs("timeout", timeout);
     const parameters = timeout === undefined ? {} : { timeout_ms: waits };
     const until = now() + waits;
     const body = await bodyOf(payload, until, signal);
-    const answer = await this.#link.send({ method: "POST", path: `${this.#path}/call`, lane: "call", parameters, body, waits, until, repeatable: again, signal });
+    const request = { method: "POST", path: `${this.#path}/call`, lane: "call", parameters, body, waits, until, repeatable: again, signal, stream };
+    return { ...(await this.#link.send(request)), until };
+  }
+
+  async call(payload, options = {}) {
+    const answer = await this.#call(payload, options, false);
     return decode(answer.body, this.#output, answer.headers["skep-invocation"]);
+  }
+
+  async *stream(payload, options = {}) {
+    const answer = await this.#call(payload, options, true);
+    if (answer.response) yield* new Items(answer, this.#link.url, options.signal).values(this.#output);
+    else if (answer.body.length > 0) yield decode(answer.body, this.#output, answer.headers["skep-invocation"]); // An older skep-web sends the whole output.
   }
 
   async spawn(payload, { key, signal, ...options } = {}) {
@@ -1106,6 +1133,83 @@ class SkepFunction {
 
   map(inputs, options = {}) {
     return new Outputs({ link: this.#link, path: this.#path, output: this.#output, name: this.name }, inputs, options);
+  }
+}
+
+// ---- Streams ----
+
+// Reads the frames of one streamed call: a byte with the kind, four with the size, and the data. Only the last frame proves that the output is complete.
+class Items {
+  #chunks;
+  #unread = Buffer.alloc(0);
+  #text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }); // A command's output is cut anywhere.
+
+  constructor(answer, url, signal) {
+    Object.assign(this, { answer, url, signal, invocation: answer.headers["skep-invocation"] });
+    this.#chunks = answer.response[Symbol.asyncIterator]();
+  }
+
+  // undefined at the body's end.
+  async #chunk(until) {
+    const next = await within(Math.max(0, until - now()) + GRACE_MS, this.signal, (resolve, reject) => this.#chunks.next().then(resolve, reject));
+    if (next === NOT_YET) throw new Error("no answer in time");
+    return next.value;
+  }
+
+  async #take(size) {
+    const parts = [this.#unread];
+    for (let have = this.#unread.length; have < size; have += parts.at(-1).length) {
+      parts.push(await this.#chunk(this.answer.until));
+      if (!parts.at(-1)) throw new Error("its last frame is missing");
+    }
+    const all = parts.length === 1 ? parts[0] : Buffer.concat(parts);
+    this.#unread = all.subarray(size);
+    return all.subarray(0, size);
+  }
+
+  // The kind and the data of a value, however many frames it has.
+  async #value() {
+    try {
+      for (let parts = [], size = 0; ; ) {
+        const head = await this.#take(5);
+        size += head.readUInt32BE(1);
+        if (size > BODY_BYTES_MAX) throw new Error(`an item of over ${BODY_BYTES_MAX} bytes`);
+        parts.push(await this.#take(head.readUInt32BE(1)));
+        if (head[0] === KIND_END) return [KIND_END, parts.at(-1)];
+        if (!(head[0] & KIND_MORE)) return [head[0], Buffer.concat(parts)];
+      }
+    } catch (error) {
+      this.signal?.throwIfAborted();
+      throw errorOf(Unknown, { message: `${this.url}: the stream broke off: ${error.message || error.code}`, invocation: this.invocation });
+    }
+  }
+
+  // Without data: the output has ended.
+  #textOf(data) {
+    try {
+      return this.#text.decode(data, { stream: data !== undefined });
+    } catch (error) {
+      throw errorOf(Failed, { message: `the output is not valid text: ${error.message}`, invocation: this.invocation });
+    }
+  }
+
+  // Leaving the pool early closes the connection, which cancels the call.
+  async *values(output) {
+    const forget = onAbort(this.signal, this.answer.leave);
+    try {
+      let kind, data;
+      while (([kind, data] = await this.#value())[0] !== KIND_END) {
+        this.signal?.throwIfAborted();
+        yield output === "text" ? this.#textOf(data) : decode(data, output === "auto" ? (KIND_OUTPUTS[kind] ?? "bytes") : output, this.invocation);
+      }
+      await this.#chunk(0).catch(() => {}); // At the body's end the connection can be used again.
+      const fields = fieldsOf({ status: 200, body: data }, ["code"]);
+      if (fields.code !== "OK") throw refusal(fields);
+      this.#textOf();
+    } finally {
+      forget();
+      this.answer.leave();
+    }
   }
 }
 

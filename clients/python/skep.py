@@ -6,6 +6,7 @@
     later = f.spawn(picture, key="order-7")
     small = later.result(timeout=30)
     for small in f.map(pictures, progress=True): ...
+    for word in skep.function("chat").stream(prompt): ...
 
 Methods with an `a` in front are the same for asyncio. Both kinds run the same coroutines over sockets that never block, and differ only in their
 `_Waiter`. The blocking one never suspends, so `_run` takes a coroutine to its end in one step. A client serves any threads and event loops at once.
@@ -14,6 +15,7 @@ Methods with an `a` in front are the same for asyncio. Both kinds run the same c
 from __future__ import annotations
 
 import base64
+import codecs
 import collections
 import contextlib
 import dataclasses
@@ -44,8 +46,8 @@ if TYPE_CHECKING:
 
 __version__ = "0.1.0"
 __all__ = [
-    "AsyncMap", "Busy", "Canceled", "Client", "Crashed", "Denied", "Error", "Failed", "Final", "Function", "Gone", "Invalid", "Invocation", "Map",
-    "NotEnded", "Progress", "Timeout", "Unknown", "Unreachable", "function", "invocation",
+    "AsyncMap", "AsyncStream", "Busy", "Canceled", "Client", "Crashed", "Denied", "Error", "Failed", "Final", "Function", "Gone", "Invalid", "Invocation",
+    "Map", "NotEnded", "Progress", "Stream", "Timeout", "Unknown", "Unreachable", "function", "invocation",
 ]
 
 Duration = Union[float, str, datetime.timedelta]  # seconds, or a string such as "1h30m"
@@ -58,6 +60,11 @@ _BATCH_BYTES_MAX = 2 << 20  # of a batch before its last item: with that one it 
 _BATCH_ITEMS_MAX = 256
 _KEY_BYTES_MAX = 128
 _INLINE_BYTES_MAX = 16 << 10  # a larger output takes space in the payload stores
+# A stream's frames: a byte with the kind, four with the size, and the data.
+_ITEMS_TYPE = "application/skep-items"
+_KIND_OUTPUTS: dict[int, Output] = {0: "auto", 1: "json", 4: "text"}  # other kinds are bytes
+_KIND_END = 5
+_KIND_MORE = 0x80  # the next frame continues the value
 # What an answer may have.
 _HEAD_BYTES_MAX = 64 << 10
 _BODY_BYTES_MAX = 256 << 20
@@ -453,6 +460,8 @@ class _Answer:
     body: bytes
     doubted: bool = False  # the answer to an earlier try was lost
     json: dict[str, Any] = dataclasses.field(default_factory=dict)  # the body, if the request needs JSON
+    source: _Connection | None = None  # of a stream, whose body is still to be read
+    leave: Callable[[], None] = lambda: None  # gives that connection back to the pool
 
     def fields(self, *needed: str) -> dict[str, Any]:
         """The body as a JSON object with these keys. What else a proxy or another server says tells nothing of what was done."""
@@ -565,14 +574,20 @@ class _Connection:
                 raise ConnectionError("the connection was closed")
         return (await self.take(at + len(end)))[:at].decode("latin-1")
 
+    async def chunk(self) -> bytes:
+        """Empty at the body's end."""
+        data = await self.take(int((await self.line(b"\r\n")).partition(";")[0], 16))
+        while await self.line(b"\r\n"):  # Only the last chunk has trailers.
+            if data:
+                raise ValueError("a chunk that is too long")
+        return data
+
     async def chunks(self) -> bytes:
         body = bytearray()
-        while size := int((await self.line(b"\r\n")).partition(";")[0], 16):
-            body += await self.take(size)
-            if await self.line(b"\r\n") or len(body) > _BODY_BYTES_MAX:
-                raise ValueError("a chunk that is too long")
-        while await self.line(b"\r\n"):
-            pass
+        while data := await self.chunk():
+            body += data
+            if len(body) > _BODY_BYTES_MAX:
+                raise ValueError(f"a body of over {_BODY_BYTES_MAX} bytes")
         return bytes(body)
 
     async def head(self) -> tuple[str, int, dict[str, str]]:
@@ -586,8 +601,10 @@ class _Connection:
                 return found[1], int(found[2]), {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
         raise ValueError(f"over {_INTERIM_ANSWERS_MAX} interim answers")
 
-    async def answer(self) -> _Answer:
+    async def answer(self, stream: bool) -> _Answer:
         version, status, headers = await self.head()
+        if stream and status == 200 and headers.get("content-type", "").startswith(_ITEMS_TYPE):
+            return _Answer(status, headers, b"", source=self)
         self.due = 0.0
         if headers.get("transfer-encoding", "").lower() == "chunked":
             body = await self.chunks()
@@ -607,11 +624,11 @@ class _Connection:
                 rest = rest[await self.step(lambda: self.sock.send(rest), write=True):]
         return not rest
 
-    async def exchange(self, request: bytes, waits: float) -> _Answer:
+    async def exchange(self, request: bytes, waits: float, stream: bool) -> _Answer:
         self.idle_since, self.limit = None, _ANSWER_S
         whole = await self.send(request)
         self.due = time.monotonic() + waits
-        answer = await self.answer()
+        answer = await self.answer(stream)
         if not whole:
             self.idle_since = None
         return answer
@@ -997,6 +1014,7 @@ class _Request:
     ids: list[str] = dataclasses.field(default_factory=list)  # the invocations whose outcomes it reads; such a request changes nothing
     repeatable: bool = True  # twice is harmless
     delayed: bool = False  # it has spent some of its timeout in the queue or on earlier tries
+    stream: bool = False  # it asks for the output item by item
 
     def fitted(self, ticket: _Ticket) -> _Request:
         """What to send now: the server gets the time that is left, and the ids of the riders."""
@@ -1140,11 +1158,12 @@ class Client:
     async def _exchange(self, waiter: _Waiter, connection: _Connection, request: _Request, token: str) -> _Answer:
         query = "?" + urllib.parse.urlencode(request.parameters) if request.parameters else ""
         key = f"Idempotency-Key: {request.key}\r\n" if request.key else ""
-        head = (f"{request.method} {self._base}{request.path}{query} HTTP/1.1\r\n{self._headers}Authorization: Bearer {token}\r\n{key}"
+        accept = f"Accept: {_ITEMS_TYPE}\r\n" if request.stream else ""
+        head = (f"{request.method} {self._base}{request.path}{query} HTTP/1.1\r\n{self._headers}Authorization: Bearer {token}\r\n{key}{accept}"
                 f"Content-Length: {len(request.body)}\r\n\r\n")
         connection.waiter, connection.deadline = waiter, _Deadline(request.until, request.grace)
         try:
-            answer = await connection.exchange(head.encode() + request.body, request.waits)
+            answer = await connection.exchange(head.encode() + request.body, request.waits, request.stream)
         except (OSError, ValueError) as error:
             lost = Unknown(f"{self.url}: {error}")
             lost._expired = isinstance(error, TimeoutError) and time.monotonic() >= request.until
@@ -1165,6 +1184,7 @@ class Client:
         awaited = request.ids[0] if request.lane == "wait" and request.method == "GET" and _INVOCATION_ID.fullmatch(request.ids[0]) else None
         pool, ticket = _pool, _Ticket(self._owner, request.lane, waiter, awaited)
         outcomes: dict[str, dict[str, Any]] = {}
+        streams = False
         try:
             pool.enter(ticket)
             if ticket.state != "admitted":
@@ -1177,12 +1197,15 @@ class Client:
                 if connection is None:
                     return None
                 answer = await self._exchange(waiter, connection, request.fitted(ticket), token)
+                if answer.source:
+                    answer.leave, streams = functools.partial(pool.leave, ticket, outcomes), True
                 if not ticket.riders:
                     return answer
                 outcomes = {each["invocation"]: each for each in answer.json["items"] + answer.json["errors"]}
                 ticket.outcome = outcomes.get(request.ids[0], {"state": "queued"})
         finally:
-            pool.leave(ticket, outcomes)
+            if not streams:
+                pool.leave(ticket, outcomes)
         if ticket.outcome is None:
             late = Timeout("the timeout passed while the request waited for a connection; it was not sent")
             late._unsent = late._expired = True
@@ -1364,6 +1387,13 @@ class Function:
     async def acall(self, payload: object = None, *, timeout: Duration | None = None, again: bool = False) -> Any:
         return await self._call(_LOOP, payload, timeout, again)
 
+    def stream(self, payload: object = None, *, timeout: Duration | None = None, again: bool = False) -> Stream:
+        """Iterates over the output as the function sends it. The call begins with the first read, and closing the iterator cancels it."""
+        return Stream(_Items(self, _BLOCKING, self._call_request(payload, timeout, again)))
+
+    def astream(self, payload: object = None, *, timeout: Duration | None = None, again: bool = False) -> AsyncStream:
+        return AsyncStream(_Items(self, _LOOP, self._call_request(payload, timeout, again)))
+
     def spawn(self, payload: object = None, *, key: str | None = None, priority: int | None = None, delay: Duration | None = None,
               at: datetime.datetime | None = None, deadline: Duration | None = None, ttl: Duration | None = None,
               timeout: Duration | None = None) -> Invocation:
@@ -1393,13 +1423,16 @@ class Function:
         source: _Inputs | _AsyncInputs = _AsyncInputs(inputs) if isinstance(inputs, AsyncIterable) else _Inputs(inputs)
         return AsyncMap(_Mapper(self, _LOOP, source, _Plan(ordered, errors, window, key, progress, release, options)))
 
-    async def _call(self, waiter: _Waiter, payload: object, timeout: Duration | None, again: bool) -> Any:
+    def _call_request(self, payload: object, timeout: Duration | None, again: bool) -> _Request:
         request = _Request("POST", self._path + "/call", "call", body=_encode(payload), waits=math.inf, repeatable=again)
         if timeout is not None:
             request.parameters["timeout_ms"] = _milliseconds("timeout", timeout)
             request.waits = _seconds("timeout", timeout)
             request.until = time.monotonic() + request.waits
-        answer = await self._client._request(waiter, request)
+        return request
+
+    async def _call(self, waiter: _Waiter, payload: object, timeout: Duration | None, again: bool) -> Any:
+        answer = await self._client._request(waiter, self._call_request(payload, timeout, again))
         return _decode(answer.body, self._output, answer.headers.get("skep-invocation"))
 
     async def _spawn(self, waiter: _Waiter, payload: object, key: str | None, options: _Options) -> Invocation:
@@ -1412,6 +1445,153 @@ class Function:
         spawned = Invocation(self._client, fields["invocation"], self._output)
         spawned.key, spawned.existing = request.key, bool(fields.get("existing"))
         return spawned
+
+
+# ---- Streams ----
+
+
+class _Items:
+    """Reads the frames of one streamed call. Only the last frame proves that the output is complete."""
+
+    def __init__(self, of: Function, waiter: _Waiter, request: _Request) -> None:
+        self.function, self.waiter, self.request = of, waiter, request
+        self.answer: _Answer | None = None
+        self.invocation: str | None = None
+        self.unread = bytearray()
+        self.text = codecs.getincrementaldecoder("utf-8")()  # A command's output is cut anywhere.
+        self.closed = False
+
+    def close(self) -> None:
+        answer, self.answer, self.closed = self.answer, None, True
+        if answer is not None:
+            answer.leave()
+
+    async def take(self, source: _Connection, chunked: bool, size: int) -> bytes:
+        if not chunked:
+            return await source.take(size)
+        while len(self.unread) < size:
+            if not (data := await source.chunk()):
+                raise ValueError("its last frame is missing")
+            self.unread += data
+        data = bytes(self.unread[:size])
+        del self.unread[:size]
+        return data
+
+    async def value(self, source: _Connection, chunked: bool) -> tuple[int, bytes]:
+        """The kind and the data of a value, however many frames it has."""
+        joined = bytearray()
+        while True:
+            head = await self.take(source, chunked, 5)
+            size = int.from_bytes(head[1:], "big")
+            if len(joined) + size > _BODY_BYTES_MAX:
+                raise ValueError(f"an item of over {_BODY_BYTES_MAX} bytes")
+            data = await self.take(source, chunked, size)
+            if head[0] == _KIND_END:
+                return _KIND_END, data
+            joined += data
+            if not head[0] & _KIND_MORE:
+                return head[0], bytes(joined)
+
+    def decoded(self, kind: int, data: bytes) -> Any:
+        output = self.function._output
+        if output != "text":
+            return _decode(data, _KIND_OUTPUTS.get(kind, "bytes") if output == "auto" else output, self.invocation)
+        try:
+            return self.text.decode(data, kind == _KIND_END)
+        except ValueError as error:
+            raise _error(Failed, {"message": f"the output is not valid text: {error}", "invocation": self.invocation}) from None
+
+    async def read(self) -> list[Any]:
+        if self.answer is None:
+            self.request.stream, self.request.until = True, time.monotonic() + self.request.waits
+            self.answer = await self.function._client._request(self.waiter, self.request)
+            self.invocation = self.answer.headers.get("skep-invocation")
+        source, chunked = self.answer.source, self.answer.headers.get("transfer-encoding", "").lower() == "chunked"
+        if source is None:  # An older skep-web sends the whole output.
+            whole = self.answer.body
+            self.close()
+            return [_decode(whole, self.function._output, self.invocation)] if whole else []
+        try:
+            kind, data = await self.value(source, chunked)
+        except (OSError, ValueError) as error:
+            raise _error(Unknown, {"message": f"{self.function._client.url}: the stream broke off: {error}", "invocation": self.invocation}) from None
+        if kind != _KIND_END:
+            return [self.decoded(kind, data)]
+        source.due = 0.0
+        with contextlib.suppress(OSError, ValueError):
+            if chunked and not await source.chunk() and not source.unread and "close" not in self.answer.headers.get("connection", "").lower():
+                source.idle_since = time.monotonic()
+        self.close()
+        fields = _Answer(200, {}, data).fields("code")
+        if fields["code"] != "OK":
+            raise _refusal(fields)
+        if self.function._output == "text":
+            self.decoded(_KIND_END, b"")
+        return []
+
+    async def next(self) -> list[Any]:
+        """The next value, or none at the end. Any exception, such as an interrupt, cancels the call."""
+        try:
+            return [] if self.closed else await self.read()
+        except BaseException:
+            self.close()
+            raise
+
+
+class _StreamBase:
+    def __init__(self, items: _Items) -> None:
+        self._items = items
+
+    @property
+    def invocation(self) -> str | None:
+        """The id of the call, once its first item has come."""
+        return self._items.invocation
+
+    def close(self) -> None:
+        """Cancels the call, unless it has ended."""
+        self._items.close()
+
+    def __del__(self) -> None:
+        self.close()
+
+
+class Stream(_StreamBase):
+    """The items of Function.stream. A stream that breaks off raises an error after the items that arrived."""
+
+    def __iter__(self) -> Stream:
+        return self
+
+    def __next__(self) -> Any:
+        for value in _run(self._items.next()):
+            return value
+        raise StopIteration
+
+    def __enter__(self) -> Stream:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class AsyncStream(_StreamBase):
+    """The items of Function.astream, for one task at a time."""
+
+    def __aiter__(self) -> AsyncStream:
+        return self
+
+    async def __anext__(self) -> Any:
+        for value in await self._items.next():
+            return value
+        raise StopAsyncIteration
+
+    async def aclose(self) -> None:
+        self.close()
+
+    async def __aenter__(self) -> AsyncStream:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
 
 
 # ---- Maps ----

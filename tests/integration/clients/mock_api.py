@@ -12,6 +12,7 @@ A function echoes its payload. Its name, up to the first dot, says what goes wro
     narrow     a proxy refuses bodies above 64 KiB                  sealed     as cramped, for a token that may not release
     mute       a request for a result gets no answer                expiring   the token ends during a wait, which is answered NOT_FOUND
     raw        a call is answered with its payload, in place of HTTP
+    items      a call that accepts items gets those that its payload lists as [KIND, LATIN-1 TEXT]; a last "hang" or "drop" breaks the stream off
 
 A spawned payload that is one of the JSON strings in ENDS ends that way; "held" waits for a release, and "gone" is forgotten. The function `control`
 takes [VERB, NAME]: `facts` tells what was seen of NAME, `release` ends what it holds, `close` closes the connections that served it last.
@@ -210,6 +211,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 raise Problem(401, "DENIED")
             if len(body) > JSON_BYTES_MAX:
                 raise Problem(413, "INVALID")
+            if parts[-1] == "call" and parts[1].startswith("items") and self.headers["Accept"] == "application/skep-items":
+                self.stream(parts[1], json.loads(self.call(parts[1], query, body)))
+                return
             if parts[-1] == "call":
                 self.answer(200, self.call(parts[1], query, body))
                 return
@@ -243,6 +247,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def answer(self, status: int, body: bytes) -> None:
         self.wfile.write(b"HTTP/1.1 %d Mock\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))
+
+    def stream(self, name: str, items: list[Any]) -> None:
+        self.wfile.write(b"HTTP/1.1 200 Mock\r\nContent-Type: application/skep-items\r\nSkep-Invocation: v-1\r\nTransfer-Encoding: chunked\r\n\r\n")
+        for item in items:
+            if item == "hang":
+                self.hang(name)
+            if item == "drop":
+                raise Lost
+            frame = bytes([item[0]]) + len(item[1]).to_bytes(4, "big") + item[1].encode("latin-1")
+            self.wfile.write(b"".join(b"%x\r\n%s\r\n" % (len(part), part) for part in (frame[:2], frame[2:])))
+        self.wfile.write(b"0\r\n\r\n")
 
     def note(self, name: str, fact: str) -> None:
         with self.server.changed:

@@ -57,6 +57,43 @@ test("values come back as they went, over one connection", async () => {
   await thrown(skep.Failed, () => skep.fn("echo", { output: "json" }).call(Buffer.from("{")));
 });
 
+const END = [5, '{"code":"OK"}'];
+
+async function all(items) {
+  const found = [];
+  for await (const item of items) found.push(item);
+  return found;
+}
+
+test("a stream decodes each kind, over one connection", async () => {
+  const f = own("items");
+  const items = [[4, "12"], [1, "12\n"], [2, "12"], [0, "12"], [0x84, "\xc3"], [4, "\xa9"], [4, ""], END];
+  for (const _ of range(2)) assert.deepEqual(await all(f.stream(items)), ["12", 12, Buffer.from("12"), 12, "é", ""]);
+  assert.equal((await f.facts()).connections, 1);
+  assert.equal((await all(skep.fn("items", { output: "text" }).stream([[2, "a\xc3"], [2, "\xa9"], END]))).join(""), "aé");
+  assert.deepEqual(await all(own().stream([1, 2])), [[1, 2]], "an older server gives one item");
+});
+
+test("a stream that breaks off throws, and is not sent again", async () => {
+  const f = own("items");
+  const failed = [5, '{"code":"FAILED","detail":"boom","invocation":"v-1"}'];
+  for (const [Kind, rest] of [[skep.Unknown, ["drop"]], [skep.Unknown, []], [skep.Failed, [[0x84, "half"], failed]]]) {
+    assert.equal((await thrown(Kind, () => all(f.stream([[4, "a"], ...rest], { again: true })))).invocation, "v-1");
+  }
+  assert.equal((await f.facts()).calls, 3);
+});
+
+test("leaving a stream, or its signal, cancels", async () => {
+  const f = own("items");
+  for await (const item of f.stream([[4, "a"], "hang"])) if (item === "a") break;
+  const stop = new AbortController();
+  const items = f.stream([[4, "a"], "hang"], { signal: stop.signal });
+  await items.next();
+  stop.abort(new RangeError("enough"));
+  assert.equal((await control("await", `${f.name} left 2`)).left, 2);
+  await thrown(RangeError, () => items.next());
+});
+
 test("each problem has its error and is not sent again", async () => {
   const f = own("problem");
   const kinds = { FAILED: skep.Failed, CRASHED: skep.Crashed, TIMEOUT: skep.Timeout, UNKNOWN: skep.Unknown, CANCELED: skep.Canceled, LIMIT: skep.Busy,

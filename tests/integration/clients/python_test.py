@@ -196,6 +196,43 @@ class Calls(Case):
         self.assertEqual(self.facts["answers"], 0)
 
 
+class Streams(Case):
+    END = [5, '{"code":"OK"}']
+
+    def test_each_kind_is_decoded_and_the_connection_is_used_again(self) -> None:
+        f = self.function("items")
+        items = [[4, "12"], [1, "12\n"], [2, "12"], [0, "12"], [0x84, "\xc3"], [4, "\xa9"], [4, ""], self.END]
+        for _ in range(2):
+            self.assertEqual(list(f.stream(items)), ["12", 12, b"12", 12, "é", ""])
+        self.assertEqual(self.facts["connections"], 1)
+        self.assertEqual("".join(skep.function("items", output="text").stream([[2, "a\xc3"], [2, "\xa9"], self.END])), "aé")
+
+    def test_a_stream_that_breaks_off_raises_after_its_items(self) -> None:
+        failed = [5, '{"code":"FAILED","detail":"boom","invocation":"v-1"}']
+        for kind, rest in (skep.Unknown, ["drop"]), (skep.Unknown, []), (skep.Failed, [failed]), (skep.Failed, [[0x84, "half"], failed]):
+            stream = self.function("items").stream([[4, "a"], *rest], again=True)
+            self.assertEqual(next(stream), "a")
+            self.assertEqual(self.raised(kind, next, stream).invocation, "v-1")
+        self.assertEqual(self.facts["calls"], 4)
+
+    def test_closing_or_dropping_it_cancels(self) -> None:
+        f = self.function("items")
+        with f.stream([[4, "a"], "hang"]) as stream:
+            self.assertEqual(next(stream), "a")
+        self.assertEqual(next(f.stream([[4, "b"], "hang"])), "b")
+
+        async def read_one() -> None:
+            async with f.astream([[4, "c"], "hang"]) as items:
+                self.assertEqual(await items.__anext__(), "c")
+            self.assertEqual([item async for item in f.astream([[4, "d"], self.END])], ["d"])
+
+        asyncio.run(read_one())
+        self.assertEqual(control("await", f"{f.name} left 3")["left"], 3)
+
+    def test_an_older_server_gives_one_item(self) -> None:
+        self.assertEqual(list(self.function().stream([1, 2])), [[1, 2]])
+
+
 class Settings(Case):
     def save(self, text: str, encoding: str = "utf-8", name: str = "web.json") -> str:
         path = os.path.join(folder, name)
