@@ -9,6 +9,7 @@ skep_library(snapshot_checkpoint
     proc.c
     process.c
     shares.c
+    tcp.c
     tmp.c
     tree.c
     xsave.c

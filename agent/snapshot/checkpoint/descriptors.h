@@ -3,6 +3,7 @@
  *   descriptors.c  tells kinds apart, and does all that is no pipe or socket
  *   common.c       reads the lists, and finds what several processes share
  *   ends.c         pipes and pairs of sockets whose both ends are in the cell
+ *   tcp.c          TCP listeners
  *   tmp.c          what is below /tmp and /dev/shm
  *
  * Process 1 makes all of them again: its own under their numbers, those of its children above all
@@ -91,6 +92,17 @@ NODISCARD struct status pipe_write(struct descriptors *all, struct descriptor *d
                                    struct errmsg *msg);
 NODISCARD struct status socket_write(struct descriptors *all, struct descriptor *d,
                                      struct errmsg *msg);
+
+/* Fills the row of a TCP socket; fd is borrowed from it. */
+NODISCARD struct status tcp_write(struct descriptors *all, struct descriptor *d, int fd,
+                                  struct errmsg *msg);
+
+/* Fills in the buffer sizes and timeouts in which fd differs from a new socket of its kind. */
+NODISCARD struct status socket_options_write(struct descriptor *d, int fd, int fresh,
+                                             struct errmsg *msg);
+
+/* Moves this program into the cell's network namespace. */
+NODISCARD struct status descriptors_join_network(const struct descriptors *all, struct errmsg *msg);
 
 /* The path of a file below /tmp or /dev/shm; false: it is not there. */
 bool tmp_find(const struct descriptors *all, dev_t device, uint64_t inode, char *path, size_t size);

@@ -127,38 +127,23 @@ struct status pipe_write(struct descriptors *all, struct descriptor *d, struct e
 
 /* ---- Sockets ---- */
 
-static struct status refuse_family(const struct descriptor *d, int family, int type, int fd,
-                                   struct errmsg *msg)
+/* This program needs its own network namespace no more. */
+struct status descriptors_join_network(const struct descriptors *all, struct errmsg *msg)
 {
-    if (family != AF_INET && family != AF_INET6) {
-        return descriptor_refuse(d, "a socket that is neither Unix, TCP nor UDP", msg);
-    }
-    if (type != SOCK_STREAM) {
-        return descriptor_refuse(d, "a UDP socket", msg);
-    }
-    int listens = 0;
-    socklen_t size = sizeof listens;
-    struct sockaddr_storage peer;
-    socklen_t peer_size = sizeof peer;
-    (void)getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &size);
-    if (listens != 0) {
-        return descriptor_refuse(d, "a TCP listener", msg);
-    }
-    bool connected = getpeername(fd, (struct sockaddr *)&peer, &peer_size) == 0;
-    return descriptor_refuse(d, connected ? "a TCP connection" : "a TCP socket", msg);
+    AUTO_CLOSE int space = proc_open(all->pid, "ns/net", O_RDONLY);
+    return space >= 0 && setns(space, CLONE_NEWNET) == 0
+               ? status_ok()
+               : status_fail(msg, status_from_errno(errno), "its network namespace: %s",
+                             strerror(errno));
 }
 
-/* sock_diag(7) answers for one network namespace; this program needs its own no more. */
+/* sock_diag(7) answers for one network namespace. */
 static struct status diag_open(struct descriptors *all, struct errmsg *msg)
 {
     if (all->diag_fd >= 0) {
         return status_ok();
     }
-    AUTO_CLOSE int space = proc_open(all->pid, "ns/net", O_RDONLY);
-    if (space < 0 || setns(space, CLONE_NEWNET) != 0) {
-        return status_fail(msg, status_from_errno(errno), "its network namespace: %s",
-                           strerror(errno));
-    }
+    TRY(descriptors_join_network(all, msg));
     all->diag_fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
     return all->diag_fd >= 0
                ? status_ok()
@@ -283,10 +268,8 @@ static struct status socket_content(struct descriptors *all, struct descriptor *
     return s;
 }
 
-/* What setsockopt(2) has changed; a socket just made says how it is otherwise. */
-static struct status options_write(struct descriptor *d, int fd, struct errmsg *msg)
+struct status socket_options_write(struct descriptor *d, int fd, int fresh, struct errmsg *msg)
 {
-    AUTO_CLOSE int fresh = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     const struct {
         int option;
         uint32_t *to;
@@ -311,6 +294,12 @@ static struct status options_write(struct descriptor *d, int fd, struct errmsg *
         *times[i].to = (uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_usec;
     }
     return status_ok();
+}
+
+static struct status options_write(struct descriptor *d, int fd, struct errmsg *msg)
+{
+    AUTO_CLOSE int fresh = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    return socket_options_write(d, fd, fresh, msg);
 }
 
 /* A socket that others in the cell can find by its name. */
@@ -360,8 +349,12 @@ struct status socket_write(struct descriptors *all, struct descriptor *d, struct
         return status_fail(msg, status_from_errno(errno), "descriptor %u: %s", d->there,
                            strerror(errno));
     }
+    if (family == AF_INET || family == AF_INET6) {
+        return type == SOCK_STREAM ? tcp_write(all, d, fd, msg)
+                                   : descriptor_refuse(d, "a UDP socket", msg);
+    }
     if (family != AF_UNIX) {
-        return refuse_family(d, family, type, fd, msg);
+        return descriptor_refuse(d, "a socket that is neither Unix, TCP nor UDP", msg);
     }
     TRY(options_write(d, fd, msg));
     if (listens != 0) {

@@ -47,6 +47,8 @@ enum {
     SNAPSHOT_RANGES_MAX = 16384,
     SNAPSHOT_PATH_BYTES_MAX = 4096,
     SNAPSHOT_NAME_OF_SOCKET_BYTES_MAX = 108, /* unix(7) */
+    SNAPSHOT_TCP_ADDRESS_BYTES = 28,         /* struct sockaddr_in6 */
+    SNAPSHOT_TCP_OPTIONS_MAX = 24,
     SNAPSHOT_XSAVE_BYTES_MIN = 576,
     SNAPSHOT_XSAVE_BYTES_MAX = 16384,
     SNAPSHOT_REGISTERS = 18,
@@ -233,6 +235,8 @@ enum snapshot_descriptor_kind {
     SNAPSHOT_FD_LISTENER, /* a Unix socket that listens: `other` is the mode of its file */
     SNAPSHOT_FD_COMMON,   /* what process 1 has as `other`; all that its children have */
     SNAPSHOT_FD_LOG,      /* the new cell's */
+    /* `type` is its address family, and its content a struct snapshot_tcp_listener */
+    SNAPSHOT_FD_TCP_LISTENER,
     SNAPSHOT_FD_KINDS_COUNT_
 };
 
@@ -253,11 +257,26 @@ struct snapshot_descriptor {
     uint32_t type;     /* SOCKET, LISTENER: SOCK_*; EVENT: EFD_SEMAPHORE or 0 */
     uint32_t mode;     /* MEMFD, TMPFILE: permissions */
     uint32_t seals;    /* MEMFD: F_SEAL_* */
-    /* SOCKET, SECOND, LISTENER (socket(7)); 0: as the kernel makes one */
+    /* SOCKET, SECOND and listeners (socket(7)); 0: as the kernel makes one */
     uint32_t send_bytes;    /* SO_SNDBUF, as it is set */
     uint32_t receive_bytes; /* SO_RCVBUF */
     uint64_t send_us;       /* SO_SNDTIMEO */
     uint64_t receive_us;    /* SO_RCVTIMEO */
+};
+
+/* As setsockopt(2) takes it. */
+struct snapshot_tcp_option {
+    int32_t level;
+    int32_t name;
+    uint32_t bytes;
+    int32_t value[2];
+};
+
+struct snapshot_tcp_listener {
+    uint8_t address[SNAPSHOT_TCP_ADDRESS_BYTES]; /* as bind(2) takes it */
+    uint32_t address_bytes;
+    uint32_t options_count;
+    struct snapshot_tcp_option options[SNAPSHOT_TCP_OPTIONS_MAX];
 };
 
 struct snapshot_watch {

@@ -4,6 +4,7 @@
 
 #include <sched.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 
 static const uint32_t row_bytes[SNAPSHOT_SECTIONS_COUNT_] = {
@@ -428,6 +429,12 @@ static bool is_listener(const struct view *v, const struct snapshot_descriptor *
            d->position <= INT32_MAX;
 }
 
+static bool is_tcp_listener(const struct snapshot_descriptor *d)
+{
+    return (d->type == AF_INET || d->type == AF_INET6) && d->position <= INT32_MAX &&
+           d->bytes == sizeof(struct snapshot_tcp_listener);
+}
+
 static bool is_epoll(const struct view *v, uint32_t fd)
 {
     const struct snapshot_descriptor *d = find(v, fd);
@@ -448,6 +455,7 @@ static struct status check_descriptors(const struct view *v)
             !is_content(v, d[i].offset, d[i].bytes) ||
             (d[i].kind == SNAPSHOT_FD_FILE && !is_path(text_at(v, d[i].text))) ||
             (d[i].kind == SNAPSHOT_FD_LISTENER && !is_listener(v, &d[i])) ||
+            (d[i].kind == SNAPSHOT_FD_TCP_LISTENER && !is_tcp_listener(&d[i])) ||
             (d[i].kind == SNAPSHOT_FD_MEMFD && text_at(v, d[i].text) == NULL)) {
             return bad(v, "an invalid descriptor", d[i].fd);
         }

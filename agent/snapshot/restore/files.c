@@ -12,7 +12,7 @@
 #include <linux/memfd.h>
 #include <linux/stat.h>
 
-enum { UNIX = 1, NANOSECONDS = 1000000000, MICROSECONDS = 1000000, OWNER_ALL = 0600 };
+enum { UNIX = 1, STREAM = 1, NANOSECONDS = 1000000000, MICROSECONDS = 1000000, OWNER_ALL = 0600 };
 
 static char message[SNAPSHOT_MESSAGE_BYTES_MAX];
 
@@ -185,6 +185,28 @@ static uint64_t make_listener(const struct restore *r, const struct snapshot_des
     return fd;
 }
 
+/* The options come first: some decide whether the address can be bound. */
+static uint64_t make_tcp_listener(const struct restore *r, const struct snapshot_descriptor *d)
+{
+    static struct snapshot_tcp_listener l;
+    if (must(sys4(__NR_pread64, (uint64_t)r->memory_fd, address_of(&l), sizeof l, d->offset),
+             "read a TCP listener") != sizeof l ||
+        l.options_count > SNAPSHOT_TCP_OPTIONS_MAX) {
+        restore_fail(RESTORE_EXIT_FILES, "a TCP listener", d->fd);
+    }
+    uint64_t fd = must(sys3(__NR_socket, d->type, STREAM, 0), "socket");
+    for (const struct snapshot_tcp_option *o = l.options; o < l.options + l.options_count; o++) {
+        (void)must(sys6(__NR_setsockopt, fd, (uint64_t)o->level, (uint64_t)o->name,
+                        address_of(o->value), o->bytes, 0),
+                   "option of a TCP listener");
+    }
+    set_options(fd, d);
+    (void)must(sys3(__NR_bind, fd, address_of(l.address), l.address_bytes), "bind a TCP listener");
+    (void)must(sys2(__NR_listen, fd, d->position), "listen");
+    set_flags(fd, d);
+    return fd;
+}
+
 static uint64_t open_path(const char *path, uint64_t flags, uint64_t mode)
 {
     return must(sys4(__NR_openat, (uint64_t)AT_FDCWD, address_of(path), flags, mode), path);
@@ -257,6 +279,9 @@ static void make_one(const struct restore *r, const struct snapshot_descriptor *
         break;
     case SNAPSHOT_FD_LISTENER:
         place(make_listener(r, d), d);
+        return;
+    case SNAPSHOT_FD_TCP_LISTENER:
+        place(make_tcp_listener(r, d), d);
         return;
     case SNAPSHOT_FD_COMMON: /* of children only */
     case SNAPSHOT_FD_KINDS_COUNT_:

@@ -159,6 +159,7 @@ static void descriptors_survive(void **state)
 {
     (void)state;
     same_answers("files");
+    same_answers("listeners");
 }
 
 static void redirected_output_stays_so(void **state)

@@ -217,7 +217,8 @@ static void refusals_name_the_thing(void **state)
         const char *action;
         const char *said;
     } cases[] = {
-        {"listener", "a TCP listener (descriptor 4)"},
+        {"unaccepted", "a TCP listener with pending connections (descriptor 4)"},
+        {"unbound", "a TCP socket (descriptor 4)"},
         {"tcp", "a TCP connection (descriptor 5)"},
         {"udp", "a UDP socket (descriptor 4)"},
         {"unix", "a Unix socket without a connection (descriptor 4)"},

@@ -511,9 +511,9 @@ static int tcp(void)
     return fd;
 }
 
-static void listener_prepare(void)
+static void unbound_prepare(void)
 {
-    must(listen(tcp(), 1) == 0, "listen");
+    (void)tcp();
 }
 
 static void tcp_prepare(void)
@@ -640,7 +640,9 @@ static const struct {
     {"between", between_prepare, between_answer},
     {"traits", traits_prepare, traits_answer},
     {"told", told_prepare, told_answer},
-    {"listener", listener_prepare, ping_answer},
+    {"listeners", listeners_prepare, listeners_answer},
+    {"unaccepted", unaccepted_prepare, ping_answer},
+    {"unbound", unbound_prepare, ping_answer},
     {"tcp", tcp_prepare, ping_answer},
     {"udp", udp_prepare, ping_answer},
     {"unix", unix_prepare, ping_answer},

@@ -21,6 +21,11 @@ void anonymous_answer(const char *question);
 void between_prepare(void);
 void between_answer(const char *question);
 
+/* listeners.c */
+void listeners_prepare(void);
+void listeners_answer(const char *question);
+void unaccepted_prepare(void); /* cannot be frozen: a connection waits */
+
 /* traits.c */
 void traits_prepare(void);
 void traits_answer(const char *question);

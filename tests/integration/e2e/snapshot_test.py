@@ -94,6 +94,7 @@ PLAIN = "def handle(p):\n    return 1\n"
 CONNECTED = """
 import socket
 listener = socket.create_server(("127.0.0.1", 0))
+connection = socket.create_connection(listener.getsockname())
 def handle(p):
     return "answered"
 """
