@@ -244,6 +244,14 @@ static struct status command_show(const struct function_spec *spec, struct buffe
     return status_ok();
 }
 
+static struct status server_show(const struct function_spec *spec, struct buffer *out)
+{
+    for (size_t i = 0; i < spec->server_count; i++) {
+        TRY(word_append(out, spec->server[i].text));
+    }
+    return status_ok();
+}
+
 static struct status env_show(const struct function_spec *spec, struct buffer *out)
 {
     for (size_t i = 0; i < spec->env_count; i++) {
@@ -370,7 +378,7 @@ const struct manifest_key manifest_keys[] = {
              "`default`. Each part consists of `a-z 0-9 . _ -` and starts with a letter or digit; "
              "63 bytes in total."},
     {FIELD("runtime", MANIFEST_TEXT, runtime), .check = manifest_runtime_check,
-     .help = "`python` or `c`. Set either `runtime` and `handler`, or `command`."},
+     .help = "`python` or `c`. Set either `runtime` and `handler`, or `command`, or `server`."},
     {TEXT("handler", handler), .bytes_max = 511, .flags = KEY_STORED_LOOSE,
      .help = "`FILE.py:FUNCTION` or `FILE.py:CLASS.METHOD` for Python, `./PROGRAM` for C."},
     {TEXT("python", python), .bytes_max = 255, .check = interpreter_check,
@@ -390,6 +398,10 @@ const struct manifest_key manifest_keys[] = {
      .text_field = "command", .show_text = command_show,
      .help = "Program and arguments. Each invocation is a process that reads stdin and writes "
              "stdout. `scaling.concurrency` must be 1."},
+    {LIST("server", TEXTS, server, 1, MANIFEST_COMMAND_ARGS_MAX), .bytes_max = 4095,
+     .flags = KEY_ZERO_IS_UNSET | KEY_FIELD_OPTIONAL, .expected = "a list, such as [node, app.js]",
+     .text_field = "server", .show_text = server_show,
+     .help = "Program and arguments of an HTTP server that listens on `$PORT` or `$SKEP_SOCKET`."},
     {TEXT("image", image), .default_text = IMAGE_DEFAULT, .flags = KEY_ZERO_IS_DEFAULT,
      .check = image_check,
      .help = "Root file system: `NAME` or `NAME@sha256:DIGEST` of an imported "
@@ -443,7 +455,7 @@ const struct manifest_key manifest_keys[] = {
     {NUMBER("scaling.max", scale_max, COUNT, 1, MANIFEST_SCALE_MAX_MAX), .default_number = 100,
      .help = "Maximum number of instances."},
     {NUMBER("scaling.concurrency", concurrency, COUNT, 1, 1000), .stored = {1, 1024},
-     .default_of = concurrency_default, .default_help = "1, or `batch.max`",
+     .default_of = concurrency_default, .default_help = "1; `batch.max`; 64 with `web` or `server`",
      .help = "Invocations that an instance serves concurrently."},
     {NUMBER("scaling.idle", idle_ms, DURATION, 100, DAY), .stored = {100, 30 * DAY},
      .default_number = 60 * SECOND, .default_text = "auto", .flags = KEY_TEXT_OPTIONAL,

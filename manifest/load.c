@@ -5,6 +5,7 @@
 #include "common/nearest.h"
 #include "manifest/check.h"
 #include "manifest/packages.h"
+#include "manifest/web.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -266,9 +267,9 @@ static struct status record_load(const struct loader *l, const struct manifest_k
 
 static struct status runtime_resolve(const struct loader *l, struct function_spec *spec)
 {
-    if (strcmp(spec->runtime, "command") == 0) {
-        return yamldoc_fail(l->doc, "runtime", STATUS_INVALID, l->msg,
-                            "set command: [...] instead");
+    if (strcmp(spec->runtime, "command") == 0 || strcmp(spec->runtime, "server") == 0) {
+        return yamldoc_fail(l->doc, "runtime", STATUS_INVALID, l->msg, "set %s: [...] instead",
+                            spec->runtime);
     }
     if (spec->runtime[0] == '\0' && spec->command_count > 0) {
         spec->runtime = "command";
@@ -292,6 +293,19 @@ static void web_resolve(const struct loader *l, struct function_spec *spec)
     spec->web = spec->server_count > 0;
     for (const struct yamlnode *n = l->doc->root->first; n != NULL; n = n->next) {
         spec->web = spec->web || strcmp(n->key, "web") == 0;
+    }
+}
+
+/* A web function without a runtime is a server: its own program, or its image's. */
+static void server_resolve(const struct loader *l, struct function_spec *spec)
+{
+    const bool runs_image = spec->web && spec->image[0] != '\0' && spec->handler[0] == '\0';
+    if (spec->runtime[0] == '\0' && (spec->server_count > 0 || runs_image)) {
+        spec->runtime = "server";
+    }
+    if (spec->web && spec->batch_max == 0 &&
+        node_at(l->doc->root, "scaling.concurrency", strlen("scaling.concurrency")) == NULL) {
+        spec->concurrency = WEB_CONCURRENCY_DEFAULT;
     }
 }
 
@@ -379,6 +393,7 @@ static struct status spec_load(const struct loader *l, struct function_spec *spe
     TRY(runtime_resolve(l, spec));
     TRY(idle_resolve(l, spec));
     web_resolve(l, spec);
+    server_resolve(l, spec);
     TRY(zones_resolve(l, spec));
     TRY(names_resolve(l, spec));
     return yamldoc_blame(l->doc, key, manifest_check(spec, MANIFEST_NEW, key, l->msg), l->msg);

@@ -65,7 +65,7 @@ static bool is_dotted_name(const char *text)
 
 struct status manifest_runtime_check(const char *text, struct errmsg *msg)
 {
-    if (is(text, "python") || is(text, "c") || is(text, "command")) {
+    if (is(text, "python") || is(text, "c") || is(text, "command") || is(text, "server")) {
         return status_ok();
     }
     char quoted[QUOTE_STRING_BYTES];
@@ -77,10 +77,34 @@ struct status manifest_runtime_check(const char *text, struct errmsg *msg)
 
 /* ---- Rules for every revision ---- */
 
+static struct status server_rules(const struct manifest_checker *c, const struct function_spec *s)
+{
+    if (!is(s->runtime, "server") || s->command_count > 0) {
+        return REFUSE(c, "server", "cannot be combined with %s; remove one of the keys",
+                      s->command_count > 0 ? "command" : "runtime");
+    }
+    if (!is(s->handler, "")) {
+        return REFUSE(c, "handler", "belongs with runtime, not with server");
+    }
+    if (!s->web || (s->server_count == 0 && is(s->image, ""))) {
+        return REFUSE(c, "server", "needs a web function with a program or an image");
+    }
+    if (s->server_count > 0 && s->server[0].text[0] == '\0') {
+        return REFUSE(c, "server", "the first entry, the program, is empty");
+    }
+    return status_ok();
+}
+
 static struct status entry_point_rules(const struct manifest_checker *c,
                                        const struct function_spec *s)
 {
     bool command = is(s->runtime, "command");
+    if (is(s->runtime, "server") || s->server_count > 0) {
+        return server_rules(c, s);
+    }
+    if (is(s->runtime, "") && s->web) {
+        return REFUSE(c, "web", "needs runtime: python, server: [...] or an image to run");
+    }
     if (is(s->runtime, "")) {
         return REFUSE(c, "runtime",
                       "is missing; set runtime: python, runtime: c or command: [...]");
@@ -329,7 +353,9 @@ static struct status egress_rules(const struct manifest_checker *c, const struct
 static struct status new_rules(const struct manifest_checker *c, const struct function_spec *s)
 {
     TRY(python_rules(c, s));
-    TRY(is(s->runtime, "command") ? command_rules(c, s) : handler_rules(c, s));
+    if (!is(s->runtime, "server")) {
+        TRY(is(s->runtime, "command") ? command_rules(c, s) : handler_rules(c, s));
+    }
     if (s->retry_cap_ms < s->retry_backoff_ms) {
         return REFUSE(c, "retries.cap", "is less than retries.backoff");
     }

@@ -16,7 +16,7 @@ struct manifest_checker {
 NODISCARD struct status manifest_rules_check(const struct manifest_checker *c,
                                              const struct function_spec *s);
 
-/* The runtimes that a spec may have. "command" stands for the key of that name. INVALID. */
+/* The runtimes that a spec may have. "command" and "server" stand for those keys. INVALID. */
 NODISCARD struct status manifest_runtime_check(const char *text, struct errmsg *msg);
 
 /* Letters, digits and '_', without a digit at the start. */

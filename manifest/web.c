@@ -16,6 +16,11 @@ bool spec_is_public(const struct function_spec *spec)
     return spec->web_login != NULL && strcmp(spec->web_login, "none") == 0;
 }
 
+bool spec_runs_entrypoint(const struct function_spec *spec)
+{
+    return spec->web && spec->server_count == 0 && strcmp(spec->runtime, "server") == 0;
+}
+
 uint64_t spec_web_idle_ms(const struct function_spec *spec)
 {
     return spec->web_idle_ms != 0 ? spec->web_idle_ms : WEB_IDLE_MS_DEFAULT;

@@ -9,6 +9,7 @@
 
 enum {
     WEB_VERSION = 9, /* of the cluster */
+    WEB_CONCURRENCY_DEFAULT = 64,
     WEB_HOSTS_MAX = 16,
     WEB_PATHS_MAX = 16,
     WEB_IDLE_MS_DEFAULT = 60 * 1000,
@@ -16,6 +17,8 @@ enum {
 
 /* Whether anybody may send it HTTP requests: web.login is none. */
 bool spec_is_public(const struct function_spec *spec);
+/* Whether its server is the entry point of its image. */
+bool spec_runs_entrypoint(const struct function_spec *spec);
 uint64_t spec_web_idle_ms(const struct function_spec *spec);
 /* Returns its path prefixes, of which there is at least one. */
 const struct text *spec_web_paths(const struct function_spec *spec, size_t *count);

@@ -397,6 +397,10 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         (void)snprintf(grace, sizeof grace, "%" PRIu64, f->stop_grace_ms);
         TRY(env_add(p, "SKEP_STOP_GRACE_MS", grace, msg));
     }
+    if (f->web && strcmp(f->runtime, "python") == 0) {
+        const bool told = f->web_as != NULL && f->web_as[0] != '\0';
+        TRY(env_add(p, "SKEP_WEB", told ? f->web_as : "request", msg));
+    }
     if (s->gpus_count > 0) {
         TRY(env_add(p, "SKEP_GPUS", gpus, msg));
         if (!env_has(p, "NVIDIA_VISIBLE_DEVICES")) {
@@ -516,6 +520,27 @@ static struct status gpu_fill(struct spec_parts *p, const struct cdi_edits *e, s
     return status_ok();
 }
 
+struct program {
+    const struct text *words;
+    size_t count;
+    const char *workdir; /* NULL: the code's directory */
+};
+
+/* A server without a program is its image's entry point. */
+static struct program program_of(const struct start *s)
+{
+    const struct function_spec *f = s->spec;
+    if (strcmp(f->runtime, "server") != 0) {
+        return (struct program){f->command, f->command_count, NULL};
+    }
+    if (f->server_count > 0) {
+        return (struct program){f->server, f->server_count, NULL};
+    }
+    const bool has_workdir = s->image_workdir != NULL && s->image_workdir[0] == '/';
+    return (struct program){s->image_entrypoint, s->image_entrypoint_count,
+                            has_workdir ? s->image_workdir : "/"};
+}
+
 static struct status spec_fill(struct spec_parts *p, const struct start *s,
                                const struct instance_place *place, struct errmsg *msg)
 {
@@ -588,19 +613,20 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     if (place->log_seal != NULL) {
         logring_seal_format(place->log_seal, p->spec.log_seal);
     }
-    const char *words[MANIFEST_COMMAND_ARGS_MAX + 1] = {NULL};
-    if (s->spec->command_count > MANIFEST_COMMAND_ARGS_MAX) {
-        return status_fail(msg, STATUS_LIMIT, "command: more than %d words",
-                           MANIFEST_COMMAND_ARGS_MAX);
+    const struct program program = program_of(s);
+    const char *words[RUNNER_ARGS_MAX + 1] = {NULL};
+    if (program.count > RUNNER_ARGS_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "command: more than %d words", RUNNER_ARGS_MAX);
     }
-    for (size_t i = 0; i < s->spec->command_count; i++) {
-        words[i] = s->spec->command[i].text;
+    for (size_t i = 0; i < program.count; i++) {
+        words[i] = program.words[i].text;
     }
     const struct runner_recipe recipe = {
         .runtime = s->spec->runtime,
         .handler = s->spec->handler,
-        .command = s->spec->command_count > 0 ? words : NULL,
-        .command_count = s->spec->command_count,
+        .command = program.count > 0 ? words : NULL,
+        .command_count = program.count,
+        .workdir = program.workdir,
         .python = has_layer(place, LAYER_CONDA) ? LAYER_CONDA_FOLDER "/bin/python3" : NULL,
     };
     struct runner_args args = {0};

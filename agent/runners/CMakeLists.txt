@@ -3,7 +3,7 @@ skep_library(agent_runners
     runner_args.c
   LINK skep_runner_protocol skep_common)
 
-# What both C runners share.
+# What the C runners share.
 skep_library(agent_runners_channel
   SOURCES
     channel.c
@@ -12,6 +12,7 @@ skep_library(agent_runners_channel
 add_subdirectory(c)
 add_subdirectory(python)
 add_subdirectory(command)
+add_subdirectory(http)
 
 # The examples, ready to deploy from a build tree and from an installation.
 set(examples ${CMAKE_SOURCE_DIR}/docs/examples)

@@ -156,8 +156,12 @@ static struct status fill(const struct runner_recipe *r, struct runner_args *arg
         }
         return args_add(args, r->handler, msg);
     }
+    const char *const server_head[COMMAND_HEAD_COUNT] = {RUNNER_FILES_FOLDER "/skep-server-runner",
+                                                         r->workdir != NULL ? r->workdir
+                                                                            : RUNNER_APP_FOLDER};
+    const char *const *head = strcmp(r->runtime, "server") == 0 ? server_head : command_head;
     for (size_t i = 0; i < COMMAND_HEAD_COUNT; i++) {
-        TRY(args_add(args, command_head[i], msg));
+        TRY(args_add(args, head[i], msg));
     }
     for (size_t i = 0; i < r->command_count; i++) {
         TRY(args_add(args, r->command[i], msg));
@@ -169,7 +173,7 @@ struct status runner_args_make(const struct runner_recipe *recipe, struct runner
                                struct errmsg *msg)
 {
     const char *runtime = recipe->runtime == NULL ? "" : recipe->runtime;
-    if (strcmp(runtime, "command") == 0) {
+    if (strcmp(runtime, "command") == 0 || strcmp(runtime, "server") == 0) {
         TRY(check_command(recipe, msg));
     } else if (strcmp(runtime, "c") == 0 || strcmp(runtime, "python") == 0) {
         TRY(check_handler(recipe, msg));

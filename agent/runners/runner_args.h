@@ -3,6 +3,7 @@
  *     python    /usr/bin/python3 -I -B /opt/skep/skep_runner.py /app HANDLER
  *     c         /app/HANDLER
  *     command   /opt/skep/skep-command-runner -- COMMAND...
+ *     server    /opt/skep/skep-server-runner DIRECTORY COMMAND...
  *
  * The code is at RUNNER_APP_FOLDER (also the working folder), the runners are at
  * RUNNER_FILES_FOLDER, both read-only. Python runs isolated (-I: no PYTHON* variables, no user
@@ -30,12 +31,13 @@ struct runner_args {
 
 /* What a manifest says about how to start its code. */
 struct runner_recipe {
-    const char *runtime; /* "python", "c" or "command" */
+    const char *runtime; /* "python", "c", "command" or "server" */
     const char *
         handler; /* python: FILE.py:FUNCTION; c: a path below the code; NULL or empty for command */
-    const char *const *command; /* command: its words; NULL for the others */
+    const char *const *command; /* command, server: its words; NULL for the others */
     size_t command_count;
-    const char *python; /* the interpreter; NULL: RUNNER_PYTHON */
+    const char *workdir; /* of a server; NULL: RUNNER_APP_FOLDER */
+    const char *python;  /* the interpreter; NULL: RUNNER_PYTHON */
 };
 
 /* Makes the argument vector. INVALID, naming the key, for an unknown runtime, a missing or

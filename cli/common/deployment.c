@@ -43,10 +43,19 @@ static bool is_python(const struct function_spec *m)
     return strcmp(m->runtime, "python") == 0;
 }
 
+static const char *entry_key(const struct function_spec *m)
+{
+    if (m->handler[0] != '\0') {
+        return "handler";
+    }
+    return m->command_count > 0 ? "command" : "server";
+}
+
 /* The file in the directory that is executed or imported, of *size bytes; NULL: it is elsewhere. */
 static const char *entry_name(const struct function_spec *m, int *size)
 {
-    const char *name = m->handler[0] != '\0' ? m->handler : m->command[0].text;
+    const struct text *words = m->command_count > 0 ? m->command : m->server;
+    const char *name = m->command_count + m->server_count > 0 ? words[0].text : m->handler;
     if (name[0] == '/' || (m->handler[0] == '\0' && strncmp(name, "./", 2) != 0)) {
         return NULL;
     }
@@ -70,7 +79,7 @@ static struct status entry_is_packed(const struct function_spec *m,
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
                              "%s: %s: the rules of " IGNORE_FILE " leave %s out", MANIFEST_FILE,
-                             m->handler[0] != '\0' ? "handler" : "command", path);
+                             entry_key(m), path);
 }
 
 /* What the first instance would execute or import must be there now: its absence would show at the
@@ -80,7 +89,7 @@ static struct status entry_check(const struct function_spec *m, const char *fold
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
     struct stat file;
-    const char *key = m->handler[0] != '\0' ? "handler" : "command";
+    const char *key = entry_key(m);
     bool program = !is_python(m);
     int size;
     const char *name = entry_name(m, &size);

@@ -3,9 +3,12 @@ pkg_check_modules(libnghttp2 REQUIRED IMPORTED_TARGET libnghttp2)
 # Debian 13 has llhttp as a library. Debian 12 has only its sources, in a package that depends on Node.js: they are compiled from
 # a folder in which that package is unpacked, or from the system where it is installed.
 set(SKEP_LLHTTP "/var/cache/skep-llhttp" CACHE PATH "Folder with an unpacked node-llhttp, for a system without libllhttp")
-pkg_check_modules(libllhttp QUIET IMPORTED_TARGET libllhttp)
+pkg_check_modules(libllhttp QUIET libllhttp)
 if(libllhttp_FOUND)
-  add_library(llhttp ALIAS PkgConfig::libllhttp)
+  # By name, not by path: the static skep-server-runner needs the archive.
+  add_library(llhttp INTERFACE)
+  target_include_directories(llhttp SYSTEM INTERFACE ${libllhttp_INCLUDE_DIRS})
+  target_link_libraries(llhttp INTERFACE -lllhttp)
 else()
   find_path(llhttp_share llhttp/llhttp.c PATHS ${SKEP_LLHTTP}/usr/share /usr/share NO_DEFAULT_PATH NO_CACHE)
   if(NOT llhttp_share)

@@ -2,6 +2,7 @@
  * placement/fleet.h's. */
 #include "scheduler/core/scale.h"
 
+#include "manifest/web.h"
 #include "scheduler/core/attempts.h"
 #include "scheduler/core/core_internal.h"
 #include "scheduler/core/decisions.h"
@@ -40,6 +41,7 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
         layers[k] = layer == NULL ? layers[k] : layer->spec;
         (void)node_image_source(c, i->node, pin, i->id.low, &layer_sources[k]);
     }
+    const bool runs_image = image != NULL && spec_runs_entrypoint(&spec);
     const struct message m = {
         .type = MESSAGE_START,
         .term = c->term,
@@ -51,6 +53,9 @@ static void start_send(struct core *c, struct instance *i, struct text *gpus)
                   .image_bytes = image == NULL ? 0 : image->spec.bytes,
                   .image_env = image == NULL ? NULL : image->spec.env,
                   .image_env_count = image == NULL ? 0 : image->spec.env_count,
+                  .image_workdir = runs_image ? image->spec.workdir : "",
+                  .image_entrypoint = runs_image ? image->spec.entrypoint : NULL,
+                  .image_entrypoint_count = runs_image ? image->spec.entrypoint_count : 0,
                   .layers = layers,
                   .layers_count = layers_count,
                   .layer_sources = layer_sources,

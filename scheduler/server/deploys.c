@@ -8,6 +8,7 @@
 #include "manifest/keys.h"
 #include "manifest/packages.h"
 #include "manifest/revision.h"
+#include "manifest/web.h"
 #include "scheduler/core/audit.h"
 #include "scheduler/core/encryption.h"
 #include "scheduler/core/upgrade.h"
@@ -290,6 +291,12 @@ static struct status deploy_fill(struct server *s, const struct session *from,
         const struct catalog_image *image;
         TRY(images_resolve_for(&core_catalog(s->core)->images, job->spec.name, job->spec.image,
                                &image, msg));
+        if (spec_runs_entrypoint(&job->spec) && image->spec.entrypoint_count == 0) {
+            return status_fail(msg, STATUS_INVALID,
+                               "image %s has neither ENTRYPOINT nor CMD; name the program with "
+                               "server: [...]",
+                               image->spec.name);
+        }
         job->spec.image = arena_text(&job->arena, image->pin, strlen(image->pin));
         TRY(status_of(job->spec.image == NULL ? STATUS_NOMEM : STATUS_OK));
     }

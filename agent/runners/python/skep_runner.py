@@ -22,6 +22,8 @@ a skep.Final no further attempt is made:
 
 A handler that yields, plain or async, streams its output: skep_runner_streams.py.
 
+A web function's handler may also be a WSGI or ASGI application: skep_runner_web.py.
+
 The same module calls other functions: skep_runner_calls.py.
 
 The handler's module may define hooks around a memory snapshot, plain functions without parameters:
@@ -246,7 +248,7 @@ class Channel:
 class Context:
     """What a handler may know about its invocation."""
 
-    __slots__ = ("_name", "attempt", "deadline", "_canceled", "_look", "_parent", "_ident", "_flags", "_stream")
+    __slots__ = ("_name", "attempt", "deadline", "_canceled", "_look", "_parent", "_ident", "_flags", "_stream", "_http")
 
     def __init__(self, name, left_ms, attempt=0, look=None, ident=0):
         self._name = name
@@ -265,6 +267,11 @@ class Context:
             return None
         number = self._name[0] << 64 | self._name[1]
         return "v-" + "".join(BASE32[number >> shift & 31] for shift in range(125, -1, -5))
+
+    @property
+    def http(self) -> object:
+        """The request of a web function; None in other functions."""
+        return getattr(self, "_http", None)
 
     @property
     def remaining_ms(self):
@@ -607,7 +614,7 @@ def read_parts() -> dict:
     """What most functions do without is compiled when it is needed: each start would pay for it. It is read at once,
     so that a runner never meets a part of another version. Parts share nothing but `base`."""
     parts = {}
-    for name in ("parts", "values", "snapshot", "calls", "streams"):
+    for name in ("parts", "values", "snapshot", "calls", "streams", *(("web", "asgi") if "SKEP_WEB" in os.environ else ())):
         path = f"{os.path.abspath(RUNNER_FILES)}_{name}.py"
         with open(path, "rb", buffering=0) as file:
             text = file.read()
@@ -697,6 +704,8 @@ class SkepModule:
         if not name.startswith("_") or name == "__all__":
             if not PARTS:
                 PARTS.update(read_parts())
+            if name == "Response" and "request" in PARTS:
+                return part("request").Response
             if name == "__all__" or name in part("skep").__all__:
                 return getattr(part("skep"), name)
         raise AttributeError(f"module 'skep' has no attribute {name!r} inside a function")
@@ -732,6 +741,8 @@ def load(folder, spec):
     function = part("signature").find(module, name) if "." in name else getattr(module, name, None)
     if not callable(function):
         raise AttributeError(f"{path} has no function {name}")
+    if "SKEP_WEB" in os.environ:
+        return part("web").handler_of(function, folder, module, name, Handler)
     return Handler(function, folder, module, name)
 
 
@@ -809,7 +820,7 @@ def main(argv):
     if os.getpid() != pid:
         part("children").leave_child(None)
     concurrency = concurrency_of(os.environ)
-    kind = part("async").AsyncRunner if handler.is_async else Runner
+    kind = getattr(handler, "runner_kind", part("async").AsyncRunner) if handler.is_async else Runner
     runner = PARTS["runner"] = kind(channel, handler, concurrency)
     handlers.append(runner.on_sigterm)
     if signal.getsignal(signal.SIGTERM) is interrupt:

@@ -198,9 +198,9 @@ def check(name: str, layers: list, shape: tuple) -> str:
     """Raises TypeError if no call can succeed. Returns a warning if the signature is probably a mistake, else ""."""
     layer = next((layer for layer in layers if layer.open or not layer.more_positional), layers[-1])
     if layer.open[:3] == ["scope", "receive", "send"]:
-        problem = f"{name} is an ASGI application; {EXPECTED}"
+        problem = f"{name} is an ASGI application; add web: {{}} to skep.yaml"
     elif layer.open[:2] == ["environ", "start_response"]:
-        problem = f"{name} is a WSGI application; {EXPECTED}"
+        problem = f"{name} is a WSGI application; add web: {{}} to skep.yaml"
     elif missing := layer.missing(shape):
         problem = f"{name} has no value for {', '.join(missing)}; {EXPECTED}"
     elif layer.open[1:] and layer.open[1] in layer.required and not is_context_name(layer.open[1]):

@@ -77,7 +77,7 @@ export function instanceTable(instances, where) {
 
 function settingsCard(f) {
   return parts.card("Settings", null, parts.facts([
-    ["Runs", h("code", f.command || f.handler)],
+    ["Runs", h("code", f.command || f.server || f.handler || "its image's entry point")],
     ["Image", f.image],
     ["Instances", `${f.effective_min ?? f.scale_min} to ${f.effective_max ?? f.scale_max}, concurrency ${f.concurrency}`],
     ["Buffer", f.effective_buffer > 0 && format.plural(f.effective_buffer, "idle instance")],

@@ -17,7 +17,7 @@ target_compile_definitions(test_agent_daemon PRIVATE
   GUEST_PROGRAM="$<TARGET_FILE:test_agent_guest>"
   RUNNERS_FOLDER="${CMAKE_BINARY_DIR}/runners")
 add_dependencies(test_agent_daemon
-  skep-agent skep-cell test_agent_guest skep_runner_python skep-command-runner)
+  skep-agent skep-cell test_agent_guest skep_runner_python skep-command-runner skep-server-runner)
 
 skep_test(code_store_test SOURCES code_store_test.c LINK snapshot_nodes)
 target_link_options(code_store_test PRIVATE -Wl,--wrap=unlinkat)

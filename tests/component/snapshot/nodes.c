@@ -33,6 +33,10 @@ void nodes_open(struct nodes *n)
     text_put(&n->folder, "runners/skep_runner_calls.py", "more parts");
     text_put(&n->folder, "runners/skep_runner_streams.py", "more parts");
     text_put(&n->folder, "runners/skep-restore", "a restorer");
+    text_put(&n->folder, "runners/skep_runner_web.py", "for web functions");
+    text_put(&n->folder, "runners/skep_runner_asgi.py", "for web functions");
+    text_put(&n->folder, "runners/skep-server-runner", "for web functions");
+    text_put(&n->folder, "runners/skep_node_random.cjs", "for web functions");
     (void)folder_path(&n->folder, "runners", n->runners);
     folder_put(&n->folder, "root");
     folder_put(&n->folder, "root/usr");

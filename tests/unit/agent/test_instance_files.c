@@ -223,6 +223,31 @@ static void a_restored_sandbox_names_its_program(void **state)
     }
 }
 
+static void a_server_without_a_program_is_the_entry_point_of_its_image(void **state)
+{
+    (void)state;
+    struct function_spec spec = spec_of("server", "");
+    struct text own = {.text = "./own"}, entrypoint = {.text = "httpd"};
+    const struct start s = {.instance = {7 << 16, 9},
+                            .spec = &spec,
+                            .image_workdir = "/srv",
+                            .image_entrypoint = &entrypoint,
+                            .image_entrypoint_count = 1};
+    struct instance_meta meta;
+    instance_meta_of(&s, place.cgroup, &meta);
+    for (spec.server = &own; spec.server_count < 2; spec.server_count++) {
+        struct cell_spec cell;
+        spec_close();
+        assert_true(status_is_ok(instance_files_write(folder, &s, &place, &meta, &spec_fd, NULL)));
+        read_spec(&cell);
+        assert_int_equal(cell.args_count, 3);
+        assert_string_equal(cell.args[0], "/opt/skep/skep-server-runner");
+        assert_string_equal(cell.args[1], spec.server_count == 0 ? "/srv" : "/app");
+        assert_string_equal(cell.args[2], spec.server_count == 0 ? "httpd" : "./own");
+        cell_spec_close(&cell);
+    }
+}
+
 static void a_command_keeps_its_words(void **state)
 {
     (void)state;
@@ -349,6 +374,7 @@ int main(void)
         T(the_seal_of_the_log_is_in_the_specification),
         T(a_restored_sandbox_names_its_program),
         T(a_command_keeps_its_words),
+        T(a_server_without_a_program_is_the_entry_point_of_its_image),
         T(a_handler_outside_the_code_is_refused),
         T(a_command_of_too_many_words_is_refused),
         T(meta_reads_back),

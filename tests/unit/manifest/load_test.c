@@ -271,6 +271,21 @@ static void a_command_needs_no_runtime(void **state)
     arena_close(&arena);
 }
 
+static void a_server_is_a_web_function(void **state)
+{
+    (void)state;
+    struct function_spec m = parsed("name: f\nserver: [node, app.js]\nsnapshot: memory\n");
+    assert_string_equal(m.runtime, "server");
+    assert_true(m.web && m.server_count == 2);
+    assert_int_equal(m.concurrency, 64);
+    m = parsed("name: f\nimage: shop\nweb: {}\nscaling: {concurrency: 1}\n");
+    assert_string_equal(m.runtime, "server");
+    assert_true(m.server_count == 0 && m.concurrency == 1);
+    assert_int_equal(parsed("name: f\nruntime: python\nhandler: f.py:f\nweb: {}\n").concurrency,
+                     64);
+    arena_close(&arena);
+}
+
 static void bounds_themselves_are_allowed(void **state)
 {
     (void)state;
@@ -759,6 +774,7 @@ int main(void)
         cmocka_unit_test(a_long_backoff_raises_the_default_cap),
         cmocka_unit_test(schedules_from_a_peer_are_checked),
         cmocka_unit_test(a_command_needs_no_runtime),
+        cmocka_unit_test(a_server_is_a_web_function),
         cmocka_unit_test(bounds_themselves_are_allowed),
         cmocka_unit_test(isolation_is_cell_or_gvisor),
         cmocka_unit_test(a_snapshot_is_none_or_memory),

@@ -56,6 +56,10 @@ static void only_other_programs_make_another_key(void **state)
     text_put(&f, "runners/skep_runner_calls.py", "more parts");
     text_put(&f, "runners/skep_runner_streams.py", "more parts");
     text_put(&f, "runners/skep-restore", "a restorer");
+    text_put(&f, "runners/skep_runner_web.py", "for web functions");
+    text_put(&f, "runners/skep_runner_asgi.py", "for web functions");
+    text_put(&f, "runners/skep-server-runner", "for web functions");
+    text_put(&f, "runners/skep_node_random.cjs", "for web functions");
     root_put(&f, "one", 7, PACKAGED_S);
     root_put(&f, "same", 7, PACKAGED_S);
     root_put(&f, "shorter", 6, PACKAGED_S);

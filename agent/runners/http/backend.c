@@ -1,0 +1,252 @@
+#include "agent/runners/http/backend.h"
+
+#include "agent/runners/command/program.h"
+#include "common/cleanup.h"
+#include "common/mem.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define SOCKET_DEFAULT "/tmp/skep.sock"
+
+/* gVisor finishes a loopback handshake on another thread. */
+enum { HANDSHAKE_MS_MAX = 100, TCP_STATE_LISTEN = 0x0A };
+
+/* ---- The process ---- */
+
+/* Returns the length of $NAME or ${NAME} at the start of the text, or 0. */
+static size_t variable_at(const char *text, const char *name)
+{
+    const size_t size = strlen(name), brace = text[0] == '$' && text[1] == '{';
+    if (text[0] != '$' || strncmp(text + 1 + brace, name, size) != 0) {
+        return 0;
+    }
+    const char next = text[1 + brace + size];
+    if (brace != 0) {
+        return next == '}' ? size + 3 : 0;
+    }
+    return isalnum((unsigned char)next) || next == '_' ? 0 : size + 1;
+}
+
+/* Appends the word with its NUL. */
+static struct status word_expand(const char *word, struct buffer *out)
+{
+    while (*word != '\0') {
+        const size_t port = variable_at(word, "PORT"), path = variable_at(word, "SKEP_SOCKET");
+        const char *value = port + path == 0 ? NULL : getenv(port > 0 ? "PORT" : "SKEP_SOCKET");
+        TRY(buffer_append(out, value != NULL ? value : word, value != NULL ? strlen(value) : 1));
+        word += value != NULL ? port + path : 1;
+    }
+    return buffer_put_u8(out, 0);
+}
+
+/* Returns an errno value. */
+static int spawn(pid_t *pid, char **argv)
+{
+    posix_spawnattr_t attr;
+    sigset_t defaults;
+    (void)sigemptyset(&defaults);
+    (void)sigaddset(&defaults, SIGPIPE);
+    int failed = posix_spawnattr_init(&attr);
+    if (failed == 0) {
+        (void)posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGDEF);
+        (void)posix_spawnattr_setsigdefault(&attr, &defaults);
+        failed = posix_spawnp(pid, argv[0], NULL, &attr, argv, environ);
+        (void)posix_spawnattr_destroy(&attr);
+    }
+    return failed;
+}
+
+static int spawn_expanded(pid_t *pid, char **argv)
+{
+    struct buffer text = {0};
+    size_t count = 0;
+    while (argv[count] != NULL && status_is_ok(word_expand(argv[count], &text))) {
+        count++;
+    }
+    char **words = argv[count] == NULL && count > 0 ? mem_zalloc(count + 1, sizeof *words) : NULL;
+    for (size_t i = 0, at = 0; words != NULL && i < count; i++) {
+        words[i] = (char *)text.data + at;
+        at += strlen(words[i]) + 1;
+    }
+    const int failed = words != NULL ? spawn(pid, words) : ENOMEM;
+    mem_free(words);
+    buffer_close(&text);
+    return failed;
+}
+
+static const char *variable_default(const char *name, const char *value)
+{
+    const char *set = getenv(name);
+    if (set != NULL && set[0] != '\0') {
+        return set;
+    }
+    (void)setenv(name, value, 1);
+    return value;
+}
+
+struct status backend_start(struct backend *b, const char *directory, char **argv,
+                            struct errmsg *msg)
+{
+    char number[8], *end;
+    (void)snprintf(number, sizeof number, "%d", BACKEND_PORT_DEFAULT);
+    const char *text = variable_default("PORT", number);
+    const unsigned long port = strtoul(text, &end, 10);
+    if (*end != '\0' || port == 0 || port > UINT16_MAX) {
+        return status_fail(msg, STATUS_INVALID, "env.PORT: \"%.32s\" is not a port number", text);
+    }
+    *b = (struct backend){.port = (uint16_t)port,
+                          .socket_path = variable_default("SKEP_SOCKET", SOCKET_DEFAULT)};
+    if (chdir(directory) != 0) {
+        return status_fail(msg, STATUS_FAILED, "working directory %.256s: %s", directory,
+                           strerror(errno));
+    }
+    const int failed = spawn_expanded(&b->pid, argv);
+    if (failed != 0) {
+        char why[PROGRAM_TEXT_BYTES];
+        program_why(argv[0], failed, why);
+        return status_fail(msg, STATUS_FAILED, "start %.128s: %s", argv[0], why);
+    }
+    return status_ok();
+}
+
+void backend_reap(struct backend *b)
+{
+    int wait_status;
+    for (pid_t pid; (pid = waitpid(-1, &wait_status, WNOHANG)) > 0;) {
+        if (pid == b->pid && !b->exited) {
+            b->exited = true;
+            b->wait_status = wait_status;
+        }
+    }
+}
+
+/* An exiting process gives up its memory before its descriptors. */
+bool backend_is_exiting(const struct backend *b)
+{
+    char path[32], pages[2];
+    (void)snprintf(path, sizeof path, "/proc/%d/statm", (int)b->pid);
+    AUTO_CLOSE int fd = b->exited ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    return b->exited || (fd >= 0 && read(fd, pages, 2) == 2 && memcmp(pages, "0 ", 2) == 0);
+}
+
+void backend_exit_text(const struct backend *b, char out[BACKEND_TEXT_BYTES])
+{
+    if (WIFSIGNALED(b->wait_status)) {
+        (void)snprintf(out, BACKEND_TEXT_BYTES, "the server was killed by signal %d (%s)",
+                       WTERMSIG(b->wait_status), strsignal(WTERMSIG(b->wait_status)));
+    } else {
+        (void)snprintf(out, BACKEND_TEXT_BYTES, "the server exited with code %d",
+                       WEXITSTATUS(b->wait_status));
+    }
+}
+
+void backend_terminate(const struct backend *b)
+{
+    if (kill(-b->pid, SIGTERM) != 0 && !b->exited) {
+        (void)kill(b->pid, SIGTERM); /* It has left its group. */
+    }
+}
+
+bool backend_is_gone(const struct backend *b)
+{
+    return b->exited && kill(-b->pid, 0) != 0;
+}
+
+/* ---- Connections ---- */
+
+static int connect_to(const struct backend_address *a)
+{
+    const int fd = socket(a->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0 || connect(fd, &a->any, a->size) == 0 || errno == EINPROGRESS) {
+        return fd;
+    }
+    const int error = errno;
+    (void)close(fd);
+    errno = error;
+    return -1;
+}
+
+int backend_connect(const struct backend *b)
+{
+    return connect_to(&b->address);
+}
+
+/* A socket whose own port happens to be the one that it connects to reaches itself. */
+static bool is_connected(int fd, const struct backend_address *to)
+{
+    struct pollfd p = {.fd = fd, .events = POLLOUT};
+    struct backend_address own = {.size = sizeof own.local};
+    return poll(&p, 1, HANDSHAKE_MS_MAX) == 1 && p.revents == POLLOUT &&
+           getsockname(fd, &own.any, &own.size) == 0 &&
+           (to->any.sa_family == AF_UNIX || own.v4.sin_port != to->v4.sin_port);
+}
+
+int backend_probe(struct backend *b)
+{
+    struct backend_address all[] = {
+        {.local = {.sun_family = AF_UNIX}, .size = sizeof(struct sockaddr_un)},
+        {.v4 = {.sin_family = AF_INET,
+                .sin_port = htons(b->port),
+                .sin_addr = {htonl(INADDR_LOOPBACK)}},
+         .size = sizeof(struct sockaddr_in)},
+        {.v6 = {.sin6_family = AF_INET6,
+                .sin6_port = htons(b->port),
+                .sin6_addr = IN6ADDR_LOOPBACK_INIT},
+         .size = sizeof(struct sockaddr_in6)},
+    };
+    (void)snprintf(all[0].local.sun_path, sizeof all[0].local.sun_path, "%s", b->socket_path);
+    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+        AUTO_CLOSE int fd = connect_to(&all[i]);
+        if (fd >= 0 && is_connected(fd, &all[i])) {
+            b->address = all[i];
+            return fd_steal(&fd);
+        }
+    }
+    return -1;
+}
+
+/* Returns the port of a listener in a table of proc_net(5), or 0. */
+static unsigned listener_find(const char *path)
+{
+    FILE *table = fopen(path, "re");
+    char line[256];
+    unsigned found = 0;
+    while (table != NULL && found == 0 && fgets(line, sizeof line, table) != NULL) {
+        unsigned port, state;
+        if (sscanf(line, "%*u: %*[0-9A-F]:%x %*s %x", &port, &state) == 2 &&
+            state == TCP_STATE_LISTEN) {
+            found = port;
+        }
+    }
+    if (table != NULL) {
+        (void)fclose(table);
+    }
+    return found;
+}
+
+void backend_waiting_text(const struct backend *b, char out[BACKEND_TEXT_BYTES])
+{
+    unsigned other = listener_find("/proc/self/net/tcp");
+    other = other != 0 ? other : listener_find("/proc/self/net/tcp6");
+    if (other != 0 && other != b->port) {
+        (void)snprintf(out, BACKEND_TEXT_BYTES,
+                       "the server listens on port %u, but $PORT is %u; make it use $PORT, or add "
+                       "env: {PORT: \"%u\"} to skep.yaml",
+                       other, b->port, other);
+    } else {
+        (void)snprintf(out, BACKEND_TEXT_BYTES,
+                       "waiting for the server to listen on $PORT (%u) of localhost or on "
+                       "$SKEP_SOCKET",
+                       b->port);
+    }
+}

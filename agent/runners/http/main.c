@@ -1,0 +1,358 @@
+/* skep-server-runner DIRECTORY PROGRAM...: process 1 of the cell of a `server:` function. Starts
+ * the program once, and relays each invocation to it as an HTTP request (relays.h).
+ *
+ * The instance is ready when $PORT or $SKEP_SOCKET takes a connection; no request is sent for that.
+ * It ends when the server does. SIGTERM goes on to the server's process group, and so does a STOP
+ * once the running invocations have finished. Orphans are reaped.
+ *
+ * One thread and one epoll set. */
+#include "agent/runners/http/relays.h"
+#include "agent/runners/runner_args.h"
+#include "common/check.h"
+#include "common/cleanup.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { EXIT_STOPPED = 0, EXIT_CHANNEL = 1, EXIT_USAGE = 2, EXIT_SERVER = 3 };
+enum {
+    CONCURRENCY_MAX = 1024,
+    EVENTS_MAX = 128,
+    EVENT_CHANNEL = CONCURRENCY_MAX, /* lower numbers are relays */
+    EVENT_SIGNAL,
+    PROBE_PAUSE_MS_MAX = 20,
+    WAITING_LOG_MS = 2000,
+    ACCEPT_MS_MAX = 30 * 1000,
+    SETTLE_MS = 100,
+};
+
+static volatile sig_atomic_t terminated;
+static int signal_fd = -1; /* an eventfd; a snapshot cannot carry a signalfd */
+
+struct runner {
+    struct channel channel;
+    struct backend backend;
+    struct relays relays;
+    bool stopping;
+    bool told_server; /* SIGTERM has gone to the server */
+};
+
+static uint64_t now_ms(void)
+{
+    struct timespec t;
+    int failed = clock_gettime(CLOCK_MONOTONIC, &t);
+    CHECK(failed == 0);
+    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
+}
+
+static void on_signal(int signal)
+{
+    const int saved = errno;
+    const uint64_t one = 1;
+    terminated = terminated || signal == SIGTERM;
+    (void)!write(signal_fd, &one, sizeof one);
+    errno = saved;
+}
+
+static void frame_send(struct runner *r, const struct runner_frame *frame)
+{
+    if (!status_is_ok(channel_send(&r->channel, frame))) {
+        r->relays.channel_lost = true;
+    }
+}
+
+static bool wants_snapshot(void)
+{
+    const char *text = getenv("SKEP_SNAPSHOT");
+    return text != NULL && strcmp(text, "memory") == 0;
+}
+
+/* ---- The start ---- */
+
+/* Node's generators cannot be reseeded, so a preloaded file replaces them. */
+static void node_options_extend(void)
+{
+    const char *before = getenv("NODE_OPTIONS");
+    char options[2 * RUNNER_ARG_BYTES_MAX];
+    (void)snprintf(options, sizeof options, "--require %s/skep_node_random.cjs %s",
+                   RUNNER_FILES_FOLDER, before != NULL ? before : "");
+    (void)setenv("NODE_OPTIONS", options, 1);
+}
+
+/* Returns the probe's connection; -1: the server has exited, or the runner is to. */
+static int listener_wait(struct runner *r)
+{
+    const uint64_t begun_ms = now_ms();
+    char said[BACKEND_TEXT_BYTES] = "";
+    for (uint64_t look_ms = WAITING_LOG_MS;;) {
+        backend_reap(&r->backend);
+        if (r->backend.exited || terminated) {
+            return -1;
+        }
+        const int fd = backend_probe(&r->backend);
+        if (fd >= 0) {
+            return fd;
+        }
+        const uint64_t waited_ms = now_ms() - begun_ms, pause_ms = 1 + waited_ms / 32;
+        if (waited_ms >= look_ms) {
+            char text[BACKEND_TEXT_BYTES];
+            backend_waiting_text(&r->backend, text);
+            if (strcmp(text, said) != 0) {
+                channel_log("skep-runner: %s", text);
+            }
+            memcpy(said, text, sizeof said);
+            look_ms = waited_ms + WAITING_LOG_MS;
+        }
+        (void)poll(NULL, 0, pause_ms < PROBE_PAUSE_MS_MAX ? (int)pause_ms : PROBE_PAUSE_MS_MAX);
+    }
+}
+
+/* A snapshot cannot carry the probe's connection, so the server has to accept and end it. That also
+ * shows that a server which listens before it loads has loaded. */
+static void probe_end_wait(int fd)
+{
+    const uint64_t until_ms = now_ms() + ACCEPT_MS_MAX;
+    char rest[512];
+    (void)shutdown(fd, SHUT_WR);
+    while (!terminated && now_ms() < until_ms) {
+        const ssize_t n = read(fd, rest, sizeof rest);
+        if (n == 0 || (n < 0 && errno != EAGAIN)) {
+            break;
+        }
+        (void)poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, SETTLE_MS);
+    }
+    (void)poll(NULL, 0, SETTLE_MS);
+}
+
+/* False: the server never listened. */
+static bool become_ready(struct runner *r)
+{
+    const int probe = listener_wait(r);
+    if (probe < 0) {
+        return false;
+    }
+    if (wants_snapshot()) {
+        probe_end_wait(probe);
+    }
+    (void)close(probe);
+    frame_send(r, &(struct runner_frame){.type = RUNNER_READY,
+                                         .status = RUNNER_FEATURES,
+                                         .id = RUNNER_VERSION,
+                                         .arg = r->relays.count});
+    if (wants_snapshot()) {
+        frame_send(r, &(struct runner_frame){.type = RUNNER_PARK});
+    }
+    return true;
+}
+
+/* ---- Serving ---- */
+
+/* SIGURG does nothing to a program that does not handle it; others may reseed. */
+static void on_restored(struct runner *r, const struct runner_frame *frame)
+{
+    uint8_t data[sizeof(uint64_t) + sizeof(uint16_t)] = {0};
+    const uint16_t features = htole16(RUNNER_FEATURES);
+    memcpy(data + sizeof(uint64_t), &features, sizeof features);
+    (void)kill(-r->backend.pid, SIGURG);
+    frame_send(r, &(struct runner_frame){
+                      .type = RUNNER_RESTORED,
+                      .id = frame->id,
+                      .arg = r->relays.count,
+                      .data = bytes_of(data, frame->status != 0 ? sizeof data : sizeof(uint64_t))});
+}
+
+static void on_frame(struct runner *r, const struct runner_frame *frame)
+{
+    switch (frame->type) {
+    case RUNNER_INVOKE:
+    case RUNNER_CANCEL:
+    case RUNNER_CREDIT:
+    case RUNNER_ITEM:
+        relays_take(&r->relays, frame);
+        break;
+    case RUNNER_RESTORED:
+        on_restored(r, frame);
+        break;
+    case RUNNER_WARM:
+        frame_send(r, &(struct runner_frame){.type = RUNNER_WARM, .id = frame->id});
+        break;
+    case RUNNER_STOP:
+        r->stopping = true;
+        break;
+    default:
+        channel_log("skep-runner: frame of type %u ignored", frame->type);
+    }
+}
+
+/* Takes one batch: the channel is level-triggered. */
+static void receive(struct runner *r)
+{
+    struct runner_frame frame;
+    enum channel_event event;
+    do {
+        event = channel_next(&r->channel, false, &frame);
+        if (event == CHANNEL_FRAME) {
+            on_frame(r, &frame);
+        }
+    } while (event == CHANNEL_FRAME && !channel_is_empty(&r->channel));
+    r->relays.channel_lost = r->relays.channel_lost || event == CHANNEL_END;
+}
+
+static void server_tell(struct runner *r)
+{
+    if (!r->told_server) {
+        r->told_server = r->stopping = true;
+        relays_rest(&r->relays);
+        backend_terminate(&r->backend);
+    }
+}
+
+static bool is_over(const struct runner *r)
+{
+    return r->relays.channel_lost || r->relays.unreachable ||
+           (r->stopping && r->relays.running == 0) ||
+           (r->told_server ? backend_is_gone(&r->backend) : r->backend.exited);
+}
+
+/* Connections come first, so that no request reuses one whose end is already known. */
+static void serve(struct runner *r)
+{
+    struct relays *relays = &r->relays;
+    uint64_t tick_ms = 0;
+    while (!is_over(r)) {
+        struct epoll_event events[EVENTS_MAX];
+        const int count = epoll_wait(relays->epoll_fd, events, EVENTS_MAX,
+                                     relays->needs_tick ? RELAYS_TICK_MS : -1);
+        bool has_frames = false;
+        relays->now_ms = now_ms();
+        if (!relays->needs_tick) {
+            tick_ms = relays->now_ms + RELAYS_TICK_MS;
+        }
+        for (int i = 0; i < count; i++) {
+            if (events[i].data.u32 == EVENT_CHANNEL) {
+                has_frames = true;
+            } else if (events[i].data.u32 == EVENT_SIGNAL) {
+                uint64_t signals;
+                (void)!read(signal_fd, &signals, sizeof signals);
+                backend_reap(&r->backend);
+            } else {
+                relays_on_event(relays, events[i].data.u32, events[i].events);
+            }
+        }
+        if (has_frames) {
+            receive(r);
+        }
+        if (relays->needs_tick && relays->now_ms >= tick_ms) {
+            relays_tick(relays);
+            tick_ms = relays->now_ms + RELAYS_TICK_MS;
+        }
+        if (terminated) {
+            server_tell(r);
+        }
+    }
+}
+
+/* ---- The end ---- */
+
+/* Returns the exit code. */
+static int end(struct runner *r, bool was_ready)
+{
+    char text[BACKEND_TEXT_BYTES] = "the server no longer accepts connections";
+    const int wait_status = r->backend.wait_status;
+    if (r->backend.exited) {
+        backend_exit_text(&r->backend, text);
+    }
+    relays_abort(&r->relays, text);
+    if (!r->stopping && !terminated && r->backend.exited) {
+        channel_log("skep-runner: %s%s%s", text, was_ready ? "" : " before it listened on $PORT",
+                    wait_status == 0 ? "; it must keep running in the foreground" : "");
+        if (WIFSIGNALED(wait_status)) {
+            return 128 + WTERMSIG(wait_status);
+        }
+        return wait_status != 0 ? WEXITSTATUS(wait_status) : EXIT_SERVER;
+    }
+    server_tell(r);
+    if (r->relays.unreachable) {
+        channel_log("skep-runner: %s", text);
+        return EXIT_SERVER;
+    }
+    while (!backend_is_gone(&r->backend)) { /* The agent kills the cell after stop_grace. */
+        (void)poll(NULL, 0, RELAYS_TICK_MS);
+        backend_reap(&r->backend);
+    }
+    return r->relays.channel_lost ? EXIT_CHANNEL : EXIT_STOPPED;
+}
+
+static unsigned concurrency(void)
+{
+    const char *text = getenv("SKEP_CONCURRENCY");
+    const unsigned long wanted = text == NULL ? 1 : strtoul(text, NULL, 10);
+    if (wanted < 1) {
+        return 1;
+    }
+    return wanted < CONCURRENCY_MAX ? (unsigned)wanted : CONCURRENCY_MAX;
+}
+
+static struct status events_open(int epoll_fd, struct errmsg *msg)
+{
+    struct epoll_event frames = {.events = EPOLLIN, .data.u32 = EVENT_CHANNEL};
+    struct epoll_event signals = {.events = EPOLLIN, .data.u32 = EVENT_SIGNAL};
+    signal_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (epoll_ctl(epoll_fd, EPOLL_CTL_ADD, RUNNER_FD, &frames) != 0 ||
+        epoll_ctl(epoll_fd, EPOLL_CTL_ADD, signal_fd, &signals) != 0) {
+        return status_fail(msg, status_from_errno(errno), "epoll: %s", strerror(errno));
+    }
+    const struct sigaction act = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
+    const struct sigaction ignore = {.sa_handler = SIG_IGN};
+    (void)sigaction(SIGCHLD, &act, NULL);
+    (void)sigaction(SIGTERM, &act, NULL);
+    (void)sigaction(SIGPIPE, &ignore, NULL);
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* As process 1 it is that anyway. */
+    return status_ok();
+}
+
+int main(int argc, char **argv)
+{
+    static struct runner r;
+    struct errmsg msg = {{0}};
+    if (argc < 3) {
+        channel_log("usage: skep-server-runner DIRECTORY PROGRAM...");
+        return EXIT_USAGE;
+    }
+    if (!status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
+        channel_log("skep-runner: %s", msg.text);
+        return EXIT_USAGE;
+    }
+    if (wants_snapshot()) {
+        node_options_extend();
+    }
+    AUTO_CLOSE int epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    r.relays = (struct relays){
+        .channel = &r.channel, .backend = &r.backend, .epoll_fd = epoll_fd, .count = concurrency()};
+    relays_open(&r.relays);
+    int code = EXIT_SERVER;
+    if (status_is_ok(events_open(epoll_fd, &msg)) &&
+        status_is_ok(backend_start(&r.backend, argv[1], argv + 2, &msg))) {
+        const bool ready = become_ready(&r);
+        if (ready) {
+            serve(&r);
+        }
+        code = end(&r, ready);
+    } else {
+        channel_log("skep-runner: %s", msg.text);
+    }
+    relays_close(&r.relays);
+    channel_close(&r.channel);
+    return code;
+}

@@ -1,0 +1,467 @@
+#include "agent/runners/http/relays.h"
+
+#include "agent/runners/http/plain_call.h"
+#include "common/http/response.h"
+#include "common/mem.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <unistd.h>
+
+enum {
+    /* A server with a thread per connection may be waiting on an idle one while a new one starves.
+     * So this bounds both how long a connection idles and how long a new one waits beside it. */
+    IDLE_MS_MAX = 100,
+    REFUSED_MS_MAX = 5000,
+    BUFFER_KEPT_BYTES_MAX = 16 << 10,
+    EVENTS = EPOLLIN | EPOLLRDHUP | EPOLLET,
+};
+
+struct relay {
+    int fd;             /* -1: no connection */
+    bool running;       /* else the connection is idle */
+    bool reused;        /* the connection has served an earlier request */
+    bool readable;      /* the last read has not drained the connection */
+    bool hung_up;       /* an end follows the data, with no further event */
+    bool watches_write; /* EPOLLOUT is set */
+    uint64_t since_ms;  /* when the connection was made or became idle */
+
+    uint64_t id;
+    bool is_http, takes_items;
+    bool answered;       /* the server has sent a byte */
+    bool input_ended;    /* of a tunnel: shut down after the last byte */
+    struct buffer input; /* the request; then a tunnel's bytes for the server */
+    size_t written;
+    struct buffer output; /* not sent yet */
+    struct http_response response;
+    struct item_flow sent, received;
+};
+
+static void frame_send(struct relays *all, const struct runner_frame *frame)
+{
+    all->channel_lost = all->channel_lost || !status_is_ok(channel_send(all->channel, frame));
+}
+
+static void error_send(struct relays *all, uint64_t id, enum status_code code, const char *text)
+{
+    frame_send(all, &(struct runner_frame){.type = RUNNER_RESULT,
+                                           .status = (uint16_t)code,
+                                           .id = id,
+                                           .data = bytes_of(text, strlen(text))});
+}
+
+static void disconnect(struct relay *r)
+{
+    if (r->fd >= 0) {
+        (void)close(r->fd);
+    }
+    r->fd = -1;
+    r->reused = r->readable = r->hung_up = r->watches_write = false;
+}
+
+static void buffer_reset(struct buffer *b)
+{
+    b->size = 0;
+    if (b->capacity > BUFFER_KEPT_BYTES_MAX) {
+        buffer_close(b);
+    }
+}
+
+static void release(struct relays *all, struct relay *r)
+{
+    http_response_close(&r->response);
+    buffer_reset(&r->input);
+    buffer_reset(&r->output);
+    r->running = false;
+    r->since_ms = all->now_ms;
+    all->needs_tick = true;
+    all->free[all->count - all->running--] = (unsigned)(r - all->all);
+}
+
+static void fail(struct relays *all, struct relay *r, enum status_code code, const char *text)
+{
+    error_send(all, r->id, code, text);
+    disconnect(r);
+    release(all, r);
+}
+
+/* ---- Towards the server ---- */
+
+static bool watch(struct relays *all, struct relay *r, int operation)
+{
+    struct epoll_event event = {.events = EVENTS | (r->watches_write ? EPOLLOUT : 0),
+                                .data.u32 = (uint32_t)(r - all->all)};
+    return epoll_ctl(all->epoll_fd, operation, r->fd, &event) == 0;
+}
+
+static void note_refusal(struct relays *all)
+{
+    all->refused_ms = all->refused_ms != 0 ? all->refused_ms : all->now_ms;
+    all->unreachable = all->now_ms - all->refused_ms > REFUSED_MS_MAX;
+}
+
+static void tunnel_drained(struct relays *all, struct relay *r)
+{
+    r->input.size = r->written = 0;
+    if (r->input_ended) {
+        (void)shutdown(r->fd, SHUT_WR);
+    } else if (item_flow_consume(&r->received, r->received.offset)) {
+        frame_send(all, &(struct runner_frame){.type = RUNNER_CREDIT,
+                                               .id = r->id,
+                                               .arg = item_flow_until(&r->received)});
+    }
+}
+
+/* After an error, the read finds the end of the connection, or an answer that came before it. */
+static void input_write(struct relays *all, struct relay *r)
+{
+    while (r->written < r->input.size) {
+        const ssize_t n = write(r->fd, r->input.data + r->written, r->input.size - r->written);
+        if (n < 0) {
+            if (errno == EAGAIN && !r->watches_write) {
+                r->watches_write = true;
+                (void)watch(all, r, EPOLL_CTL_MOD);
+            } else if (errno == ECONNREFUSED) {
+                note_refusal(all);
+                disconnect(r);
+            }
+            return;
+        }
+        r->written += (size_t)n;
+        all->refused_ms = 0;
+    }
+    if (r->response.state == HTTP_RESPONSE_TUNNEL) {
+        tunnel_drained(all, r);
+    }
+}
+
+/* Without a connection afterwards, the next tick tries again: the backlog may be full. */
+static void connect_anew(struct relays *all, struct relay *r)
+{
+    disconnect(r);
+    r->written = 0;
+    r->since_ms = all->now_ms;
+    all->needs_tick = true;
+    r->fd = backend_connect(all->backend);
+    if (r->fd < 0 && errno != EAGAIN) {
+        note_refusal(all);
+    } else if (r->fd >= 0 && !watch(all, r, EPOLL_CTL_ADD)) {
+        disconnect(r);
+    } else if (r->fd >= 0) {
+        input_write(all, r);
+    }
+}
+
+static bool has_method(const struct buffer *request, const char *method)
+{
+    const size_t size = strlen(method);
+    return request->size > size && memcmp(request->data, method, size) == 0;
+}
+
+static bool is_repeatable(const struct buffer *request)
+{
+    return has_method(request, "GET ") || has_method(request, "HEAD ") ||
+           has_method(request, "OPTIONS ");
+}
+
+static void begin(struct relays *all, const struct runner_frame *invoke)
+{
+    if (all->running == all->count) {
+        error_send(all, invoke->id, STATUS_LIMIT,
+                   "more concurrent invocations than the runner offered");
+        return;
+    }
+    struct relay *r = &all->all[all->free[all->count - ++all->running]];
+    r->running = true;
+    r->id = invoke->id;
+    r->is_http = (invoke->flags & RUNNER_FLAG_HTTP) != 0;
+    r->takes_items = (invoke->flags & RUNNER_FLAG_ITEMS) != 0;
+    r->answered = r->input_ended = false;
+    r->sent = r->received = (struct item_flow){0};
+    r->written = 0;
+    const struct status copied =
+        r->is_http ? buffer_append(&r->input, invoke->data.data, invoke->data.size)
+                   : plain_call_request(invoke->data, &r->input);
+    http_response_init(&r->response, has_method(&r->input, "HEAD "));
+    if (!status_is_ok(copied)) {
+        fail(all, r, STATUS_NOMEM, "no memory for the request");
+    } else if (r->fd >= 0 && is_repeatable(&r->input)) {
+        r->reused = true;
+        input_write(all, r);
+    } else {
+        connect_anew(all, r);
+    }
+}
+
+static void item_take(struct relays *all, struct relay *r, const struct runner_frame *item)
+{
+    if (r->response.state != HTTP_RESPONSE_TUNNEL ||
+        !item_flow_take(&r->received, item->arg, item->data.size)) {
+        fail(all, r, STATUS_INVALID, "the client's data arrived out of order");
+    } else if (!status_is_ok(buffer_append(&r->input, item->data.data, item->data.size))) {
+        fail(all, r, STATUS_NOMEM, "no memory for the client's data");
+    } else {
+        r->input_ended = r->input_ended || (item->status & RUNNER_KIND_MASK) == ITEM_KIND_END;
+        input_write(all, r);
+    }
+}
+
+/* ---- From the server ---- */
+
+/* Each setsockopt goes through the sentry, so the usual request makes none. */
+static void tcp_option_set(const struct relays *all, const struct relay *r, int option)
+{
+    const int on = 1;
+    if (all->backend->address.any.sa_family != AF_UNIX) {
+        (void)setsockopt(r->fd, IPPROTO_TCP, option, &on, sizeof on);
+    }
+}
+
+static bool streams(const struct relay *r)
+{
+    return r->takes_items && (r->is_http || !plain_call_has_failed(&r->response));
+}
+
+static void item_send(struct relays *all, struct relay *r)
+{
+    frame_send(all, &(struct runner_frame){.type = RUNNER_ITEM,
+                                           .status = r->is_http ? ITEM_KIND_HTTP : ITEM_KIND_BYTES,
+                                           .id = r->id,
+                                           .arg = r->sent.offset,
+                                           .data = bytes_of(r->output.data, r->output.size)});
+    r->sent.offset += item_cost(r->output.size);
+    r->output.size = 0;
+}
+
+/* A small response in two writes is worth waiting for, until the next tick: a result without items
+ * is the cheapest on every hop. */
+static bool is_worth_holding(const struct relay *r)
+{
+    return r->sent.offset == 0 && r->output.size < ITEM_DATA_MAX &&
+           (r->response.state == HTTP_RESPONSE_HEAD ||
+            (r->response.state == HTTP_RESPONSE_BODY && r->response.length >= 0 &&
+             r->response.length < ITEM_DATA_MAX));
+}
+
+/* Careless servers send a body where none belongs, which the next request would get. */
+static bool may_keep_connection(const struct relays *all, const struct relay *r)
+{
+    return r->response.keep_alive && !r->hung_up && !all->starved && r->written == r->input.size &&
+           r->response.status != 101 && r->response.status != 204 && r->response.status != 304 &&
+           !has_method(&r->input, "HEAD ");
+}
+
+static void finish(struct relays *all, struct relay *r)
+{
+    struct runner_frame result = {
+        .type = RUNNER_RESULT, .id = r->id, .data = bytes_of(r->output.data, r->output.size)};
+    char text[PLAIN_CALL_TEXT_BYTES];
+    if (r->is_http) {
+        result.arg = runner_result_arg(ITEM_KIND_HTTP, r->sent.offset);
+    } else {
+        plain_call_result(&r->response, r->sent.offset, text, &result);
+    }
+    frame_send(all, &result);
+    if (r->response.state != HTTP_RESPONSE_DONE || !may_keep_connection(all, r)) {
+        disconnect(r);
+    }
+    release(all, r);
+}
+
+static void on_end(struct relays *all, struct relay *r, int error)
+{
+    if (!r->answered && (r->reused || r->written == 0)) {
+        if (r->reused) {
+            connect_anew(all, r);
+        } else {
+            note_refusal(all);
+            disconnect(r);
+        }
+        return;
+    }
+    r->hung_up = true;
+    /* A response without a length ends with its connection, which a crash also closes. */
+    if (error == 0 && status_is_ok(http_response_finish(&r->response, NULL)) &&
+        !backend_is_exiting(all->backend)) {
+        finish(all, r);
+    } else {
+        fail(all, r, STATUS_CRASHED,
+             r->answered ? "the server closed the connection in the middle of its response"
+                         : "the server closed the connection without a response");
+    }
+}
+
+static void on_data(struct relays *all, struct relay *r, struct bytes data)
+{
+    struct errmsg msg;
+    const bool first = !r->answered, in_head = r->response.state == HTTP_RESPONSE_HEAD;
+    r->answered = true;
+    msg.text[0] = '\0';
+    struct status s = http_response_feed(&r->response, data, r->is_http ? NULL : &r->output, &msg);
+    if (status_is_ok(s) && r->is_http) {
+        s = buffer_append(&r->output, data.data, data.size);
+    }
+    if (!status_is_ok(s)) {
+        (void)status_prefix(&msg, s, "the server's response");
+        fail(all, r, s.code == STATUS_NOMEM ? STATUS_NOMEM : STATUS_FAILED, msg.text);
+        return;
+    }
+    if (r->output.size > RUNNER_FRAME_BYTES_MAX) {
+        fail(all, r, STATUS_LIMIT, "the response is over 4 MiB, and the caller takes no stream");
+        return;
+    }
+    if (r->response.state == HTTP_RESPONSE_DONE ||
+        (!r->is_http && plain_call_has_failed(&r->response) &&
+         r->output.size >= PLAIN_CALL_TEXT_BYTES)) {
+        finish(all, r);
+        return;
+    }
+    if (in_head && r->response.state == HTTP_RESPONSE_TUNNEL) {
+        r->input.size = r->written = 0;
+        tcp_option_set(all, r, TCP_NODELAY);
+    } else if (first && r->reused) {
+        tcp_option_set(all, r, TCP_QUICKACK); /* Nagle's algorithm may be holding the rest back. */
+    }
+    if (is_worth_holding(r)) {
+        all->needs_tick = true;
+    } else if (streams(r) && r->output.size > 0) {
+        item_send(all, r);
+    }
+}
+
+/* Without credit the connection is not read, so the server waits for the client. */
+static void output_read(struct relays *all, struct relay *r)
+{
+    static uint8_t data[ITEM_DATA_MAX];
+    while (r->running && r->readable && item_flow_is_open(&r->sent)) {
+        const size_t room = sizeof data - (streams(r) ? r->output.size : 0);
+        const ssize_t n = read(r->fd, data, room);
+        r->readable = n > 0 && ((size_t)n == room || r->hung_up);
+        if (n > 0) {
+            on_data(all, r, bytes_of(data, (size_t)n));
+        } else if (n == 0 || errno != EAGAIN) {
+            on_end(all, r, n == 0 ? 0 : errno);
+        }
+    }
+}
+
+/* ---- Events ---- */
+
+void relays_on_event(struct relays *all, unsigned number, uint32_t events)
+{
+    struct relay *r = &all->all[number];
+    const bool input = (events & ~(uint32_t)EPOLLOUT) != 0;
+    if (r->fd < 0 || !r->running) {
+        if (input) {
+            disconnect(r);
+        }
+        return;
+    }
+    r->readable = r->readable || input;
+    r->hung_up = r->hung_up || (events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
+    if ((events & EPOLLOUT) != 0 && r->written < r->input.size) {
+        input_write(all, r);
+    }
+    output_read(all, r);
+}
+
+static struct relay *find(const struct relays *all, uint64_t id)
+{
+    for (unsigned i = 0, left = all->running; left > 0; i++) {
+        if (all->all[i].running && all->all[i].id == id) {
+            return &all->all[i];
+        }
+        left -= all->all[i].running;
+    }
+    return NULL;
+}
+
+void relays_take(struct relays *all, const struct runner_frame *frame)
+{
+    struct relay *r = find(all, frame->id);
+    if (r == NULL) {
+        if (frame->type == RUNNER_INVOKE) {
+            begin(all, frame);
+        } else if (frame->type == RUNNER_CANCEL &&
+                   runner_frames_drop(&all->channel->frames, RUNNER_INVOKE, frame->id)) {
+            error_send(all, frame->id, STATUS_CANCELED, "canceled before it began");
+        }
+    } else if (frame->type == RUNNER_INVOKE) {
+        channel_log("skep-runner: invocation %" PRIu64 " is already running", frame->id);
+    } else if (frame->type == RUNNER_CANCEL) {
+        fail(all, r, STATUS_CANCELED, "canceled");
+    } else if (frame->type == RUNNER_ITEM) {
+        item_take(all, r, frame);
+    } else if (item_flow_credit(&r->sent, frame->arg)) {
+        output_read(all, r);
+    }
+}
+
+void relays_tick(struct relays *all)
+{
+    const bool was_starved = all->starved;
+    all->needs_tick = all->starved = false;
+    for (struct relay *r = all->all; r < all->all + all->count; r++) {
+        const bool is_old = all->now_ms - r->since_ms >= IDLE_MS_MAX;
+        if (!r->running) {
+            if (is_old || was_starved) {
+                disconnect(r);
+            }
+            all->needs_tick = all->needs_tick || r->fd >= 0;
+        } else if (r->fd < 0 || (!r->answered && r->written == 0 && is_old)) {
+            connect_anew(all, r); /* The kernel would repeat a dropped SYN only after a second. */
+        } else if (!r->answered && !r->reused) {
+            all->starved = all->starved || is_old;
+            all->needs_tick = all->needs_tick || !is_old;
+        } else if (streams(r) && r->output.size > 0 && r->response.state != HTTP_RESPONSE_HEAD) {
+            item_send(all, r);
+        }
+    }
+}
+
+void relays_rest(struct relays *all)
+{
+    for (struct relay *r = all->all; r < all->all + all->count; r++) {
+        if (!r->running) {
+            disconnect(r);
+        }
+    }
+}
+
+void relays_abort(struct relays *all, const char *text)
+{
+    for (struct relay *r = all->all; r < all->all + all->count; r++) {
+        r->readable = r->running && r->fd >= 0;
+        r->reused = false;
+        output_read(all, r);
+        if (r->running) {
+            fail(all, r, STATUS_CRASHED, text);
+        }
+    }
+}
+
+void relays_open(struct relays *all)
+{
+    all->all = mem_must(mem_zalloc(all->count, sizeof *all->all));
+    all->free = mem_must(mem_zalloc(all->count, sizeof *all->free));
+    for (unsigned i = 0; i < all->count; i++) {
+        all->all[i].fd = -1;
+        all->free[i] = all->count - 1 - i;
+    }
+}
+
+void relays_close(struct relays *all)
+{
+    for (unsigned i = 0; i < all->count; i++) {
+        disconnect(&all->all[i]);
+        http_response_close(&all->all[i].response);
+        buffer_close(&all->all[i].input);
+        buffer_close(&all->all[i].output);
+    }
+    mem_free(all->all);
+    mem_free(all->free);
+}

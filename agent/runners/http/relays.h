@@ -1,0 +1,50 @@
+/* Relays invocations to the server as HTTP requests, and its responses back as items and results.
+ *
+ * A relay is the place of one invocation, and keeps its connection for the next one. A server may
+ * close an idle connection at any moment, so only a request that may be sent twice reuses one, and
+ * is sent again if the connection ends without an answer. Other requests get a new connection.
+ *
+ * Thread: the runner's only one. */
+#ifndef AGENT_RUNNERS_HTTP_RELAYS_H
+#define AGENT_RUNNERS_HTTP_RELAYS_H
+
+#include "agent/runners/channel.h"
+#include "agent/runners/http/backend.h"
+
+enum { RELAYS_TICK_MS = 10 };
+
+struct relay;
+
+/* The owner sets the first five fields, and keeps now_ms current. */
+struct relays {
+    struct channel *channel;
+    const struct backend *backend;
+    int epoll_fd; /* an event's data.u32 is the number of a relay, below `count` */
+    unsigned count;
+    uint64_t now_ms;
+
+    unsigned running;
+    bool needs_tick;   /* relays_tick is due every RELAYS_TICK_MS */
+    bool channel_lost; /* a frame could not be sent */
+    bool unreachable;  /* the server has refused connections for seconds */
+
+    struct relay *all;
+    unsigned *free;      /* a stack, so that few connections serve a low load */
+    bool starved;        /* a new connection waits for its first answer: others are not kept */
+    uint64_t refused_ms; /* since when connections are refused; 0: they are not */
+};
+
+void relays_open(struct relays *all);
+void relays_close(struct relays *all);
+
+/* Takes an INVOKE, CANCEL, CREDIT or ITEM. */
+void relays_take(struct relays *all, const struct runner_frame *frame);
+void relays_on_event(struct relays *all, unsigned number, uint32_t events);
+void relays_tick(struct relays *all);
+
+/* Closes the idle connections. */
+void relays_rest(struct relays *all);
+/* Relays what has arrived, and fails the other invocations with that text. */
+void relays_abort(struct relays *all, const char *text);
+
+#endif

@@ -1,0 +1,133 @@
+"""The Python runner of web functions, as an agent sees it."""
+
+import json
+import struct
+import sys
+import unittest
+
+from web_agent import APPS, CANCEL, CANCELED, DEADLINE, FAILED, HERE, KIND_END, KIND_JSON, OK, PARK, RESULT, STOP, WebCase, parse, request
+
+RUNNER = f"{HERE}/../../../agent/runners/python/skep_runner.py"
+HANDSHAKE = {"connection": "upgrade", "upgrade": "websocket", "sec_websocket_version": 13, "sec_websocket_key": "dGhlIHNhbXBsZSBub25jZQ==",
+             "sec_websocket_protocol": "one, two"}
+
+
+def frame(first, data=b"", mask=b"\1\2\3\4"):
+    size = bytes([0x80 | len(data)]) if len(data) < 126 else struct.pack("!BH", 0xFE, len(data))
+    return bytes([first]) + size + mask + bytes(byte ^ mask[at % 4] for at, byte in enumerate(data))
+
+
+class Case(WebCase):
+    def app(self, name, ready=True, **env):
+        return self.start([sys.executable, "-I", "-B", RUNNER, APPS, f"apps.py:{name}"], ready, **{"SKEP_WEB": "request", **env})
+
+
+class Handlers(Case):
+    def test_plain_handlers(self):
+        for name in ("plain", "plain_async"):
+            runner = self.app(name)
+            answer = runner.http("PUT", "/a%20b?x=1&y=%26", b'{"k": 1}', x_name="Ada")
+            self.assertEqual((answer.headers["content-type"], json.loads(answer.body)),
+                             ("application/json", ["PUT", "/a b", {"x": "1", "y": "&"}, "Ada", {"k": 1}]))
+            answer = runner.http("GET", "/made")
+            self.assertEqual((answer.status, answer.headers.get_all("set-cookie"), answer.body), (201, ["a=1", "b=2"], b"made"))
+            self.assertEqual(runner.http("HEAD", "/made").headers["content-length"], "4")
+            self.assertEqual(runner.http("GET", "/items").body, b'{"n":1}\ntwo\nlines')
+            self.assertEqual(runner.http("GET", "/items", accept="text/event-stream").body, b'data: {"n":1}\n\ndata: two\ndata: lines\n\n')
+            self.assertIn(b"line break", runner.rest(runner.invoke(request("GET", "/split"))).data)
+            self.assertEqual(json.loads(runner.call(b"[1]").data), ["POST", "/", {}, None, [1]])
+            self.check_all_kinds(runner)
+
+    def test_applications(self):
+        for name in ("wsgi", "asgi"):
+            runner = self.app(name)
+            self.assertEqual(json.loads(runner.http("POST", "/a%20b?x=%26", b"text", x_name="Ada").body),
+                             ["POST", "/a b", "x=%26", "https", "192.0.2.7", "Ada", "text"])
+            self.assertEqual(runner.next(runner.invoke(request("GET", "/"))).type, RESULT, "a small response needs no item")
+            answer = runner.http("GET", "/raise")
+            self.assertEqual((answer.status, answer.body), (500, b"Internal Server Error\n"))
+            self.assertIn("KeyError: 'private'", runner.log())
+            self.assertEqual(runner.rest(runner.invoke(request("GET", "/cut"))).status, FAILED)
+            result = runner.call()
+            self.assertEqual((result.arg, json.loads(result.data)[:2]), (KIND_JSON, ["GET", "/"]))
+            self.check_all_kinds(runner)
+
+    def check_all_kinds(self, runner):
+        self.assertEqual(len(runner.http("GET", "/big").body), 5 << 20)
+        refused = runner.call(b"missing")
+        self.assertEqual((refused.status, refused.arg), (FAILED, 1))
+        self.assertIn(b"HTTP status 404; a call is POST /", refused.data)
+        self.assert_held_back(runner, "/endless")
+        self.assertEqual(runner.http("HEAD", "/endless").status, 200)
+        runner.send(STOP)
+        self.assertEqual(runner.process.wait(DEADLINE), 0)
+        self.assertIn("the generator is closed", runner.log())
+
+    def test_one_request_at_a_time(self):
+        for name in ("plain", "wsgi", "asgi"):
+            self.assertEqual(len(self.app(name, SKEP_CONCURRENCY="1").http("GET", "/big").body), 5 << 20)
+
+    def test_the_kind_is_checked_at_load(self):
+        self.assertEqual(self.app("unnamed", SKEP_WEB="wsgi").http("GET", "/").status, 200)
+        for name, kind, text in (("asgi", "wsgi", "asgi is an ASGI application, but web.as is wsgi"),
+                                 ("plain", "asgi", "web.as is asgi, but plain takes (payload, context)"),
+                                 ("failing", "asgi", "the application's startup failed: no database")):
+            runner = self.app(name, False, SKEP_WEB=kind)
+            self.assertEqual(runner.process.wait(DEADLINE), 3)
+            self.assertIn(text, runner.log())
+
+
+class Asgi(Case):
+    def test_the_lifespan_starts_before_the_snapshot_and_ends_at_a_stop(self):
+        runner = self.app("asgi", SKEP_SNAPSHOT="memory")
+        self.assertEqual((runner.frame()[:2], runner.log()), ((PARK, OK), "started\n"))
+        runner.send(STOP)
+        self.assertEqual((runner.process.wait(DEADLINE), runner.log()), (0, "started\nlifespan.shutdown\n"))
+        self.assertEqual(self.app("without_lifespan").http("GET", "/").status, 200)
+
+    def test_a_cancel_is_a_disconnect_and_background_work_delays_no_response(self):
+        runner = self.app("asgi")
+        self.addCleanup(runner.process.kill)
+        ident = runner.invoke(request("GET", "/wait"))
+        runner.until(ident, b"x")
+        runner.send(CANCEL, ident)
+        self.assertEqual(runner.rest(ident).status, CANCELED)
+        runner.wait_log("http.disconnect")
+        self.assertEqual(runner.http("GET", "/background").status, 200)
+
+    def connect(self, runner):
+        ident = runner.invoke(request("GET", "/", **HANDSHAKE))
+        head = runner.until(ident, b"\r\n\r\n")
+        self.assertRegex(head, rb"(?s)^HTTP/1.1 101 .*sec-websocket-accept: s3pPLMBiTxaQ9kYGzzhZRbK\+xOo=\r\nsec-websocket-protocol: two\r\n")
+        return ident
+
+    def test_a_websocket_echoes_answers_pings_and_closes(self):
+        runner = self.app("asgi")
+        ident = self.connect(runner)
+        for byte in frame(0x01, b"h\xc3") + frame(0x89, b"ping") + frame(0x80, b"\xa9"):
+            runner.give(ident, bytes([byte]))
+        self.assertEqual(runner.until(ident, b"\xa9"), b"\x8a\4ping\x81\3h\xc3\xa9")
+        runner.give(ident, frame(0x82, bytes(299) + b"!"))
+        self.assertEqual(runner.until(ident, b"!"), b"\x82\x7e\1\x2c" + bytes(299) + b"!")
+        runner.give(ident, frame(0x88, struct.pack("!H", 4000)))
+        self.assertEqual(runner.rest(ident)[1::3], (OK, b"\x88\2\x0f\xa0"))
+        runner.wait_log("left with 4000")
+        self.assertEqual(parse(runner.rest(runner.invoke(request("GET", "/denied", **HANDSHAKE))).data).status, 403)
+
+    def test_a_websocket_that_goes_wrong_gets_its_close_code(self):
+        runner = self.app("asgi")
+        for data, code in ((b"\x81\1a", 1002), (frame(0xC1, b"a"), 1002), (frame(0x80, b"a"), 1002), (frame(0x09), 1002),
+                           (frame(0x88, b"\0\1"), 1002), (frame(0x81, b"\xff"), 1007), (b"\x82\xff" + struct.pack("!Q", (4 << 20) + 1), 1009),
+                           (frame(0x81, b"raise"), 1011)):
+            ident = self.connect(runner)
+            runner.give(ident, data)
+            self.assertEqual(struct.unpack("!BxH", runner.next(ident).data[:4]), (0x88, code))
+            runner.give(ident, b"", KIND_END)
+            self.assertEqual(runner.rest(ident).status, OK)
+        runner = self.app("asgi")
+        runner.send(CANCEL, self.connect(runner))
+        runner.wait_log("left with 1006")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,108 @@
+import asyncio
+import json
+from wsgiref.validate import validator
+
+import skep
+
+BIG = 5 << 20
+
+
+def endless():
+    try:
+        while True:
+            yield b"x" * 4096
+    finally:
+        print("the generator is closed")
+
+
+def plain(payload, context):
+    http = context.http
+    if http.path == "/made":
+        return skep.Response("made", 201, [("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")])
+    if http.path == "/split":
+        return skep.Response(headers={"x": "1\r\nset-cookie: a=1"})
+    if http.path == "/items":
+        return (item for item in ({"n": 1}, "two\nlines"))
+    if http.path == "/big":
+        return b"x" * BIG
+    if payload == b"missing":
+        return skep.Response("nothing here", 404)
+    return endless() if http.path == "/endless" else [http.method, http.path, http.query, http.headers.get("x-name"), payload]
+
+
+async def plain_async(payload, context):
+    return plain(payload, context)
+
+
+def unchecked(environ, start_response):
+    path = environ["PATH_INFO"]
+    if path == "/raise":
+        raise KeyError("private")
+    body = environ["wsgi.input"].read(int(environ.get("CONTENT_LENGTH", 0)))
+    start_response("404 Not Found" if body == b"missing" else "200 OK", [("Content-Type", "application/json")])
+    keys = "REQUEST_METHOD", "PATH_INFO", "QUERY_STRING", "wsgi.url_scheme", "REMOTE_ADDR", "HTTP_X_NAME"
+    answers = {"/endless": endless(), "/big": [b"x" * BIG], "/cut": (b"x" * (1 // n) for n in (1, 0))}
+    return answers.get(path) or [json.dumps([*map(environ.get, keys), body.decode()]).encode()]
+
+
+def wsgi(environ, start_response):
+    return (validator(unchecked) if environ["PATH_INFO"] == "/a b" else unchecked)(environ, start_response)
+
+
+async def asgi(scope, receive, send):
+    event = await receive()
+    if scope["type"] == "lifespan":
+        scope["state"]["loop"] = asyncio.get_running_loop()
+        print("started")
+        await send({"type": "lifespan.startup.complete"})
+        print((await receive())["type"])
+        await send({"type": "lifespan.shutdown.complete"})
+    elif scope["type"] == "websocket":
+        await chat(scope, receive, send)
+    else:
+        assert scope["state"]["loop"] is asyncio.get_running_loop()
+        await page(scope, event["body"], receive, send)
+
+
+async def page(scope, body, receive, send):
+    path = scope["path"]
+    if path == "/raise":
+        raise KeyError("private")
+    await send({"type": "http.response.start", "status": 404 if body == b"missing" else 200, "headers": [(b"content-type", b"application/json")]})
+    for data in endless() if path == "/endless" else [b"x"] if path in ("/cut", "/wait") else ():
+        await send({"type": "http.response.body", "body": data, "more_body": True})
+    if path == "/wait":
+        print((await receive())["type"])
+    if path == "/cut":
+        raise KeyError("late")
+    name = dict(scope["headers"]).get(b"x-name", b"").decode() or None
+    facts = [scope["method"], path, scope["query_string"].decode(), scope["scheme"], scope["client"][0], name, body.decode()]
+    await send({"type": "http.response.body", "body": b"x" * BIG if path == "/big" else json.dumps(facts).encode()})
+    if path == "/background":
+        await asyncio.sleep(3600)
+
+
+async def chat(scope, receive, send):
+    if scope["path"] == "/denied":
+        await send({"type": "websocket.close"})
+        return
+    await send({"type": "websocket.accept", "subprotocol": scope["subprotocols"][-1]})
+    while (event := await receive())["type"] == "websocket.receive":
+        if event.get("text") == "raise":
+            raise KeyError("in a chat")
+        await send({**event, "type": "websocket.send"})
+    print("left with", event["code"])
+
+
+async def failing(scope, receive, send):
+    await receive()
+    await send({"type": "lifespan.startup.failed", "message": "no database"})
+
+
+async def without_lifespan(scope, receive, send):
+    assert scope["type"] == "http"
+    await page(scope, b"", receive, send)
+
+
+def unnamed(a, b):
+    return unchecked(a, b)
