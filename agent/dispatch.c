@@ -53,7 +53,7 @@ bool dispatch_send(void *data, uint64_t peer, const struct message *m)
     enum { OUTPUTS_QUEUED_BYTES_MAX = 2 << 20 };
     struct agent *a = data;
     bool result = m->type == MESSAGE_RESULT;
-    if (message_caller(m) != NULL &&
+    if ((m->type == MESSAGE_ITEMS || message_caller(m) != NULL) &&
         uplink_queued(a->uplink, peer) > OUTPUTS_QUEUED_BYTES_MAX / 2) {
         return false; /* Results go first. */
     }
@@ -104,6 +104,12 @@ static void env_answer(void *data, struct id128 instance, const struct runner_an
 {
     struct agent *a = data;
     instance_table_answer(a->instances, instance, answer);
+}
+
+static struct status env_stream(void *data, struct id128 instance, const struct message *m)
+{
+    struct agent *a = data;
+    return instance_table_stream(a->instances, instance, m);
 }
 
 static void term_path(const struct agent *a, char out[CONFIG_PATH_BYTES_MAX + 8])
@@ -250,6 +256,27 @@ static void on_ask(void *data, const struct attempt_report *of, const struct run
     agent_core_ask(a->core, agent_now_us(), of, ask);
 }
 
+static void on_item(void *data, const struct items *m)
+{
+    struct agent *a = data;
+    agent_core_item(a->core, agent_now_us(), m);
+    dispatch_arm(a);
+}
+
+static void on_credit(void *data, const struct credit *k)
+{
+    struct agent *a = data;
+    agent_core_credit(a->core, agent_now_us(), k);
+    dispatch_arm(a);
+}
+
+static void on_stream_lost(void *data, const struct attempt_report *r)
+{
+    struct agent *a = data;
+    agent_core_stream_lost(a->core, agent_now_us(), r);
+    dispatch_arm(a);
+}
+
 void dispatch_turn(void *data, struct id128 instance, enum instance_turn turn)
 {
     struct agent *a = data;
@@ -295,6 +322,7 @@ static void on_peer_close(void *data, uint64_t peer, const char *name)
     (void)name;
     agent_core_peer_close(a->core, agent_now_us(), peer);
     log_server_peer_close(a->logs, peer);
+    dispatch_arm(a);
 }
 
 /* ---- Messages of schedulers, by their type ---- */
@@ -560,6 +588,7 @@ struct agent_env dispatch_core(struct agent *a)
         .invoke = env_invoke,
         .cancel = env_cancel,
         .answer = env_answer,
+        .stream = env_stream,
         .lead = env_lead,
         .unix_ms = env_unix_ms,
     };
@@ -567,7 +596,8 @@ struct agent_env dispatch_core(struct agent *a)
 
 struct instance_table_events dispatch_instances(struct agent *a)
 {
-    return (struct instance_table_events){a, on_ready, on_parked, on_ended, on_result, on_ask};
+    return (struct instance_table_events){a,      on_ready, on_parked, on_ended,      on_result,
+                                          on_ask, on_item,  on_credit, on_stream_lost};
 }
 
 struct instance_table_adoption dispatch_adoption(struct agent *a)

@@ -6,6 +6,7 @@ skep_library(skep_cli
   SOURCES
     client/client.c
     client/client_load.c
+    client/client_stream.c
     client/fanout.c
     client/health.c
     commands/verb_access.c

@@ -13,4 +13,5 @@ skep_library(agent_core
     core_exit.c
     core_requests.c
     core_results.c
+    core_streams.c
   LINK skep_message)

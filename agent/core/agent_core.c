@@ -177,6 +177,11 @@ void core_peer_await(struct agent_core *c, uint64_t peer)
     }
 }
 
+bool core_peer_is_open(const struct agent_core *c, uint64_t peer)
+{
+    return peer_find(c, peer) != NULL;
+}
+
 bool core_is_former_leader(const struct agent_core *c, uint64_t origin, uint64_t term)
 {
     return term != c->term && origin != 0 && origin != c->leader && peer_find(c, origin) != NULL;
@@ -234,7 +239,6 @@ struct status agent_core_peer_open_in(struct agent_core *c, uint64_t now_us, uin
 
 void agent_core_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer)
 {
-    (void)now_us;
     struct core_peer *p = peer_find(c, peer);
     if (p == NULL) {
         return;
@@ -242,6 +246,7 @@ void agent_core_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer)
     HASH_DEL(c->peers, p);
     mem_free(p);
     core_requests_peer_close(c, peer);
+    core_streams_peer_close(c, now_us, peer);
     if (c->leader == peer) {
         c->leader = 0;
     }
@@ -412,6 +417,10 @@ void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
         return;
     case MESSAGE_RESULT_ACK:
         core_kept_ack(c, &m->result_ack); /* What is committed stays so, whoever says it. */
+        return;
+    case MESSAGE_ITEMS:
+    case MESSAGE_CREDIT:
+        core_streams_receive(c, now_us, peer, m);
         return;
     case MESSAGE_START:
     case MESSAGE_STOP:

@@ -26,6 +26,7 @@
 
 #include "common/runner/runner_ask.h"
 #include "common/status.h"
+#include "proto/items.h"
 #include "proto/message.h"
 
 enum {
@@ -89,6 +90,9 @@ struct agent_env {
     uint64_t (*unix_ms)(void *data);
     /* Answers a request of agent_core_ask; called for nothing else. */
     void (*answer)(void *data, struct id128 instance, const struct runner_answer *a);
+    /* Passes items or credit to the instance's runner. An error means that they are lost. Called
+     * only for attempts of which agent_core_item has told. */
+    struct status (*stream)(void *data, struct id128 instance, const struct message *m);
 };
 
 /* Facts about this node. Texts and labels are borrowed for the core's life. */
@@ -148,8 +152,8 @@ NODISCARD struct status agent_core_peer_open_in(struct agent_core *c, uint64_t n
 /* A connection is gone. Unknown peers are ignored. */
 void agent_core_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer);
 
-/* Handles a message of a scheduler: lead, start, stop, invoke, cancel, result_ack, and reply to
- * heartbeats. Other messages are counted and dropped. */
+/* Handles a message of a scheduler: lead, start, stop, invoke, cancel, result_ack, items, credit,
+ * and reply to heartbeats. Other messages are counted and dropped. */
 void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
                         const struct message *m);
 
@@ -194,6 +198,13 @@ void agent_core_instance_ended(struct agent_core *c, uint64_t now_us, struct id1
 /* An attempt's outcome: output when code is OK, message otherwise; the core fills in run_us.
  * Unknown and answered ones are counted and dropped. */
 void agent_core_result(struct agent_core *c, uint64_t now_us, const struct result *r);
+
+/* One item of an attempt's output. */
+void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *m);
+/* The runner's credit for an attempt's input. */
+void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credit *k);
+/* An adopted attempt had sent items to the former agent process: it is given up. */
+void agent_core_stream_lost(struct agent_core *c, uint64_t now_us, const struct attempt_report *r);
 
 /* A request that the attempt makes of another function. env.answer follows once, at once or later,
  * unless the kind of request has no answer. */

@@ -71,6 +71,9 @@ static void attempt_free(struct agent_core *c, struct core_attempt *a)
 {
     CHECK(a->instance->inflight > 0);
     core_requests_end(c, a);
+    if (a->stream != NULL) {
+        core_stream_free(c, a->stream);
+    }
     a->instance->inflight--;
     DL_DELETE(a->instance->attempts, a);
     HASH_DEL(c->attempts, a);
@@ -80,11 +83,16 @@ static void attempt_free(struct agent_core *c, struct core_attempt *a)
     mem_free(a);
 }
 
-static void result_deliver(struct agent_core *c, uint64_t now_us, const struct result *r,
-                           const char *function, uint64_t origin)
+static void result_count(struct agent_core *c, const struct result *r)
 {
     c->stats.results++;
     c->stats.results_failed += r->code != STATUS_OK;
+}
+
+static void result_deliver(struct agent_core *c, uint64_t now_us, const struct result *r,
+                           const char *function, uint64_t origin)
+{
+    result_count(c, r);
     if (r->durable) {
         core_kept_put(c, now_us, r, function);
     } else {
@@ -237,6 +245,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i)
     c->stats.invokes++;
     a->depth = i->depth;
     a->origin = i->durable ? 0 : c->leader;
+    a->takes_items = !i->durable && i->stream != STREAM_OFF;
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, filled.timeout_ms);
     core_due(c, a->due_us);
@@ -255,6 +264,7 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
     }
     struct core_attempt *a;
     TRY(attempt_new(c, i, r, &a));
+    a->takes_items = !r->durable; /* The leader knows whether its caller does. */
     a->begun_us = now_us;
     a->due_us = after_ms(now_us, left_ms > ADOPTED_MS_MIN ? left_ms : ADOPTED_MS_MIN);
     core_due(c, a->due_us);
@@ -282,8 +292,22 @@ bool core_call_is_from(const struct agent_core *c, uint64_t peer, const struct c
     return a != NULL && a->origin == peer;
 }
 
-/* The caller has given up. An instance that does not let go is killed only when it runs no
- * other attempt; otherwise the attempt's own timeout ends it. */
+/* An instance that does not let go is killed only when it runs no other attempt; otherwise the
+ * attempt's own timeout ends it. */
+void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+                        enum status_code verdict, const char *text)
+{
+    if (a->verdict != STATUS_OK) {
+        return;
+    }
+    c->stats.cancels++;
+    uint64_t due_us = after_ms(now_us, ATTEMPT_GRACE_MS);
+    if (a->instance->inflight > 1 && a->due_us > due_us) {
+        due_us = a->due_us;
+    }
+    attempt_give_up(c, a, verdict, text, due_us);
+}
+
 void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
 {
     struct core_attempt *a = core_attempt_find(c, x->invocation, x->attempt);
@@ -297,15 +321,7 @@ void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
         result_deliver(c, now_us, &r, "", 0);
         return;
     }
-    if (a->verdict != STATUS_OK) {
-        return;
-    }
-    c->stats.cancels++;
-    uint64_t due_us = after_ms(now_us, ATTEMPT_GRACE_MS);
-    if (a->instance->inflight > 1 && a->due_us > due_us) {
-        due_us = a->due_us;
-    }
-    attempt_give_up(c, a, STATUS_CANCELED, x->reason, due_us);
+    core_attempt_abort(c, now_us, a, STATUS_CANCELED, x->reason);
 }
 
 /* Ends an attempt with this outcome, or with the verdict it has already. r->instance is filled
@@ -325,8 +341,14 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     }
     const char *function = a->instance->function.text;
     const uint64_t origin = a->origin;
+    struct core_stream *unsent = a->stream == NULL ? NULL : core_stream_take_unsent(a);
     attempt_free(c, a);
-    result_deliver(c, now_us, r, function, origin);
+    if (unsent == NULL) {
+        result_deliver(c, now_us, r, function, origin);
+    } else {
+        result_count(c, r);
+        core_held_put_behind(c, now_us, r, function, origin, unsent);
+    }
 }
 
 void agent_core_result(struct agent_core *c, uint64_t now_us, const struct result *r)

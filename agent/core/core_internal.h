@@ -37,6 +37,7 @@ struct core_attempt;
 struct core_kept;
 struct core_request;
 struct core_result_share;
+struct core_stream;
 
 struct core_instance {
     struct id128 id;
@@ -80,11 +81,13 @@ struct core_attempt {
     struct core_attempt_key key;
     struct core_instance *instance;
     bool durable; /* of a durable invocation: its result is kept until it is acknowledged */
-    uint64_t attempt_term; /* the term of the leader that sent it */
-    uint64_t origin;       /* the connection that a call came over; 0: not known, or durable */
+    bool takes_items;
+    struct core_stream *stream; /* NULL before its first item */
+    uint64_t attempt_term;      /* the term of the leader that sent it */
+    uint64_t origin;            /* the connection that a call came over; 0: not known, or durable */
     uint64_t begun_us;
     uint64_t due_us; /* running: its timeout; given up: the instance's death */
-    /* TIMEOUT or CANCELED once it is given up, with verdict_text; OK before. */
+    /* Why it is given up, with verdict_text; OK before. */
     enum status_code verdict;
     char verdict_text[VERDICT_BYTES];
     struct core_request *requests; /* open ones, oldest first */
@@ -100,7 +103,8 @@ struct core_attempt {
 struct core_held {
     struct result r;
     struct core_result_share *share;
-    uint64_t origin; /* as in core_attempt; 0 once that scheduler has the result */
+    struct core_stream *behind; /* whose unsent items go first; NULL: none */
+    uint64_t origin;            /* as in core_attempt; 0 once that scheduler has the result */
     uint64_t put_us;
     size_t bytes;
     struct core_held *prev, *next;
@@ -120,6 +124,7 @@ struct agent_core {
     struct core_held *held;       /* oldest first */
     struct core_kept *kept;       /* all, in their order */
     struct core_kept *kept_unsent, *kept_sent;
+    struct core_stream *streams_waiting;                 /* with unsent items */
     struct core_result_share *held_shares, *kept_shares; /* by namespace */
     bool kept_first; /* whose turn it is when the connection takes results again */
     struct allegiance allegiance;
@@ -164,6 +169,7 @@ static inline void core_due(struct agent_core *c, uint64_t due_us)
 void core_send_all(struct agent_core *c, const struct message *m);
 /* An exit waits until the peer has answered the next heartbeat. Unknown peers are ignored. */
 void core_peer_await(struct agent_core *c, uint64_t peer);
+bool core_peer_is_open(const struct agent_core *c, uint64_t peer);
 /* Whether a call of that term came from a scheduler that no longer leads and is still connected. */
 bool core_is_former_leader(const struct agent_core *c, uint64_t origin, uint64_t term);
 
@@ -207,6 +213,9 @@ struct core_attempt *core_attempt_find(const struct agent_core *c, struct id128 
                                        uint32_t attempt);
 void core_invoke(struct agent_core *c, uint64_t now_us, const struct invoke *i);
 void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x);
+/* Gives the attempt up as a cancel does, with that verdict, unless it has one. */
+void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attempt *a,
+                        enum status_code verdict, const char *text);
 /* Whether the peer has sent that call, which it may cancel even after it has lost leadership. */
 bool core_call_is_from(const struct agent_core *c, uint64_t peer, const struct cancel *x);
 /* Refuses an invoke of that term by a result to the peer that sent it. */
@@ -234,7 +243,22 @@ void core_requests_peer_close(struct agent_core *c, uint64_t peer);
 void core_requests_end(struct agent_core *c, struct core_attempt *a);
 void core_requests_free(struct agent_core *c);
 
+/* core_streams.c */
+/* Takes a scheduler's items or credit. */
+void core_streams_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
+                          const struct message *m);
+/* Sends unsent items while their connections take them. */
+void core_streams_flush(struct agent_core *c, uint64_t now_us);
+void core_streams_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer);
+/* Takes the stream from an attempt that has one, if items are unsent; else NULL. */
+struct core_stream *core_stream_take_unsent(struct core_attempt *a);
+uint64_t core_stream_unsent_bytes(const struct core_stream *s);
+void core_stream_free(struct agent_core *c, struct core_stream *s);
+
 /* core_results.c */
+/* Holds the result of a call until the stream's items are sent. Takes the stream. */
+void core_held_put_behind(struct agent_core *c, uint64_t now_us, const struct result *r,
+                          const char *function, uint64_t origin, struct core_stream *stream);
 /* Sends the result of a call, or holds it until a leader takes it. origin: as in core_attempt. */
 void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r,
                    const char *function, uint64_t origin);

@@ -127,6 +127,9 @@ bool core_held_admits(const struct agent_core *c, const char *function)
 
 void core_held_drop(struct agent_core *c, struct core_held *h)
 {
+    if (h->behind != NULL) {
+        core_stream_free(c, h->behind);
+    }
     DL_DELETE(c->held, h);
     share_give(&c->held_shares, h->share, h->bytes);
     c->stats.results_held--;
@@ -149,38 +152,51 @@ static struct core_held *held_victim(const struct agent_core *c, bool by_bytes)
     return h;
 }
 
-static void held_add(struct agent_core *c, uint64_t now_us, const struct result *r,
-                     const char *function, uint64_t origin)
+/* False: out of memory. */
+static bool held_add(struct agent_core *c, uint64_t now_us, const struct result *r,
+                     const char *function, uint64_t origin, struct core_stream *behind)
 {
-    size_t bytes = sizeof(struct core_held) + strlen(r->message) + 1 + r->output.size;
+    const size_t size = sizeof(struct core_held) + strlen(r->message) + 1 + r->output.size;
+    const size_t bytes = size + (behind == NULL ? 0 : core_stream_unsent_bytes(behind));
     while (c->held != NULL && (c->stats.results_held >= RESULTS_HELD_MAX ||
                                c->stats.results_held_bytes + bytes > c->config.held_bytes_max)) {
         core_held_drop(c, held_victim(c, c->stats.results_held < RESULTS_HELD_MAX));
         c->stats.results_held_dropped++;
     }
-    struct core_held *h = mem_alloc(bytes);
+    struct core_held *h = mem_alloc(size);
     struct core_result_share *share =
         h == NULL ? NULL : share_take(&c->held_shares, function, bytes);
     if (share == NULL) {
         mem_free(h);
         c->stats.results_held_dropped++;
-        return;
+        return false;
     }
     *h = (struct core_held){.r = result_copy(r, (uint8_t *)(h + 1)),
                             .share = share,
+                            .behind = behind,
                             .origin = origin,
                             .put_us = now_us,
                             .bytes = bytes};
     DL_APPEND(c->held, h);
     c->stats.results_held++;
     c->stats.results_held_bytes += bytes;
+    return true;
+}
+
+void core_held_put_behind(struct agent_core *c, uint64_t now_us, const struct result *r,
+                          const char *function, uint64_t origin, struct core_stream *stream)
+{
+    if (!held_add(c, now_us, r, function, origin, stream)) {
+        core_stream_free(c, stream);
+    }
 }
 
 /* A small result does not wait for the large ones that a slow connection holds up. */
 static bool held_passes(const struct agent_core *c, const struct result *r)
 {
     return c->held == NULL ||
-           (r->output.size <= RESULT_SMALL_BYTES && c->held->r.output.size > RESULT_SMALL_BYTES);
+           (r->output.size <= RESULT_SMALL_BYTES &&
+            (c->held->r.output.size > RESULT_SMALL_BYTES || c->held->behind != NULL));
 }
 
 void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r,
@@ -191,7 +207,7 @@ void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r
     if (!former && lease && held_passes(c, r) && result_send(c, c->leader, r)) {
         return;
     }
-    held_add(c, now_us, r, function, origin);
+    (void)held_add(c, now_us, r, function, origin, NULL);
     if (former) {
         core_due(c, now_us);
     } else if (lease) {
@@ -205,7 +221,11 @@ void core_held_flush(struct agent_core *c, uint64_t now_us)
     bool leader_takes = agent_core_has_lease(c, now_us), again = false;
     uint64_t full = 0; /* a former leader's connection */
     struct core_held *h, *next;
+    core_streams_flush(c, now_us);
     DL_FOREACH_SAFE(c->held, h, next) {
+        if (h->behind != NULL && core_stream_unsent_bytes(h->behind) > 0) {
+            continue;
+        }
         if (core_is_former_leader(c, h->origin, h->r.attempt_term)) {
             if (h->origin == full || !result_send(c, h->origin, &h->r)) {
                 full = h->origin;

@@ -14,6 +14,9 @@
 #define ATTEMPT_FILE_MAGIC_1 UINT32_C(0x736b6966)
 #define ATTEMPT_FILE_MAGIC UINT32_C(0x736b6967)
 enum { SLOT_BITS = 16 };
+/* The runner's features are the top byte of the generation, which no token contains. So agents that
+ * know no features can still adopt the file. */
+enum { FEATURES_SHIFT = 56 };
 
 struct attempt_file_content {
     uint32_t magic;
@@ -93,7 +96,8 @@ static bool is_sound(const struct attempt_file_content *file, uint32_t magic, ui
     }
     for (uint32_t i = 0; i < slots; i++) {
         uint64_t token = file->slot[i].token;
-        if (token != 0 && ((token & 0xffff) != i || token >> SLOT_BITS > file->generation)) {
+        if (token != 0 && ((token & 0xffff) != i ||
+                           token >> SLOT_BITS > (file->generation & UINT64_MAX >> SLOT_BITS))) {
             return false;
         }
     }
@@ -232,6 +236,16 @@ void attempt_file_set_ready(struct attempt_file *f, uint32_t concurrency, uint64
     f->file->version = version;
     f->file->startup_us = startup_us;
     __atomic_store_n(&f->file->ready, concurrency, __ATOMIC_RELEASE);
+}
+
+void attempt_file_set_features(struct attempt_file *f, uint8_t features)
+{
+    f->file->generation |= (uint64_t)features << FEATURES_SHIFT;
+}
+
+uint8_t attempt_file_features(const struct attempt_file *f)
+{
+    return f->file == NULL ? 0 : (uint8_t)(f->file->generation >> FEATURES_SHIFT);
 }
 
 uint32_t attempt_file_version(const struct attempt_file *f)

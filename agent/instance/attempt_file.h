@@ -14,11 +14,16 @@
 
 enum { ATTEMPT_FILE_SLOTS_MAX = 1024 };
 
+enum {
+    ATTEMPT_SENT = 1,    /* the runner has all of its input */
+    ATTEMPT_STREAMS = 2, /* and has sent an item */
+};
+
 struct attempt_slot {
     uint64_t token; /* 0: free */
     struct id128 invocation;
     uint32_t attempt;
-    uint32_t sent; /* the runner has all of it */
+    uint32_t sent; /* 0, ATTEMPT_SENT or ATTEMPT_STREAMS */
     uint64_t due_unix_ms;
 };
 
@@ -69,6 +74,9 @@ uint64_t attempt_file_startup_ms(const struct attempt_file *f);
 /* Remembers that the runner said READY, with that version of the protocol. */
 void attempt_file_set_ready(struct attempt_file *f, uint32_t concurrency, uint64_t startup_us,
                             uint32_t version);
+/* Remembers the features that the runner has named; before attempt_file_set_ready. */
+void attempt_file_set_features(struct attempt_file *f, uint8_t features);
+uint8_t attempt_file_features(const struct attempt_file *f);
 uint32_t attempt_file_version(const struct attempt_file *f);
 bool attempt_file_ready(const struct attempt_file *f, uint32_t *concurrency, uint64_t *startup_us);
 

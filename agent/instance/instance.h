@@ -329,4 +329,13 @@ void instance_logs_look(struct instance_table *t);
 /* instance_asks.c */
 void instance_ask_take(struct instance *i, const struct runner_frame *f);
 
+/* instance_streams.c */
+/* The flags of the INVOKE that the runner knows. UNSUPPORTED: it cannot take that kind of input. */
+NODISCARD struct status instance_invoke_flags(const struct instance *i, const struct invoke *v,
+                                              uint8_t *flags, struct errmsg *msg);
+/* Takes an ITEM or a CREDIT. */
+void instance_stream_take(struct instance *i, const struct runner_frame *f);
+/* Reports the streams that a former agent process has left. */
+void instance_streams_lost(struct instance *i);
+
 #endif

@@ -4,7 +4,6 @@
 #include "agent/cell/common/cgroup.h"
 #include "common/clock.h"
 
-#include <endian.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -29,9 +28,9 @@ static enum status_code code_of_runner(uint16_t wire)
     }
 }
 
-/* final: another attempt would fail as well. */
+/* arg: as in a RESULT. */
 static void result_tell(struct instance *i, uint64_t token, enum status_code code,
-                        const char *message, struct bytes output, bool final)
+                        const char *message, struct bytes output, uint64_t arg)
 {
     const struct attempt_slot *slot = attempt_file_find(&i->attempts, token);
     if (slot == NULL) {
@@ -44,7 +43,9 @@ static void result_tell(struct instance *i, uint64_t token, enum status_code cod
         .code = (uint32_t)code,
         .message = message,
         .output = output,
-        .final = final,
+        .final = code != STATUS_OK && arg == RUNNER_ARG_FINAL,
+        .kind = code == STATUS_OK ? arg & RUNNER_KIND_MASK : 0,
+        .offset = code == STATUS_OK ? arg >> RUNNER_KIND_BITS : 0,
     };
     instance_span_end(i, r.invocation, r.attempt);
     attempt_file_remove(&i->attempts, token);
@@ -62,13 +63,14 @@ static void result_take(struct instance *i, const struct runner_frame *f)
     }
     enum status_code code = code_of_runner(f->status);
     if (code == STATUS_OK) {
-        result_tell(i, f->id, code, "", f->data, false);
+        const bool has_items = (attempt_file_features(&i->attempts) & RUNNER_HAS_ITEMS) != 0;
+        result_tell(i, f->id, code, "", f->data, has_items ? f->arg : 0);
         return;
     }
     char text[RUNNER_ERROR_BYTES_MAX + 1];
     instance_secrets_hide(i, f->data, text);
     result_tell(i, f->id, code, text[0] != '\0' ? text : status_text(code), (struct bytes){0},
-                f->arg == RUNNER_ARG_FINAL);
+                f->arg);
 }
 
 /* The parts add up to the whole; all but the first begin where the one before ends. */
@@ -109,7 +111,7 @@ bool instance_quota_set(struct instance *i)
 }
 
 /* version: of the protocol that the runner speaks. */
-static void ready_take(struct instance *i, uint64_t offered, uint64_t version)
+static void ready_take(struct instance *i, uint64_t offered, uint64_t version, uint16_t features)
 {
     uint32_t known;
     uint64_t startup_us;
@@ -135,6 +137,7 @@ static void ready_take(struct instance *i, uint64_t offered, uint64_t version)
         phases_fill(i, &made);
     }
     instance_turn_end(i);
+    attempt_file_set_features(&i->attempts, features & RUNNER_FEATURES);
     attempt_file_set_ready(&i->attempts, made.concurrency, made.startup_us,
                            version < RUNNER_VERSION ? (uint32_t)version : RUNNER_VERSION);
     i->table->events.ready(i->table->events.data, i->id, &made);
@@ -172,6 +175,7 @@ void instance_take_up(struct instance *i)
     int node_size = snprintf(text, NAME_BYTES_MAX + 1, "%s", i->table->config.node);
     const struct runner_frame frame = {
         .type = RUNNER_RESTORED,
+        .status = RUNNER_FEATURES,
         .id = RESTORE_REQUEST,
         .arg = clock_real()->unix_us(clock_real()),
         .data = bytes_of(data, (size_t)(text + node_size - (char *)data)),
@@ -215,12 +219,10 @@ static void restored_take(struct instance *i, const struct runner_frame *f)
     }
     i->restoring = false;
     (void)uv_timer_stop(&i->end_timer);
-    uint64_t took_us = 0;
-    if (f->data.size == sizeof took_us) {
-        memcpy(&took_us, f->data.data, sizeof took_us);
-    }
-    i->took_up_us = le64toh(took_us);
-    ready_take(i, f->arg, f->data.size == sizeof took_us ? 1 : 0);
+    struct reader r = reader_of(f->data); /* What an older runner leaves out reads as 0. */
+    i->took_up_us = reader_u64(&r);
+    const uint64_t version = r.failed ? 0 : 1;
+    ready_take(i, f->arg, version, reader_u16(&r));
 }
 
 void instance_parked_tell(struct instance *i, const char *why)
@@ -251,10 +253,12 @@ static void on_frame(void *data, const struct runner_frame *frame)
 {
     if (frame->type == RUNNER_RESULT) {
         result_take(data, frame);
+    } else if (frame->type == RUNNER_ITEM || frame->type == RUNNER_CREDIT) {
+        instance_stream_take(data, frame);
     } else if (frame->type == RUNNER_ASK) {
         instance_ask_take(data, frame);
     } else if (frame->type == RUNNER_READY) {
-        ready_take(data, frame->arg, frame->id);
+        ready_take(data, frame->arg, frame->id, frame->status);
     } else if (frame->type == RUNNER_RESTORED) {
         restored_take(data, frame);
     } else if (frame->type == RUNNER_PARK) {
@@ -268,7 +272,7 @@ static void on_cut(void *data, uint8_t type, uint64_t id)
 {
     if (type == RUNNER_RESULT) {
         result_tell(data, id, STATUS_UNKNOWN, "the result was lost when the agent restarted",
-                    (struct bytes){0}, false);
+                    (struct bytes){0}, 0);
     }
 }
 
@@ -277,7 +281,7 @@ static void on_sent(void *data, uint8_t type, uint64_t id)
     struct instance *i = data;
     struct attempt_slot *slot = type == RUNNER_INVOKE ? attempt_file_find(&i->attempts, id) : NULL;
     if (slot != NULL) {
-        slot->sent = 1;
+        slot->sent = ATTEMPT_SENT;
     }
 }
 
@@ -301,5 +305,6 @@ struct status instance_channel_open(struct instance *i, int fd, struct errmsg *m
                             &events, msg));
     i->channel_open = true;
     i->handles++;
+    instance_streams_lost(i);
     return status_ok();
 }

@@ -238,6 +238,10 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
     if (i == NULL || i->phase != PHASE_RUNNING || !i->channel_open) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the instance has no runner");
     }
+    uint8_t flags = 0;
+    if (v->stream != STREAM_OFF || v->kind != ITEM_KIND_NONE) {
+        TRY(instance_invoke_flags(i, v, &flags, msg));
+    }
     uint64_t token;
     uint64_t due_ms = clock_unix_ms(clock_real()) + v->timeout_ms;
     if (!status_is_ok(attempt_file_put(&i->attempts, v->invocation, v->attempt,
@@ -246,6 +250,7 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
     }
     struct runner_frame frame = {
         .type = RUNNER_INVOKE,
+        .flags = flags,
         .status = (uint16_t)(v->attempt < UINT16_MAX ? v->attempt : UINT16_MAX),
         .id = token,
         .arg = v->timeout_ms,
@@ -267,7 +272,7 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
                                                   : "the runner is gone");
     }
     if (!queued) {
-        attempt_file_find(&i->attempts, token)->sent = 1;
+        attempt_file_find(&i->attempts, token)->sent = ATTEMPT_SENT;
     }
     return status_ok();
 }

@@ -76,6 +76,10 @@ struct instance_table_events {
     void (*result)(void *data, const struct result *r);
     /* A running attempt asks something of another function; see instance_table_answer. */
     void (*ask)(void *data, const struct attempt_report *of, const struct runner_ask *ask);
+    /* As agent_core_item, agent_core_credit and agent_core_stream_lost. */
+    void (*item)(void *data, const struct items *m);
+    void (*credit)(void *data, const struct credit *k);
+    void (*stream_lost)(void *data, const struct attempt_report *r);
 };
 
 /* Texts are borrowed for the life of the module. */
@@ -195,6 +199,8 @@ NODISCARD struct status instance_table_invoke(struct instance_table *t, const st
                                               uint64_t term, struct errmsg *msg);
 void instance_table_cancel(struct instance_table *t, struct id128 instance, struct id128 invocation,
                            uint32_t attempt);
+NODISCARD struct status instance_table_stream(struct instance_table *t, struct id128 instance,
+                                              const struct message *m);
 /* Passes an answer to the instance's runner, if the channel takes it. */
 void instance_table_answer(struct instance_table *t, struct id128 instance,
                            const struct runner_answer *a);

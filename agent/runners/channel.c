@@ -3,6 +3,7 @@
 #include "common/check.h"
 #include "common/mem.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -11,8 +12,16 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <utlist.h>
+
 /* One byte more than a packet may have, so that a longer one shows. */
 enum { SLOT_BYTES = RUNNER_PACKET_BYTES_MAX + 1, LOG_TEXT_BYTES_MAX = 1024 };
+
+struct channel_early {
+    struct channel_early *prev, *next;
+    size_t size;
+    uint8_t data[];
+};
 
 void channel_log(const char *format, ...)
 {
@@ -51,8 +60,18 @@ struct status channel_open(struct channel *c, int fd, struct errmsg *msg)
     return status_ok();
 }
 
+static void early_drop_first(struct channel *c)
+{
+    struct channel_early *e = c->early;
+    DL_DELETE(c->early, e);
+    mem_free(e);
+}
+
 void channel_close(struct channel *c)
 {
+    while (c->early != NULL) {
+        early_drop_first(c);
+    }
     runner_frames_close(&c->frames);
     mem_free(c->packets);
     *c = (struct channel){.fd = -1};
@@ -95,6 +114,12 @@ static enum channel_event receive(struct channel *c, bool wait)
 {
     c->batch_next = 0;
     c->batch_count = 0;
+    if (c->early != NULL) {
+        memcpy(c->packets, c->early->data, c->early->size);
+        c->messages[c->batch_count++].msg_len = (unsigned)c->early->size;
+        early_drop_first(c);
+        return CHANNEL_FRAME;
+    }
     for (;;) {
         int count = receive_once(c, wait);
         if (count > 0) {
@@ -163,25 +188,59 @@ enum channel_event channel_next(struct channel *c, bool wait, struct runner_fram
     }
 }
 
-static bool is_cancel(struct bytes packet, uint64_t id)
+/* True for a CREDIT, which channel_next need not give. */
+static bool news_note(struct channel_news *news, struct bytes packet, uint64_t id)
 {
     struct runner_header h;
     struct bytes data;
-    return status_is_ok(runner_packet_decode(packet, &h, &data, NULL)) && h.type == RUNNER_CANCEL &&
-           h.id == id;
+    if (!status_is_ok(runner_packet_decode(packet, &h, &data, NULL)) || h.id != id) {
+        return false;
+    }
+    news->canceled = news->canceled || h.type == RUNNER_CANCEL;
+    if (h.type == RUNNER_CREDIT && h.arg > news->until) {
+        news->until = h.arg;
+    }
+    return h.type == RUNNER_CREDIT;
 }
 
-bool channel_has_cancel(const struct channel *c, uint64_t id)
+/* False: there is no packet now, or no memory for it. */
+static bool read_ahead(struct channel *c, uint64_t id, struct channel_news *news)
 {
+    uint8_t first;
+    const ssize_t waiting = recv(c->fd, &first, sizeof first, MSG_PEEK | MSG_DONTWAIT);
+    if (waiting < 0 || (waiting == 0 && channel_ended(c))) {
+        news->ended = waiting == 0 || (errno != EAGAIN && errno != EINTR);
+        return false;
+    }
+    struct channel_early *e = mem_alloc(sizeof *e + SLOT_BYTES);
+    const ssize_t size = e == NULL ? -1 : recv(c->fd, e->data, SLOT_BYTES, MSG_DONTWAIT);
+    if (size < 0 || news_note(news, bytes_of(e->data, (size_t)size), id)) {
+        mem_free(e);
+        return size >= 0;
+    }
+    e->size = (size_t)size;
+    DL_APPEND(c->early, e);
+    return true;
+}
+
+struct channel_news channel_look(struct channel *c, uint64_t id, int wait_ms)
+{
+    struct channel_news news = {.until = 0};
     for (unsigned i = c->batch_next; i < c->batch_count; i++) {
         const uint8_t *packet = c->packets + (size_t)i * SLOT_BYTES;
-        if (is_cancel(bytes_of(packet, c->messages[i].msg_len), id)) {
-            return true;
-        }
+        (void)news_note(&news, bytes_of(packet, c->messages[i].msg_len), id);
     }
-    uint8_t next[RUNNER_HEADER_BYTES];
-    ssize_t size = recv(c->fd, next, sizeof next, MSG_PEEK | MSG_DONTWAIT);
-    return size == (ssize_t)sizeof next && is_cancel(bytes_of(next, sizeof next), id);
+    for (const struct channel_early *e = c->early; e != NULL; e = e->next) {
+        (void)news_note(&news, bytes_of(e->data, e->size), id);
+    }
+    struct pollfd p = {.fd = c->fd, .events = POLLIN | POLLRDHUP};
+    if (wait_ms > 0 && !news.canceled) {
+        (void)poll(&p, 1, wait_ms);
+    }
+    while (read_ahead(c, id, &news)) {
+    }
+    news.ended = news.ended || (p.revents & POLLRDHUP) != 0;
+    return news;
 }
 
 struct status channel_send(struct channel *c, const struct runner_frame *frame)
@@ -204,4 +263,14 @@ struct status channel_send(struct channel *c, const struct runner_frame *frame)
         }
     }
     return status_ok();
+}
+
+struct bytes channel_restored_data(const struct runner_frame *request, uint64_t took_us,
+                                   uint8_t out[RUNNER_RESTORED_BYTES_MAX])
+{
+    const uint64_t took = htole64(took_us);
+    const uint16_t features = htole16(RUNNER_FEATURES);
+    memcpy(out, &took, sizeof took);
+    memcpy(out + sizeof took, &features, sizeof features);
+    return bytes_of(out, sizeof took + (request->status != 0 ? sizeof features : 0));
 }

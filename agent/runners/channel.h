@@ -15,6 +15,8 @@
 
 enum { CHANNEL_BATCH_MAX = 32 };
 
+struct channel_early;
+
 struct channel {
     int fd;
     struct runner_frames frames;
@@ -23,10 +25,11 @@ struct channel {
     uint8_t *packets;
     struct mmsghdr messages[CHANNEL_BATCH_MAX];
     struct iovec vectors[CHANNEL_BATCH_MAX];
-    unsigned batch_count; /* packets of the last receive */
-    unsigned batch_next;  /* of those, the first that has not been handled */
-    struct bytes bundle;  /* what has not been handled of the one before batch_next */
-    bool single;          /* the kernel or a filter refuses recvmmsg */
+    unsigned batch_count;        /* packets of the last receive */
+    unsigned batch_next;         /* of those, the first that has not been handled */
+    struct bytes bundle;         /* what has not been handled of the one before batch_next */
+    struct channel_early *early; /* packets that channel_look has read, oldest first */
+    bool single;                 /* the kernel or a filter refuses recvmmsg */
 };
 
 enum channel_event {
@@ -48,13 +51,24 @@ enum channel_event channel_next(struct channel *c, bool wait, struct runner_fram
 /* Whether all that was received has been handled. */
 bool channel_is_empty(const struct channel *c);
 
-/* Whether a CANCEL of that id is the next to come, while the last frame is still in use. Any
- * thread, while none receives. */
-bool channel_has_cancel(const struct channel *c, uint64_t id);
+/* What has arrived for a running invocation. */
+struct channel_news {
+    uint64_t until; /* its highest credit; 0: none */
+    bool canceled;
+    bool ended; /* nothing more can arrive */
+};
+/* Reads ahead while the last frame is still in use, and waits so long if there are no news.
+ * channel_next gives the other frames later. Any one thread, while none receives. */
+struct channel_news channel_look(struct channel *c, uint64_t id, int wait_ms);
 
 /* Sends a frame, waiting for room. LIMIT for data over RUNNER_FRAME_BYTES_MAX; UNAVAILABLE when the
  * other end is gone. */
 NODISCARD struct status channel_send(struct channel *c, const struct runner_frame *frame);
+
+enum { RUNNER_RESTORED_BYTES_MAX = 10 };
+/* Writes the data of a successful answer to that RESTORED. */
+struct bytes channel_restored_data(const struct runner_frame *request, uint64_t took_us,
+                                   uint8_t out[RUNNER_RESTORED_BYTES_MAX]);
 
 /* Makes channel_next answer END once what had arrived is read. Async-signal-safe. */
 void channel_interrupt(int fd);

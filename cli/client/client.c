@@ -280,7 +280,8 @@ static void on_answer(struct client *c, struct server_slot *from, const struct m
         client_load_answer(c, m);
         return;
     }
-    if (!c->waiting || m->request != c->single.request) {
+    if (!c->waiting || m->request != c->single.request ||
+        (c->stream != NULL && client_stream_answer(c, m))) {
         return;
     }
     const char *text, *leader;
@@ -747,8 +748,7 @@ struct status client_explain(const struct client *c, struct errmsg *msg)
     return s.code == STATUS_DENIED || s.code == STATUS_UNAVAILABLE ? own_blame(c, s, msg) : s;
 }
 
-static struct status exchange(struct client *c, const struct message *m, uint64_t timeout_ms,
-                              struct errmsg *msg)
+void client_begin(struct client *c, const struct message *m, uint64_t timeout_ms)
 {
     c->single = (struct ask){.request = ++c->request_last, .message = *m};
     c->single.message.request = c->single.request;
@@ -759,6 +759,12 @@ static struct status exchange(struct client *c, const struct message *m, uint64_
     c->waits_ms_max = 0;
     waits_begin(c);
     (void)send_ask(c, &c->single);
+}
+
+static struct status exchange(struct client *c, const struct message *m, uint64_t timeout_ms,
+                              struct errmsg *msg)
+{
+    client_begin(c, m, timeout_ms);
     while (!c->finished) {
         (void)uv_run(&c->loop, UV_RUN_DEFAULT);
     }

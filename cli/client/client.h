@@ -61,6 +61,16 @@ void client_on_refused(struct client *c, client_explains fn);
 NODISCARD struct status client_ask(struct client *c, const struct message *m, uint32_t timeout_ms,
                                    struct arena *a, struct message *answer, struct errmsg *msg);
 
+struct client_call {
+    const struct message *message;
+    uint32_t timeout_ms;
+    int fd; /* gets the data of the call's items as they arrive */
+};
+/* As client_ask, for a call that may stream. After an item the call is not sent again. UNKNOWN also
+ * when items are missing; IO when fd fails. */
+NODISCARD struct status client_call(struct client *c, const struct client_call *call,
+                                    struct arena *a, struct message *answer, struct errmsg *msg);
+
 /* How long the answer to the last client_ask took, from when the request was sent (for the last
  * time): without connecting. */
 uint64_t client_answer_us(const struct client *c);

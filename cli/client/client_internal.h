@@ -70,7 +70,8 @@ struct client {
     char refusal[ERRMSG_BYTES_MAX]; /* the text of the last passing answer */
     struct arena *answer_arena;
     struct message *answer;
-    struct log_cursor *cursor; /* of a request for logs */
+    struct log_cursor *cursor;    /* of a request for logs */
+    struct client_stream *stream; /* of client_call */
     client_each each;
     void *each_data;
     const struct client_load *load;
@@ -83,6 +84,8 @@ struct client {
 
 /* client.c */
 uint64_t client_now_us(void);
+/* Sends the one request, or has it sent once a scheduler is connected. */
+void client_begin(struct client *c, const struct message *m, uint64_t timeout_ms);
 void client_finish(struct client *c, struct status s);
 /* The connection to ask, where the leader was last seen if that is there; NULL: none. */
 struct server_slot *client_ready_slot(struct client *c);
@@ -106,5 +109,8 @@ struct status client_explain(const struct client *c, struct errmsg *msg);
 void client_load_fill(struct client *c);
 void client_load_answer(struct client *c, const struct message *m);
 void client_load_lost(struct client *c, const struct server_slot *s);
+
+/* client_stream.c. False: the message is an ordinary answer. */
+bool client_stream_answer(struct client *c, const struct message *m);
 
 #endif

@@ -1,10 +1,11 @@
-/* skep call: one invocation. The output goes to standard output as it is; what went wrong to
- * standard error. */
+/* skep call: one invocation. The output goes to standard output as it is, and as it arrives; what
+ * went wrong to standard error. */
 #include "cli/client/fanout.h"
 #include "cli/common/cli.h"
 
 #include "common/json_buffer.h"
 #include "common/mem.h"
+#include "common/runner/item_kind.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -205,8 +206,17 @@ static uint64_t on_wait(void *data, struct client *c, uint64_t waited_ms)
     return p->limit_ms;
 }
 
+/* JSON has the whole output in one field. */
+static enum stream_mode stream_mode_of(const struct cli *cli)
+{
+    return cli->json ? STREAM_OFF : cli->options.stream != 0 ? STREAM_ALL : STREAM_EXPLICIT;
+}
+
 int verb_call(struct cli *cli)
 {
+    if (cli->json && cli->options.stream != 0) {
+        return cli_usage("--stream prints the output as it is; leave out -o json");
+    }
     struct errmsg msg = {.text = ""};
     struct buffer payload = {0};
     uint32_t timeout_ms = 0;
@@ -226,12 +236,13 @@ int verb_call(struct cli *cli)
         const struct message m = {.type = MESSAGE_CALL,
                                   .call = {.function = cli->args[0],
                                            .payload = bytes_of(payload.data, payload.size),
-                                           .timeout_ms = timeout_ms}};
+                                           .timeout_ms = timeout_ms,
+                                           .stream = stream_mode_of(cli)}};
         uint32_t wait_ms = timeout_ms != 0 ? timeout_ms + TIMEOUT_SLACK_MS : NO_TIMEOUT_MS;
         struct patience patience = {.function = cli->args[0], .limit_ms = timeout_ms};
         client_on_wait(c, on_wait, &patience);
         uint64_t asked_us = uv_hrtime() / 1000;
-        s = client_ask(c, &m, wait_ms, &a, &answer, &msg);
+        s = client_call(c, &(struct client_call){&m, wait_ms, STDOUT_FILENO}, &a, &answer, &msg);
         uint64_t total_us = uv_hrtime() / 1000 - asked_us;
         code = status_is_ok(s) ? print_reply(cli, &answer, client_answer_us(c))
                                : cli_fail(s, msg.text);

@@ -30,7 +30,7 @@ struct options {
     int each, wait, priority, stale, time, hold, no_hold, at_once, now;
     char *config, *idle;
     long long check_index; /* -1: not given */
-    int watch, times, all, lines;
+    int watch, times, all, lines, stream;
     char *sort, *since, *until, *user, *object, *action, *to;
     char *apt_url, *apt_key, *pool;
     int uses, cloud_init;

@@ -132,6 +132,7 @@ skep_library(scheduler_core
     start_failures.c
     start_phases.c
     state_size.c
+    streams.c
     submit.c
     survey.c
     tenants.c

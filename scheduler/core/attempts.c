@@ -113,6 +113,8 @@ void attempt_send(struct core *c, struct core_time now, const struct attempt *a,
                    .timeout_ms = left_us == 0 ? 1 : (uint32_t)((left_us + 999) / 1000),
                    .payload = input->payload,
                    .durable = a->job != NULL,
+                   .kind = a->stream.kind,
+                   .stream = a->stream.mode,
                    .depth = a->depth,
                    .payload_ref = input->ref,
                    .payload_bytes = input->ref_bytes}};

@@ -3,6 +3,7 @@
 #define SCHEDULER_CORE_ATTEMPTS_H
 
 #include "scheduler/core/parts.h"
+#include "scheduler/core/streams.h"
 
 enum attempt_state { ATTEMPT_QUEUED = 1, ATTEMPT_RUNNING };
 /* Why an attempt that has a slot was not sent to its agent: call_faults.h. */
@@ -24,6 +25,7 @@ struct attempt {
     uint64_t attempt_ms; /* of one attempt */
     uint8_t *payload;
     size_t payload_size;
+    struct call_stream stream;
     /* when the caller's timeout ends; for a start and an attempt, the function's */
     uint64_t due_us;
     /* when dispatch_expire looks: due_us, or a little later for a running call */

@@ -72,6 +72,9 @@ static void count_open(struct core *c, const struct attempt *a, bool in)
     for (size_t k = 0; k < sizeof loads / sizeof loads[0]; k++) {
         loads[k]->count += in ? 1 : UINT64_MAX;
         loads[k]->bytes += in ? a->payload_size : -(uint64_t)a->payload_size;
+        if (a->stream.mode != STREAM_OFF) {
+            loads[k]->streams += in ? 1 : UINT64_MAX;
+        }
     }
 }
 
@@ -95,15 +98,17 @@ void calls_count_end(struct core *c, enum status_code code)
 static void call_end(struct core *c, struct core_time now, struct attempt *a,
                      const struct call_reply *reply)
 {
-    const struct usage_end end = {.code = (enum status_code)reply->code, .since_us = a->arrived_us};
-    calls_count_end(c, end.code);
-    usage_ended(c, now, a->function, &end);
     struct message answer = {
         .type = MESSAGE_CALL_REPLY, .request = a->request, .call_reply = *reply};
     answer.call_reply.invocation = a->id;
     answer.call_reply.cold = a->cold;
     /* The server queues outputs by namespace. */
     answer.call_reply.function = reply->output.size > 0 ? a->function->name : "";
+    streams_conclude(c, &a->stream, a->function->name, &answer.call_reply);
+    const struct usage_end end = {.code = (enum status_code)answer.call_reply.code,
+                                  .since_us = a->arrived_us};
+    calls_count_end(c, end.code);
+    usage_ended(c, now, a->function, &end);
     uint64_t until = a->sent_us != 0 ? a->sent_us : now.mono_us;
     answer.call_reply.queue_us = until > a->arrived_us ? until - a->arrived_us : 0;
     c->env.send(c->env.data, a->peer, &answer);
@@ -174,7 +179,8 @@ bool calls_run(struct core *c, struct core_time now, struct function_state *f)
 }
 
 static struct attempt *call_new(struct core *c, struct core_time now, uint64_t peer,
-                                const struct message *m, struct function_state *f)
+                                const struct message *m, struct function_state *f,
+                                enum stream_mode mode)
 {
     struct attempt *a = mem_zalloc(1, sizeof *a);
     uint8_t *payload = mem_dup(m->call.payload.data, m->call.payload.size);
@@ -190,6 +196,8 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     a->depth = m->call.caller_count == 1 ? m->call.caller->depth + 1 : 0;
     a->payload = payload;
     a->payload_size = m->call.payload.size;
+    a->stream.mode = mode;
+    a->stream.kind = m->call.kind == ITEM_KIND_HTTP ? ITEM_KIND_HTTP : ITEM_KIND_NONE;
     a->arrived_us = now.mono_us;
     const struct function_spec *spec = &f->current->spec;
     uint64_t timeout_ms =
@@ -239,6 +247,12 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
         refuse_for_limit(c, now, peer, m, f, full.text);
         return;
     }
+    enum stream_mode mode = STREAM_OFF;
+    if (m->call.stream != STREAM_OFF &&
+        !status_is_ok(work_bounds_stream(c, now, f, m->call.stream, &mode, &full))) {
+        refuse_for_limit(c, now, peer, m, f, full.text);
+        return;
+    }
     struct instance *at_once = f->queue == NULL && !is_congested(c, peer, f)
                                    ? attempt_place(c, f, m->call.payload.size, false)
                                    : NULL;
@@ -250,7 +264,7 @@ void calls_receive(struct core *c, struct core_time now, uint64_t peer, const st
         refuse_for_limit(c, now, peer, m, f, text);
         return;
     }
-    struct attempt *a = call_new(c, now, peer, m, f);
+    struct attempt *a = call_new(c, now, peer, m, f, mode);
     if (a == NULL) {
         refuse_for_limit(c, now, peer, m, f, "the scheduler is out of memory; try again");
         return;
@@ -279,6 +293,8 @@ void calls_ended(struct core *c, struct core_time now, struct attempt *a, const 
     const struct call_reply reply = {.code = status_from_wire(r->code),
                                      .message = r->message,
                                      .output = r->output,
+                                     .kind = r->kind,
+                                     .offset = r->offset,
                                      .instance = i->id,
                                      .node = i->node->name,
                                      .run_us = r->run_us,
@@ -290,6 +306,10 @@ void calls_ended(struct core *c, struct core_time now, struct attempt *a, const 
 
 void calls_refused(struct core *c, struct core_time now, struct attempt *a, const struct result *r)
 {
+    if (stream_has_begun(&a->stream)) {
+        calls_fail(c, now, a, STATUS_UNKNOWN, r->message);
+        return;
+    }
     a->refused += r->code != STATUS_LIMIT;
     if (a->refused >= REFUSALS_MAX) {
         /* An agent may know of a new leader before this scheduler does. */

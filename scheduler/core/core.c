@@ -247,6 +247,10 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
         }
         take_result(c, now, peer, &m->result);
         break;
+    case MESSAGE_ITEMS:
+    case MESSAGE_CREDIT:
+        streams_receive(c, now, peer, m);
+        break;
     case MESSAGE_HEARTBEAT:
         nodes_heartbeat(c, now, peer, m);
         break;
@@ -526,6 +530,7 @@ struct core_stats core_stats(const struct core *c)
         s.queued += f->queued;
     }
     s.running = HASH_COUNT(c->attempts) - s.queued;
+    s.streams_open = c->calls.streams;
     s.jobs = jobs_count(&c->catalog.jobs);
     s.jobs_late = c->catalog.jobs.late;
     s.work_held = durable_hold(c) != NULL;

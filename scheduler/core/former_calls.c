@@ -18,6 +18,7 @@ struct former_call {
     uint64_t request;
     uint64_t queue_us;
     bool cold;
+    struct call_stream stream;
     char function[NAME_BYTES_MAX + 1];
     struct wheel_entry deadline;
     struct former_call *caller_prev, *caller_next, *agent_prev, *agent_next;
@@ -61,7 +62,8 @@ bool former_calls_keep(struct core *c, struct core_time now, const struct attemp
                               .agent = peer_find(c, n->peer),
                               .request = a->request,
                               .queue_us = a->sent_us - a->arrived_us,
-                              .cold = a->cold};
+                              .cold = a->cold,
+                              .stream = a->stream};
     memcpy(k->function, a->function->name, sizeof k->function);
     HASH_ADD(hh, c->former->by_id, id, sizeof k->id, k);
     wheel_add(&c->former->deadlines, &k->deadline, a->due_us + DISPATCH_TIMEOUT_GRACE_US);
@@ -90,7 +92,8 @@ static void call_end(struct core *c, struct former_call *k, const struct call_re
     answer.call_reply.cold = k->cold;
     answer.call_reply.queue_us = k->queue_us;
     answer.call_reply.function = reply->output.size > 0 ? k->function : "";
-    calls_count_end(c, (enum status_code)reply->code);
+    streams_conclude(c, &k->stream, k->function, &answer.call_reply);
+    calls_count_end(c, (enum status_code)answer.call_reply.code);
     c->env.send(c->env.data, k->caller->handle, &answer);
     call_free(c, k);
 }
@@ -111,12 +114,40 @@ static void cancel_send(struct core *c, const struct former_call *k, const char 
     c->env.send(c->env.data, k->agent->handle, &m);
 }
 
-void former_calls_result(struct core *c, uint64_t peer, const struct result *r)
+static struct former_call *call_find(const struct core *c, struct id128 invocation)
 {
     struct former_call *k = NULL;
     if (c->former != NULL) {
-        HASH_FIND(hh, c->former->by_id, &r->invocation, sizeof r->invocation, k);
+        HASH_FIND(hh, c->former->by_id, &invocation, sizeof invocation, k);
     }
+    return k;
+}
+
+bool former_calls_route(const struct core *c, struct id128 invocation, struct stream_route *out)
+{
+    struct former_call *k = call_find(c, invocation);
+    if (k != NULL) {
+        *out = (struct stream_route){.stream = &k->stream,
+                                     .attempt = k->attempt,
+                                     .caller = k->caller->handle,
+                                     .request = k->request,
+                                     .agent = k->agent->handle,
+                                     .function = k->function};
+    }
+    return k != NULL;
+}
+
+void former_calls_abort(struct core *c, struct id128 invocation, const char *message)
+{
+    struct former_call *k = call_find(c, invocation);
+    CHECK(k != NULL);
+    cancel_send(c, k, message);
+    call_fail(c, k, STATUS_UNKNOWN, message);
+}
+
+void former_calls_result(struct core *c, uint64_t peer, const struct result *r)
+{
+    struct former_call *k = call_find(c, r->invocation);
     if (k == NULL || k->agent->handle != peer || k->attempt != r->attempt) {
         return;
     }
@@ -132,6 +163,8 @@ void former_calls_result(struct core *c, uint64_t peer, const struct result *r)
              &(struct call_reply){.code = code,
                                   .message = r->message,
                                   .output = r->output,
+                                  .kind = r->kind,
+                                  .offset = r->offset,
                                   .instance = k->instance,
                                   .node = k->agent->who.name.text,
                                   .run_us = r->run_us});

@@ -9,6 +9,7 @@
 #define SCHEDULER_CORE_FORMER_CALLS_H
 
 #include "scheduler/core/parts.h"
+#include "scheduler/core/streams.h"
 
 /* An agent without a leader holds its results back, so callers do not wait longer than this for an
  * election. */
@@ -19,6 +20,10 @@ enum { FORMER_CALLS_LEADERLESS_MS = 10 * 1000 };
 bool former_calls_keep(struct core *c, struct core_time now, const struct attempt *a);
 /* Answers the call that the result belongs to, if it is kept here. */
 void former_calls_result(struct core *c, uint64_t peer, const struct result *r);
+/* False: the call is not kept here. */
+bool former_calls_route(const struct core *c, struct id128 invocation, struct stream_route *out);
+/* Cancels a call that is kept here, and answers it with UNKNOWN. */
+void former_calls_abort(struct core *c, struct id128 invocation, const char *message);
 void former_calls_tick(struct core *c, struct core_time now);
 /* Cancels the caller's call of that request, without an answer. */
 void former_calls_cancel(struct core *c, uint64_t peer, uint64_t request);

@@ -129,6 +129,8 @@ static void count_calls(struct call_load *sum, const struct attempt *list)
     for (const struct attempt *a = list; a != NULL; a = a->next) {
         sum->count += a->job == NULL;
         sum->bytes += a->payload_size;
+        sum->streams += a->stream.mode != STREAM_OFF;
+        CHECK(a->state == ATTEMPT_RUNNING || !stream_has_begun(&a->stream));
     }
 }
 
@@ -144,8 +146,10 @@ static void check_namespace_calls(const struct namespace_state *n)
         CHECK(f->space == n && own.count == f->calls.count && own.bytes == f->calls.bytes);
         sum.count += own.count;
         sum.bytes += own.bytes;
+        sum.streams += own.streams;
     }
     CHECK(sum.count == n->calls.count && sum.bytes == n->calls.bytes);
+    CHECK(sum.streams == n->calls.streams);
 }
 
 static void check_calls(const struct core *c)

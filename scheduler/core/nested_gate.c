@@ -330,6 +330,8 @@ static void call_take(struct core *c, struct core_time now, uint64_t peer, const
     struct message call = *m;
     caller.depth = k->depth;
     call.call.caller = &caller;
+    call.call.stream = STREAM_OFF;
+    call.call.kind = ITEM_KIND_NONE;
     calls_receive(c, now, peer, &call);
     struct attempt *a = p->calls > before ? p->called->peer_prev : NULL;
     if (a != NULL && a->request == m->request && a->wait == NULL) {

@@ -72,6 +72,24 @@ struct status work_bounds_call(struct core *c, struct core_time now, const struc
                  msg);
 }
 
+struct status work_bounds_stream(struct core *c, struct core_time now,
+                                 const struct function_state *f, uint32_t asked,
+                                 enum stream_mode *mode, struct errmsg *msg)
+{
+    const uint64_t own = f->space->calls.streams;
+    const bool fits = share_fits((struct share_use){own + 1, c->calls.streams + 1}, STREAMS_MAX);
+    if (!fits && asked != STREAM_EXPLICIT) {
+        return noted(f->space, now,
+                     status_fail(msg, STATUS_LIMIT,
+                                 "namespace %s has reached its limit of open streams and HTTP "
+                                 "requests (%" PRIu64 "); try again",
+                                 f->space->name.text, own),
+                     msg);
+    }
+    *mode = !fits ? STREAM_OFF : asked == STREAM_EXPLICIT ? STREAM_EXPLICIT : STREAM_ALL;
+    return status_ok();
+}
+
 struct status work_bounds_waiter(struct core *c, struct core_time now, const struct job *j,
                                  struct errmsg *msg)
 {

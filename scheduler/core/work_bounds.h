@@ -7,6 +7,7 @@
 #define SCHEDULER_CORE_WORK_BOUNDS_H
 
 #include "scheduler/core/parts.h"
+#include "scheduler/core/streams.h"
 
 enum {
     /* Only a namespace that keeps replacing its users and tokens can have more. */
@@ -17,6 +18,11 @@ enum {
 NODISCARD struct status work_bounds_call(struct core *c, struct core_time now,
                                          const struct function_state *f, size_t bytes,
                                          struct errmsg *msg);
+/* One more call of f that asks for items; *mode is what it gets. At the bound, a caller that has
+ * not asked for all items gets them joined. */
+NODISCARD struct status work_bounds_stream(struct core *c, struct core_time now,
+                                           const struct function_state *f, uint32_t asked,
+                                           enum stream_mode *mode, struct errmsg *msg);
 /* One more request that waits for the end of j. */
 NODISCARD struct status work_bounds_waiter(struct core *c, struct core_time now,
                                            const struct job *j, struct errmsg *msg);

@@ -33,10 +33,12 @@ static struct answer_queue_lane lane_of(const struct session *p, enum message_ty
                                       .function = function != NULL ? function : ""};
 }
 
-/* All else shares one lane, which keeps the messages of a stream in order. */
+/* A call's items wait in the lane of its reply. All else shares one lane, which keeps the messages
+ * of a log in order. */
 static struct answer_queue_lane lane_for(const struct session *p, const struct message *m)
 {
     return m->type == MESSAGE_CALL_REPLY ? lane_of(p, m->type, m->call_reply.function)
+           : m->type == MESSAGE_ITEMS    ? lane_of(p, MESSAGE_CALL_REPLY, m->items.function)
            : m->type == MESSAGE_OUTCOME  ? lane_of(p, m->type, m->outcome.function)
                                          : lane_of(p, MESSAGE_NONE, "");
 }
@@ -86,15 +88,16 @@ static struct status answer_drop(struct server *s, const struct answer_queue_lan
     if (m->type == MESSAGE_LOG_DATA) {
         return log_skip(s, m, answer_queue_lane_bytes(&s->answers, lane) > 0);
     }
-    if (s->encode.size <= TINY_BYTES ||
-        (m->type != MESSAGE_CALL_REPLY && m->type != MESSAGE_OUTCOME &&
-         m->type != MESSAGE_RECORDS && m->type != MESSAGE_METRICS_TEXT)) {
+    const bool ran = m->type == MESSAGE_CALL_REPLY || m->type == MESSAGE_ITEMS;
+    if ((s->encode.size <= TINY_BYTES && m->type != MESSAGE_ITEMS) ||
+        (!ran && m->type != MESSAGE_OUTCOME && m->type != MESSAGE_RECORDS &&
+         m->type != MESSAGE_METRICS_TEXT)) {
         return status_ok();
     }
     const struct message error = {
         .type = MESSAGE_REPLY,
         .request = m->request,
-        .reply = {.code = m->type == MESSAGE_CALL_REPLY ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
+        .reply = {.code = ran ? STATUS_UNKNOWN : STATUS_UNAVAILABLE,
                   .message = "the response was dropped: too many wait for a slow connection to "
                              "the leader; see limits.send_queue"}};
     s->answers_dropped++;

@@ -2,6 +2,7 @@
  * files or other machines. */
 #include "common/log.h"
 #include "scheduler/core/access_rows.h"
+#include "scheduler/core/streams.h"
 #include "scheduler/payloads/payloads.h"
 #include "scheduler/server/audit_files.h"
 #include "scheduler/server/backup_settings.h"
@@ -146,6 +147,19 @@ static void on_cancel(struct server *s, struct session *from, const struct messa
     to_core(s, from, m);
 }
 
+/* skep-web sends items and credit without a token: they count for a call that it has forwarded. */
+static void on_stream(struct server *s, struct session *from, const struct message *m)
+{
+    if (from->who.role != ROLE_WEB) {
+        to_core(s, from, m);
+        return;
+    }
+    struct session *caller = session_find(s, streams_caller(s->core, m));
+    if (caller != NULL && caller->carrier == from) {
+        to_core(s, caller, m);
+    }
+}
+
 /* skep-web checks for a leader with an empty forward, since its health check has no token. */
 static void on_forward(struct server *s, struct session *from, const struct message *m)
 {
@@ -166,6 +180,8 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_CALL] = to_core,
         [MESSAGE_CHILD_CHANGE] = to_core,
         [MESSAGE_CALL_CANCEL] = on_cancel,
+        [MESSAGE_ITEMS] = on_stream,
+        [MESSAGE_CREDIT] = on_stream,
         [MESSAGE_FORWARD] = on_forward,
         [MESSAGE_CHUNK_QUERY] = chunks_receive,
         [MESSAGE_CHUNK_MISSING] = deploys_receive_missing,

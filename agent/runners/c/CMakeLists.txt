@@ -2,6 +2,7 @@
 # compiled hidden, linked into one relocatable object, and their hidden names made local.
 add_library(skep_runner_objects OBJECT
   call.c
+  flush.c
   orphans.c
   workers.c
   skep_runner.c

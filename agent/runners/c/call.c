@@ -12,18 +12,27 @@
 static_assert((int)SKEP_INPUT_BYTES_MAX == (int)RUNNER_FRAME_BYTES_MAX, "one limit, two names");
 static_assert((int)SKEP_OUTPUT_BYTES_MAX == (int)RUNNER_FRAME_BYTES_MAX, "one limit, two names");
 
-bool call_state_open(struct skep_call_state *s)
+bool call_state_open(struct skep_call_state *s, struct channel *channel, pthread_mutex_t *send_lock)
 {
     char *error = mem_alloc(SKEP_ERROR_BYTES_MAX);
     if (error == NULL) {
         return false;
     }
-    *s = (struct skep_call_state){.error = error, .deadline_ms = UINT64_MAX};
+    *s = (struct skep_call_state){
+        .error = error, .deadline_ms = UINT64_MAX, .channel = channel, .send_lock = send_lock};
+    pthread_condattr_t monotonic;
+    (void)pthread_condattr_init(&monotonic);
+    (void)pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+    (void)pthread_cond_init(&s->news, &monotonic);
+    (void)pthread_condattr_destroy(&monotonic);
+    (void)pthread_mutex_init(&s->lock, NULL);
     return true;
 }
 
 void call_state_close(struct skep_call_state *s)
 {
+    (void)pthread_cond_destroy(&s->news);
+    (void)pthread_mutex_destroy(&s->lock);
     buffer_close(&s->output);
     mem_free(s->error);
     s->error = NULL;
@@ -57,6 +66,8 @@ void call_begin(struct skep_call *call, const struct runner_frame *invoke, const
     s->output_error = STATUS_OK;
     s->error_size = 0;
     s->final = false;
+    s->takes_items = (invoke->flags & RUNNER_FLAG_ITEMS) != 0;
+    s->flow = (struct item_flow){0};
     atomic_store(&s->canceled, false);
     uint64_t now_ms = clock_ms();
     bool limited = left_ms > 0 && left_ms < UINT64_MAX - now_ms;
@@ -83,6 +94,12 @@ struct runner_frame call_run(struct skep_call *call, skep_handler *handler)
         return call_refuse(call->id, STATUS_TIMEOUT, "the deadline passed before it began");
     }
     int failed = handler(call);
+    if (failed == 0 && s->flow.offset > 0 && s->output.size > 0) {
+        (void)skep_flush(call); /* The rest keeps to the credit too. */
+    }
+    if (s->output_error == STATUS_CANCELED || s->output_error == STATUS_TIMEOUT) {
+        return call_refuse(call->id, s->output_error, status_text(s->output_error));
+    }
     if (s->output_error == STATUS_LIMIT) {
         return call_refuse(call->id, STATUS_LIMIT, "the output is over the limit of 4194304 bytes");
     }
@@ -91,6 +108,7 @@ struct runner_frame call_run(struct skep_call *call, skep_handler *handler)
     }
     struct runner_frame result = {.type = RUNNER_RESULT, .id = call->id};
     if (failed == 0) {
+        result.arg = runner_result_arg(ITEM_KIND_NONE, s->flow.offset);
         result.data = bytes_of(s->output.data, s->output.size);
         return result;
     }
@@ -103,7 +121,7 @@ struct runner_frame call_run(struct skep_call *call, skep_handler *handler)
     return result;
 }
 
-static int output_failed(struct skep_call_state *s, enum status_code code)
+int call_output_failed(struct skep_call_state *s, enum status_code code)
 {
     s->output_error = code;
     buffer_close(&s->output);
@@ -117,10 +135,10 @@ int skep_write(struct skep_call *call, const void *data, size_t size)
         return -1;
     }
     if (size > SKEP_OUTPUT_BYTES_MAX - s->output.size) {
-        return output_failed(s, STATUS_LIMIT);
+        return call_output_failed(s, STATUS_LIMIT);
     }
     struct status appended = buffer_append(&s->output, data, size);
-    return status_is_ok(appended) ? 0 : output_failed(s, appended.code);
+    return status_is_ok(appended) ? 0 : call_output_failed(s, appended.code);
 }
 
 int skep_printf(struct skep_call *call, const char *format, ...)
@@ -134,13 +152,13 @@ int skep_printf(struct skep_call *call, const char *format, ...)
     va_end(args);
     int result = -1;
     if (size < 0) {
-        result = output_failed(call->state, STATUS_INVALID);
+        result = call_output_failed(call->state, STATUS_INVALID);
     } else if ((size_t)size < sizeof text) {
         result = skep_write(call, text, (size_t)size);
     } else {
         char *longer = mem_alloc((size_t)size + 1);
         if (longer == NULL) {
-            result = output_failed(call->state, STATUS_NOMEM);
+            result = call_output_failed(call->state, STATUS_NOMEM);
         } else {
             (void)vsnprintf(longer, (size_t)size + 1, format, again);
             result = skep_write(call, longer, (size_t)size);
@@ -189,14 +207,4 @@ uint64_t skep_left_ms(const struct skep_call *call)
     }
     uint64_t now_ms = clock_ms();
     return now_ms < deadline_ms ? deadline_ms - now_ms : 0;
-}
-
-bool skep_canceled(const struct skep_call *call)
-{
-    struct skep_call_state *s = call->state;
-    if (!atomic_load(&s->canceled) && s->channel != NULL &&
-        channel_has_cancel(s->channel, call->id)) {
-        atomic_store(&s->canceled, true);
-    }
-    return atomic_load(&s->canceled);
 }

@@ -1,6 +1,6 @@
 /* The state of an invocation in progress, inside libskep_runner.
  *
- * Thread: the one that runs the handler; `canceled` also the receiving one. */
+ * Thread: the one that runs the handler; call_notify the receiving one. */
 #ifndef AGENT_RUNNERS_C_CALL_H
 #define AGENT_RUNNERS_C_CALL_H
 
@@ -8,6 +8,7 @@
 #include "agent/runners/channel.h"
 #include "common/runner/runner_frames.h"
 
+#include <pthread.h>
 #include <stdatomic.h>
 
 /* Buffers above this are not kept from one invocation to the next. */
@@ -15,19 +16,25 @@ enum { CALL_KEPT_BYTES_MAX = 256 << 10 };
 
 struct skep_call_state {
     struct buffer output;
-    enum status_code output_error; /* LIMIT or NOMEM once an output did not fit */
+    enum status_code output_error; /* why output was lost */
     char *error;                   /* SKEP_ERROR_BYTES_MAX bytes */
     size_t error_size;
     uint64_t deadline_ms; /* of clock_ms; UINT64_MAX: none */
     char invocation[ID_STRING_BYTES];
     atomic_bool canceled;
-    bool final; /* the failure is */
-    /* Where the handler runs on the receiving thread: the channel, to look for a CANCEL. */
-    const struct channel *channel;
+    bool final;       /* the failure is */
+    bool takes_items; /* the caller does */
+    struct channel *channel;
+    pthread_mutex_t *send_lock; /* NULL: the handler runs on the receiving thread */
+    pthread_mutex_t lock;       /* of all below, and of reading ahead in the channel */
+    pthread_cond_t news;
+    struct item_flow flow;
+    bool unread; /* no credit can arrive any more */
 };
 
 /* Allocates the state. False when out of memory. */
-bool call_state_open(struct skep_call_state *s);
+bool call_state_open(struct skep_call_state *s, struct channel *channel,
+                     pthread_mutex_t *send_lock);
 void call_state_close(struct skep_call_state *s);
 
 /* Milliseconds of the monotonic clock. */
@@ -39,6 +46,11 @@ void call_begin(struct skep_call *call, const struct runner_frame *invoke, const
 /* Runs the handler, or not when the deadline has passed or the caller has canceled; returns the
  * RESULT to send, which borrows from the state. */
 struct runner_frame call_run(struct skep_call *call, skep_handler *handler);
+
+/* Drops the output, so that the invocation fails with that code. Returns -1. */
+int call_output_failed(struct skep_call_state *s, enum status_code code);
+/* Tells a handler on another thread what has arrived for it. */
+void call_notify(struct skep_call_state *s, struct channel_news news);
 
 /* A RESULT that is an error with this text. */
 struct runner_frame call_refuse(uint64_t id, enum status_code code, const char *text);

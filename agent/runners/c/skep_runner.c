@@ -7,7 +7,6 @@
 #include "agent/runners/c/orphans.h"
 #include "agent/runners/c/workers.h"
 
-#include <endian.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -54,7 +53,7 @@ static void on_cancel(struct loop *l, uint64_t id)
         struct runner_frame result = call_refuse(id, STATUS_CANCELED, "canceled before it began");
         loop_send(l, &result);
     } else if (l->threads) {
-        workers_cancel(&l->workers, id);
+        workers_notify(&l->workers, id, (struct channel_news){.canceled = true});
     }
 }
 
@@ -99,7 +98,7 @@ static uint64_t now_us(void)
 
 static void on_restored(struct loop *l, const struct runner_frame *frame)
 {
-    uint64_t took_us = now_us();
+    const uint64_t begun_us = now_us();
     struct runner_frame answer = {.type = RUNNER_RESTORED, .id = frame->id, .arg = l->concurrency};
     if (frame->data.size < SKEP_ENTROPY_BYTES) {
         channel_log("skep-runner: RESTORED without %d bytes of entropy", SKEP_ENTROPY_BYTES);
@@ -118,8 +117,10 @@ static void on_restored(struct loop *l, const struct runner_frame *frame)
             answer.status = STATUS_FAILED;
         }
     }
-    took_us = htole64(now_us() - took_us);
-    answer.data = bytes_of(&took_us, answer.status == STATUS_OK ? sizeof took_us : 0);
+    uint8_t data[RUNNER_RESTORED_BYTES_MAX];
+    if (answer.status == STATUS_OK) {
+        answer.data = channel_restored_data(frame, now_us() - begun_us, data);
+    }
     loop_send(l, &answer);
 }
 
@@ -142,6 +143,11 @@ static void loop_serve(struct loop *l)
             break;
         case RUNNER_CANCEL:
             on_cancel(l, frame.id);
+            break;
+        case RUNNER_CREDIT:
+            if (l->threads) {
+                workers_notify(&l->workers, frame.id, (struct channel_news){.until = frame.arg});
+            }
             break;
         case RUNNER_RESTORED:
             on_restored(l, &frame);
@@ -203,9 +209,7 @@ static bool loop_open(struct loop *l)
         return status_is_ok(s);
     }
     l->call = (struct skep_call){.context = l->runner->context, .state = &l->state};
-    bool opened = call_state_open(&l->state);
-    l->state.channel = &l->channel;
-    return opened;
+    return call_state_open(&l->state, &l->channel, NULL);
 }
 
 static void loop_close(struct loop *l)
@@ -222,7 +226,10 @@ static void loop_close(struct loop *l)
  * for one. */
 static void loop_ready(struct loop *l)
 {
-    struct runner_frame ready = {.type = RUNNER_READY, .id = RUNNER_VERSION, .arg = l->concurrency};
+    struct runner_frame ready = {.type = RUNNER_READY,
+                                 .status = RUNNER_FEATURES,
+                                 .id = RUNNER_VERSION,
+                                 .arg = l->concurrency};
     loop_send(l, &ready);
     const char *snapshot = getenv("SKEP_SNAPSHOT");
     if (snapshot != NULL && strcmp(snapshot, "memory") == 0) {

@@ -100,8 +100,14 @@ int skep_write(struct skep_call *call, const void *data, size_t size);
 int skep_printf(struct skep_call *call, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
+/* Sends the output so far to the caller as one item, and waits while the caller is behind.
+ * SKEP_OUTPUT_BYTES_MAX then counts from here. For a caller that takes no items, such as a spawn,
+ * the output stays and grows. 0, or -1 when the caller has gone or the time is over; the invocation
+ * fails then. With SKEP_RUNNER_INLINE, a slow caller holds up all others. */
+int skep_flush(struct skep_call *call);
+
 /* Sets the error text and returns -1, so that a handler can `return skep_fail(call, "no such thing:
- * %s", name)`. Texts over SKEP_ERROR_BYTES_MAX are cut. The output is dropped. */
+ * %s", name)`. Texts over SKEP_ERROR_BYTES_MAX are cut. Output that was not flushed is dropped. */
 int skep_fail(struct skep_call *call, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
@@ -113,8 +119,7 @@ int skep_fail_final(struct skep_call *call, const char *format, ...)
  * timeout. */
 uint64_t skep_left_ms(const struct skep_call *call);
 
-/* True once the caller has given up. A handler that runs long may ask now and then, and return.
- * With SKEP_RUNNER_INLINE it may come late, when others wait. */
+/* True once the caller has given up. A handler that runs long may ask now and then, and return. */
 bool skep_canceled(const struct skep_call *call);
 
 #pragma GCC visibility pop

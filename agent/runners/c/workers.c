@@ -92,7 +92,7 @@ struct status workers_open(struct workers *p, struct channel *channel, skep_hand
     bool enough = p->jobs != NULL && p->threads != NULL;
     while (enough && p->jobs_count < jobs_count) {
         struct job *j = &p->jobs[p->jobs_count];
-        enough = call_state_open(&j->state);
+        enough = call_state_open(&j->state, channel, &p->send_lock);
         if (enough) {
             j->call = (struct skep_call){.context = context, .state = &j->state};
             j->next = p->free;
@@ -109,6 +109,9 @@ struct status workers_open(struct workers *p, struct channel *channel, skep_hand
 
 void workers_close(struct workers *p)
 {
+    for (unsigned i = 0; i < p->jobs_count; i++) {
+        call_notify(&p->jobs[i].state, (struct channel_news){.ended = true});
+    }
     (void)pthread_mutex_lock(&p->lock);
     while (p->busy_count > 0) {
         (void)pthread_cond_wait(&p->done, &p->lock);
@@ -199,12 +202,12 @@ void workers_invoke(struct workers *p, const struct runner_frame *frame)
     }
 }
 
-void workers_cancel(struct workers *p, uint64_t id)
+void workers_notify(struct workers *p, uint64_t id, struct channel_news news)
 {
     (void)pthread_mutex_lock(&p->lock);
     struct job *j = job_find(p, id);
     if (j != NULL) {
-        atomic_store(&j->state.canceled, true);
+        call_notify(&j->state, news);
     }
     (void)pthread_mutex_unlock(&p->lock);
 }

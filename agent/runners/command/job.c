@@ -123,6 +123,8 @@ struct status job_start(struct job *j, const struct runner_frame *invoke, char *
         .output_fd = out[0],
         .error_fd = err[0],
         .input = input,
+        .streams =
+            (invoke->flags & (RUNNER_FLAG_ITEMS | RUNNER_FLAG_EXPLICIT)) == RUNNER_FLAG_ITEMS,
         .deadline_ms = UINT64_MAX,
         .kill_ms = UINT64_MAX,
     };
@@ -181,6 +183,41 @@ bool job_read_output(struct job *j)
     return size > 0;
 }
 
+/* Nobody gets the output of a job that is told to end. */
+static bool output_waits(const struct job *j)
+{
+    return j->streams && j->killed == STATUS_OK && j->sent < j->output.size;
+}
+
+bool job_wants_output(const struct job *j)
+{
+    return !output_waits(j);
+}
+
+bool job_item(struct job *j, struct runner_frame *out)
+{
+    if (j->streams && !output_waits(j)) {
+        j->sent = j->output.size = 0;
+    }
+    if (!output_waits(j) || !item_flow_is_open(&j->flow)) {
+        return false;
+    }
+    const size_t rest = j->output.size - j->sent,
+                 size = rest < ITEM_DATA_MAX ? rest : ITEM_DATA_MAX;
+    *out = (struct runner_frame){.type = RUNNER_ITEM,
+                                 .id = j->id,
+                                 .arg = j->flow.offset,
+                                 .data = bytes_of(j->output.data + j->sent, size)};
+    j->sent += size;
+    j->flow.offset += item_cost(size);
+    return true;
+}
+
+bool job_is_done(const struct job *j)
+{
+    return j->exited && !output_waits(j);
+}
+
 static void log_write_all(const uint8_t *data, size_t size)
 {
     while (size > 0) {
@@ -206,8 +243,11 @@ bool job_read_error(struct job *j)
 void job_stop(struct job *j, enum status_code why, uint64_t kill_ms)
 {
     CHECK(j->pid > 1);
-    if (j->killed == STATUS_OK) {
-        j->killed = why;
+    if (j->killed != STATUS_OK) {
+        return;
+    }
+    j->killed = why;
+    if (!j->exited) {
         j->kill_ms = kill_ms;
         (void)kill(-j->pid, SIGTERM);
         (void)kill(-j->pid, SIGCONT); /* One that is stopped hears nothing else. */
@@ -250,6 +290,9 @@ void job_exited(struct job *j, int wait_status)
     for (int i = 0; i < DRAIN_CHUNKS_MAX && more; i++) {
         more = job_read_error(j);
     }
+    fd_end(&j->output_fd);
+    fd_end(&j->error_fd);
+    j->exited = true;
 }
 
 /* Nobody gets the output of a failure, and it may be all that the program said. */
@@ -301,6 +344,7 @@ struct runner_frame job_result(struct job *j)
     } else if (!WIFEXITED(j->wait_status) || WEXITSTATUS(j->wait_status) != 0) {
         code = describe(j);
     } else {
+        result.arg = runner_result_arg(ITEM_KIND_NONE, j->flow.offset);
         result.data = bytes_of(j->output.data, j->output.size);
         return result;
     }

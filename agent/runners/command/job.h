@@ -2,6 +2,7 @@
  *
  *     job_start -> job_write, job_read_output, job_read_error as poll says
  *               -> job_exited -> job_result, job_close
+ *     A job that streams gives its output by job_item, and has its result once job_is_done.
  *     job_stop, job_kill at any time before the exit: the first reason given wins over how the
  *     process ended. After job_stop the rest of the group has the same time as its leader: when
  *     that
@@ -30,11 +31,15 @@ struct job {
     struct buffer input;
     size_t written;
     struct buffer output;
+    bool streams;
+    size_t sent; /* of the output, as items */
+    struct item_flow flow;
     struct ends errors;      /* of standard error */
     uint64_t deadline_ms;    /* of the monotonic clock; UINT64_MAX: none */
     uint64_t kill_ms;        /* when it is killed that was told to end; UINT64_MAX: it was not */
     enum status_code killed; /* why we ended it; OK: we did not */
     bool lingers;            /* its leader has exited and is reaped, the rest may still end */
+    bool exited;             /* pid is no process group any more */
     int wait_status;         /* once it has exited */
     char text[JOB_TEXT_BYTES_MAX];
 };
@@ -52,6 +57,10 @@ void job_write(struct job *j);
  * is nothing now. */
 bool job_read_output(struct job *j);
 bool job_read_error(struct job *j);
+/* False while output waits for credit: the pipe then fills, and the process waits. */
+bool job_wants_output(const struct job *j);
+/* Takes the next ITEM that the credit allows; it borrows from the job. False: there is none. */
+bool job_item(struct job *j, struct runner_frame *out);
 
 /* Tells the process group to end: SIGTERM, and SIGKILL at kill_ms by whoever looks at that. The
  * first reason and time are kept. */
@@ -70,7 +79,9 @@ bool job_is_empty(const struct job *j);
  * has been reaped, and its number stands for the group while something is in it. */
 void job_exited(struct job *j, int wait_status);
 
-/* The RESULT of a job that has exited; borrows from it. */
+/* Whether the job has exited, and no output waits for credit. */
+bool job_is_done(const struct job *j);
+/* The RESULT of a job that is done; borrows from it. */
 struct runner_frame job_result(struct job *j);
 void job_close(struct job *j);
 

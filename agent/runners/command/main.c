@@ -10,6 +10,8 @@
  *     CANCEL, SIGTERM                   the process group is told to end, CANCELED
  *     output over RUNNER_FRAME_BYTES_MAX   the process group is killed, LIMIT
  *
+ * For a caller that takes a command's items, the output leaves as it is read, and has no limit.
+ *
  * A group that is told to end gets SIGTERM, and SIGKILL after SKEP_STOP_GRACE_MS.
  *
  * What a process leaves running in its group is killed with it; when this is process 1 and no other
@@ -65,7 +67,8 @@ struct runner {
     sigset_t waiting; /* the signal mask during ppoll */
     uint64_t grace_ms;
     bool stopping;
-    bool lost; /* the channel is gone: nobody wants results */
+    bool finished; /* a job has ended since the last sweep */
+    bool lost;     /* the channel is gone: nobody wants results */
 };
 
 static uint64_t now_ms(void)
@@ -169,6 +172,41 @@ static void on_invoke(struct runner *r, const struct runner_frame *frame)
     job_write(j);
 }
 
+/* Sends the items that the credit allows, and the result behind the last one. */
+static void output_send(struct runner *r, struct job *j)
+{
+    struct runner_frame frame;
+    while (job_item(j, &frame)) {
+        runner_send(r, &frame);
+    }
+    if (job_is_done(j)) {
+        frame = job_result(j);
+        runner_send(r, &frame);
+        job_close(j);
+        r->jobs_count--;
+        r->finished = true;
+    }
+}
+
+static void on_credit(struct runner *r, const struct runner_frame *frame)
+{
+    struct job *j = job_find(r, frame->id);
+    if (j != NULL) {
+        (void)item_flow_credit(&j->flow, frame->arg);
+    }
+}
+
+/* Each invocation is a new process: there is nothing to reseed. */
+static void on_restored(struct runner *r, const struct runner_frame *frame)
+{
+    uint8_t data[RUNNER_RESTORED_BYTES_MAX];
+    const struct runner_frame answer = {.type = RUNNER_RESTORED,
+                                        .id = frame->id,
+                                        .arg = r->jobs_max,
+                                        .data = channel_restored_data(frame, 0, data)};
+    runner_send(r, &answer);
+}
+
 static void on_cancel(struct runner *r, uint64_t id)
 {
     struct job *j = job_find(r, id);
@@ -181,7 +219,6 @@ static void on_cancel(struct runner *r, uint64_t id)
 
 static void on_frame(struct runner *r, const struct runner_frame *frame)
 {
-    struct runner_frame restored = {.type = RUNNER_RESTORED, .id = frame->id, .arg = r->jobs_max};
     switch (frame->type) {
     case RUNNER_INVOKE:
         on_invoke(r, frame);
@@ -190,8 +227,10 @@ static void on_frame(struct runner *r, const struct runner_frame *frame)
         on_cancel(r, frame->id);
         break;
     case RUNNER_RESTORED:
-        runner_send(r,
-                    &restored); /* Each invocation is a new process: there is nothing to reseed. */
+        on_restored(r, frame);
+        break;
+    case RUNNER_CREDIT:
+        on_credit(r, frame);
         break;
     case RUNNER_STOP:
         r->stopping = true;
@@ -217,15 +256,6 @@ static void receive(struct runner *r)
     }
 }
 
-static void finish(struct runner *r, struct job *j, int wait_status)
-{
-    job_exited(j, wait_status);
-    struct runner_frame result = job_result(j);
-    runner_send(r, &result);
-    job_close(j);
-    r->jobs_count--;
-}
-
 static int wait_status_of(const siginfo_t *info)
 {
     if (info->si_code == CLD_EXITED) {
@@ -237,7 +267,7 @@ static int wait_status_of(const siginfo_t *info)
 static struct job *job_led_by(struct runner *r, pid_t pid)
 {
     for (unsigned i = 0; i < r->jobs_max; i++) {
-        if (r->jobs[i].pid == pid && !r->jobs[i].lingers) {
+        if (r->jobs[i].pid == pid && !r->jobs[i].lingers && !r->jobs[i].exited) {
             return &r->jobs[i];
         }
     }
@@ -245,40 +275,37 @@ static struct job *job_led_by(struct runner *r, pid_t pid)
 }
 
 /* Reaps all that has ended: the processes of jobs, and orphans that have become ours. A job's group
- * is killed while its leader is not reaped, since afterwards the number could be another's. True
- * when a job ended. */
-static bool reap(struct runner *r)
+ * is killed while its leader is not reaped, since afterwards the number could be another's. */
+static void reap(struct runner *r)
 {
-    bool finished = false;
     for (;;) {
         siginfo_t info = {0};
         if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid == 0) {
-            return finished;
+            return;
         }
         struct job *j = job_led_by(r, info.si_pid);
         if (j != NULL && j->kill_ms != UINT64_MAX) {
             job_linger(j, wait_status_of(&info));
         } else if (j != NULL) {
-            finish(r, j, wait_status_of(&info));
-            finished = true;
+            job_exited(j, wait_status_of(&info));
         }
         (void)waitpid(info.si_pid, NULL, 0);
     }
 }
 
-/* Ends jobs whose leader has gone before the time that they were given: with the last of the group,
- * or when the time is over. True when a job ended. */
-static bool finish_lingering(struct runner *r)
+/* Sends what the jobs have. A job whose leader has gone before the time that it was given ends with
+ * the last of its group, or when the time is over. */
+static void answer_jobs(struct runner *r)
 {
-    bool finished = false;
     for (unsigned i = 0; i < r->jobs_max; i++) {
         struct job *j = &r->jobs[i];
         if (j->pid != 0 && j->lingers && (job_is_empty(j) || j->kill_ms <= now_ms())) {
-            finish(r, j, j->wait_status);
-            finished = true;
+            job_exited(j, j->wait_status);
+        }
+        if (j->pid != 0) {
+            output_send(r, j);
         }
     }
-    return finished;
 }
 
 /* As process 1, with no job left: ends all other processes of the cell and waits until they are
@@ -310,7 +337,7 @@ static int64_t check_deadlines(struct runner *r)
             job_kill(j, j->killed);
             j->kill_ms = UINT64_MAX;
         }
-        uint64_t look = j->lingers ? now + LINGER_LOOK_MS : j->kill_ms;
+        uint64_t look = job_is_done(j) ? now : j->lingers ? now + LINGER_LOOK_MS : j->kill_ms;
         next = j->deadline_ms < next ? j->deadline_ms : next;
         next = look < next ? look : next;
     }
@@ -325,7 +352,8 @@ static nfds_t fill_fds(struct runner *r)
         struct pollfd *p = &r->fds[1 + i * JOB_FDS];
         bool used = j->pid != 0;
         p[0] = (struct pollfd){.fd = used ? j->input_fd : -1, .events = POLLOUT};
-        p[1] = (struct pollfd){.fd = used ? j->output_fd : -1, .events = POLLIN};
+        p[1] = (struct pollfd){.fd = used && job_wants_output(j) ? j->output_fd : -1,
+                               .events = POLLIN};
         p[2] = (struct pollfd){.fd = used ? j->error_fd : -1, .events = POLLIN};
     }
     return 1 + (nfds_t)r->jobs_max * JOB_FDS;
@@ -360,11 +388,12 @@ static void serve(struct runner *r)
         if (ready > 0 && r->fds[0].revents != 0) {
             receive(r);
         }
-        bool finished = reap(r);
-        finished = finish_lingering(r) || finished;
-        if (finished && r->jobs_count == 0 && getpid() == 1) {
+        reap(r);
+        answer_jobs(r);
+        if (r->finished && r->jobs_count == 0 && getpid() == 1) {
             sweep();
         }
+        r->finished = false;
         if (terminated) {
             r->stopping = true;
             stop_all(r);
@@ -455,7 +484,8 @@ int main(int argc, char **argv)
         return EXIT_USAGE;
     }
     runner_open(&r);
-    struct runner_frame ready = {.type = RUNNER_READY, .id = RUNNER_VERSION, .arg = r.jobs_max};
+    struct runner_frame ready = {
+        .type = RUNNER_READY, .status = RUNNER_FEATURES, .id = RUNNER_VERSION, .arg = r.jobs_max};
     runner_send(&r, &ready);
     serve(&r);
     int code = r.lost ? EXIT_CHANNEL : EXIT_STOPPED;

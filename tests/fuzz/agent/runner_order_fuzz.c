@@ -285,8 +285,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(uv_loop_init(&w.loop) == 0);
     const struct instance_table_config config = {
         .loop = &w.loop, .data = folder, .node = "n1", .cell_program = "/nothing"};
-    const struct instance_table_events events = {&w,       on_ready,  on_parked,
-                                                 on_ended, on_result, NULL};
+    const struct instance_table_events events = {
+        .data = &w, .ready = on_ready, .parked = on_parked, .ended = on_ended, .result = on_result};
     CHECK(status_is_ok(instance_table_open(&w.table, &config, &events, &msg)));
     instance_begin(&w, reader_u8(&in));
     for (unsigned i = 0; i < STEPS_MAX && in.rest.size >= 4; i++) {

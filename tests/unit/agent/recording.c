@@ -38,10 +38,22 @@ static uint64_t on_clock(void *data)
     return CLOCK_MS;
 }
 
+static void note_stream(struct recording *r, const struct message *m)
+{
+    if (m->type == MESSAGE_CREDIT) {
+        note(r, "credit v%llu %llu\n", (unsigned long long)m->credit.invocation.low - 100,
+             (unsigned long long)m->credit.until);
+    } else {
+        note(r, "items v%llu at %llu count=%zu\n",
+             (unsigned long long)m->items.invocation.low - 100, (unsigned long long)m->items.offset,
+             m->items.items_count);
+    }
+}
+
 static bool on_send(void *data, uint64_t peer, const struct message *m)
 {
     struct recording *r = data;
-    if (r->send_fails) {
+    if (r->send_fails || (r->items_fail && m->type == MESSAGE_ITEMS)) {
         return false;
     }
     note(r, "send %llu ", (unsigned long long)peer);
@@ -78,6 +90,10 @@ static bool on_send(void *data, uint64_t peer, const struct message *m)
     case MESSAGE_REPLY:
         note(r, "reply %llu %s term=%llu\n", (unsigned long long)m->request,
              status_name((enum status_code)m->reply.code), (unsigned long long)m->term);
+        break;
+    case MESSAGE_ITEMS:
+    case MESSAGE_CREDIT:
+        note_stream(r, m);
         break;
     case MESSAGE_HEARTBEAT:
         note(r, "heartbeat %llu\n", (unsigned long long)m->heartbeat.sequence);
@@ -132,6 +148,16 @@ static void on_answer(void *data, struct id128 instance, const struct runner_ans
     note(data, "answer %llu %s\n", (unsigned long long)a->id, status_name(a->code));
 }
 
+static struct status on_stream(void *data, struct id128 instance, const struct message *m)
+{
+    struct recording *r = data;
+    if (r->invoke_code == STATUS_OK) {
+        note(r, "pass i%llu ", (unsigned long long)instance.low);
+        note_stream(r, m);
+    }
+    return status_of(r->invoke_code);
+}
+
 static int setup(void **state, uint64_t term_heard)
 {
     struct recording *r = mem_must(mem_zalloc(1, sizeof *r));
@@ -140,8 +166,8 @@ static int setup(void **state, uint64_t term_heard)
                                              .cpu_millis = RECORDING_CPU,
                                              .memory_bytes = RECORDING_MEMORY,
                                              .held_bytes_max = RECORDING_HELD_BYTES};
-    const struct agent_env env = {r,         on_send, on_start, on_stop,  on_invoke,
-                                  on_cancel, on_lead, on_clock, on_answer};
+    const struct agent_env env = {r,         on_send, on_start, on_stop,   on_invoke,
+                                  on_cancel, on_lead, on_clock, on_answer, on_stream};
     assert_true(status_is_ok(agent_core_new(&r->core, &config, &env)));
     r->now_us = SECOND_US;
     *state = r;

@@ -20,8 +20,8 @@ struct recording {
     char text[RECORDING_BYTES];
     size_t size;
     enum status_code start_code;  /* what env.start answers */
-    enum status_code invoke_code; /* what env.invoke answers */
-    bool send_fails;
+    enum status_code invoke_code; /* what env.invoke and env.stream answer */
+    bool send_fails, items_fail;
     uint64_t now_us;
 };
 

@@ -1,0 +1,247 @@
+/* The items of calls, between runners and schedulers (common/runner/item_kind.h).
+ *
+ * A stream begins with its first item, and stays on the connection that takes that item: normally
+ * the one that the call came over, also if that scheduler no longer leads. Items that the
+ * connection cannot take now wait here, and the call's result waits behind them. The credit bounds
+ * them. A stream that may have lost an item or a credit is given up, as a canceled call is. */
+#include "agent/core/core_internal.h"
+
+#include <string.h>
+
+enum { RETRY_MS = 5, MESSAGE_ITEMS_MAX = 128 };
+
+/* The data lies behind it. */
+struct unsent_item {
+    struct stream_item item;
+    struct unsent_item *prev, *next;
+};
+
+struct core_stream {
+    struct core_attempt_key key;
+    struct core_attempt *attempt; /* NULL once a held result owns the stream */
+    uint64_t term;                /* of the call; 0: not known */
+    uint64_t peer;                /* 0: the next leader */
+    struct item_flow output, input;
+    uint64_t sent; /* the offset of the first unsent item */
+    struct unsent_item *unsent;
+    struct core_stream *prev, *next; /* of those with unsent items */
+};
+
+static void unsent_drop_first(struct agent_core *c, struct core_stream *s)
+{
+    struct unsent_item *u = s->unsent;
+    s->sent += item_cost(u->item.data.size);
+    DL_DELETE(s->unsent, u);
+    mem_free(u);
+    if (s->unsent == NULL) {
+        DL_DELETE(c->streams_waiting, s);
+    }
+}
+
+static void unsent_drop(struct agent_core *c, struct core_stream *s)
+{
+    while (s->unsent != NULL) {
+        unsent_drop_first(c, s);
+    }
+}
+
+static bool unsent_add(struct agent_core *c, struct core_stream *s, const struct stream_item *item)
+{
+    struct unsent_item *u = mem_alloc(sizeof *u + item->data.size);
+    if (u == NULL) {
+        return false;
+    }
+    u->item = *item;
+    u->item.data = bytes_of(u + 1, item->data.size);
+    if (item->data.size > 0) {
+        memcpy(u + 1, item->data.data, item->data.size);
+    }
+    if (s->unsent == NULL) {
+        DL_APPEND(c->streams_waiting, s);
+    }
+    DL_APPEND(s->unsent, u);
+    return true;
+}
+
+static bool items_send(struct agent_core *c, const struct core_stream *s, struct stream_item *items,
+                       size_t count)
+{
+    const struct message m = {.type = MESSAGE_ITEMS,
+                              .items = {.invocation = s->key.invocation,
+                                        .attempt = (uint32_t)s->key.attempt,
+                                        .offset = s->sent,
+                                        .items = items,
+                                        .items_count = count}};
+    return s->peer != 0 && c->env.send(c->env.data, s->peer, &m);
+}
+
+/* False: the connection takes no more now. */
+static bool unsent_send(struct agent_core *c, struct core_stream *s)
+{
+    while (s->unsent != NULL) {
+        struct stream_item items[MESSAGE_ITEMS_MAX];
+        size_t count = 0;
+        for (const struct unsent_item *u = s->unsent; u != NULL && count < MESSAGE_ITEMS_MAX;
+             u = u->next) {
+            items[count++] = u->item;
+        }
+        if (!items_send(c, s, items, count)) {
+            return false;
+        }
+        for (; count > 0 && s->unsent != NULL; count--) {
+            unsent_drop_first(c, s);
+        }
+    }
+    return true;
+}
+
+static void stream_break(struct agent_core *c, uint64_t now_us, struct core_stream *s,
+                         const char *why)
+{
+    unsent_drop(c, s);
+    if (s->attempt != NULL) {
+        core_attempt_abort(c, now_us, s->attempt, STATUS_UNKNOWN, why);
+    }
+}
+
+#define DISCONNECTED_TEXT "the stream broke off: the node lost its connection to the scheduler"
+
+void core_streams_flush(struct agent_core *c, uint64_t now_us)
+{
+    uint64_t full = 0;
+    struct core_stream *s, *next;
+    DL_FOREACH_SAFE(c->streams_waiting, s, next) {
+        if (s->peer == 0 && c->leader != 0 && s->term != 0 && s->term != c->term) {
+            stream_break(c, now_us, s, DISCONNECTED_TEXT);
+            continue;
+        }
+        s->peer = s->peer != 0 ? s->peer : c->leader;
+        if (s->peer != 0 && s->peer != full && !unsent_send(c, s)) {
+            full = s->peer;
+        }
+    }
+    if (full != 0) {
+        core_due(c, after_ms(now_us, RETRY_MS));
+    }
+}
+
+static struct core_stream *stream_get(const struct agent_core *c, struct core_attempt *a)
+{
+    if (a->stream == NULL && (a->stream = mem_alloc(sizeof *a->stream)) != NULL) {
+        *a->stream = (struct core_stream){.key = a->key,
+                                          .attempt = a,
+                                          .term = a->attempt_term,
+                                          .peer = core_peer_is_open(c, a->origin) ? a->origin : 0};
+    }
+    return a->stream;
+}
+
+void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *m)
+{
+    struct core_attempt *a = core_attempt_find(c, m->invocation, m->attempt);
+    if (a == NULL || a->verdict != STATUS_OK) {
+        return;
+    }
+    struct stream_item *item = &m->items[0];
+    if (!a->takes_items || item->kind > ITEM_KIND_TEXT) {
+        core_attempt_abort(c, now_us, a, STATUS_FAILED, "the runner sent an unexpected item");
+        return;
+    }
+    struct core_stream *s = stream_get(c, a);
+    if (s == NULL) {
+        core_attempt_abort(c, now_us, a, STATUS_NOMEM, "the agent has no memory for the stream");
+    } else if (!item_flow_take(&s->output, m->offset, item->data.size)) {
+        core_attempt_abort(c, now_us, a, STATUS_UNKNOWN,
+                           "the stream broke off: an item was lost, or sent without credit");
+    } else if (c->streams_waiting == NULL && items_send(c, s, item, 1)) {
+        s->sent = s->output.offset;
+    } else if (unsent_add(c, s, item)) {
+        core_due(c, after_ms(now_us, RETRY_MS));
+    } else {
+        core_attempt_abort(c, now_us, a, STATUS_NOMEM, "the agent has no memory for the stream");
+    }
+}
+
+/* NULL: the attempt is over, or has no stream. */
+static struct core_stream *stream_find(const struct agent_core *c, struct id128 invocation,
+                                       uint32_t attempt)
+{
+    const struct core_attempt *a = core_attempt_find(c, invocation, attempt);
+    return a == NULL || a->verdict != STATUS_OK ? NULL : a->stream;
+}
+
+void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credit *k)
+{
+    struct core_stream *s = stream_find(c, k->invocation, k->attempt);
+    if (s == NULL || !item_flow_credit(&s->input, k->until)) {
+        return;
+    }
+    struct message m = {.type = MESSAGE_CREDIT, .credit = *k};
+    m.credit.until = item_flow_until(&s->input);
+    if (!c->env.send(c->env.data, s->peer, &m)) {
+        stream_break(c, now_us, s, DISCONNECTED_TEXT);
+    }
+}
+
+void agent_core_stream_lost(struct agent_core *c, uint64_t now_us, const struct attempt_report *r)
+{
+    struct core_attempt *a = core_attempt_find(c, r->invocation, r->attempt);
+    if (a != NULL) {
+        core_attempt_abort(c, now_us, a, STATUS_UNKNOWN,
+                           "the stream broke off: the agent restarted");
+    }
+}
+
+void core_streams_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
+                          const struct message *m)
+{
+    const bool credit = m->type == MESSAGE_CREDIT;
+    struct core_stream *s = credit ? stream_find(c, m->credit.invocation, m->credit.attempt)
+                                   : stream_find(c, m->items.invocation, m->items.attempt);
+    if (s == NULL || s->peer != peer ||
+        (credit && !item_flow_credit(&s->output, m->credit.until))) {
+        return;
+    }
+    if (!credit && !items_take(&s->input, &m->items)) {
+        stream_break(c, now_us, s, "the stream broke off: input was lost, or sent without credit");
+    } else if (!status_is_ok(c->env.stream(c->env.data, s->attempt->instance->id, m))) {
+        stream_break(c, now_us, s, "the stream broke off: the runner does not read its channel");
+    }
+}
+
+void core_streams_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer)
+{
+    for (struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
+        if (a->stream != NULL && a->stream->peer == peer) {
+            stream_break(c, now_us, a->stream, DISCONNECTED_TEXT);
+        }
+    }
+    struct core_stream *s, *next;
+    DL_FOREACH_SAFE(c->streams_waiting, s, next) {
+        if (s->peer == peer) {
+            unsent_drop(c, s);
+        }
+    }
+}
+
+struct core_stream *core_stream_take_unsent(struct core_attempt *a)
+{
+    struct core_stream *s = a->stream;
+    if (s->unsent == NULL) {
+        return NULL;
+    }
+    a->stream = NULL;
+    s->attempt = NULL;
+    return s;
+}
+
+uint64_t core_stream_unsent_bytes(const struct core_stream *s)
+{
+    return s->unsent == NULL ? 0 : s->output.offset - s->sent;
+}
+
+void core_stream_free(struct agent_core *c, struct core_stream *s)
+{
+    unsent_drop(c, s);
+    mem_free(s);
+}

@@ -1,0 +1,94 @@
+/* The frames ITEM and CREDIT of an instance's runner. The core judges them (core_streams.c). */
+#include "agent/instance/instance.h"
+
+struct status instance_invoke_flags(const struct instance *i, const struct invoke *v,
+                                    uint8_t *flags, struct errmsg *msg)
+{
+    const bool http = v->kind == ITEM_KIND_HTTP;
+    if ((attempt_file_features(&i->attempts) & RUNNER_HAS_ITEMS) == 0) {
+        *flags = 0;
+        return http ? status_fail(msg, STATUS_UNSUPPORTED,
+                                  "the function's runner is too old for HTTP requests")
+                    : status_ok();
+    }
+    *flags = (uint8_t)((http ? RUNNER_FLAG_HTTP : 0) |
+                       (v->stream != STREAM_OFF ? RUNNER_FLAG_ITEMS : 0) |
+                       (v->stream == STREAM_EXPLICIT ? RUNNER_FLAG_EXPLICIT : 0));
+    return status_ok();
+}
+
+void instance_stream_take(struct instance *i, const struct runner_frame *f)
+{
+    const struct instance_table_events *events = &i->table->events;
+    struct attempt_slot *slot = attempt_file_find(&i->attempts, f->id);
+    if (slot == NULL) {
+        return;
+    }
+    if (f->type == RUNNER_CREDIT) {
+        events->credit(events->data, &(struct credit){.invocation = slot->invocation,
+                                                      .attempt = slot->attempt,
+                                                      .until = f->arg});
+        return;
+    }
+    slot->sent = ATTEMPT_STREAMS;
+    struct stream_item item = {.kind = f->status & RUNNER_KIND_MASK,
+                               .data = f->data,
+                               .more = (f->status & RUNNER_ITEM_MORE) != 0};
+    events->item(events->data, &(struct items){.invocation = slot->invocation,
+                                               .attempt = slot->attempt,
+                                               .offset = f->arg,
+                                               .items = &item,
+                                               .items_count = 1});
+}
+
+void instance_streams_lost(struct instance *i)
+{
+    for (uint32_t k = 0; k < attempt_file_slots(&i->attempts); k++) {
+        const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
+        if (slot != NULL && slot->sent == ATTEMPT_STREAMS) {
+            const struct attempt_report r = {
+                .invocation = slot->invocation, .attempt = slot->attempt, .instance = i->id};
+            i->table->events.stream_lost(i->table->events.data, &r);
+        }
+    }
+}
+
+static struct status items_send(struct instance *i, const struct items *m)
+{
+    struct runner_frame frame = {.type = RUNNER_ITEM,
+                                 .id = attempt_file_token(&i->attempts, m->invocation, m->attempt),
+                                 .arg = m->offset};
+    for (size_t k = 0; k < m->items_count; k++) {
+        const struct stream_item *item = &m->items[k];
+        bool queued;
+        frame.status =
+            (uint16_t)((item->kind & RUNNER_KIND_MASK) | (item->more ? RUNNER_ITEM_MORE : 0));
+        frame.data = item->data;
+        TRY(runner_channel_send(&i->channel, &frame, &queued));
+        frame.arg += item_cost(item->data.size);
+    }
+    return status_ok();
+}
+
+static struct status credit_send(struct instance *i, const struct credit *k)
+{
+    const struct runner_frame frame = {
+        .type = RUNNER_CREDIT,
+        .id = attempt_file_token(&i->attempts, k->invocation, k->attempt),
+        .arg = k->until};
+    bool queued;
+    return runner_channel_send(&i->channel, &frame, &queued);
+}
+
+/* A runner that is gone may have left its result in the channel; otherwise its end tells why. */
+struct status instance_table_stream(struct instance_table *t, struct id128 instance,
+                                    const struct message *m)
+{
+    struct instance *i = instance_find(t, instance);
+    if (i == NULL || !i->channel_open) {
+        return status_ok();
+    }
+    const struct status s =
+        m->type == MESSAGE_CREDIT ? credit_send(i, &m->credit) : items_send(i, &m->items);
+    return s.code == STATUS_UNAVAILABLE ? status_ok() : s;
+}

@@ -1,0 +1,128 @@
+/* A call whose items are written to a descriptor as they arrive. A slow reader of that descriptor
+ * must not stop the loop, which keeps the connection alive: the items wait in a buffer, and the
+ * credit is raised when the buffer is empty. */
+#include "cli/client/client_internal.h"
+
+#include "proto/items.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { WRITE_TURN_MS = 20 };
+
+struct client_stream {
+    int fd;
+    size_t write_bytes_max; /* that cannot block once fd is writable */
+    struct id128 invocation;
+    struct item_flow flow;
+    struct buffer unwritten;
+    size_t written; /* of that buffer */
+    struct status failure;
+    struct errmsg why;
+};
+
+static void stream_fail(struct client *c, enum status_code code, const char *what, const char *why)
+{
+    struct client_stream *s = c->stream;
+    if (status_is_ok(s->failure)) {
+        s->failure = status_fail(&s->why, code, "%s: %s", what, why);
+    }
+    client_finish(c, s->failure);
+}
+
+bool client_stream_answer(struct client *c, const struct message *m)
+{
+    struct client_stream *s = c->stream;
+    if (m->type != MESSAGE_ITEMS) {
+        const char *text, *leader;
+        const enum status_code code = client_answer_status(m, &text, &leader).code;
+        const uint64_t offset = m->type == MESSAGE_CALL_REPLY ? m->call_reply.offset : 0;
+        if (code == STATUS_OK ? offset == s->flow.offset
+                              : code != STATUS_NOT_LEADER || s->flow.offset == 0) {
+            return false;
+        }
+        stream_fail(c, STATUS_UNKNOWN, "the stream broke off",
+                    code == STATUS_OK ? "its last items were lost" : text);
+    } else if (!items_take(&s->flow, &m->items)) {
+        stream_fail(c, STATUS_UNKNOWN, "the stream broke off", "an item was lost");
+    } else {
+        s->invocation = m->items.invocation;
+        for (size_t i = 0; i < m->items.items_count; i++) {
+            const struct bytes data = m->items.items[i].data;
+            if (!status_is_ok(buffer_append(&s->unwritten, data.data, data.size))) {
+                stream_fail(c, STATUS_NOMEM, "the stream broke off", "out of memory");
+                break;
+            }
+        }
+    }
+    return true;
+}
+
+/* Writes for about WRITE_TURN_MS at most. */
+static void unwritten_write(struct client *c)
+{
+    struct client_stream *s = c->stream;
+    const uint64_t until_us = client_now_us() + WRITE_TURN_MS * UINT64_C(1000);
+    while (s->written < s->unwritten.size) {
+        struct pollfd p = {.fd = s->fd, .events = POLLOUT};
+        if (client_now_us() >= until_us || poll(&p, 1, WRITE_TURN_MS) <= 0) {
+            return;
+        }
+        const size_t rest = s->unwritten.size - s->written;
+        const ssize_t n = write(s->fd, s->unwritten.data + s->written,
+                                rest < s->write_bytes_max ? rest : s->write_bytes_max);
+        if (n < 0 && errno != EINTR && errno != EAGAIN) {
+            stream_fail(c, STATUS_IO, "write the output", strerror(errno));
+            break;
+        }
+        s->written += n > 0 ? (size_t)n : 0;
+    }
+    s->written = s->unwritten.size = 0;
+}
+
+static void credit_give(struct client *c)
+{
+    struct client_stream *s = c->stream;
+    if (!c->waiting || c->single.to == NULL || !item_flow_consume(&s->flow, s->flow.offset)) {
+        return;
+    }
+    const struct message m = {
+        .type = MESSAGE_CREDIT,
+        .credit = {.invocation = s->invocation, .until = item_flow_until(&s->flow)}};
+    if (!status_is_ok(client_send_to(c, c->single.to, &m))) {
+        link_close(c->single.to->link, false, "cannot send");
+    }
+}
+
+struct status client_call(struct client *c, const struct client_call *call, struct arena *a,
+                          struct message *answer, struct errmsg *msg)
+{
+    struct stat info;
+    const bool file = fstat(call->fd, &info) == 0 && S_ISREG(info.st_mode);
+    struct client_stream s = {.fd = call->fd, .write_bytes_max = file ? SSIZE_MAX : PIPE_BUF};
+    c->stream = &s;
+    c->answer_arena = a;
+    c->answer = answer;
+    c->each = NULL;
+    client_begin(c, call->message, call->timeout_ms);
+    while (!c->finished || s.unwritten.size > 0) {
+        (void)uv_run(&c->loop, s.unwritten.size > 0 ? UV_RUN_NOWAIT : UV_RUN_ONCE);
+        unwritten_write(c);
+        if (s.unwritten.size == 0) {
+            credit_give(c);
+        }
+    }
+    c->stream = NULL;
+    buffer_close(&s.unwritten);
+    if (!status_is_ok(s.failure)) {
+        return status_fail(msg, s.failure.code, "%s", s.why.text);
+    }
+    const struct status ended = client_explain(c, msg);
+    return status_is_ok(ended) || s.flow.offset == 0
+               ? ended
+               : status_prefix(msg, ended, "the stream broke off");
+}
