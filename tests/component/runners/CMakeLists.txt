@@ -30,6 +30,14 @@ target_compile_definitions(runner_command_test PRIVATE
   FUNCTIONS_FOLDER="${CMAKE_CURRENT_SOURCE_DIR}/functions")
 add_dependencies(runner_command_test skep-command-runner)
 
+skep_test(runner_streams_test SOURCES runner_streams_test.c LINK test_runners_harness LABELS runners)
+target_compile_definitions(runner_streams_test PRIVATE
+  PYTHON_RUNNER="${CMAKE_SOURCE_DIR}/agent/runners/python/skep_runner.py"
+  COMMAND_RUNNER="$<TARGET_FILE:skep-command-runner>"
+  FUNCTION_PROGRAM="$<TARGET_FILE:test_runners_function>"
+  FUNCTIONS_FOLDER="${CMAKE_CURRENT_SOURCE_DIR}/functions")
+add_dependencies(runner_streams_test skep-command-runner test_runners_function)
+
 skep_test(runner_examples_test SOURCES examples_test.c LINK test_runners_harness LABELS runners)
 target_compile_definitions(runner_examples_test PRIVATE
   EXAMPLES="${CMAKE_BINARY_DIR}/examples"

@@ -57,6 +57,20 @@ static int fill(struct skep_call *call, size_t size)
     return 0;
 }
 
+/* The end of the output is not flushed. */
+static int flood(struct skep_call *call)
+{
+    return fill(call, 500000) + skep_flush(call) + fill(call, 500000);
+}
+
+static int endless(struct skep_call *call)
+{
+    while (fill(call, 1000) == 0 && skep_flush(call) == 0) {
+    }
+    (void)printf("tidied up\n");
+    return 0;
+}
+
 /* Leaves two orphans, and says how many processes have ended that nobody waits for. */
 static int leave_orphans(struct skep_call *call)
 {
@@ -80,6 +94,15 @@ static int handle(struct skep_call *call)
 {
     if (is(call, "orphans")) {
         return leave_orphans(call);
+    }
+    if (is(call, "flood")) {
+        return flood(call);
+    }
+    if (is(call, "endless")) {
+        return endless(call);
+    }
+    if (is(call, "breaks")) {
+        return skep_printf(call, "one") + skep_flush(call) + skep_fail(call, "broken");
     }
     if (is(call, "final")) {
         return skep_fail_final(call, "attempt %u", call->attempt);

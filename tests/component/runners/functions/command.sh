@@ -9,6 +9,9 @@ java) echo "the cause" >&2; for i in 1 2 3 4 5 6 7; do echo "at $i" >&2; done; e
 final) echo "attempt $SKEP_ATTEMPT" >&2; exit 100 ;;
 crash) kill -SEGV $$ ;;
 much) exec head -c 5000000 /dev/zero ;;
+flood) exec head -c 1000000 /dev/zero ;;
+endless) trap 'echo "tidied up" >&2; exit 1' TERM; cat /dev/zero & wait ;;
+breaks) printf one; exit 1 ;;
 deaf) exec <&-; echo deaf ;;
 environment) echo "$SKEP_INVOCATION $SKEP_TIMEOUT_MS $FROM_MANIFEST" ;;
 leaves) sleep 1000 >/dev/null 2>&1 & echo $! ;;
