@@ -59,6 +59,7 @@ skep_library(simulation
     simulation.c
     spawners.c
     stores.c
+    streamers.c
     tamper.c
     versions.c
     world.c

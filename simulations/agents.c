@@ -3,6 +3,7 @@
 #include "simulations/checks.h"
 #include "simulations/instances.h"
 #include "simulations/residents.h"
+#include "simulations/streamers.h"
 #include "simulations/tamper.h"
 
 #include <string.h>
@@ -157,6 +158,12 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
     if (m->type == MESSAGE_RESULT && !w->calm && world_bug(w, SIMULATION_BUG_DROP_RESULT, 50)) {
         return true;
     }
+    if (m->type == MESSAGE_ITEMS && world_chance(w, 50)) {
+        return false; /* The connection is full. */
+    }
+    if (streamers_lose(w, m)) {
+        return true;
+    }
     if (!a->lies || !world_chance(w, LIE_PERMILLE)) {
         return send_as_is(a, peer, m);
     }
@@ -205,6 +212,11 @@ static void env_cancel(void *data, struct id128 instance, struct id128 invocatio
     instance_cancel(data, instance, invocation, attempt);
 }
 
+static struct status env_stream(void *data, struct id128 instance, const struct message *m)
+{
+    return streamers_credit(data, instance, m);
+}
+
 static uint64_t env_unix_ms(void *data)
 {
     const struct agent *a = data;
@@ -235,6 +247,7 @@ static void on_closed(void *data, uint64_t handle)
 {
     struct agent *a = data;
     agent_core_peer_close(a->core, now_of(a), handle);
+    arm(a);
 }
 
 static void on_message(void *data, uint64_t handle, struct endpoint *peer, struct bytes payload)
@@ -306,6 +319,12 @@ void agent_instance_ended(struct agent *a, const struct instance_run *i, enum st
     }
 }
 
+void agent_item(struct agent *a, const struct items *m)
+{
+    agent_core_item(a->core, now_of(a), m);
+    arm(a);
+}
+
 bool agent_result(struct agent *a, const struct result *r)
 {
     if (a->core == NULL) {
@@ -332,6 +351,9 @@ static void adopt_runs(struct agent *a, struct instance_run *i)
         struct status adopted =
             agent_core_adopt_attempt(a->core, now_of(a), &report, (uint32_t)left_ms + 1);
         CHECK(status_is_ok(adopted));
+        if (r->flow.offset > 0) {
+            agent_core_stream_lost(a->core, now_of(a), &report);
+        }
     }
 }
 
@@ -405,6 +427,7 @@ void agent_start(struct agent *a)
                                   .stop = env_stop,
                                   .invoke = env_invoke,
                                   .cancel = env_cancel,
+                                  .stream = env_stream,
                                   .lead = env_lead,
                                   .unix_ms = env_unix_ms};
     const struct agent_core_config config = {.boot = a->boot,

@@ -26,6 +26,8 @@ struct run {
     uint32_t hop;
     struct errand *errand;
     uint64_t deadline_us;
+    uint32_t items_sent;
+    struct item_flow flow;
     bool finished; /* its result waits for an agent */
     enum status_code code;
     uint8_t output[OUTPUT_BYTES];

@@ -1,5 +1,7 @@
 #include "simulations/clients.h"
 
+#include "simulations/streamers.h"
+
 #include <string.h>
 
 enum {
@@ -149,6 +151,7 @@ static void on_reply(struct client *c, uint64_t handle, const struct message *m)
         return;
     }
     check_truth(call, &m->call_reply);
+    streamers_check_reply(call, code);
     if (claims_not_run(code)) {
         call->refused |= 1U << hop;
     }
@@ -209,7 +212,8 @@ static void call_send(struct world *w, void *data, uint64_t hop)
                               .request = (call->number + 1) * HOPS_MAX + hop,
                               .call = {.function = call->function->name,
                                        .payload = bytes_of(payload, size),
-                                       .timeout_ms = call->timeout_ms}};
+                                       .timeout_ms = call->timeout_ms,
+                                       .stream = call->items > 0 ? STREAM_ALL : STREAM_OFF}};
     c->all->encode.size = 0;
     struct status encoded = message_encode(&m, &c->all->encode);
     CHECK(status_is_ok(encoded));
@@ -232,6 +236,7 @@ static struct request *call_new(struct client *c, const struct function *f)
     call->function = f;
     call->client = c;
     call->truth = STATUS_INTERNAL;
+    streamers_plan(call);
     all->calls[all->calls_count++] = call;
     all->outstanding++;
     return call;
@@ -300,6 +305,10 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     struct errmsg msg = {.text = ""};
     arena_reset(&c->decode);
     struct status decoded = message_decode(payload, &c->decode, &m, &msg);
+    if (status_is_ok(decoded) && m.type == MESSAGE_ITEMS) {
+        streamers_receive(c, handle, &m);
+        return;
+    }
     if (!status_is_ok(decoded) || m.type != MESSAGE_CALL_REPLY) {
         world_fail(c->world, "%s has sent %s something unexpected: %s", peer->name, c->name,
                    status_is_ok(decoded) ? message_type_name(m.type) : msg.text);

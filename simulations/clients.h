@@ -8,6 +8,7 @@
 #ifndef SIMULATIONS_CLIENTS_H
 #define SIMULATIONS_CLIENTS_H
 
+#include "common/runner/item_kind.h"
 #include "simulations/functions.h"
 #include "simulations/network.h"
 #include "simulations/schedulers.h"
@@ -28,6 +29,9 @@ struct request {
     bool answered;
     bool final; /* of the last batch: must be OK */
     enum status_code outcome;
+    uint32_t items, items_received; /* streamers.h, like the next two */
+    struct item_flow flow;
+    struct id128 invocation;
 };
 
 struct client {

@@ -2,6 +2,7 @@
 
 #include "common/hash.h"
 #include "simulations/errands.h"
+#include "simulations/streamers.h"
 
 /* of a thousand, while the world is not calm */
 enum { START_REFUSED = 20, INVOKE_REFUSED = 5, DEAF = 200 };
@@ -181,10 +182,13 @@ static void run_finish(struct run *r, enum status_code code)
 
 static void on_finished(struct world *w, void *data, uint64_t arg)
 {
-    (void)w;
     (void)arg;
     struct run *r = data;
     if (r->owner == NULL || r->finished) {
+        return;
+    }
+    if (!streamers_send(r)) {
+        world_after(w, world_between(w, 1, 20) * MS_US, on_finished, r, 0);
         return;
     }
     struct agent *a = r->owner->agent;
@@ -224,6 +228,7 @@ static void on_read(struct world *w, void *data, uint64_t arg)
         .attempt_term = r->attempt_term,
         .durable = r->errand != NULL,
         .code = (uint32_t)r->code,
+        .offset = r->flow.offset,
         .message = r->code == STATUS_OK ? "" : "the handler raised an error",
         .output = r->code == STATUS_OK ? bytes_of(swapped ? wrong : r->output, OUTPUT_BYTES)
                                        : bytes_of(NULL, 0)};

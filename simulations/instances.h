@@ -24,6 +24,7 @@ void instances_free(struct agent *a);
 void agent_instance_ready(struct agent *a, const struct instance_run *i);
 void agent_instance_ended(struct agent *a, const struct instance_run *i, enum status_code code,
                           const char *message);
+void agent_item(struct agent *a, const struct items *m);
 /* False while the agent is down. */
 bool agent_result(struct agent *a, const struct result *r);
 /* Whether its revision never starts. */

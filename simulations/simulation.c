@@ -22,6 +22,7 @@
 #include "simulations/residents.h"
 #include "simulations/restored.h"
 #include "simulations/spawners.h"
+#include "simulations/streamers.h"
 #include "simulations/versions.h"
 #include "simulations/world.h"
 
@@ -579,6 +580,9 @@ static const struct scenario *find_scenario(const char *name, uint64_t seed)
     if (strcmp(name, handovers_scenario.name) == 0) {
         return &handovers_scenario;
     }
+    if (strcmp(name, streamers_scenario.name) == 0) {
+        return &streamers_scenario;
+    }
     return strcmp(name, "mix") == 0 ? &scenarios[seed % SCENARIOS_MIXED] : NULL;
 }
 
@@ -658,6 +662,7 @@ void simulation_list(FILE *to)
     (void)fprintf(to, "  %-15s %s\n", "mix", "each seed runs another one of these, but for fleet");
     (void)fprintf(to, "  %-15s %s\n", forgetting_scenario.name, forgetting_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", handovers_scenario.name, handovers_scenario.text);
+    (void)fprintf(to, "  %-15s %s\n", streamers_scenario.name, streamers_scenario.text);
     (void)fprintf(to, "  %-15s %s\n", "contention", "functions compete for a full cluster");
     (void)fprintf(to, "  %-15s %s\n", "pools", "a node pool whose provider misbehaves");
     (void)fprintf(to, "  %-15s %s\n", "raft", "bare replicas under chaos; takes no bugs");

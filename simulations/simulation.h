@@ -27,6 +27,7 @@ enum { SIMULATION_FAILURE_BYTES_MAX = 512 };
     X(DROP_RESULT, "drop-result", "every fiftieth result vanishes between agent and scheduler")    \
     X(NO_ADOPT, "no-adopt", "a restarted agent does not adopt what it finds")                      \
     X(FALSE_OUTPUT, "false-output", "every fiftieth result carries another call's output")         \
+    X(SHORT_STREAM, "short-stream", "every fiftieth stream succeeds without its last item")        \
     X(CUT_CALLS, "cut-calls", "a former leader gives its running calls up")                        \
     X(HASTY_STOP, "hasty-stop", "a scheduler stops without waiting for its calls")                 \
     X(HASTY_EXIT, "hasty-exit", "an agent exits without telling the leader")                       \

@@ -64,6 +64,7 @@ struct scenario {
     bool releases;   /* broken revisions and drains, one after another */
     bool keepers;    /* keepers.h */
     bool audit;      /* reads.h */
+    bool streams;    /* streamers.h */
     bool residents;  /* residents.h */
     uint32_t spares; /* schedulers beyond those that found the cluster; members come and go */
 };

@@ -21,6 +21,7 @@ sim_seeds(sim_disks_seeds disks 61 400)
 sim_seeds(sim_fleet_seeds fleet 1 8)
 sim_seeds(sim_contention_seeds contention 1 40)
 sim_seeds(sim_pools_seeds pools 1 40)
+sim_seeds(sim_streams_seeds streams 1 20)
 # Fixed seeds find only what is new in the code. A new seed that fails needs a directed test for the fault that it found.
 sim_seeds(sim_new_seeds mix new 100)
 sim_seeds(sim_more_new_seeds mix new 1000)

@@ -240,6 +240,7 @@ static const struct {
     {SIMULATION_BUG_DROP_RESULT, "spine", "a slot leaked"},
     {SIMULATION_BUG_NO_ADOPT, "spine", "instances are there, the leader knows"},
     {SIMULATION_BUG_FALSE_OUTPUT, "spine", "has the output of another one"},
+    {SIMULATION_BUG_SHORT_STREAM, "streams", "looks complete with"},
     {SIMULATION_BUG_CUT_CALLS, "handover", "answered OK though nothing failed"},
     {SIMULATION_BUG_HASTY_STOP, "handover", "answered OK though nothing failed"},
     {SIMULATION_BUG_HASTY_EXIT, "handover", "answered OK though nothing failed"},

@@ -165,6 +165,14 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     case MESSAGE_CALL_REPLY:
         note_call_reply(w, m);
         break;
+    case MESSAGE_ITEMS:
+        note(w, "items %llu at %llu\n", (unsigned long long)m->request,
+             (unsigned long long)m->items.offset);
+        break;
+    case MESSAGE_CREDIT:
+        note(w, "credit %llu %llu\n", (unsigned long long)m->request,
+             (unsigned long long)m->credit.until);
+        break;
     case MESSAGE_SPAWN_REPLY:
         w->last.retry_after_ms = m->spawn_reply.retry_after_ms;
         note(w, "spawn_reply %llu %s", (unsigned long long)m->request,

@@ -1,0 +1,225 @@
+/* Items and credit between runners and schedulers. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/agent/recording.h"
+
+#include <string.h>
+
+enum { FULL = ITEM_DATA_MAX + ITEM_OVERHEAD_BYTES };
+
+static void invoke(struct recording *r, unsigned n)
+{
+    const struct message m = {.type = MESSAGE_INVOKE,
+                              .term = 5,
+                              .invoke = {.invocation = invocation_n(n),
+                                         .attempt = 1,
+                                         .instance = instance_n(1),
+                                         .timeout_ms = 60000,
+                                         .stream = STREAM_ALL}};
+    agent_core_receive(r->core, r->now_us, 1, &m);
+    recording_clear(r);
+}
+
+static int setup(void **state)
+{
+    (void)recording_setup_led(state);
+    have_ready(*state, 1, 2);
+    invoke(*state, 1);
+    return 0;
+}
+
+static struct items items_of(unsigned n, uint64_t offset, size_t size)
+{
+    static const uint8_t data[ITEM_DATA_MAX + 1];
+    static struct stream_item one;
+    one = (struct stream_item){.data = bytes_of(data, size)};
+    return (struct items){.invocation = invocation_n(n),
+                          .attempt = 1,
+                          .offset = offset,
+                          .items = &one,
+                          .items_count = 1};
+}
+
+static void item(struct recording *r, unsigned n, uint64_t offset, size_t size)
+{
+    const struct items m = items_of(n, offset, size);
+    agent_core_item(r->core, r->now_us, &m);
+}
+
+static void credit(struct recording *r, uint64_t peer, uint64_t until)
+{
+    const struct message m = {
+        .type = MESSAGE_CREDIT,
+        .credit = {.invocation = invocation_n(1), .attempt = 1, .until = until}};
+    agent_core_receive(r->core, r->now_us, peer, &m);
+}
+
+/* The handler has been canceled, and its claim of success does not count. */
+static void expect_broken(struct recording *r, const char *result)
+{
+    recording_expect(r, "cancel v1.1 i1\n");
+    result_of(r, 1, STATUS_OK, "");
+    assert_non_null(strstr(r->text, result));
+}
+
+static void items_go_out_and_credit_comes_back(void **state)
+{
+    struct recording *r = *state;
+    item(r, 1, 0, ITEM_DATA_MAX);
+    item(r, 1, FULL, ITEM_DATA_MAX);
+    recording_expect(r, "send 1 items v1 at 0 count=1\nsend 1 items v1 at 32896 count=1\n");
+    credit(r, 1, 70000);
+    credit(r, 1, 70000);
+    recording_expect(r, "pass i1 credit v1 70000\n");
+    item(r, 1, 2 * FULL, 0);
+    result_of(r, 1, STATUS_OK, "end");
+    recording_expect(r, "send 1 items v1 at 65792 count=1\nsend 1 result v1.1 OK end\n");
+}
+
+static void an_item_beyond_the_credit_breaks_the_stream(void **state)
+{
+    struct recording *r = *state;
+    item(r, 1, 0, ITEM_DATA_MAX);
+    item(r, 1, FULL, ITEM_DATA_MAX);
+    recording_clear(r);
+    item(r, 1, 2 * FULL, 0);
+    expect_broken(r, "UNKNOWN the stream broke off");
+}
+
+static void a_gap_breaks_the_stream(void **state)
+{
+    item(*state, 1, 1, 1);
+    expect_broken(*state, "UNKNOWN the stream broke off");
+}
+
+static void an_item_that_is_too_long_breaks_the_stream(void **state)
+{
+    item(*state, 1, 0, ITEM_DATA_MAX + 1);
+    expect_broken(*state, "UNKNOWN the stream broke off");
+}
+
+static void a_plain_call_takes_no_item(void **state)
+{
+    struct recording *r = *state;
+    receive_invoke(r, 1, 5, 2, 1, 60000);
+    recording_clear(r);
+    item(r, 2, 0, 1);
+    result_of(r, 2, STATUS_OK, "");
+    recording_expect(r, "cancel v2.1 i1\n"
+                        "send 1 result v2.1 FAILED the runner sent an unexpected item\n");
+}
+
+static void a_result_waits_behind_its_own_items_only(void **state)
+{
+    struct recording *r = *state;
+    invoke(r, 2);
+    r->items_fail = true;
+    item(r, 1, 0, 2);
+    item(r, 1, 130, 2);
+    result_of(r, 1, STATUS_OK, "");
+    result_of(r, 2, STATUS_OK, "other");
+    tick_at(r, r->now_us + 10000);
+    recording_expect(r, "send 1 result v2.1 OK other\n");
+    r->items_fail = false;
+    tick_at(r, agent_core_next_us(r->core));
+    recording_expect(r, "send 1 items v1 at 0 count=2\nsend 1 result v1.1 OK \n");
+    assert_int_equal(agent_core_stats(r->core).results_held_bytes, 0);
+}
+
+static void a_stream_stays_with_the_former_leader(void **state)
+{
+    struct recording *r = *state;
+    item(r, 1, 0, ITEM_DATA_MAX);
+    assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 2)));
+    receive_lead(r, 2, 6, 1000);
+    recording_clear(r);
+    credit(r, 2, 80000);
+    credit(r, 1, 70000);
+    item(r, 1, FULL, 1);
+    recording_expect(r, "pass i1 credit v1 70000\nsend 1 items v1 at 32896 count=1\n");
+}
+
+static void reconnect(struct recording *r, uint64_t term)
+{
+    assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 2)));
+    receive_lead(r, 2, term, 1000);
+}
+
+static void a_lost_connection_breaks_a_stream_that_has_begun(void **state)
+{
+    struct recording *r = *state;
+    item(r, 1, 0, 1);
+    reconnect(r, 5);
+    recording_clear(r);
+    agent_core_peer_close(r->core, r->now_us, 1);
+    expect_broken(r, "send 2 result v1.1 UNKNOWN the stream broke off: the node lost");
+}
+
+static void a_stream_may_begin_on_the_leaders_next_connection(void **state)
+{
+    struct recording *r = *state;
+    agent_core_peer_close(r->core, r->now_us, 1);
+    item(r, 1, 0, 1);
+    reconnect(r, 5);
+    assert_non_null(strstr(r->text, "send 2 items v1 at 0 count=1\n"));
+}
+
+static void another_leader_gets_no_items(void **state)
+{
+    struct recording *r = *state;
+    agent_core_peer_close(r->core, r->now_us, 1);
+    item(r, 1, 0, 1);
+    reconnect(r, 6);
+    assert_null(strstr(r->text, "items"));
+    assert_non_null(strstr(r->text, "cancel v1.1 i1\n"));
+}
+
+static void a_stream_of_the_former_agent_is_given_up(void **state)
+{
+    struct recording *r = *state;
+    agent_core_stream_lost(r->core, r->now_us,
+                           &(struct attempt_report){.invocation = invocation_n(1), .attempt = 1});
+    expect_broken(r, "UNKNOWN the stream broke off: the agent restarted");
+}
+
+static void input_reaches_the_runner_and_earns_credit(void **state)
+{
+    struct recording *r = *state;
+    item(r, 1, 0, 1);
+    recording_clear(r);
+    struct message m = {.type = MESSAGE_ITEMS, .items = items_of(1, 0, 100)};
+    agent_core_receive(r->core, r->now_us, 1, &m);
+    agent_core_credit(
+        r->core, r->now_us,
+        &(struct credit){.invocation = invocation_n(1), .attempt = 1, .until = UINT64_MAX});
+    recording_expect(r, "pass i1 items v1 at 0 count=1\nsend 1 credit v1 65764\n");
+    r->invoke_code = STATUS_LIMIT;
+    m.items.offset = item_cost(100);
+    agent_core_receive(r->core, r->now_us, 1, &m);
+    expect_broken(r, "the runner does not read its channel");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, recording_teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(items_go_out_and_credit_comes_back),
+        TEST(an_item_beyond_the_credit_breaks_the_stream),
+        TEST(a_gap_breaks_the_stream),
+        TEST(an_item_that_is_too_long_breaks_the_stream),
+        TEST(a_plain_call_takes_no_item),
+        TEST(a_result_waits_behind_its_own_items_only),
+        TEST(a_stream_stays_with_the_former_leader),
+        TEST(a_lost_connection_breaks_a_stream_that_has_begun),
+        TEST(a_stream_may_begin_on_the_leaders_next_connection),
+        TEST(another_leader_gets_no_items),
+        TEST(a_stream_of_the_former_agent_is_given_up),
+        TEST(input_reaches_the_runner_and_earns_credit),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
