@@ -25,7 +25,7 @@ struct attempt {
     uint64_t attempt_ms; /* of one attempt */
     uint8_t *payload;
     size_t payload_size;
-    struct call_stream stream;
+    struct stream_state stream;
     /* when the caller's timeout ends; for a start and an attempt, the function's */
     uint64_t due_us;
     /* when dispatch_expire looks: due_us, or a little later for a running call */

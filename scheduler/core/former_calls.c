@@ -18,7 +18,7 @@ struct former_call {
     uint64_t request;
     uint64_t queue_us;
     bool cold;
-    struct call_stream stream;
+    struct stream_state stream;
     char function[NAME_BYTES_MAX + 1];
     struct wheel_entry deadline;
     struct former_call *caller_prev, *caller_next, *agent_prev, *agent_next;

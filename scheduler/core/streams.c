@@ -68,7 +68,7 @@ static void output_pass(struct core *c, struct core_time now, const struct strea
 static void input_pass(struct core *c, struct core_time now, const struct stream_route *r,
                        const struct items *items)
 {
-    struct call_stream *s = r->stream;
+    struct stream_state *s = r->stream;
     const uint64_t before = s->input.offset;
     if (s->kind != ITEM_KIND_HTTP || !stream_has_begun(s) || !items_take(&s->input, items)) {
         stream_break(c, now, items->invocation,
@@ -121,7 +121,7 @@ void streams_receive(struct core *c, struct core_time now, uint64_t peer, const 
     }
 }
 
-void streams_conclude(struct core *c, const struct call_stream *s, const char *function,
+void streams_conclude(struct core *c, const struct stream_state *s, const char *function,
                       struct call_reply *reply)
 {
     if (reply->code == STATUS_OK && reply->offset != s->output.offset) {

@@ -15,7 +15,7 @@
 enum { STREAMS_MAX = 8192 };
 
 /* A call's part of all this. All zeros: a plain call. */
-struct call_stream {
+struct stream_state {
     enum stream_mode mode;
     enum item_kind kind; /* of the call's payload */
     struct item_flow output, input;
@@ -23,13 +23,13 @@ struct call_stream {
 
 /* Where the items of a running call come from and go to. Valid until the next event. */
 struct stream_route {
-    struct call_stream *stream;
+    struct stream_state *stream;
     uint32_t attempt;
     uint64_t caller, request, agent;
     const char *function;
 };
 
-static inline bool stream_has_begun(const struct call_stream *s)
+static inline bool stream_has_begun(const struct stream_state *s)
 {
     return s->output.offset > 0;
 }
@@ -40,7 +40,7 @@ void streams_receive(struct core *c, struct core_time now, uint64_t peer, const 
 uint64_t streams_caller(const struct core *c, const struct message *m);
 /* Makes a reply fit the items before it. reply->offset is the agent's. A success with missing items
  * becomes an error, and no error invites the caller to try again once an item is out. */
-void streams_conclude(struct core *c, const struct call_stream *s, const char *function,
+void streams_conclude(struct core *c, const struct stream_state *s, const char *function,
                       struct call_reply *reply);
 
 #endif

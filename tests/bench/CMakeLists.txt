@@ -41,6 +41,11 @@ target_link_libraries(bench_echo PRIVATE project_options project_warnings skep_r
 set_target_properties(bench_echo PROPERTIES OUTPUT_NAME echo
   RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/bench/echo_function)
 configure_file(echo/skep.yaml ${CMAKE_BINARY_DIR}/tests/bench/echo_function/skep.yaml COPYONLY)
+add_executable(bench_ticker ticker/ticker.c)
+target_link_libraries(bench_ticker PRIVATE project_options project_warnings skep_runner)
+set_target_properties(bench_ticker PROPERTIES OUTPUT_NAME ticker
+  RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/bench/ticker_function)
+configure_file(ticker/skep.yaml ${CMAKE_BINARY_DIR}/tests/bench/ticker_function/skep.yaml COPYONLY)
 
 # Placement. The traces are no part of the tree; their test exists where they are found.
 add_executable(choose_bench choose_bench.c)
@@ -99,6 +104,7 @@ if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   bench_smoke(drain --count 10000 --floor-calls 200 --election-timeout 3s)
   bench_smoke(memory --count 10000)
   bench_smoke(start --runs 3)
+  bench_smoke(stream --streams 50 --seconds 1)
   bench_smoke(access --turns 2 --bindings 10)
   bench_smoke(outputs --mib 24 --items 300)
   bench_smoke(web --seconds 1 --only skep)

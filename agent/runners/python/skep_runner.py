@@ -87,6 +87,7 @@ BASE32 = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford's, as common/ids.c has 
 CO_VARARGS, CO_VARKEYWORDS, CO_ASYNC = 0x04, 0x08, 0x80 | 0x200  # a coroutine, or an async generator
 GENERATORS = GENERATOR, ASYNC_GENERATOR = types.GeneratorType, types.AsyncGeneratorType
 BINARY = (bytes, bytearray, memoryview)
+FINISHED = frozenset((*BINARY, dict, list, str, int, float, bool, type(None)))  # the usual results, which need no closer look
 BY_POSITION = ""  # in place of a parameter's name
 
 
@@ -524,16 +525,20 @@ class Runner:
             return
         try:
             value = self.handler.call(data, context)
-            if is_awaitable(value) or type(value) is ASYNC_GENERATOR:
-                import asyncio
-
-                value = asyncio.run(self._await(value, context))
-            elif type(value) is GENERATOR:
-                value = part("stream").drain(context, value)
+            if type(value) not in FINISHED:
+                value = self._complete(value, context)
         except BaseException as error:  # SystemExit ends an invocation, not the runner
             self.finish(ident, context, error=error, data=data)
         else:
             self.finish(ident, context, value)
+
+    def _complete(self, value: object, context: Context) -> object:
+        """Runs a coroutine or a generator that the handler has returned."""
+        if is_awaitable(value) or type(value) is ASYNC_GENERATOR:
+            import asyncio
+
+            return asyncio.run(self._await(value, context))
+        return part("stream").drain(context, value) if type(value) is GENERATOR else value
 
     @staticmethod
     async def _await(value, context=None):

@@ -274,6 +274,14 @@ static void aim_at(struct core_world *w, struct message *m, uint8_t aim)
         m->result.attempt = invoke->attempt;
         m->result.attempt_term = invoke->term;
         break;
+    case MESSAGE_ITEMS:
+        m->items.invocation = invoke->invocation;
+        m->items.attempt = invoke->attempt;
+        break;
+    case MESSAGE_CREDIT:
+        m->credit.invocation = invoke->invocation;
+        m->credit.attempt = invoke->attempt;
+        break;
     case MESSAGE_OUTCOME_QUERY:
         m->outcome_query.invocation = w->spawned[aim % SEEN];
         break;
@@ -305,6 +313,8 @@ bool core_world_takes(enum message_type type)
     case MESSAGE_OUTCOME_QUERY:
     case MESSAGE_CALL:
     case MESSAGE_CALL_CANCEL:
+    case MESSAGE_ITEMS:
+    case MESSAGE_CREDIT:
     case MESSAGE_DEPLOY:
     case MESSAGE_IMAGE_PUT:
     case MESSAGE_QUERY:

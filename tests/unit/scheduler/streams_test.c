@@ -195,8 +195,9 @@ static void input_before_the_first_item_ends_the_call(void **state)
 static void a_namespace_has_a_bound_of_streams(void **state)
 {
     struct world *w = *state;
-    const struct command other = {
-        .type = COMMAND_NAMESPACE_PUT, .by = "operator", .command_namespace_put = {.name = "b"}};
+    const struct command other = {.type = COMMAND_NAMESPACE_PUT,
+                                  .by = "operator",
+                                  .command_namespace_put = {.name = "b", .owner = ""}};
     w->spec.queue_max = 2 * STREAMS_MAX;
     world_deploy(w, "g", 1);
     for (uint64_t n = 1; n < STREAMS_MAX; n++) {
@@ -214,6 +215,8 @@ static void a_namespace_has_a_bound_of_streams(void **state)
     world_deploy(w, "b/g", 2);
     call(w, 11, "b/g", STREAM_ALL);
     assert_int_equal(core_stats(w->core).streams_open, STREAMS_MAX + 1);
+    user_close(w, 1);
+    assert_int_equal(core_stats(w->core).streams_open, 0);
 }
 
 int main(void)

@@ -254,7 +254,8 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     }
     const bool answer = m->type == MESSAGE_REPLY || m->type == MESSAGE_CALL_REPLY ||
                         m->type == MESSAGE_SPAWN_REPLY || m->type == MESSAGE_OUTCOME;
-    if (agent && !answer && m->term == 0) {
+    const bool stream = m->type == MESSAGE_ITEMS || m->type == MESSAGE_CREDIT;
+    if (agent && !answer && !stream && m->term == 0) {
         fail_msg("a command without a term");
     }
 }
