@@ -108,6 +108,7 @@ if(NOT SKEP_SANITIZE AND NOT SKEP_COVERAGE AND NOT SKEP_FUZZ)
   bench_smoke(access --turns 2 --bindings 10)
   bench_smoke(outputs --mib 24 --items 300)
   bench_smoke(web --seconds 1 --only skep)
+  bench_smoke(endpoint --seconds 1 --clients 50)
 endif()
 
 # Many cells, concurrently and in turn, leave nothing behind; the long form is cell_soak -n 500 -c 10000. cell_bench works with the

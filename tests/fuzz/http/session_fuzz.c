@@ -24,6 +24,7 @@ struct world {
     uint64_t digest; /* of the whole requests */
 };
 
+static struct world world;
 static const uint8_t zeros[40000];
 static char streaming; /* its address is the `data` of a stream */
 
@@ -60,16 +61,43 @@ static void finish(struct world *w, struct http_request *r, struct bytes body)
 {
     forget(w, r);
     if (r->data == &streaming) {
-        http_stream_end(r);
+        (draw(w, 4) == 0 ? http_stream_abort : http_stream_end)(r);
     } else {
         http_respond(r, &(struct http_answer){.status = 200, .type = r->query, .body = body});
     }
 }
 
+static void owner_act(struct world *w);
+
+static void on_paced_gone(struct http_request *r)
+{
+    forget(&world, r);
+}
+
+static void on_drained(struct http_request *r)
+{
+    CHECK(r->data == &streaming);
+    owner_act(&world);
+}
+
+static void on_input(struct http_request *r, struct bytes piece)
+{
+    CHECK(r->data == &streaming && piece.size > 0);
+    http_tunnel_pause(r, draw(&world, 2) == 0);
+    owner_act(&world);
+}
+
 static void stream(struct http_request *r, struct bytes piece)
 {
+    static const struct http_handler handler = {NULL, on_paced_gone, on_drained, on_input};
     if (r->data == &streaming) {
         http_stream_write(r, piece);
+    } else if (draw(&world, 2) == 0) {
+        bool tunnel = http_body_is_whole(r) && r->version == 1 && !r->old && draw(&world, 2) == 0;
+        r->data = &streaming;
+        r->handler = &handler;
+        http_stream_begin_paced(r,
+                                &(struct http_answer){.status = tunnel ? 101 : 200, .body = piece});
     } else {
         r->data = &streaming;
         http_stream_begin(
@@ -160,11 +188,11 @@ static void pump(struct world *w)
         w->session.out.size = 0;
         http_session_pump(&w->session);
     } while (w->session.out.size > 0);
+    http_session_sent(&w->session);
 }
 
 static uint64_t play(struct bytes in, uint32_t seed, bool calm, uint32_t cut_max)
 {
-    static struct world world;
     struct world *w = &world;
     *w = (struct world){.calm = calm, .random = seed};
     const struct http_config config = {.limits = {.body_bytes_max = 2000, .bodies_bytes_max = 3000},
@@ -192,7 +220,7 @@ static uint64_t play(struct bytes in, uint32_t seed, bool calm, uint32_t cut_max
     (void)mem_fault_clear();
     const struct http_stats *stats = &w->shared.stats;
     CHECK(w->held_count == 0 && w->session.pending_bytes == 0 && stats->heads_bytes == 0);
-    CHECK(w->shared.uploads == NULL);
+    CHECK(w->shared.uploads == NULL && w->session.paced == 0);
     CHECK(stats->requests == 0 && stats->streams == 0 && stats->bodies_bytes == 0);
     return w->digest;
 }

@@ -1,0 +1,140 @@
+#!/usr/bin/env python3
+"""A web function beside nginx in front of the same server, and the memory that clients cost who read nothing.
+
+    tests/bench/endpoint_bench.py BUILD [--seconds N] [--clients N] [--only rate|stalled]
+
+Prints `name value unit` lines. rate: h2load asks a Node server for 256 bytes, over TLS 1.3 and HTTP/1.1 with 64 connections. nginx has one worker and keeps
+its connections to the server. stalled: each client opens an endless stream and reads only its first byte; *_kib is a daemon's growth for each client.
+"""
+import argparse
+import contextlib
+import json
+import os
+import re
+import shutil
+import socket
+import ssl
+import sys
+import time
+import urllib.parse
+from collections.abc import Sequence
+
+import benchlib
+import cluster
+import web_bench
+from benchlib import cpu_seconds, rss_bytes, run, show, wait_for
+
+CONNECTIONS = 64
+HOST = "site.localhost"
+SERVER = """
+const body = Buffer.alloc(256, "x"), piece = Buffer.alloc(16384, "y");
+let written = 0;
+require("http").createServer((request, response) => {
+  const pour = () => { do written++; while (response.write(piece)); };
+  if (request.url === "/endless") response.on("drain", pour).emit("drain");
+  else response.end(request.url === "/written" ? String(written) : body);
+}).listen(process.env.PORT, "127.0.0.1");
+"""
+
+
+def load(name: str, url: str, pids: dict[str, Sequence[int]], milliseconds: int) -> float:
+    command = ["h2load", "--h1", "-c", CONNECTIONS, "-H", f":authority: {HOST}", url, "-D"]
+    run([*command, f"{milliseconds // 4}ms"])  # Node compiles what it runs often.
+    before = {part: cpu_seconds(each) for part, each in pids.items()}
+    text = run([*command, f"{milliseconds}ms"])
+    good = re.search(r"(\d+) succeeded, 0 failed, 0 errored.*\nstatus codes: \d+ 2xx, 0 3xx, 0 4xx, 0 5xx", text)
+    if good is None or int(good[1]) == 0:
+        sys.exit(f"{name}: not all requests were answered well:\n{text}")
+    show(f"{name}_per_s", int(good[1]) * 1000 / milliseconds, "requests/s")
+    for part, each in pids.items():
+        show(f"{name}_{part}_cpu_us", (cpu_seconds(each) - before[part]) * 1e6 / int(good[1]), "us")
+    return int(good[1])
+
+
+def nginx_load(milliseconds: int) -> float | None:
+    program = shutil.which("nginx", path=os.environ["PATH"] + ":/usr/sbin:/var/cache/skep-proxies/usr/sbin")
+    if program is None:
+        print("# nginx is not installed: no peer")
+        return None
+    pem = run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=bench", "-keyout", "-"])
+    behind, port = cluster.free_ports(2)
+    with benchlib.folder(None) as folder:
+        for name, text in (("pem", pem), ("conf", web_bench.NGINX.format(folder=folder, behind=behind, port=port))):
+            with open(os.path.join(folder, name), "w", encoding="ascii") as f:
+                f.write(text)
+        commands = [program, "-e", "stderr", "-p", folder, "-c", "conf"], ["node", "-e", SERVER]
+        with benchlib.processes(*commands, log=f"{folder}/log", env={**os.environ, "PORT": str(behind)}) as (front, server):
+            wait_for(lambda: benchlib.listening(port) and benchlib.listening(behind), "nginx and the server listen")
+            return load("nginx", f"https://127.0.0.1:{port}/echo", {"front": [front.pid], "server": [server.pid]}, milliseconds)
+
+
+class Site:
+    """SERVER as a public function of a cluster."""
+
+    def __init__(self, dev: benchlib.Cluster) -> None:
+        dev.skep("setting", "set", "isolation.interval", "0s")
+        dev.deploy_files("site", {"server.js": SERVER}, server="[node, server.js]", web="{login: none, idle: 10m}", timeout="10m",
+                         scaling="{max: 1, concurrency: 1024}", resources="{memory: 1Gi}")
+        with open(os.path.join(os.path.dirname(dev.contexts), "web.json"), encoding="utf-8") as f:
+            web = json.load(f)
+        self.url, self.context = web["url"], ssl.create_default_context(cafile=web["ca"])
+        wait_for(lambda: self.get("/echo").startswith(b"xxx"), "the function answers")
+        wait_for(lambda: not any("runsc" in cluster.cmdline(pid) for pid in cluster.descendants()), "the end of the agent's probe of gVisor")
+        programs = {"front": "skep-web ", "leader": "skep-scheduler ", "agent": "skep-agent ", "runner": "runners/", "server": "server.js"}
+        self.pids: dict[str, list[int]] = {part: [] for part in programs}
+        for pid in cluster.descendants():
+            self.pids.get(next((part for part, word in programs.items() if word in cluster.cmdline(pid)), ""), []).append(pid)
+
+    def send(self, path: str) -> ssl.SSLSocket:
+        plain = socket.socket()
+        plain.settimeout(benchlib.SECONDS)
+        plain.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16384)  # All clients together stay within the kernel's memory for TCP.
+        plain.connect(("127.0.0.1", urllib.parse.urlsplit(self.url).port))
+        secured = self.context.wrap_socket(plain, server_hostname="localhost")
+        secured.sendall(f"GET {path} HTTP/1.1\r\nHost: {HOST}\r\nConnection: close\r\n\r\n".encode())
+        return secured
+
+    def get(self, path: str) -> bytes:
+        with self.send(path) as secured, secured.makefile("rb") as reader:
+            return reader.read().partition(b"\r\n\r\n")[2]
+
+
+def rate(site: Site, milliseconds: int) -> None:
+    ours, theirs = load("skep", f"{site.url}/echo", dict(site.pids), milliseconds), nginx_load(milliseconds)
+    if theirs is not None:
+        show("skep_of_nginx", 100 * ours / theirs, "%")
+
+
+def stalled(site: Site, clients: int) -> None:
+    daemons = {part: site.pids[part] for part in ("front", "leader", "agent", "runner")}
+    before = {part: sum(map(rss_bytes, pids)) for part, pids in daemons.items()}
+    with contextlib.ExitStack() as stack:
+        for _ in range(clients):
+            stack.enter_context(site.send("/endless")).recv(1)
+        counts: list[bytes] = []
+        cluster.wait_for(lambda: counts.append(site.get("/written")) or counts[-3:] == counts[-1:] * 3, "all streams stand still", benchlib.SECONDS, 0.3)
+        for part, pids in daemons.items():
+            show(f"stalled_{part}_kib", (sum(map(rss_bytes, pids)) - before[part]) / clients / 1024, "KiB")
+        began = time.monotonic()
+        for _ in range(100):
+            site.get("/echo")
+        show("stalled_other_request_us", (time.monotonic() - began) * 1e4, "us")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("build")
+    parser.add_argument("--seconds", type=float, default=4)
+    parser.add_argument("--clients", type=int, default=1000)
+    parser.add_argument("--only", choices=("rate", "stalled"))
+    options = parser.parse_args()
+    with benchlib.Cluster(os.path.abspath(options.build), schedulers=1) as dev:
+        site = Site(dev)
+        if options.only != "stalled":
+            rate(site, int(options.seconds * 1000))
+        if options.only != "rate":
+            stalled(site, options.clients)
+
+
+if __name__ == "__main__":
+    main()
