@@ -658,6 +658,45 @@ class FilesOfVersionEight(FilesOfVersionSeven):
         wait_for(lambda: [row["encrypted"] for row in self.rows("key", "status") if row["kind"] == "scheduler"] == [True], "the code is encrypted")
 
 
+class FilesOfVersionNine(FilesOfVersionEight):
+    """They also have a web function."""
+
+    VERSION = 9
+    FUNCTIONS = (*FilesOfVersionEight.FUNCTIONS, "team/zine")
+
+    def is_whole(self, interval):
+        super().is_whole(interval)
+        self.assertTrue(self.rows("function", "show", "team/zine")[0]["web"])
+
+
+class FromVersionEight(Files):
+    VERSION, CLUSTER, SEAL = FilesOfVersionEight.VERSION, FilesOfVersionEight.CLUSTER, FilesOfVersionEight.SEAL
+    KEYS = ("web: {}", "volumes: [{cache: weights, path: /weights}]", "resources: {disk: 1Gi}", "resources: {tmp_exec: true}",
+            "network: {interfaces: true}", "arguments: named", "batch: {max: 4}")
+
+    def test_version_9_waits_for_the_switch(self) -> None:
+        commands = [("spawn", "greet", "--file", "large", "--delay", "144h")]
+        self.write("large", "x" * (5 << 20))
+        for number, key in enumerate(self.KEYS):
+            os.mkdir(os.path.join(self.folder, f"f{number}"))
+            self.write(f"f{number}/main.py", "def handle(p): return p\n")
+            self.write(f"f{number}/skep.yaml", f"name: f{number}\nruntime: python\nhandler: main.py:handle\n{key}\n")
+            commands.append(("deploy", f"f{number}", "--at-once"))
+        process = self.serve(BIN)
+        for command in commands:
+            done = run([os.path.join(BIN, "skep"), *command], env=self.environ, cwd=self.folder)
+            self.assertEqual(done.returncode, USAGE, done.stderr)
+            self.assertRegex(done.stderr.decode(), "needs cluster version 9.*skep cluster finalize")
+        self.skep("cluster", "finalize")
+        for command in commands:
+            self.skep(*command)
+        self.end(process)
+        process = self.serve(BIN)
+        for number in range(len(self.KEYS)):
+            self.assertIn("no changes", self.skep("deploy", f"f{number}", "--plan"))
+        self.end(process)
+
+
 class FromVersionSeven(Files):
     VERSION, CLUSTER, SEAL = FilesOfVersionSeven.VERSION, FilesOfVersionSeven.CLUSTER, FilesOfVersionSeven.SEAL
 

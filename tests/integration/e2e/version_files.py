@@ -87,6 +87,10 @@ def fill_version_8(cluster: Cluster) -> None:
     cluster.skep("vuln", "except", "CVE-2020-3", "--for", "336h", "--reason", "the fix breaks uploads")
 
 
+def fill_version_9(cluster: Cluster) -> None:
+    cluster.deploy_python("team/zine", GREET, web="{paths: [/zine], idle: 2m}")
+
+
 def fill(cluster: Cluster) -> None:
     cluster.deploy_python("greet", GREET, schedules='[{name: yearly, cron: "0 0 1 1 *"}]')
     cluster.skep("setting", "set", "tenant.dev.weight", "3")
@@ -106,6 +110,7 @@ def fill(cluster: Cluster) -> None:
     fill_version_6(cluster)
     fill_version_7(cluster)
     fill_version_8(cluster)
+    fill_version_9(cluster)
     # More commands than make a state snapshot due. They repeat a value, so the audit log only counts them.
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda _: cluster.skep("setting", "set", "isolation.interval", "60s"), range(1600)))
