@@ -65,6 +65,7 @@ skep_library(skep_cli
     common/login_redirect.c
     common/login_wait.c
     common/output.c
+    common/large_payload.c
     common/payload_lines.c
     common/printed.c
     common/progress.c

@@ -172,7 +172,8 @@ static const struct verb_row verbs[] = {
          OPT("time", NULL, "Print a latency breakdown to stderr"))},
 {"spawn", NULL, "NAME [-]", ASKS | QUALIFIED, "Queue a durable invocation and print its ID",
  "resize --file photo.json --delay 10m", .run = verb_spawn,
- .details = "With -, the payload is read from stdin. With --each, line N gets the key KEY-N.",
+ .details = "With -, the payload is read from stdin. A payload and an output may have 1 GiB. "
+            "With --each, line N gets the key KEY-N.",
  OPTIONS(PAYLOAD, OPT("each", NULL, "Spawn one invocation per line of stdin"),
          OPT("key", "KEY", "Idempotency key: a repeated spawn returns the first invocation"),
          OPT("priority", "N", "1 to 9; 9 starts first (default 5)"),

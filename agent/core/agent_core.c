@@ -349,6 +349,7 @@ static void lead_take(struct agent_core *c, uint64_t now_us, uint64_t peer, cons
     c->lease_us = (uint64_t)lease_ms * 1000;
     c->retention_ms = m->lead.retention_ms;
     c->leader_takes_nested = m->lead.nested;
+    c->leader_takes_parts = m->lead.takes_parts;
     c->lease_seen_us = now_us;
     c->env.lead(c->env.data, peer, m->term, &m->lead);
     /* Before the registration: what is done is not run again for want of its result. */

@@ -338,6 +338,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
         r->code = (uint32_t)a->verdict;
         r->message = verdict;
         r->output = (struct bytes){0};
+        r->upload_bytes = 0;
     }
     const char *function = a->instance->function.text;
     const uint64_t origin = a->origin;

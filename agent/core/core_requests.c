@@ -8,7 +8,9 @@
 #include "agent/core/core_internal.h"
 
 #include "proto/nested.h"
+#include "proto/part_list.h"
 
+#include <endian.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -18,6 +20,7 @@ struct core_request {
     uint64_t peer;
     uint64_t told; /* a later leader that knows of this wait; 0: none */
     bool call;
+    bool takes_parts; /* of a result that is not to be small */
     bool waits; /* for a child to finish */
     struct core_attempt *attempt;
     struct core_request *prev, *next; /* of the attempt */
@@ -74,6 +77,8 @@ static struct core_request *request_new(struct agent_core *c, struct core_attemp
                                .id = ask->id,
                                .peer = c->leader,
                                .call = call,
+                               .takes_parts = ask->kind == RUNNER_ASK_RESULT &&
+                                              (ask->flags & RUNNER_ASK_SMALL) == 0,
                                .waits =
                                    call || (ask->kind == RUNNER_ASK_RESULT && ask->timeout_ms > 0),
                                .attempt = a};
@@ -92,10 +97,29 @@ static struct core_request *request_new(struct agent_core *c, struct core_attemp
 
 /* ---- From the runner ---- */
 
-static struct message message_of(const struct runner_ask *ask, const char *function,
-                                 struct caller *caller)
+static struct message message_of(const struct core_attempt *a, const struct runner_ask *ask,
+                                 const char *function, struct caller *caller)
 {
+    const bool own = id_is_zero(ask->invocation);
     switch (ask->kind) {
+    case RUNNER_ASK_PART_GET:
+        return (struct message){
+            .type = MESSAGE_OUTCOME_QUERY,
+            .outcome_query = {.invocation = own ? a->key.invocation : ask->invocation,
+                              .part = ask->timeout_ms,
+                              .input = own,
+                              .caller = caller,
+                              .caller_count = 1}};
+    case RUNNER_ASK_PART_PUT:
+        return (struct message){.type = MESSAGE_PART_PUT,
+                                .part_put = {.function = function,
+                                             .upload = ask->text,
+                                             .number = ask->timeout_ms,
+                                             .data = ask->payload,
+                                             .attempt = (uint32_t)a->key.attempt,
+                                             .attempt_term = a->attempt_term,
+                                             .caller = caller,
+                                             .caller_count = 1}};
     case RUNNER_ASK_CALL:
         return (struct message){.type = MESSAGE_CALL,
                                 .call = {.function = function,
@@ -107,7 +131,9 @@ static struct message message_of(const struct runner_ask *ask, const char *funct
         return (struct message){.type = MESSAGE_SPAWN,
                                 .spawn = {.function = function,
                                           .payload = ask->payload,
-                                          .key = ask->text,
+                                          .upload = ask->upload,
+.upload_bytes = ask->upload_bytes,
+.key = ask->text,
                                           .priority = ask->priority,
                                           .delay_ms = ask->delay_ms,
                                           .at_ms = ask->at_ms,
@@ -120,6 +146,7 @@ static struct message message_of(const struct runner_ask *ask, const char *funct
         return (struct message){.type = MESSAGE_OUTCOME_QUERY,
                                 .outcome_query = {.invocation = ask->invocation,
                                                   .wait_ms = ask->timeout_ms,
+.takes_parts = (ask->flags & RUNNER_ASK_IN_PARTS) != 0,
                                                   .output_max = (ask->flags & RUNNER_ASK_SMALL) != 0
                                                                     ? RUNNER_SMALL_OUTPUT_BYTES
                                                                     : 0,
@@ -141,7 +168,8 @@ static struct status request_send(struct agent_core *c, uint64_t now_us, struct 
                                   const struct runner_ask *ask, struct errmsg *msg)
 {
     struct name callee = {{0}};
-    if (ask->kind == RUNNER_ASK_CALL || ask->kind == RUNNER_ASK_SPAWN) {
+    if (ask->kind == RUNNER_ASK_CALL || ask->kind == RUNNER_ASK_SPAWN ||
+        (ask->kind == RUNNER_ASK_PART_PUT && ask->function[0] != '\0')) {
         TRY(nested_callee(a->instance->function.text, ask->function, &callee, msg));
     }
     if (a->requests_count >= NESTED_PARENT_REQUESTS_MAX) {
@@ -152,6 +180,10 @@ static struct status request_send(struct agent_core *c, uint64_t now_us, struct 
     }
     if (!agent_core_has_lease(c, now_us)) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the node has no connection to a leader");
+    }
+    if (!c->leader_takes_parts && (ask->kind >= RUNNER_ASK_PART_GET || ask->upload[0] != '\0')) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the leader is too old for payloads over 4 MiB; upgrade it");
     }
     if (!c->leader_takes_nested) {
         return status_fail(msg, STATUS_UNSUPPORTED,
@@ -166,7 +198,7 @@ static struct status request_send(struct agent_core *c, uint64_t now_us, struct 
                             .depth = a->depth,
                             .detach = (ask->flags & RUNNER_ASK_DETACH) != 0};
     a->spawned |= ask->kind == RUNNER_ASK_SPAWN && !caller.detach;
-    struct message m = message_of(ask, callee.text, &caller);
+    struct message m = message_of(a, ask, callee.text, &caller);
     m.request = r->number;
     if (!c->env.send(c->env.data, r->peer, &m)) {
         request_free(c, r);
@@ -257,6 +289,12 @@ void core_requests_answer(struct agent_core *c, uint64_t peer, const struct mess
     if (r != NULL && r->peer == peer) {
         struct runner_answer answer = answer_of(m);
         answer.id = r->id;
+        const uint64_t size = m->type == MESSAGE_OUTCOME ? htole64(m->outcome.output_bytes) : 0;
+        if (r->takes_parts && answer.flags == RUNNER_ANSWER_OMITTED &&
+            payload_is_large(le64toh(size))) {
+            answer.flags = RUNNER_ANSWER_IN_PARTS;
+            answer.data = bytes_of(&size, sizeof size);
+        }
         c->env.answer(c->env.data, r->attempt->instance->id, &answer);
         request_free(c, r);
     }

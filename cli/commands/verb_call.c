@@ -23,7 +23,7 @@ enum {
     LOOK_MS = 1000,          /* at the schedulers */
 };
 
-struct status payload_read(const struct cli *cli, struct buffer *out, struct errmsg *msg)
+struct status payload_path(const struct cli *cli, const char **out, struct errmsg *msg)
 {
     const struct options *o = &cli->options;
     const char *dash = cli->argc > 1 ? cli->args[1] : NULL;
@@ -35,8 +35,23 @@ struct status payload_read(const struct cli *cli, struct buffer *out, struct err
                            "unexpected \"%.40s\"; the payload is given by --data, --file or -",
                            dash);
     }
-    if (o->file != NULL || dash != NULL) {
-        return input_read(o->file != NULL ? o->file : "-", PAYLOAD_BYTES_MAX, out, msg);
+    *out = o->file != NULL ? o->file : dash;
+    return status_ok();
+}
+
+struct status payload_read(const struct cli *cli, struct buffer *out, struct errmsg *msg)
+{
+    const struct options *o = &cli->options;
+    const char *path = NULL;
+    TRY(payload_path(cli, &path, msg));
+    if (path != NULL) {
+        const struct status s = input_read(path, PAYLOAD_BYTES_MAX, out, msg);
+        return out->size <= PAYLOAD_BYTES_MAX
+                   ? s
+                   : status_fail(msg, STATUS_INVALID,
+                                 "%s is larger than the %d bytes that a payload may have in a "
+                                 "call; skep spawn --wait takes up to 1 GiB",
+                                 path, PAYLOAD_BYTES_MAX);
     }
     if (o->data != NULL && strlen(o->data) > PAYLOAD_BYTES_MAX) {
         return status_fail(msg, STATUS_INVALID, "--data: %zu bytes, at most %d are allowed",

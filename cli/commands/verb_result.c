@@ -2,6 +2,7 @@
  * output as it is; why there is none, to standard error. */
 #include "cli/common/durable.h"
 
+#include "cli/common/large_payload.h"
 #include "cli/common/lines.h"
 #include "common/json_buffer.h"
 #include "common/mem.h"
@@ -195,11 +196,12 @@ static void print_json(const struct outcome *r, size_t flags)
     put_number(o, "run_us", r->run_us);
     put_text(o, "node", r->node);
     put_text(o, "held", r->held);
-    json_t *text = json_stringn((const char *)r->output.data, r->output.size);
-    /* Bytes that are no UTF-8 text have no place in JSON; their number tells that they were
-     * there. */
+    const bool large = payload_is_large(r->output_bytes);
+ json_t *text = large ? NULL : json_stringn((const char *)r->output.data, r->output.size);
+    /* A large output, and bytes that are no UTF-8 text, have no place in JSON; their number tells
+     * that they were there. */
     (void)json_object_set_new(o, "output", text == NULL ? json_null() : text);
-    put_number(o, "output_bytes", r->output.size);
+    put_number(o, "output_bytes", large ? r->output_bytes : r->output.size);
     (void)output_json(stdout, o, flags);
 }
 
@@ -238,6 +240,13 @@ static int outcome_code(const struct outcome *r)
 /* An output on one line: without its last line end, and as a JSON string when it has others. */
 static int output_line(const struct outcome *r)
 {
+    if (payload_is_large(r->output_bytes)) {
+        char id[ID_STRING_BYTES];
+        id_format(r->invocation, INVOCATION_PREFIX, id);
+        (void)fprintf(stderr, "skep: %s has an output over 4 MiB: skep result %s\n", id, id);
+        (void)fputs("-\n", stdout);
+        return CLI_FAILED;
+    }
     const char *text = (const char *)r->output.data;
     size_t size = r->output.size;
     size -= size > 0 && text[size - 1] == '\n';
@@ -289,7 +298,7 @@ static bool outcome_of(const struct message *answer, struct status *s, const cha
         *s = status_of(STATUS_INTERNAL);
         *text = "unexpected response type";
     }
-    if (status_is_ok(*s) && answer->outcome.output.size == 0 && answer->outcome.output_bytes > 0) {
+    if (status_is_ok(*s) && answer->outcome.output.size == 0 && answer->outcome.output_bytes > 0 && !payload_is_large(answer->outcome.output_bytes)) {
         *s = status_of(STATUS_UNAVAILABLE);
         *text = "the scheduler that answered does not have the output; try again";
     }
@@ -326,14 +335,18 @@ int outcome_print(struct cli *cli, struct client *c, struct id128 id, uint64_t w
         struct errmsg msg = {.text = ""};
         const uint32_t part_ms = wait_ms == 0 ? 0 : wait_part(until_us);
         const struct message m = {.type = MESSAGE_OUTCOME_QUERY,
-                                  .outcome_query = {.invocation = id, .wait_ms = part_ms}};
+                                  .outcome_query = {.invocation = id, .wait_ms = part_ms, .takes_parts = true}};
         uint64_t asked_us = now_us();
         struct status s = client_ask(c, &m, part_ms + CLIENT_REQUEST_MS, &a, &answer, &msg);
         const char *text = msg.text;
         bool answered = status_is_ok(s);
         *told = answered && outcome_of(&answer, &s, &text);
         last = !answered || wait_ms == 0 || now_us() >= until_us || !outcome_passes(&answer, s);
-        if (last) {
+        if (*told && !cli->json && payload_is_large(answer.outcome.output_bytes)) {
+            s = large_output_write(c, &answer.outcome, stdout, &msg);
+            *told = status_is_ok(s);
+            code = *told ? CLI_DONE : cli_fail(s, msg.text);
+        } else if (last) {
             code = *told ? outcome_show(cli, &answer.outcome, false) : cli_fail(s, text);
         }
         arena_close(&a);
@@ -381,7 +394,7 @@ static enum client_fill slot_ask(struct outcomes *o, uint32_t at, uint32_t place
     o->slot_of[place] = at;
     *m = (struct message){
         .type = MESSAGE_OUTCOME_QUERY,
-        .outcome_query = {.invocation = s->id, .wait_ms = o->wait ? wait_part(o->until_us) : 0}};
+        .outcome_query = {.invocation = s->id, .wait_ms = o->wait ? wait_part(o->until_us) : 0, .takes_parts = true}};
     return CLIENT_FILLED;
 }
 

@@ -11,6 +11,7 @@
 #include "common/dates.h"
 #include "common/mem.h"
 #include "common/retention.h"
+#include "cli/common/large_payload.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -179,11 +180,17 @@ static bool spawn_ask(struct client *c, const struct spawn *s, struct spawn_repl
     return made;
 }
 
-static int spawn_one(struct cli *cli, struct client *c, const struct spawn *s)
+static int spawn_one(struct cli *cli, struct client *c, struct spawn *s, struct spawn_input *input)
 {
     int code = CLI_DONE;
     struct spawn_reply r;
+    struct errmsg msg = {.text = ""};
+    const struct status sent = spawn_input_send(input, c, s, &msg);
+    if (!status_is_ok(sent)) {
+        return cli_fail(sent, msg.text);
+    }
     if (!spawn_ask(c, s, &r, &code)) {
+        spawn_input_drop(input, c, s->function);
         return code;
     }
     bool told = false;
@@ -410,7 +417,8 @@ int verb_spawn(struct cli *cli)
     struct errmsg msg = {.text = ""};
     struct spawn form;
     char key[KEY_ROOM];
-    struct buffer payload = {0};
+    struct spawn_input input = {.fd = -1};
+    const char *path = NULL;
     const struct options *o = &cli->options;
     bool each = o->each != 0;
     struct status s = spawn_options(cli, &form, key, &msg);
@@ -420,19 +428,22 @@ int verb_spawn(struct cli *cli)
                         "not go with it");
     }
     if (status_is_ok(s) && !each) {
-        s = payload_read(cli, &payload, &msg);
+        s = payload_path(cli, &path, &msg);
+    }
+    if (status_is_ok(s) && !each) {
+        s = path != NULL ? spawn_input_open(&input, path, &msg)
+                         : payload_read(cli, &input.head, &msg);
     }
     if (!status_is_ok(s)) {
-        buffer_close(&payload);
+        spawn_input_close(&input);
         return cli_fail(s, msg.text);
     }
-    form.payload = bytes_of(payload.data, payload.size);
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
     if (c != NULL && (each || !payload_forgotten(cli, &code))) {
-        code = each ? spawn_each(cli, c, &form) : spawn_one(cli, c, &form);
+        code = each ? spawn_each(cli, c, &form) : spawn_one(cli, c, &form, &input);
     }
     client_close(c);
-    buffer_close(&payload);
+    spawn_input_close(&input);
     return code;
 }

@@ -105,6 +105,8 @@ export interface Invocation<Out = unknown> {
   readonly existing: boolean;
   /** Waits for the end and gives the output, or throws what it ended with. NotEnded after `timeout`; 0 only looks. */
   result(options?: Abortable & { timeout?: Duration }): Promise<Out>;
+  /** As `result`, but writes the output's bytes to a path or a stream, which it ends, in bounded memory. Gives their number. */
+  save(to: string | { write(chunk: Uint8Array): unknown } | { href: string }, options?: Abortable & { timeout?: Duration }): Promise<number>;
   /** Whether it is canceled; false when it had ended in another way. */
   cancel(options?: CancelOptions): Promise<boolean>;
   /** Deletes the output. The invocation keeps its key, so a repeated spawn does not run it again; `result` then throws Gone. */
@@ -128,8 +130,8 @@ export interface SkepFunction<In = unknown, Out = unknown> {
   call(payload?: In | PromiseLike<In>, options?: CallOptions): Promise<Out>;
   /** The output as the function sends it. The call begins with the first read; leaving the loop cancels it. A stream that breaks off throws. */
   stream(payload?: In | PromiseLike<In>, options?: CallOptions): AsyncGenerator<Out, void, undefined>;
-  /** Resolves once the cluster has promised to run it. */
-  spawn(payload?: In | PromiseLike<In>, options?: SpawnOptions): Promise<Invocation<Out>>;
+  /** Resolves once the cluster has promised to run it. The payload may have 1 GiB; a stream or a Blob is read in bounded memory. */
+  spawn(payload?: In | PromiseLike<In> | AsyncIterable<Uint8Array | string>, options?: SpawnOptions): Promise<Invocation<Out>>;
   /** One durable invocation an input. */
   map(inputs: Iterable<In | PromiseLike<In>> | AsyncIterable<In>, options?: MapOptions & { errors?: "throw" }): Outputs<Out>;
   map(inputs: Iterable<In | PromiseLike<In>> | AsyncIterable<In>, options: MapOptions): Outputs<Out | SkepError>;

@@ -8,12 +8,13 @@
 //     for await (const word of fn("chat").stream(prompt)) ...
 
 import { randomBytes } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
+import { createWriteStream, existsSync, readFileSync } from "node:fs";
 import http from "node:http";
 import net from "node:net";
 import { homedir } from "node:os";
 import { dirname, join, resolve as resolvePath } from "node:path";
 import { unescape } from "node:querystring";
+import { pipeline } from "node:stream/promises";
 import { setImmediate as turn } from "node:timers/promises";
 import tls from "node:tls";
 import { types } from "node:util";
@@ -21,7 +22,8 @@ import { types } from "node:util";
 export const version = "0.1.0";
 
 // The API's limits.
-const PAYLOAD_BYTES_MAX = 4 << 20;
+const PAYLOAD_BYTES_MAX = 4 << 20; // also of a part
+const LARGE_BYTES_MAX = 1 << 30;
 const BATCH_BYTES_MAX = 2 << 20; // of a batch before its last item: with that one it stays below the 8 MiB of a body
 const BATCH_ITEMS_MAX = 256;
 const KEY_BYTES_MAX = 128;
@@ -238,7 +240,7 @@ function toJson(payload) {
 }
 
 function checkSize(bytes) {
-  if (bytes > PAYLOAD_BYTES_MAX) throw new Invalid(`the payload has ${bytes} bytes, at most ${PAYLOAD_BYTES_MAX} are allowed`);
+  if (bytes > PAYLOAD_BYTES_MAX) throw new Invalid(`the payload has ${bytes} bytes, at most ${PAYLOAD_BYTES_MAX} are allowed; spawn takes 1 GiB`);
 }
 
 // A Buffer, or for a promise or a Blob a promise of it. Bytes are copied: the caller may reuse them while the request is queued.
@@ -297,6 +299,7 @@ function decode(data, output, invocation) {
 // Of an outcome that has ended; throws what it ended with.
 function valueOf(outcome, output) {
   if (outcome.state !== "done") throw errorOf(outcome.state === "canceled" ? Canceled : (OF_WORK.get(outcome.code) ?? Failed), outcome);
+  if (outcome.output_parts) return new InParts(outcome);
   const data = typeof outcome.output === "string" ? Buffer.from(outcome.output) : Buffer.from(outcome.output_base64 ?? "", "base64");
   return decode(data, output, outcome.invocation);
 }
@@ -812,7 +815,7 @@ const INVOCATION_ID = /^v-[0-7][0-9A-HJKMNP-TV-Z]{25}$/; // A malformed id would
 // What to send now: the server gets the time that is left, and the ids of the riders.
 function fitted(request, ticket) {
   const waits = Math.ceil(Math.max(0, Math.min(request.waits ?? 0, request.until - now(), ticket.lane === "wait" ? SHARED_WAIT_MS : Infinity)));
-  if (request.method === "GET" && ticket.riders.length === 0) return { ...request, waits, parameters: { wait_ms: waits } };
+  if (request.method === "GET" && request.ids && ticket.riders.length === 0) return { ...request, waits, parameters: { wait_ms: waits } };
   if (request.ids) {
     const body = Buffer.from(JSON.stringify({ ids: [...new Set([...request.ids, ...ticket.riders.map((rider) => rider.awaited)])], wait_ms: waits }));
     return { ...request, method: "POST", path: "/outcomes", body, waits, needs: ["items", "errors"], NotFound: Invalid };
@@ -891,7 +894,7 @@ class Link {
 
   async #exchange(connection, request, token) {
     const query = String(new URLSearchParams(request.parameters));
-    const headers = { host: this.address.parts.host, authorization: `Bearer ${token}`, "user-agent": `skep.mjs/${version}` };
+    const headers = { host: this.address.parts.host, authorization: `Bearer ${token}`, "user-agent": `skep.mjs/${version}`, "skep-parts": "1" };
     if (request.key) headers["idempotency-key"] = Buffer.from(request.key).toString("latin1");
     if (request.stream) headers.accept = ITEMS_TYPE;
     let answer;
@@ -1000,6 +1003,101 @@ async function outcomeOf(link, id, lane, { until = Infinity, grace = GRACE_MS, s
   }
 }
 
+// ---- Payloads in parts ----
+
+const tooLarge = () => new Invalid(`the payload has more than the ${LARGE_BYTES_MAX} bytes that are allowed`);
+const viewOf = (bytes) => (ArrayBuffer.isView(bytes) ? new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength) : new Uint8Array(bytes));
+
+// A spawn's payload as an iterable of bytes. A small value is copied at once: the caller may reuse it.
+function piecesOf(payload) {
+  if (isBlob(payload) || isBytes(payload)) {
+    const size = isBlob(payload) ? payload.size : payload.byteLength;
+    if (size > LARGE_BYTES_MAX) throw tooLarge();
+    return size <= PAYLOAD_BYTES_MAX ? [encode(payload)] : isBlob(payload) ? payload.stream() : [payload];
+  }
+  if (payload?.[Symbol.asyncIterator]) return payload;
+  return payload === undefined || payload === null ? [] : [Buffer.from(toJson(payload))];
+}
+
+// Yields { part, last }. A part is known to be the last only when the pieces have ended.
+async function* partsOf(pieces) {
+  let held = [], room = PAYLOAD_BYTES_MAX, size = 0;
+  try {
+    for await (const piece of pieces) {
+      if (typeof piece !== "string" && !isBytes(piece)) throw new Invalid(`the payload gives ${typeof piece}, not bytes or text`);
+      let rest = typeof piece === "string" ? Buffer.from(piece) : viewOf(piece);
+      if ((size += rest.length) > LARGE_BYTES_MAX) throw tooLarge();
+      while (rest.length > 0) {
+        if (room === 0) {
+          yield { part: Buffer.concat(held.splice(0)), last: false };
+          room = PAYLOAD_BYTES_MAX;
+        }
+        const taken = Buffer.from(rest.subarray(0, room));
+        held.push(taken);
+        [rest, room] = [rest.subarray(taken.length), room - taken.length];
+      }
+    }
+  } catch (cause) {
+    throw cause instanceof SkepError ? cause : new Invalid(`the payload could not be read: ${cause?.message ?? cause}`, { cause });
+  }
+  yield { part: Buffer.concat(held), last: true };
+}
+
+// Sends the spawn's request with its payload, or after the upload of a large payload. path: the function's.
+async function sendSpawn(link, path, request, payload) {
+  const { signal } = request, upload = randomBytes(16).toString("hex");
+  const awaited = (promise) => within(Infinity, signal, (resolve, reject) => promise.then(resolve, reject));
+  const unreadable = (cause) => Promise.reject(new Invalid(`the payload could not be read: ${cause?.message ?? cause}`, { cause }));
+  signal?.throwIfAborted();
+  const parts = partsOf(piecesOf(isPromise(payload) ? await awaited(Promise.resolve(payload).catch(unreadable)) : payload));
+  let number = 0, size = 0;
+  try {
+    for (;;) {
+      const { part, last } = (await awaited(parts.next())).value;
+      if (last && number === 0) return await link.send({ ...request, body: part });
+      await link.send({ method: "PUT", path: `${path}/parts`, lane: "spawn", parameters: { upload, number: ++number }, body: part, signal });
+      size += part.length;
+      if (last) return await link.send({ ...request, parameters: { ...request.parameters, upload, upload_bytes: size } });
+    }
+  } catch (error) {
+    parts.return().catch(() => {});
+    if (number > 0 && !(error instanceof Unreachable || error instanceof Unknown)) {
+      // The upload also expires.
+      await link.send({ method: "DELETE", path: `${path}/parts`, lane: "cancel", parameters: { upload }, repeatable: false }).catch(() => {});
+    }
+    const isOld = error instanceof Invalid && error.message.startsWith("no such path");
+    throw isOld && number > 0 ? new Invalid("a payload over 4 MiB needs cluster version 9: upgrade the cluster") : error;
+  }
+}
+
+// An output over 4 MiB that is still to be fetched.
+class InParts {
+  constructor(outcome) {
+    this.invocation = outcome.invocation;
+    this.size = outcome.output_bytes;
+  }
+
+  async *parts(link, signal) {
+    const { invocation } = this;
+    for (let at = 0; at < this.size; at += PAYLOAD_BYTES_MAX) {
+      const parameters = { number: at / PAYLOAD_BYTES_MAX + 1 };
+      const { body } = await link.send({ method: "GET", path: `/invocations/${invocation}/output`, lane: "spawn", parameters, signal, NotFound: Gone })
+        .catch((error) => Promise.reject(noted(error, { invocation })));
+      if (body.length !== Math.min(PAYLOAD_BYTES_MAX, this.size - at)) {
+        throw errorOf(Unreachable, { message: `the part of the output at byte ${at} has the wrong size`, invocation });
+      }
+      yield body;
+    }
+  }
+
+  async value(link, output, signal) {
+    const data = Buffer.allocUnsafe(this.size);
+    let at = 0;
+    for await (const part of this.parts(link, signal)) at += part.copy(data, at);
+    return decode(data, output, this.invocation);
+  }
+}
+
 // ---- The client ----
 
 export class Client {
@@ -1054,7 +1152,18 @@ class Invocation {
     }
   }
 
-  async result({ timeout, signal, ...others } = {}) {
+  async result(options = {}) {
+    const value = valueOf(await this.#end(options), this.#output);
+    return value instanceof InParts ? value.value(this.#link, this.#output, options.signal) : value;
+  }
+
+  async save(to, options = {}) {
+    const value = valueOf(await this.#end(options), "bytes"), large = value instanceof InParts;
+    await pipeline(large ? value.parts(this.#link, options.signal) : [value], typeof to === "string" || to instanceof URL ? createWriteStream(to) : to);
+    return large ? value.size : value.length;
+  }
+
+  async #end({ timeout, signal, ...others }) {
     noOthers(others);
     const ms = timeout === undefined ? Infinity : milliseconds("timeout", timeout);
     const until = now() + ms, grace = Math.max(WAIT_GRACE_MS, GRACE_MS - ms); // A short timeout still allows a round trip.
@@ -1062,7 +1171,7 @@ class Invocation {
       const outcome = await outcomeOf(this.#link, this.id, ms > 0 ? "wait" : "poll", { until, grace, signal }).catch((error) => {
         throw error?.[EXPIRED] ? errorOf(NotEnded, { message: `the state of ${this.id} is not known: ${error.message}`, invocation: this.id }) : error;
       });
-      if (outcome.state !== "queued") return valueOf(outcome, this.#output);
+      if (outcome.state !== "queued") return outcome;
       if (now() >= until) throw errorOf(NotEnded, { message: `${this.id} has not finished yet`, invocation: this.id });
     }
   }
@@ -1122,9 +1231,8 @@ class SkepFunction {
   async spawn(payload, { key, signal, ...options } = {}) {
     key = keyOf(key);
     const request = { method: "POST", path: `${this.#path}/spawn`, lane: "spawn", parameters: spawnOptions(options), key, signal };
-    const body = await bodyOf(payload, Infinity, signal);
     try {
-      const { fields } = await this.#link.send({ ...request, body, needs: ["invocation"] });
+      const { fields } = await sendSpawn(this.#link, this.#path, { ...request, needs: ["invocation"] }, payload);
       return Object.assign(new Invocation(this.#link, fields.invocation, this.#output), { key, existing: Boolean(fields.existing) });
     } catch (error) {
       throw noted(error, { key });
@@ -1506,7 +1614,13 @@ class Outputs {
       for (;;) {
         const index = this.#readable();
         if (index !== undefined) {
-          const value = this.#ended.get(index);
+          let value = this.#ended.get(index);
+          if (value instanceof InParts) {
+            value = await value.value(this.#of.link, this.#of.output, this.#plan.signal).catch((error) => {
+              if (!(error instanceof Failed || error instanceof Gone)) throw error;
+              return noted(error, { index, key: `${this.key}-${index + 1}` });
+            });
+          }
           this.#ended.delete(index);
           this.#given++;
           if (this.#large.has(index)) this.#unreleased.push(this.#large.get(index));

@@ -22,6 +22,7 @@ import dataclasses
 import datetime
 import errno
 import functools
+import io
 import ipaddress
 import itertools
 import json
@@ -39,7 +40,7 @@ import urllib.parse
 import warnings
 import weakref
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Coroutine, Iterable, Iterator, Sequence, Sized
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict, TypeVar, Union
+from typing import IO, TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict, TypeVar, Union
 
 if TYPE_CHECKING:
     import asyncio  # else where it is used: it takes longer to load than all the rest
@@ -55,7 +56,8 @@ Output = Literal["auto", "bytes", "text", "json"]
 _T = TypeVar("_T")
 
 # The API's limits.
-_PAYLOAD_BYTES_MAX = 4 << 20
+_PAYLOAD_BYTES_MAX = 4 << 20  # also of a part
+_LARGE_BYTES_MAX = 1 << 30
 _BATCH_BYTES_MAX = 2 << 20  # of a batch before its last item: with that one it stays below the 8 MiB of a body
 _BATCH_ITEMS_MAX = 256
 _KEY_BYTES_MAX = 128
@@ -299,7 +301,7 @@ def _json_fault(value: object) -> str | None:
     return f" has the type {type(value).__name__}, which JSON cannot hold: convert it, or pass bytes as the whole payload"
 
 
-def _encode(payload: object) -> bytes:
+def _encode(payload: object, limit: int = _PAYLOAD_BYTES_MAX) -> bytes:
     if payload is None:
         return b""
     if isinstance(payload, (bytes, bytearray, memoryview)):
@@ -314,8 +316,8 @@ def _encode(payload: object) -> bytes:
             raise Invalid("the payload contains itself, or is nested too deeply") from None
         except (TypeError, ValueError) as error:
             raise Invalid(f"the payload is neither bytes nor JSON: {error}") from None
-    if len(data) > _PAYLOAD_BYTES_MAX:
-        raise Invalid(f"the payload has {len(data)} bytes, at most {_PAYLOAD_BYTES_MAX} are allowed")
+    if len(data) > limit:
+        raise Invalid(f"the payload has {len(data)} bytes, at most {limit} are allowed" + ("; spawn takes 1 GiB" if limit < _LARGE_BYTES_MAX else ""))
     return data
 
 
@@ -339,10 +341,19 @@ def _decode(data: bytes, output: Output, invocation_id: str | None) -> Any:
         raise _error(Failed, {"message": f"the output is not valid {output}: {error}", "invocation": invocation_id}) from None
 
 
+class _InParts(NamedTuple):
+    """An output over 4 MiB that is still to be fetched."""
+
+    invocation: str
+    size: int
+
+
 def _value(outcome: dict[str, Any], output: Output) -> Any:
     """Of an outcome that has ended; raises what it ended with."""
     if outcome["state"] != "done":
         raise _error(_OF_WORK.get("CANCELED" if outcome["state"] == "canceled" else outcome["code"], Failed), outcome)
+    if outcome.get("output_parts"):
+        return _InParts(outcome["invocation"], outcome["output_bytes"])
     text = outcome.get("output")
     return _decode(base64.b64decode(outcome.get("output_base64", "")) if text is None else text.encode(), output, outcome["invocation"])
 
@@ -1019,7 +1030,7 @@ class _Request:
     def fitted(self, ticket: _Ticket) -> _Request:
         """What to send now: the server gets the time that is left, and the ids of the riders."""
         waits = max(0.0, min(self.waits, self.until - time.monotonic(), _SHARED_WAIT_S if ticket.lane == "wait" else math.inf))
-        if self.method == "GET" and not ticket.riders:
+        if self.method == "GET" and self.ids and not ticket.riders:
             return dataclasses.replace(self, waits=waits, parameters={"wait_ms": math.ceil(waits * 1000)})
         if self.ids:
             ids = list(dict.fromkeys([*self.ids, *(rider.awaited for rider in ticket.riders)]))
@@ -1056,7 +1067,7 @@ class Client:
         if self._proxy and not self._tls:
             raise Invalid(f"proxy: {self.url} would show the token to the proxy: use https")
         self._base = parts.path.rstrip("/") + "/api/v1"
-        self._headers = f"Host: {parts.netloc}\r\nUser-Agent: skep.py/{__version__}\r\n"
+        self._headers = f"Host: {parts.netloc}\r\nUser-Agent: skep.py/{__version__}\r\nSkep-Parts: 1\r\n"
         self._owner = object()  # marks this client's connections in the pool, which must not keep the client alive
         self._reached_at = -math.inf  # when the server last answered
         self._failed_at, self._failure = -math.inf, ""  # the last attempt to connect that failed
@@ -1291,6 +1302,108 @@ def _output(output: Output) -> Output:
     return output
 
 
+# ---- Payloads in parts ----
+
+
+def _is_stream(payload: object) -> bool:
+    return isinstance(payload, (os.PathLike, Iterator, AsyncIterable)) or (hasattr(payload, "read") and not isinstance(payload, (dict, list, tuple, str)))
+
+
+class _Source:
+    """Cuts a spawn's payload into parts: a path, a file, an iterator of bytes, or a value."""
+
+    def __init__(self, payload: Any, waiter: _Waiter, stack: contextlib.ExitStack) -> None:
+        self.rest, self.size = memoryview(b""), 0
+        self.pieces: Any = None
+        if isinstance(payload, os.PathLike):
+            try:
+                payload = stack.enter_context(open(payload, "rb"))
+            except OSError as error:
+                raise Invalid(f"the payload cannot be read: {error}") from error
+            self.check(os.fstat(payload.fileno()).st_size)
+        if not _is_stream(payload):
+            self.rest = memoryview(_encode(payload, _LARGE_BYTES_MAX))
+        elif isinstance(payload, AsyncIterable):
+            if waiter is _BLOCKING:
+                raise Invalid("an async iterator as a payload needs aspawn")
+            self.pieces = payload.__aiter__()
+        else:
+            self.pieces = iter(lambda: payload.read(1 << 20) or _END, _END) if hasattr(payload, "read") else payload
+
+    @staticmethod
+    def check(size: int) -> None:
+        if size > _LARGE_BYTES_MAX:
+            raise Invalid(f"the payload has more than the {_LARGE_BYTES_MAX} bytes that are allowed")
+
+    async def has_more(self) -> bool:
+        while not self.rest and self.pieces is not None:
+            try:
+                piece = await self.pieces.__anext__() if hasattr(self.pieces, "__anext__") else next(self.pieces)
+            except (StopIteration, StopAsyncIteration):
+                self.pieces = None
+                break
+            if not isinstance(piece, (bytes, bytearray, memoryview)):
+                raise Invalid(f"the payload gives {type(piece).__name__}, not bytes; open a file with 'rb', and make other iterators a list")
+            self.rest = memoryview(bytes(piece))
+        return bool(self.rest)
+
+    async def part(self) -> bytes:
+        pieces, room = [], _PAYLOAD_BYTES_MAX
+        while room and await self.has_more():
+            pieces.append(self.rest[:room])
+            self.rest, room = self.rest[room:], room - len(pieces[-1])
+        self.size += _PAYLOAD_BYTES_MAX - room
+        self.check(self.size)
+        return b"".join(pieces)
+
+
+async def _send_spawn(of: Function, waiter: _Waiter, request: _Request, payload: object) -> _Answer:
+    """Sends the request with its payload, or after the upload of a large payload."""
+    client, path, upload = of._client, of._path + "/parts", {"upload": os.urandom(16).hex()}
+    with contextlib.ExitStack() as stack:
+        source = _Source(payload, waiter, stack)
+        part = await source.part()
+        if not await source.has_more():
+            request.body = part
+            return await client._request(waiter, request)
+        try:
+            for number in itertools.count(1):
+                await client._request(waiter, _Request("PUT", path, "spawn", {**upload, "number": number}, part))
+                if not (part := await source.part()):
+                    break
+            request.parameters.update(upload, upload_bytes=source.size)
+            return await client._request(waiter, request)
+        except Exception as error:
+            if not isinstance(error, (Unreachable, Unknown)):
+                with contextlib.suppress(Error):  # The upload also expires.
+                    await client._request(waiter, _Request("DELETE", path, "cancel", upload, repeatable=False))
+            if isinstance(error, Invalid) and str(error).startswith("no such path"):
+                raise Invalid("a payload over 4 MiB needs cluster version 9: upgrade the cluster") from None
+            raise
+
+
+async def _fetch(client: Client, waiter: _Waiter, output: _InParts, write: Callable[[bytes], object]) -> None:
+    for at in range(0, output.size, _PAYLOAD_BYTES_MAX):
+        request = _Request("GET", f"/invocations/{output.invocation}/output", "spawn", {"number": at // _PAYLOAD_BYTES_MAX + 1}, not_found=Gone)
+        try:
+            part = (await client._request(waiter, request)).body
+            if len(part) != min(_PAYLOAD_BYTES_MAX, output.size - at):
+                raise Unreachable(f"the part of the output at byte {at} has the wrong size")
+        except Error as error:
+            error.invocation = output.invocation
+            raise
+        write(part)
+
+
+async def _whole(client: Client, waiter: _Waiter, value: Any, output: Output) -> Any:
+    """The value, fetched if it is in parts."""
+    if not isinstance(value, _InParts):
+        return value
+    data = io.BytesIO()
+    await _fetch(client, waiter, value, data.write)
+    return _decode(data.getvalue(), output, value.invocation)
+
+
 class Invocation:
     """A durable invocation. `existing`: its key was known, by an earlier spawn or by a try whose answer was lost."""
 
@@ -1309,6 +1422,13 @@ class Invocation:
 
     async def aresult(self, timeout: Duration | None = None) -> Any:
         return await self._result(_LOOP, timeout)
+
+    def save(self, to: str | os.PathLike[str] | IO[bytes], timeout: Duration | None = None) -> int:
+        """As `result`, but writes the output's bytes to a path or a binary file, in bounded memory. Returns their number."""
+        return _run(self._save(_BLOCKING, to, timeout))
+
+    async def asave(self, to: str | os.PathLike[str] | IO[bytes], timeout: Duration | None = None) -> int:
+        return await self._save(_LOOP, to, timeout)
 
     def cancel(self, reason: str = "") -> bool:
         """Whether it is canceled; False when it had ended in another way."""
@@ -1346,6 +1466,23 @@ class Invocation:
         return await self._outcome(waiter, "poll", until)
 
     async def _result(self, waiter: _Waiter, timeout: Duration | None) -> Any:
+        return await _whole(self._client, waiter, _value(await self._end(waiter, timeout), self._output), self._output)
+
+    async def _save(self, waiter: _Waiter, to: str | os.PathLike[str] | IO[bytes], timeout: Duration | None) -> int:
+        value = _value(await self._end(waiter, timeout), "bytes")
+        with open(to, "wb") if isinstance(to, (str, os.PathLike)) else contextlib.nullcontext(to) as file:
+
+            def write(data: bytes) -> None:
+                while (written := file.write(data)) is not None and written < len(data):  # An unbuffered file may take less.
+                    data = data[written:]
+
+            if isinstance(value, _InParts):
+                await _fetch(self._client, waiter, value, write)
+                return value.size
+            write(value)
+            return len(value)
+
+    async def _end(self, waiter: _Waiter, timeout: Duration | None) -> dict[str, Any]:
         seconds = math.inf if timeout is None else _seconds("timeout", timeout)
         until, grace = time.monotonic() + seconds, max(_WAIT_GRACE_S, _GRACE_S - seconds)  # A short timeout still allows a round trip.
         try:
@@ -1356,7 +1493,7 @@ class Invocation:
             if error._expired:
                 raise _error(NotEnded, {"message": f"the state of {self.id} is not known: {error}", "invocation": self.id}) from None
             raise
-        return _value(outcome, self._output)
+        return outcome
 
     async def _cancel(self, waiter: _Waiter, reason: str) -> bool:
         try:
@@ -1397,7 +1534,10 @@ class Function:
     def spawn(self, payload: object = None, *, key: str | None = None, priority: int | None = None, delay: Duration | None = None,
               at: datetime.datetime | None = None, deadline: Duration | None = None, ttl: Duration | None = None,
               timeout: Duration | None = None) -> Invocation:
-        """Returns once the cluster has promised to run it. The options are those of `skep spawn`; without a key one is made up."""
+        """Returns once the cluster has promised to run it. The options are those of `skep spawn`; without a key one is made up.
+
+        The payload may have 1 GiB. It may also be a pathlib.Path, a binary file or an iterator of bytes, which are read in bounded memory.
+        """
         return _run(self._spawn(_BLOCKING, payload, key, _Options(priority=priority, delay=delay, at=at, deadline=deadline, ttl=ttl, timeout=timeout)))
 
     async def aspawn(self, payload: object = None, *, key: str | None = None, priority: int | None = None, delay: Duration | None = None,
@@ -1436,9 +1576,9 @@ class Function:
         return _decode(answer.body, self._output, answer.headers.get("skep-invocation"))
 
     async def _spawn(self, waiter: _Waiter, payload: object, key: str | None, options: _Options) -> Invocation:
-        request = _Request("POST", self._path + "/spawn", "spawn", _spawn_options(options), _encode(payload), _key(key), needs=("invocation",))
+        request = _Request("POST", self._path + "/spawn", "spawn", _spawn_options(options), key=_key(key), needs=("invocation",))
         try:
-            fields = (await self._client._request(waiter, request)).json
+            fields = (await _send_spawn(self, waiter, request, payload)).json
         except Error as error:
             error.key = request.key
             raise
@@ -1902,7 +2042,11 @@ class _Mapper:
             if self.report is not None and self.progress() != self.reported:
                 self.reported = self.progress()
                 self.report(self.reported)
-        value = self.ended.pop(index)
+        try:
+            value = await _whole(self.client, self.waiter, self.ended[index], self.function._output)
+        except (Failed, Gone) as error:
+            error.index, error.key, value = index, f"{self.key}-{index + 1}", error
+        del self.ended[index]
         self.given += 1
         if index in self.large:
             self.read.append(self.large.pop(index))

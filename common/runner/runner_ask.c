@@ -34,7 +34,7 @@ static struct status body_read(struct bytes data, struct runner_ask *a, struct e
     if (r.failed) {
         return status_fail(msg, STATUS_INVALID, "the request of %zu bytes is cut short", data.size);
     }
-    if ((a->flags & ~(RUNNER_ASK_DETACH | RUNNER_ASK_SMALL)) != 0) {
+    if ((a->flags & ~(RUNNER_ASK_DETACH | RUNNER_ASK_SMALL | RUNNER_ASK_IN_PARTS)) != 0) {
         return status_fail(msg, STATUS_INVALID, "the request has unknown flags 0x%x", a->flags);
     }
     if (!text_take(function, a->function) || !text_take(text, a->text)) {
@@ -45,6 +45,13 @@ static struct status body_read(struct bytes data, struct runner_ask *a, struct e
         return status_fail(msg, STATUS_LIMIT, "the payload has %zu bytes, at most %d are allowed",
                            r.rest.size, RUNNER_FRAME_BYTES_MAX);
     }
+    if (a->kind == RUNNER_ASK_SPAWN && (a->flags & RUNNER_ASK_IN_PARTS) != 0) {
+        a->upload_bytes = reader_u64(&r);
+        return !r.failed && r.rest.size > 0 && r.rest.size < sizeof a->upload &&
+                       text_take(r.rest, a->upload)
+                   ? status_ok()
+                   : status_fail(msg, STATUS_INVALID, "the spawn names no upload");
+    }
     a->payload = r.rest;
     return status_ok();
 }
@@ -52,7 +59,7 @@ static struct status body_read(struct bytes data, struct runner_ask *a, struct e
 struct status runner_ask_decode(const struct runner_frame *f, struct runner_ask *out,
                                 struct errmsg *msg)
 {
-    if (f->status < RUNNER_ASK_CALL || f->status > RUNNER_ASK_CHECK) {
+    if (f->status < RUNNER_ASK_CALL || f->status > RUNNER_ASK_PART_PUT) {
         return status_fail(msg, STATUS_INVALID, "the request has the unknown kind %u", f->status);
     }
     struct runner_ask a = {.id = f->id, .kind = (enum runner_ask_kind)f->status};

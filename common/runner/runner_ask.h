@@ -18,6 +18,9 @@ enum runner_ask_kind {
     /* The next two have no data, and the id of an earlier ASK. */
     RUNNER_ASK_DROP = 6,  /* nobody waits for the answer any more */
     RUNNER_ASK_CHECK = 7, /* answered, with UNKNOWN, only if that request is not open */
+    /* A part of a large payload; timeout_ms is its number, from 1. */
+    RUNNER_ASK_PART_GET = 8, /* of the own input; with an invocation, of that child's output */
+    RUNNER_ASK_PART_PUT = 9, /* of the own output; with a function, of the upload named `text` */
 };
 
 enum {
@@ -26,10 +29,14 @@ enum {
     RUNNER_ASK_TEXT_BYTES = 256,
     RUNNER_ASK_DETACH = 1, /* of a spawn */
     RUNNER_ASK_SMALL = 2,  /* of a result: leave out an output over RUNNER_SMALL_OUTPUT_BYTES */
+    /* Of a spawn: the payload is the size (8 bytes) and the name of an upload. Of a result: the
+     * runner takes an output in parts. */
+    RUNNER_ASK_IN_PARTS = 4,
     RUNNER_SMALL_OUTPUT_BYTES = 4096,
     RUNNER_ANSWER_EXISTING = 1, /* the spawn's key was known */
     RUNNER_ANSWER_RAN = 2,      /* the status is of the call's work, not of the request */
     RUNNER_ANSWER_OMITTED = 4,  /* the output was left out */
+    RUNNER_ANSWER_IN_PARTS = 8, /* the data is the output's size, 8 bytes */
 };
 
 struct runner_ask {
@@ -42,6 +49,8 @@ struct runner_ask {
     char function[RUNNER_ASK_TEXT_BYTES];
     char text[RUNNER_ASK_TEXT_BYTES]; /* a spawn's key, or the reason of a cancel */
     struct bytes payload;
+    char upload[RUNNER_ASK_TEXT_BYTES]; /* of a spawn with RUNNER_ASK_IN_PARTS */
+    uint64_t upload_bytes;
 };
 
 struct runner_answer {

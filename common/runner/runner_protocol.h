@@ -93,9 +93,15 @@ enum {
     RUNNER_FLAG_ITEMS = 8,     /* the caller takes items */
     RUNNER_FLAG_HTTP = 16,     /* the input is an HTTP request */
     RUNNER_FLAG_EXPLICIT = 32, /* with RUNNER_FLAG_ITEMS: STREAM_EXPLICIT */
-    RUNNER_INVOKE_FLAGS = RUNNER_FLAG_ITEMS | RUNNER_FLAG_HTTP | RUNNER_FLAG_EXPLICIT,
+    /* These two need RUNNER_HAS_PARTS. runner_ask.h has the requests for parts. */
+    RUNNER_FLAG_OUTPUT_IN_PARTS = 64, /* an output over RUNNER_FRAME_BYTES_MAX is allowed */
+    RUNNER_FLAG_INPUT_IN_PARTS = 128, /* the data is the input's size, 8 bytes */
+    RUNNER_INVOKE_FLAGS = RUNNER_FLAG_ITEMS | RUNNER_FLAG_HTTP | RUNNER_FLAG_EXPLICIT |
+                          RUNNER_FLAG_OUTPUT_IN_PARTS | RUNNER_FLAG_INPUT_IN_PARTS,
 };
-enum { RUNNER_HAS_ITEMS = 1, RUNNER_FEATURES = RUNNER_HAS_ITEMS };
+enum { RUNNER_HAS_ITEMS = 1, RUNNER_HAS_PARTS = 2, RUNNER_FEATURES = RUNNER_HAS_ITEMS | RUNNER_HAS_PARTS };
+/* In place of the kind of a RESULT without data: the offset is the size of an output in parts. */
+enum { RUNNER_KIND_IN_PARTS = 0x80 };
 enum { RUNNER_ITEM_MORE = 0x100, RUNNER_KIND_BITS = 8, RUNNER_KIND_MASK = 0xff };
 
 /* The arg of a successful RESULT. kind: of its data; offset: where the items before it ended. */

@@ -69,6 +69,7 @@ skep_library(scheduler_core
     nodes.c
     obstacles.c
     outcomes.c
+    payload_parts.c
     pending_shares.c
     pool_alerts.c
     pool_census.c

@@ -34,6 +34,7 @@
 #include "scheduler/core/uploads.h"
 #include "scheduler/core/vuln_requests.h"
 #include "scheduler/state/audit_rows.h"
+#include "scheduler/core/payload_parts.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -237,6 +238,9 @@ static void route(struct core *c, struct core_time now, uint64_t peer, const str
     case MESSAGE_SPAWN:
         spawns_receive(c, now, peer, m);
         break;
+    case MESSAGE_PART_PUT:
+        payload_parts_put(c, now, peer, m);
+        break;
     case MESSAGE_OUTCOME_QUERY:
         outcomes_receive(c, now, peer, m);
         break;
@@ -300,7 +304,7 @@ void core_receive(struct core *c, struct core_time now, uint64_t peer, const str
     const struct peer *p = peer_find(c, peer);
     c->gate.now = now;
     c->gate.asker = p != NULL && p->who.role == ROLE_USER ? p : NULL;
-    if (m->type != MESSAGE_SPAWN && message_caller(m) != NULL && p != NULL &&
+    if (m->type != MESSAGE_SPAWN && m->type != MESSAGE_PART_PUT && message_caller(m) != NULL && p != NULL &&
         p->who.role == ROLE_AGENT) {
         nested_receive(c, now, peer, m);
     } else {

@@ -20,6 +20,7 @@
 #include "scheduler/core/tenants.h"
 #include "scheduler/core/unstored.h"
 #include "scheduler/state/function_spec.h"
+#include "scheduler/core/payload_parts.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -28,6 +29,7 @@ enum {
     /* How long an invoke may be on its way, since the agent counts the timeout from its arrival.
      * Longer than one waits for its payload outside the log. */
     INVOKE_WAY_US = 12000000,
+    PASSED_MAX = 64, /* large inputs that one dispatch passes over */
     WAKE_MAX = 2000,
     COLLECT_MAX = 5000,
     COLLECT_APPLY_MAX = 8,
@@ -299,6 +301,32 @@ static bool is_too_old(const struct core *c, struct core_time now, const struct 
     return true;
 }
 
+/* Takes the next job, and changes *i if a large input needs another instance. A large input that no
+ * free instance takes goes to the end of its lane, so that other jobs pass it. */
+static struct job *pick(struct core *c, struct core_time now, struct function_state *f,
+                        struct instance **i)
+{
+    struct job *passed[PASSED_MAX], *j;
+    size_t count = 0;
+    while ((j = jobs_pick(&c->catalog.jobs, f->jobs, now.mono_us)) != NULL && j->large) {
+        struct instance *taker = payload_parts_place(c, f);
+        if (taker != NULL) {
+            *i = taker;
+            break;
+        }
+        bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
+        passed[count++] = j;
+        j = NULL;
+        if (count == PASSED_MAX) {
+            break;
+        }
+    }
+    for (size_t k = 0; k < count; k++) {
+        jobs_unbusy(&c->catalog.jobs, passed[k], durable_wall_ms(c, now), false);
+    }
+    return j;
+}
+
 bool durable_run(struct core *c, struct core_time now, struct function_state *f)
 {
     if (!may_start(c, f) || now.mono_us < f->jobs_pause_us) {
@@ -315,7 +343,7 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
         !bucket_take(&f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, now.mono_us)) {
         return false;
     }
-    struct job *j = jobs_pick(&c->catalog.jobs, f->jobs, now.mono_us);
+    struct job *j = pick(c, now, f, &i);
     if (j == NULL) {
         bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
         return false;

@@ -16,6 +16,7 @@
 #include "scheduler/core/instances.h"
 #include "scheduler/core/nodes.h"
 #include "scheduler/core/unstored.h"
+#include "proto/part_list.h"
 
 #include <stdio.h>
 
@@ -138,6 +139,7 @@ static void end_submit(struct attempt_end *e, struct core_time now, const struct
     struct core *c = e->core;
     char text[JOB_MESSAGE_BYTES_MAX];
     (void)snprintf(text, sizeof text, "%s", r->message == NULL ? "" : r->message);
+    const bool parts = core_cluster_version(c) >= PART_LIST_VERSION;
     const struct command cmd = {
         .type = COMMAND_FINISH,
         .by = "",
@@ -149,6 +151,7 @@ static void end_submit(struct attempt_end *e, struct core_time now, const struct
                            .output = r->output,
                            .output_ref = r->output_ref,
                            .output_bytes = r->output_bytes,
+                           .upload_bytes = parts ? r->upload_bytes : 0,
                            .run_us = r->run_us,
                            .node = node,
                            .crashed = status_from_wire(r->code) == STATUS_CRASHED,

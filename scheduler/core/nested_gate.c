@@ -14,6 +14,7 @@
 #include "scheduler/state/function_spec.h"
 #include "scheduler/state/jobs_family.h"
 #include "scheduler/state/share.h"
+#include "scheduler/core/payload_parts.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -235,6 +236,15 @@ struct status nested_spawn_fill(const struct core *c, uint64_t peer, const struc
     return status_ok();
 }
 
+struct status nested_tenant(const struct core *c, uint64_t peer, const struct caller *caller,
+                            struct name *out, struct errmsg *msg)
+{
+    struct asker k;
+    TRY(asker_find(c, peer, caller, &k, msg));
+    tenant_of(k.function, out);
+    return status_ok();
+}
+
 /* Spawns that are not committed yet do not count: NESTED_PARENT_REQUESTS_MAX bounds those. */
 static struct status spawn_check(const struct core *c, const struct asker *k, const struct spawn *m,
                                  struct errmsg *msg)
@@ -274,7 +284,16 @@ static struct status request_check(const struct core *c, const struct asker *k,
     case MESSAGE_CALL:
         TRY(child_check(c, k, m->call.function, msg));
         return nested_waits_check(c, k->instance, msg);
+    case MESSAGE_PART_PUT: /* Without a function, it is of the caller's own output. */
+        return m->part_put.function[0] == '\0' ? status_ok()
+                                               : child_check(c, k, m->part_put.function, msg);
     case MESSAGE_OUTCOME_QUERY:
+        if (m->outcome_query.input) {
+            return id_compare(m->outcome_query.invocation, k->invocation) == 0 &&
+                           jobs_find(&c->catalog.jobs, k->invocation) != NULL
+                       ? status_ok()
+                       : jobs_unknown(m->outcome_query.invocation, msg);
+        }
         TRY(own_check(c, k, m->outcome_query.invocation, msg));
         return m->outcome_query.wait_ms == 0 ? status_ok()
                                              : nested_waits_check(c, k->instance, msg);
@@ -294,7 +313,7 @@ static void request_count(struct core *c, const struct asker *k, const struct me
         audit_count(c, by, "call", m->call.function, code);
     } else if (m->type == MESSAGE_SPAWN && code != STATUS_OK) { /* Its command counts the rest. */
         audit_count(c, by, "spawn", m->spawn.function, code);
-    } else if (m->type == MESSAGE_OUTCOME_QUERY && code == STATUS_OK) {
+    } else if (m->type == MESSAGE_OUTCOME_QUERY && code == STATUS_OK && !m->outcome_query.input) {
         const struct job *j = jobs_find(&c->catalog.jobs, m->outcome_query.invocation);
         audit_count(c, by, "outcome_query", j->function->name, code);
     }
@@ -355,6 +374,17 @@ static void outcome_take(struct core *c, struct core_time now, uint64_t peer, co
     }
 }
 
+static void input_take(struct core *c, uint64_t peer, const struct asker *k,
+                       const struct message *m)
+{
+    const struct job *j = jobs_find(&c->catalog.jobs, k->invocation);
+    if (j != NULL) {
+        payload_parts_send(c, peer, m, j);
+    } else {
+        gate_refuse(c, peer, m, STATUS_NOT_FOUND, "the calling invocation is not durable");
+    }
+}
+
 struct changing {
     struct core *core;
     uint64_t peer, request;
@@ -399,6 +429,8 @@ void nested_receive(struct core *c, struct core_time now, uint64_t peer, const s
         gate_refuse(c, peer, m, s.code, msg.text);
     } else if (m->type == MESSAGE_CALL) {
         call_take(c, now, peer, &k, m);
+    } else if (m->type == MESSAGE_OUTCOME_QUERY && m->outcome_query.input) {
+        input_take(c, peer, &k, m);
     } else if (m->type == MESSAGE_OUTCOME_QUERY) {
         outcome_take(c, now, peer, &k, m);
     } else if (m->child_change.change == CHILD_AWAITED) {

@@ -80,6 +80,7 @@ static struct message lead_make(const struct core *c, const struct node *n, stru
         m.lead.cluster[m.lead.cluster_count++] = c->cluster_id;
     }
     m.lead.nested = true;
+    m.lead.takes_parts = true;
     m.lead.empty = conflicts_cluster_is_empty(c);
     m.lead.schedulers = mem_must(arena_zalloc(a, schedulers, sizeof(struct pair)));
     m.lead.revoked = mem_must(arena_zalloc(a, revoked, sizeof(struct text)));

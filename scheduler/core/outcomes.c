@@ -10,6 +10,7 @@
 #include "scheduler/core/unstored.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/state/share.h"
+#include "scheduler/core/payload_parts.h"
 
 #include <stddef.h>
 
@@ -102,7 +103,12 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
                                     .held = held,
                                     .blocked = blocked}};
     outcome_shorten(&m.outcome, to->output_max);
-    c->env.send(c->env.data, to->peer, &m);
+    if (s.output_parts.size > 0 && to->output_max == 0) {
+        outcome_fail(c, to->peer, to->request, STATUS_UNSUPPORTED,
+                     "the output is over 4 MiB, and this client is too old to read it; upgrade it");
+    } else {
+        c->env.send(c->env.data, to->peer, &m);
+    }
     arena_close(&a);
 }
 
@@ -203,6 +209,12 @@ static void read_later(struct core *c, struct core_time now, const struct outcom
     }
 }
 
+/* An asker that takes parts has a limit which leaves every outcome as it is. */
+static uint32_t output_max_of(const struct outcome_query *q)
+{
+    return q->output_max == 0 && q->takes_parts ? UINT32_MAX : q->output_max;
+}
+
 void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     if (!c->leader) {
@@ -218,8 +230,18 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
     j = j != NULL && gate_reads_outcome(c, peer, j) ? j : NULL;
     const struct outcome_asker asker = {.peer = peer,
                                         .request = m->request,
-                                        .output_max = m->outcome_query.output_max,
+                                        .output_max = output_max_of(&m->outcome_query),
                                         .admitted = j != NULL};
+    if (m->outcome_query.input) {
+        outcome_fail(c, peer, m->request, STATUS_DENIED, "only its attempt can read an input");
+        return;
+    }
+    if (j != NULL && j->state == INVOCATION_DONE && m->outcome_query.part != 0) {
+        if (!outcome_refuse(c, &asker, j)) {
+            payload_parts_send(c, peer, m, j);
+        }
+        return;
+    }
     if (j != NULL && (j->state == INVOCATION_DONE || j->state == INVOCATION_CANCELED)) {
         outcome_send(c, &asker, j); /* An end that stays: true whoever leads. */
         return;

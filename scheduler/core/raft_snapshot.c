@@ -15,6 +15,7 @@ struct core_pin {
     struct buffer catalog; /* encoded when pinned: it is small beside the invocations */
     struct restore_pin *restore;
     struct job_pin *jobs;
+    bool has_uploads;
     bool has_credentials; /* of the backup schedule */
 };
 
@@ -41,6 +42,7 @@ struct core_pin *core_pin(struct core *c)
         return NULL;
     }
     p->has_credentials = c->catalog.backup != NULL && c->catalog.backup->credentials[0] != '\0';
+    p->has_uploads = c->catalog.jobs.uploads != NULL;
     p->restore = restore_pin(&c->restore);
     return p;
 }
@@ -52,8 +54,8 @@ struct status core_pin_encode(const struct core_pin *p, struct parts *out)
     return restore_pin_encode(p->restore, out);
 }
 
-/* The first frame of a backup, which holds neither markers nor the credentials of its own target;
- * idle: nor any other invocation. */
+/* The first frame of a backup, which holds neither markers, uploads nor the credentials of its own
+ * target; idle: nor any other invocation. */
 static struct status head_encode(const struct core_pin *p, bool idle, struct parts *out)
 {
     struct arena a = {.bytes_max = SIZE_MAX / 2};
@@ -63,6 +65,7 @@ static struct status head_encode(const struct core_pin *p, bool idle, struct par
     struct status s = state_decode(bytes_of(p->catalog.data, p->catalog.size), &a, &state, &msg);
     if (status_is_ok(s)) {
         state.jobs_count = idle ? 0 : state.jobs_count - jobs_pin_markers(p->jobs);
+        state.uploads_count = 0;
         if (idle) {
             state.input_secret = (struct bytes){0}; /* the first spawn brings another one */
         }
@@ -81,7 +84,7 @@ static struct status head_encode(const struct core_pin *p, bool idle, struct par
 
 struct status core_pin_encode_work(const struct core_pin *p, struct parts *out)
 {
-    if (jobs_pin_markers(p->jobs) == 0 && !p->has_credentials) {
+    if (jobs_pin_markers(p->jobs) == 0 && !p->has_credentials && !p->has_uploads) {
         return core_pin_encode(p, out);
     }
     TRY(head_encode(p, false, out));
@@ -161,7 +164,7 @@ void core_payloads_of_work(const struct core *c,
                            void (*fn)(void *data, const struct digest *payload), void *data)
 {
     for (const struct job_payload *p = c->catalog.jobs.payloads; p != NULL; p = p->hh.next) {
-        if (!p->marker) {
+        if (!p->marker && p->refs > p->upload_refs) {
             fn(data, &p->digest);
         }
     }

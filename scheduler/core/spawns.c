@@ -11,6 +11,7 @@
 #include "scheduler/core/nested_gate.h"
 #include "scheduler/core/work_bounds.h"
 #include "scheduler/state/function_spec.h"
+#include "proto/part_list.h"
 
 #include <string.h>
 
@@ -129,12 +130,23 @@ static struct status spawn_command(struct core *c, struct core_time now, const s
         .payload = m->payload,
         .payload_ref = m->payload_ref,
         .payload_bytes = digest_is_zero(&m->payload_ref) ? m->payload.size : m->payload_bytes,
+        .upload = m->upload,
         .priority = m->priority == 0 ? SPAWN_PRIORITY_DEFAULT : m->priority,
         .not_before_ms = not_before,
         .deadline_at_ms = deadline < last ? deadline : last,
         .ttl_ms = ttl,
         .timeout_ms = m->timeout_ms,
         .schedule = ""};
+    if (m->upload != NULL && m->upload[0] != '\0') {
+        if (out->payload_bytes > 0 || m->payload_bytes > 0) {
+            return status_fail(msg, STATUS_INVALID, "a spawn has a payload or an upload, not both");
+        }
+        if (strlen(m->upload) > UPLOAD_NAME_BYTES_MAX) {
+            return status_fail(msg, STATUS_INVALID, "the upload's name is longer than %d bytes",
+                               UPLOAD_NAME_BYTES_MAX);
+        }
+        out->payload_bytes = m->upload_bytes;
+    }
     return status_ok();
 }
 

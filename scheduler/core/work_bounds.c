@@ -8,6 +8,7 @@
 #include "scheduler/core/tenants.h"
 #include "scheduler/core/work_in_flight.h"
 #include "scheduler/state/share.h"
+#include "scheduler/state/jobs_uploads.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -205,7 +206,7 @@ struct status work_bounds_spawn(struct core *c, struct core_time now, const stru
         .space = f->space,
         .storing = *storing,
         .bytes = s->payload.size,
-        .file_bytes = s->payload_bytes > s->payload.size ? jobs_file_bytes(s->payload_bytes) : 0};
+        .file_bytes = s->payload_bytes > s->payload.size && !payload_is_large(s->payload_bytes) ? jobs_file_bytes(s->payload_bytes) : 0};
     TRY(tenant_has_room(c, tenant, msg));
     struct status fits = queued_check(c, &g, msg);
     if (status_is_ok(fits)) {
@@ -300,6 +301,33 @@ void work_bounds_round(struct core *c, const struct function_state *f)
     }
 }
 
+struct output_size {
+    uint64_t bytes;
+    uint64_t before; /* of the parts that are stored already */
+};
+
+static struct status output_check(struct core *c, struct core_time now, const struct job *j,
+                                  struct output_size size, const struct core_storing *storing,
+                                  struct errmsg *msg)
+{
+    const struct function_state *f = j->function->state;
+    if (f == NULL || !namespaces_are_shared(c)) {
+        return status_ok();
+    }
+    struct growth g = {.stored = j->function->space,
+                       .space = f->space,
+                       .storing = *storing,
+                       .file_bytes = jobs_file_bytes(size.bytes)};
+    uint64_t inputs = g.stored->input_file_bytes;
+    if (files_use(c, &g).own - inputs <= inputs / OUTPUTS_PER_INPUTS_PART) {
+        return status_ok();
+    }
+    uint64_t freed = jobs_input_file_bytes(&c->catalog.jobs, j);
+    freed -= size.before < freed ? size.before : freed;
+    g.file_bytes -= freed < g.file_bytes ? freed : g.file_bytes;
+    return noted(f->space, now, files_check(c, &g, msg), msg);
+}
+
 struct status core_output_check(struct core *c, struct core_time now, struct id128 invocation,
                                 uint64_t bytes, const struct core_storing *storing,
                                 struct errmsg *msg)
@@ -308,21 +336,46 @@ struct status core_output_check(struct core *c, struct core_time now, struct id1
     if (j == NULL || j->state != INVOCATION_QUEUED) {
         return status_fail(msg, STATUS_CONFLICT, "the invocation has already finished");
     }
-    const struct function_state *f = j->function->state;
-    if (f == NULL || !namespaces_are_shared(c)) {
+    return output_check(c, now, j, (struct output_size){.bytes = bytes}, storing, msg);
+}
+
+/* ---- Parts ---- */
+
+struct status work_bounds_part(struct core *c, struct core_time now, const struct command_part *p,
+                               const struct core_storing *storing, struct errmsg *msg)
+{
+    const struct job_table *t = &c->catalog.jobs;
+    const struct function_state *f = function_state_find(c, p->key->function);
+    const struct job_namespace *n = f->jobs->space;
+    const struct bytes parts = job_upload_parts(jobs_upload_find(t, p->key));
+    const struct job *j = jobs_find(t, p->key->invocation);
+    const struct share_use uploads = {n->uploads + 1, jobs_uploads_count(t) + 1};
+    if (part_list_get(parts, p->number).bytes > 0) {
         return status_ok();
     }
-    struct growth g = {.stored = j->function->space,
-                       .space = f->space,
-                       .storing = *storing,
-                       .file_bytes = jobs_file_bytes(bytes)};
-    uint64_t inputs = g.stored->input_file_bytes;
-    if (files_use(c, &g).own - inputs <= inputs / OUTPUTS_PER_INPUTS_PART) {
-        return status_ok();
+    /* Running attempts bound the uploads of outputs. */
+    if (parts.size == 0 && j == NULL && !share_fits(uploads, UPLOADS_MAX)) {
+        return noted(f->space, now,
+                     status_fail(msg, STATUS_LIMIT,
+                                 "namespace %s has reached its limit of unfinished uploads (%u)",
+                                 n->name.text, n->uploads),
+                     msg);
     }
-    uint64_t freed = jobs_input_file_bytes(&c->catalog.jobs, j);
-    g.file_bytes -= freed < g.file_bytes ? freed : g.file_bytes;
-    return noted(f->space, now, files_check(c, &g, msg), msg);
+    struct status fits = status_ok();
+    if (j != NULL) {
+        const struct output_size size = {p->bytes, (uint64_t)part_list_count(parts) * PART_BYTES};
+        fits = output_check(c, now, j, size, storing, msg);
+    } else if (namespaces_are_shared(c)) {
+        const struct growth g = {.stored = n,
+                                 .space = f->space,
+                                 .storing = *storing,
+                                 .file_bytes = jobs_file_bytes(p->bytes)};
+        fits = noted(f->space, now, files_check(c, &g, msg), msg);
+    }
+    if (!status_is_ok(fits)) {
+        evictions_ask(c, &f->space->name);
+    }
+    return fits;
 }
 
 /* ---- For operators ---- */

@@ -31,6 +31,10 @@ NODISCARD struct status work_bounds_waiter(struct core *c, struct core_time now,
 NODISCARD struct status work_bounds_spawn(struct core *c, struct core_time now,
                                           const struct command_spawn *s,
                                           const struct core_storing *storing, struct errmsg *msg);
+/* A part of an upload, for a function that exists. A part that the upload has already passes. */
+NODISCARD struct status work_bounds_part(struct core *c, struct core_time now,
+                                         const struct command_part *p,
+                                         const struct core_storing *storing, struct errmsg *msg);
 /* A user's command about durable invocations, just before it is proposed. */
 NODISCARD struct status work_bounds_request(struct core *c, struct core_time now,
                                             const struct command *cmd, const char *user,

@@ -31,6 +31,9 @@ const char *work_in_flight_function(const struct core *c, const struct command *
         const char *function = cmd->command_spawn.function;
         return strcmp(function, JOB_MARKER_NAME) == 0 ? NULL : function;
     }
+    if (cmd->type == COMMAND_PART) {
+        return cmd->command_part.key->function;
+    }
     const struct job *j = job_of(c, cmd);
     return j == NULL ? NULL : j->function->name;
 }
@@ -60,6 +63,8 @@ struct work_in_flight work_in_flight_add(struct core *c, const struct command *c
         w.load.file_bytes = digest_is_zero(&s->payload_ref) ? 0 : jobs_file_bytes(s->payload_bytes);
     } else if (cmd->type == COMMAND_REDRIVE) {
         w.tenant = pending_shares_add(&c->tenants_queuing, job_of(c, cmd)->tenant->name, 0);
+    } else if (cmd->type == COMMAND_PART && !cmd->command_part.drop) {
+        w.load.file_bytes = jobs_file_bytes(cmd->command_part.bytes);
     } else if (cmd->type == COMMAND_FINISH) {
         w.load.file_bytes = jobs_file_bytes(cmd->command_finish.output_bytes);
     }

@@ -1,4 +1,4 @@
-/* The way in: see payloads.h. A job is one payload of a SPAWN or RESULT:
+/* The way in: see payloads.h. A job is one payload of a SPAWN, PART_PUT or RESULT:
  *
  *     hashing -> storing: here and at the others -> enough of them have it -> the core
  *        |           | store full, no majority in time, leadership lost, client gone
@@ -70,18 +70,22 @@ static uint32_t retry_ms(enum status_code code)
     return code == STATUS_INVALID || code == STATUS_NOT_FOUND ? 0 : PAYLOAD_RETRY_MS;
 }
 
-static void spawn_refuse(struct payloads *p, uint64_t peer, uint64_t request, enum status_code code,
-                         uint32_t retry_after_ms, const char *text)
+/* Refuses a SPAWN or a PART_PUT. */
+static void request_refuse(struct payloads *p, uint64_t peer, const struct message *request,
+                           enum status_code code, uint32_t retry_after_ms, const char *text)
 {
     p->stats.refused++;
-    const struct message m = {.type = MESSAGE_SPAWN_REPLY,
-                              .request = request,
-                              .spawn_reply = {.code = (uint32_t)code,
-                                              .message = text,
-                                              .leader = code == STATUS_NOT_LEADER
-                                                            ? p->env.leader_address(p->env.data)
-                                                            : "",
-                                              .retry_after_ms = retry_after_ms}};
+    const char *leader = code == STATUS_NOT_LEADER ? p->env.leader_address(p->env.data) : "";
+    struct message m = {.request = request->request};
+    if (request->type == MESSAGE_SPAWN) {
+        m.type = MESSAGE_SPAWN_REPLY;
+        m.spawn_reply = (struct spawn_reply){
+            .code = code, .message = text, .leader = leader, .retry_after_ms = retry_after_ms};
+    } else {
+        m.type = MESSAGE_REPLY;
+        m.reply = (struct reply){
+            .code = code, .message = text, .leader = leader, .retry_after_ms = retry_after_ms};
+    }
     p->env.send(p->env.data, peer, &m);
 }
 
@@ -98,15 +102,15 @@ static void result_postpone(struct payloads *p, uint64_t peer, const struct mess
     p->env.output_waits(p->env.data, peer, m, text);
 }
 
-/* Refuses a SPAWN or postpones a RESULT whose payload the stores cannot take. */
+/* Refuses a request or postpones a RESULT whose payload the stores cannot take. */
 static void refuse_for_space(struct payloads *p, uint64_t peer, const struct message *m,
                              enum status_code code, const char *text)
 {
     if (p->env.no_space != NULL) {
         p->env.no_space(p->env.data, peer, m, text);
     }
-    if (m->type == MESSAGE_SPAWN) {
-        spawn_refuse(p, peer, m->request, code, PAYLOAD_RETRY_MS, text);
+    if (m->type != MESSAGE_RESULT) {
+        request_refuse(p, peer, m, code, PAYLOAD_RETRY_MS, text);
     } else {
         result_postpone(p, peer, m, text);
     }
@@ -150,6 +154,13 @@ static void job_drop(struct payload_job *job)
     }
 }
 
+static struct digest *ref_of(struct message *m)
+{
+    return m->type == MESSAGE_SPAWN      ? &m->spawn.payload_ref
+           : m->type == MESSAGE_PART_PUT ? &m->part_put.ref
+                                         : &m->result.output_ref;
+}
+
 /* Ends the job: OK hands it to the core, with the payload's name in place of its bytes. */
 static void job_end(struct payload_job *job, enum status_code code, const char *text)
 {
@@ -166,7 +177,7 @@ static void job_end(struct payload_job *job, enum status_code code, const char *
         message_decode(bytes_of(job->message.data, job->message.size), &arena, &m, &msg);
     CHECK(decoded.code != STATUS_INVALID && decoded.code != STATUS_UNSUPPORTED);
     bool no_space = code == STATUS_LIMIT || code == STATUS_IO;
-    if (status_is_ok(decoded) && code == STATUS_OK && m.type == MESSAGE_SPAWN) {
+    if (status_is_ok(decoded) && code == STATUS_OK && m.type != MESSAGE_RESULT) {
         /* What the core would refuse by now must not stay on disk. */
         code = p->env.check(p->env.data, peer, &m, &(struct payloads_storing){0}, &msg).code;
         (void)snprintf(why, sizeof why, "%s", msg.text);
@@ -175,18 +186,14 @@ static void job_end(struct payload_job *job, enum status_code code, const char *
     job_drop(job);
     if (!status_is_ok(decoded)) {
         LOG_ERROR("out of memory; a payload's message is lost");
-    } else if (code == STATUS_OK && m.type == MESSAGE_SPAWN) {
-        p->stats.stored++;
-        m.spawn.payload_ref = digest;
-        p->env.core(p->env.data, peer, &m);
     } else if (code == STATUS_OK) {
         p->stats.stored++;
-        m.result.output_ref = digest;
+        *ref_of(&m) = digest;
         p->env.core(p->env.data, peer, &m);
     } else if (no_space) {
         refuse_for_space(p, peer, &m, code, why);
-    } else if (m.type == MESSAGE_SPAWN) {
-        spawn_refuse(p, peer, m.request, code, retry_ms(code), why);
+    } else if (m.type != MESSAGE_RESULT) {
+        request_refuse(p, peer, &m, code, retry_ms(code), why);
     } else {
         result_postpone(p, peer, &m, why);
     }
@@ -275,7 +282,7 @@ static bool job_step(struct payload_job *job, const struct payloads_other *other
         return true;
     }
     if (!p->env.leader(p->env.data)) {
-        if (job->type == MESSAGE_SPAWN) {
+        if (job->type != MESSAGE_RESULT) {
             job_end(job, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
         } else {
             job_drop(job);
@@ -377,7 +384,7 @@ static struct status job_new(struct payloads *p, uint64_t peer, const struct mes
     job->id = ++p->request_last;
     job->peer = peer;
     job->type = m->type;
-    job->deadline_us = payloads_after(p, m->type == MESSAGE_SPAWN ? p->config.spawn_ms
+    job->deadline_us = payloads_after(p, m->type != MESSAGE_RESULT ? p->config.spawn_ms
                                                                   : (uint32_t)PAYLOAD_RESULT_MS);
     if (m->type == MESSAGE_RESULT) {
         job->invocation = m->result.invocation;
@@ -409,15 +416,27 @@ static bool jobs_fit(const struct payloads *p, const struct payload_share *own, 
            share_fits((struct share_use){own->job_bytes + bytes, p->job_bytes + bytes}, bytes_max);
 }
 
-/* Starts to store the payload of m. Errors: those of env.check; NOMEM; LIMIT for a SPAWN, and
+const char *payloads_function(const struct payloads *p, const struct message *m)
+{
+    if (m->type == MESSAGE_SPAWN) {
+        return m->spawn.function;
+    }
+    if (m->type == MESSAGE_RESULT) {
+        return p->env.invocation_function(p->env.data, m->result.invocation);
+    }
+    const struct part_put *put = &m->part_put;
+    return put->function[0] != '\0' || put->caller_count != 1
+               ? put->function
+               : p->env.invocation_function(p->env.data, put->caller->invocation);
+}
+
+/* Starts to store the payload of m. Errors: those of env.check; NOMEM; LIMIT for a request, and
  * UNAVAILABLE for a RESULT, when too many payloads are on their way. */
 static struct status job_start(struct payloads *p, uint64_t peer, const struct message *m,
                                struct bytes payload, struct errmsg *msg)
 {
-    bool spawn = m->type == MESSAGE_SPAWN;
-    struct payload_share *own =
-        share_hold(p, spawn ? m->spawn.function
-                            : p->env.invocation_function(p->env.data, m->result.invocation));
+    bool spawn = m->type != MESSAGE_RESULT;
+    struct payload_share *own = share_hold(p, payloads_function(p, m));
     const struct payloads_storing storing = {p->job_bytes, own->job_bytes, own->spawns};
     struct status s = p->env.check(p->env.data, peer, m, &storing, msg);
     if (status_is_ok(s) && !jobs_fit(p, own, payload.size,
@@ -455,14 +474,32 @@ static void spawn_receive(struct payloads *p, uint64_t peer, const struct messag
         (void)snprintf(text, sizeof text,
                        "the payload has %zu bytes; at most %d (4 MiB) can be spawned", payload.size,
                        PAYLOAD_BYTES_MAX);
-        spawn_refuse(p, peer, m->request, STATUS_LIMIT, 0, text);
+        request_refuse(p, peer, m, STATUS_LIMIT, 0, text);
         return;
     }
     struct errmsg msg = {.text = ""};
     clean.spawn.payload_bytes = payload.size;
     struct status s = job_start(p, peer, &clean, payload, &msg);
     if (!status_is_ok(s)) {
-        spawn_refuse(p, peer, m->request, s.code, retry_ms(s.code), msg.text);
+        request_refuse(p, peer, m, s.code, retry_ms(s.code), msg.text);
+    }
+}
+
+static void part_receive(struct payloads *p, uint64_t peer, const struct message *m)
+{
+    struct message clean = *m;
+    const struct bytes data = m->part_put.data;
+    clean.part_put.data = bytes_of(NULL, 0);
+    clean.part_put.ref = (struct digest){{0}};
+    clean.part_put.bytes = (uint32_t)data.size;
+    if (m->part_put.drop) {
+        p->env.core(p->env.data, peer, &clean);
+        return;
+    }
+    struct errmsg msg = {.text = ""};
+    struct status s = job_start(p, peer, &clean, data, &msg);
+    if (!status_is_ok(s)) {
+        request_refuse(p, peer, m, s.code, retry_ms(s.code), msg.text);
     }
 }
 
@@ -504,6 +541,7 @@ static void result_receive(struct payloads *p, uint64_t peer, const struct messa
     struct message clean = *m;
     clean.result.output_ref = (struct digest){{0}};
     clean.result.output_bytes = 0;
+    clean.result.upload_bytes = m->result.output.size == 0 ? m->result.upload_bytes : 0;
     struct bytes output = m->result.output;
     bool outside = m->result.durable && output.size > 0 &&
                    (output.size > SPAWN_INLINE_BYTES_MAX ||
@@ -558,6 +596,9 @@ void payloads_receive(struct payloads *p, uint64_t peer, const struct message *m
     switch (m->type) {
     case MESSAGE_SPAWN:
         spawn_receive(p, peer, m);
+        break;
+    case MESSAGE_PART_PUT:
+        part_receive(p, peer, m);
         break;
     case MESSAGE_RESULT:
         result_receive(p, peer, m);

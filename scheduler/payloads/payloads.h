@@ -7,6 +7,7 @@
  *      much in flight, or stores are full -> LIMIT; no majority in time -> UNAVAILABLE; leadership
  *      was lost -> NOT_LEADER; the client went away -> nothing. Of a RESULT: env.output_waits; its
  *      agent keeps it and sends it again.
+ *      A PART_PUT is treated as a SPAWN, and is refused with a REPLY.
  * Out: an INVOKE or OUTCOME of the core that names a payload -> read, or fetched from another
  *      scheduler -> sent with the bytes. Failures: nobody that can be reached has it -> the core is
  *      given a RESULT with UNAVAILABLE for that attempt; the user an OUTCOME with UNAVAILABLE. No
@@ -132,9 +133,11 @@ struct payloads *payloads_new(uv_loop_t *loop, struct payload_store *store,
 /* Drops payloads on their way, then calls cb; p is freed by then. */
 void payloads_close(struct payloads *p, void (*cb)(void *data), void *data);
 
-/* A SPAWN of a user, a RESULT of an agent, or PAYLOAD_* of another scheduler. SPAWN and RESULT go
+/* A SPAWN or PART_PUT, a RESULT of an agent, or PAYLOAD_* of another scheduler. The first three go
  * on to env.core, now or later, or are answered. */
 void payloads_receive(struct payloads *p, uint64_t peer, const struct message *m);
+/* Returns the function of a SPAWN, PART_PUT or RESULT, borrowed; "": it is unknown. */
+const char *payloads_function(const struct payloads *p, const struct message *m);
 /* Takes a message of the core. True: the message names a payload, and leaves with its bytes. False:
  * the caller sends it. */
 bool payloads_send(struct payloads *p, uint64_t peer, const struct message *m);

@@ -8,6 +8,7 @@
 #include "scheduler/server/seals.h"
 #include "scheduler/server/server_internal.h"
 #include "scheduler/state/function_spec.h"
+#include "scheduler/core/payload_parts.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -116,6 +117,8 @@ static void no_space(void *data, uint64_t peer, const struct message *m, const c
     struct server *s = data;
     if (m->type == MESSAGE_SPAWN) {
         core_input_refused(s->core, m->spawn.function);
+    } else if (m->type == MESSAGE_PART_PUT) {
+        core_input_refused(s->core, payloads_function(s->payloads, m));
     } else if (session_find(s, peer) != NULL) {
         core_output_refused(s->core, server_now(s), peer, &m->result, why);
     }
@@ -153,6 +156,9 @@ static struct status check(void *data, uint64_t peer, const struct message *m,
 {
     struct server *s = data;
     const struct core_storing others = {storing->bytes, storing->own_bytes, storing->own_spawns};
+    if (m->type == MESSAGE_PART_PUT) {
+        return payload_parts_check(s->core, server_now(s), peer, &m->part_put, &others, msg);
+    }
     return m->type == MESSAGE_SPAWN
                ? core_spawn_check(s->core, server_now(s), peer, &m->spawn, &others, msg)
                : core_output_check(s->core, server_now(s), m->result.invocation,
@@ -302,6 +308,8 @@ void payload_adapter_applied(struct server *s, const struct command *cmd, struct
         ended(s->payloads, &cmd->command_spawn.payload_ref);
     } else if (cmd->type == COMMAND_FINISH) {
         ended(s->payloads, &cmd->command_finish.output_ref);
+    } else if (cmd->type == COMMAND_PART) {
+        ended(s->payloads, &cmd->command_part.ref);
     } else if (cmd->type == COMMAND_RESTORE) {
         payloads_restored(s->payloads);
     }

@@ -175,6 +175,7 @@ static void route(struct server *s, struct session *from, const struct message *
 {
     static server_handler *const receivers[MESSAGE_TYPE_COUNT_] = {
         [MESSAGE_REPLY] = on_reply,
+        [MESSAGE_PART_PUT] = payload_adapter_receive,
         [MESSAGE_SPAWN] = payload_adapter_receive,
         [MESSAGE_OUTCOME_QUERY] = to_core,
         [MESSAGE_CALL] = to_core,
@@ -239,7 +240,7 @@ static bool is_admitted(struct server *s, const struct session *from, const stru
     if (from->who.role == ROLE_USER) {
         return core_admit(s->core, server_now(s), from->handle, m);
     }
-    const bool nested = m->type == MESSAGE_CALL || m->type == MESSAGE_SPAWN ||
+    const bool nested = m->type == MESSAGE_CALL || m->type == MESSAGE_SPAWN || m->type == MESSAGE_PART_PUT ||
                         m->type == MESSAGE_OUTCOME_QUERY || m->type == MESSAGE_CHILD_CHANGE;
     return !nested || core_admit_nested(s->core, server_now(s), from->handle, m);
 }

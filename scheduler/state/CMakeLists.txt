@@ -35,6 +35,7 @@ skep_library(scheduler_state
     jobs_schedules.c
     jobs_snapshot.c
     jobs_tag.c
+    jobs_uploads.c
     jobs_usage.c
     keys.c
     machines.c

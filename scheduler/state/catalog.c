@@ -14,6 +14,7 @@
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
 #include "scheduler/state/vulns.h"
+#include "scheduler/state/jobs_uploads.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -307,6 +308,7 @@ static struct status apply_function_delete(struct catalog *c, const struct comma
                            jobs->queued, f->name, f->name);
     }
     jobs_schedules_keep(&c->jobs, f->name, NULL);
+    jobs_uploads_forget_function(&c->jobs, f->name);
     exercises_forget_function(c, f->name);
     function_remove(c, f);
     return status_ok();
@@ -580,6 +582,12 @@ static struct status apply_finish(struct catalog *c, const struct command *cmd, 
     return jobs_finish(&c->jobs, c->time_ms, f, spec, msg);
 }
 
+static struct status apply_part(struct catalog *c, const struct command *cmd, struct errmsg *msg)
+{
+    const struct command_part *p = &cmd->command_part;
+    return jobs_part(&c->jobs, c->time_ms, p, spec_of(c, p->key->function), msg);
+}
+
 static struct status apply_cancel(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     return jobs_cancel(&c->jobs, c->time_ms, &cmd->command_invocation_cancel, msg);
@@ -666,6 +674,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         [COMMAND_SCHEDULER_PUT] = apply_scheduler_put,
         [COMMAND_SCHEDULER_REMOVE] = apply_scheduler_remove,
         [COMMAND_SPAWN] = apply_spawn,
+        [COMMAND_PART] = apply_part,
         [COMMAND_FINISH] = apply_finish,
         [COMMAND_INVOCATION_CANCEL] = apply_cancel,
         [COMMAND_REDRIVE] = apply_redrive,

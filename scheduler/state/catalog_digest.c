@@ -10,6 +10,7 @@
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/state_hash.h"
 #include "scheduler/state/vulns.h"
+#include "scheduler/state/jobs_uploads.h"
 
 #include <string.h>
 
@@ -134,7 +135,7 @@ uint64_t catalog_digest(const struct catalog *c)
         h = state_hash(h, &r->time_ms, sizeof r->time_ms);
     }
     const uint64_t jobs[] = {HASH_COUNT(c->jobs.jobs), c->jobs.sum, c->jobs.late, c->jobs.bytes};
-    h = state_hash(h, jobs, sizeof jobs);
+    h = jobs_uploads_digest(&c->jobs, state_hash(h, jobs, sizeof jobs));
     for (const struct job_schedule *s = c->jobs.schedules; s != NULL; s = s->hh.next) {
         h = state_hash(hash_text(h, s->key), &s->fired_ms, sizeof s->fired_ms);
     }

@@ -9,6 +9,7 @@
 #include "scheduler/state/pools_internal.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/vulns.h"
+#include "scheduler/state/jobs_uploads.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -123,6 +124,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     }
     out->jobs_count = HASH_COUNT(c->jobs.jobs);
     out->jobs_late = c->jobs.late;
+    TRY(jobs_uploads_export(&c->jobs, a, out));
     TRY(pool_certificates_export(c, a, out));
     TRY(keys_export(&c->keys, a, out));
     TRY(audit_chain_export(&c->audit, a, out));
@@ -258,6 +260,7 @@ static struct status import_all(struct catalog *c, const struct state *s, struct
     }
     c->jobs.late = s->jobs_late;
     TRY(status_prefix(msg, jobs_secret_take(&c->jobs, s->input_secret), "secret of inputs"));
+    TRY(jobs_uploads_import(&c->jobs, s, msg));
     TRY(pool_certificates_import(c, s, msg));
     TRY(keys_import(&c->keys, s, msg));
     TRY(audit_chain_import(&c->audit, s, msg));

@@ -2,6 +2,7 @@
 #include "scheduler/state/jobs_internal.h"
 
 #include "scheduler/state/jobs_family.h"
+#include "scheduler/state/jobs_uploads.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -99,7 +100,7 @@ struct job_function *jobs_function_get(struct job_table *t, const char *name)
 
 void jobs_function_release(struct job_table *t, struct job_function *f)
 {
-    if (f->jobs > 0 || f->state != NULL) {
+    if (f->jobs > 0 || f->uploads > 0 || f->state != NULL) {
         return;
     }
     function_free(t, f);
@@ -174,15 +175,21 @@ static void key_add(struct job_table *t, struct job *j, const struct state_job *
 
 /* ---- Payloads outside the log ---- */
 
-void jobs_payload_ref(struct job_table *t, const struct job *j, const struct digest *d,
+struct job_payload *jobs_payload_find(const struct job_table *t, const struct digest *d)
+{
+    struct job_payload *p;
+    HASH_FIND(hh, t->payloads, d, sizeof *d, p);
+    return p;
+}
+
+void jobs_payload_ref(struct job_table *t, struct job_namespace *n, const struct digest *d,
                       uint64_t bytes, bool input)
 {
     if (digest_is_zero(d)) {
         return;
     }
-    job_usage_file_add(t, j, d, bytes, input);
-    struct job_payload *p;
-    HASH_FIND(hh, t->payloads, d, sizeof *d, p);
+    job_usage_file_add(t, n, d, bytes, input);
+    struct job_payload *p = jobs_payload_find(t, d);
     if (p == NULL) {
         p = mem_must(mem_zalloc(1, sizeof *p));
         p->digest = *d;
@@ -191,12 +198,12 @@ void jobs_payload_ref(struct job_table *t, const struct job *j, const struct dig
     p->refs++;
 }
 
-void jobs_payload_unref(struct job_table *t, const struct job *j, const struct digest *d)
+void jobs_payload_unref(struct job_table *t, struct job_namespace *n, const struct digest *d)
 {
     struct job_payload *p = NULL;
     if (!digest_is_zero(d)) {
-        job_usage_file_remove(t, j, d);
-        HASH_FIND(hh, t->payloads, d, sizeof *d, p);
+        job_usage_file_remove(t, n, d);
+        p = jobs_payload_find(t, d);
     }
     if (p == NULL || --p->refs > 0) {
         return;
@@ -206,6 +213,22 @@ void jobs_payload_unref(struct job_table *t, const struct job *j, const struct d
     mem_free(p);
     if (t->payload_dropped != NULL) {
         t->payload_dropped(t->data, &gone);
+    }
+}
+
+void jobs_parts_ref(struct job_table *t, struct job_namespace *n, struct bytes list, bool input)
+{
+    for (uint32_t k = 1; k <= part_list_count(list); k++) {
+        const struct part_entry e = part_list_get(list, k);
+        jobs_payload_ref(t, n, &e.digest, e.bytes, input);
+    }
+}
+
+void jobs_parts_unref(struct job_table *t, struct job_namespace *n, struct bytes list)
+{
+    for (uint32_t k = 1; k <= part_list_count(list); k++) {
+        const struct part_entry e = part_list_get(list, k);
+        jobs_payload_unref(t, n, &e.digest);
     }
 }
 
@@ -471,8 +494,11 @@ struct job *job_new(struct job_table *t, const struct state_job *s, uint64_t now
     if (s->key[0] != '\0') {
         key_add(t, j, s);
     }
-    jobs_payload_ref(t, j, &s->payload_ref, s->payload_bytes, true);
-    jobs_payload_ref(t, j, &s->output_ref, s->output_bytes, false);
+    jobs_payload_ref(t, j->function->space, &s->payload_ref, s->payload_bytes, true);
+    jobs_payload_ref(t, j->function->space, &s->output_ref, s->output_bytes, false);
+    jobs_parts_ref(t, j->function->space, s->payload_parts, true);
+    jobs_parts_ref(t, j->function->space, s->output_parts, false);
+    j->large = s->payload_parts.size > 0;
     if (s->lineage_count > 0) {
         job_family_join(t, j, s->lineage);
     }
@@ -495,8 +521,10 @@ void job_free(struct job_table *t, struct job *j)
     struct arena a = {0};
     struct state_job s;
     jobs_content(t, j, &a, &s);
-    jobs_payload_unref(t, j, &s.payload_ref);
-    jobs_payload_unref(t, j, &s.output_ref);
+    jobs_payload_unref(t, j->function->space, &s.payload_ref);
+    jobs_payload_unref(t, j->function->space, &s.output_ref);
+    jobs_parts_unref(t, j->function->space, s.payload_parts);
+    jobs_parts_unref(t, j->function->space, s.output_parts);
     arena_close(&a);
     t->sum -= job_sum(j);
     job_unfile(t, j);
@@ -531,6 +559,7 @@ void jobs_clear(struct job_table *t)
     struct job *j, *next;
     void (*dropped)(void *, const struct digest *) = t->payload_dropped;
     t->payload_dropped = NULL; /* A table that is closed names nothing, but nothing is deleted. */
+    job_uploads_clear(t);
     HASH_ITER(hh, t->jobs, j, next) {
         job_free(t, j);
     }
@@ -580,7 +609,8 @@ uint64_t jobs_next_end(const struct job_table *t)
 {
     struct job_ends *ends = (struct job_ends *)(uintptr_t)&t->ends; /* RB_MIN only reads */
     const struct job *j = RB_MIN(job_ends, ends);
-    return j == NULL ? UINT64_MAX : j->end_ms;
+    const uint64_t upload_ms = jobs_uploads_next_end(t);
+    return j == NULL || upload_ms < j->end_ms ? upload_ms : j->end_ms;
 }
 
 /* The next lane of the ring whose tenant may start one; its turn is counted. */

@@ -2,6 +2,9 @@
  * function's specification and the replicated part of the table, nothing else. */
 #include "scheduler/state/jobs_internal.h"
 
+#include "common/store/digest.h"
+#include "scheduler/state/jobs_uploads.h"
+
 #include <endian.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -112,21 +115,39 @@ struct job *jobs_spawned_before(const struct job_table *t, const struct command_
     return k == NULL ? NULL : k->job;
 }
 
-struct status jobs_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
-                         const struct command_spawn *s, const struct function_spec *spec,
-                         struct errmsg *msg)
+static struct status key_conflict(const struct command_spawn *s, struct errmsg *msg)
 {
-    TRY(jobs_secret_take(t, s->input_secret));
-    if (job_is_marker(t, s->function)) {
-        return marker_spawn(t, index, time_ms, s, msg);
+    return status_fail(msg, STATUS_CONFLICT, "key %.80s was used for another payload of %s", s->key,
+                       s->function);
+}
+
+/* With its place in the log. */
+struct spawning {
+    uint64_t index, time_ms;
+    const struct command_spawn *command;
+    struct bytes parts;
+};
+
+/* A key compares a large input by the digest of its list. */
+static struct command_spawn compared(const struct spawning *w)
+{
+    struct command_spawn s = *w->command;
+    if (w->parts.size > 0) {
+        /* Out of memory ends the process. */
+        CHECK(status_is_ok(digest_of(&w->parts, 1, &s.payload_ref)));
     }
+    return s;
+}
+
+static struct status spawn(struct job_table *t, const struct spawning *w,
+                           const struct function_spec *spec, struct errmsg *msg)
+{
+    const struct command_spawn *s = w->command, input = compared(w);
+    const uint64_t time_ms = w->time_ms;
     const struct job *before = jobs_spawned_before(t, s);
     if (before != NULL) {
-        return job_tag_fits(t, &before->key->tag, s)
-                   ? status_of(STATUS_EXISTS)
-                   : status_fail(msg, STATUS_CONFLICT,
-                                 "key %.80s was used for another payload of %s", s->key,
-                                 s->function);
+        return job_tag_fits(t, &before->key->tag, &input) ? status_of(STATUS_EXISTS)
+                                                          : key_conflict(s, msg);
     }
     if (s->schedule[0] != '\0' &&
         s->schedule_at_ms <= jobs_last_fired(t, s->function, s->schedule)) {
@@ -149,7 +170,8 @@ struct status jobs_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
         .timeout_ms = s->timeout_ms,
         .lineage = s->lineage,
         .lineage_count = s->lineage_count,
-        .index = index,
+        .payload_parts = w->parts,
+        .index = w->index,
         .created_ms = time_ms,
         .patience_ms = s->deadline_at_ms > from_ms ? s->deadline_at_ms - from_ms : 1,
         .state = INVOCATION_QUEUED,
@@ -162,7 +184,7 @@ struct status jobs_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
      * of jobs must be the same everywhere: JOBS_BYTES_MAX counts them. */
     struct job_tag tag;
     if (s->key[0] != '\0' || !t->has_secret) {
-        tag = job_tag_make(t, s);
+        tag = job_tag_make(t, &input);
         job_tag_put(&tag, &job);
     }
     struct job *j = job_new(t, &job, time_ms);
@@ -172,6 +194,51 @@ struct status jobs_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
     }
     job_changed(t, j, JOB_QUEUED);
     return status_ok();
+}
+
+/* The spawn that took an upload may be repeated, with only the size left to compare. */
+static struct status spawn_without_upload(const struct job_table *t, const struct command_spawn *s,
+                                          struct errmsg *msg)
+{
+    const struct job *before = jobs_spawned_before(t, s);
+    if (before == NULL) {
+        return status_fail(msg, STATUS_INVALID,
+                           "upload %.64s is not known: a spawn has taken it, or it got no part for "
+                           "too long; upload the input again",
+                           s->upload);
+    }
+    struct arena a = {0};
+    struct state_job first;
+    jobs_content(t, before, &a, &first);
+    const bool same = first.payload_bytes == s->payload_bytes;
+    arena_close(&a);
+    return same ? status_of(STATUS_EXISTS) : key_conflict(s, msg);
+}
+
+struct status jobs_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
+                         const struct command_spawn *s, const struct function_spec *spec,
+                         struct errmsg *msg)
+{
+    TRY(jobs_secret_take(t, s->input_secret));
+    if (job_is_marker(t, s->function)) {
+        return marker_spawn(t, index, time_ms, s, msg);
+    }
+    struct spawning w = {.index = index, .time_ms = time_ms, .command = s};
+    if (s->upload == NULL || s->upload[0] == '\0') {
+        return spawn(t, &w, spec, msg);
+    }
+    struct job_upload *u = jobs_upload_find(
+        t, &(struct upload_key){.function = s->function, .tenant = s->tenant, .name = s->upload});
+    if (u == NULL) {
+        return spawn_without_upload(t, s, msg);
+    }
+    w.parts = job_upload_parts(u);
+    TRY(part_list_check_whole(w.parts, s->payload_bytes, msg));
+    const struct status spawned = spawn(t, &w, spec, msg);
+    if (status_is_ok(spawned) || spawned.code == STATUS_EXISTS) {
+        job_upload_free(t, u);
+    }
+    return spawned;
 }
 
 /* ---- Changing one ---- */
@@ -209,7 +276,9 @@ static void change_end(struct change *c, enum invocation_state state, uint64_t e
 
 static void drop_input(struct change *c)
 {
-    jobs_payload_unref(c->table, c->job, &c->content.payload_ref);
+    jobs_payload_unref(c->table, c->job->function->space, &c->content.payload_ref);
+    jobs_parts_unref(c->table, c->job->function->space, c->content.payload_parts);
+    c->content.payload_parts = bytes_of(NULL, 0);
     c->content.payload = bytes_of(NULL, 0);
     c->content.payload_ref = (struct digest){{0}};
 }
@@ -239,6 +308,7 @@ static void end(struct change *c, uint64_t time_ms, enum invocation_state state,
     s->expires_ms = expires_ms(t, s, time_ms);
     uint64_t end_ms = s->expires_ms;
     change_end(c, state, end_ms);
+    job_uploads_forget(t, j, UINT32_MAX);
     j->busy = false;
     job_changed(t, j, JOB_ENDED);
 }
@@ -285,6 +355,7 @@ static void failed(struct change *c, uint64_t time_ms, const struct command_fini
     char text[REASON_TEXT];
     s->code = f->code;
     s->message = f->message;
+    job_uploads_forget(c->table, c->job, f->attempt);
     if (f->attempt >= JOB_ATTEMPTS_MAX) {
         (void)snprintf(text, sizeof text, "%u attempts were made or lost; the last one: %.200s",
                        f->attempt, f->message);
@@ -325,11 +396,36 @@ static struct status find(struct job_table *t, struct id128 id, struct job **out
     return *out != NULL ? status_ok() : jobs_unknown(id, msg);
 }
 
+/* Finds the parts of a large output. Without them, as after a backup restore, the attempt counts as
+ * lost; with parts that do not add up, as failed. */
+static struct bytes output_parts(const struct job_table *t, const struct job *j,
+                                 struct command_finish *f)
+{
+    const struct upload_key key = {.function = j->function->name,
+                                   .tenant = "",
+                                   .name = "",
+                                   .invocation = j->id,
+                                   .attempt = f->attempt,
+                                   .attempt_term = f->attempt_term};
+    const struct bytes parts = job_upload_parts(jobs_upload_find(t, &key));
+    if (status_is_ok(part_list_check_whole(parts, f->upload_bytes, NULL))) {
+        return parts;
+    }
+    f->code = parts.size == 0 ? STATUS_UNKNOWN : STATUS_FAILED;
+    f->message = "parts of the output are missing";
+    return bytes_of(NULL, 0);
+}
+
 struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct command_finish *f,
                           const struct function_spec *spec, struct errmsg *msg)
 {
+    struct command_finish checked = *f;
+    f = &checked;
     struct job *j = jobs_find(t, f->invocation);
     bool ended = j == NULL || j->state != INVOCATION_QUEUED;
+    const struct bytes parts = !ended && f->code == STATUS_OK && f->upload_bytes > 0
+                                   ? output_parts(t, j, &checked)
+                                   : bytes_of(NULL, 0);
     /* An attempt number below what is known: its failure has been counted, or was given up. */
     bool old = !ended && f->code != STATUS_OK && f->attempt != 0 && f->attempt <= j->attempts;
     if (ended || old) {
@@ -349,11 +445,15 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
         failed(&c, time_ms, f, spec);
         return status_ok();
     }
-    jobs_payload_ref(t, j, &f->output_ref, f->output_bytes, false);
-    jobs_payload_unref(t, j, &s->output_ref); /* A restored one may have had another. */
+    struct job_namespace *space = j->function->space;
+    jobs_payload_ref(t, space, &f->output_ref, f->output_bytes, false);
+    jobs_parts_ref(t, space, parts, false);
+    jobs_payload_unref(t, space, &s->output_ref); /* A restored one may have had another. */
+    jobs_parts_unref(t, space, s->output_parts);
+    s->output_parts = parts;
     s->output = f->output;
     s->output_ref = f->output_ref;
-    s->output_bytes = digest_is_zero(&f->output_ref) ? f->output.size : f->output_bytes;
+    s->output_bytes = parts.size > 0 ? f->upload_bytes : digest_is_zero(&f->output_ref) ? f->output.size : f->output_bytes;
     end(&c, time_ms, INVOCATION_DONE, STATUS_OK, "");
     return status_ok();
 }
@@ -459,7 +559,9 @@ struct status jobs_release_output(struct job_table *t, const struct command_rele
     struct change c = change_begin(t, j);
     c.content.release = wanted;
     if (wanted == OUTPUT_DELETED) {
-        jobs_payload_unref(t, j, &c.content.output_ref);
+        jobs_payload_unref(t, j->function->space, &c.content.output_ref);
+        jobs_parts_unref(t, j->function->space, c.content.output_parts);
+        c.content.output_parts = bytes_of(NULL, 0);
         c.content.output = bytes_of(NULL, 0);
         c.content.output_ref = (struct digest){{0}};
         c.content.output_bytes = 0;
@@ -504,6 +606,9 @@ struct status jobs_expire(struct job_table *t, uint64_t time_ms, const struct co
 {
     cut_all(t, time_ms, e->cut);
     uint32_t max = e->max < JOB_EXPIRE_MAX ? e->max : JOB_EXPIRE_MAX;
+    if (max > 0) {
+        job_uploads_expire(t, time_ms);
+    }
     struct job *j;
     for (uint32_t i = 0; i < max && (j = jobs_first_end(t)) != NULL && j->end_ms <= time_ms; i++) {
         if (j->state != INVOCATION_QUEUED) {

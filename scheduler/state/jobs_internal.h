@@ -30,17 +30,29 @@ void job_changed(struct job_table *t, struct job *j, enum job_change change);
 uint64_t job_sum(const struct job *j);
 
 struct job *jobs_first_end(struct job_table *t);
-/* Counts a reference of j to its input or output; a zero digest is none. */
-void jobs_payload_ref(struct job_table *t, const struct job *j, const struct digest *d,
+struct job_payload *jobs_payload_find(const struct job_table *t, const struct digest *d);
+/* Counts a reference of the namespace to an input or an output; a zero digest is none. */
+void jobs_payload_ref(struct job_table *t, struct job_namespace *n, const struct digest *d,
                       uint64_t bytes, bool input);
-void jobs_payload_unref(struct job_table *t, const struct job *j, const struct digest *d);
+void jobs_payload_unref(struct job_table *t, struct job_namespace *n, const struct digest *d);
+/* The same for each entry of a list of parts. */
+void jobs_parts_ref(struct job_table *t, struct job_namespace *n, struct bytes list, bool input);
+void jobs_parts_unref(struct job_table *t, struct job_namespace *n, struct bytes list);
+
+/* jobs_uploads.c */
+struct job_upload;
+void job_upload_free(struct job_table *t, struct job_upload *u);
+void job_uploads_expire(struct job_table *t, uint64_t time_ms);
+/* Deletes the uploads of the job's attempts up to that number. */
+void job_uploads_forget(struct job_table *t, const struct job *j, uint32_t attempt_max);
+void job_uploads_clear(struct job_table *t);
 
 /* jobs_usage.c: the sums of the job's namespace. */
 /* Adds or subtracts the job and its frame, by its present state. */
 void job_usage_count(const struct job *j, bool in);
-void job_usage_file_add(struct job_table *t, const struct job *j, const struct digest *d,
+void job_usage_file_add(struct job_table *t, struct job_namespace *n, const struct digest *d,
                         uint64_t payload_bytes, bool input);
-void job_usage_file_remove(struct job_table *t, const struct job *j, const struct digest *d);
+void job_usage_file_remove(struct job_table *t, struct job_namespace *n, const struct digest *d);
 void job_usage_tenant_add(const struct job *j);
 void job_usage_tenant_remove(const struct job *j);
 void jobs_usage_check(const struct job_table *t);

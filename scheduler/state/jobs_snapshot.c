@@ -3,6 +3,8 @@
 #include "proto/need.h"
 #include "scheduler/state/jobs_internal.h"
 
+#include "proto/part_list.h"
+
 #include <string.h>
 
 struct job_page {
@@ -215,6 +217,11 @@ void jobs_unpin(struct job_table *t, struct job_pin *p)
 
 /* ---- Loading ---- */
 
+static bool list_fits(struct bytes list, uint64_t bytes)
+{
+    return list.size == 0 || status_is_ok(part_list_check_whole(list, bytes, NULL));
+}
+
 static struct status content_check(const struct job_table *t, const struct state_job *s,
                                    struct errmsg *msg)
 {
@@ -228,6 +235,10 @@ static struct status content_check(const struct job_table *t, const struct state
                 s->priority >= 1 && s->priority <= SPAWN_PRIORITY_MAX && !id_is_zero(s->invocation);
     if (!fits || s->release > (s->state == INVOCATION_DONE ? OUTPUT_DELETED : OUTPUT_KEPT)) {
         return status_fail(msg, STATUS_CORRUPT, "an invocation in the snapshot is out of range");
+    }
+    if (!list_fits(s->payload_parts, s->payload_bytes) ||
+        !list_fits(s->output_parts, s->output_bytes)) {
+        return status_fail(msg, STATUS_CORRUPT, "an invocation's list of parts is damaged");
     }
     if (job_is_marker(t, s->function)) {
         return t->markers_count < JOB_MARKERS_MAX && s->state == INVOCATION_DONE &&
@@ -261,6 +272,7 @@ struct status jobs_load(struct job_table *t, struct bytes frame, uint64_t now_ms
     }
     if (status_is_ok(status)) {
         struct job *j = job_new(t, &s, now_ms);
+        j->uploads = j->function->uploads > 0;
         slot_put_bytes(t, j, frame);
     }
     arena_close(&a);

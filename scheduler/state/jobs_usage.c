@@ -2,6 +2,8 @@
  * in snapshots nor in the digest. The leader compares them with the namespace's bounds. */
 #include "scheduler/state/jobs_internal.h"
 
+#include "proto/part_list.h"
+
 /* A payload file that jobs of a namespace refer to. Equal payloads are stored once. */
 struct job_file_use {
     struct digest digest;
@@ -51,10 +53,9 @@ static void file_count(struct job_table *t, struct job_namespace *n, const struc
     n->input_file_bytes += u->input ? bytes : 0;
 }
 
-void job_usage_file_add(struct job_table *t, const struct job *j, const struct digest *d,
+void job_usage_file_add(struct job_table *t, struct job_namespace *n, const struct digest *d,
                         uint64_t payload_bytes, bool input)
 {
-    struct job_namespace *n = j->function->space;
     struct job_file_use *u = file_find(n, d);
     if (u == NULL) {
         u = mem_must(mem_zalloc(1, sizeof *u));
@@ -67,9 +68,8 @@ void job_usage_file_add(struct job_table *t, const struct job *j, const struct d
     u->refs++;
 }
 
-void job_usage_file_remove(struct job_table *t, const struct job *j, const struct digest *d)
+void job_usage_file_remove(struct job_table *t, struct job_namespace *n, const struct digest *d)
 {
-    struct job_namespace *n = j->function->space;
     struct job_file_use *u = file_find(n, d);
     if (u != NULL && --u->refs == 0) {
         file_count(t, n, u, false);
@@ -78,14 +78,25 @@ void job_usage_file_remove(struct job_table *t, const struct job *j, const struc
     }
 }
 
+/* The file's size if the namespace has only one reference to the file, else 0. */
+static uint64_t sole_bytes(const struct job_namespace *n, const struct digest *d)
+{
+    const struct job_file_use *u = file_find(n, d);
+    return u != NULL && u->refs == 1 ? u->bytes : 0;
+}
+
 uint64_t jobs_input_file_bytes(const struct job_table *t, const struct job *j)
 {
     struct arena a = {0};
     struct state_job s;
     jobs_content(t, j, &a, &s);
-    const struct job_file_use *u = file_find(j->function->space, &s.payload_ref);
+    uint64_t bytes = sole_bytes(j->function->space, &s.payload_ref);
+    for (uint32_t n = 1; n <= part_list_count(s.payload_parts); n++) {
+        const struct part_entry e = part_list_get(s.payload_parts, n);
+        bytes += sole_bytes(j->function->space, &e.digest);
+    }
     arena_close(&a);
-    return u != NULL && u->refs == 1 ? u->bytes : 0;
+    return bytes;
 }
 
 /* ---- Tenants ---- */
@@ -137,7 +148,8 @@ void jobs_usage_check(const struct job_table *t)
         CHECK(n->queued_bytes <= n->bytes);
         CHECK(n->input_file_bytes <= n->file_bytes);
         CHECK_IMPLIES(n->queued == 0, n->queued_bytes == 0);
-        CHECK_IMPLIES(n->jobs == 0, n->files == NULL && n->tenants == NULL);
+        CHECK_IMPLIES(n->jobs == 0, n->tenants == NULL);
+        CHECK_IMPLIES(n->jobs == 0 && n->uploads == 0, n->files == NULL);
         jobs += n->jobs;
         bytes += n->bytes;
         file_bytes += n->file_bytes;

@@ -29,6 +29,7 @@ skep_program(skep-web
     serve_logs.c
     serve_outcomes.c
     serve_own.c
+    serve_parts.c
     serve_pools.c
     serve_questions.c
     serve_stream.c

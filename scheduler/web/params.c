@@ -4,6 +4,7 @@
 #include "proto/log_cursor.h"
 #include "proto/message.h"
 #include "scheduler/web/json_in.h"
+#include "proto/part_list.h"
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -72,6 +73,16 @@ const struct param_row param_rows[PARAMS_COUNT] = {
                         "critical, high, medium, low, or scanner to remove the rating.", NULL},
     [PARAM_PACKAGE] = {"package", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX, "Only this package.", NULL},
     [PARAM_IN] = {"in", PARAM_IS_TEXT, 1, NAME_BYTES_MAX, "Only this namespace, or cluster.", NULL},
+    [PARAM_UPLOAD] = {"upload", PARAM_IS_TEXT, 1, UPLOAD_NAME_BYTES_MAX,
+                      "The name that you chose for the upload of a payload over 4 MiB.", NULL},
+    [PARAM_UPLOAD_BYTES] = {"upload_bytes", PARAM_IS_NUMBER, PART_BYTES + 1,
+                            LARGE_PAYLOAD_BYTES_MAX, "The size of all parts of the upload.", NULL},
+    [PARAM_NUMBER] = {"number", PARAM_IS_NUMBER, 1, PART_LIST_ENTRIES_MAX,
+                      "Of a part. Each part but the last has 4 MiB.", NULL},
+    [PARAM_TAKES_PARTS] = {"Skep-Parts", PARAM_IS_TEXT, 1, TEXT_BYTES_MAX,
+                           "With any value, an outcome omits an output over 4 MiB and has "
+                           "`output_parts`. Without it, such an outcome is an error.",
+                           "skep-parts"},
     [PARAM_KEY] = {"key", PARAM_IS_TEXT, 1, SPAWN_KEY_BYTES_MAX,
                    "Idempotency key: a repeated spawn returns the original invocation's id.",
                    "idempotency-key"},

@@ -46,7 +46,11 @@ enum param {
     PARAM_SEVERITY,
     PARAM_PACKAGE,
     PARAM_IN,
+    PARAM_UPLOAD,
+    PARAM_UPLOAD_BYTES,
+    PARAM_NUMBER,
     PARAM_KEY, /* headers from here on */
+    PARAM_TAKES_PARTS,
     PARAM_IF_MATCH,
     PARAM_IF_NONE_MATCH,
     PARAMS_COUNT

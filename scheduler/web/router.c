@@ -139,8 +139,9 @@ static struct status header_put(struct exchange *x, enum param which, const char
 /* Caches send If-None-Match with reads. Only "*" can forbid a change of what has no ETag. */
 static bool header_may_be_ignored(const struct route *route, enum param which, const char *value)
 {
-    return which == PARAM_IF_NONE_MATCH &&
-           (route->serve != serve_action || strcmp(value, "*") != 0);
+    return which == PARAM_TAKES_PARTS ||
+           (which == PARAM_IF_NONE_MATCH &&
+            (route->serve != serve_action || strcmp(value, "*") != 0));
 }
 
 /* A header that promises something is refused where the promise is not kept. */

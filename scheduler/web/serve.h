@@ -38,6 +38,10 @@ void serve_result(struct exchange *x);
 void serve_outcomes(struct exchange *x);
 void serve_releases(struct exchange *x);
 
+/* serve_parts.c: stores a part, or on a route without a body deletes the upload; an output. */
+void serve_part_put(struct exchange *x);
+void serve_output(struct exchange *x);
+
 /* serve_logs.c, serve_events.c */
 void serve_logs(struct exchange *x);
 void serve_events(struct exchange *x);

@@ -1,6 +1,7 @@
 /* Outcomes of durable invocations: of one, and of the first of many that end; and the release of
  * many. */
 #include "scheduler/web/serve.h"
+#include "proto/part_list.h"
 
 #include <string.h>
 
@@ -11,10 +12,17 @@ enum {
 };
 
 /* An output that lies outside the log may be missing on a leader that is new. */
-static struct verdict outcome_verdict(const struct message *m)
+static struct verdict outcome_verdict(const struct exchange *x, const struct message *m)
 {
     struct verdict v = verdict_of(m, MESSAGE_OUTCOME);
-    if (v.code == STATUS_OK && m->outcome.output.size == 0 && m->outcome.output_bytes > 0) {
+    if (v.code == STATUS_OK && payload_is_large(m->outcome.output_bytes)) {
+        /* An older client would take the outcome's null for an empty output. */
+        if ((x->params.given & PARAM_BIT(TAKES_PARTS)) == 0) {
+            v.code = STATUS_UNSUPPORTED;
+            v.text = "the output is over 4 MiB: upgrade your client, or download it from "
+                     ROUTE_ROOT "/invocations/ID/output";
+        }
+    } else if (v.code == STATUS_OK && m->outcome.output.size == 0 && m->outcome.output_bytes > 0) {
         v.code = STATUS_UNAVAILABLE;
         v.text = "the scheduler that answered does not have the output; try again";
     }
@@ -46,13 +54,16 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
     if (r->blocked[0] != '\0') {
         json_out_text(o, "blocked", r->blocked);
     }
-    if (json_is_text(r->output)) {
+    if (payload_is_large(r->output_bytes)) {
+        json_out_null(o, "output");
+        json_out_number(o, "output_parts", payload_parts_count(r->output_bytes));
+    } else if (json_is_text(r->output)) {
         json_out_string(o, "output", r->output);
     } else {
         json_out_null(o, "output");
         json_out_base64(o, "output_base64", r->output);
     }
-    json_out_number(o, "output_bytes", r->output.size);
+    json_out_number(o, "output_bytes", r->output.size > 0 ? r->output.size : r->output_bytes);
     json_out_end(o, '}');
 }
 
@@ -61,7 +72,7 @@ static void outcome_write(struct json_out *o, const struct outcome *r)
 static void on_result(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
-    const struct problem p = {.verdict = outcome_verdict(m)};
+    const struct problem p = {.verdict = outcome_verdict(x, m)};
     if (p.verdict.code != STATUS_OK) {
         exchange_problem(x, &p);
         return;
@@ -73,7 +84,7 @@ static void on_result(struct upstream_request *e, const struct message *m)
 static struct message question_of(struct id128 id, uint32_t wait_ms)
 {
     return (struct message){.type = MESSAGE_OUTCOME_QUERY,
-                            .outcome_query = {.invocation = id, .wait_ms = wait_ms}};
+                            .outcome_query = {.invocation = id, .wait_ms = wait_ms, .takes_parts = true}};
 }
 
 /* A stop calls it again. */
@@ -212,7 +223,7 @@ static void output_fetch(struct exchange *x, struct wanted *w)
 static void wanted_take(struct exchange *x, struct wanted *w, const struct message *m)
 {
     struct gathering *g = x->part;
-    struct verdict v = outcome_verdict(m);
+    struct verdict v = outcome_verdict(x, m);
     if (v.code == STATUS_UNAVAILABLE || v.code == STATUS_LIMIT) {
         failure_keep(x, v);
     } else if (v.code != STATUS_OK) {
@@ -259,7 +270,8 @@ static void on_wanted(struct upstream_request *e, const struct message *m)
         wanted_take(x, w, m);
         fetch_end(x, w);
     } else if (v.code == STATUS_OK && m->outcome.output.size == 0 && m->outcome.output_bytes > 0) {
-        w->output_bytes = m->outcome.output_bytes;
+        /* The outcome of a large output is fetched without the output. */
+w->output_bytes = payload_is_large(m->outcome.output_bytes) ? 1 : m->outcome.output_bytes;
         output_fetch(x, w);
     } else {
         wanted_take(x, w, m);

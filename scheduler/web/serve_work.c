@@ -115,7 +115,11 @@ void serve_spawn(struct exchange *x)
 {
     struct errmsg msg;
     struct message m = {.type = MESSAGE_SPAWN, .spawn = {.payload = x->http->body}};
-    struct status s = spawn_fill(x, &x->params, &m.spawn, &msg);
+    m.spawn.upload = params_text(&x->params, PARAM_UPLOAD);
+    m.spawn.upload_bytes = params_number(&x->params, PARAM_UPLOAD_BYTES, 0);
+    struct status s = (m.spawn.upload[0] != '\0') == (m.spawn.upload_bytes != 0)
+                          ? spawn_fill(x, &x->params, &m.spawn, &msg)
+                          : status_fail(&msg, STATUS_INVALID, "give both upload and upload_bytes");
     if (!status_is_ok(s)) {
         exchange_fail(x, s, msg.text);
         return;

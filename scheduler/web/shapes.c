@@ -44,7 +44,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
         TEXTS = "invocation function tenant state code message key node held blocked? "
                 "output_base64?",
         NUMBERS = "attempts crashes priority created_ms not_before_ms deadline_at_ms ended_ms "
-                  "expires_ms run_us output_bytes",
+                  "expires_ms run_us output_bytes output_parts?",
         .fields[SHAPE_IS_TEXT_OR_NULL] = "output"},
     [SHAPE_SPAWNED] = {.name = "Spawned", TEXTS = "invocation", BOOLS = "existing"},
     [SHAPE_SPAWN_ITEM] = {.name = "SpawnItem",

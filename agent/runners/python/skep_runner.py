@@ -20,6 +20,8 @@ a skep.Final no further attempt is made:
     def resize(payload):
         raise skep.Final("there is no such picture")
 
+A parameter annotated with `BinaryIO` gets a file, and a result may be a file: skep_runner_large.py.
+
 A handler that yields, plain or async, streams its output: skep_runner_streams.py.
 
 A web function's handler may also be a WSGI or ASGI application: skep_runner_web.py.
@@ -58,9 +60,11 @@ import types
 
 READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, ASK, ANSWER, ITEM, CREDIT = range(1, 13)
 FLAG_FIRST, FLAG_MORE, FLAG_NAMED, FLAG_ITEMS, FLAG_HTTP, FLAG_EXPLICIT = 1, 2, 4, 8, 16, 32
-INVOKE_FLAGS = FLAG_ITEMS | FLAG_HTTP | FLAG_EXPLICIT
+FLAG_OUTPUT_IN_PARTS, FLAG_INPUT_IN_PARTS = 64, 128
+INVOKE_FLAGS = FLAG_ITEMS | FLAG_HTTP | FLAG_EXPLICIT | FLAG_OUTPUT_IN_PARTS | FLAG_INPUT_IN_PARTS
 FLAGS_UNKNOWN = ~(FLAG_FIRST | FLAG_MORE | FLAG_NAMED | INVOKE_FLAGS)
 KIND_NONE, KIND_JSON, KIND_BYTES, KIND_HTTP, KIND_TEXT, KIND_END = range(6)  # common/runner/item_kind.h
+KIND_IN_PARTS = 0x80
 # Wire numbers of enum status_code (common/status.h).
 OK, INVALID, LIMIT, TIMEOUT, CANCELED, FAILED = 0, 1, 4, 7, 8, 14
 
@@ -70,9 +74,11 @@ ARG_FINAL = 1  # of a RESULT that is an error: another attempt would fail as wel
 HEADER = struct.Struct("<BBHIQQ")
 NAME = struct.Struct("<QQ")
 VERSION = 1
-FEATURES = 1  # items
+FEATURES = 3  # items, parts
 PACKET_DATA_MAX = 32 << 10
 FRAME_BYTES_MAX = 4 << 20
+LARGE_BYTES_MAX = 1 << 30
+SPAWN_ADVICE = "; a spawn can return up to 1 GiB"
 ASK_EXTRA_BYTES = 1024
 FRAMES_OPEN_MAX = 8
 CONCURRENCY_MAX = 1024
@@ -298,8 +304,15 @@ def is_bytes(annotation: object) -> bool:
     return annotation is bytes or (isinstance(annotation, str) and annotation == "bytes")
 
 
+def is_file(annotation: object) -> bool:
+    name = annotation if isinstance(annotation, str) else getattr(annotation, "__name__", "")
+    return name.rpartition(".")[2] in ("BinaryIO", "BufferedReader", "BufferedIOBase", "IO[bytes]") or str(annotation) == "typing.IO[bytes]"
+
+
 class Handler:
     """The user's function and how to call it."""
+
+    wants_file = False
 
     def __init__(self, function, folder, module, name):
         self.function = function
@@ -318,7 +331,12 @@ class Handler:
         if names[1:] == ("context",) or (names[1:] and not function.__defaults__):
             self.context_as = BY_POSITION
         self.is_async = bool(code.co_flags & CO_ASYNC)
-        self.wants_bytes = bool(names) and is_bytes(function.__annotations__.get(names[0]))
+        self.read_annotation(function.__annotations__.get(names[0]) if names else None)
+
+    def read_annotation(self, annotation: object) -> None:
+        """Of the payload's parameter. Neither bytes nor a file is decoded."""
+        self.wants_file = is_file(annotation)
+        self.wants_bytes = self.wants_file or is_bytes(annotation)
 
     def hook(self, name):
         """Calls the module's function of that name, if it has one."""
@@ -389,7 +407,7 @@ ENCODER = json.JSONEncoder(
 CONVERTED_KEY = re.compile(r'"(?:[-0-9][-+.0-9e]*|true|false|null)":')  # may equal a key that was a string
 
 
-def encode(value):
+def encode(value, limit=FRAME_BYTES_MAX):
     """The output's bytes, or an error (status, text)."""
     if isinstance(value, memoryview):
         value = value.tobytes()
@@ -401,9 +419,8 @@ def encode(value):
                 value = part("result").encode(value)
             except Exception as error:
                 return FAILED, cut(f"the result is neither bytes nor JSON: {error}")
-    if len(value) > FRAME_BYTES_MAX:
-        text = f"the output of {len(value)} bytes is over the limit of {FRAME_BYTES_MAX} bytes"
-        return LIMIT, cut(text)
+    if len(value) > limit:
+        return LIMIT, cut(f"the output of {len(value)} bytes is over the limit of {limit} bytes")
     return OK, value
 
 
@@ -451,8 +468,15 @@ class Runner:
                 arg, value = value.kind, value.data
             else:
                 arg = KIND_BYTES if isinstance(value, BINARY) else KIND_JSON
-            status, text = encode(value)
-            arg = arg if status == OK else 0
+            spawned = context._flags & FLAG_OUTPUT_IN_PARTS
+            status, text = encode(value, LARGE_BYTES_MAX if spawned else FRAME_BYTES_MAX)
+            if status == LIMIT:
+                text, arg = text + (b"" if spawned else SPAWN_ADVICE.encode()), ARG_FINAL
+            elif status != OK:
+                is_readable = context._stream is None and (hasattr(type(value), "read") or hasattr(type(value), "__enter__") and hasattr(value, "read"))
+                status, text, arg = part("large").result_of(context, value, arg) if is_readable else (status, text, 0)
+            elif len(text) > FRAME_BYTES_MAX and context._stream is None:
+                status, text, arg = part("large").result_of(context, text, arg)
         else:
             print_error(error)
             try:
@@ -524,6 +548,8 @@ class Runner:
         if self.refuse(ident, context):
             return
         try:
+            if context._flags & FLAG_INPUT_IN_PARTS or self.handler.wants_file:
+                data = part("large").input_of(self.handler, context, data)
             value = self.handler.call(data, context)
             if type(value) not in FINISHED:
                 value = self._complete(value, context)
@@ -619,7 +645,7 @@ def read_parts() -> dict:
     """What most functions do without is compiled when it is needed: each start would pay for it. It is read at once,
     so that a runner never meets a part of another version. Parts share nothing but `base`."""
     parts = {}
-    for name in ("parts", "values", "snapshot", "calls", "streams", *(("web", "asgi") if "SKEP_WEB" in os.environ else ())):
+    for name in ("parts", "values", "snapshot", "calls", "large", "streams", *(("web", "asgi") if "SKEP_WEB" in os.environ else ())):
         path = f"{os.path.abspath(RUNNER_FILES)}_{name}.py"
         with open(path, "rb", buffering=0) as file:
             text = file.read()

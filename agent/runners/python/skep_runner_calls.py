@@ -71,9 +71,9 @@ import time
 
 errors = base.part("errors")
 
-CALL, SPAWN, RESULT, CANCEL, RELEASE, DROP, CHECK = range(1, 8)
-DETACH, SMALL = 1, 2
-EXISTING, RAN, OMITTED = 1, 2, 4
+CALL, SPAWN, RESULT, CANCEL, RELEASE, DROP, CHECK, PART_GET, PART_PUT = range(1, 10)
+DETACH, SMALL, IN_PARTS = 1, 2, 4
+EXISTING, RAN, OMITTED, OUTPUT_IN_PARTS = 1, 2, 4, 8
 QUEUED, DONE, DEAD, CANCELED = range(1, 5)
 ASK_HEAD = struct.Struct("<IBBBBQQQQQQ")
 ANSWER_HEAD = struct.Struct("<QQBBH")
@@ -143,12 +143,14 @@ def parent_now() -> Parent | None:
     if runner is None or runner.pid != os.getpid():
         return None
     found = next(iter(list(runner.running.items())), None) if runner.concurrency == 1 else base.part("current").invocation.get()
-    if found is None:
-        return None
+    return None if found is None else parent_for(found[1])
+
+
+def parent_for(context: object) -> Parent:
     with parents_lock:
-        if not hasattr(found[1], "_parent"):
-            found[1]._parent = Parent(*found)
-        return found[1]._parent
+        if not hasattr(context, "_parent"):
+            context._parent = Parent(context._ident, context)
+        return context._parent
 
 
 def parent_of(creator: Parent | None) -> Parent:
@@ -221,7 +223,7 @@ class Request:
             return
         if answer.flags & RAN and answer.code != "UNKNOWN":
             kind = errors.OF_WORK.get(answer.code, errors.Failed)
-        elif answer.code == "NOT_FOUND" and self.kind not in (CALL, SPAWN):
+        elif answer.code == "NOT_FOUND" and self.kind not in (CALL, SPAWN, PART_PUT):
             kind = errors.Gone
         else:
             kind = errors.OF_REQUEST.get(answer.code, errors.Error)
@@ -372,6 +374,7 @@ import collections
 import hashlib
 import json
 import math
+import os
 import re
 import sys
 import time
@@ -382,7 +385,7 @@ asks, errors = base.part("asks"), base.part("errors")
 ERRORS = ["Busy", "Canceled", "Crashed", "Denied", "Error", "Failed", "Gone", "Invalid", "NotEnded", "Timeout", "Unknown", "Unreachable"]
 globals().update({name: getattr(errors, name) for name in ERRORS})
 Final = base.Final
-__all__ = [*ERRORS, "AsyncMap", "Final", "Function", "Invocation", "Map", "Progress", "function", "invocation"]
+__all__ = [*ERRORS, "AsyncMap", "File", "Final", "Function", "Invocation", "Map", "Progress", "function", "invocation"]
 
 KEY_BYTES_MAX = 128
 GRACE_S = 1.0  # for the leader's own answer that a timeout has passed
@@ -427,8 +430,16 @@ def output_check(output: str) -> str:
     return output
 
 
-def encode(payload: object) -> bytes:
-    status, data = (base.OK, b"") if payload is None else base.encode(payload)
+def File(path: object, *, delete: bool = False) -> object:
+    """The content of the file at `path`, as a handler's result. With `delete`, the file's space is freed once it is sent."""
+    file = open(path, "rb")
+    if delete:
+        os.unlink(path)
+    return file
+
+
+def encode(payload: object, limit: int = base.FRAME_BYTES_MAX) -> bytes:
+    status, data = (base.OK, b"") if payload is None else base.encode(payload, limit)
     if status != base.OK:
         raise errors.Invalid(re.sub(r"^the (result|output)", "the payload", data.decode()))
     return data
@@ -462,15 +473,17 @@ def value_of(outcome: object, output: str) -> object:
     return decode(outcome, output)
 
 
-def input_tag(data: bytes) -> str:
-    return hashlib.blake2b(data, digest_size=10).hexdigest()
+def input_tag(prefix: str, data: bytes) -> str:
+    tag = hashlib.blake2b(prefix.encode(), digest_size=10)
+    tag.update(data)
+    return tag.hexdigest()
 
 
 def input_key(parent: object, name: str, data: bytes) -> str:
     """The same in each attempt of the parent, in whatever order its threads or tasks spawn. The id is in the hash, so
     that equal inputs of two parents cannot be told by their keys."""
     own = parent.context.invocation_id
-    tag = input_tag(f"{own} {name} ".encode() + data)
+    tag = input_tag(f"{own} {name} ", data)
     return f"{own}.{tag}.{parent.count(tag)}"
 
 
@@ -506,11 +519,17 @@ class Invocation:
         await self._ask(asks.Looping, asks.RELEASE)
 
     def _request(self, kind: int, **fields: object) -> object:
+        if kind == asks.RESULT:
+            fields["flags"] = fields.get("flags", 0) | asks.IN_PARTS
         return asks.Request(asks.parent_of(self._creator), kind, invocation=self.id, **fields)
 
     async def _ask(self, how: type, kind: int, until: float = math.inf, **fields: object) -> object:
         try:
-            return await asks.answer_of(how, self._request(kind, **fields), until)
+            answer = await asks.answer_of(how, self._request(kind, **fields), until)
+            if answer is not None and answer.flags & asks.OUTPUT_IN_PARTS:
+                large = base.part("large")
+                answer.data = large.Parts(asks.parent_of(self._creator), *large.SIZE.unpack(answer.data), self.id).readall()
+            return answer
         except errors.Error as error:
             error.invocation = self.id
             raise
@@ -582,9 +601,11 @@ class Function:
         return spawned
 
     async def _spawn(self, how: type, payload: object, key: str | None, options: dict) -> Invocation:
-        parent, data = asks.parent_of(self._creator), encode(payload)
+        parent, data = asks.parent_of(self._creator), encode(payload, base.LARGE_BYTES_MAX)
         key = input_key(parent, self.name, data) if key is None else key_check(key)
         try:
+            if len(data) > base.FRAME_BYTES_MAX:
+                data, options = base.part("large").upload(parent, self.name, data), {**options, "flags": options["flags"] | asks.IN_PARTS}
             answer = await asks.answer_of(how, asks.Request(parent, asks.SPAWN, function=self.name, text=key, payload=data, **options))
         except errors.Error as error:
             error.key = key
@@ -640,7 +661,7 @@ class MapBase:
         if self.key is not None:
             return f"{self.key}-{index + 1}"
         self._prefix = self._prefix or input_key(self._parent, self._callee.name, data)
-        return f"{self._prefix}.{index}.{input_tag(self._prefix.encode() + data)}"
+        return f"{self._prefix}.{index}.{input_tag(self._prefix, data)}"
 
     def _end(self, index: int, outcome: object, child: Invocation | None) -> None:
         self._ended[index] = outcome, child

@@ -236,6 +236,8 @@ class AsyncRunner(base.Runner):
         try:
             left = None if context.deadline is None else context.deadline - time.monotonic()
             async with asyncio.timeout(left) as limit:
+                if context._flags & base.FLAG_INPUT_IN_PARTS or self.handler.wants_file:
+                    data = base.part("large").input_of(self.handler, context, data)
                 value = self.handler.call(data, context)
                 while base.is_awaitable(value):  # A decorator may answer without the coroutine, or return it.
                     value = await value

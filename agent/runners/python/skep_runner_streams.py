@@ -60,6 +60,7 @@ class Stream:
         self.context = context
         self.runner = base.PARTS["runner"]
         self.joined = None if context._flags & base.FLAG_ITEMS else bytearray()
+        self.large = None  # takes the joined items of a spawn once they exceed a frame
         self.kinds = set()  # of the joined items
         self.offset, self.until = 0, WINDOW_BYTES
         self.senders = collections.deque()  # the first has its turn
@@ -110,9 +111,13 @@ class Stream:
             kinds = self.kinds
             arg = base.KIND_HTTP if base.KIND_HTTP in kinds else base.KIND_BYTES if base.KIND_BYTES in kinds else base.KIND_TEXT
             data = self.joined
+            if self.large is not None:
+                return self.large.end(arg)
         if status != base.OK:
             return status, data, arg
-        return (*self.failure, 0) if self.failure else (status, data, self.offset << KIND_BITS | arg)
+        if self.failure:
+            return *self.failure, base.ARG_FINAL if self.failure[0] == base.LIMIT else 0
+        return status, data, self.offset << KIND_BITS | arg
 
     def _is_canceled(self) -> bool:
         """The frames that were read ahead count too: their thread may be the one that waits here."""
@@ -125,8 +130,17 @@ class Stream:
         return self.fail(base.CANCELED, b"the invocation was canceled or has finished")
 
     def _join(self, data: bytes, kind: int) -> None:
-        if len(self.joined) + len(data) > base.FRAME_BYTES_MAX:
-            text = f"the joined items are over the limit of {base.FRAME_BYTES_MAX} bytes; only a call that streams can take more"
+        is_over = len(self.joined) + len(data) > base.FRAME_BYTES_MAX
+        if is_over and self.large is None and self.context._flags & base.FLAG_OUTPUT_IN_PARTS:
+            self.large = base.part("large").Output(self.context)
+            self.large.write(self.joined)
+            self.joined.clear()
+        if self.large is not None:
+            self.large.write(data)
+            if self.large.failure:
+                self.fail(*self.large.failure)
+        elif is_over:
+            text = f"the joined items are over the limit of {base.FRAME_BYTES_MAX} bytes; only a spawn or a call that streams can take more"
             self.fail(base.LIMIT, text.encode())
         else:
             self.joined += data

@@ -183,15 +183,15 @@ def is_async(layers: list) -> bool:
     return not any(runs_a_loop(outer.function, wrapped) for outer in layers[:first])
 
 
-def wants_bytes(layers: list, shape: tuple) -> bool:
+def payload_annotation(layers: list, shape: tuple) -> object:
     """functools.wraps replaces a wrapper's annotations, so the innermost function's count if its arguments suit the wrapper."""
     named = [layer for layer in layers if layer.open]
     if not named:
-        return False
+        return None
     inner = named[-1].own_shape()
     same = [how is None for how in inner] == [how is None for how in shape]
     layer = named[-1] if same or (inner[1] is None and not named[0].missing(inner)) else named[0]
-    return base.is_bytes(getattr(layer.function, "__annotations__", {}).get(layer.open[0]))
+    return getattr(layer.function, "__annotations__", {}).get(layer.open[0])
 
 
 def check(name: str, layers: list, shape: tuple) -> str:
@@ -222,7 +222,7 @@ def read(handler: object, name: str) -> None:
         shape = layer.shape_around(*shape)
     handler.payload_as, handler.context_as = shape
     handler.is_async = is_async(layers)
-    handler.wants_bytes = wants_bytes(layers, shape)
+    handler.read_annotation(payload_annotation(layers, shape))
     if layers and (warning := check(name, layers, shape)):
         base.log(warning)
         handler.warning = f"\n  {warning}"

@@ -31,6 +31,7 @@ void nodes_open(struct nodes *n)
     text_put(&n->folder, "runners/skep_runner_snapshot.py", "more parts");
     text_put(&n->folder, "runners/skep_runner_values.py", "more parts");
     text_put(&n->folder, "runners/skep_runner_calls.py", "more parts");
+    text_put(&n->folder, "runners/skep_runner_large.py", "more parts");
     text_put(&n->folder, "runners/skep_runner_streams.py", "more parts");
     text_put(&n->folder, "runners/skep-restore", "a restorer");
     text_put(&n->folder, "runners/skep_runner_web.py", "for web functions");

@@ -9,3 +9,7 @@ skep_fuzz(cluster_id_line_fuzz
   SOURCES cluster_id_line_fuzz.c
   LINK skep_message
   CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/cluster_id_line_fuzz)
+skep_fuzz(part_list_fuzz
+  SOURCES part_list_fuzz.c
+  LINK skep_message
+  CORPUS ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/part_list_fuzz)

@@ -34,7 +34,7 @@ set(themes smoke tutorials ordinary access owners audit backup hold disaster dur
 if(NOT SKEP_SANITIZE)
   list(APPEND themes encryption image vault layers ecosystems)
 endif()
-list(APPEND themes nested streams)
+list(APPEND themes nested streams large_payloads)
 list(APPEND themes exercise host metrics pools remote)
 list(APPEND themes evidence replace_ca)
 list(APPEND themes vulns osv_scanner)

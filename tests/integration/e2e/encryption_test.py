@@ -51,6 +51,8 @@ class MarkerCase(ClusterCase):
             answer = cluster.skep("result", self.spawn(name, data), "--wait").stdout.decode()
             self.assertIn(marks["output"], answer)
             self.assertIn(marks.get("secret", ""), answer)
+        in_parts = self.payload(marks, "answer", 5 << 20).encode()
+        self.assertIn(marks["output"], cluster.skep("spawn", name, "-", "--wait", input=in_parts).stdout.decode())
         fails = self.payload(marks, "fail")
         self.assertIn(marks["error"], cluster.skep("call", name, "--data", fails, check=False).stderr.decode())
         self.assertNotEqual(cluster.skep("result", self.spawn(name, fails), "--wait", check=False).returncode, 0)
@@ -60,14 +62,14 @@ class MarkerCase(ClusterCase):
         self.assertNotEqual(cluster.skep("call", f"{name}-broken", check=False).returncode, 0)
         wait_for(lambda: marks["start"] in cluster.skep("logs", f"{name}-broken", check=False).stdout.decode(), "why it does not start")
 
-        self.held = self.spawn(name, self.payload(marks, "hold", LARGE))
+        self.held = self.spawn(name, self.payload(marks, "hold", 5 << 20))
         self.caller = cluster.start_skep("call", name, "--data", self.payload(marks, "hold"), stdout=subprocess.DEVNULL,
                                          stderr=subprocess.DEVNULL)
         self.addCleanup(self.end_call)
         wait_for(lambda: cluster.holding(name, "on") == 2, "both invocations run")
 
     def spawn(self, name, data):
-        return self.cluster.skep("spawn", name, "--data", data).stdout.decode().split()[0]
+        return self.cluster.skep("spawn", name, "-", input=data.encode()).stdout.decode().split()[0]
 
     def end_call(self):
         self.caller.kill()

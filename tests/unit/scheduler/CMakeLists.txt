@@ -30,6 +30,7 @@ skep_test(scheduler_pool_packing_test SOURCES pool_packing_test.c LINK scheduler
 skep_test(scheduler_pool_sizing_test SOURCES pool_sizing_test.c workload.c LINK scheduler_world)
 skep_test(scheduler_backlog_test SOURCES backlog_test.c LINK scheduler_world)
 skep_test(scheduler_outputs_test SOURCES outputs_test.c LINK scheduler_world)
+skep_test(scheduler_parts_test SOURCES parts_test.c LINK scheduler_world)
 skep_test(scheduler_decisions_test SOURCES decisions_test.c LINK scheduler_world)
 skep_test(scheduler_alerts_test SOURCES alerts_test.c LINK scheduler_world)
 skep_test(scheduler_encryption_test SOURCES encryption_test.c LINK scheduler_world)

@@ -54,6 +54,7 @@ static void only_other_programs_make_another_key(void **state)
     text_put(&f, "runners/skep_runner_snapshot.py", "more parts");
     text_put(&f, "runners/skep_runner_values.py", "more parts");
     text_put(&f, "runners/skep_runner_calls.py", "more parts");
+    text_put(&f, "runners/skep_runner_large.py", "more parts");
     text_put(&f, "runners/skep_runner_streams.py", "more parts");
     text_put(&f, "runners/skep-restore", "a restorer");
     text_put(&f, "runners/skep_runner_web.py", "for web functions");

@@ -1,0 +1,207 @@
+"""Parts of skep_runner.py (see read_parts there) for files as input and result, and for payloads over 4 MiB."""
+
+# ==== large
+"""A large payload travels in parts, which the runner asks for or sends one by one (docs/reference/runner-protocol.md).
+
+The waits block, also on an event loop.
+"""
+
+import collections
+import io
+import os
+import struct
+import threading
+
+asks, errors = base.part("asks"), base.part("errors")
+
+PART_BYTES = base.FRAME_BYTES_MAX
+SIZE = struct.Struct("<Q")
+PUTS_MAX = 2  # in flight, of one payload
+
+getting = threading.BoundedSemaphore(2)  # The agent queues only a few parts for one runner.
+
+
+def answer_of(request: object) -> object:
+    return asks.run(asks.answer_of(asks.Blocking, request))
+
+
+class Parts(io.RawIOBase):
+    """A large payload as a file. It holds one part, and fetches the next part ahead if no other invocation runs."""
+
+    def __init__(self, parent: object, size: int, invocation: str | None = None) -> None:
+        self.parent, self.size, self.invocation = parent, size, invocation
+        self.at, self.number, self.data = 0, 0, memoryview(b"")
+        self.ahead = None  # the request for the part behind `number`
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        at = offset + (0, self.at, self.size)[whence]
+        if at < 0:
+            raise OSError(22, "negative seek position")
+        self.at = at
+        return at
+
+    def request(self, number: int) -> object:
+        return asks.Request(self.parent, asks.PART_GET, timeout_ms=number, invocation=self.invocation)
+
+    def drop_ahead(self) -> None:
+        """Also runs in a finalizer, whose thread may hold the channel's lock."""
+        if self.ahead is not None:
+            asks.abandoned.append(self.ahead)
+        self.ahead = None
+
+    def load(self, number: int) -> None:
+        in_order = number == self.number + 1
+        if not in_order:
+            self.drop_ahead()
+        request, self.ahead, self.number, self.data = self.ahead, None, -1, memoryview(b"")
+        with getting:
+            data = answer_of(request or self.request(number)).data
+        if len(data) != min(PART_BYTES, self.size - (number - 1) * PART_BYTES):
+            raise errors.Error(f"part {number} of the payload has the wrong size")
+        self.number, self.data = number, memoryview(data)
+        if in_order and number * PART_BYTES < self.size and base.PARTS["runner"].concurrency == 1:
+            self.ahead = self.request(number + 1)
+
+    def readinto(self, buffer: object) -> int:
+        if self.at >= self.size:
+            return 0
+        index, offset = divmod(self.at, PART_BYTES)
+        if index + 1 != self.number:
+            self.load(index + 1)
+        piece = self.data[offset : offset + len(buffer)]
+        buffer[: len(piece)] = piece
+        self.at += len(piece)
+        return len(piece)
+
+    def readall(self) -> bytes:
+        """BufferedReader.read(size) fills the bytes object in place, so the payload is in memory only once."""
+        reader = io.BufferedReader(self)
+        try:
+            return reader.read(max(0, self.size - self.at))
+        finally:
+            reader.detach()
+
+    def close(self) -> None:
+        self.drop_ahead()
+        self.data = memoryview(b"")
+        super().close()
+
+
+def input_of(handler: object, context: object, data: bytes) -> object:
+    """What the handler decodes, given the data of an INVOKE: bytes, or a file if the handler wants a file."""
+    if not context._flags & base.FLAG_INPUT_IN_PARTS:
+        return io.BufferedReader(io.BytesIO(data))
+    parts = Parts(asks.parent_for(context), *SIZE.unpack(data))
+    if handler.wants_file:
+        return io.BufferedReader(parts, 64 << 10)
+    return b"" if handler.payload_as is None else parts.readall()
+
+
+class Writer:
+    """Sends a payload as its parts fill. Without a function, the payload is the output of the parent."""
+
+    def __init__(self, parent: object, function: str = "", upload: str = "") -> None:
+        self.parent, self.function, self.upload = parent, function, upload
+        self.size = self.parts = 0
+        self.held = bytearray()
+        self.open = collections.deque()
+
+    def write(self, data: bytes) -> None:
+        view = memoryview(data).cast("B")
+        if self.size + len(view) > base.LARGE_BYTES_MAX:
+            raise errors.Invalid(f"the {'payload' if self.function else 'output'} is over the limit of {base.LARGE_BYTES_MAX} bytes (1 GiB)")
+        self.size += len(view)
+        while view:
+            if len(self.held) == PART_BYTES:
+                self.put()
+            room = PART_BYTES - len(self.held)
+            self.held += view[:room]
+            view = view[room:]
+
+    def put(self) -> None:
+        if len(self.open) == PUTS_MAX:
+            answer_of(self.open.popleft())
+        self.parts += 1
+        self.open.append(asks.Request(self.parent, asks.PART_PUT, function=self.function, text=self.upload, timeout_ms=self.parts, payload=self.held))
+        self.held = bytearray()
+
+    def end(self) -> bytearray | None:
+        """Returns a payload that fits one frame. Otherwise it returns None, once all parts are stored."""
+        if self.parts == 0:
+            return self.held
+        self.put()
+        while self.open:
+            answer_of(self.open.popleft())
+        return None
+
+    def __del__(self) -> None:
+        asks.abandoned.extend(self.open)
+
+
+def upload(parent: object, function: str, data: bytes) -> bytes:
+    """Stores the large input of a child. Returns what its SPAWN has in place of the payload."""
+    writer = Writer(parent, function, os.urandom(16).hex())
+    writer.write(data)
+    writer.end()
+    return SIZE.pack(len(data)) + writer.upload.encode()
+
+
+class Output:
+    """An invocation's output, of any size that its caller takes. A failure is kept for `end`."""
+
+    def __init__(self, context: object) -> None:
+        self.writer = Writer(asks.parent_for(context))
+        self.is_spawned = bool(context._flags & base.FLAG_OUTPUT_IN_PARTS)
+        self.failure = None  # (status, text)
+
+    def attempt(self, step: object, *args: object) -> object:
+        try:
+            return None if self.failure else step(*args)
+        except errors.Error as error:
+            status = {errors.Invalid: base.LIMIT, errors.Canceled: base.CANCELED, errors.Timeout: base.TIMEOUT}.get(type(error), base.FAILED)
+            text = str(error)
+            self.failure = status, base.cut(text if text.startswith("the output ") else f"the output cannot be stored: {text}")
+            return None
+
+    def write(self, data: bytes) -> None:
+        if not self.is_spawned and self.writer.size + len(data) > PART_BYTES:
+            self.failure = base.LIMIT, f"the output is over the limit of {PART_BYTES} bytes{base.SPAWN_ADVICE}".encode()
+        self.attempt(self.writer.write, data)
+
+    def end(self, kind: int) -> tuple[int, bytes, int]:
+        """The status, data and arg of the RESULT."""
+        data = self.attempt(self.writer.end)
+        if self.failure:
+            return *self.failure, base.ARG_FINAL if self.failure[0] == base.LIMIT else 0
+        return (base.OK, data, kind) if data is not None else (base.OK, b"", self.writer.size << 8 | base.KIND_IN_PARTS)
+
+
+def copy(file: object, to: Output) -> None:
+    """A file that is open for writing is read from its start, and any other file from its position."""
+    if all(getattr(file, name, bool)() for name in ("writable", "seekable")):
+        file.seek(0)
+    while not to.failure and (data := file.read(1 << 20)):
+        to.write(data.encode() if isinstance(data, str) else data)
+
+
+def result_of(context: object, value: object, kind: int) -> tuple[int, bytes, int]:
+    """The status, data and arg of the RESULT for large bytes, or for a file, which is closed."""
+    output = Output(context)
+    if isinstance(value, base.BINARY):
+        output.write(value)
+        return output.end(kind)
+    try:
+        try:
+            copy(value, output)
+        finally:
+            getattr(value, "close", bool)()
+    except Exception as error:
+        advice = "; return the file open, outside `with`" if "closed file" in str(error) else ""
+        return base.FAILED, base.cut(f"the returned file cannot be read: {type(error).__name__}: {error}{advice}"), 0
+    return output.end(base.KIND_BYTES)

@@ -1,0 +1,157 @@
+"""Inputs and outputs over 4 MiB, which travel in parts."""
+
+import glob
+import hashlib
+import io
+import json
+import os
+import pathlib
+import random
+import ssl
+import subprocess
+import sys
+import urllib.error
+import urllib.request
+
+from cluster import BIN, FAILED, HOLD, USAGE, ClusterCase, run, spawn, wait_for
+
+ROOT = pathlib.Path(__file__).parents[3]
+sys.path.insert(0, str(ROOT / "clients/python"))
+import skep  # noqa: E402
+
+PART = 4 << 20
+LARGE = 9 << 20
+
+FILES = HOLD + """
+import io, skep, tempfile
+from typing import BinaryIO
+def handle(p: BinaryIO):
+    do = p.read(4)
+    if do == b"over":
+        return bytes((1 << 30) + 1)
+    if do == b"each":
+        return (piece for piece in iter(lambda: p.read(1 << 20), b""))
+    if do == b"nest":
+        return skep.function("reverse", output="bytes").spawn(p.read()).result()
+    if do == b"path":
+        p.seek(-3, 2)
+        with open("/tmp/out", "wb") as f:
+            f.write(p.read() * 2_000_000)
+        return skep.File("/tmp/out", delete=True)
+    class Held(io.RawIOBase):
+        def read(self, size):
+            if p.tell() > 5 << 20:
+                hold("middle")
+            return p.read(size)
+    return Held()
+"""
+NODE = """
+import { createReadStream } from "node:fs";
+const { Client } = await import(process.argv[1]);
+const f = new Client(JSON.parse(process.argv[2])).fn("cat", { output: "bytes" });
+const job = await f.spawn(createReadStream(process.argv[3]));
+console.log(await job.save(process.argv[4]), (await job.result()).length);
+"""
+
+
+def noise(size, seed):
+    return random.Random(seed).randbytes(size)
+
+
+class LargePayloads(ClusterCase):
+    SCHEDULERS, AGENTS = 3, 1
+
+    @classmethod
+    def prepare(cls):
+        cls.cluster.deploy_python("reverse", "def handle(p: bytes):\n    return p[::-1]\n")
+        cls.cluster.deploy_python("double", "async def handle(p):\n    return [p, p]\n")
+        cls.cluster.deploy_python("files", FILES, calls="[reverse]", timeout="5m", resources="{memory: 256Mi, tmp: 16Mi}")
+        cls.cluster.deploy_files("cat", {}, command="[/bin/cat]")
+        cls.web = json.loads(pathlib.Path(cls.cluster.contexts).with_name("web.json").read_text())
+
+    def same(self, got, expected):
+        self.assertEqual((len(got), hashlib.sha256(got).hexdigest()), (len(expected), hashlib.sha256(expected).hexdigest()))
+
+    def through(self, function, data):
+        return self.cluster.skep("spawn", function, "-", "--wait", input=data).stdout
+
+    def file(self, name, data=b""):
+        path = pathlib.Path(self.cluster.folder, name)
+        path.write_bytes(data)
+        return path
+
+    def stored(self):
+        return {path for path in glob.glob(f"{self.cluster.data}/{self.cluster.elected()}/data/payloads/??/*") if not path.endswith(".key")}
+
+    def get(self, path):
+        request = urllib.request.Request(f"{self.web['url']}/api/v1{path}", headers={"Authorization": f"Bearer {self.web['token']}"})
+        handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=self.web.get("ca")))
+        with urllib.request.build_opener(*handlers).open(request, timeout=60) as answer:
+            return answer.read()
+
+    def test_unchanged_handlers_take_and_return_large_payloads(self):
+        data = noise(LARGE, 1)
+        self.same(self.through("reverse", data), data[::-1])
+        text = "x" * (PART + 1)
+        self.assertTrue(json.loads(self.through("double", json.dumps(text).encode())) == [text, text])
+
+    def test_a_command_streams_sizes_around_a_part(self):
+        for size in (PART, PART + 1, 2 * PART):
+            data = noise(size, size)
+            self.same(self.through("cat", data), data)
+
+    def test_a_handler_seeks_and_returns_files_generators_and_results_of_children(self):
+        data = noise(LARGE, 2)
+        self.same(self.through("files", b"path" + data), data[-3:] * 2_000_000)
+        self.same(self.through("files", b"each" + data), data)
+        self.same(self.through("files", b"nest" + data), data[::-1])
+
+    def test_an_output_over_the_limit_fails_once(self):
+        self.fails(FAILED, "spawn", "files", "--data", "over", "--wait", says="after 1 attempt: the output of 1073741825 bytes is over the limit")
+        self.fails(FAILED, "call", "files", "--data", "pathabc", says="over the limit of 4194304 bytes; a spawn can return")
+
+    def test_an_input_over_the_limit_is_refused(self):
+        path = self.file("sparse")
+        os.truncate(path, (1 << 30) + 1)
+        self.fails(USAGE, "spawn", "cat", "--file", path, says="larger than the 1 GiB")
+        self.fails(USAGE, "call", "cat", "--file", path, says="skep spawn --wait takes up to 1 GiB")
+
+    def test_an_upload_and_a_run_survive_their_leaders(self):
+        cluster, data = self.cluster, noise(3 * PART, 3)
+        before = self.stored()
+        with spawn([os.path.join(BIN, "skep"), "spawn", "files", "-"], env=cluster.environ, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as sender:
+            sender.stdin.write(b"hold" + data[:LARGE])
+            sender.stdin.flush()
+            wait_for(lambda: len(self.stored() - before) >= 2, "two parts are stored")
+            cluster.transfer(cluster.followers()[0])
+            invocation = sender.communicate(data[LARGE:], timeout=90)[0].decode().strip()
+        wait_for(lambda: cluster.holding("files", "middle"), "a part of the output is sent")
+        cluster.transfer(cluster.followers()[0])
+        cluster.release("files", "middle")
+        self.same(cluster.skep("result", invocation, "--wait").stdout, data)
+        (row,) = cluster.rows("result", invocation)
+        self.assertEqual((row["attempts"], row["output"], row["output_bytes"]), (1, None, len(data)))
+        cluster.skep("release", invocation)
+        wait_for(lambda: not glob.glob(f"{cluster.data}/*/data/payloads/new.*") and all(
+            os.path.basename(path) in map(os.path.basename, before) for path in self.stored()), "all parts are deleted", 60)
+
+    def test_the_api_and_the_clients_stream_files(self):
+        data = noise(LARGE, 4)
+        source, target = self.file("in", data), self.file("out")
+        with skep.Client(**self.web) as client:
+            cat = client.function("cat", output="bytes")
+            job = cat.spawn(source, key="once")
+            self.assertEqual(job.save(target), LARGE)
+            self.same(target.read_bytes(), data)
+            self.assertEqual(cat.spawn(io.BytesIO(data), key="once").id, job.id)
+            (mapped,) = client.function("files", output="bytes").map([b"pathabc"])
+            self.same(mapped, b"abc" * 2_000_000)
+        self.same(self.get(f"/invocations/{job.id}/output"), data)
+        with self.assertRaises(urllib.error.HTTPError) as refused:
+            self.get(f"/invocations/{job.id}/result")
+        with refused.exception as answer:
+            self.assertIn(b"the output is over 4 MiB", answer.read())
+        target.unlink()
+        done = run(["node", "--input-type=module", "-e", NODE, ROOT / "clients/node/skep.mjs", json.dumps(self.web), source, target])
+        self.assertEqual((done.stdout, done.stderr), (f"{LARGE} {LARGE}\n".encode(), b""))
+        self.same(target.read_bytes(), data)
