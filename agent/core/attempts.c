@@ -111,6 +111,7 @@ void core_invoke_refuse(struct agent_core *c, uint64_t peer, uint64_t term, cons
         .message = message,
         .attempt_term = term,
         .durable = i->durable,
+        .final = code == STATUS_UNSUPPORTED,
     };
     (void)c->env.send(c->env.data, peer, &(struct message){.type = MESSAGE_RESULT, .result = r});
 }

@@ -329,6 +329,12 @@ void instance_logs_look(struct instance_table *t);
 /* instance_asks.c */
 void instance_ask_take(struct instance *i, const struct runner_frame *f);
 
+/* instance_parts.c */
+/* Adds the flags of a durable attempt. UNSUPPORTED: the runner takes no large input; UNAVAILABLE:
+ * that of a new instance may. */
+NODISCARD struct status instance_parts_flags(const struct instance *i, const struct invoke *v,
+                                             uint8_t *flags, struct errmsg *msg);
+
 /* instance_streams.c */
 /* The flags of the INVOKE that the runner knows. UNSUPPORTED: it cannot take that kind of input. */
 NODISCARD struct status instance_invoke_flags(const struct instance *i, const struct invoke *v,

@@ -36,6 +36,8 @@ static void result_tell(struct instance *i, uint64_t token, enum status_code cod
     if (slot == NULL) {
         return;
     }
+    const bool in_parts = code == STATUS_OK && (arg & RUNNER_KIND_MASK) == RUNNER_KIND_IN_PARTS;
+    const bool has_items = code == STATUS_OK && !in_parts;
     const struct result r = {
         .invocation = slot->invocation,
         .attempt = slot->attempt,
@@ -44,8 +46,9 @@ static void result_tell(struct instance *i, uint64_t token, enum status_code cod
         .message = message,
         .output = output,
         .final = code != STATUS_OK && arg == RUNNER_ARG_FINAL,
-        .kind = code == STATUS_OK ? arg & RUNNER_KIND_MASK : 0,
-        .offset = code == STATUS_OK ? arg >> RUNNER_KIND_BITS : 0,
+        .upload_bytes = in_parts ? arg >> RUNNER_KIND_BITS : 0,
+        .kind = has_items ? arg & RUNNER_KIND_MASK : 0,
+        .offset = has_items ? arg >> RUNNER_KIND_BITS : 0,
     };
     instance_span_end(i, r.invocation, r.attempt);
     attempt_file_remove(&i->attempts, token);

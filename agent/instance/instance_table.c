@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -242,6 +243,8 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
     if (v->stream != STREAM_OFF || v->kind != ITEM_KIND_NONE) {
         TRY(instance_invoke_flags(i, v, &flags, msg));
     }
+    TRY(v->durable ? instance_parts_flags(i, v, &flags, msg) : status_ok());
+    const uint64_t input_bytes = htole64(v->payload_bytes);
     uint64_t token;
     uint64_t due_ms = clock_unix_ms(clock_real()) + v->timeout_ms;
     if (!status_is_ok(attempt_file_put(&i->attempts, v->invocation, v->attempt,
@@ -254,7 +257,7 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
         .status = (uint16_t)(v->attempt < UINT16_MAX ? v->attempt : UINT16_MAX),
         .id = token,
         .arg = v->timeout_ms,
-        .data = v->payload,
+        .data = (flags & RUNNER_FLAG_INPUT_IN_PARTS) != 0 ? bytes_of(&input_bytes, sizeof input_bytes) : v->payload,
     };
     if (attempt_file_version(&i->attempts) > 0) {
         frame.invocation = v->invocation;

@@ -7,6 +7,7 @@ skep_library(agent_runners
 skep_library(agent_runners_channel
   SOURCES
     channel.c
+    part_transfer.c
   LINK skep_runner_protocol skep_common)
 
 add_subdirectory(c)

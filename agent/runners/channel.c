@@ -73,6 +73,8 @@ void channel_close(struct channel *c)
         early_drop_first(c);
     }
     runner_frames_close(&c->frames);
+    runner_frames_close(&c->answers);
+    mem_free(c->answered);
     mem_free(c->packets);
     *c = (struct channel){.fd = -1};
 }
@@ -164,6 +166,11 @@ static struct bytes packet_next(struct channel *c)
     return runner_bundle_next(&c->bundle);
 }
 
+static bool is_answer(struct bytes packet)
+{
+    return packet.size > 0 && packet.data[0] == RUNNER_ANSWER;
+}
+
 enum channel_event channel_next(struct channel *c, bool wait, struct runner_frame *out)
 {
     for (;;) {
@@ -179,7 +186,7 @@ enum channel_event channel_next(struct channel *c, bool wait, struct runner_fram
         }
         bool complete = false;
         struct errmsg msg = {0};
-        struct status s = runner_frames_take(&c->frames, packet, out, &complete, &msg);
+        struct status s = runner_frames_take(is_answer(packet) ? &c->answers : &c->frames, packet, out, &complete, &msg);
         if (!status_is_ok(s)) {
             channel_log("skep-runner: packet ignored: %s", msg.text);
         } else if (complete) {
@@ -241,6 +248,27 @@ struct channel_news channel_look(struct channel *c, uint64_t id, int wait_ms)
     }
     news.ended = news.ended || (p.revents & POLLRDHUP) != 0;
     return news;
+}
+
+bool channel_early_answer(struct channel *c, struct runner_frame *out)
+{
+    struct channel_early *e, *next;
+    bool complete = false;
+    DL_FOREACH_SAFE(c->early, e, next) {
+        const struct bytes packet = bytes_of(e->data, e->size);
+        if (!is_answer(packet)) {
+            continue;
+        }
+        DL_DELETE(c->early, e);
+        mem_free(c->answered);
+        c->answered = e;
+        /* The request of an answer that is lost is repeated. */
+        if (status_is_ok(runner_frames_take(&c->answers, packet, out, &complete, NULL)) &&
+            complete) {
+            return true;
+        }
+    }
+    return false;
 }
 
 struct status channel_send(struct channel *c, const struct runner_frame *frame)

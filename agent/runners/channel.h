@@ -20,6 +20,7 @@ struct channel_early;
 struct channel {
     int fd;
     struct runner_frames frames;
+    struct runner_frames answers; /* apart, so that they can arrive while a frame is in use */
     /* CHANNEL_BATCH_MAX packets of RUNNER_PACKET_BYTES_MAX + 1 bytes; only pages that packets reach
      * become memory. */
     uint8_t *packets;
@@ -29,6 +30,7 @@ struct channel {
     unsigned batch_next;         /* of those, the first that has not been handled */
     struct bytes bundle;         /* what has not been handled of the one before batch_next */
     struct channel_early *early; /* packets that channel_look has read, oldest first */
+    struct channel_early *answered; /* what the last early ANSWER borrows from */
     bool single;                 /* the kernel or a filter refuses recvmmsg */
 };
 
@@ -60,6 +62,9 @@ struct channel_news {
 /* Reads ahead while the last frame is still in use, and waits so long if there are no news.
  * channel_next gives the other frames later. Any one thread, while none receives. */
 struct channel_news channel_look(struct channel *c, uint64_t id, int wait_ms);
+
+/* Takes the next ANSWER that channel_look has read, borrowed until the next call. False: none. */
+bool channel_early_answer(struct channel *c, struct runner_frame *out);
 
 /* Sends a frame, waiting for room. LIMIT for data over RUNNER_FRAME_BYTES_MAX; UNAVAILABLE when the
  * other end is gone. */

@@ -4,9 +4,11 @@ add_library(skep_runner_objects OBJECT
   call.c
   flush.c
   orphans.c
+  parts.c
   workers.c
   skep_runner.c
   ../channel.c
+  ../part_transfer.c
   ${CMAKE_SOURCE_DIR}/common/buffer.c
   ${CMAKE_SOURCE_DIR}/common/check.c
   ${CMAKE_SOURCE_DIR}/common/hex.c

@@ -34,6 +34,8 @@ void call_state_close(struct skep_call_state *s)
     (void)pthread_cond_destroy(&s->news);
     (void)pthread_mutex_destroy(&s->lock);
     buffer_close(&s->output);
+    buffer_close(&s->part);
+    part_transfer_close(&s->parts);
     mem_free(s->error);
     s->error = NULL;
 }
@@ -52,8 +54,10 @@ void call_begin(struct skep_call *call, const struct runner_frame *invoke, const
     uint64_t left_ms = invoke->arg;
     call->id = invoke->id;
     call->invocation = s->invocation;
-    call->input = input;
-    call->input_size = invoke->data.size;
+    part_transfer_begin(&s->parts, invoke);
+    call->input = s->parts.input_bytes > 0 ? NULL : input;
+    call->input_size = s->parts.input_bytes > 0 ? s->parts.input_bytes : invoke->data.size;
+    s->input_read = s->part_read = 0;
     call->attempt = invoke->status;
     s->invocation[0] = '\0';
     if (!id_is_zero(invoke->invocation)) {
@@ -84,7 +88,21 @@ struct runner_frame call_refuse(uint64_t id, enum status_code code, const char *
     };
 }
 
-struct runner_frame call_run(struct skep_call *call, skep_handler *handler)
+/* Calls the handler, with a large input in memory unless the handler reads it. */
+static int handler_call(struct skep_call *call, skep_handler *handler)
+{
+    if (call->state->parts.input_bytes == 0 || call->state->reads) {
+        return handler(call);
+    }
+    uint8_t *whole = mem_alloc(call->input_size);
+    const int failed = whole == NULL ? skep_fail(call, "out of memory for the input")
+                       : call_input_load(call, whole) ? handler(call)
+                                                      : -1;
+    mem_free(whole);
+    return failed;
+}
+
+static struct runner_frame handler_run(struct skep_call *call, skep_handler *handler)
 {
     struct skep_call_state *s = call->state;
     if (atomic_load(&s->canceled)) {
@@ -93,15 +111,15 @@ struct runner_frame call_run(struct skep_call *call, skep_handler *handler)
     if (skep_left_ms(call) == 0) {
         return call_refuse(call->id, STATUS_TIMEOUT, "the deadline passed before it began");
     }
-    int failed = handler(call);
+    int failed = handler_call(call, handler);
+    if (failed == 0 && s->output_error == STATUS_OK && s->parts.output_bytes > 0) {
+        (void)call_output_put(call, true); /* A failure stays in the state. */
+    }
     if (failed == 0 && s->flow.offset > 0 && s->output.size > 0) {
         (void)skep_flush(call); /* The rest keeps to the credit too. */
     }
     if (s->output_error == STATUS_CANCELED || s->output_error == STATUS_TIMEOUT) {
         return call_refuse(call->id, s->output_error, status_text(s->output_error));
-    }
-    if (s->output_error == STATUS_LIMIT) {
-        return call_refuse(call->id, STATUS_LIMIT, "the output is over the limit of 4194304 bytes");
     }
     if (s->output_error != STATUS_OK) {
         return call_refuse(call->id, s->output_error, "out of memory for the output");
@@ -121,6 +139,18 @@ struct runner_frame call_run(struct skep_call *call, skep_handler *handler)
     return result;
 }
 
+struct runner_frame call_run(struct skep_call *call, skep_handler *handler)
+{
+    struct skep_call_state *s = call->state;
+    struct runner_frame result = handler_run(call, handler);
+    (void)pthread_mutex_lock(&s->lock);
+    part_transfer_result(&s->parts, &result);
+    part_transfer_close(&s->parts);
+    (void)pthread_mutex_unlock(&s->lock);
+    buffer_close(&s->part);
+    return result;
+}
+
 int call_output_failed(struct skep_call_state *s, enum status_code code)
 {
     s->output_error = code;
@@ -135,7 +165,7 @@ int skep_write(struct skep_call *call, const void *data, size_t size)
         return -1;
     }
     if (size > SKEP_OUTPUT_BYTES_MAX - s->output.size) {
-        return call_output_failed(s, STATUS_LIMIT);
+        return call_write_large(call, data, size);
     }
     struct status appended = buffer_append(&s->output, data, size);
     return status_is_ok(appended) ? 0 : call_output_failed(s, appended.code);

@@ -29,12 +29,12 @@ bool skep_canceled(const struct skep_call *call)
     return atomic_load(&s->canceled);
 }
 
-/* Under the lock. */
-static void news_wait(struct skep_call *call)
+void call_wait(struct skep_call *call, uint64_t ms_max)
 {
     struct skep_call_state *s = call->state;
     const uint64_t left_ms = skep_left_ms(call);
-    const uint64_t ms = left_ms < WAIT_MS_MAX ? left_ms : WAIT_MS_MAX;
+    ms_max = ms_max < WAIT_MS_MAX ? ms_max : WAIT_MS_MAX;
+    const uint64_t ms = left_ms < ms_max ? left_ms : ms_max;
     if (s->send_lock == NULL) {
         news_take(s, channel_look(s->channel, call->id, (int)ms));
         return;
@@ -44,7 +44,7 @@ static void news_wait(struct skep_call *call)
     (void)pthread_cond_timedwait(&s->news, &s->lock, &until);
 }
 
-static enum status_code over_code(const struct skep_call *call)
+enum status_code call_over_code(const struct skep_call *call)
 {
     return atomic_load(&call->state->canceled) ? STATUS_CANCELED
            : skep_left_ms(call) == 0           ? STATUS_TIMEOUT
@@ -56,10 +56,10 @@ static enum status_code item_begin(struct skep_call *call, size_t size, uint64_t
 {
     struct skep_call_state *s = call->state;
     (void)pthread_mutex_lock(&s->lock);
-    while (over_code(call) == STATUS_OK && !item_flow_is_open(&s->flow) && !s->unread) {
-        news_wait(call);
+    while (call_over_code(call) == STATUS_OK && !item_flow_is_open(&s->flow) && !s->unread) {
+        call_wait(call, WAIT_MS_MAX);
     }
-    enum status_code code = over_code(call);
+    enum status_code code = call_over_code(call);
     if (code == STATUS_OK && !item_flow_is_open(&s->flow)) {
         code = STATUS_CANCELED;
     }
@@ -67,6 +67,18 @@ static enum status_code item_begin(struct skep_call *call, size_t size, uint64_t
     s->flow.offset += code == STATUS_OK ? item_cost(size) : 0;
     (void)pthread_mutex_unlock(&s->lock);
     return code;
+}
+
+bool call_send(struct skep_call_state *s, const struct runner_frame *frame)
+{
+    if (s->send_lock != NULL) {
+        (void)pthread_mutex_lock(s->send_lock);
+    }
+    const struct status sent = channel_send(s->channel, frame);
+    if (s->send_lock != NULL) {
+        (void)pthread_mutex_unlock(s->send_lock);
+    }
+    return status_is_ok(sent);
 }
 
 static enum status_code item_send(struct skep_call *call, struct bytes data, bool more)
@@ -80,14 +92,7 @@ static enum status_code item_send(struct skep_call *call, struct bytes data, boo
     if (code != STATUS_OK) {
         return code;
     }
-    if (s->send_lock != NULL) {
-        (void)pthread_mutex_lock(s->send_lock);
-    }
-    const struct status sent = channel_send(s->channel, &item);
-    if (s->send_lock != NULL) {
-        (void)pthread_mutex_unlock(s->send_lock);
-    }
-    return status_is_ok(sent) ? STATUS_OK : STATUS_CANCELED;
+    return call_send(s, &item) ? STATUS_OK : STATUS_CANCELED;
 }
 
 int skep_flush(struct skep_call *call)
@@ -96,7 +101,7 @@ int skep_flush(struct skep_call *call)
     if (s->output_error != STATUS_OK) {
         return -1;
     }
-    enum status_code code = skep_canceled(call) ? STATUS_CANCELED : over_code(call);
+    enum status_code code = skep_canceled(call) ? STATUS_CANCELED : call_over_code(call);
     for (size_t at = 0; s->takes_items && code == STATUS_OK && at < s->output.size;) {
         const size_t rest = s->output.size - at, size = rest < ITEM_DATA_MAX ? rest : ITEM_DATA_MAX;
         code = item_send(call, bytes_of(s->output.data + at, size), size < rest);

@@ -149,6 +149,11 @@ static void loop_serve(struct loop *l)
                 workers_notify(&l->workers, frame.id, (struct channel_news){.until = frame.arg});
             }
             break;
+        case RUNNER_ANSWER:
+            if (l->threads) {
+                workers_answer(&l->workers, &frame);
+            }
+            break;
         case RUNNER_RESTORED:
             on_restored(l, &frame);
             break;
@@ -203,13 +208,19 @@ static unsigned concurrency_of(const struct skep_runner *r)
 
 static bool loop_open(struct loop *l)
 {
+    const bool reads = (l->runner->flags & SKEP_RUNNER_READS) != 0;
     if (l->threads) {
         struct status s = workers_open(&l->workers, &l->channel, l->runner->handler,
                                        l->runner->context, l->concurrency);
+        for (unsigned i = 0; status_is_ok(s) && i < l->workers.jobs_count; i++) {
+            l->workers.jobs[i].state.reads = reads;
+        }
         return status_is_ok(s);
     }
     l->call = (struct skep_call){.context = l->runner->context, .state = &l->state};
-    return call_state_open(&l->state, &l->channel, NULL);
+    const bool opened = call_state_open(&l->state, &l->channel, NULL);
+    l->state.reads = reads;
+    return opened;
 }
 
 static void loop_close(struct loop *l)

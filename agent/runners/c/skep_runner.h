@@ -32,6 +32,7 @@ extern "C" {
 enum {
     SKEP_INPUT_BYTES_MAX = 4 << 20,
     SKEP_OUTPUT_BYTES_MAX = 4 << 20,
+    SKEP_SPAWN_BYTES_MAX = 1 << 30, /* the limit of both in a spawn */
     SKEP_ERROR_BYTES_MAX = 4096,
     SKEP_CONCURRENCY_MAX = 1024,
     SKEP_ENTROPY_BYTES = 48,
@@ -75,6 +76,9 @@ enum {
      * waiting: the fastest way for handlers that only compute for microseconds. A handler that
      * waits holds up all others. */
     SKEP_RUNNER_INLINE = 1,
+    /* The handler gets its input by skep_read. An input over SKEP_INPUT_BYTES_MAX is then not
+     * loaded into memory, and call->input is NULL. */
+    SKEP_RUNNER_READS = 2,
 };
 
 struct skep_runner {
@@ -94,7 +98,11 @@ struct skep_runner {
  * was not started by an agent. Call it once, from main. */
 int skep_run(const struct skep_runner *runner);
 
-/* Appends to the output. 0, or -1 when it would exceed SKEP_OUTPUT_BYTES_MAX or memory is out; the
+/* Reads the next bytes of the input. Returns how many, 0 at the end, or -1 if the input cannot be
+ * fetched; the invocation fails then. */
+ptrdiff_t skep_read(struct skep_call *call, void *buffer, size_t size);
+
+/* Appends to the output. 0, or -1 when it would exceed its limit or memory is out; the
  * invocation fails then, even when the handler returns 0. */
 int skep_write(struct skep_call *call, const void *data, size_t size);
 int skep_printf(struct skep_call *call, const char *format, ...)

@@ -211,3 +211,9 @@ void workers_notify(struct workers *p, uint64_t id, struct channel_news news)
     }
     (void)pthread_mutex_unlock(&p->lock);
 }
+
+void workers_answer(struct workers *p, const struct runner_frame *answer)
+{
+    for (unsigned i = 0; i < p->jobs_count && !call_answer(&p->jobs[i].state, answer); i++) {
+    }
+}

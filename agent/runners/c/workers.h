@@ -56,6 +56,7 @@ void workers_close(struct workers *p);
 /* Queues an INVOKE frame, or answers it with an error. */
 void workers_invoke(struct workers *p, const struct runner_frame *frame);
 void workers_notify(struct workers *p, uint64_t id, struct channel_news news);
+void workers_answer(struct workers *p, const struct runner_frame *answer);
 /* Any thread. */
 void workers_send(struct workers *p, const struct runner_frame *frame);
 

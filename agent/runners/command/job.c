@@ -86,8 +86,9 @@ struct status job_start(struct job *j, const struct runner_frame *invoke, char *
                         struct errmsg *msg)
 {
     CHECK(j->pid == 0);
+    const bool in_parts = (invoke->flags & RUNNER_FLAG_INPUT_IN_PARTS) != 0;
     struct buffer input = {0};
-    struct status s = buffer_append(&input, invoke->data.data, invoke->data.size);
+    struct status s = buffer_append(&input, invoke->data.data, in_parts ? 0 : invoke->data.size);
     if (!status_is_ok(s)) {
         return status_fail(msg, STATUS_LIMIT, "no memory for the input");
     }
@@ -128,6 +129,7 @@ struct status job_start(struct job *j, const struct runner_frame *invoke, char *
         .deadline_ms = UINT64_MAX,
         .kill_ms = UINT64_MAX,
     };
+    part_transfer_begin(&j->parts, invoke);
     return status_ok();
 }
 
@@ -146,11 +148,19 @@ void job_write(struct job *j)
         } else if (n < 0 && errno == EAGAIN) {
             return;
         } else if (n == 0 || errno != EINTR) {
-            break; /* It does not want to read the rest, which is its own business. */
+            fd_end(&j->input_fd); /* It does not want the rest, which is its own business. */
         }
+    }
+    if (j->input_fd >= 0 && part_transfer_has_input(&j->parts)) {
+        return;
     }
     fd_end(&j->input_fd);
     buffer_close(&j->input);
+}
+
+bool job_has_input(const struct job *j)
+{
+    return j->written < j->input.size || !part_transfer_has_input(&j->parts);
 }
 
 /* Reads once: the bytes, 0 when there are none now, and closes *fd at the end. */
@@ -175,7 +185,7 @@ bool job_read_output(struct job *j)
 {
     uint8_t chunk[CHUNK_BYTES];
     size_t size = j->output_fd < 0 ? 0 : pipe_read(&j->output_fd, chunk);
-    bool fits = size <= RUNNER_FRAME_BYTES_MAX - j->output.size;
+    bool fits = part_transfer_fits(&j->parts, j->output.size + size);
     if (!fits || !status_is_ok(buffer_append(&j->output, chunk, size))) {
         job_kill(j, fits ? STATUS_NOMEM : STATUS_LIMIT);
         fd_end(&j->output_fd);
@@ -191,7 +201,7 @@ static bool output_waits(const struct job *j)
 
 bool job_wants_output(const struct job *j)
 {
-    return !output_waits(j);
+    return !output_waits(j) && j->output.size <= RUNNER_FRAME_BYTES_MAX;
 }
 
 bool job_item(struct job *j, struct runner_frame *out)
@@ -213,9 +223,32 @@ bool job_item(struct job *j, struct runner_frame *out)
     return true;
 }
 
+static bool has_succeeded(const struct job *j)
+{
+    return j->exited && j->killed == STATUS_OK && WIFEXITED(j->wait_status) &&
+           WEXITSTATUS(j->wait_status) == 0;
+}
+
+bool job_ask(struct job *j, uint64_t now_ms, struct runner_frame *out)
+{
+    if (j->killed != STATUS_OK || (j->exited && !has_succeeded(j))) {
+        return false;
+    }
+    if (j->input_fd >= 0 && !job_has_input(j) && part_transfer_take_input(&j->parts, &j->input)) {
+        j->written = 0;
+    }
+    j->is_stored = part_transfer_put_output(&j->parts, &j->output, j->exited) && j->exited;
+    if (j->parts.failure != STATUS_OK && j->exited) {
+        j->killed = j->parts.failure;
+    } else if (j->parts.failure != STATUS_OK) {
+        job_kill(j, j->parts.failure); /* It must not take a cut input for the whole. */
+    }
+    return part_transfer_next(&j->parts, now_ms, out);
+}
+
 bool job_is_done(const struct job *j)
 {
-    return j->exited && !output_waits(j);
+    return j->exited && !output_waits(j) && (j->is_stored || !has_succeeded(j));
 }
 
 static void log_write_all(const uint8_t *data, size_t size)
@@ -336,16 +369,18 @@ struct runner_frame job_result(struct job *j)
 {
     struct runner_frame result = {.type = RUNNER_RESULT, .id = j->id};
     enum status_code code = j->killed;
-    if (code == STATUS_LIMIT) {
-        (void)snprintf(j->text, sizeof j->text, "the output is over the limit of %d bytes",
-                       RUNNER_FRAME_BYTES_MAX);
-    } else if (code != STATUS_OK) {
+    if (code != STATUS_OK && code == j->parts.failure) {
+        part_transfer_result(&j->parts, &result);
+        return result;
+    }
+    if (code != STATUS_OK) {
         (void)snprintf(j->text, sizeof j->text, "%s", status_text(code));
     } else if (!WIFEXITED(j->wait_status) || WEXITSTATUS(j->wait_status) != 0) {
         code = describe(j);
     } else {
         result.arg = runner_result_arg(ITEM_KIND_NONE, j->flow.offset);
         result.data = bytes_of(j->output.data, j->output.size);
+        part_transfer_result(&j->parts, &result);
         return result;
     }
     bool final = j->killed == STATUS_OK && WIFEXITED(j->wait_status) &&
@@ -366,5 +401,6 @@ void job_close(struct job *j)
     fd_end(&j->error_fd);
     buffer_close(&j->input);
     buffer_close(&j->output);
+    part_transfer_close(&j->parts);
     *j = (struct job){0};
 }

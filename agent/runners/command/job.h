@@ -13,6 +13,7 @@
 #define AGENT_RUNNERS_COMMAND_JOB_H
 
 #include "agent/runners/command/ends.h"
+#include "agent/runners/part_transfer.h"
 #include "common/runner/runner_frames.h"
 
 #include <sys/types.h>
@@ -34,12 +35,14 @@ struct job {
     bool streams;
     size_t sent; /* of the output, as items */
     struct item_flow flow;
+    struct part_transfer parts;
     struct ends errors;      /* of standard error */
     uint64_t deadline_ms;    /* of the monotonic clock; UINT64_MAX: none */
     uint64_t kill_ms;        /* when it is killed that was told to end; UINT64_MAX: it was not */
     enum status_code killed; /* why we ended it; OK: we did not */
     bool lingers;            /* its leader has exited and is reaped, the rest may still end */
     bool exited;             /* pid is no process group any more */
+    bool is_stored; /* it has exited, and no part of its output is still to be stored */
     int wait_status;         /* once it has exited */
     char text[JOB_TEXT_BYTES_MAX];
 };
@@ -61,6 +64,12 @@ bool job_read_error(struct job *j);
 bool job_wants_output(const struct job *j);
 /* Takes the next ITEM that the credit allows; it borrows from the job. False: there is none. */
 bool job_item(struct job *j, struct runner_frame *out);
+
+/* False while the next part of the input is on its way. */
+bool job_has_input(const struct job *j);
+/* Moves the parts of a large input and output, and takes the next ASK that is due; it borrows from
+ * the job. False: there is none. */
+bool job_ask(struct job *j, uint64_t now_ms, struct runner_frame *out);
 
 /* Tells the process group to end: SIGTERM, and SIGKILL at kill_ms by whoever looks at that. The
  * first reason and time are kept. */

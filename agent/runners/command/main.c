@@ -8,7 +8,7 @@
  *     ended by a signal                 CRASHED
  *     timeout passed                    the process group is told to end, TIMEOUT
  *     CANCEL, SIGTERM                   the process group is told to end, CANCELED
- *     output over RUNNER_FRAME_BYTES_MAX   the process group is killed, LIMIT
+ *     output over its limit             the process group is killed, LIMIT, no other attempt
  *
  * For a caller that takes a command's items, the output leaves as it is read, and has no limit.
  *
@@ -176,7 +176,7 @@ static void on_invoke(struct runner *r, const struct runner_frame *frame)
 static void output_send(struct runner *r, struct job *j)
 {
     struct runner_frame frame;
-    while (job_item(j, &frame)) {
+    while (job_item(j, &frame) || job_ask(j, now_ms(), &frame)) {
         runner_send(r, &frame);
     }
     if (job_is_done(j)) {
@@ -193,6 +193,12 @@ static void on_credit(struct runner *r, const struct runner_frame *frame)
     struct job *j = job_find(r, frame->id);
     if (j != NULL) {
         (void)item_flow_credit(&j->flow, frame->arg);
+    }
+}
+
+static void on_answer(struct runner *r, const struct runner_frame *frame)
+{
+    for (unsigned i = 0; i < r->jobs_max && !part_transfer_answer(&r->jobs[i].parts, frame, now_ms()); i++) {
     }
 }
 
@@ -231,6 +237,9 @@ static void on_frame(struct runner *r, const struct runner_frame *frame)
         break;
     case RUNNER_CREDIT:
         on_credit(r, frame);
+        break;
+    case RUNNER_ANSWER:
+        on_answer(r, frame);
         break;
     case RUNNER_STOP:
         r->stopping = true;
@@ -340,8 +349,10 @@ static int64_t check_deadlines(struct runner *r)
         uint64_t look = job_is_done(j) ? now : j->lingers ? now + LINGER_LOOK_MS : j->kill_ms;
         next = j->deadline_ms < next ? j->deadline_ms : next;
         next = look < next ? look : next;
+        look = j->killed == STATUS_OK ? part_transfer_due_ms(&j->parts) : UINT64_MAX;
+        next = look < next ? look : next;
     }
-    return next == UINT64_MAX ? -1 : (int64_t)(next - now);
+    return next == UINT64_MAX ? -1 : next > now ? (int64_t)(next - now) : 0;
 }
 
 static nfds_t fill_fds(struct runner *r)
@@ -351,7 +362,7 @@ static nfds_t fill_fds(struct runner *r)
         const struct job *j = &r->jobs[i];
         struct pollfd *p = &r->fds[1 + i * JOB_FDS];
         bool used = j->pid != 0;
-        p[0] = (struct pollfd){.fd = used ? j->input_fd : -1, .events = POLLOUT};
+        p[0] = (struct pollfd){.fd = used && job_has_input(j) ? j->input_fd : -1, .events = POLLOUT};
         p[1] = (struct pollfd){.fd = used && job_wants_output(j) ? j->output_fd : -1,
                                .events = POLLIN};
         p[2] = (struct pollfd){.fd = used ? j->error_fd : -1, .events = POLLIN};

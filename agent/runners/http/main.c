@@ -147,7 +147,7 @@ static bool become_ready(struct runner *r)
     }
     (void)close(probe);
     frame_send(r, &(struct runner_frame){.type = RUNNER_READY,
-                                         .status = RUNNER_FEATURES,
+                                         .status = RUNNER_HAS_ITEMS,
                                          .id = RUNNER_VERSION,
                                          .arg = r->relays.count});
     if (wants_snapshot()) {
@@ -162,7 +162,7 @@ static bool become_ready(struct runner *r)
 static void on_restored(struct runner *r, const struct runner_frame *frame)
 {
     uint8_t data[sizeof(uint64_t) + sizeof(uint16_t)] = {0};
-    const uint16_t features = htole16(RUNNER_FEATURES);
+    const uint16_t features = htole16(RUNNER_HAS_ITEMS);
     memcpy(data + sizeof(uint64_t), &features, sizeof features);
     (void)kill(-r->backend.pid, SIGURG);
     frame_send(r, &(struct runner_frame){
