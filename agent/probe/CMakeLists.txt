@@ -9,10 +9,13 @@ endfunction()
 
 add_library(probe_runner OBJECT
   ../runners/c/call.c
+  ../runners/c/flush.c
   ../runners/c/orphans.c
+  ../runners/c/parts.c
   ../runners/c/workers.c
   ../runners/c/skep_runner.c
   ../runners/channel.c
+  ../runners/part_transfer.c
   ${CMAKE_SOURCE_DIR}/common/buffer.c
   ${CMAKE_SOURCE_DIR}/common/check.c
   ${CMAKE_SOURCE_DIR}/common/hex.c

@@ -161,7 +161,7 @@ void payload_parts_send(struct core *c, uint64_t peer, const struct message *m, 
                     .message = e.bytes > 0 ? "" : "the invocation's payload has no such part",
                     .invocation = j->id,
                     .function = j->function->name,
-                    .state = j->state,
+                    .state = INVOCATION_DONE, /* Only such an outcome has an output. */
                     .output_ref = e.digest,
                     .output_bytes = e.bytes}};
     c->env.send(c->env.data, peer, &answer);

@@ -16,7 +16,7 @@ static void on_part_put(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     if (exchange_expect(x, m, MESSAGE_REPLY)) {
-        exchange_respond(x, &(struct http_answer){.status = x->route->status});
+        exchange_respond(x, &(struct http_answer){.status = 200});
     }
 }
 

@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import random
+import shutil
 import ssl
 import subprocess
 import sys
@@ -28,7 +29,7 @@ from typing import BinaryIO
 def handle(p: BinaryIO):
     do = p.read(4)
     if do == b"over":
-        return bytes((1 << 30) + 1)
+        return bytes((1 << 30) + 1)  # Its pages are never touched.
     if do == b"each":
         return (piece for piece in iter(lambda: p.read(1 << 20), b""))
     if do == b"nest":
@@ -44,6 +45,25 @@ def handle(p: BinaryIO):
                 hold("middle")
             return p.read(size)
     return Held()
+"""
+C_COPY = """
+#include <skep_runner.h>
+#include <stdlib.h>
+static int copy(struct skep_call *call)
+{
+    char piece[50000];
+    if (getenv("READS") == NULL) {
+        return skep_write(call, call->input, call->input_size);
+    }
+    ptrdiff_t size;
+    while ((size = skep_read(call, piece, sizeof piece)) > 0 && skep_write(call, piece, size) == 0) {
+    }
+    return size != 0 || call->input != NULL;
+}
+int main(void)
+{
+    return skep_run(&(struct skep_runner){.handler = copy, .flags = getenv("READS") != NULL ? SKEP_RUNNER_READS : 0});
+}
 """
 NODE = """
 import { createReadStream } from "node:fs";
@@ -99,6 +119,19 @@ class LargePayloads(ClusterCase):
         for size in (PART, PART + 1, 2 * PART):
             data = noise(size, size)
             self.same(self.through("cat", data), data)
+
+    def test_a_c_function_gets_its_input_whole_or_reads_it(self):
+        data, program = noise(LARGE, 5), pathlib.Path(self.cluster.folder, "copy")
+        built = run(["cc", "-static-pie", "-o", program, self.file("copy.c", C_COPY.encode()), f"-I{ROOT}/agent/runners/c",
+                     f"{BIN}/../agent/runners/c/libskep_runner.a", "-lpthread"])
+        self.assertEqual(built.returncode, 0, built.stderr)
+        for name, settings in (("whole", "scaling: {concurrency: 2}"), ("reads", "env: {READS: '1'}")):
+            folder = pathlib.Path(self.cluster.folder, name)
+            folder.mkdir()
+            shutil.copy(program, folder)
+            (folder / "skep.yaml").write_text(f"name: {name}\nruntime: c\nhandler: ./copy\n{settings}\n")
+            self.cluster.skep("deploy", folder)
+            self.same(self.through(name, data), data)
 
     def test_a_handler_seeks_and_returns_files_generators_and_results_of_children(self):
         data = noise(LARGE, 2)
