@@ -303,6 +303,31 @@ static void free_images(struct agent *a)
     image_store_close(a->images);
 }
 
+static struct status open_volumes(struct agent *a, struct errmsg *msg)
+{
+    (void)msg;
+    const struct volume_store_config config = {a->loop, a->config, &a->vault, a->paths->cell};
+    return volume_store_open(&a->volumes, &config);
+}
+
+static void close_volumes(struct agent *a)
+{
+    if (a->volumes != NULL) {
+        a->closing++;
+        volume_store_close(a->volumes, part_closed, a);
+    }
+}
+
+static void free_volumes(struct agent *a)
+{
+    volume_store_free(a->volumes);
+}
+
+static void tick_volumes(struct agent *a)
+{
+    volume_store_tick(a->volumes);
+}
+
 static struct status open_instances(struct agent *a, struct errmsg *msg)
 {
     const struct instance_table_config config = {
@@ -331,6 +356,7 @@ static struct status open_instances(struct agent *a, struct errmsg *msg)
         .code = a->code,
         .egress = a->egress,
         .images = a->images,
+        .volumes = a->volumes,
         .gpus = a->gpus,
         .snapshots = a->snapshots,
         .gpu_program = a->paths->gpu,
@@ -433,7 +459,11 @@ static bool net_is_used(void *arg, struct id128 instance)
 static struct status open_adoption(struct agent *a, struct errmsg *msg)
 {
     const struct instance_table_adoption adoption = dispatch_adoption(a);
+    bool news;
+    TRY(volume_store_load(a->volumes));
     TRY(instance_table_adopt(a->instances, &adoption, msg));
+    volume_store_settle(a->volumes);
+    agent_core_volumes(a->core, volume_store_inventory(a->volumes, &news));
     image_store_settle(a->images);
     agent_shield(a);
     egress_sweep(a->egress, net_is_used, a);
@@ -690,6 +720,7 @@ static const struct part {
     {"snapshots", open_snapshots, NULL, free_snapshots, NULL},
     {"code", open_code, NULL, free_code, NULL},
     {"images", open_images, NULL, free_images, NULL},
+    {"volumes", open_volumes, close_volumes, free_volumes, tick_volumes},
     {"instances", open_instances, close_instances, NULL, tick_instances},
     {"encryption", encryption_open, close_plaintext, free_vault, encryption_tick},
     {"logs", open_logs, close_logs, NULL, NULL},

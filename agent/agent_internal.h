@@ -28,6 +28,7 @@
 #include "agent/plaintext.h"
 #include "agent/snapshot/snapshots.h"
 #include "agent/sweeper.h"
+#include "agent/volume/volume_store.h"
 #include "agent/warm/snapshot_maker.h"
 #include "agent/warm/spare_gpus.h"
 #include "agent/warm/standbys.h"
@@ -54,6 +55,7 @@ struct agent {
     struct code_store *code;
     struct egress *egress;
     struct image_store *images;
+    struct volume_store *volumes;
     struct errmsg no_images; /* why there can be none */
     struct instance_table *instances;
     struct isolation_round *isolation; /* NULL: there is no probe */
@@ -146,6 +148,8 @@ struct uplink_events dispatch_uplink(struct agent *a);
 /* ---- heartbeat.c ---- */
 /* Sends heartbeats often enough for a lease of that length: several fit into one. */
 void heartbeat_pace(struct agent *a, uint32_t lease_ms);
+/* Sends a heartbeat at once. */
+void heartbeat_now(struct agent *a);
 /* Checks the devices that instances, or a snapshot's making, have let go, and tells the schedulers
  * when that changed anything. */
 void heartbeat_look_soon(struct agent *a);

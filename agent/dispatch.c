@@ -215,7 +215,10 @@ static void on_ready(void *data, struct id128 instance, const struct instance_ma
         if (!snapshot_exchange_expects(a->exchange, &made->start->revision)) {
             snapshot_maker_consider(a->maker, made->start);
         }
+        /* A standby instance would hold disk space that the leader does not count, and miss a
+         * change of the files that it maps. */
         if (a->standbys != NULL && made->start->spec->egress_count == 0 &&
+            !spec_has_volumes(made->start->spec) &&
             made->start->gpus_count == 0) { /* A waiting instance would hold its devices. */
             standbys_started(a->standbys, made->start, strcmp(made->origin, "restored") == 0);
         }
@@ -430,6 +433,21 @@ static void snapshot_keep_take(struct agent *a, uint64_t peer, const struct mess
     }
 }
 
+/* The heartbeat comes first, so that the cache is in no list once the user has the answer. A cache
+ * that is gone already counts as deleted. */
+static void cache_delete_take(struct agent *a, uint64_t peer, const struct message *m)
+{
+    if (!is_leaders(a, peer, m)) {
+        return;
+    }
+    if (status_is_ok(volume_store_delete(a->volumes, &m->cache_delete))) {
+        heartbeat_now(a);
+    }
+    const struct message reply = {
+        .type = MESSAGE_REPLY, .request = m->request, .reply = {.message = "", .leader = ""}};
+    (void)order_send(a, peer, &reply);
+}
+
 static void revocation_take(struct agent *a, uint64_t peer, const struct message *m)
 {
     if (is_leaders(a, peer, m)) {
@@ -509,6 +527,7 @@ static const struct route {
     {MESSAGE_SECRETS_UPDATE, secrets_update_take},
     {MESSAGE_SNAPSHOT_ORDER, snapshot_order_take},
     {MESSAGE_SNAPSHOT_KEEP, snapshot_keep_take},
+    {MESSAGE_CACHE_DELETE, cache_delete_take},
     {MESSAGE_RETENTION_CHECK, retention_check_take},
     {MESSAGE_METRICS_QUERY, metrics_answer},
     {MESSAGE_INVENTORY_HELD, inventory_held_take},

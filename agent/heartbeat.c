@@ -31,6 +31,8 @@ static void beat(struct agent *a)
     struct snapshot_inventory *snapshots =
         a->snapshots != NULL ? snapshots_inventory(a->snapshots, a->snapshots_due) : NULL;
     a->snapshots_due = false;
+    bool volumes_changed;
+    struct volume_inventory *volumes = volume_store_inventory(a->volumes, &volumes_changed);
     const struct agent_core_stats stats = agent_core_stats(a->core);
     const struct heartbeat h = {
         .cpu_used_millis = a->sample.cpu_used_millis,
@@ -47,6 +49,8 @@ static void beat(struct agent *a)
         .gpu_count = gpu != NULL ? 1 : 0,
         .snapshots = snapshots,
         .snapshots_count = snapshots != NULL ? 1 : 0,
+        .volumes = volumes,
+        .volumes_count = volumes_changed ? 1 : 0,
         .results_kept = (uint32_t)(1 + stats.results_kept + stats.results_held),
     };
     agent_core_gvisor(a->core, gvisor_platform(a->gvisor), gvisor_why(a->gvisor));
@@ -71,6 +75,13 @@ bool agent_may_stop(struct agent *a)
         beat(a);
     }
     return step == AGENT_EXIT_NOW;
+}
+
+void heartbeat_now(struct agent *a)
+{
+    if (!a->stopping) {
+        beat(a);
+    }
 }
 
 static void on_beat(uv_timer_t *timer)

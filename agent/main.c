@@ -12,6 +12,7 @@
 #include "agent/instance/instance_table.h"
 #include "agent/isolation/bait.h"
 #include "agent/isolation/walls_check.h"
+#include "agent/volume/volume_store.h"
 #include "common/build_version.h"
 #include "common/check.h"
 #include "common/cleanup.h"
@@ -384,6 +385,9 @@ static int stop_instances(const char *folder)
     }
     if (status_is_ok(s)) {
         s = vault_discard(folder, &msg);
+    }
+    if (status_is_ok(s)) {
+        s = volumes_discard(folder, &msg);
     }
     return status_is_ok(s) ? EXIT_DONE : fail(&msg);
 }

@@ -22,7 +22,9 @@
 #include <unistd.h>
 
 #define FS_BYTES_MAX (UINT64_C(8) << 40) /* A file on ext4 has less than 16 TiB. */
-#define MKFS_PROGRAM "/sbin/mkfs.ext4"
+#define FEATURES                                                                                   \
+    "none,encrypt,ext_attr,filetype,extent,dir_index,dir_nlink,flex_bg,sparse_super,"              \
+    "sparse_super2,large_file,huge_file,extra_isize,metadata_csum,64bit"
 
 enum { MARGIN_BYTES = 64 << 20 };
 
@@ -48,24 +50,20 @@ static struct status file_make(const char *directory, int *fd, struct errmsg *ms
     return ftruncate(*fd, (off_t)bytes) == 0 ? status_ok() : fail("size its file", errno, msg);
 }
 
-/* The features are listed in full, so that the host's mke2fs.conf adds none that the kernel
- * lacks. */
-static struct status format(int file, struct errmsg *msg)
+struct status ephemeral_fs_format(int file, const char *features, struct errmsg *msg)
 {
-    static const char features[] =
-        "none,encrypt,ext_attr,filetype,extent,dir_index,dir_nlink,flex_bg,sparse_super,"
-        "sparse_super2,large_file,huge_file,extra_isize,metadata_csum,64bit";
-    static const char *const args[] = {MKFS_PROGRAM,
-                                       "-qF",
-                                       "-b4096",
-                                       "-I256",
-                                       "-i16384",
-                                       "-m0",
-                                       "-O",
-                                       features,
-                                       "-Enum_backup_sb=0,lazy_itable_init=1,nodiscard",
-                                       "/proc/self/fd/0",
-                                       NULL};
+    const char *const args[] = {
+        MKFS_PROGRAM,
+        "-qF",
+        "-b4096",
+        "-I256",
+        "-i16384",
+        "-m0",
+        "-O",
+        features,
+        "-Enum_backup_sb=0,lazy_itable_init=1,lazy_journal_init=1,nodiscard",
+        "/proc/self/fd/0",
+        NULL};
     char *const env[] = {NULL};
     posix_spawn_file_actions_t files;
     pid_t pid = 0;
@@ -126,7 +124,7 @@ static struct status key_add(int directory, struct fscrypt_policy_v2 *policy, st
     return s;
 }
 
-static struct status directory_encrypt(int mount_fd, struct errmsg *msg)
+struct status ephemeral_fs_encrypt(int mount_fd, struct errmsg *msg)
 {
     struct fscrypt_policy_v2 policy = {.version = FSCRYPT_POLICY_V2,
                                        .contents_encryption_mode = FSCRYPT_MODE_AES_256_XTS,
@@ -155,13 +153,13 @@ struct status ephemeral_fs_make(const char *directory, int *mount_fd, struct err
         return status_fail(msg, STATUS_UNSUPPORTED, "the agent does not run as root");
     }
     TRY(file_make(directory, &file, msg));
-    TRY(format(file, msg));
+    TRY(ephemeral_fs_format(file, FEATURES, msg));
     AUTO_CLOSE int loop = loop_device_attach(file, true, device);
     if (loop < 0) {
         return fail("attach a loop device", errno, msg);
     }
     TRY(mount_make(device, &made, msg));
-    TRY(directory_encrypt(made, msg));
+    TRY(ephemeral_fs_encrypt(made, msg));
     *mount_fd = fd_steal(&made);
     return status_ok();
 }

@@ -12,6 +12,7 @@
 
 /* The encrypted directory in the filesystem's root. ext4 cannot encrypt the root itself. */
 #define EPHEMERAL_FS_DIRECTORY "data"
+#define MKFS_PROGRAM "/sbin/mkfs.ext4"
 
 /* Makes the filesystem on the disk of `directory`, as large as that disk. *mount_fd is a mount that
  * is attached nowhere (see move_mount); closing it before that discards the filesystem. UNSUPPORTED
@@ -22,5 +23,11 @@ NODISCARD struct status ephemeral_fs_make(const char *directory, int *mount_fd, 
  * figures do not tell, because its file is sparse. LIMIT. */
 NODISCARD struct status ephemeral_fs_room(const char *directory, uint64_t bytes,
                                           struct errmsg *msg);
+
+/* Two steps that volumes share; UNSUPPORTED with the reason. The first makes ext4 in a file of
+ * zeros. List its features in full, so that the host's mke2fs.conf adds none that the kernel lacks.
+ * The second makes the encrypted directory in a mount, with a new key. */
+NODISCARD struct status ephemeral_fs_format(int file, const char *features, struct errmsg *msg);
+NODISCARD struct status ephemeral_fs_encrypt(int mount_fd, struct errmsg *msg);
 
 #endif

@@ -12,6 +12,7 @@ skep_library(cell_builder
     plan.c
     root_scan.c
     supervisor.c
+    volume_tree.c
     walls.c
   LINK cell_parts cell_filter cell_sentry skep_runner_protocol)
 

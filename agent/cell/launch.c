@@ -87,7 +87,8 @@ static void facts_of_mounts(const struct cell_spec *spec, struct plan_facts *fac
     for (size_t i = 0; i < spec->mounts_count; i++) {
         struct stat st;
         /* A source that cannot be looked at fails in its step, with its name. */
-        facts->mount_is_file[i] = lstat(spec->mounts[i].source, &st) == 0 && !S_ISDIR(st.st_mode);
+        facts->mount_is_file[i] = spec->mounts[i].volume == 0 &&
+                                  lstat(spec->mounts[i].source, &st) == 0 && !S_ISDIR(st.st_mode);
     }
 }
 
@@ -418,6 +419,10 @@ struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup
     facts_of_mounts(spec, &facts);
     struct plan plan;
     struct status s = netns_enter(spec, &facts.has_netns, msg);
+    if (status_is_ok(s) && geteuid() == 0) {
+        const uint32_t uid = spec->uid != 0 ? spec->uid : OUTSIDE_UID_DEFAULT;
+        s = volume_trees_open(&facts.volumes, spec, uid, msg);
+    }
     if (status_is_ok(s)) {
         s = status_prefix(msg, plan_build(spec, &facts, &plan, msg), "step plan");
     }
@@ -433,6 +438,7 @@ struct status launch(const struct cell_spec *spec, int channel_fd, struct cgroup
             plan_close(&plan);
         }
     }
+    volume_trees_close(&facts.volumes);
     root_scan_close(&scan);
     return s;
 }
@@ -459,7 +465,8 @@ static bool blank_fits(const struct cell_spec *blank, const struct cell_spec *sp
                 blank->walls_not_needed == spec->walls_not_needed && blank->devices_count == 0 &&
                 spec->devices_count == 0 && blank->mounts_count == spec->mounts_count;
     for (size_t i = 0; fits && i < spec->mounts_count; i++) {
-        fits = strcmp(blank->mounts[i].target, spec->mounts[i].target) == 0;
+        fits = strcmp(blank->mounts[i].target, spec->mounts[i].target) == 0 &&
+               spec->mounts[i].volume == 0;
     }
     return fits;
 }

@@ -13,6 +13,7 @@
 #include "agent/cell/confine.h"
 #include "agent/cell/launch.h"
 #include "agent/cell/supervisor.h"
+#include "agent/cell/volume_tree.h"
 #include "common/cleanup.h"
 
 #include <errno.h>
@@ -329,6 +330,9 @@ int main(int argc, char **argv)
     if (argc != 3) {
         (void)fprintf(stderr, "usage: skep-cell FD LABEL\n");
         return SUPERVISOR_EXIT_USAGE;
+    }
+    if (strcmp(argv[1], CELL_CHECK_DIRECTORY) == 0) {
+        _exit(volume_directory_check(argv[2]));
     }
     int agent_fd = instance_folder_descriptors(argv[1]);
     if (agent_fd < 0) {

@@ -78,6 +78,19 @@ static uint32_t add_tree(struct builder *b, const char *source, uint32_t flags)
     return tree;
 }
 
+static uint32_t add_volume(struct builder *b, const struct cell_mount *m, int inherited)
+{
+    const uint32_t tree = (uint32_t)b->plan.trees_count++;
+    const uint32_t flags = ((m->volume & CELL_VOLUME_WRITE) != 0 ? (uint32_t)STEP_ALLOW_WRITE : 0) |
+                           ((m->volume & CELL_VOLUME_EXEC) != 0 ? (uint32_t)STEP_ALLOW_EXEC : 0);
+    add(b, (struct step){.kind = STEP_OPEN_TREE,
+                         .path = m->source,
+                         .tree = tree,
+                         .flags = flags,
+                         .resource = inherited});
+    return tree;
+}
+
 static const char *const devices[] = {"null", "zero", "full", "random", "urandom"};
 enum { DEVICES_COUNT = sizeof devices / sizeof devices[0] };
 static_assert((int)DEVICES_COUNT + (int)CELL_DEVICES_MAX <= (int)PLAN_DEVICES_MAX,
@@ -106,7 +119,9 @@ static void add_sources(struct builder *b, const struct cell_spec *spec,
         }
     }
     for (size_t i = 0; i < spec->mounts_count; i++) {
-        trees->mounts[i] = add_tree(b, spec->mounts[i].source, STEP_ALLOW_EXEC);
+        const struct cell_mount *m = &spec->mounts[i];
+        trees->mounts[i] = m->volume != 0 ? add_volume(b, m, facts->volumes.fds[i])
+                                          : add_tree(b, m->source, STEP_ALLOW_EXEC);
     }
     for (size_t i = 0; i < DEVICES_COUNT; i++) {
         trees->devices[i] = add_tree(b, text(b, "/dev/%s", devices[i]), STEP_ALLOW_DEVICE);
@@ -216,8 +231,10 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
         add(b, (struct step){.kind = STEP_FILE, .path = "/etc/hosts", .text = CELL_ETC_HOSTS});
     }
     for (size_t i = 0; i < spec->mounts_count; i++) {
-        add_attach(b, spec->mounts[i].target, trees->mounts[i],
-                   facts->mount_is_file[i] ? STEP_TARGET_FILE : 0);
+        if (spec->mounts[i].volume == 0) {
+            add_attach(b, spec->mounts[i].target, trees->mounts[i],
+                       facts->mount_is_file[i] ? STEP_TARGET_FILE : 0);
+        }
     }
     if (spec->secret_files != 0) {
         add_parents(b, CELL_SECRETS_FOLDER "/");
@@ -233,6 +250,13 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
     add(b, (struct step){.kind = STEP_DIR, .path = "/proc"});
     add(b, (struct step){.kind = STEP_PROC, .path = "/proc", .text = "subset=pid,hidepid=2"});
     add(b, (struct step){.kind = STEP_DROP_OLD_ROOT});
+    /* Only now: functions write the symbolic links in volumes, and none may lead to the old
+     * root. */
+    for (size_t i = 0; i < spec->mounts_count; i++) {
+        if (spec->mounts[i].volume != 0) {
+            add_attach(b, spec->mounts[i].target, trees->mounts[i], 0);
+        }
+    }
     add(b, (struct step){.kind = STEP_ROOT_READONLY});
 }
 
@@ -269,7 +293,7 @@ static void add_limits(struct builder *b, const struct cell_spec *spec)
         add_rlimit(b, RLIMIT_DATA, "data", spec->memory_bytes);
         /* Memory files are no process's data. Elsewhere the group counts them, and runtimes reserve
          * room in one far beyond what they use (.NET, Java's ZGC). */
-        add_rlimit(b, RLIMIT_FSIZE, "fsize", spec->tmp_bytes);
+        add_rlimit(b, RLIMIT_FSIZE, "fsize", cell_file_bytes(spec));
     }
 }
 

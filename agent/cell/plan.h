@@ -15,6 +15,7 @@
 #define AGENT_CELL_PLAN_H
 
 #include "agent/cell/common/cell.h"
+#include "agent/cell/volume_tree.h"
 #include "common/function/manifest_limits.h"
 
 enum {
@@ -81,7 +82,7 @@ struct step {
     const char *text; /* link target, file content, tmpfs options, host name */
     uint32_t tree;    /* OPEN_TREE fills this slot, ATTACH empties it; COVER: of what was given */
     uint32_t flags;   /* enum step_flags */
-    int resource;     /* RLIMIT */
+    int resource;     /* RLIMIT; OPEN_TREE: an inherited mount, or 0 */
     uint64_t value;   /* RLIMIT: soft and hard; FILTER: the cell's memory */
     uint32_t cpu_millis; /* FILTER: the cell's quota */
 };
@@ -94,6 +95,7 @@ enum step_flags {
     STEP_GPU = 16,         /* FILTER: for a cell with GPUs */
     STEP_RESTORED = 32,    /* FILTER: for a restored process */
     STEP_SECRETS_WATCHED = 64, /* FILTER: as in cell_spec */
+    STEP_ALLOW_WRITE = 128,    /* OPEN_TREE: the mount stays writable */
 };
 
 /* One name in the cell's root, as the scan of the image (or of the machine) found it. */
@@ -112,6 +114,8 @@ struct plan_facts {
     size_t entries_count;
     /* One flag a mount of the specification: its source is not a folder. */
     bool mount_is_file[CELL_MOUNTS_MAX];
+    /* Process 1 inherits these. Where there are none, it opens the volumes itself. */
+    struct volume_trees volumes;
     bool has_netns; /* skep-cell is in the cell's network namespace, and its loopback is up */
 };
 

@@ -78,13 +78,18 @@ static int do_PRIVATE_MOUNTS(struct builder *b, const struct step *s)
 
 static int do_OPEN_TREE(struct builder *b, const struct step *s)
 {
+    if (s->resource > 0) {
+        b->trees[s->tree] = s->resource;
+        return 0;
+    }
     int fd = open_tree(AT_FDCWD, s->path,
                        OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE | AT_SYMLINK_NOFOLLOW);
     b->trees[s->tree] = fd;
     if (fd < 0) {
         return errno == ENOENT && (s->flags & STEP_OPTIONAL) != 0 ? 0 : errno;
     }
-    struct mount_attr attributes = {.attr_set = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID};
+    struct mount_attr attributes = {.attr_set = MOUNT_ATTR_NOSUID};
+    attributes.attr_set |= (s->flags & STEP_ALLOW_WRITE) == 0 ? MOUNT_ATTR_RDONLY : 0;
     attributes.attr_set |= (s->flags & STEP_ALLOW_EXEC) == 0 ? MOUNT_ATTR_NOEXEC : 0;
     attributes.attr_set |= (s->flags & STEP_ALLOW_DEVICE) == 0 ? MOUNT_ATTR_NODEV : 0;
     return errno_of(

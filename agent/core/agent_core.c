@@ -141,6 +141,8 @@ static struct status node_register(struct agent_core *c, const struct core_peer 
                           .finished_count = core_kept_unsent(c, finished),
                           .gpu = c->gpu,
                           .gpu_count = c->gpu != NULL ? 1 : 0,
+                          .volumes = c->volumes,
+                          .volumes_count = c->volumes != NULL ? 1 : 0,
                           .walls_said = true,
                           .walls_not_needed = walls,
                           .walls_not_needed_count = register_walls(c, walls),
@@ -451,6 +453,11 @@ void agent_core_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
 void agent_core_gpus(struct agent_core *c, struct gpu_inventory *gpu)
 {
     c->gpu = gpu;
+}
+
+void agent_core_volumes(struct agent_core *c, struct volume_inventory *volumes)
+{
+    c->volumes = volumes;
 }
 
 void agent_core_gvisor(struct agent_core *c, const char *platform, const char *why)

@@ -215,6 +215,9 @@ void agent_core_ask(struct agent_core *c, uint64_t now_us, const struct attempt_
  * none. Heartbeats carry what the caller puts into them. */
 void agent_core_gpus(struct agent_core *c, struct gpu_inventory *gpu);
 
+/* The same for the volumes. */
+void agent_core_volumes(struct agent_core *c, struct volume_inventory *volumes);
+
 /* Sets gVisor's state that registrations and heartbeats report (node_register in proto/rows.h),
  * borrowed until the next call; both are "" at the beginning. */
 void agent_core_gvisor(struct agent_core *c, const char *platform, const char *why);

@@ -116,7 +116,8 @@ struct agent_core {
     struct gpu_inventory *gpu;       /* of registrations; NULL: none */
     const char *gvisor, *gvisor_why; /* of registrations */
     struct agent_encryption encryption;
-    const char *address; /* the same */
+    struct volume_inventory *volumes; /* borrowed; NULL: none */
+    const char *address;              /* the same */
     struct core_peer *peers;
     struct core_instance *instances;
     struct core_attempt *attempts;

@@ -135,7 +135,7 @@ static json_t *process_of(const struct cell_spec *spec)
     uint64_t files = spec->files_max != 0 ? spec->files_max : BUNDLE_FILES_DEFAULT;
     json_t *limits =
         json_pack("[o o o]", limit_of("RLIMIT_CORE", 0), limit_of("RLIMIT_NOFILE", files),
-                  limit_of("RLIMIT_FSIZE", spec->tmp_bytes));
+                  limit_of("RLIMIT_FSIZE", cell_file_bytes(spec)));
     return json_pack(
         "{s{si si} so so ss sb s{s[] s[] s[] s[] s[]} so}", "user", "uid", BUNDLE_USER, "gid",
         BUNDLE_USER, "args", texts_of(BUNDLE_LAUNCHER, spec->args, spec->args_count), "env",
@@ -192,12 +192,32 @@ static struct status entry_put(int root_fd, const struct root_entry *e, struct c
     return status_ok();
 }
 
+/* The sandbox's first process attaches the volume to this directory (sandbox.c). */
+static struct status volume_put(int root_fd, const struct cell_mount *m, size_t index,
+                                struct config *c, struct errmsg *msg)
+{
+    char name[32], source[PATH_MAX], options[64];
+    (void)snprintf(name, sizeof name, BUNDLE_VOLUME, index);
+    if ((mkdir(name, 0700) != 0 && errno != EEXIST) || realpath(name, source) == NULL) {
+        return point_fail(msg, name, errno);
+    }
+    (void)snprintf(options, sizeof options, "bind,%s,nosuid,nodev%s",
+                   (m->volume & CELL_VOLUME_WRITE) != 0 ? "rw" : "ro",
+                   (m->volume & CELL_VOLUME_EXEC) != 0 ? "" : ",noexec");
+    mount_add(c, "bind", source, m->target, options);
+    return point_make(root_fd, m->target, ENTRY_DIR, NULL, msg);
+}
+
 static struct status mounts_put(int root_fd, const struct cell_spec *spec, struct config *c,
                                 struct errmsg *msg)
 {
     for (size_t i = 0; i < spec->mounts_count; i++) {
         const struct cell_mount *m = &spec->mounts[i];
         struct stat st;
+        if (m->volume != 0) {
+            TRY(volume_put(root_fd, m, i, c, msg));
+            continue;
+        }
         if (stat(m->source, &st) != 0) {
             return point_fail(msg, m->source, errno);
         }

@@ -18,6 +18,8 @@
 /* Below the working directory: what becomes CELL_SECRETS_FOLDER. */
 #define BUNDLE_SECRETS "secrets"
 
+#define BUNDLE_VOLUME "volume.%zu" /* in the instance's directory, by the index of its mount */
+
 enum { BUNDLE_USER = 1000, BUNDLE_FILES_DEFAULT = 1024 };
 
 /* Makes rootfs/ in the working directory, and appends the text of config.json. *binds gets paths of

@@ -1,5 +1,6 @@
 #include "agent/gvisor/sandbox.h"
 
+#include "agent/cell/volume_tree.h"
 #include "agent/gvisor/bundle.h"
 #include "agent/gvisor/network.h"
 #include "agent/gvisor/runsc.h"
@@ -63,6 +64,7 @@ struct command {
     struct buffer config;
     struct buffer spec;
     struct buffer binds;
+    struct volume_trees volumes;
     char bundle[PATH_BYTES_MAX + 32];
     char platform[CELL_PLATFORM_BYTES_MAX + 16];
     const char *args[12];
@@ -74,6 +76,7 @@ static void command_close(struct command *c)
     buffer_close(&c->config);
     buffer_close(&c->spec);
     buffer_close(&c->binds);
+    volume_trees_close(&c->volumes);
 }
 
 static struct status files_make(const struct cell_spec *spec, struct command *c, struct errmsg *msg)
@@ -82,6 +85,7 @@ static struct status files_make(const struct cell_spec *spec, struct command *c,
         return step_fail(msg, "bundle", errno);
     }
     TRY(bundle_make(spec, &c->config, &c->binds, msg));
+    TRY(volume_trees_open(&c->volumes, spec, BUNDLE_USER, msg));
     return status_prefix(msg, cell_spec_encode(spec, &c->spec, msg), "step bundle");
 }
 
@@ -167,6 +171,19 @@ static bool binds_make(const struct buffer *paths)
     return true;
 }
 
+static bool volumes_attach(const struct volume_trees *volumes)
+{
+    for (size_t i = 0; i < CELL_MOUNTS_MAX; i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, BUNDLE_VOLUME, i);
+        if (volumes->fds[i] > 0 &&
+            move_mount(volumes->fds[i], "", AT_FDCWD, name, MOVE_MOUNT_F_EMPTY_PATH) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const struct command *c)
 {
     char go = 0;
@@ -186,6 +203,9 @@ static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const 
     }
     if (!binds_make(&c->binds)) {
         child_fail("mount /etc");
+    }
+    if (!volumes_attach(&c->volumes)) {
+        child_fail("mount volumes");
     }
     if (!memory_make(c)) {
         child_fail("files in memory");

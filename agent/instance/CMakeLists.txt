@@ -24,6 +24,7 @@ skep_library(agent_instance
     instance_table.c
     instance_turn.c
     instance_usages.c
+    instance_volumes.c
     log_ages.c
     log_class.c
     log_index.c
@@ -36,5 +37,5 @@ skep_library(agent_instance
     prewarm.c
     runner_channel.c
   LINK agent_artifact agent_cell agent_core agent_egress agent_gpu agent_runners agent_snapshot
-    agent_snapshot_node skep_seal skep_config skep_function
+    agent_snapshot_node agent_volume skep_seal skep_config skep_function
     skep_runner_protocol skep_proto PkgConfig::jansson PkgConfig::libuv)

@@ -4,6 +4,7 @@
 #include "agent/cell/common/cgroup.h"
 #include "agent/cell/common/logring.h"
 #include "agent/instance/log_class.h"
+#include "agent/snapshot/format/layout.h"
 #include "common/check.h"
 #include "common/log.h"
 
@@ -87,6 +88,9 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
 {
     if (i->channel_open && !i->closing) {
         runner_channel_drain(&i->channel);
+    }
+    if (e->end == CELL_END_EXIT && e->detail == SNAPSHOT_EXIT_STALE && !i->gvisor) {
+        instance_restore_stale(i);
     }
     if (i->restoring) {
         char why[INSTANCE_MESSAGE_BYTES_MAX];

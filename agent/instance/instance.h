@@ -54,6 +54,8 @@ struct instance {
     struct code_store_wait wait;
     bool code_waiting;
     bool code_held;
+    struct volume_wait volumes_wait;
+    bool volumes_waiting, volumes_held; /* those of meta.volumes */
     struct egress_wait net_wait;
     bool net_waiting;
     bool has_net;     /* asked for, or made */
@@ -224,6 +226,19 @@ void instance_part_fetched(struct instance *i, struct status s, const char *mess
 void instance_fetch_begin(struct instance *i);
 void instance_fetch_came(struct instance *i);
 
+/* ---- instance_volumes.c ---- */
+/* Holds the start's volumes, sets meta.volumes, and waits for those that are not ready. Errors as
+ * volume_store_get. */
+NODISCARD struct status instance_volumes_get(struct instance *i, const struct start *s,
+                                             struct errmsg *msg);
+/* Sets the place's volumes, which then lie in the instance's arena. NOMEM. */
+NODISCARD struct status instance_volumes_place(struct instance *i, const struct function_spec *spec,
+                                               struct instance_place *place);
+/* For an adopted instance. NOT_FOUND if a volume is not mounted; then none is held. */
+NODISCARD struct status instance_volumes_hold(struct instance *i);
+void instance_volumes_forget(struct instance *i);
+void instance_volumes_put(struct instance *i);
+
 /* ---- instance_spans.c ---- */
 /* Called with the cell's HELLO. */
 void instance_spans_open(struct instance *i);
@@ -274,6 +289,8 @@ void instance_secrets_taken(struct instance *i, const struct cell_event *e);
 /* ---- instance_start.c ---- */
 NODISCARD struct status instance_start_as(struct instance_table *t, const struct start *s,
                                           const struct instance_how *how, struct errmsg *msg);
+/* Called when something that the start waits for is there, or cannot be had. */
+void instance_part_came(struct instance *i, struct status s, const char *message);
 /* Returns the time for the whole start: startup_timeout. */
 uint64_t instance_startup_ms(const struct instance *i);
 /* Returns how long a step of a restore may take: most_ms, or half of the time for the whole start,
@@ -282,6 +299,8 @@ uint64_t instance_restore_ms(const struct instance *i, uint64_t most_ms);
 /* Gives the restore up. A cold start of the same instance follows, unless the instance is the
  * agent's own trial or is being stopped. */
 void instance_restore_failed(struct instance *i, const char *why);
+/* The same after a file in a volume has changed: the snapshot is stale, and is made anew. */
+void instance_restore_stale(struct instance *i);
 /* The same after the function's restore hook has failed: the snapshot may stay in use. */
 void instance_hook_failed(struct instance *i, const char *why);
 /* Starts the instance cold, once the restored cell is gone and all handles are closed. */

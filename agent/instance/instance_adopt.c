@@ -123,7 +123,8 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
     if (!status_is_ok(cell_pid_read(i->folder, &pid, msg)) || !cell_pid_is_alive(&pid) ||
         !status_is_ok(instance_meta_read(i->folder, &i->meta, msg)) ||
         !status_is_ok(attempt_file_open(&i->attempts, attempts, msg)) ||
-        !status_is_ok(parts_hold(i))) {
+        !status_is_ok(instance_volumes_hold(i)) || !status_is_ok(parts_hold(i))) {
+        instance_volumes_put(i);
         i->left_alone = true; /* the folder is the caller's */
         instance_free(i);
         return false;

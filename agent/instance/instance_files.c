@@ -71,6 +71,19 @@ static bool layers_put(json_t *root, const struct instance_meta *m)
     return true;
 }
 
+/* Left out when there are none, like the values above. */
+static bool volumes_put(json_t *root, const struct volume_ids *ids)
+{
+    json_t *list = ids->count == 0 ? NULL : json_array();
+    bool good = ids->count == 0 || json_object_set_new(root, "volumes", list) == 0;
+    for (size_t i = 0; good && i < ids->count; i++) {
+        char text[ID_STRING_BYTES];
+        id_format(ids->all[i], VOLUME_PREFIX, text);
+        good = json_array_append_new(list, json_string(text)) == 0;
+    }
+    return good;
+}
+
 struct status instance_meta_encode(const struct instance_meta *m, struct buffer *json)
 {
     char instance[ID_STRING_BYTES];
@@ -94,7 +107,8 @@ struct status instance_meta_encode(const struct instance_meta *m, struct buffer 
         "gpus", gpus, "restored", (int)m->restored);
     if (root != NULL &&
         (!unusual_put(root, "stop_grace_ms", m->stop_grace_ms, MANIFEST_STOP_GRACE_MS_DEFAULT) ||
-         !unusual_put(root, "gpu_share_millis", m->gpu_share_millis, 0) || !layers_put(root, m))) {
+         !unusual_put(root, "gpu_share_millis", m->gpu_share_millis, 0) || !layers_put(root, m) ||
+         !volumes_put(root, &m->volumes))) {
         json_decref(root);
         return status_of(STATUS_NOMEM);
     }
@@ -110,7 +124,8 @@ struct meta_texts {
     const char *layers[LAYER_KINDS];
     json_int_t concurrency, cpu_millis, memory_bytes, timeout_ms, uid, stop_grace_ms,
         gpu_share_millis;
-    const json_t *gpus; /* NULL: an agent of before wrote it */
+    const json_t *gpus;    /* NULL: an agent of before wrote it */
+    const json_t *volumes; /* NULL: none */
     int restored;
 };
 
@@ -125,6 +140,20 @@ static struct status gpus_of_texts(const json_t *gpus, struct instance_meta *m, 
             return status_fail(msg, STATUS_INVALID, "gpus: not a device name");
         }
         (void)snprintf(m->gpus[m->gpus_count++], GPU_TEXT_BYTES, "%s", json_string_value(uuid));
+    }
+    return status_ok();
+}
+
+static struct status volumes_of_texts(const json_t *list, struct volume_ids *ids,
+                                      struct errmsg *msg)
+{
+    if (list != NULL && (!json_is_array(list) || json_array_size(list) > VOLUMES_MAX + 1)) {
+        return status_fail(msg, STATUS_INVALID, "volumes: not a list of at most %d",
+                           VOLUMES_MAX + 1);
+    }
+    for (; ids->count < json_array_size(list); ids->count++) {
+        const char *text = json_string_value(json_array_get(list, ids->count));
+        TRY(id_parse(text != NULL ? text : "", VOLUME_PREFIX, &ids->all[ids->count], msg));
     }
     return status_ok();
 }
@@ -158,6 +187,7 @@ static struct status meta_of_texts(const struct meta_texts *t, struct instance_m
     }
     (void)snprintf(m.cgroup, sizeof m.cgroup, "%s", t->cgroup);
     TRY(gpus_of_texts(t->gpus, &m, msg));
+    TRY(volumes_of_texts(t->volumes, &m.volumes, msg));
     *out = m;
     return status_ok();
 }
@@ -173,14 +203,14 @@ struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
     struct meta_texts t = {.stop_grace_ms = MANIFEST_STOP_GRACE_MS_DEFAULT};
     if (root == NULL ||
         json_unpack_ex(root, &error, JSON_STRICT,
-                       "{ss ss ss sI sI sI sI ss s?I s?s s?o s?b s?I s?I s?s s?s s?s}", "instance",
-                       &t.instance, "revision", &t.revision, "function", &t.function, "concurrency",
-                       &t.concurrency, "cpu_millis", &t.cpu_millis, "memory_bytes", &t.memory_bytes,
-                       "timeout_ms", &t.timeout_ms, "cgroup", &t.cgroup, "uid", &t.uid, "image",
-                       &t.image, "gpus", &t.gpus, "restored", &t.restored, "stop_grace_ms",
-                       &t.stop_grace_ms, "gpu_share_millis", &t.gpu_share_millis, "python",
-                       &t.layers[LAYER_PYTHON], "npm", &t.layers[LAYER_NPM], "conda",
-                       &t.layers[LAYER_CONDA]) != 0) {
+                       "{ss ss ss sI sI sI sI ss s?I s?s s?o s?b s?I s?I s?s s?s s?s s?o}",
+                       "instance", &t.instance, "revision", &t.revision, "function", &t.function,
+                       "concurrency", &t.concurrency, "cpu_millis", &t.cpu_millis, "memory_bytes",
+                       &t.memory_bytes, "timeout_ms", &t.timeout_ms, "cgroup", &t.cgroup, "uid",
+                       &t.uid, "image", &t.image, "gpus", &t.gpus, "restored", &t.restored,
+                       "stop_grace_ms", &t.stop_grace_ms, "gpu_share_millis", &t.gpu_share_millis,
+                       "python", &t.layers[LAYER_PYTHON], "npm", &t.layers[LAYER_NPM], "conda",
+                       &t.layers[LAYER_CONDA], "volumes", &t.volumes) != 0) {
         json_decref(root);
         return status_fail(msg, STATUS_CORRUPT, "meta.json: %.200s", error.text);
     }
@@ -493,6 +523,19 @@ static struct status layers_fill(struct spec_parts *p, const struct instance_pla
                : status_ok();
 }
 
+static struct status volumes_fill(struct spec_parts *p, const struct instance_place *place,
+                                  struct errmsg *msg)
+{
+    if (p->spec.mounts_count + place->volumes_count > CELL_MOUNTS_MAX) {
+        return status_fail(msg, STATUS_LIMIT, "more than %d mounts", CELL_MOUNTS_MAX);
+    }
+    for (size_t i = 0; i < place->volumes_count; i++) {
+        p->mounts[p->spec.mounts_count++] = place->volumes[i];
+    }
+    p->spec.file_bytes_max = place->file_bytes_max;
+    return status_ok();
+}
+
 static struct status path_fill(struct cell_mount *to, const struct cdi_path *from,
                                struct errmsg *msg)
 {
@@ -585,6 +628,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     if (place->gpu != NULL) {
         TRY(gpu_fill(p, &place->gpu->edits, msg));
     }
+    TRY(volumes_fill(p, place, msg));
     TRY(env_fill(p, s, place, msg));
     return layers_fill(p, place, msg);
 }
@@ -665,7 +709,8 @@ struct status instance_files_write(const char *folder, const struct start *s,
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     bool gpus = s->gpus_count > 0;
-    p->mounts = mem_zalloc(gpus ? CELL_MOUNTS_MAX : MOUNTS_PLAIN, sizeof *p->mounts);
+    p->mounts =
+        mem_zalloc(gpus ? CELL_MOUNTS_MAX : MOUNTS_PLAIN + place->volumes_count, sizeof *p->mounts);
     p->devices = gpus ? mem_zalloc(CELL_DEVICES_MAX, sizeof *p->devices) : NULL;
     struct status status = p->mounts == NULL || (gpus && p->devices == NULL)
                                ? status_fail(msg, STATUS_NOMEM, "out of memory")

@@ -10,8 +10,10 @@
 #ifndef AGENT_INSTANCE_INSTANCE_FILES_H
 #define AGENT_INSTANCE_INSTANCE_FILES_H
 
+#include "agent/cell/common/cell.h"
 #include "agent/cell/common/logring.h"
 #include "agent/gpu/inject.h"
+#include "agent/volume/volume_store.h"
 #include "common/buffer.h"
 #include "common/function/layer_kind.h"
 #include "common/ids.h"
@@ -38,6 +40,7 @@ struct instance_meta {
     char gpus[GPUS_MAX][GPU_TEXT_BYTES]; /* uuids of the devices that the instance holds */
     size_t gpus_count;
     uint32_t gpu_share_millis; /* of its device; 0: it holds its devices whole */
+    struct volume_ids volumes;
 };
 
 #define INSTANCE_RESOLV_FILE "/etc/resolv.conf"
@@ -57,12 +60,15 @@ struct instance_place {
     const char *resolv; /* file that is its /etc/resolv.conf; NULL or empty: none */
     const char *runsc;  /* as in cell_spec; NULL or empty: a native cell */
     const char *platform;
-    const struct gpu_edits *gpu;         /* for its GPUs; NULL: none */
-    bool park;                           /* the runner is to say when it is ready for a snapshot */
-    bool cpu_later;                      /* as in cell_spec */
-    bool restore;                        /* process 1 is made from a snapshot */
-    bool secrets_follow;                 /* as in cell_spec */
-    bool secrets_watched;                /* likewise */
+    const struct gpu_edits *gpu;      /* for its GPUs; NULL: none */
+    bool park;                        /* the runner is to say when it is ready for a snapshot */
+    bool cpu_later;                   /* as in cell_spec */
+    bool restore;                     /* process 1 is made from a snapshot */
+    bool secrets_follow;              /* as in cell_spec */
+    bool secrets_watched;             /* likewise */
+    const struct cell_mount *volumes; /* its volumes and scratch disk */
+    size_t volumes_count;
+    uint64_t file_bytes_max;             /* as in cell_spec */
     const struct logring_seal *log_seal; /* NULL: its log is plain */
 };
 

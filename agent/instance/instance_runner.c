@@ -184,11 +184,12 @@ void instance_take_up(struct instance *i)
         .data = bytes_of(data, (size_t)(text + node_size - (char *)data)),
     };
     bool queued;
-    if (uv_random(NULL, NULL, data, ENTROPY_BYTES, 0, NULL) != 0 ||
-        !status_is_ok(runner_channel_send(&i->channel, &frame, &queued))) {
+    if (uv_random(NULL, NULL, data, ENTROPY_BYTES, 0, NULL) != 0) {
         instance_restore_failed(i, "cannot notify its runner");
         return;
     }
+    /* If the restore has ended already, its exit tells why. */
+    (void)!status_is_ok(runner_channel_send(&i->channel, &frame, &queued));
     (void)uv_timer_start(&i->end_timer, on_restore_late, restore_ms_max(i), 0);
 }
 

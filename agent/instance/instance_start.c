@@ -16,13 +16,12 @@
 
 /* ---- Starting ---- */
 
-/* One of the things that a start waits for is there, or cannot be had. */
-static void part_came(struct instance *i, struct status s, const char *message)
+void instance_part_came(struct instance *i, struct status s, const char *message)
 {
     struct errmsg msg = {{0}};
     if (status_is_ok(s)) {
         if (i->code_waiting || i->image_waiting || i->net_waiting || i->snapshot_waiting ||
-            i->phase != PHASE_FETCHING) {
+            i->volumes_waiting || i->phase != PHASE_FETCHING) {
             return;
         }
         s = instance_launch_in_turn(i, &msg);
@@ -39,7 +38,7 @@ static void on_net(void *data, struct status s, const char *message)
     struct instance *i = data;
     i->net_waiting = false;
     i->has_net = status_is_ok(s);
-    part_came(i, s, message);
+    instance_part_came(i, s, message);
 }
 
 static struct status net_begin(struct instance *i, const struct function_spec *spec,
@@ -96,7 +95,7 @@ void instance_part_fetched(struct instance *i, struct status s, const char *mess
     if (status_is_ok(s)) {
         instance_fetch_came(i);
     }
-    part_came(i, s.code == STATUS_TIMEOUT ? status_of(STATUS_UNAVAILABLE) : s, message);
+    instance_part_came(i, s.code == STATUS_TIMEOUT ? status_of(STATUS_UNAVAILABLE) : s, message);
 }
 
 static void on_code(void *data, struct status s, const char *message)
@@ -207,7 +206,8 @@ static struct status place_choose(struct instance *i, const struct start *s, con
     const struct prewarm_kind kind = {
         .root = root, .resolves = resolv[0] != '\0', .has_net = has_net};
     if (!i->gvisor && s->gpus_count == 0 && !spec_has_secret_files(s->spec) &&
-        s->spec->layers_count == 0 && prewarm_take(t->prewarm, &kind, &i->blank)) {
+        s->spec->layers_count == 0 && !spec_has_volumes(s->spec) &&
+        prewarm_take(t->prewarm, &kind, &i->blank)) {
         (void)snprintf(cgroup, cgroup_size, "%s", i->blank.cgroup);
         *uid = i->blank.uid;
         return status_ok();
@@ -266,7 +266,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     if (sealed && !is_phi(s->spec)) {
         log_class_set_ordinary(i->folder);
     }
-    const struct instance_place place = {
+    struct instance_place place = {
         .code = code,
         .runners = t->config.runners,
         .root = root,
@@ -293,7 +293,10 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     if (i->own) {
         meta.revision = (struct digest){{0}};
     }
-    struct status written = instance_files_write(i->folder, s, &place, &meta, &i->spec_fd, msg);
+    struct status written = instance_volumes_place(i, s->spec, &place);
+    if (status_is_ok(written)) {
+        written = instance_files_write(i->folder, s, &place, &meta, &i->spec_fd, msg);
+    }
     mem_wipe(&seal, sizeof seal);
     return written;
 }
@@ -305,6 +308,7 @@ static struct status files_write(struct instance *i, const struct start *s, cons
     char root[CELL_STRING_BYTES_MAX];
     uint32_t uid;
     instance_meta_of(s, "", &i->meta);
+    TRY(instance_volumes_get(i, s, msg));
     root_of(i, root);
     TRY(place_choose(i, s, root, i->meta.cgroup, sizeof i->meta.cgroup, &uid, msg));
     i->meta.uid = uid;
@@ -416,7 +420,7 @@ static void on_snapshot(void *data)
     if (!i->restoring) {
         s = spec_write_cold(i, &msg);
     }
-    part_came(i, s, msg.text);
+    instance_part_came(i, s, msg.text);
 }
 
 uint64_t instance_startup_ms(const struct instance *i)
@@ -440,8 +444,10 @@ static bool is_late(const struct instance *i)
            most_ms - most_ms / 20;
 }
 
-/* hook: the function's own code has failed, which need not be the snapshot's fault. */
-static void restore_give_up(struct instance *i, bool hook, const char *why)
+/* HOOK: the function's own code has failed, which need not be the snapshot's fault. */
+enum restore_failure { FAILURE_SNAPSHOT, FAILURE_HOOK, FAILURE_STALE };
+
+static void restore_give_up(struct instance *i, enum restore_failure failure, const char *why)
 {
     struct snapshots *all = i->table->config.snapshots;
     if (!i->restoring) {
@@ -460,8 +466,11 @@ static void restore_give_up(struct instance *i, bool hook, const char *why)
     } else {
         i->again = true;
         i->origin = "cold";
-        (void)snprintf(i->origin_why, sizeof i->origin_why, "its snapshot failed: %s", why);
-        if (hook) {
+        (void)snprintf(i->origin_why, sizeof i->origin_why, "its snapshot %s: %s",
+                       failure == FAILURE_STALE ? "is stale" : "failed", why);
+        if (failure == FAILURE_STALE) {
+            snapshots_stale(all, &i->start.revision, why);
+        } else if (failure == FAILURE_HOOK) {
             snapshots_hook_failed(all, &i->start, i->begun_us, why);
         } else {
             snapshots_failed(all, &i->start.revision, why);
@@ -472,12 +481,17 @@ static void restore_give_up(struct instance *i, bool hook, const char *why)
 
 void instance_restore_failed(struct instance *i, const char *why)
 {
-    restore_give_up(i, false, why);
+    restore_give_up(i, FAILURE_SNAPSHOT, why);
 }
 
 void instance_hook_failed(struct instance *i, const char *why)
 {
-    restore_give_up(i, true, why);
+    restore_give_up(i, FAILURE_HOOK, why);
+}
+
+void instance_restore_stale(struct instance *i)
+{
+    restore_give_up(i, FAILURE_STALE, "a file that it has open or mapped in a volume has changed");
 }
 
 /* The cold one waits for another network: runsc has taken the addresses off the link of this one
@@ -571,7 +585,8 @@ struct status instance_start_as(struct instance_table *t, const struct start *s,
     if (status_is_ok(status)) {
         status = parts_get(i, s, &here, msg);
     }
-    if (status_is_ok(status) && here && !i->net_waiting && !i->snapshot_waiting) {
+    if (status_is_ok(status) && here && !i->net_waiting && !i->snapshot_waiting &&
+        !i->volumes_waiting) {
         status = instance_launch_in_turn(i, msg);
     }
     if (!status_is_ok(status)) {
@@ -599,7 +614,7 @@ struct status instance_table_start_own(struct instance_table *t, const struct st
     struct instance *i;
     TRY(instance_make(t, s, code, &(struct instance_how){.own = true}, &i, msg));
     struct status status = net_begin(i, s->spec, msg);
-    if (status_is_ok(status) && !i->net_waiting) {
+    if (status_is_ok(status) && !i->net_waiting && !i->volumes_waiting) {
         status = instance_launch_in_turn(i, msg);
     }
     if (!status_is_ok(status)) {

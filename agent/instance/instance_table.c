@@ -89,6 +89,7 @@ void instance_waits_forget(struct instance *i)
         i->code_waiting = false;
     }
     instance_images_forget(i);
+    instance_volumes_forget(i);
     if (i->net_waiting) {
         egress_forget(i->table->config.egress, &i->net_wait);
         i->net_waiting = false;
@@ -128,6 +129,7 @@ void instance_free(struct instance *i)
             code_store_put(t->config.code, &i->meta.revision);
         }
         instance_images_put(i);
+        instance_volumes_put(i);
     }
     if (i->has_net && !i->left_alone) {
         egress_remove(t->config.egress, i->id);

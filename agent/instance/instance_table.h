@@ -20,6 +20,7 @@
 #include "agent/gpu/agent_gpus.h"
 #include "agent/instance/prewarm.h"
 #include "agent/snapshot/snapshots.h"
+#include "agent/volume/volume_store.h"
 #include "common/runner/runner_ask.h"
 #include "common/status.h"
 #include "common/wall.h"
@@ -116,6 +117,7 @@ struct instance_table_config {
     struct code_store *code;
     struct egress *egress; /* NULL: no instance has a network */
     struct image_store *images;
+    struct volume_store *volumes;  /* NULL: no instance has volumes */
     const struct agent_gpus *gpus; /* NULL: starts with GPUs get variables only */
     struct snapshots *snapshots;   /* NULL: every start is a cold one */
     const char *gpu_program;       /* skep-gpu, for snapshots of instances with GPUs */

@@ -23,7 +23,7 @@
  * killed) -> IDLE. */
 enum maker_phase { MAKER_IDLE, MAKER_STARTS, MAKER_WRITES, MAKER_TRIES, MAKER_ENDS };
 
-enum { STATE_FD = 3, MEMORY_FD = 4, EXIT_REFUSED = 1, PROGRAM_ARGS_MAX = 16 };
+enum { STATE_FD = 3, MEMORY_FD = 4, EXIT_REFUSED = 1, PROGRAM_ARGS_MAX = 16 + VOLUMES_MAX };
 enum {
     GPU_WAIT_MS_MAX = 30 * 60 * 1000, /* for GPUs that nobody needs; another start asks again */
     GPU_REST_MS = 10 * 1000,          /* after a start has needed one: it comes again for it */
@@ -334,7 +334,7 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     }
     bool gvisor = spec_is_gvisors(m->jobs->start.spec);
     const char *program = gvisor ? m->config.gvisor : m->config.checkpoint;
-    char *args[8] = {(char *)(uintptr_t)program};
+    char *args[8 + VOLUMES_MAX] = {(char *)(uintptr_t)program};
     size_t count = 1;
     if (gvisor) {
         args[count++] = "checkpoint";
@@ -342,7 +342,12 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     args[count++] = pid_text;
     args[count++] = state_text;
     args[count++] = memory_text;
-    args[count] = mib_text;
+    args[count++] = mib_text;
+    const struct function_spec *spec = m->jobs->start.spec;
+    for (size_t i = 0; i < spec->volumes_count && i < VOLUMES_MAX; i++) {
+        args[count++] = (char *)(uintptr_t)spec->volumes[i].path;
+    }
+    args[count] = spec->disk_bytes > 0 ? SCRATCH_PATH : NULL;
     char *env[] = {NULL};
     uv_stdio_container_t stdio[] = {
         {.flags = UV_IGNORE},

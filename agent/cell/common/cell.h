@@ -97,10 +97,23 @@ enum {
 
 #define CELL_SECRETS_FOLDER "/run/secrets"
 
-/* A host path bound read-only into the cell, a file or a folder. */
+/* `skep-cell check-directory PATH` exits with 0 if the directory answers, else with an errno. */
+#define CELL_CHECK_DIRECTORY "check-directory"
+#define CELL_FILE_BYTES_MAX (UINT64_C(1) << 46)
+
+enum cell_volume {
+    CELL_VOLUME = 1, /* a directory whose owner's rights the cell has (agent/cell/volume_tree.h) */
+    CELL_VOLUME_WRITE = 2,
+    CELL_VOLUME_EXEC = 4,
+    CELL_VOLUME_DIRECTORY = 8, /* the operator's, on any filesystem */
+    CELL_VOLUME_ALL = 15,
+};
+
+/* A host path bound into the cell, a file or a folder; read-only unless it is a volume. */
 struct cell_mount {
     char source[CELL_STRING_BYTES_MAX];
     char target[CELL_STRING_BYTES_MAX]; /* absolute, inside the cell */
+    uint32_t volume;                    /* bits of enum cell_volume */
 };
 
 struct cell_spec {
@@ -130,13 +143,14 @@ struct cell_spec {
     char **env; /* KEY=VALUE; nothing else is inherited */
     size_t env_count;
     char workdir[CELL_STRING_BYTES_MAX];
-    uint64_t memory_bytes; /* cgroup limit, swap included; required */
-    uint32_t cpu_millis;   /* cgroup quota; required */
-    uint32_t cpu_later;    /* 1: the agent sets the quota once the program is ready */
-    uint32_t pids_max;     /* required */
-    uint64_t tmp_bytes;    /* size of the writable tmpfs (/tmp), required */
-    uint32_t files_max;    /* RLIMIT_NOFILE, 0: 1024 */
-    uint64_t log_bytes;    /* of the ring, 0: CELL_LOG_BYTES_DEFAULT */
+    uint64_t memory_bytes;   /* cgroup limit, swap included; required */
+    uint32_t cpu_millis;     /* cgroup quota; required */
+    uint32_t cpu_later;      /* 1: the agent sets the quota once the program is ready */
+    uint32_t pids_max;       /* required */
+    uint64_t tmp_bytes;      /* size of the writable tmpfs (/tmp), required */
+    uint64_t file_bytes_max; /* of a file in its volumes; 0: it has no writable volume */
+    uint32_t files_max;      /* RLIMIT_NOFILE, 0: 1024 */
+    uint64_t log_bytes;      /* of the ring, 0: CELL_LOG_BYTES_DEFAULT */
     /* What its log is sealed with (logring_seal_format); empty: the log is plain. */
     char log_seal[LOGRING_SEAL_TEXT_BYTES];
     uint32_t stop_ms; /* SIGTERM to SIGKILL, 0: 5000 */
@@ -165,6 +179,12 @@ static inline uint64_t cell_shm_bytes(const struct cell_spec *spec)
 {
     uint64_t least = spec->tmp_bytes < CELL_SHM_BYTES_MIN ? spec->tmp_bytes : CELL_SHM_BYTES_MIN;
     return spec->memory_bytes / 2 > least ? spec->memory_bytes / 2 : least;
+}
+
+/* RLIMIT_FSIZE, where a cell has that limit. */
+static inline uint64_t cell_file_bytes(const struct cell_spec *spec)
+{
+    return spec->file_bytes_max > spec->tmp_bytes ? spec->file_bytes_max : spec->tmp_bytes;
 }
 
 /* Appends the JSON text to *json. INVALID for a text that is not UTF-8; NOMEM. */

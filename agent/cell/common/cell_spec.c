@@ -67,6 +67,7 @@ static const struct field fields[] = {
     NUMBER_FIELD(cpu_later, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(pids_max, FIELD_U32, true, 1, 1 << 20),
     NUMBER_FIELD(tmp_bytes, FIELD_U64, true, 4096, 1ULL << 46),
+    NUMBER_FIELD(file_bytes_max, FIELD_U64, false, 1, CELL_FILE_BYTES_MAX),
     NUMBER_FIELD(files_max, FIELD_U32, false, 16, 1 << 20),
     NUMBER_FIELD(log_bytes, FIELD_U64, false, LOGRING_BYTES_MIN, LOGRING_BYTES_MAX),
     TEXT_FIELD(log_seal, false),
@@ -171,6 +172,10 @@ static struct status set_mounts(json_t *object, const char *key, const struct ce
         }
         TRY(set_text(mount, "source", mounts[i].source, msg));
         TRY(set_text(mount, "target", mounts[i].target, msg));
+        if (mounts[i].volume != 0 &&
+            json_object_set_new(mount, "volume", json_integer(mounts[i].volume)) != 0) {
+            return status_of(STATUS_NOMEM);
+        }
     }
     return status_ok();
 }
@@ -328,6 +333,12 @@ static struct status mount_decode(const char *list, const json_t *value, size_t 
             s = text_decode(key, entry, out->source, sizeof out->source, msg);
         } else if (strcmp(key, "target") == 0) {
             s = text_decode(key, entry, out->target, sizeof out->target, msg);
+        } else if (strcmp(key, "volume") == 0) {
+            const json_int_t bits = json_integer_value(entry);
+            out->volume = (uint32_t)bits;
+            s = (bits & CELL_VOLUME) != 0 && (bits & ~CELL_VOLUME_ALL) == 0
+                    ? status_ok()
+                    : status_fail(msg, STATUS_INVALID, "volume: not a set of its flags");
         } else {
             return status_fail(msg, STATUS_INVALID, "%s[%zu]: unknown key %.64s", list, index, key);
         }

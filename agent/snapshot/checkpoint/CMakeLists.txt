@@ -12,6 +12,7 @@ skep_library(snapshot_checkpoint
     tcp.c
     tmp.c
     tree.c
+    volumes.c
     xsave.c
   LINK snapshot_state)
 

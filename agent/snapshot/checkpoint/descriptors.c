@@ -150,11 +150,12 @@ static struct status file_write(struct descriptors *all, struct descriptor *d, s
     }
     bool writes = (d->flags & O_ACCMODE) != O_RDONLY;
     if (writes && S_ISREG(file.st_mode) && !is_below(d->link, "/tmp") &&
-        !is_below(d->link, "/dev/shm")) {
+        !is_below(d->link, "/dev/shm") && !volumes_have_scratch(all, d->link)) {
         (void)snprintf(what, sizeof what, "a file open for writing, %s", d->link);
         return descriptor_refuse(d, what, msg);
     }
     TRY(check_path(all, d, &file, msg));
+    TRY(volumes_expect(all, d->link, &file, msg));
     d->row.kind = SNAPSHOT_FD_FILE;
     d->row.position = S_ISREG(file.st_mode) || S_ISDIR(file.st_mode) ? d->position : 0;
     return snapshot_draft_text(all->draft, d->link, &d->row.text);

@@ -4,7 +4,8 @@
  *   common.c       reads the lists, and finds what several processes share
  *   ends.c         pipes and pairs of sockets whose both ends are in the cell
  *   tcp.c          TCP listeners
- *   tmp.c          what is below /tmp and /dev/shm
+ *   tmp.c          what is below /tmp, /dev/shm and /scratch
+ *   volumes.c      files in caches and directories, which stay where they are
  *
  * Process 1 makes all of them again: its own under their numbers, those of its children above all
  * numbers (layout.h).
@@ -15,6 +16,8 @@
 
 #include "agent/snapshot/checkpoint/memory.h"
 #include "agent/snapshot/checkpoint/tree.h"
+
+#include <sys/stat.h>
 
 enum { DESCRIPTOR_ENTRY_BYTES = 48 };
 
@@ -45,6 +48,7 @@ struct descriptors {
     size_t count;
     size_t capacity;
     uint32_t common_next; /* the next free number for shared descriptors */
+    char *const *volumes; /* the mount points of the cell's volumes, ended by NULL; or NULL */
 };
 
 /* Reads the lists of all processes, and adds the rows of children. UNSUPPORTED names a descriptor
@@ -59,6 +63,10 @@ NODISCARD struct status descriptors_share(struct descriptors *all, struct errmsg
 
 /* Adds the rows of process 1, and their content to the memory. UNSUPPORTED as above. */
 NODISCARD struct status descriptors_write(struct descriptors *all, struct errmsg *msg);
+
+/* Notes the mapped files in volumes. Adds rows for the maps that can be made from the file again,
+ * and marks them as written. */
+NODISCARD struct status volumes_map(struct descriptors *all, struct errmsg *msg);
 
 /* ---- Between the files ---- */
 
@@ -103,6 +111,12 @@ NODISCARD struct status socket_options_write(struct descriptor *d, int fd, int f
 
 /* Moves this program into the cell's network namespace. */
 NODISCARD struct status descriptors_join_network(const struct descriptors *all, struct errmsg *msg);
+
+/* Whether the cell has a scratch disk; with a path, whether that lies on it. */
+bool volumes_have_scratch(const struct descriptors *all, const char *path);
+/* If the path lies in a cache or directory, adds the row by which a restore checks the file. */
+NODISCARD struct status volumes_expect(struct descriptors *all, const char *path,
+                                       const struct stat *file, struct errmsg *msg);
 
 /* The path of a file below /tmp or /dev/shm; false: it is not there. */
 bool tmp_find(const struct descriptors *all, dev_t device, uint64_t inode, char *path, size_t size);

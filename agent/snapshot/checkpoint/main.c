@@ -1,8 +1,8 @@
-/* skep-checkpoint PID STATE_FD MEMORY_FD [MIB]
+/* skep-checkpoint PID STATE_FD MEMORY_FD [MIB [VOLUME...]]
  *
  * Writes what process PID (process 1 of a cell) and its children are to two empty files that the
  * caller has opened, and lets them go on. One line on standard output says why not. MIB: how much
- * the second may hold. */
+ * the second may hold. VOLUME: the mount point of a volume in the cell. */
 #include "agent/snapshot/checkpoint/descriptors.h"
 #include "agent/snapshot/checkpoint/process.h"
 
@@ -50,14 +50,16 @@ static struct status look_at(struct tree_process *p, struct errmsg *msg)
 }
 
 static struct status write_all(struct tree *t, struct descriptors *d, struct memory *memory,
-                               struct errmsg *msg)
+                               char *const *volumes, struct errmsg *msg)
 {
     for (size_t i = 0; i < t->count; i++) {
         struct tree_process *p = &t->items[i];
         TRY(tree_has_ended(p) ? status_ok() : tree_blame(p, look_at(p, msg), msg));
     }
     TRY(descriptors_open(d, t, memory, msg));
+    d->volumes = volumes;
     TRY(descriptors_share(d, msg));
+    TRY(volumes_map(d, msg));
     for (size_t i = 0; i < t->count; i++) {
         struct tree_process *p = &t->items[i];
         TRY(tree_has_ended(p)
@@ -74,7 +76,7 @@ static struct status write_all(struct tree *t, struct descriptors *d, struct mem
 }
 
 static struct status checkpoint(pid_t pid, int state_fd, int memory_fd, uint64_t bytes_max,
-                                struct errmsg *msg)
+                                char *const *volumes, struct errmsg *msg)
 {
     struct tree tree;
     struct memory memory = {0};
@@ -84,7 +86,7 @@ static struct status checkpoint(pid_t pid, int state_fd, int memory_fd, uint64_t
         s = memory_open(&memory, memory_fd, bytes_max, msg);
     }
     if (status_is_ok(s)) {
-        s = write_all(&tree, &descriptors, &memory, msg);
+        s = write_all(&tree, &descriptors, &memory, volumes, msg);
     }
     tree_release(&tree);
     if (status_is_ok(s)) {
@@ -110,15 +112,14 @@ int main(int argc, char **argv)
     long state_fd = 0;
     long memory_fd = 0;
     long mib = MIB_DEFAULT;
-    if ((argc != 4 && argc != 5) || (argc == 5 && !number(argv[4], &mib)) ||
-        !number(argv[1], &pid) || !number(argv[2], &state_fd) || !number(argv[3], &memory_fd) ||
-        pid == 0) {
-        (void)fprintf(stderr, "usage: skep-checkpoint PID STATE_FD MEMORY_FD [MIB]\n");
+    if (argc < 4 || (argc >= 5 && !number(argv[4], &mib)) || !number(argv[1], &pid) ||
+        !number(argv[2], &state_fd) || !number(argv[3], &memory_fd) || pid == 0) {
+        (void)fprintf(stderr, "usage: skep-checkpoint PID STATE_FD MEMORY_FD [MIB [VOLUME...]]\n");
         return EXIT_USAGE;
     }
     struct errmsg msg = {""};
-    struct status s =
-        checkpoint((pid_t)pid, (int)state_fd, (int)memory_fd, (uint64_t)mib << 20, &msg);
+    struct status s = checkpoint((pid_t)pid, (int)state_fd, (int)memory_fd, (uint64_t)mib << 20,
+                                 argc > 5 ? argv + 5 : NULL, &msg);
     if (status_is_ok(s)) {
         return EXIT_WRITTEN;
     }

@@ -80,6 +80,9 @@ static struct status parse(struct maps *m, const char *text, struct errmsg *msg)
             m->items[m->count++] = next;
         } else if (m->count > 0 && strncmp(text, "VmFlags:", 8) == 0) {
             parse_flags(text + 8 + strspn(text + 8, " "), &m->items[m->count - 1]);
+        } else if (m->count > 0 &&
+                   (strncmp(text, "Anonymous:", 10) == 0 || strncmp(text, "Swap:", 5) == 0)) {
+            m->items[m->count - 1].has_own_pages |= strtoull(strchr(text, ':') + 1, NULL, 10) > 0;
         }
         text += strcspn(text, "\n");
         text += *text == '\n' ? 1 : 0;

@@ -28,6 +28,7 @@ struct map {
     bool not_forked;    /* MADV_DONTFORK */
     bool locked;        /* mlock(2) */
     bool is_written;    /* has a row already */
+    bool has_own_pages; /* anonymous or swapped: of a file, pages that were written to */
     char path[256];     /* cut when longer */
 };
 

@@ -8,12 +8,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* The memory file systems of the cell, and those of the kernel. */
-static bool is_memory(const struct map *m)
+/* The memory file systems of the cell, its scratch disk, and those of the kernel. */
+static bool is_memory(const struct descriptors *all, const struct map *m)
 {
     static const char *const places[] = {"/dev/zero (deleted)", "/SYSV", "/memfd:", "/dev/shm/",
                                          "/tmp/"};
-    bool is = false;
+    bool is = volumes_have_scratch(all, m->path) && strstr(m->path, " (deleted)") == NULL;
     for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
         is |= strncmp(m->path, places[i], strlen(places[i])) == 0;
     }
@@ -129,7 +129,7 @@ struct status descriptors_share(struct descriptors *all, struct errmsg *msg)
         struct tree_process *p = &all->tree->items[i];
         for (size_t k = 0; k < p->maps.count; k++) {
             struct map *m = &p->maps.items[k];
-            TRY(is_memory(m) ? tree_blame(p, share_write(all, p, m, msg), msg) : status_ok());
+            TRY(is_memory(all, m) ? tree_blame(p, share_write(all, p, m, msg), msg) : status_ok());
         }
     }
     return status_ok();

@@ -1,4 +1,4 @@
-/* What the process has written below /tmp and /dev/shm: a new cell has them empty. */
+/* What the process has written below /tmp, /dev/shm and /scratch: a new cell has them empty. */
 #include "agent/snapshot/checkpoint/descriptors.h"
 
 #include "common/cleanup.h"
@@ -104,9 +104,10 @@ static struct status folder_write(struct descriptors *all, const char *folder, s
 
 bool tmp_find(const struct descriptors *all, dev_t device, uint64_t inode, char *path, size_t size)
 {
-    static const char *const folders[] = {"/tmp", "/dev/shm"};
+    static const char *const folders[] = {"/tmp", "/dev/shm", SNAPSHOT_SCRATCH};
+    const size_t count = volumes_have_scratch(all, NULL) ? 3 : 2;
     bool found = false;
-    for (size_t i = 0; i < 2 && !found; i++) {
+    for (size_t i = 0; i < count && !found; i++) {
         int root_size = 0;
         FTS *tree = folder_open(all, folders[i], &root_size);
         for (FTSENT *e = tree != NULL ? fts_read(tree) : NULL; e != NULL && !found;
@@ -127,5 +128,6 @@ bool tmp_find(const struct descriptors *all, dev_t device, uint64_t inode, char 
 struct status tmp_write(struct descriptors *all, struct errmsg *msg)
 {
     TRY(folder_write(all, "/tmp", msg));
-    return folder_write(all, "/dev/shm", msg);
+    TRY(folder_write(all, "/dev/shm", msg));
+    return volumes_have_scratch(all, NULL) ? folder_write(all, SNAPSHOT_SCRATCH, msg) : status_ok();
 }

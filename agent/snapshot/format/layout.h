@@ -62,6 +62,11 @@ enum {
     SNAPSHOT_DESCRIPTOR_FIRST = 4, /* the first descriptor that the new cell does not have */
 };
 
+/* The exit code of skep-restore when an expected file (struct snapshot_file) differs. */
+enum { SNAPSHOT_EXIT_STALE = 119 };
+/* The scratch disk, whose files a snapshot holds like those of /tmp. */
+#define SNAPSHOT_SCRATCH "/scratch"
+
 enum snapshot_section_kind {
     SNAPSHOT_MAPS,        /* struct snapshot_map, by address */
     SNAPSHOT_SHARES,      /* struct snapshot_share, by address */
@@ -174,14 +179,17 @@ struct snapshot_map {
     uint32_t flags;
 };
 
-/* Shared memory that others map too, or have a descriptor of. */
+/* Of a share: it is a private map of a file in a volume, of which no page was written. */
+#define SNAPSHOT_SHARE_PRIVATE UINT32_C(64)
+
+/* Shared memory that others map too, or have a descriptor of; or a map of a file in a volume. */
 struct snapshot_share {
     uint64_t start;
     uint64_t end;
     uint64_t offset; /* in the file */
     uint32_t fd;     /* where the file is, from header.common_fd on */
     uint16_t protection;
-    uint16_t flags; /* SNAPSHOT_MAP_DONT_FORK, SNAPSHOT_MAP_LOCKED */
+    uint16_t flags; /* SNAPSHOT_MAP_DONT_FORK, SNAPSHOT_MAP_LOCKED, SNAPSHOT_SHARE_PRIVATE */
 };
 
 /* Pages that may not be touched, inside of maps (MADV_GUARD_INSTALL). */
@@ -292,7 +300,8 @@ struct snapshot_file {
     uint32_t path;   /* in the text */
     uint32_t mode;   /* S_IFMT and permissions */
     uint32_t target; /* of a symbolic link; of a file with two names: the first; 0: none */
-    uint32_t unused;
+    /* 1: it lies in a volume, and is not made but must be there, with this size and time */
+    uint32_t is_expected;
     uint64_t offset; /* of the content, in the memory */
     uint64_t bytes;
     uint64_t changed_ns; /* Unix time */

@@ -296,7 +296,8 @@ static struct status check_shares(const struct view *v)
         if (!is_range(s[i].start, s[i].end) || s[i].start < above || !apart ||
             s[i].offset % SNAPSHOT_PAGE_BYTES != 0 || s[i].offset > INT64_MAX ||
             s[i].protection > 7 ||
-            (s[i].flags & ~(SNAPSHOT_MAP_DONT_FORK | SNAPSHOT_MAP_LOCKED)) != 0 ||
+            (s[i].flags &
+             ~(SNAPSHOT_MAP_DONT_FORK | SNAPSHOT_MAP_LOCKED | SNAPSHOT_SHARE_PRIVATE)) != 0 ||
             !is_file(original(v, find_common(v, s[i].fd)))) {
             return bad(v, "invalid shared memory", i);
         }
@@ -479,11 +480,14 @@ static struct status check_files(const struct view *v)
     for (uint32_t i = 0; i < count(v, SNAPSHOT_FILES); i++) {
         const char *path = text_at(v, f[i].path);
         bool ours = is_path(path) &&
-                    (strncmp(path, "/tmp/", 5) == 0 || strncmp(path, "/dev/shm/", 9) == 0) &&
+                    (strncmp(path, "/tmp/", 5) == 0 || strncmp(path, "/dev/shm/", 9) == 0 ||
+                     strncmp(path, SNAPSHOT_SCRATCH "/", sizeof SNAPSHOT_SCRATCH) == 0) &&
                     strstr(path, "/../") == NULL;
         bool known = S_ISREG(f[i].mode) || S_ISDIR(f[i].mode) || S_ISLNK(f[i].mode);
-        if (!ours || !known || !is_content(v, f[i].offset, f[i].bytes) ||
-            text_at(v, f[i].target) == NULL) {
+        bool fits = f[i].is_expected == 1
+                        ? is_path(path)
+                        : f[i].is_expected == 0 && ours && is_content(v, f[i].offset, f[i].bytes);
+        if (!fits || !known || text_at(v, f[i].target) == NULL) {
             return bad(v, "an invalid file", i);
         }
     }

@@ -44,8 +44,9 @@ void restore_shares(const struct restore *r)
     const struct snapshot_share *s = restore_rows(r, SNAPSHOT_SHARES);
     for (uint32_t i = 0; i < restore_count(r, SNAPSHOT_SHARES); i++) {
         uint64_t bytes = s[i].end - s[i].start;
+        uint64_t kind = (s[i].flags & SNAPSHOT_SHARE_PRIVATE) != 0 ? MAP_PRIVATE : MAP_SHARED;
         (void)restore_must(sys6(__NR_mmap, s[i].start, bytes, s[i].protection,
-                                MAP_SHARED | MAP_FIXED | MAP_NORESERVE, s[i].fd, s[i].offset),
+                                kind | MAP_FIXED | MAP_NORESERVE, s[i].fd, s[i].offset),
                            RESTORE_EXIT_MEMORY, "map shared memory");
         if ((s[i].flags & SNAPSHOT_MAP_DONT_FORK) != 0) {
             (void)restore_must(sys3(__NR_madvise, s[i].start, bytes, MADV_DONTFORK),

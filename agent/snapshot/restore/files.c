@@ -337,12 +337,35 @@ static bool is_closed(const struct snapshot_file *f)
     return S_ISREG(f->mode) && f->target == 0 && (f->mode & OWNER_ALL) != OWNER_ALL;
 }
 
+/* Ends the restore if a file in a volume is not what it was. A directory only has to be there. */
+static void expect_files(const struct restore *r)
+{
+    const struct snapshot_file *f = restore_rows(r, SNAPSHOT_FILES);
+    for (uint32_t i = 0; i < restore_count(r, SNAPSHOT_FILES); i++) {
+        if (f[i].is_expected == 0) {
+            continue;
+        }
+        struct stat now = {.st_mode = 0};
+        const char *path = text_at(r, f[i].path);
+        long result = sys2(__NR_stat, address_of(path), address_of(&now));
+        bool same = S_ISDIR(f[i].mode) ||
+                    ((uint64_t)now.st_size == f[i].bytes &&
+                     now.st_mtime * NANOSECONDS + now.st_mtime_nsec == f[i].changed_ns);
+        if (result < 0 || (now.st_mode & S_IFMT) != (f[i].mode & S_IFMT) || !same) {
+            restore_fail(RESTORE_EXIT_STALE, path, result);
+        }
+    }
+}
+
 /* What the process had written below /tmp and /dev/shm. */
 static void make_files(const struct restore *r)
 {
     const struct snapshot_file *f = restore_rows(r, SNAPSHOT_FILES);
     for (uint32_t i = 0; i < restore_count(r, SNAPSHOT_FILES); i++) {
         const char *path = text_at(r, f[i].path);
+        if (f[i].is_expected != 0) {
+            continue;
+        }
         if (S_ISLNK(f[i].mode)) {
             (void)must(sys2(__NR_symlink, address_of(text_at(r, f[i].target)), address_of(path)),
                        "create a symbolic link");
@@ -371,7 +394,7 @@ static void close_files(const struct restore *r)
 {
     const struct snapshot_file *f = restore_rows(r, SNAPSHOT_FILES);
     for (uint32_t i = restore_count(r, SNAPSHOT_FILES); i > 0; i--) {
-        if (S_ISDIR(f[i - 1].mode) || is_closed(&f[i - 1])) {
+        if (f[i - 1].is_expected == 0 && (S_ISDIR(f[i - 1].mode) || is_closed(&f[i - 1]))) {
             (void)must(
                 sys2(__NR_chmod, address_of(text_at(r, f[i - 1].path)), f[i - 1].mode & 07777),
                 "set the mode of a file");
@@ -402,10 +425,12 @@ void restore_files(struct restore *r)
     /* As runners have it: programs that the process starts must not speak in its name. */
     (void)must(sys3(__NR_fcntl, SNAPSHOT_DESCRIPTOR_CHANNEL, F_SETFD, FD_CLOEXEC), "F_SETFD");
     (void)sys1(__NR_umask, 0);
+    expect_files(r);
     make_files(r);
     for (uint32_t i = 0; i < count; i++) {
         make_one(r, &d[i]);
     }
+    expect_files(r); /* Another instance may have replaced a file before it was opened. */
     restore_watches(r);
     (void)sys1(__NR_close, (uint64_t)r->log_fd);
     if (r->header->common_fd == 0) {

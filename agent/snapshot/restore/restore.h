@@ -21,6 +21,7 @@
 #include <stdbool.h>
 
 enum restore_exit {
+    RESTORE_EXIT_STALE = SNAPSHOT_EXIT_STALE,
     RESTORE_EXIT_STATE = 120, /* the state cannot be used */
     RESTORE_EXIT_MEMORY = 121,
     RESTORE_EXIT_FILES = 122,

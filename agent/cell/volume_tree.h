@@ -1,0 +1,31 @@
+/* The mounts of a sandbox's volumes, made by its supervisor while that is root.
+ *
+ * Each cell has its own user outside, but a volume's files outlive it and are shared. So the mount
+ * is id-mapped: the sandbox's user and the owner of the volume's top directory swap their IDs. For
+ * a directory of root that owner is nobody, so that no function makes files of root. A filesystem
+ * without id-mapping, such as NFS, sees the sandbox's own ID.
+ *
+ * These calls wait as long as the filesystem does, which is why the agent makes none of them.
+ *
+ * Thread: the only one of its process, which forks. */
+#ifndef AGENT_CELL_VOLUME_TREE_H
+#define AGENT_CELL_VOLUME_TREE_H
+
+#include "agent/cell/common/cell.h"
+
+/* A descriptor for each mount of the specification that is a volume, else 0. */
+struct volume_trees {
+    int fds[CELL_MOUNTS_MAX];
+};
+
+/* Makes mounts that are attached nowhere (see move_mount). uid: the sandbox's user and group
+ * outside. Close *out in every case. */
+NODISCARD struct status volume_trees_open(struct volume_trees *out, const struct cell_spec *spec,
+                                          uint32_t uid, struct errmsg *msg);
+void volume_trees_close(struct volume_trees *t);
+
+/* Whether the directory's filesystem answers: 0 or an errno, ELOOP for a path with a symbolic
+ * link. */
+int volume_directory_check(const char *path);
+
+#endif

@@ -1,0 +1,97 @@
+/* The volumes of an instance: held from its start until its process is gone, and described to its
+ * cell. */
+#include "agent/instance/instance.h"
+
+#include <stdio.h>
+
+static void on_volumes(void *data, struct status s, const char *message)
+{
+    struct instance *i = data;
+    i->volumes_waiting = false;
+    instance_part_came(i, s, message);
+}
+
+struct status instance_volumes_get(struct instance *i, const struct start *s, struct errmsg *msg)
+{
+    struct volume_store *store = i->table->config.volumes;
+    if (!spec_has_volumes(s->spec)) {
+        return status_ok();
+    }
+    if (store == NULL) {
+        return status_fail(msg, STATUS_UNSUPPORTED, "no volumes on this node");
+    }
+    TRY(volume_store_get(store, s, !i->own, &i->meta.volumes, msg));
+    i->volumes_held = true;
+    i->volumes_wait = (struct volume_wait){.done = on_volumes, .data = i, .ids = i->meta.volumes};
+    i->volumes_waiting = volume_store_await(store, &i->volumes_wait);
+    return status_ok();
+}
+
+static void describe(const struct instance *i, const struct volume_use *use, size_t *held,
+                     struct cell_mount *out)
+{
+    const struct volume_store *store = i->table->config.volumes;
+    const bool directory = use->bytes == 0;
+    out->volume = CELL_VOLUME | (directory ? CELL_VOLUME_DIRECTORY : 0) |
+                  (use->write || !directory ? CELL_VOLUME_WRITE : 0) |
+                  (use->exec ? CELL_VOLUME_EXEC : 0);
+    (void)snprintf(out->target, sizeof out->target, "%s", use->path);
+    if (directory) {
+        (void)snprintf(out->source, sizeof out->source, "%s",
+                       volume_store_directory(store, use->directory));
+    } else {
+        volume_store_path(store, i->meta.volumes.all[(*held)++], out->source, sizeof out->source);
+    }
+}
+
+/* The scratch disk holds programs if /tmp does: both are the instance's temporary space. */
+struct status instance_volumes_place(struct instance *i, const struct function_spec *spec,
+                                     struct instance_place *place)
+{
+    const struct volume_use scratch = {
+        .path = SCRATCH_PATH, .bytes = spec->disk_bytes, .exec = spec->tmp_exec};
+    const size_t count = spec->volumes_count + (spec->disk_bytes > 0);
+    struct cell_mount *mounts = count == 0 ? NULL : arena_zalloc(&i->arena, count, sizeof *mounts);
+    if (count > 0 && mounts == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    for (size_t k = 0, held = 0; k < count; k++) {
+        struct volume_use use = k < spec->volumes_count ? spec->volumes[k] : scratch;
+        use.bytes = k == spec->volumes_count || volume_is_cache(&use) ? use.bytes : 0;
+        const uint64_t file_bytes = use.write ? CELL_FILE_BYTES_MAX : use.bytes;
+        describe(i, &use, &held, &mounts[k]);
+        if (file_bytes > place->file_bytes_max) {
+            place->file_bytes_max = file_bytes;
+        }
+    }
+    place->volumes = mounts;
+    place->volumes_count = count;
+    return status_ok();
+}
+
+struct status instance_volumes_hold(struct instance *i)
+{
+    struct volume_store *store = i->table->config.volumes;
+    if (i->meta.volumes.count == 0) {
+        return status_ok();
+    }
+    TRY(store == NULL ? status_of(STATUS_NOT_FOUND) : volume_store_hold(store, &i->meta.volumes));
+    i->volumes_held = true;
+    return status_ok();
+}
+
+void instance_volumes_forget(struct instance *i)
+{
+    if (i->volumes_waiting) {
+        volume_store_forget(i->table->config.volumes, &i->volumes_wait);
+        i->volumes_waiting = false;
+    }
+}
+
+void instance_volumes_put(struct instance *i)
+{
+    if (i->volumes_held) {
+        volume_store_put(i->table->config.volumes, &i->meta.volumes);
+        i->volumes_held = false;
+    }
+}

@@ -1,0 +1,37 @@
+/* Whether the directories of agent.yaml answer.
+ *
+ * A call on a mount whose server is gone may never return, and no signal ends it. So the agent
+ * never touches a directory itself: a short-lived process does, at most one per directory.
+ *
+ * Thread: the loop's. */
+#ifndef AGENT_VOLUME_DIRECTORY_WATCH_H
+#define AGENT_VOLUME_DIRECTORY_WATCH_H
+
+#include "common/config/config.h"
+#include "proto/volumes.h"
+
+#include <uv.h>
+
+enum { DIRECTORY_CHECK_MS = 5000, DIRECTORY_ANSWER_MS = 5000 };
+
+struct directory_watch;
+
+/* config and program, which is skep-cell, are borrowed for the watch's life. NOMEM. */
+NODISCARD struct status directory_watch_open(struct directory_watch **out, uv_loop_t *loop,
+                                             const struct agent_config *config,
+                                             const char *program);
+/* Does not wait for processes that hang. `closed` may come from inside this call. */
+void directory_watch_close(struct directory_watch *w, void (*closed)(void *data), void *data);
+
+/* Starts the checks that are due. Call it every second or so. */
+void directory_watch_tick(struct directory_watch *w);
+/* Whether a report has changed since the last call. */
+bool directory_watch_changed(struct directory_watch *w);
+/* Borrowed for the watch's life. */
+struct directory_report *directory_watch_reports(struct directory_watch *w, size_t *count);
+/* Whether a function of that namespace can mount it now. UNAVAILABLE with the reason. */
+NODISCARD struct status directory_watch_admit(const struct directory_watch *w,
+                                              const struct volume_use *use, const char *space,
+                                              struct errmsg *msg);
+
+#endif

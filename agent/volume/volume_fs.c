@@ -1,0 +1,197 @@
+#include "agent/volume/volume_fs.h"
+
+#include "agent/artifact/ephemeral_fs.h"
+#include "agent/artifact/loop_device.h"
+#include "common/cleanup.h"
+#include "common/function/package.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <linux/loop.h>
+#include <linux/magic.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+#define EXT4_IOC_RESIZE_FS _IOW('f', 16, uint64_t) /* Debian 12's headers lack it. */
+
+/* meta_bg, and no sparse_super2, so that the filesystem can grow while it is mounted. */
+#define FEATURES                                                                                   \
+    "none,ext_attr,filetype,extent,dir_index,dir_nlink,flex_bg,meta_bg,sparse_super,large_file,"   \
+    "huge_file,extra_isize,metadata_csum,64bit"
+
+enum { BLOCK_BYTES = 4096, FULL_TRIES_MAX = 20, FULL_PAUSE_US = 100 * 1000 };
+
+/* Every failure here is the node's, so the leader tries another node. */
+static struct status fail(const char *step, struct errmsg *msg)
+{
+    return status_fail(msg, errno == ENOSPC ? STATUS_LIMIT : STATUS_UNAVAILABLE, "%s: %s", step,
+                       strerror(errno));
+}
+
+static struct status of_node(struct status s)
+{
+    return status_is_ok(s) ? s : status_of(STATUS_UNAVAILABLE);
+}
+
+bool volume_fs_is_sized(void)
+{
+    return geteuid() == 0;
+}
+
+struct status volume_fs_able(struct errmsg *msg)
+{
+    if (access(MKFS_PROGRAM, X_OK) != 0) {
+        return status_fail(msg, STATUS_UNSUPPORTED, MKFS_PROGRAM " (package e2fsprogs) is missing");
+    }
+    AUTO_CLOSE int control = open("/dev/loop-control", O_RDWR | O_CLOEXEC);
+    AUTO_CLOSE int context = control < 0 ? -1 : fsopen("ext4", FSOPEN_CLOEXEC);
+    return context >= 0
+               ? status_ok()
+               : status_fail(msg, STATUS_UNSUPPORTED, "%s: %s",
+                             control < 0 ? "/dev/loop-control" : "mount ext4", strerror(errno));
+}
+
+bool volume_fs_reserves(const char *directory)
+{
+    struct statfs fs;
+    return volume_fs_is_sized() && statfs(directory, &fs) == 0 && fs.f_type != TMPFS_MAGIC;
+}
+
+static int disk_open(const struct volume_fs *fs, int flags)
+{
+    char path[VOLUME_PATH_BYTES + sizeof VOLUME_DISK];
+    (void)snprintf(path, sizeof path, "%s/" VOLUME_DISK, fs->home);
+    return open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW | flags, 0600);
+}
+
+/* The blocks of an evicted cache come back a moment after its loop device has closed. A disk that
+ * cannot allocate ahead gets a sparse file. */
+static struct status disk_size(const struct volume_fs *fs, int disk, struct errmsg *msg)
+{
+    const off_t bytes = (off_t)(fs->bytes / BLOCK_BYTES * BLOCK_BYTES);
+    unsigned tries = 0;
+    while (volume_fs_reserves(fs->home) && fallocate(disk, 0, 0, bytes) != 0 &&
+           errno != EOPNOTSUPP) {
+        if ((errno != ENOSPC && errno != EINTR) || ++tries == FULL_TRIES_MAX) {
+            return fail("allocate its file", msg);
+        }
+        (void)usleep(FULL_PAUSE_US);
+    }
+    return ftruncate(disk, bytes) == 0 ? status_ok() : fail("size its file", msg);
+}
+
+static struct status disk_mount(const struct volume_fs *fs, int disk, struct errmsg *msg)
+{
+    char device[LOOP_DEVICE_PATH_BYTES], options[96];
+    (void)snprintf(options, sizeof options, "errors=remount-ro,noinit_itable%s%s",
+                   fs->journal ? "" : ",nobarrier", volume_fs_reserves(fs->home) ? "" : ",discard");
+    AUTO_CLOSE int loop = loop_device_attach(disk, true, device);
+    if (loop < 0) {
+        return fail("attach a loop device", msg);
+    }
+    return mount(device, fs->mount, "ext4", MS_NOSUID | MS_NODEV | MS_NOATIME, options) == 0
+               ? status_ok()
+               : fail("mount ext4", msg);
+}
+
+static struct status files_make(const struct volume_fs *fs, struct errmsg *msg)
+{
+    _Static_assert(sizeof VOLUME_FILES == sizeof EPHEMERAL_FS_DIRECTORY, "they are the same");
+    AUTO_CLOSE int root = open(fs->mount, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (root < 0 || fchmod(root, 0700) != 0) {
+        return fail("open its root", msg);
+    }
+    if (fs->encrypted) {
+        TRY(of_node(ephemeral_fs_encrypt(root, msg)));
+    } else if (mkdirat(root, VOLUME_FILES, 0700) != 0) {
+        return fail("create its directory", msg);
+    }
+    if (fchmodat(root, VOLUME_FILES, 0755, 0) != 0 ||
+        (volume_fs_is_sized() &&
+         fchownat(root, VOLUME_FILES, VOLUME_OWNER, VOLUME_OWNER, 0) != 0)) {
+        return fail("hand over its directory", msg);
+    }
+    return !fs->journal || fsync(root) == 0 ? status_ok() : fail("sync it", msg);
+}
+
+struct status volume_fs_make(const struct volume_fs *fs, struct errmsg *msg)
+{
+    if (mkdir(fs->home, 0700) != 0 || mkdir(fs->mount, 0700) != 0) {
+        return fail("create its directory", msg);
+    }
+    if (volume_fs_is_sized()) {
+        const char *features = fs->encrypted ? FEATURES ",encrypt"
+                               : fs->journal ? FEATURES ",has_journal"
+                                             : FEATURES;
+        AUTO_CLOSE int disk = disk_open(fs, O_CREAT | O_EXCL);
+        TRY(disk < 0 ? fail("create its file", msg) : disk_size(fs, disk, msg));
+        TRY(of_node(ephemeral_fs_format(disk, features, msg)));
+        TRY(disk_mount(fs, disk, msg));
+    }
+    return files_make(fs, msg);
+}
+
+struct status volume_fs_mount(const struct volume_fs *fs, struct errmsg *msg)
+{
+    if (!volume_fs_is_sized() || path_is_mounted(fs->mount)) {
+        return status_ok();
+    }
+    if (fs->encrypted) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "its key was lost when it was unmounted");
+    }
+    AUTO_CLOSE int disk = disk_open(fs, 0);
+    return disk < 0 ? fail("open its file", msg) : disk_mount(fs, disk, msg);
+}
+
+static int loop_open(int root)
+{
+    struct stat st;
+    char path[64], link[PATH_MAX];
+    if (fstat(root, &st) != 0) {
+        return -1;
+    }
+    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u", major(st.st_dev), minor(st.st_dev));
+    const ssize_t size = readlink(path, link, sizeof link - 1);
+    link[size > 0 ? size : 0] = '\0';
+    const char *name = strrchr(link, '/');
+    (void)snprintf(path, sizeof path, "/dev%.32s", name != NULL ? name : "");
+    return size > 0 ? open(path, O_RDWR | O_CLOEXEC) : -1;
+}
+
+struct status volume_fs_grow(const struct volume_fs *fs, struct errmsg *msg)
+{
+    if (!volume_fs_is_sized()) {
+        return status_ok();
+    }
+    const uint64_t blocks = fs->bytes / BLOCK_BYTES;
+    AUTO_CLOSE int disk = disk_open(fs, 0);
+    TRY(disk < 0 ? fail("open its file", msg) : disk_size(fs, disk, msg));
+    AUTO_CLOSE int root = open(fs->mount, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    AUTO_CLOSE int loop = root < 0 ? -1 : loop_open(root);
+    return loop >= 0 && ioctl(loop, LOOP_SET_CAPACITY, 0) == 0 &&
+                   ioctl(root, EXT4_IOC_RESIZE_FS, &blocks) == 0
+               ? status_ok()
+               : fail("grow it", msg);
+}
+
+struct status volume_fs_unmount(const struct volume_fs *fs, struct errmsg *msg)
+{
+    return !path_is_mounted(fs->mount) || umount2(fs->mount, MNT_DETACH | UMOUNT_NOFOLLOW) == 0
+               ? status_ok()
+               : fail("unmount it", msg);
+}
+
+/* Removing the mount point also ends the copies of the mount in other mount namespaces. */
+struct status volume_fs_remove(const struct volume_fs *fs, struct errmsg *msg)
+{
+    TRY(volume_fs_unmount(fs, msg));
+    (void)rmdir(fs->mount);
+    return package_remove(fs->home, msg);
+}

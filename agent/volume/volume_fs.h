@@ -1,0 +1,51 @@
+/* The filesystem of one cache or scratch disk: ext4 on a loop device over a file, which gives it a
+ * hard size without quotas. The file's blocks are allocated at once, because a loop device loses
+ * writes when its disk is full.
+ *
+ * An encrypted filesystem has its own key, as in ephemeral_fs.h, and is mounted in the vault. It
+ * does not lie in the vault: a loop device cannot bypass the page cache of an encrypted file, so
+ * mapped weights would be in memory twice.
+ *
+ * An agent that is not root has plain directories instead, of any size.
+ *
+ * Thread: any, blocking; no shared state. */
+#ifndef AGENT_VOLUME_VOLUME_FS_H
+#define AGENT_VOLUME_VOLUME_FS_H
+
+#include "common/config/config.h"
+#include "common/status.h"
+
+enum {
+    VOLUME_PATH_BYTES = CONFIG_PATH_BYTES_MAX + 128,
+    VOLUME_OWNER = 1000, /* the user and group of the files on the disk */
+};
+
+struct volume_fs {
+    char home[VOLUME_PATH_BYTES];  /* DATA/volumes/ID */
+    char mount[VOLUME_PATH_BYTES]; /* the mount point; the files are in VOLUME_FILES below it */
+    uint64_t bytes;
+    bool encrypted;
+    bool journal; /* it is to survive a crash of the machine */
+};
+
+#define VOLUME_FILES "data"
+#define VOLUME_DISK "disk" /* the file in `home` */
+
+/* Whether volumes are filesystems here. */
+bool volume_fs_is_sized(void);
+/* Whether the machine has what that takes. UNSUPPORTED with the reason. */
+NODISCARD struct status volume_fs_able(struct errmsg *msg);
+/* Whether the files of volumes in that directory take their space at once. In memory they do
+ * not. */
+bool volume_fs_reserves(const char *directory);
+
+/* Makes and mounts it. After a failure, volume_fs_remove cleans up. LIMIT: the disk is full. */
+NODISCARD struct status volume_fs_make(const struct volume_fs *fs, struct errmsg *msg);
+/* Mounts it again where it is not mounted, as after a reboot. */
+NODISCARD struct status volume_fs_mount(const struct volume_fs *fs, struct errmsg *msg);
+/* Grows it to fs->bytes while it is mounted. */
+NODISCARD struct status volume_fs_grow(const struct volume_fs *fs, struct errmsg *msg);
+NODISCARD struct status volume_fs_unmount(const struct volume_fs *fs, struct errmsg *msg);
+NODISCARD struct status volume_fs_remove(const struct volume_fs *fs, struct errmsg *msg);
+
+#endif

@@ -1,0 +1,552 @@
+#include "agent/volume/volume_internal.h"
+
+#include "agent/volume/eviction.h"
+#include "common/check.h"
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/mem.h"
+#include "common/units.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+/* Of the disk's free space, volumes leave this much to code, images and logs. */
+#define MARGIN_BYTES (UINT64_C(256) << 20)
+
+static uint64_t now_ms(void)
+{
+    return clock_unix_ms(clock_real());
+}
+
+static struct volume *volume_find(const struct volume_store *t, struct id128 id)
+{
+    struct volume *v = t->all;
+    while (v != NULL && id_compare(v->id, id) != 0) {
+        v = v->next;
+    }
+    return v;
+}
+
+static bool is_garbage(const struct volume *v)
+{
+    return v->users == 0 && !volume_is_named(v);
+}
+
+static bool is_ready(const struct volume *v)
+{
+    return v->mounted && v->made_bytes >= v->bytes;
+}
+
+static void cache_forget(struct volume_store *t, struct volume *v, const char *why)
+{
+    LOG_INFO("cache removed", LOG_STR("cache", v->name.text), LOG_STR("why", why));
+    volume_record_remove(t, v);
+    v->name.text[0] = '\0';
+    t->changed = true;
+}
+
+/* ---- Work on the disk ---- */
+
+static void on_work(uv_work_t *request)
+{
+    struct volume_work *w = &((struct volume_store *)request->data)->work;
+    w->status = w->removes ? volume_fs_remove(&w->fs, &w->msg)
+                : w->makes ? volume_fs_make(&w->fs, &w->msg)
+                           : volume_fs_mount(&w->fs, &w->msg);
+    w->broken = !status_is_ok(w->status);
+    if (w->grows && !w->broken) {
+        w->status = volume_fs_grow(&w->fs, &w->msg);
+    }
+}
+
+static void on_work_done(uv_work_t *request, int status);
+
+/* Removals come first: the next volume may need their space. */
+static void work_begin(struct volume_store *t)
+{
+    struct volume *next = NULL;
+    if (t->working != NULL || !t->settled || t->closed != NULL) {
+        return;
+    }
+    for (struct volume *v = t->all; v != NULL; v = v->next) {
+        if (is_garbage(v)) {
+            next = v;
+            break;
+        }
+        next = next == NULL && v->users > 0 && !v->failed && !is_ready(v) ? v : next;
+    }
+    if (next == NULL) {
+        return;
+    }
+    t->working = next;
+    t->work = (struct volume_work){.request = {.data = t}, .removes = is_garbage(next)};
+    t->work.makes = !t->work.removes && next->made_bytes == 0;
+    t->work.grows = !t->work.removes && !t->work.makes && next->made_bytes < next->bytes;
+    volume_fs_of(t, next, &t->work.fs);
+    CHECK(uv_queue_work(t->config.loop, &t->work.request, on_work, on_work_done) == 0);
+}
+
+static bool ids_have(const struct volume_ids *ids, struct id128 id)
+{
+    size_t at = 0;
+    while (at < ids->count && id_compare(ids->all[at], id) != 0) {
+        at++;
+    }
+    return at < ids->count;
+}
+
+static bool are_ready(const struct volume_store *t, const struct volume_ids *ids)
+{
+    size_t at = 0;
+    while (at < ids->count && is_ready(volume_find(t, ids->all[at]))) {
+        at++;
+    }
+    return at == ids->count;
+}
+
+/* A callback may end other waits, so the search begins anew after each. */
+static void waits_tell(struct volume_store *t, struct id128 id, struct status s, const char *why)
+{
+    for (struct volume_wait *w = t->waits; w != NULL;) {
+        if (ids_have(&w->ids, id) && (!status_is_ok(s) || are_ready(t, &w->ids))) {
+            DL_DELETE(t->waits, w);
+            w->done(w->data, s, why);
+            w = t->waits;
+        } else {
+            w = w->next;
+        }
+    }
+}
+
+static void prepared(struct volume_store *t, struct volume *v)
+{
+    struct volume_work *w = &t->work;
+    if (status_is_ok(w->status)) {
+        v->mounted = true;
+        v->made_bytes = w->fs.bytes;
+        if (volume_is_named(v)) {
+            volume_record_write(t, v);
+        }
+    } else {
+        const char *kind = volume_is_named(v) ? "cache " : "scratch disk";
+        (void)status_prefix(&w->msg, w->status, "%s%s", kind, v->name.text);
+        LOG_WARN("cannot prepare a volume", LOG_STR("why", w->msg.text));
+        v->failed = w->broken;
+        v->mounted = !w->broken;
+        v->bytes = w->broken ? v->bytes : v->made_bytes;
+        if (w->broken && volume_is_named(v)) {
+            cache_forget(t, v, "it cannot be used");
+        }
+    }
+    t->changed = t->changed || volume_is_named(v);
+    waits_tell(t, v->id, w->status, w->msg.text);
+}
+
+static void maybe_closed(struct volume_store *t)
+{
+    if (t->closed != NULL && t->working == NULL && t->directories == NULL) {
+        t->closed(t->closed_data);
+    }
+}
+
+static void on_work_done(uv_work_t *request, int status)
+{
+    struct volume_store *t = request->data;
+    struct volume *v = t->working;
+    CHECK(status == 0);
+    if (t->work.removes) {
+        if (!status_is_ok(t->work.status)) { /* The next agent tries again. */
+            LOG_WARN("cannot remove a volume", LOG_STR("why", t->work.msg.text));
+        }
+        DL_DELETE(t->all, v);
+        mem_free(v);
+    } else {
+        prepared(t, v);
+    }
+    t->working = NULL;
+    work_begin(t);
+    maybe_closed(t);
+}
+
+/* ---- Room ---- */
+
+/* The most that all volumes may have together now, by the capacity and by the disk itself. */
+static uint64_t limit_of(const struct volume_store *t, bool counted)
+{
+    struct statvfs disk;
+    const uint64_t capacity = counted ? t->capacity_bytes : UINT64_MAX;
+    if (!volume_fs_reserves(t->folder) || statvfs(t->folder, &disk) != 0) {
+        return capacity;
+    }
+    uint64_t room = (uint64_t)disk.f_bavail * disk.f_frsize;
+    for (const struct volume *v = t->all; v != NULL; v = v->next) {
+        /* The file in the making may have its blocks already; if not, the work finds out. */
+        room += v->uncounted && !is_garbage(v) ? 0 : v == t->working ? v->bytes : v->made_bytes;
+    }
+    room = room > MARGIN_BYTES ? room - MARGIN_BYTES : 0;
+    return room < capacity ? room : capacity;
+}
+
+/* Evicts caches until `wanted` more fits: bytes, or with by_count, caches. */
+static struct status evict_for(struct volume_store *t, const struct name *space, uint64_t wanted,
+                               uint64_t limit, bool by_count)
+{
+    struct volume *v;
+    size_t count = 0, at = 0;
+    DL_COUNT(t->all, v, count);
+    struct eviction_item *items = mem_zalloc(count + 1, sizeof *items);
+    if (items == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    DL_FOREACH(t->all, v) {
+        const uint64_t bytes = is_garbage(v) || v->uncounted ? 0 : v->bytes;
+        items[at++] = (struct eviction_item){.amount = by_count ? volume_is_named(v) : bytes,
+                                             .used_ms = v->used_ms,
+                                             .own = strcmp(v->space.text, space->text) == 0,
+                                             .in_use = v->users > 0 || !volume_is_named(v)};
+    }
+    const bool fits =
+        eviction_plan(items, count, wanted, limit, by_count ? limit : t->capacity_bytes);
+    at = 0;
+    DL_FOREACH(t->all, v) {
+        if (items[at++].evict) {
+            cache_forget(t, v, "evicted as the least recently used");
+        }
+    }
+    mem_free(items);
+    return status_of(fits ? STATUS_OK : STATUS_LIMIT);
+}
+
+static struct status room_make(struct volume_store *t, const struct name *space, uint64_t bytes,
+                               bool counted, struct errmsg *msg)
+{
+    if (mkdir(t->folder, 0700) != 0 && errno != EEXIST) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "make %s: %s", t->folder, strerror(errno));
+    }
+    const uint64_t limit = limit_of(t, counted);
+    const struct status s = evict_for(t, space, bytes, limit, false);
+    if (s.code == STATUS_LIMIT) {
+        char text[UNIT_STRING_BYTES];
+        unit_format(UNIT_BYTES, bytes, text);
+        return status_fail(msg, STATUS_LIMIT, "no room for volumes of %s: %s", text,
+                           limit == t->capacity_bytes ? "instances hold the node's capacity.disk"
+                                                      : "the node's disk is too full");
+    }
+    return status_is_ok(s) ? s : status_fail(msg, s.code, "out of memory");
+}
+
+/* ---- Getting and putting ---- */
+
+/* After an error, ext4 has made the filesystem read-only. */
+static bool is_damaged(const struct volume_store *t, const struct volume *v)
+{
+    struct volume_fs fs;
+    struct statvfs st;
+    volume_fs_of(t, v, &fs);
+    return v->mounted && v != t->working &&
+           (statvfs(fs.mount, &st) != 0 || (st.f_flag & ST_RDONLY) != 0);
+}
+
+static struct volume *cache_find(const struct volume_store *t, const char *name,
+                                 uint64_t namespace_ms)
+{
+    struct volume *v = t->all;
+    while (v != NULL && (!volume_is_named(v) || strcmp(v->name.text, name) != 0 ||
+                         v->namespace_ms != namespace_ms)) {
+        v = v->next;
+    }
+    return v;
+}
+
+static void plain_caches_forget(struct volume_store *t)
+{
+    for (struct volume *v = t->all; v != NULL && t->config.vault->mounted; v = v->next) {
+        if (volume_is_named(v) && !v->encrypted) {
+            cache_forget(t, v, "it is not encrypted");
+        }
+    }
+}
+
+static struct volume *volume_new(struct volume_store *t, const struct name *space)
+{
+    uint64_t random[2] = {0, 0};
+    struct volume *v = mem_zalloc(1, sizeof *v);
+    if (v != NULL) {
+        (void)uv_random(NULL, NULL, random, sizeof random, 0, NULL);
+        v->id = id_make(now_ms(), random[0], random[1]);
+        v->space = *space;
+        v->encrypted = t->config.vault->mounted;
+        DL_APPEND(t->all, v);
+    }
+    return v;
+}
+
+/* What a start holds so far, and the size that it wants of each. */
+struct getting {
+    struct name space;
+    struct volume_ids ids;
+    uint64_t bytes[VOLUMES_MAX + 1];
+    uint64_t more_bytes;
+};
+
+static struct status hold_for(struct getting *g, struct volume *v, uint64_t bytes,
+                              struct errmsg *msg)
+{
+    if (v == NULL) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    v->users++;
+    g->more_bytes += bytes > v->bytes ? bytes - v->bytes : 0;
+    g->bytes[g->ids.count] = bytes;
+    g->ids.all[g->ids.count++] = v->id;
+    return bytes >= VOLUME_BYTES_MIN && bytes <= VOLUME_BYTES_MAX
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "volumes: a size is out of range");
+}
+
+static struct status cache_get(struct volume_store *t, const struct start *s,
+                               const struct volume_use *use, struct getting *g, struct errmsg *msg)
+{
+    struct name name;
+    TRY(cache_qualify(s->spec->name, use->cache, &name, msg));
+    struct volume *v = cache_find(t, name.text, s->namespace_ms);
+    if (v != NULL && is_damaged(t, v)) {
+        cache_forget(t, v, "its filesystem is damaged");
+        v = NULL;
+    }
+    if (v == NULL && (v = volume_new(t, &g->space)) != NULL) {
+        v->name = name;
+        v->namespace_ms = s->namespace_ms;
+    }
+    return hold_for(g, v, use->bytes, msg);
+}
+
+static struct status all_get(struct volume_store *t, const struct start *s, bool counted,
+                             struct getting *g, struct errmsg *msg)
+{
+    const struct function_spec *spec = s->spec;
+    if (spec->volumes_count > VOLUMES_MAX) {
+        return status_fail(msg, STATUS_INVALID, "volumes: more than %d", VOLUMES_MAX);
+    }
+    if (t->capacity_bytes == 0 && (spec->disk_bytes > 0 || spec_has_caches(spec))) {
+        return status_fail(msg, STATUS_UNSUPPORTED, "no caches or scratch disks on this node: %s",
+                           t->why.text);
+    }
+    for (const struct volume_use *use = spec->volumes; use < spec->volumes + spec->volumes_count;
+         use++) {
+        TRY(volume_is_cache(use) ? cache_get(t, s, use, g, msg)
+                                 : directory_watch_admit(t->directories, use, g->space.text, msg));
+    }
+    if (spec->disk_bytes > 0) {
+        struct volume *scratch = volume_new(t, &g->space);
+        TRY(hold_for(g, scratch, spec->disk_bytes, msg));
+        scratch->uncounted = !counted;
+    }
+    return g->more_bytes > 0 ? room_make(t, &g->space, g->more_bytes, counted, msg) : status_ok();
+}
+
+static void use_note(struct volume_store *t, struct volume *v)
+{
+    if (volume_is_named(v)) {
+        v->used_ms = now_ms();
+        volume_record_touch(t, v);
+        t->changed = true;
+    }
+}
+
+struct status volume_store_get(struct volume_store *t, const struct start *s, bool counted,
+                               struct volume_ids *out, struct errmsg *msg)
+{
+    struct getting g = {.more_bytes = 0};
+    if (t->closed != NULL) {
+        return status_fail(msg, STATUS_UNAVAILABLE, "the agent is stopping");
+    }
+    qname_namespace(s->spec->name, &g.space);
+    plain_caches_forget(t);
+    const struct status got = all_get(t, s, counted, &g, msg);
+    if (!status_is_ok(got)) {
+        volume_store_put(t, &g.ids);
+        return got;
+    }
+    for (size_t i = 0; i < g.ids.count; i++) {
+        struct volume *v = volume_find(t, g.ids.all[i]);
+        v->bytes = g.bytes[i] > v->bytes ? g.bytes[i] : v->bytes;
+        use_note(t, v);
+    }
+    (void)!status_is_ok(evict_for(t, &g.space, 0, CACHES_KEPT_MAX, true));
+    t->used = true;
+    *out = g.ids;
+    work_begin(t);
+    return status_ok();
+}
+
+bool volume_store_await(struct volume_store *t, struct volume_wait *wait)
+{
+    if (are_ready(t, &wait->ids)) {
+        return false;
+    }
+    DL_APPEND(t->waits, wait);
+    return true;
+}
+
+void volume_store_forget(struct volume_store *t, struct volume_wait *wait)
+{
+    DL_DELETE(t->waits, wait);
+}
+
+void volume_store_put(struct volume_store *t, const struct volume_ids *ids)
+{
+    for (size_t i = 0; i < ids->count; i++) {
+        struct volume *v = volume_find(t, ids->all[i]);
+        CHECK(v != NULL && v->users > 0);
+        use_note(t, v);
+        if (--v->users == 0 && v->made_bytes == 0 && v != t->working) {
+            v->name.text[0] = '\0'; /* Nobody waits for it any more. */
+        }
+    }
+    work_begin(t);
+}
+
+struct status volume_store_hold(struct volume_store *t, const struct volume_ids *ids)
+{
+    for (size_t i = 0; i < ids->count; i++) {
+        const struct volume *v = volume_find(t, ids->all[i]);
+        if (v == NULL || !v->mounted) {
+            return status_of(STATUS_NOT_FOUND);
+        }
+    }
+    for (size_t i = 0; i < ids->count; i++) {
+        volume_find(t, ids->all[i])->users++;
+        t->used = t->changed = true;
+    }
+    return status_ok();
+}
+
+void volume_store_path(const struct volume_store *t, struct id128 id, char *out, size_t size)
+{
+    struct volume_fs fs;
+    const struct volume *v = volume_find(t, id);
+    CHECK(v != NULL);
+    volume_fs_of(t, v, &fs);
+    (void)snprintf(out, size, "%s/" VOLUME_FILES, fs.mount);
+}
+
+const char *volume_store_directory(const struct volume_store *t, const char *name)
+{
+    const struct config_directory *d = t->config.agent->directories;
+    while (strcmp(d->name.text, name) != 0) {
+        d++;
+    }
+    return d->path;
+}
+
+struct status volume_store_delete(struct volume_store *t, const struct cache_delete *m)
+{
+    struct volume *v = cache_find(t, m->name, m->namespace_ms);
+    if (v == NULL) {
+        return status_of(STATUS_NOT_FOUND);
+    }
+    cache_forget(t, v, "deleted");
+    work_begin(t);
+    return status_ok();
+}
+
+/* ---- The store ---- */
+
+void volume_store_tick(struct volume_store *t)
+{
+    plain_caches_forget(t);
+    work_begin(t);
+    directory_watch_tick(t->directories);
+}
+
+bool volume_store_is_used(const struct volume_store *t)
+{
+    return t->used && t->capacity_bytes > 0;
+}
+
+static void capacity_find(struct volume_store *t)
+{
+    const struct agent_config *c = t->config.agent;
+    struct statvfs disk;
+    t->capacity_bytes = c->disk_bytes;
+    if (c->disk_bytes == CONFIG_DISK_BYTES_AUTO) { /* Half of the disk, in whole MiB. */
+        const uint64_t bytes = statvfs(c->data, &disk) == 0 ? disk.f_blocks * disk.f_frsize : 0;
+        t->capacity_bytes = bytes >> 21 << 20;
+    }
+    if (t->capacity_bytes == 0) {
+        (void)status_fail(&t->why, STATUS_UNSUPPORTED, "capacity.disk is 0");
+    } else if (!volume_fs_is_sized()) {
+        (void)status_fail(&t->why, STATUS_UNSUPPORTED,
+                          "the agent is not root, so a size limits only single files");
+    } else if (!status_is_ok(volume_fs_able(&t->why))) {
+        t->capacity_bytes = 0;
+        LOG_WARN("functions with caches or scratch disks cannot run on this node",
+                 LOG_STR("why", t->why.text));
+    }
+}
+
+struct status volume_store_open(struct volume_store **out, const struct volume_store_config *config)
+{
+    struct volume_store *t = mem_zalloc(1, sizeof *t);
+    if (t == NULL) {
+        return status_of(STATUS_NOMEM);
+    }
+    const struct status s =
+        directory_watch_open(&t->directories, config->loop, config->agent, config->cell_program);
+    if (!status_is_ok(s)) {
+        mem_free(t);
+        return s;
+    }
+    t->config = *config;
+    t->changed = true;
+    (void)snprintf(t->folder, sizeof t->folder, "%s/volumes", config->agent->data);
+    capacity_find(t);
+    *out = t;
+    return status_ok();
+}
+
+struct status volume_store_load(struct volume_store *t)
+{
+    return volumes_find(t);
+}
+
+void volume_store_settle(struct volume_store *t)
+{
+    t->settled = true;
+    /* The operator may have lowered the capacity. */
+    (void)!status_is_ok(evict_for(t, &(struct name){.text = ""}, 0, t->capacity_bytes, false));
+    volume_store_tick(t);
+}
+
+static void on_directories_closed(void *data)
+{
+    struct volume_store *t = data;
+    t->directories = NULL;
+    t->inventory.directories_count = 0;
+    maybe_closed(t);
+}
+
+void volume_store_close(struct volume_store *t, void (*closed)(void *data), void *data)
+{
+    t->closed = closed;
+    t->closed_data = data;
+    directory_watch_close(t->directories, on_directories_closed, t);
+}
+
+void volume_store_free(struct volume_store *t)
+{
+    if (t == NULL) {
+        return;
+    }
+    while (t->all != NULL) {
+        struct volume *v = t->all;
+        DL_DELETE(t->all, v);
+        mem_free(v);
+    }
+    arena_close(&t->arena);
+    mem_free(t);
+}
