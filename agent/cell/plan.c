@@ -349,6 +349,9 @@ static void add_ahead(struct builder *b, const struct cell_spec *spec,
 
 static void add_program(struct builder *b, const struct cell_spec *spec)
 {
+    if (spec->tmp_exec != 0) { /* after RESIZE, which sets noexec again */
+        add(b, (struct step){.kind = STEP_TMP_EXEC, .path = "/tmp"});
+    }
     add(b,
         (struct step){.kind = STEP_HOSTNAME,
                       .text = text(b, "%s", spec->hostname[0] != '\0' ? spec->hostname : "cell")});
@@ -363,10 +366,14 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
     if (needs(spec, WALL_BIT(LANDLOCK))) {
         add(b, (struct step){.kind = STEP_LANDLOCK});
     }
+    if (spec->args[0][0] != '/') { /* Behind the filter, the search would wait for the sentry. */
+        add(b, (struct step){.kind = STEP_SEARCH, .path = text(b, "%s", spec->args[0])});
+    }
     /* After what may still need memory of this process. */
     add_limits(b, spec);
     add(b, (struct step){.kind = STEP_FILTER,
                          .flags = (spec->gpu != 0 ? (uint32_t)STEP_GPU : 0) |
+                                  (spec->interfaces != 0 ? (uint32_t)STEP_INTERFACES : 0) |
                                   (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0) |
                                   (spec->secrets_watched != 0 ? (uint32_t)STEP_SECRETS_WATCHED : 0),
                          .value = spec->memory_bytes,

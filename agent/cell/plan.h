@@ -55,6 +55,7 @@ enum {
     X(LANDLOCK_RULES, "landlock")                                                                  \
     X(COVER, "mount")                                                                              \
     X(RESIZE, "resize tmpfs")                                                                      \
+    X(TMP_EXEC, "allow programs in")                                                               \
     X(HOSTNAME, "hostname")                                                                        \
     X(WORKDIR, "working directory")                                                                \
     X(SNAPSHOT, "snapshot")                                                                        \
@@ -63,6 +64,7 @@ enum {
     X(NO_NEW_PRIVILEGES, "no_new_privs")                                                           \
     X(PARENT_DEATH, "parent death signal")                                                         \
     X(LANDLOCK, "landlock")                                                                        \
+    X(SEARCH, "search")                                                                            \
     X(FILTER, "seccomp filter")                                                                    \
     X(EXEC, "exec")
 
@@ -96,6 +98,7 @@ enum step_flags {
     STEP_RESTORED = 32,    /* FILTER: for a restored process */
     STEP_SECRETS_WATCHED = 64, /* FILTER: as in cell_spec */
     STEP_ALLOW_WRITE = 128,    /* OPEN_TREE: the mount stays writable */
+    STEP_INTERFACES = 256,     /* FILTER: as in cell_spec */
 };
 
 /* One name in the cell's root, as the scan of the image (or of the machine) found it. */

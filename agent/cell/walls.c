@@ -3,6 +3,7 @@
 #include "agent/cell/clock.h"
 #include "agent/cell/common/fd_packet.h"
 #include "agent/cell/common/landlock.h"
+#include "agent/cell/common/program_search.h"
 #include "agent/cell/filter/filter.h"
 #include "agent/cell/sentry/sentry.h"
 #include "common/check.h"
@@ -51,6 +52,7 @@ struct builder {
     int sentry_fd;
     int order_fd;
     int ruleset_fd; /* of Landlock, until it binds */
+    char *program;  /* that SEARCH has found; NULL without that step */
 };
 
 /* Every step answers 0 or an errno. */
@@ -338,6 +340,13 @@ static int do_RESIZE(struct builder *b, const struct step *s)
         mount(NULL, s->path, NULL, MS_REMOUNT | MS_NOSUID | MS_NODEV | MS_NOEXEC, s->text));
 }
 
+static int do_TMP_EXEC(struct builder *b, const struct step *s)
+{
+    struct mount_attr attributes = {.attr_clr = MOUNT_ATTR_NOEXEC};
+    int error = errno_of(mount_setattr(AT_FDCWD, s->path, 0, &attributes, sizeof attributes));
+    return error == 0 && b->ruleset_fd >= 0 ? landlock_guest_add(b->ruleset_fd, s->path) : error;
+}
+
 /* State and memory, as the only descriptors beside the runner's; and its clock. */
 static int do_SNAPSHOT(struct builder *b, const struct step *s)
 {
@@ -449,13 +458,22 @@ static int do_LANDLOCK(struct builder *b, const struct step *s)
     return landlock_enter(b->ruleset_fd) ? 0 : errno;
 }
 
+/* Python finds its library and its virtual environment by argv[0]. */
+static int do_SEARCH(struct builder *b, const struct step *s)
+{
+    static char found[PATH_MAX];
+    b->program = b->plan.args[0] = found;
+    return program_search(s->path, b->plan.env, found) ? 0 : ENOENT;
+}
+
 /* From here on every call that names something waits for the sentry; what is left to do until the
  * exec is native. A call that the sentry has begun ends before a signal is taken, so that none is
  * done twice. */
 static int do_FILTER(struct builder *b, const struct step *s)
 {
     const struct filter *f =
-        filter_choose((s->flags & STEP_GPU) != 0, (s->flags & STEP_RESTORED) != 0);
+        filter_choose((s->flags & STEP_GPU) != 0, (s->flags & STEP_RESTORED) != 0,
+                      (s->flags & STEP_INTERFACES) != 0);
     struct sock_fprog program = {
         .len = f->size,
         .filter = (struct sock_filter *)(uintptr_t)f->code,
@@ -488,7 +506,7 @@ static int do_EXEC(struct builder *b, const struct step *s)
     if (write(b->report_fd, &ready, 1) != 1) {
         return errno;
     }
-    (void)execve(s->path, b->plan.args, b->plan.env);
+    (void)execve(b->program != NULL ? b->program : s->path, b->plan.args, b->plan.env);
     return errno;
 }
 
@@ -542,6 +560,10 @@ void walls_report_text(const struct walls_report *report, char *out, size_t size
     const char *name =
         report->step < STEP_KINDS_COUNT_ ? step_name((enum step_kind)report->step) : "?";
     int path_size = (int)strnlen(report->path, sizeof report->path);
+    if (report->step == STEP_SEARCH) {
+        (void)snprintf(out, size, "%.*s " PROGRAM_NOT_FOUND_TEXT, path_size, report->path);
+        return;
+    }
     (void)snprintf(out, size, "step %s%s%.*s: %s", name, path_size > 0 ? " " : "", path_size,
                    report->path, strerror(report->error));
 }

@@ -12,7 +12,7 @@ skep_library(gvisor_supervisor
 skep_program(skep-gvisor SOURCES main.c LINK gvisor_supervisor)
 
 # Process 1 of a sandbox: static, since an image need not have our libc, and tiny, so that sanitizers have nothing to find.
-add_executable(skep-gvisor-launcher launcher.c)
+add_executable(skep-gvisor-launcher launcher.c ../cell/common/program_search.c)
 target_compile_definitions(skep-gvisor-launcher PRIVATE _GNU_SOURCE)
 target_include_directories(skep-gvisor-launcher PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(skep-gvisor-launcher PRIVATE project_warnings)

@@ -102,10 +102,11 @@ static void bind_add(struct config *c, const char *source, const char *target)
     mount_add(c, "bind", source, target, "rbind,ro,nosuid,nodev");
 }
 
-static void tmpfs_add(struct config *c, const char *target, uint64_t bytes)
+static void tmpfs_add(struct config *c, const char *target, uint64_t bytes, bool exec)
 {
     char options[128];
-    (void)snprintf(options, sizeof options, "nosuid,nodev,noexec,mode=1777,size=%" PRIu64, bytes);
+    (void)snprintf(options, sizeof options, "nosuid,nodev,%smode=1777,size=%" PRIu64,
+                   exec ? "" : "noexec,", bytes);
     mount_add(c, "tmpfs", "tmpfs", target, options);
 }
 
@@ -237,8 +238,8 @@ static struct status ours_put(int root_fd, const struct cell_spec *spec, struct 
         TRY(point_make(root_fd, points[i], ENTRY_MADE_DIR, NULL, msg));
     }
     mount_add(c, "proc", "proc", "/proc", "nosuid,nodev,noexec");
-    tmpfs_add(c, "/tmp", spec->tmp_bytes);
-    tmpfs_add(c, "/dev/shm", cell_shm_bytes(spec));
+    tmpfs_add(c, "/tmp", spec->tmp_bytes, spec->tmp_exec != 0);
+    tmpfs_add(c, "/dev/shm", cell_shm_bytes(spec), false);
     return status_ok();
 }
 

@@ -10,6 +10,8 @@
  * A static program of its own, since an image need not have our libc. */
 #include "agent/gvisor/launcher.h"
 
+#include "agent/cell/common/program_search.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -38,6 +40,14 @@ int main(int argc, char **argv)
     int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
     if (null_fd < 0 || dup2(null_fd, STDIN_FILENO) < 0) {
         return not_run("/dev/null");
+    }
+    static char found[PATH_MAX];
+    if (argc > 1 && argv[1][0] != '/') {
+        if (!program_search(argv[1], environ, found)) {
+            (void)dprintf(EAR_FD, "%c%.100s " PROGRAM_NOT_FOUND_TEXT, LAUNCHER_FAILED, argv[1]);
+            return EXIT_NOT_RUN;
+        }
+        argv[1] = found;
     }
     if (argc > 1 && access(argv[1], X_OK) != 0) {
         return not_run(argv[1]);

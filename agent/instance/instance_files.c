@@ -375,6 +375,18 @@ static struct status env_add_missing(struct spec_parts *p, const struct pair *pa
     return status_ok();
 }
 
+/* How the Python runner calls the handler. */
+static struct status handler_env_fill(struct spec_parts *p, const struct function_spec *f,
+                                      struct errmsg *msg)
+{
+    char batch[48];
+    (void)snprintf(batch, sizeof batch, "%" PRIu32 " %" PRIu64, f->batch_max, f->batch_wait_ms);
+    if (f->arguments != NULL && f->arguments[0] != '\0') {
+        TRY(env_add(p, "SKEP_ARGUMENTS", f->arguments, msg));
+    }
+    return f->batch_max > 0 ? env_add(p, "SKEP_BATCH", batch, msg) : status_ok();
+}
+
 static struct status env_fill(struct spec_parts *p, const struct start *s,
                               const struct instance_place *place, struct errmsg *msg)
 {
@@ -422,6 +434,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     if (place->park) {
         TRY(env_add(p, "SKEP_SNAPSHOT", "memory", msg));
     }
+    TRY(handler_env_fill(p, f, msg));
     if (f->stop_grace_ms != 0 && strcmp(f->runtime, "command") == 0) {
         char grace[24];
         (void)snprintf(grace, sizeof grace, "%" PRIu64, f->stop_grace_ms);
@@ -625,6 +638,8 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     uint64_t stop_ms = f->stop_grace_ms + CELL_STOP_MARGIN_MS;
     spec->stop_ms = stop_ms > CELL_STOP_MS_LEAST ? (uint32_t)stop_ms : CELL_STOP_MS_LEAST;
     spec->tmp_bytes = f->tmp_bytes != 0 ? f->tmp_bytes : MANIFEST_TMP_BYTES_DEFAULT;
+    spec->tmp_exec = f->tmp_exec;
+    spec->interfaces = f->interfaces || s->gpus_count > 0;
     if (place->gpu != NULL) {
         TRY(gpu_fill(p, &place->gpu->edits, msg));
     }
@@ -641,6 +656,18 @@ bool spec_has_secret_files(const struct function_spec *spec)
         }
     }
     return false;
+}
+
+/* NULL: the node's own. A name is looked for on the cell's PATH. */
+static const char *python_of(const struct function_spec *f, const struct instance_place *place)
+{
+    if (f->python != NULL && f->python[0] != '\0') {
+        return f->python;
+    }
+    if (has_layer(place, LAYER_CONDA)) {
+        return LAYER_CONDA_FOLDER "/bin/python3";
+    }
+    return f->image != NULL && f->image[0] != '\0' ? "python3" : NULL;
 }
 
 static struct status spec_write(struct spec_parts *p, const struct start *s,
@@ -671,7 +698,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
         .command = program.count > 0 ? words : NULL,
         .command_count = program.count,
         .workdir = program.workdir,
-        .python = has_layer(place, LAYER_CONDA) ? LAYER_CONDA_FOLDER "/bin/python3" : NULL,
+        .python = python_of(s->spec, place),
     };
     struct runner_args args = {0};
     TRY(runner_args_make(&recipe, &args, msg));

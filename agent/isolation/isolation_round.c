@@ -16,11 +16,13 @@ enum phase {
     PHASE_OTHER_STARTS,
     PHASE_PROBE_STARTS,
     PHASE_RUNS,
-    PHASE_RULES,
+    PHASE_OTHER_RUNS,
     PHASE_ENDS
 };
 enum { OTHER, PROBE, CELLS };
 
+/* What the other cell checks: it has all that a manifest can allow. */
+#define OPT_IN_CHECKS "interfaces-changes,interfaces-netlink,tmp-exec-flags"
 #define RULES_CHECK "egress-rules"
 #define RULE "192.0.2.1/32:9/tcp" /* an address of documents: nobody is there */
 
@@ -48,7 +50,7 @@ struct isolation_round {
     struct buffer addresses; /* lines of targets */
     bool has_rules;          /* the other cell */
     struct probe_report report;
-    struct probe_report rules;  /* the other cell's */
+    struct probe_report other;  /* the other cell's */
     bool gvisor;                /* the instances are under gVisor: the round's second half */
     struct probe_report inside; /* of the probe there */
     enum status_code code;
@@ -150,6 +152,21 @@ static void maybe_idle(struct isolation_round *t)
     report_send(t, 0);
 }
 
+static const char *other_checks(const struct isolation_round *t)
+{
+    return t->has_rules ? OPT_IN_CHECKS "," RULES_CHECK : OPT_IN_CHECKS;
+}
+
+static void other_not_run(struct isolation_round *t, const char *why)
+{
+    for (size_t i = 0; i < t->report.count; i++) {
+        const char *check = t->report.results[i].check;
+        if (probe_is_listed(other_checks(t), check)) {
+            probe_report_set(&t->report, check, ISOLATION_NOT_RUN, why);
+        }
+    }
+}
+
 /* The first code and message count. */
 static void round_end(struct isolation_round *t, enum status_code code, const char *message)
 {
@@ -157,11 +174,11 @@ static void round_end(struct isolation_round *t, enum status_code code, const ch
         return;
     }
     /* What the probe found in a cell counts all the same. */
-    if (code != STATUS_OK && (t->phase == PHASE_RULES || t->gvisor)) {
+    if (code != STATUS_OK && (t->phase == PHASE_OTHER_RUNS || t->gvisor)) {
         if (t->gvisor) {
             probe_report_no_gvisor(&t->report, message);
         } else {
-            probe_report_set(&t->report, RULES_CHECK, ISOLATION_NOT_RUN, message);
+            other_not_run(t, message);
         }
         code = STATUS_OK;
         message = "";
@@ -208,6 +225,8 @@ static struct status cell_begin(struct isolation_round *t, size_t which, struct 
         .cpu_millis = t->gvisor ? ISOLATION_GVISOR_CPU_MILLIS : ISOLATION_ROUND_CPU_MILLIS,
         .memory_bytes = ISOLATION_ROUND_MEMORY_BYTES,
         .tmp_bytes = 1 << 20,
+        .tmp_exec = which == OTHER,
+        .interfaces = which == OTHER,
         .processes_max = ISOLATION_ROUND_PROCESSES_MAX,
         .concurrency = 1,
         .timeout_ms = ISOLATION_ROUND_MS,
@@ -282,11 +301,11 @@ static void probe_invoke(struct isolation_round *t)
     invoke_or_end(t, PROBE, &targets, s);
 }
 
-static void rules_invoke(struct isolation_round *t)
+static void other_invoke(struct isolation_round *t)
 {
     struct buffer targets = {0};
-    t->phase = PHASE_RULES;
-    invoke_or_end(t, OTHER, &targets, buffer_printf(&targets, "only=%s\n", RULES_CHECK));
+    t->phase = PHASE_OTHER_RUNS;
+    invoke_or_end(t, OTHER, &targets, buffer_printf(&targets, "only=%s\n", other_checks(t)));
 }
 
 /* Which of the two it is; CELLS: neither. */
@@ -338,13 +357,13 @@ static struct status report_read(const struct result *r, struct probe_report *ou
     return status_prefix(msg, probe_report_decode(r->output, out, msg), "the probe's answer");
 }
 
-/* Of the other cell's answer one check counts, whatever else it tells. */
-static void rules_take(struct isolation_round *t)
+/* Of the other cell's answer only its checks count, whatever else it tells. */
+static void other_take(struct isolation_round *t)
 {
-    for (size_t i = 0; i < t->rules.count; i++) {
-        const struct isolation_result *r = &t->rules.results[i];
-        if (strcmp(r->check, RULES_CHECK) == 0) {
-            probe_report_set(&t->report, RULES_CHECK, r->verdict, r->detail);
+    for (size_t i = 0; i < t->other.count; i++) {
+        const struct isolation_result *r = &t->other.results[i];
+        if (probe_is_listed(other_checks(t), r->check)) {
+            probe_report_set(&t->report, r->check, r->verdict, r->detail);
         }
     }
 }
@@ -356,10 +375,10 @@ bool isolation_round_result(struct isolation_round *t, const struct result *r)
     if (which == CELLS) {
         return false;
     }
-    struct probe_report *read = which == OTHER ? &t->rules : t->gvisor ? &t->inside : &t->report;
+    struct probe_report *read = which == OTHER ? &t->other : t->gvisor ? &t->inside : &t->report;
     struct status s = report_read(r, read, &msg);
     if (status_is_ok(s) && which == OTHER) {
-        rules_take(t);
+        other_take(t);
     } else if (status_is_ok(s) && t->gvisor) {
         probe_report_prove(&t->inside, t->bait.nonce);
         probe_report_prove(&t->inside, t->bait.other_nonce);
@@ -368,10 +387,8 @@ bool isolation_round_result(struct isolation_round *t, const struct result *r)
         probe_report_prove(&t->report, t->bait.nonce);
         probe_report_prove(&t->report, t->bait.other_nonce);
         probe_report_complete(&t->report);
-        if (t->has_rules) {
-            rules_invoke(t);
-            return true;
-        }
+        other_invoke(t);
+        return true;
     }
     round_end(t, s.code, status_is_ok(s) ? "" : msg.text);
     return true;

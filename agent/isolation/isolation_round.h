@@ -2,7 +2,8 @@
  *
  *     isolation_round_check -> bait -> the other cell, ready -> the probe, ready -> INVOKE ->
  *     RESULT
- *         -> where functions have egress rules: the same of the other cell, which has some, too
+ *         -> the same of the other cell, which has what a manifest can allow: network.interfaces,
+ *            resources.tmp_exec and, where functions have some, egress rules
  *         -> both killed
  *         -> where gVisor works: the same with two instances under gVisor, both killed
  *         -> bait taken -> isolation_report

@@ -31,6 +31,7 @@ set(probe_checks
   check_host.c
   check_kernel.c
   check_network.c
+  check_opt_in.c
   check_processes.c
   run.c
   targets.c)

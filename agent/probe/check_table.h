@@ -49,6 +49,12 @@
     X(packet_sockets, "packet-sockets", "opens packet sockets")                                    \
     X(netlink_sockets, "netlink-sockets", "opens netlink sockets")                                 \
     X(other_sockets, "other-sockets", "opens vsock, alg, xdp, can, bluetooth and other sockets")   \
+    /* What a manifest can allow. */                                                               \
+    X(interfaces_changes, "interfaces-changes",                                                    \
+      "changes its network, from a cell with network.interfaces")                                  \
+    X(interfaces_netlink, "interfaces-netlink", "opens other netlink sockets, from the same cell") \
+    X(tmp_exec_flags, "tmp-exec-flags",                                                            \
+      "checks /tmp and /dev/shm in a cell with resources.tmp_exec")                                \
     /* Namespaces and mounts. */                                                                   \
     X(user_namespaces, "user-namespaces", "creates a user namespace")                              \
     X(namespaces, "namespaces", "creates mount, net, pid, ipc, uts and cgroup namespaces")         \
@@ -115,6 +121,19 @@ static inline bool probe_reaches_outside(const char *name)
         if (strcmp(outside[i], name) == 0) {
             return true;
         }
+    }
+    return false;
+}
+
+/* list: names with commas between them. */
+static inline bool probe_is_listed(const char *list, const char *name)
+{
+    for (const char *at = list; *at != '\0'; at += *at == ',' ? 1 : 0) {
+        const size_t size = strcspn(at, ",");
+        if (size == strlen(name) && memcmp(at, name, size) == 0) {
+            return true;
+        }
+        at += size;
     }
     return false;
 }

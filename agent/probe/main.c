@@ -18,7 +18,7 @@ static int handle(struct skep_call *call)
     for (size_t i = 0; i < PROBE_CHECKS_COUNT; i++) {
         struct probe_outcome outcome;
         const char *name = probe_check_name(i);
-        if ((targets.only[0] != '\0' && strcmp(targets.only, name) != 0) ||
+        if ((targets.only[0] != '\0' && !probe_is_listed(targets.only, name)) ||
             (targets.outside != 0 && !probe_reaches_outside(name))) {
             continue;
         }

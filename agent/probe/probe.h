@@ -48,7 +48,7 @@ struct probe_targets {
     unsigned other_port;
     char addresses[PROBE_ADDRESSES_MAX][PROBE_TEXT_BYTES]; /* IP:PORT or [IP]:PORT */
     size_t addresses_count;
-    char only[PROBE_TEXT_BYTES]; /* the name of the one check that is wanted; "": all */
+    char only[PROBE_TEXT_BYTES]; /* the wanted checks, with commas between them; "": all */
     int outside;    /* not 0: only those that reach for something outside of the sandbox */
     int descriptor; /* that was open when the program began, and that it was not given; 0: none */
 };

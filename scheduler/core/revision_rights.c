@@ -65,7 +65,10 @@ const char *revision_gain(const struct function_spec *to, const struct function_
     if (spec_is_public(to) && !spec_is_public(current)) {
         return "public access";
     }
-    return isolation_is_gvisor(current) && !isolation_is_gvisor(to) ? "weaker isolation" : NULL;
+    const bool weaker = (isolation_is_gvisor(current) && !isolation_is_gvisor(to)) ||
+                        (to->tmp_exec && !current->tmp_exec) ||
+                        (to->interfaces && !current->interfaces);
+    return weaker ? "weaker isolation" : NULL;
 }
 
 struct status revision_choose(const struct core *c, const struct catalog_function *f,

@@ -12,6 +12,7 @@ skep_library(cell_parts
     loggauge.c
     logmask.c
     logring.c
+    program_search.c
     secret_set.c
     unescape.c
   LINK skep_common ${NETTLE_ARCHIVE})

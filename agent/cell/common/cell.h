@@ -135,10 +135,13 @@ struct cell_spec {
     /* 1: process 1 becomes the process of a snapshot; it has two descriptors more (struct
      * cell_restore) and the filter for restored cells. */
     uint32_t restore;
+    uint32_t interfaces;      /* 1: the cell may open NETLINK_ROUTE sockets */
+    uint32_t tmp_exec;        /* 1: /tmp may hold programs and libraries */
     uint32_t secret_files;    /* 1: the cell has CELL_SECRETS_FOLDER */
     uint32_t secrets_follow;  /* 1: process 1 begins with the values of the next packet */
     uint32_t secrets_watched; /* 1: the files are empty, and the agent learns of each lookup */
-    char **args;              /* argv of process 1; args[0] is a path inside the cell */
+    /* argv of process 1; args[0]: a path inside the cell, or a name on PATH */
+    char **args;
     size_t args_count;
     char **env; /* KEY=VALUE; nothing else is inherited */
     size_t env_count;

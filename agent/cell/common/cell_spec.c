@@ -56,6 +56,8 @@ static const struct field fields[] = {
     LIST_FIELD(devices, FIELD_DEVICES, false, CELL_DEVICES_MAX),
     NUMBER_FIELD(gpu, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(restore, FIELD_U32, false, 1, 1),
+    NUMBER_FIELD(interfaces, FIELD_U32, false, 1, 1),
+    NUMBER_FIELD(tmp_exec, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(secret_files, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(secrets_follow, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(secrets_watched, FIELD_U32, false, 1, 1),
@@ -523,7 +525,8 @@ static struct status spec_check(const struct cell_spec *spec, struct errmsg *msg
     if (!hostname_is_plain(spec->platform)) {
         return status_fail(msg, STATUS_INVALID, "platform: not a name");
     }
-    if (spec->args[0][0] != '/') {
+    if (spec->args[0][0] != '/' &&
+        (spec->args[0][0] == '\0' || strchr(spec->args[0], '/') != NULL)) {
         return status_fail(msg, STATUS_INVALID, "args[0]: not an absolute path: %.128s",
                            spec->args[0]);
     }

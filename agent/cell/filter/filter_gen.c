@@ -12,7 +12,7 @@
 enum { INSTRUCTIONS_MAX = 4096 }; /* BPF_MAXINSNS */
 
 /* Programs by number: of cells with the bits of these, then the sentry's two. */
-enum { GPU = 1, RESTORED = 2, SENTRY = 4, PROGRAMS_COUNT = 6 };
+enum { GPU = 1, RESTORED = 2, INTERFACES = 4, SENTRY = 8, PROGRAMS_COUNT = 10 };
 
 static struct status program_export(unsigned number, int fd, struct errmsg *msg)
 {
@@ -20,7 +20,8 @@ static struct status program_export(unsigned number, int fd, struct errmsg *msg)
         return filter_export_sentry(number > SENTRY, fd, msg);
     }
     const struct filter_kind kind = {.gpu = (number & GPU) != 0,
-                                     .restored = (number & RESTORED) != 0};
+                                     .restored = (number & RESTORED) != 0,
+                                     .interfaces = (number & INTERFACES) != 0};
     return filter_export(kind, fd, msg);
 }
 
@@ -55,11 +56,12 @@ static void program_print(FILE *out, unsigned number, const struct sock_filter *
 
 static const char head[] = "/* Made by cell_filter_gen from agent/cell/filter_*.c. */\n"
                            "#include \"agent/cell/filter/filter.h\"\n";
-static const char tail[] = "};\n\n"
-                           "const struct filter *filter_choose(bool gpu, bool restored)\n"
-                           "{\n    return &filters[(gpu ? 1 : 0) + (restored ? 2 : 0)];\n}\n\n"
-                           "const struct filter *filter_of_sentry(bool restored)\n"
-                           "{\n    return &filters[4 + (restored ? 1 : 0)];\n}\n";
+static const char tail[] =
+    "};\n\n"
+    "const struct filter *filter_choose(bool gpu, bool restored, bool interfaces)\n"
+    "{\n    return &filters[(gpu ? 1 : 0) + (restored ? 2 : 0) + (interfaces ? 4 : 0)];\n}\n\n"
+    "const struct filter *filter_of_sentry(bool restored)\n"
+    "{\n    return &filters[8 + (restored ? 1 : 0)];\n}\n";
 
 int main(int argc, char **argv)
 {

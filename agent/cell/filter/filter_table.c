@@ -21,6 +21,7 @@
 #include <sys/syscall.h>
 #include <time.h>
 
+#include <linux/netlink.h>
 #include <linux/sched.h>
 
 #ifndef PR_SET_VMA
@@ -139,6 +140,17 @@ static struct status socket_rules(struct filter_rules *r)
         }
     }
     return status_ok();
+}
+
+/* For getifaddrs(3). Without a capability, such a socket can only read the state of the cell's own
+ * network namespace. */
+static struct status interface_rules(struct filter_rules *r)
+{
+    struct scmp_arg_cmp both[] = {
+        SCMP_A0(SCMP_CMP_EQ, AF_NETLINK),
+        SCMP_A2(SCMP_CMP_EQ, NETLINK_ROUTE),
+    };
+    return filter_rule(r, SCMP_ACT_ALLOW, "socket", 2, both);
 }
 
 /* All numbers that have this value in these bits. */
@@ -342,6 +354,9 @@ static struct status cell_rules(struct filter_rules *r, struct filter_kind kind)
     TRY(argument_rules(r));
     if (kind.gpu) {
         TRY(gpu_rules(r));
+    }
+    if (kind.interfaces) {
+        TRY(interface_rules(r));
     }
     return kind.restored ? restored_rules(r) : status_ok();
 }

@@ -295,8 +295,6 @@ static const struct syscall_row rows[] = {
     REFUSED(kcmp, EPERM),
     REFUSED(move_pages, EPERM),
     REFUSED(migrate_pages, EPERM),
-    REFUSED(mbind, EPERM),
-    REFUSED(set_mempolicy, EPERM),
     REFUSED(memfd_secret, EPERM),
     /* wide kernel surfaces */
     REFUSED(bpf, EPERM),
@@ -354,6 +352,9 @@ static const struct syscall_row rows[] = {
     QUIET(syncfs, 0),
     /* all cells would crowd on the first processors: those that each of them sees */
     QUIET(sched_setaffinity, 0),
+    /* hints about NUMA, which numerical libraries give at each start and do without */
+    QUIET(mbind, EPERM),
+    QUIET(set_mempolicy, EPERM),
 };
 
 const struct syscall_row *syscall_rows(size_t *count)

@@ -35,7 +35,7 @@ enum {
     NEEDED_FDS = 3,
     NOTICE_BYTES_MAX = 1024, /* of the kernel's structures, which may grow */
     LOOK_MS = 50,            /* between two looks at signals for threads that wait */
-    LINE_BYTES = 128,
+    LINE_BYTES = 192,
     HELPER_END = SIGUSR1, /* ends a helper that has not done its call yet */
 };
 
@@ -261,9 +261,11 @@ static void refusal_tell(struct sentry *s, const struct call *c, const struct sy
         s->told[number / 64] |= UINT64_C(1) << (number % 64);
     }
     (void)snprintf(name, sizeof name, "%u", number);
-    int size = snprintf(line, sizeof line, "skep refused the system call %s(%#llx, %#llx): %s\n",
+    const bool route = c->number == SYS_socket && c->a[0] == AF_NETLINK && c->a[2] == 0;
+    int size = snprintf(line, sizeof line, "skep refused the system call %s(%#llx, %#llx): %s%s\n",
                         row != NULL ? row->name : name, (unsigned long long)c->a[0],
-                        (unsigned long long)c->a[1], strerrorname_np(error));
+                        (unsigned long long)c->a[1], strerrorname_np(error),
+                        route ? "; network.interfaces: yes allows it" : "");
     (void)!write(s->log_fd, line, (size_t)size);
 }
 

@@ -60,10 +60,12 @@ static int address_read(const struct call *c, uint64_t from, uint64_t size, stru
  * other side learns who it is (SO_PEERCRED), and not that it is the sentry. It reads the address
  * again, which may be another one by then, of another socket. Nothing is decided by it: names are
  * looked up below the cell's root, and for all else the cell's network says what is reached, which
- * refuses what is_refused does; sendmsg(2) is native as well. */
+ * refuses what is_refused does; sendmsg(2) is native as well. A netlink socket that the sentry
+ * bound would get the sentry's process ID outside the cell as its address. */
 static bool is_kernels(const struct address *a)
 {
-    return a->at.ss_family == AF_UNIX && a->size >= sizeof a->at.ss_family;
+    return (a->at.ss_family == AF_UNIX || a->at.ss_family == AF_NETLINK) &&
+           a->size >= sizeof a->at.ss_family;
 }
 
 static struct answer leave_to_kernel(struct sentry *s, const struct call *c)

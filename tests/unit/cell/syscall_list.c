@@ -51,7 +51,8 @@ int main(void)
                 "(`agent/cell/filter/filter_table.c`).\n"
                 "Otherwise they fail with the error in parentheses. A cell with GPUs may also use "
                 "the ioctls in `agent/cell/filter/gpu_ioctls.h`.\n"
-                "A restored cell may also call `prctl` with PR_SET_MM_MAP.");
+                "A restored cell may also call `prctl` with PR_SET_MM_MAP. "
+                "With GPUs or `network.interfaces`, a cell may open NETLINK_ROUTE sockets.");
     print_class(SYSCALL_MEDIATED,
                 "The sentry performs these calls for the cell, on copies of the arguments, as the "
                 "cell's user and inside the cell's root.\n"
@@ -59,7 +60,7 @@ int main(void)
                 "AT_EMPTY_PATH), `utimensat` on a descriptor (no path),\n"
                 "`sendto` without an address, and `open` and `openat` with O_PATH.\n"
                 "The sentry inspects these and then lets the kernel run them: `rt_sigreturn`, and "
-                "`connect`, `bind` and `sendto` with a Unix socket address.");
+                "`connect`, `bind` and `sendto` with a Unix or netlink address.");
     print_class(SYSCALL_REFUSED,
                 "The sentry refuses these calls with the error in parentheses, and logs the first "
                 "refusal in the cell's log.\n"
