@@ -1,6 +1,6 @@
 # Copied at build time, so that a build tree has the folder an agent mounts.
 set(files skep_runner.py skep_runner_calls.py skep_runner_parts.py skep_runner_snapshot.py skep_runner_streams.py
-  skep_runner_large.py skep_runner_values.py skep_runner_web.py skep_runner_asgi.py)
+  skep_runner_large.py skep_runner_handlers.py skep_runner_values.py skep_runner_web.py skep_runner_asgi.py)
 set(copies)
 foreach(file ${files})
   add_custom_command(OUTPUT ${SKEP_RUNNERS_FOLDER}/${file}

@@ -26,6 +26,8 @@ A handler that yields, plain or async, streams its output: skep_runner_streams.p
 
 A web function's handler may also be a WSGI or ASGI application: skep_runner_web.py.
 
+The manifest's `arguments` and `batch` change how it is called: skep_runner_handlers.py.
+
 The same module calls other functions: skep_runner_calls.py.
 
 The handler's module may define hooks around a memory snapshot, plain functions without parameters:
@@ -33,6 +35,7 @@ The handler's module may define hooks around a memory snapshot, plain functions 
     def before_snapshot(): ...   # all is loaded: close what cannot be carried, such as connections
     def after_restore(): ...     # in each instance made from it, before its first invocation
 
+The class of a handler CLASS.METHOD may have them as methods.
 When before_snapshot fails, no snapshot is made; an instance whose after_restore fails is given up.
 Before after_restore SKEP_INSTANCE and SKEP_NODE are the new instance's, after-fork hooks have run, and the
 generators of the part "reseed" are its own, also in processes that the function has forked. Where the
@@ -42,7 +45,7 @@ SIGTERM comes when the instance is to end, in a handler that has not returned th
 over, too. The module may have its own handler for it. Without one it ends such an invocation by a
 SystemExit, so that `finally` and `with` do their work; soon after comes SIGKILL.
 
-Standard library only, Python 3.11. The protocol is common/runner/runner_protocol.h. With one invocation at
+Standard library only, Python 3.10. The protocol is common/runner/runner_protocol.h. With one invocation at
 a time the handler runs on the main thread; with more (SKEP_CONCURRENCY), on that many threads, or,
 when it is `async def`, all on one event loop.
 """
@@ -57,6 +60,9 @@ import sys
 import threading
 import time
 import types
+
+if sys.version_info < (3, 10):
+    sys.exit("skep-runner: %s is Python %d.%d, but functions need 3.10 or later" % (sys.executable, *sys.version_info[:2]))
 
 READY, INVOKE, RESULT, CANCEL, PARK, RESTORED, STOP, WARM, ASK, ANSWER, ITEM, CREDIT = range(1, 13)
 FLAG_FIRST, FLAG_MORE, FLAG_NAMED, FLAG_ITEMS, FLAG_HTTP, FLAG_EXPLICIT = 1, 2, 4, 8, 16, 32
@@ -321,6 +327,10 @@ class Handler:
         home = sys.modules.get(getattr(function, "__module__", None))
         self.restored = getattr(home, "skep_restored", None) or getattr(module, "skep_restored", None)
         self.warning = ""  # about its signature; added to each error
+        self.read_signature(name)
+
+    def read_signature(self, name):
+        function = self.function
         code = function.__code__ if type(function) is type(load) and not function.__dict__ else None
         names = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount] if code else ()
         if not code or code.co_kwonlyargcount or code.co_flags & CO_VARARGS or names[1:] not in ((), ("context",), ("ctx",)):
@@ -339,12 +349,12 @@ class Handler:
         self.wants_bytes = self.wants_file or is_bytes(annotation)
 
     def hook(self, name):
-        """Calls the module's function of that name, if it has one."""
-        function = getattr(self.module, name, None)
-        if function is None:
-            return
-        if hasattr(function(), "__await__"):
-            raise TypeError(f"{name} is async; hooks must be synchronous functions")
+        """Calls the hooks of that name. The module's hooks run around those of the instance that the runner has made."""
+        owners = (self.module, PARTS.get("instance"))
+        for owner in reversed(owners) if name == "before_snapshot" else owners:
+            function = getattr(owner, name, None)
+            if function is not None and hasattr(function(), "__await__"):
+                raise TypeError(f"{name} is async; hooks must be synchronous functions")
 
     def decode(self, data):
         if self.wants_bytes:
@@ -358,11 +368,14 @@ class Handler:
 
     def call(self, data, context):
         """What the function returns: a coroutine when it is async."""
+        return self.apply(None if self.payload_as is None else self.decode(data), context)
+
+    def apply(self, payload, context):
         args, keywords = [], {}
         if self.payload_as == BY_POSITION:
-            args.append(self.decode(data))
+            args.append(payload)
         elif self.payload_as is not None:
-            keywords[self.payload_as] = self.decode(data)
+            keywords[self.payload_as] = payload
         if self.context_as == BY_POSITION:
             args.append(context)
         elif self.context_as is not None:
@@ -382,7 +395,13 @@ class Handler:
             f"  {f.filename.removeprefix(self.folder + '/')}:{f.lineno} in {f.name}: {f.line or ''}"
             for f in own[-ERROR_LINES_MAX:]
         ]
-        return cut("\n".join([text, *lines]) + more + self.warning)
+        return cut("\n".join([advised(text), *lines]) + more + self.warning)
+
+
+def advised(text: str) -> str:
+    """Adds the remedy to the dynamic loader's error about a noexec /tmp."""
+    noexec = "/tmp/" in text and "failed to map segment" in text and os.statvfs("/tmp").f_flag & os.ST_NOEXEC
+    return f"{text}; to load libraries from /tmp, set resources.tmp_exec: yes" if noexec else text
 
 
 def cut(text):
@@ -645,7 +664,7 @@ def read_parts() -> dict:
     """What most functions do without is compiled when it is needed: each start would pay for it. It is read at once,
     so that a runner never meets a part of another version. Parts share nothing but `base`."""
     parts = {}
-    for name in ("parts", "values", "snapshot", "calls", "large", "streams", *(("web", "asgi") if "SKEP_WEB" in os.environ else ())):
+    for name in ("parts", "values", "snapshot", "calls", "handlers", "large", "streams", *(("web", "asgi") if "SKEP_WEB" in os.environ else ())):
         path = f"{os.path.abspath(RUNNER_FILES)}_{name}.py"
         with open(path, "rb", buffering=0) as file:
             text = file.read()
@@ -774,7 +793,11 @@ def load(folder, spec):
         raise AttributeError(f"{path} has no function {name}")
     if "SKEP_WEB" in os.environ:
         return part("web").handler_of(function, folder, module, name, Handler)
-    return Handler(function, folder, module, name)
+    kind = part("named").NamedHandler if os.environ.get("SKEP_ARGUMENTS") == "named" else Handler
+    handler = kind(function, folder, module, name)
+    if "SKEP_BATCH" in os.environ:
+        part("batch").install(handler, name, os.environ["SKEP_BATCH"])
+    return handler
 
 
 def open_log():
@@ -846,7 +869,7 @@ def main(argv):
         if os.getpid() != pid:
             part("children").leave_child(error)
         print_error(error)
-        log(f"load {argv[2]}: {type(error).__name__}: {error}")
+        log(advised(f"load {argv[2]}: {type(error).__name__}: {error}"))
         return EXIT_LOAD
     if os.getpid() != pid:
         part("children").leave_child(None)

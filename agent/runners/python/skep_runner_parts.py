@@ -235,7 +235,7 @@ class AsyncRunner(base.Runner):
         current.set((ident, context))
         try:
             left = None if context.deadline is None else context.deadline - time.monotonic()
-            async with asyncio.timeout(left) as limit:
+            async with (getattr(asyncio, "timeout", None) or base.part("timeout").Timeout)(left) as limit:
                 if context._flags & base.FLAG_INPUT_IN_PARTS or self.handler.wants_file:
                     data = base.part("large").input_of(self.handler, context, data)
                 value = self.handler.call(data, context)

@@ -57,6 +57,7 @@ LAYERS_MAX = 100
 HELPER_DEPTH_MAX = 2  # how far a wrapper's calls are followed in search of an event loop
 LOOP_LIBRARIES = {"asyncio", "anyio", "trio", "uvloop"}
 EXPECTED = "a handler takes (), (payload) or (payload, context)"
+NAMED = "the manifest has arguments: named"
 
 
 def find(module: types.ModuleType, name: str) -> object:
@@ -64,9 +65,10 @@ def find(module: types.ModuleType, name: str) -> object:
     found = module
     for word in name.split("."):
         owner, found = found, getattr(found, word, None)
-    if isinstance(owner, type) and isinstance(found, types.FunctionType):
+    if isinstance(owner, type) and hasattr(type(found), "__get__"):
         if any(layer.positional[:1] == ["self"] for layer in layers_of(found)):
-            return getattr(owner(), word)
+            instance = base.PARTS["instance"] = owner()
+            return getattr(instance, word)
     return found
 
 
@@ -202,9 +204,9 @@ def check(name: str, layers: list, shape: tuple) -> str:
     elif layer.open[:2] == ["environ", "start_response"]:
         problem = f"{name} is a WSGI application; add web: {{}} to skep.yaml"
     elif missing := layer.missing(shape):
-        problem = f"{name} has no value for {', '.join(missing)}; {EXPECTED}"
+        problem = f"{name} has no value for {', '.join(missing)}; {EXPECTED}, unless {NAMED}"
     elif layer.open[1:] and layer.open[1] in layer.required and not is_context_name(layer.open[1]):
-        return f"the parameter {layer.open[1]} of {name} gets the context; the whole input is in {layer.open[0]}"
+        return f"the parameter {layer.open[1]} of {name} gets the context; the whole input is in {layer.open[0]}, unless {NAMED}"
     else:
         return ""
     if layer is layers[0]:

@@ -64,10 +64,17 @@ static struct status files_sum(const char *folder, const char *const *names,
 struct status snapshot_node_look(const char *runners, const char *root, struct snapshot_key *key,
                                  struct errmsg *msg)
 {
-    static const char *const python_files[] = {
-        "skep_runner.py",        "skep_runner_parts.py", "skep_runner_snapshot.py",
-        "skep_runner_values.py", "skep_runner_calls.py", "skep_runner_streams.py",
-        "skep_runner_web.py",    "skep_runner_asgi.py", "skep_runner_large.py", NULL};
+    static const char *const python_files[] = {"skep_runner.py",
+                                               "skep_runner_parts.py",
+                                               "skep_runner_snapshot.py",
+                                               "skep_runner_values.py",
+                                               "skep_runner_calls.py",
+                                               "skep_runner_streams.py",
+                                               "skep_runner_web.py",
+                                               "skep_runner_asgi.py",
+                                               "skep_runner_handlers.py",
+                                               "skep_runner_large.py",
+                                               NULL};
     static const char *const restorer_files[] = {"skep-restore", "skep-server-runner",
                                                  "skep_node_random.cjs", NULL};
     char python[SHORT_HEX + 1];

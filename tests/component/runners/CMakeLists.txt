@@ -24,6 +24,9 @@ target_compile_definitions(runner_python_test PRIVATE
 add_test(NAME runner_python_values_test COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/python_values_test.py)
 set_tests_properties(runner_python_values_test PROPERTIES TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS "runners;component")
 
+add_test(NAME runner_python_handlers_test COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/python_handlers_test.py)
+set_tests_properties(runner_python_handlers_test PROPERTIES TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS "runners;component")
+
 skep_test(runner_command_test SOURCES runner_command_test.c LINK test_runners_harness LABELS runners)
 target_compile_definitions(runner_command_test PRIVATE
   RUNNER_PROGRAM="$<TARGET_FILE:skep-command-runner>"

@@ -186,7 +186,7 @@ class Handlers(unittest.TestCase):
         with mock.patch.object(runner, "log") as log:
             handler = handler_of(lambda text, n: 0)
             handler_of(forwarding(short))
-        log.assert_called_once_with("the parameter n of h gets the context; the whole input is in text")
+        log.assert_called_once_with("the parameter n of h gets the context; the whole input is in text, unless the manifest has arguments: named")
         self.assertIn(b"the parameter n of h gets the context", handler.describe(TypeError()))
 
 

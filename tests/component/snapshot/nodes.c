@@ -29,6 +29,7 @@ void nodes_open(struct nodes *n)
     text_put(&n->folder, "runners/skep_runner.py", "a runner");
     text_put(&n->folder, "runners/skep_runner_parts.py", "its parts");
     text_put(&n->folder, "runners/skep_runner_snapshot.py", "more parts");
+    text_put(&n->folder, "runners/skep_runner_handlers.py", "more parts");
     text_put(&n->folder, "runners/skep_runner_values.py", "more parts");
     text_put(&n->folder, "runners/skep_runner_calls.py", "more parts");
     text_put(&n->folder, "runners/skep_runner_large.py", "more parts");

@@ -52,6 +52,7 @@ static void only_other_programs_make_another_key(void **state)
     text_put(&f, "runners/skep_runner.py", "a runner");
     text_put(&f, "runners/skep_runner_parts.py", "its parts");
     text_put(&f, "runners/skep_runner_snapshot.py", "more parts");
+    text_put(&f, "runners/skep_runner_handlers.py", "more parts");
     text_put(&f, "runners/skep_runner_values.py", "more parts");
     text_put(&f, "runners/skep_runner_calls.py", "more parts");
     text_put(&f, "runners/skep_runner_large.py", "more parts");

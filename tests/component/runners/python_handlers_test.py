@@ -1,0 +1,253 @@
+"""Classes, named arguments and batches in the Python runner, which the test drives over its channel as an agent does."""
+
+import json
+import os
+import socket
+import struct
+import subprocess
+import sys
+import tempfile
+import unittest
+
+RUNNER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../agent/runners/python/skep_runner.py")
+HEADER = struct.Struct("<BBHIQQ")
+READY, INVOKE, RESULT, CANCEL, PARK, RESTORED = range(1, 7)
+OK, TIMEOUT, CANCELED, FAILED = 0, 7, 8, 14
+FINAL, NEVER_MS, DEADLINE_S = 1, 3600000, 60
+
+# The handler tells of each batch on a socket, and goes on when the test answers.
+GATE = """
+import asyncio, json, os, socket, skep
+gate = socket.socket(fileno=int(os.environ["GATE"]))
+def enter(value):
+    gate.send(json.dumps(value).encode())
+def hold(value):
+    enter(value)
+    gate.recv(1)
+async def ahold(value):
+    enter(value)
+    gate.setblocking(False)
+    await asyncio.get_running_loop().sock_recv(gate, 1)
+"""
+HELD = {"plain": "def h(xs):\n    hold(xs)\n    return xs", "async": "async def h(xs):\n    await ahold(xs)\n    return xs"}
+
+
+class RunnerCase(unittest.TestCase):
+    def launch(self, code, handler="h", **environ):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        with open(os.path.join(folder.name, "m.py"), "w", encoding="utf-8") as f:
+            f.write(GATE + code)
+        (self.channel, channel), (self.gate, gate) = (socket.socketpair(type=socket.SOCK_SEQPACKET) for _ in range(2))
+        self.log = tempfile.TemporaryFile()
+        with channel, gate:
+            self.process = subprocess.Popen(
+                ["sh", "-c", 'exec "$@" 3<&0 </dev/null', "sh", os.environ.get("SKEP_TEST_PYTHON", sys.executable), "-I", "-B", RUNNER,
+                 folder.name, f"m.py:{handler}"],
+                stdin=channel, stderr=self.log, pass_fds=[gate.fileno()], env={**environ, "GATE": str(gate.fileno())})
+        for end in (self.log.close, self.channel.close, self.gate.close, self.process.wait, self.process.kill):
+            self.addCleanup(end)
+        self.channel.settimeout(DEADLINE_S)
+        self.gate.settimeout(DEADLINE_S)
+
+    def start(self, code, handler="h", **environ):
+        self.launch(code, handler, **environ)
+        self.assertEqual(self.receive()[0], READY)
+
+    def start_batch(self, code, size=2, wait_ms=NEVER_MS, concurrency=None, **environ):
+        self.start(code, SKEP_BATCH=f"{size} {wait_ms}", SKEP_CONCURRENCY=str(concurrency or size), **environ)
+
+    def load_error(self, code, **environ):
+        self.launch(code, **environ)
+        self.assertEqual(self.process.wait(DEADLINE_S), 3)
+        self.log.seek(0)
+        return self.log.read().decode().splitlines()[-1]
+
+    def send(self, kind, ident, arg=0, data=b""):
+        self.channel.send(HEADER.pack(kind, 1, 0, len(data), ident, arg) + data)
+
+    def invoke(self, ident, value, timeout_ms=NEVER_MS):
+        self.send(INVOKE, ident, timeout_ms, value if isinstance(value, bytes) else json.dumps(value).encode())
+
+    def receive(self):
+        packet = self.channel.recv(1 << 16)
+        kind, _, status, _, ident, arg = HEADER.unpack_from(packet)
+        return kind, status, ident, arg, packet[HEADER.size:]
+
+    def results(self, count):
+        """By ID: the value, or (status, whether it is final, the first line of the error)."""
+        found = {}
+        for _ in range(count):
+            _, status, ident, arg, data = self.receive()
+            found[ident] = json.loads(data) if status == OK else (status, arg == FINAL, data.decode().splitlines()[0])
+        return found
+
+    def answers(self, *values):
+        for ident, value in enumerate(values):
+            self.invoke(ident, value)
+        return [value for _, value in sorted(self.results(len(values)).items())]
+
+    def entered(self):
+        return json.loads(self.gate.recv(1 << 16))
+
+
+class Classes(RunnerCase):
+    CODE = """
+import functools
+steps = []
+def before_snapshot(): steps.append("module before")
+def after_restore(): steps.append("module after")
+class Model:
+    def __init__(self): steps.append("made")
+    def before_snapshot(self): steps.append("before")
+    def after_restore(self): steps.append("after")
+    @functools.cache
+    def predict(self, payload): return steps
+"""
+
+    def steps(self, code, handler):
+        self.start(code, handler, SKEP_SNAPSHOT="memory")
+        self.assertEqual(self.receive()[:2], (PARK, OK))
+        self.send(RESTORED, 1, data=bytes(48))
+        self.assertEqual(self.receive()[:2], (RESTORED, OK))
+        return self.answers(1)[0]
+
+    def test_the_instance_is_made_before_the_snapshot_and_has_hooks(self):
+        self.assertEqual(self.steps(self.CODE, "Model.predict"), ["made", "before", "module before", "module after", "after"])
+
+    def test_the_hooks_of_an_object_of_the_module_are_the_modules_to_call(self):
+        self.assertEqual(self.steps(self.CODE + "model = Model()", "model.predict"), ["made", "module before", "module after"])
+
+
+class Named(RunnerCase):
+    def each(self, code, *values, handler="h"):
+        self.start(code, handler, SKEP_ARGUMENTS="named")
+        return [self.answers(value)[0] for value in values]
+
+    def test_keys_are_parameters(self):
+        code = "def h(text, n=2, *, context):\n    return [text * n, context.canceled]"
+        self.assertEqual(self.each(code, {"text": "a"}, {"n": 3, "text": "b"}), [["aa", False], ["bbb", False]])
+
+    def test_methods_decorators_and_open_keywords(self):
+        code = """
+import functools
+def passing(inner):
+    return functools.wraps(inner)(lambda *args, **kwargs: inner(*args, **kwargs))
+class Model:
+    @passing
+    async def predict(self, context: str = "", **more):
+        return [context, more]
+"""
+        self.assertEqual(self.each(code, b"", {"context": "c", "x": 1}, handler="Model.predict"), [["", {}], ["c", {"x": 1}]])
+
+    def test_an_input_that_does_not_fit_fails_for_good(self):
+        takes = "; h takes a JSON object with a, b"
+        texts = ["the input lacks a" + takes, 'the input has the unknown key "c"' + takes, "the input is an array" + takes,
+                 "the input is not JSON" + takes]
+        self.assertEqual(self.each("def h(a, b=1): pass", {}, {"a": 1, "c": 1}, [1], b"{"),
+                         [(FAILED, True, f"skep.ArgumentError: {text}") for text in texts])
+
+    def test_the_context_is_never_taken_for_an_input(self):
+        self.assertIn("annotate the parameter", self.each("def h(context): pass", {"context": "c"})[0][2])
+
+    def test_a_positional_only_parameter_fails_the_load(self):
+        self.assertIn("a of h is positional-only", self.load_error("def h(a, /): pass", SKEP_ARGUMENTS="named"))
+
+
+class Batches(RunnerCase):
+    def test_a_full_batch_does_not_wait(self):
+        for code in ("def h(xs, contexts):", "async def h(xs, contexts):"):
+            self.start_batch(code + " return [[x, len(xs), c.canceled] for x, c in zip(xs, contexts)]", size=3)
+            self.assertEqual(self.answers(7, 8, 9), [[7, 3, False], [8, 3, False], [9, 3, False]])
+
+    def test_a_batch_starts_after_the_wait(self):
+        self.start_batch("def h(xs): return xs", wait_ms=1)
+        self.assertEqual(self.answers(7), [7])
+
+    def test_inputs_gather_while_a_batch_runs(self):
+        for code in HELD.values():
+            self.start_batch(code, size=4, wait_ms=0)
+            self.invoke(1, "a")
+            self.assertEqual(self.entered(), ["a"])
+            for ident, value in ((2, "b"), (3, "c"), (4, "d")):
+                self.invoke(ident, value)
+            self.invoke(5, "over the concurrency")
+            self.results(1)
+            self.send(CANCEL, 3)
+            self.assertEqual(self.results(1)[3][0], CANCELED)
+            self.gate.send(b".")
+            self.assertEqual(self.entered(), ["b", "d"])
+
+    def test_a_higher_concurrency_runs_several_batches(self):
+        self.start_batch(HELD["plain"], concurrency=4)
+        for ident in range(4):
+            self.invoke(ident, ident)
+        self.assertEqual(sorted([self.entered(), self.entered()]), [[0, 1], [2, 3]])
+
+    def test_a_canceled_member_leaves_the_others_running(self):
+        for code in HELD.values():
+            self.start_batch(code)
+            self.invoke(1, "a")
+            self.invoke(2, "b")
+            self.entered()
+            self.send(CANCEL, 1)
+            self.assertEqual(self.results(1), {1: (CANCELED, False, "canceled")})
+            self.gate.send(b".")
+            self.assertEqual(self.results(1), {2: "b"})
+
+    def test_a_member_that_times_out_is_left_out(self):
+        self.start_batch("def h(xs): return [xs] * len(xs)")
+        self.invoke(9, "late", timeout_ms=20)
+        self.assertEqual(self.results(1)[9][0], TIMEOUT)
+        self.assertEqual(self.answers("a", "b"), [["a", "b"]] * 2)
+
+    def cancel_all(self, code):
+        self.start_batch(code, concurrency=3)
+        self.invoke(1, "a")
+        self.invoke(2, "b")
+        self.entered()
+        self.send(CANCEL, 1)
+        self.assertEqual(list(self.results(1)), [1])
+        self.send(CANCEL, 2)
+
+    def test_the_last_member_cancels_an_async_batch(self):
+        self.cancel_all(HELD["async"])
+        self.assertEqual(self.results(1)[2][0], CANCELED)
+
+    def test_the_last_member_is_not_answered_while_a_plain_batch_runs(self):
+        self.cancel_all(HELD["plain"])
+        self.invoke(3, "c", timeout_ms=20)
+        self.assertEqual(list(self.results(1)), [3])
+        self.gate.send(b".")
+        self.assertEqual(self.results(1)[2][0], CANCELED)
+
+    def test_a_member_fails_alone(self):
+        self.start_batch("def h(xs): return [1, ValueError('bad'), skep.Final('worse'), float('nan')]", size=4)
+        good, bad, worse, unfit = self.answers(0, 0, 0, 0)
+        self.assertEqual([good, bad, worse], [1, (FAILED, False, "ValueError: bad"), (FAILED, True, "skep.Final: worse")])
+        self.assertIn("result is nan", unfit[2])
+
+    def test_a_failed_batch_fails_each_member(self):
+        for body, text in (("return xs[1:]", "ValueError: h returned a list of 1 for a batch of 2;"),
+                           ("return {1: 1, 2: 2}", "TypeError: h returned dict;"), ("return 'ab'", "TypeError: h returned str;"),
+                           ("yield 1", "TypeError: h returned generator;"), ("raise SystemExit(4)", "SystemExit: 4")):
+            self.start_batch(f"def h(xs): {body}")
+            for _ in range(2):
+                self.assertEqual([answer[2][:len(text)] for answer in self.answers(1, 2)], [text] * 2)
+
+    def test_a_list_of_bytes_is_not_decoded(self):
+        self.start_batch("def h(xs: list[bytes]): return tuple(repr(x) for x in xs)")
+        self.assertEqual(self.answers(1, b""), ["b'1'", "b''"])
+
+    def test_named_arguments_become_a_list_each(self):
+        self.start_batch("def h(text, n=1): return [[text, n]] * len(text)", concurrency=3, SKEP_ARGUMENTS="named")
+        first, wrong, second = self.answers({"text": "a"}, {"n": 5}, {"text": "b", "n": 2})
+        self.assertEqual([first, second], [[["a", "b"], [1, 2]]] * 2)
+        self.assertIn("the input lacks text", wrong[2])
+
+    def test_a_handler_without_inputs_fails_the_load(self):
+        self.assertIn("h has no parameter for its inputs", self.load_error("def h(): pass", SKEP_BATCH="2 0"))
+
+
+if __name__ == "__main__":
+    unittest.main()
